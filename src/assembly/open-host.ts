@@ -159,7 +159,7 @@ export interface OpenHost {
   /** Says something to a room of this host until it is durably handled; the room's answer. Rejects with the refusal's words. */
   say<T>(contract: Contract<T>, data: T, spoken?: Partial<Spoken<T>>): Promise<Json>;
   deliver(envelope: Envelope, acknowledge?: Acknowledge): Delivered;
-  /** Asks a room once what its answer depends on is durable; the room `host` answers about itself. */
+  /** Asks a room once what its answer depends on is durable; the room `host` answers about itself. Rejects when the host has failed. */
   ask(room: string, question: unknown): Promise<unknown>;
   /** Finds committed records. The first question builds the index. */
   find(request: QueryRequest): Promise<QueryAnswer>;
@@ -344,7 +344,7 @@ export async function openHost(plan: HostPlan): Promise<OpenHost> {
     const spoken: Pick<OpenHost, 'address' | 'say' | 'ask'> = {
       address,
       say: (contract, data, more) => say(host, { address, now: () => clock.now(), said }, contract, data, more),
-      ask: (room, question) => new Promise((resolve) => host.query(room, question, resolve)),
+      ask: (room, question) => new Promise((resolve, reject) => host.query(room, question, resolve, reject)),
     };
     if (plan.home !== undefined) {
       // Where there can be no socket its letters wait until it is closed.

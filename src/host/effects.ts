@@ -11,7 +11,7 @@ import { type Admission, denied } from './admission.ts';
 import { type ActivityOrder, type Batch, canonicalWith, HOST_RECORD_VERSION } from './batch.ts';
 import type { HostOptions } from './options.ts';
 
-const ACTIVITIES_MAX = 4096; // in flight or queued; an intent beyond it is answered `overloaded`
+export const ACTIVITIES_MAX = 4096; // in flight or queued; an intent beyond it is answered `overloaded`
 const TABLE = 'activity';
 
 export interface InFlight {
@@ -20,6 +20,8 @@ export interface InFlight {
   settled: boolean;
   /** Given to the runtime, which owes an outcome for it. */
   started: boolean;
+  /** How it ends in place of its start. */
+  prevented: Outcome | null;
   /** What the gate said right before the start; the ledger has it with the outcome. */
   decision: Decision | null;
 }
@@ -30,6 +32,12 @@ type Stored = ActivityRequest & { readonly cancelled?: true };
 const UNKNOWN: Outcome = {
   status: 'unknown',
   detail: 'the host stopped while it was in flight; whether it happened is not known',
+};
+
+const NOT_STARTED: Outcome = { status: 'cancelled', detail: 'it was cancelled before it started' };
+const ONE_TOO_MANY: Outcome = {
+  status: 'refused',
+  refusal: { reason: 'overloaded', detail: `${ACTIVITIES_MAX} activities are in flight on this host` },
 };
 
 export class EffectAdapter {
@@ -66,6 +74,7 @@ export class EffectAdapter {
       const present = this.#inFlight.get(at);
       if (order.kind === 'cancel') {
         if (present === undefined) continue;
+        present.prevented = NOT_STARTED;
         // Durable, so that a crash before its outcome does not bring it back.
         const cancelled = { ...present.request, cancelled: true };
         put(batch, at, canonicalJson(cancelled));
@@ -74,7 +83,7 @@ export class EffectAdapter {
       }
       if (present !== undefined) actions.push(() => this.cancel(present));
       const flight = inFlight(this.#request(order.room, order.key, order.activity, order.causation));
-      this.#inFlight.set(at, flight);
+      this.#take(at, flight);
       put(batch, at, canonicalWith(flight.request, 'payload', order.payload));
       if (order.activity.kind !== 'pure') state(batch, 'activity.intent', flight.request, 'intended', now, nextId());
       actions.push(() => this.#start(flight));
@@ -104,7 +113,7 @@ export class EffectAdapter {
     const at = flightKey(stored.room, stored.key);
     const rerun = stored.kind !== 'once';
     const flight = inFlight(rerun ? { ...stored, attempt: stored.attempt + 1 } : stored);
-    this.#inFlight.set(at, flight);
+    this.#take(at, flight);
     const refusal = givenUp(flight);
     if (refusal !== null) return this.#settle(flight, { status: 'refused', refusal });
     if (!rerun) {
@@ -115,6 +124,11 @@ export class EffectAdapter {
       return this.#settle(flight, { status: 'cancelled', detail: 'it was cancelled while the host was down' });
     put(batch, at, canonicalJson(flight.request));
     batch.after.push({ leave: () => this.#start(flight) });
+  }
+
+  #take(at: string, flight: InFlight): void {
+    this.#inFlight.set(at, flight);
+    if (this.#inFlight.size > ACTIVITIES_MAX) flight.prevented = ONE_TOO_MANY;
   }
 
   /** What was done at a venue and has no outcome may have left a position there that nobody here knows of. */
@@ -130,7 +144,8 @@ export class EffectAdapter {
 
   cancel(flight: InFlight): void {
     const { room, key, fence } = flight.request;
-    this.#options.activities.cancel(room, key, fence);
+    if (flight.started) this.#options.activities.cancel(room, key, fence);
+    else flight.prevented = NOT_STARTED;
   }
 
   cancelAll(): void {
@@ -161,7 +176,8 @@ export class EffectAdapter {
 
   #start(flight: InFlight): void {
     const { request } = flight;
-    if (this.#inFlight.get(flightKey(request.room, request.key)) !== flight) return; // cancelled or replaced meanwhile
+    if (this.#inFlight.get(flightKey(request.room, request.key)) !== flight) return; // replaced meanwhile
+    if (flight.prevented !== null) return this.#settle(flight, flight.prevented);
     const asked = this.#ask(flight);
     if ('reason' in asked) return this.#settle(flight, { status: 'refused', refusal: asked });
     flight.started = true;
@@ -171,8 +187,6 @@ export class EffectAdapter {
   /** Everything that may say no, and the request as the gate left it. Nothing happens between the last answer and the start. */
   #ask(flight: InFlight): ActivityRequest | Refusal {
     const { request } = flight;
-    if (this.#inFlight.size > ACTIVITIES_MAX)
-      return { reason: 'overloaded', detail: `${ACTIVITIES_MAX} activities are in flight on this host` };
     let asked = request;
     const { gate } = this.#options;
     if (gate !== undefined) {
@@ -219,7 +233,7 @@ function effectScopes({ room, scopes }: ActivityRequest): string[] {
 }
 
 function inFlight(request: ActivityRequest): InFlight {
-  return { request, settled: false, started: false, decision: null };
+  return { request, settled: false, started: false, prevented: null, decision: null };
 }
 
 function put(batch: Batch, at: string, text: string): void {

@@ -1,5 +1,6 @@
 import { Type } from 'typebox';
 import { beforeEach, describe, expect, it } from 'vitest';
+import { host as own } from '../contracts/index.ts';
 import type { Id, Json } from '../kernel/index.ts';
 import { defineContract, type Envelope, makeEnvelope, type Refusal } from '../protocol/index.ts';
 import {
@@ -15,6 +16,7 @@ import {
   StoreError,
   type StoredWrite,
 } from '../ports/index.ts';
+import { ACTIVITIES_MAX } from './effects.ts';
 import { Host } from './host.ts';
 
 const Order = defineContract('test.intent.order.v1', Type.Object({ what: Type.String() }));
@@ -71,6 +73,9 @@ class Bench {
   now = 1_000_000;
   wakeAt: number | null = null;
   incarnation = 0;
+  /** Where it is a list, the store opens when the test says so. */
+  opening: ((error: StoreError | null) => void)[] | null = null;
+  wake: () => void = () => {};
   react: React = () => {};
   permit: (request: ActivityRequest) => Refusal | null = () => null;
   host = this.makeHost();
@@ -88,15 +93,20 @@ class Bench {
           this.pending = []; // a crash: what was not acknowledged may be gone, and here it is
           this.incarnation += 1;
           const key = (record: RecordWrite): string => `${record.room}/${record.table}/${record.key}`;
-          done(null, {
-            incarnation: this.incarnation,
-            records: [...this.records.values()].toSorted((a, b) => (key(a) < key(b) ? -1 : 1)),
-          });
+          const records = [...this.records.values()].toSorted((a, b) => (key(a) < key(b) ? -1 : 1));
+          const opened = { incarnation: this.incarnation, records };
+          if (this.opening === null) done(null, opened);
+          else this.opening.push((error) => done(error, error === null ? opened : null));
         },
         commit: (commit, done) => this.pending.push({ commit, done }),
         close: (done) => done(),
       },
-      clock: { now: () => this.now, monotonic: () => this.now, wakeAt: (at) => (this.wakeAt = at), onWake: () => {} },
+      clock: {
+        now: () => this.now,
+        monotonic: () => this.now,
+        wakeAt: (at) => (this.wakeAt = at),
+        onWake: (wake) => (this.wake = wake),
+      },
       bus: {
         send: (envelope) => this.left.push(`sent ${envelope.subject}`),
         pressured: () => false,
@@ -143,6 +153,25 @@ class Bench {
     }
   }
 
+  pass(ms: number): void {
+    this.now += ms;
+    this.wake();
+    this.settle();
+  }
+
+  /** The oldest commit that is not durable fails. */
+  fail(): void {
+    this.pending.splice(0)[0]!.done(new StoreError('failed', 'the disk is gone'), 0);
+  }
+
+  /** Gets what the room has counted, or the error. */
+  ask(): unknown[] {
+    const told: unknown[] = [];
+    const tell = (what: unknown): void => void told.push(what);
+    this.host.query('diary', null, tell, tell);
+    return told;
+  }
+
   order(what: string, over: Record<string, unknown> = {}): Envelope {
     const id = (this.#serial += 1).toString(16).padStart(32, '0') as Id;
     const audience = 'host:test/0000000000aa';
@@ -179,14 +208,13 @@ describe('a host', () => {
       start(out, 'once');
     };
     let acknowledged = false;
-    let answer: unknown = null;
     bench.host.deliver(bench.order('one'), () => (acknowledged = true));
     bench.turn();
-    bench.host.query('diary', null, (count) => (answer = count));
+    const answer = bench.ask();
     expect(bench.heard).toEqual(['one']);
-    expect([bench.left, bench.started.length, acknowledged, answer]).toEqual([[], 0, false, null]);
+    expect([bench.left, bench.started.length, acknowledged, answer]).toEqual([[], 0, false, []]);
     bench.flush();
-    expect([bench.left, bench.started.length, acknowledged, answer]).toEqual([['committed 1', 'sent done'], 1, true, 1]);
+    expect([bench.left, bench.started.length, acknowledged, answer]).toEqual([['committed 1', 'sent done'], 1, true, [1]]);
   });
 
   it('says once in its ledger that a key was admitted, whoever tells it again, also after a reload', () => {
@@ -285,7 +313,7 @@ describe('a host', () => {
     const late = bench.started[0]!;
     bench.host.deliver(bench.order('lost'));
     bench.turn();
-    bench.pending.splice(0)[0]!.done(new StoreError('failed', 'the disk is gone'), 0);
+    bench.fail();
     bench.settle();
     expect(bench.started.slice(2).map(({ request }) => `${request.key} ${request.attempt}`)).toEqual(['again 2']);
     expect(bench.started[2]!.request.idempotencyKey).toBe(bench.started[1]!.request.idempotencyKey);
@@ -320,13 +348,11 @@ describe('a host', () => {
     let refusal: Refusal | null = null;
     bench.host.deliver(bench.order('lost'), (why) => (refusal = why));
     bench.turn();
-    bench.pending.splice(0)[0]!.done(new StoreError('failed', 'the disk is gone'), 0);
+    bench.fail();
     bench.settle();
     expect(refusal).toMatchObject({ reason: 'unavailable' });
     expect(bench.incarnation).toBe(2);
-    let count: unknown = null;
-    bench.host.query('diary', null, (answer) => (count = answer));
-    expect(count).toBe(0);
+    expect(bench.ask()).toEqual([0]);
   });
 
   it('gives up an input that makes its room fail twice, keeps it as evidence, and goes on', () => {
@@ -402,5 +428,122 @@ describe('a host', () => {
     bench.started[0]!.done({ status: 'done', value: null } satisfies { status: 'done'; value: Json });
     bench.settle();
     expect(bench.entries.map((entry) => entry.split(' ')[0])).toEqual(['host.started', 'activity.intent', 'activity.outcome']);
+  });
+});
+
+describe('a host that reloads', () => {
+  beforeEach(() => {
+    bench.opening = [];
+    bench.host.deliver(bench.order('lost'));
+  });
+
+  it('answers what it was asked before and meanwhile, from what is durable', () => {
+    bench.turn();
+    const before = bench.ask();
+    bench.fail();
+    const meanwhile = bench.ask();
+    bench.opening![0]!(null);
+    bench.settle();
+    expect([before, meanwhile]).toEqual([[0], [0]]);
+  });
+
+  it.each([
+    ['failed', () => bench.opening![0]!(new StoreError('failed', 'the disk is gone'))],
+    ['closed', () => bench.host.close(() => {})],
+  ])('lets nobody wait for an answer once it is %s', (phase, end) => {
+    bench.turn();
+    const before = bench.ask();
+    bench.fail();
+    end();
+    const error = { message: expect.stringContaining(`is ${phase}`) as string };
+    expect([before, bench.ask()]).toMatchObject([[error], [error]]);
+  });
+
+  it('has in its ledger the keys that it heard of before and meanwhile', () => {
+    bench.host.learnKey({ record: '01' });
+    bench.turn();
+    bench.fail();
+    bench.host.learnKey({ record: '02' });
+    bench.opening![0]!(null);
+    bench.settle();
+    const told = bench.entries.filter((entry) => entry.startsWith('membership'));
+    expect(told).toEqual(['membership {"record":"01"}', 'membership {"record":"02"}']);
+  });
+});
+
+describe('an activity whose intent is not durable yet', () => {
+  it('does not start on a host that was closed meanwhile', () => {
+    bench.react = (_input, out) => start(out, 'once');
+    bench.host.deliver(bench.order('go'));
+    bench.turn();
+    bench.host.close(() => {});
+    bench.settle();
+    expect(bench.started).toEqual([]);
+  });
+
+  it('does not start when its room has cancelled it, which hears so', () => {
+    bench.react = (_input, out, count) => (count === 1 ? start(out, 'once') : out.cancel('job'));
+    for (const what of ['go', 'stop']) {
+      bench.host.deliver(bench.order(what));
+      bench.turn();
+    }
+    bench.settle();
+    expect([bench.started, bench.heard]).toEqual([[], ['go', 'stop', 'job cancelled']]);
+  });
+
+  it.each([0, 1])('is refused only where it is itself beyond the limit: %i beyond it', (beyond) => {
+    bench.react = (input, out) => {
+      for (let n = 0; input.kind === 'message' && n < ACTIVITIES_MAX + beyond; n++)
+        out.perform(`${n}`, { name: 'work', kind: 'pure', payload: {}, fence: 1, attempt: 1, deadline: null });
+    };
+    bench.host.deliver(bench.order('go'));
+    bench.settle();
+    expect([bench.started.length, bench.heard.length]).toEqual([ACTIVITIES_MAX, 1 + beyond]);
+  });
+});
+
+describe('a timer', () => {
+  const letters = (): string[] => [...bench.records.keys()].filter((key) => key.startsWith('host/dead/'));
+  /** Arms it, and lets it fire so much later. */
+  const fire = (afterMs: number, how: 'well' | 'throws', key = 'tick'): void => {
+    bench.react = (input, out) => {
+      if (input.kind === 'message') out.timer(key, bench.now + afterMs);
+      else if (how === 'throws') throw new Error('cannot');
+    };
+    bench.host.deliver(bench.order('arm'));
+    bench.settle();
+    bench.pass(afterMs);
+  };
+
+  it('comes back under its whole key', () => {
+    fire(1, 'well', 'a\u0000b');
+    expect(bench.heard).toEqual(['arm', 'a\u0000b']);
+  });
+
+  it('is not given up for two failures with a long good time between them', () => {
+    for (const how of ['throws', 'well', 'throws', 'well'] as const) fire(3_600_000, how);
+    expect([letters(), bench.heard.at(-1)]).toEqual([[], 'tick']);
+  });
+
+  it('is given up when it fails every other time, at once', () => {
+    for (const how of ['throws', 'well', 'throws'] as const) fire(1, how);
+    expect(letters()).toEqual(['host/dead/timer/diary/tick']);
+  });
+
+  it('can be armed again once its dead letter is dropped', () => {
+    for (let times = 0; times < 2; times++) fire(1, 'throws');
+    const drop = { type: own.DropDead.type, dataschema: own.DropDead.hash, data: { key: 'timer/diary/tick' } };
+    bench.host.deliver({ ...bench.order('drop'), ...drop });
+    fire(1, 'well');
+    expect([letters(), bench.heard.at(-1)]).toEqual([[], 'tick']);
+  });
+
+  it('that is always due keeps no control message from its room', () => {
+    bench.react = (_input, out) => out.timer('again', bench.heard.includes('stop') ? null : bench.now);
+    bench.host.deliver(bench.order('go'));
+    bench.turn();
+    bench.host.deliver(bench.order('stop', { priority: 0 }));
+    bench.settle();
+    expect(bench.heard.includes('stop')).toBe(true);
   });
 });

@@ -42,22 +42,36 @@ import { OwnRoom } from './own-room.ts';
 import { Peers } from './peers.ts';
 import { roomRandom } from './replay.ts';
 import { RoomSlot } from './room-slot.ts';
-import { Timers } from './timers.ts';
+import { Strikes, STRIKES_MAX } from './strikes.ts';
+import { splitTimer, Timers } from './timers.ts';
 
 const INPUTS_PER_TURN = 64;
 const TURN_MS = 1; // then whoever else has this loop comes first: at 2 ms a piece 64 inputs would hold it for 128
 const COMMITS_PENDING_MAX = 512; // one group of the store; beyond it inputs wait
-const STRIKES_MAX = 2; // an input that throws this often goes to the dead letters
+const CROWDED_TURNS_MAX = 16; // in a row that end before the inbox; from then on every other one begins with a control message
 const HOST = own.HOST_ROOM;
+
+interface Question {
+  readonly room: string;
+  readonly asked: unknown;
+  readonly done: (answer: unknown) => void;
+  readonly failed: (error: unknown) => void;
+}
 
 export class Host {
   readonly #options: HostOptions;
-  readonly #strikes = new Map<string, number>();
+  readonly #strikes = new Strikes();
+  /** What its ledger is to say and nobody tells it twice: kept over reloads until it is durable. */
+  readonly #unwritten = new Set<Input>();
+  /** Without an answer so far: after a reload they are asked again. */
+  readonly #questions = new Set<Question>();
   readonly #halts = new HaltRecords();
   readonly #steps = new ClockSteps();
   #phase: 'closed' | 'opening' | 'open' | 'failed' = 'closed';
   /** Grows with every (re)load; callbacks of an older life are ignored. */
   #life = 0;
+  /** Its rooms know what is durable or will be; also after it was closed in order. */
+  #isLoaded = false;
   #incarnation = 0;
   #ids: IdSource | null = null;
   #jitter: Random | null = null;
@@ -79,6 +93,8 @@ export class Host {
   /** A turn of this life. */
   #taken: () => void = () => {};
   #stalled = false;
+  /** Turns since one came as far as the inbox. */
+  #crowded = 0;
   #delivery!: Delivery;
   #own!: OwnRoom;
   #readingHalts = false;
@@ -103,12 +119,16 @@ export class Host {
   open(done: (error: Error | null) => void): void {
     assert(this.#phase === 'closed', `host ${this.#options.host} is already ${this.#phase}`);
     this.#phase = 'opening';
-    if (this.#options.halt === undefined) return this.#reload(done);
+    const opened = (error: Error | null): void => {
+      if (error !== null) this.#endQuestions();
+      done(error);
+    };
+    if (this.#options.halt === undefined) return this.#reload(opened);
     this.#readHalts((error) => {
       if (this.#phase !== 'opening') return;
-      if (error === null) return this.#reload(done);
+      if (error === null) return this.#reload(opened);
       this.#phase = 'closed';
-      done(error);
+      opened(error);
     });
   }
 
@@ -126,9 +146,7 @@ export class Host {
 
   /** Around this host a key was admitted, succeeded or revoked, or an authority is trusted: its ledger says so, once. */
   learnKey(fact: KeyFact): void {
-    if (this.#phase !== 'open' || this.#keyFacts.has(factKey(fact))) return;
-    this.#urgent.push({ kind: 'key', fact });
-    this.#scheduleTurn();
+    if (!this.#keyFacts.has(factKey(fact))) this.#note({ kind: 'key', fact });
   }
 
   /** The bus did not bring it. What is wrong with the message itself ends it now; whatever else it was, it is sent again. */
@@ -138,12 +156,44 @@ export class Host {
     this.#scheduleTurn();
   }
 
-  /** Answers once everything the answer depends on is durable. The room `host` answers about itself: see `contracts/host`. */
-  query(room: string, question: unknown, done: (answer: unknown) => void): void {
+  /**
+   * Answers once everything the answer depends on is durable. The room `host` answers about itself: see `contracts/host`.
+   * `failed`: there is no such room, it threw, or the host ended without knowing what is durable. One of the two is called, once.
+   */
+  query(room: string, asked: unknown, done: Question['done'], failed: Question['failed']): void {
+    const question = { room, asked, done, failed };
+    this.#questions.add(question);
+    if (this.#isLoaded) this.#answer(question);
+    else if (this.#phase === 'closed' || this.#phase === 'failed') this.#endQuestions();
+  }
+
+  #answer(question: Question): void {
+    const { room, asked, done, failed } = question;
     const slot = this.#slots.get(room);
-    assert(slot !== undefined || room === HOST, `host ${this.#options.host} has no room ${room}`);
-    const answer = slot === undefined ? this.#own.answer(question as own.HostQuestion) : slot.room.query(question);
-    this.#leave(this.#sequence, () => done(answer));
+    let answer: unknown;
+    try {
+      assert(slot !== undefined || room === HOST, `host ${this.#options.host} has no room ${room}`);
+      answer = slot === undefined ? this.#own.answer(asked as own.HostQuestion) : slot.room.query(asked);
+    } catch (error) {
+      this.#questions.delete(question);
+      return failed(error);
+    }
+    this.#leave(this.#sequence, () => this.#questions.delete(question) && done(answer));
+  }
+
+  #endQuestions(): void {
+    this.#isLoaded = false;
+    for (const question of this.#questions) {
+      this.#questions.delete(question);
+      question.failed(new Error(`host ${this.#options.host} is ${this.#phase}: open it again to ask ${question.room}`));
+    }
+  }
+
+  #note(input: Input): void {
+    this.#unwritten.add(input);
+    if (this.#phase !== 'open') return;
+    this.#urgent.push(input);
+    this.#scheduleTurn();
   }
 
   /** Names of the activities that run in this scope of the halt record; null = of all. */
@@ -160,6 +210,7 @@ export class Host {
   close(done: () => void): void {
     const was = this.#phase;
     this.#phase = 'closed';
+    if (!this.#isLoaded) this.#endQuestions();
     if (was === 'closed' || this.#life === 0) return done(); // nothing was opened yet
     this.#options.clock.wakeAt(null);
     this.#effects.cancelAll();
@@ -171,6 +222,7 @@ export class Host {
     const closed = this.#closed;
     this.#closed = null;
     this.#life += 1;
+    if (this.#durable < this.#sequence) this.#endQuestions();
     this.#intake.disown({ reason: 'unavailable', detail: `host ${this.#options.host} was closed` });
     closed?.();
   }
@@ -194,6 +246,8 @@ export class Host {
     const { clock } = this.#options;
     const until = clock.monotonic() + TURN_MS;
     let isMore = true;
+    this.#crowded += 1;
+    if (this.#crowded >= CROWDED_TURNS_MAX && this.#crowded % 2 === 0) this.#letControlIn();
     for (let handled = 0; handled < INPUTS_PER_TURN && (handled === 0 || clock.monotonic() < until); handled++) {
       const input = this.#nextInput(now, held);
       if (input === null) {
@@ -212,13 +266,19 @@ export class Host {
     this.#armWake();
   }
 
+  /** Rooms that keep themselves busy by timers, outcomes or each other must still hear that they are to stop. */
+  #letControlIn(): void {
+    const control = this.#intake.inbox.shift(() => true);
+    if (control !== undefined) this.#urgent.unshift(control);
+  }
+
   #nextInput(now: Millis, held: (room: string) => boolean): Input | null {
     if (this.#urgent.length > 0) return this.#urgent.shift()!;
     for (let key = this.#timers.due(now); key !== null; key = this.#timers.due(now)) {
       const timer: Input = { kind: 'timer', key };
-      if (this.#strikes.size === 0) return timer;
-      if ((this.#strikes.get(inputName(timer)) ?? 0) < STRIKES_MAX) return timer; // else it is among the dead letters
+      if (this.#strikes.isEmpty || !this.#strikes.isOut(inputName(timer))) return timer; // else it is among the dead letters
     }
+    this.#crowded = 0;
     return this.#intake.inbox.shift(held) ?? null;
   }
 
@@ -227,12 +287,13 @@ export class Host {
       case 'message':
         return this.#intake.handle(input, now, batch);
       case 'timer': {
-        const [room, key] = input.key.split('\u0000') as [string, string];
+        const [room, key] = splitTimer(input.key);
         if (room === HOST) {
           const ended = this.#peers.due(input.key, now, batch);
           return ended === null ? undefined : this.#own.ended(ended, now, batch);
         }
-        return this.#feed(room, { kind: 'timer', key }, null, now, batch);
+        this.#feed(room, { kind: 'timer', key }, null, now, batch);
+        return this.#strikes.isEmpty ? undefined : this.#strikes.wentWell(inputName(input), now);
       }
       case 'unsendable': {
         const ended = this.#peers.refused(input.id, input.refusal, batch);
@@ -241,6 +302,7 @@ export class Host {
       case 'clock':
         return batch.audit({ kind: 'clock.stepped', body: { by: input.by } }, this.#nextId(), null, now);
       case 'key': {
+        batch.after.push({ leave: () => this.#unwritten.delete(input) });
         const key = factKey(input.fact);
         if (this.#keyFacts.has(key)) return;
         this.#keyFacts.add(key);
@@ -248,6 +310,7 @@ export class Host {
         return batch.audit({ kind: 'membership', body: { ...input.fact } }, this.#nextId(), null, now);
       }
       case 'halt': {
+        batch.after.push({ leave: () => this.#unwritten.delete(input) });
         const { record } = input;
         return batch.audit({ kind: 'halt', body: { ...record } }, this.#nextId(), null, now);
       }
@@ -375,13 +438,11 @@ export class Host {
       observe: options.observe,
       witnessed: options.witnessed,
       handIn: (message) => {
-        this.#strikes.set(messageName(message.envelope), STRIKES_MAX - 1);
+        this.#strikes.lastChance(messageName(message.envelope), options.clock.now());
         this.#urgent.push(message);
       },
-      fire: (key, now) => {
-        this.#strikes.set(`timer ${key}`, STRIKES_MAX - 1);
-        this.#timers.arm(key.replace('/', '\u0000'), now);
-      },
+      readmit: (key, now) => this.#strikes.lastChance(`timer ${key}`, now),
+      fire: (key, now) => this.#timers.arm(key.replace('/', '\u0000'), now),
     });
     this.#intake = new Intake(
       options,
@@ -390,7 +451,7 @@ export class Host {
         letters: this.#letters,
         peers: this.#peers,
         own: this.#own,
-        struckOut: (envelope) => this.#strikes.size > 0 && (this.#strikes.get(messageName(envelope)) ?? 0) >= STRIKES_MAX,
+        struckOut: (envelope) => !this.#strikes.isEmpty && this.#strikes.isOut(messageName(envelope)),
         feed: (room, envelope, now, batch) => this.#feed(room, { kind: 'message', envelope }, envelope.id, now, batch),
         nextId: this.#nextId,
       },
@@ -406,6 +467,7 @@ export class Host {
   /** Drops all memory and rebuilds it from records under a new incarnation, as after a crash. */
   #reload(done: (error: Error | null) => void): void {
     this.#phase = 'opening';
+    this.#isLoaded = false;
     this.#life += 1;
     if (this.#life > 1) {
       const { host } = this.#options;
@@ -453,11 +515,14 @@ export class Host {
       this.#options.journal?.record({ room: room.name, input: { kind: 'load' }, at: now, causation: null, ids: [] }, 'full');
     }
     this.#phase = 'open';
+    this.#urgent = [...this.#unwritten];
     this.#options.onCommitted(records, true);
     for (const record of records) if (record.room === HOST) this.#loadOwn(record, now, batch);
     for (const pending of this.#peers.outbox.heads()) batch.after.push({ leave: () => this.#peers.transmit(pending) });
     for (const letter of this.#letters.asked()) this.#own.retry(letter, now, batch);
     this.#commit(batch);
+    this.#isLoaded = true;
+    for (const question of this.#questions) this.#answer(question);
     this.#scheduleTurn();
     this.#armWake();
   }
@@ -486,15 +551,14 @@ export class Host {
   #givenUp(flight: InFlight): Refusal | null {
     const { room, key } = flight.request;
     const name = inputName({ kind: 'outcome', flight, outcome: { status: 'unknown', detail: '' } });
-    if ((this.#strikes.get(name) ?? 0) < STRIKES_MAX) return null;
+    if (!this.#strikes.isOut(name)) return null;
     return { reason: 'corrupt', detail: `the outcome of ${room}/${key} made the room ${room} fail ${STRIKES_MAX} times` };
   }
 
   /** A room threw: keep the evidence, start over without this batch, and give the input up when it throws again. */
   #strike(input: Input, error: Error): void {
     const name = inputName(input);
-    const strikes = (this.#strikes.get(name) ?? 0) + 1;
-    this.#strikes.set(name, strikes);
+    const strikes = this.#strikes.add(name, this.#options.clock.now());
     this.#options.telemetry.measure('skein_host_room_failures_total', 1);
     if (strikes > STRIKES_MAX) return this.#fail(error); // even the refusal of an outcome makes the room fail
     this.#reload((failed) => {
@@ -516,7 +580,7 @@ export class Host {
       batch.put(HOST, HOST_RECORD_VERSION, 'outbox', outbox, null);
       this.#urgent = this.#urgent.filter((other) => other.kind !== 'message' || other.outbox !== outbox);
     } else if (input.kind === 'timer') {
-      const [room, key] = input.key.split('\u0000') as [string, string];
+      const [room, key] = splitTimer(input.key);
       const nothing = { type: '', source: '', audience: '', bytes: null, order: null, gated: false } as const;
       const dying = { key: `timer/${room}/${key}`, kind: 'timer', room, ...nothing } as const;
       this.#letters.add(dying, refusal, [], now, batch, this.#nextId);
@@ -528,6 +592,7 @@ export class Host {
     this.#options.clock.wakeAt(null);
     this.#effects.cancelAll();
     this.#life += 1;
+    this.#endQuestions();
     this.#options.onFailed(error);
   }
 
@@ -543,10 +608,9 @@ export class Host {
   }
 
   #hearHalt(record: HaltRecord): void {
-    if (!this.#halts.merge(record) || this.#phase !== 'open') return;
-    this.#effects.cancelHalted();
-    this.#urgent.push({ kind: 'halt', record });
-    this.#scheduleTurn();
+    if (!this.#halts.merge(record) || this.#life === 0) return;
+    if (this.#phase === 'open') this.#effects.cancelHalted();
+    this.#note({ kind: 'halt', record });
   }
 
   /** Somebody halted and this host did not hear it: until the record is here, its lease permits nothing. */

@@ -41,10 +41,12 @@ export interface Pending {
   history: readonly host.DeadTry[];
   /** Key of the timer that waits for its acknowledgement, once there is one. */
   timer: string | null;
+  /** The halt that kept its last try from leaving. */
+  withheld: Refusal | null;
 }
 
 /** What of it is not in its record. */
-type Soft = 'bytes' | 'redeliveries' | 'timer';
+type Soft = 'bytes' | 'redeliveries' | 'timer' | 'withheld';
 
 interface Peer {
   pending: number;
@@ -89,7 +91,17 @@ export class Outbox {
     const tries = history.length === 0 ? '[]' : canonicalJson(history, 1);
     const record = `{"envelope":${text},"gated":${gated},"history":${tries},"order":${canonicalJson(order)},"room":${canonicalJson(room)}}`;
     batch.putText(host.HOST_ROOM, HOST_RECORD_VERSION, TABLE, envelope.id, record);
-    const pending: Pending = { envelope, room, order, gated, history, bytes: text.length, redeliveries: 0, timer: null };
+    const pending: Pending = {
+      envelope,
+      room,
+      order,
+      gated,
+      history,
+      bytes: text.length,
+      redeliveries: 0,
+      timer: null,
+      withheld: null,
+    };
     return { pending, goes: this.#add(pending) };
   }
 
@@ -97,7 +109,14 @@ export class Outbox {
     if (table === TABLE) {
       const stored = value as unknown as Omit<Pending, Soft>;
       // What an earlier life had to wait for is durable, or this record would not be here.
-      this.#add({ ...stored, envelope: { ...stored.envelope, dependsOn: 0 }, bytes: chars, redeliveries: 0, timer: null });
+      this.#add({
+        ...stored,
+        envelope: { ...stored.envelope, dependsOn: 0 },
+        bytes: chars,
+        redeliveries: 0,
+        timer: null,
+        withheld: null,
+      });
     } else if (table === TRIES_TABLE) {
       const pending = this.#pending.get(key);
       if (pending !== undefined) Object.assign(pending, value as unknown as Pick<Pending, 'redeliveries' | 'history'>);
@@ -117,7 +136,9 @@ export class Outbox {
 
   /** The wait is over. null: send it again when the batch is durable. `isAway`: nothing went anywhere meanwhile, so it was no try. */
   due(pending: Pending, now: Millis, batch: Batch, isAway: boolean): Ended | null {
-    const { envelope } = pending;
+    const { envelope, withheld } = pending;
+    if (withheld !== null) remember(pending, withheld, now);
+    pending.withheld = null;
     const heard = pending.history.at(-1);
     const unheard =
       heard === undefined ? `${envelope.audience} acknowledged nothing` : `last heard ${heard.reason}: ${heard.detail}`;
@@ -127,7 +148,7 @@ export class Outbox {
     }
     if (isAway) return null;
     if (pending.redeliveries >= REDELIVERIES_MAX) {
-      const detail = `message ${envelope.id} was sent ${REDELIVERIES_MAX + 1} times: ${unheard}`;
+      const detail = `message ${envelope.id} was tried ${REDELIVERIES_MAX + 1} times: ${unheard}`;
       return this.#end(pending, { reason: heard?.reason ?? 'timed-out', detail }, batch);
     }
     pending.redeliveries += 1;
@@ -144,7 +165,7 @@ export class Outbox {
     if (audience.startsWith('host:') && audience !== from && !audience.startsWith(`${from}/`)) return null;
     if (refusal === null || refusal.reason === 'duplicate') return this.#end(pending, null, batch);
     if (!isRetryable(refusal.reason)) return this.#end(pending, refusal, batch);
-    pending.history = [...pending.history, { at: now, reason: refusal.reason, detail: refusal.detail }].slice(-16);
+    remember(pending, refusal, now);
     this.#keepTries(pending, batch);
     return null;
   }
@@ -234,6 +255,10 @@ export class Outbox {
     const value = { redeliveries, history } as unknown as Json;
     batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, TRIES_TABLE, envelope.id, value);
   }
+}
+
+function remember(pending: Pending, { reason, detail }: Refusal, at: Millis): void {
+  pending.history = [...pending.history, { at, reason, detail }].slice(-16);
 }
 
 function isOverfull({ pending, bytes }: Peer): boolean {

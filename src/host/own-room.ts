@@ -38,7 +38,8 @@ export interface Desk {
   readonly witnessed: HostOptions['witnessed'];
   /** The message goes to its room in this turn or a later one; when it fails there again, it is a dead letter at once. */
   handIn(message: Message): void;
-  /** The timer fires once more, on the same terms. */
+  /** The timer is handed to its room again when it is due, on the same terms. */
+  readmit(key: string, now: Millis): void;
   fire(key: string, now: Millis): void;
 }
 
@@ -82,6 +83,7 @@ export class OwnRoom {
     batch.audit({ kind: 'decision', body }, this.#desk.nextId(), host.messageIn(letter) ?? envelope.id, now);
     if (!drops) return this.retry(letter, now, batch);
     letters.remove(key, batch);
+    if (letter.kind === 'timer') this.#desk.readmit(timerIn(letter), now); // else what its room arms later would vanish unseen
     return null;
   }
 
@@ -163,7 +165,8 @@ export class OwnRoom {
     switch (letter.kind) {
       case 'timer':
         letters.remove(letter.key, batch);
-        this.#desk.fire(letter.key.slice('timer/'.length), now);
+        this.#desk.readmit(timerIn(letter), now);
+        this.#desk.fire(timerIn(letter), now);
         return null;
       case 'out':
         return delivery.redeliver(letter, now, batch, (message) => this.#desk.handIn(message));
@@ -178,4 +181,8 @@ export class OwnRoom {
       }
     }
   }
+}
+
+function timerIn({ key }: host.DeadLetter): string {
+  return key.slice('timer/'.length);
 }

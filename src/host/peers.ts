@@ -82,14 +82,15 @@ export class Peers {
     else this.#bring(envelope, known);
   }
 
-  /** Sends now what is durable and unacknowledged. While halted a risky message waits; its time runs on. */
+  /** Sends now what is durable and unacknowledged. While halted a risky message stays here; its time and its tries run on. */
   transmit(pending: Pending): void {
     const { envelope, gated } = pending;
     if (this.outbox.get(envelope.id) !== pending) return;
     pending.timer ??= SEND + envelope.id;
     this.#arm(pending.timer, this.#options.clock.now() + this.outbox.wait(pending));
     if (this.#options.bus.isAway === true) return;
-    if (!gated || this.#admission.haltRefusal([], false) === null) this.send(envelope);
+    pending.withheld = gated ? this.#admission.haltRefusal([], false) : null;
+    if (pending.withheld === null) this.send(envelope);
   }
 
   /** The message of a timer that fired. */

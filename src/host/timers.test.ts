@@ -31,3 +31,12 @@ it('forgets a disarmed timer', () => {
   expect(timers.due(10)).toBe(null);
   expect(timers.next()).toBe(null);
 });
+
+it('keeps nothing of deadlines that were moved, however far away they were', () => {
+  const timers = new Timers();
+  for (let n = 0; n < 10; n++) timers.arm(`near ${n}`, 10 - n);
+  for (let n = 0; n < 100_000; n++) timers.arm('idle', 86_400_000 + n);
+  expect(timers.kept).toBeLessThan(2000);
+  const fired = Array.from({ length: 12 }, () => timers.due(Infinity));
+  expect(fired).toEqual([...Array.from({ length: 10 }, (_, n) => `near ${9 - n}`), 'idle', null]);
+});

@@ -1,18 +1,31 @@
 /** Armed deadlines of one host: a binary heap with lazy deletion, first armed first fired among equals. */
 import { type Millis, PassingMap } from '../kernel/index.ts';
 
+const STALE_MAX = 1024; // beyond as many as are armed: a deadline a day ahead that moves with each message would fill the memory
+
 interface Entry {
   readonly at: Millis;
   readonly order: number;
   readonly key: string;
-  /** Fired, disarmed or moved; it lies in the heap until it is at its top. */
+  /** Fired, disarmed or moved; it lies in the heap until it is at its top, or there are too many. */
   stale: boolean;
+}
+
+/** A host arms each timer under the name of its room, a zero, and the room's own key. */
+export function splitTimer(timer: string): readonly [room: string, key: string] {
+  const zero = timer.indexOf('\u0000');
+  return [timer.slice(0, zero), timer.slice(zero + 1)];
 }
 
 export class Timers {
   readonly #armed = new PassingMap<string, Entry>();
-  readonly #heap: Entry[] = [];
+  #heap: Entry[] = [];
   #order = 0;
+
+  /** Entries in memory, stale ones among them. */
+  get kept(): number {
+    return this.#heap.length;
+  }
 
   arm(key: string, at: Millis | null): void {
     const present = this.#armed.get(key);
@@ -26,6 +39,7 @@ export class Timers {
     this.#armed.set(key, entry);
     this.#heap.push(entry);
     this.#up(this.#heap.length - 1);
+    if (this.#heap.length > 2 * this.#armed.size + STALE_MAX) this.#compact();
   }
 
   /** The earliest deadline, or null. */
@@ -42,6 +56,11 @@ export class Timers {
     this.#pop();
     this.#armed.delete(first.key);
     return first.key;
+  }
+
+  #compact(): void {
+    this.#heap = this.#heap.filter(({ stale }) => !stale);
+    for (let at = 1; at < this.#heap.length; at++) this.#up(at);
   }
 
   #dropStale(): void {

@@ -443,6 +443,18 @@ describe('a halt', () => {
     ]);
   });
 
+  it('is what the dead letter of a risky message names that it kept from leaving, and not the peer', () => {
+    const world = new SmallWorld();
+    const register = new SimHaltRegister({ timeline: timelineOf(world), random: world.random });
+    const a = world.host(A, { gate: new Told(), makeHalt: () => register.port(() => world.now) });
+    register.append({ scope: 'global', epoch: 1, state: 'HALTED', by: 'ada', reason: 'drill', at: 1 }, () => {});
+    world.pass(50);
+    a.tell(world.say(a, Go, { ...order, account: 'risky/1' }));
+    world.pass(200_000);
+    expect(world.sent).toEqual([]);
+    expect(a.letters()).toMatchObject([{ reason: 'halted', detail: expect.not.stringContaining('was sent') as string }]);
+  });
+
   it('merges to the same state in any order and any number of times, and KILLED stays', () => {
     const record = fc
       .record({

@@ -225,7 +225,12 @@ describe('a peer that takes nothing', () => {
     world.pass(20);
     expect(a.handled).toHaveLength(PEER_PENDING_MAX + 1);
     let answer: unknown = null;
-    a.host!.query('host', { kind: 'outbox' } satisfies own.HostQuestion, (one) => (answer = one));
+    a.host!.query(
+      'host',
+      { kind: 'outbox' } satisfies own.HostQuestion,
+      (one) => (answer = one),
+      () => expect.unreachable(),
+    );
     expect(answer).toMatchObject({ peers: [{ audience: address(B), pending: PEER_PENDING_MAX + 1 }] });
     const b = world.host(B);
     world.pass(30_000);
