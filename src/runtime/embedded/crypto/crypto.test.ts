@@ -42,6 +42,18 @@ describe('the two implementations', () => {
     );
   });
 
+  it('verify what lies in a Buffer, as it comes from a socket, and leave it as it is', () => {
+    for (const [name, each] of BOTH) {
+      for (let fill = 0; fill < 8; fill++) {
+        const { publicKey, secretKey } = each.keyPair(new Uint8Array(32).fill(fill));
+        const signature = each.sign(secretKey, publicKey);
+        const came = Buffer.concat([publicKey, signature]);
+        expect(each.verify(came.subarray(0, 32), publicKey, came.subarray(32)), name).toBe(true);
+        expect(hex(came)).toBe(hex(publicKey) + hex(signature));
+      }
+    }
+  });
+
   it('make the same boxes, which are those of NaCl, and open none with one bit turned', () => {
     const sodium = createRequire(import.meta.url)('sodium-native') as Record<string, (...args: Uint8Array[]) => unknown>;
     fc.assert(

@@ -98,7 +98,7 @@ const LOW_ORDER = [
 
 /** The coordinate is below 2^255 - 19, and the point is none of the eight of low order. Source: RFC 8032, 5.1.3; libsodium. */
 function isStrictPoint(bytes: Uint8Array): boolean {
-  const y = bytes.slice();
+  const y = new Uint8Array(bytes); // the slice of a Buffer is no copy
   y[31]! &= 0x7f; // the sign of x
   if (y[31] === 0x7f && y[0]! >= 0xed && y.subarray(1, 31).every((byte) => byte === 0xff)) return false;
   return !LOW_ORDER.some((low) => equalBytes(low, y));
