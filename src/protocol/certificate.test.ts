@@ -12,6 +12,7 @@ import {
   speaksFor,
 } from './certificate.ts';
 import type { ContractKind } from './contract.ts';
+import { keyText } from './keys.ts';
 import { revokeKey } from './membership.ts';
 
 const { crypto } = await openCrypto();
@@ -30,7 +31,7 @@ describe('a delegation certificate', () => {
         const delegation = { ...DELEGATION, kinds: some, from: T0 + later, until: T0 + later + life };
         const bytes = issueCertificate(delegation, key);
         expect(bytes.length).toBeLessThanOrEqual(CERTIFICATE_BYTES_MAX);
-        expect(openCertificate(bytes, realm.ring, T0)).toEqual({ ok: true, delegation });
+        expect(openCertificate(bytes, realm.ring, T0)).toEqual({ ok: true, delegation, key: keyText(key.id) });
       }),
       { numRuns: 40 },
     );

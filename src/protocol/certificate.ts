@@ -12,7 +12,7 @@
 import { assert, concat, fromUtf8, type Millis, utf8 } from '../kernel/index.ts';
 import type { Contract, ContractKind } from './contract.ts';
 import { type KeyRing, SKEW } from './key-ring.ts';
-import { isPrincipal, KEY_ID_BYTES, SIGNATURE_BYTES, type Signer } from './keys.ts';
+import { isPrincipal, KEY_ID_BYTES, keyText, SIGNATURE_BYTES, type Signer } from './keys.ts';
 import type { Refusal } from './refusal.ts';
 
 const HEAD_BYTES = 36;
@@ -59,7 +59,8 @@ export function issueCertificate(delegation: Delegation, key: Signer): Uint8Arra
 }
 
 export type OpenedCertificate =
-  | { readonly ok: true; readonly delegation: Delegation }
+  /** `key`: the id of the one that signed, as text. */
+  | { readonly ok: true; readonly delegation: Delegation; readonly key: string }
   | { readonly ok: false; readonly refusal: Refusal };
 
 /** Reads a certificate that came from outside: bounds, then the key and its signature at `now`, then the rest. Never throws. */
@@ -84,7 +85,7 @@ export function openCertificate(bytes: Uint8Array, ring: KeyRing, now: Millis): 
   if (!agent.startsWith('agent:') || !host.startsWith('host:')) return refuse('invalid', 'a certificate with other names');
   if (ring.memberOf(id) !== agent) return refuse('bad-signature', `the key of ${ring.memberOf(id)} does not speak for ${agent}`);
   const kinds = KINDS.filter((_, bit) => (bits & (1 << bit)) !== 0);
-  return { ok: true, delegation: { agent, host, kinds, from, until } };
+  return { ok: true, delegation: { agent, host, kinds, from, until }, key: keyText(id) };
 }
 
 /** Whether the host may say this for the agent now; null: it may. */

@@ -178,6 +178,11 @@ export class KeyRing {
     return this.#entries.get(keyText(id))?.member ?? null;
   }
 
+  /** By its id as text: one look, cheap enough for every message. */
+  isRevoked(id: string, at: Millis): boolean {
+    return at >= (this.#entries.get(id)?.revokedFrom ?? NEVER);
+  }
+
   /** Whether the key may begin something new at that time: active, give or take `SKEW`, because its holder's clock may be another. */
   isActive(id: Uint8Array, at: Millis): boolean {
     const entry = this.#entries.get(keyText(id));

@@ -3,8 +3,10 @@ import { expect, it } from 'vitest';
 import { A, B, hostName, makeRealm, T0 } from '../../test/protocol/realm.ts';
 import type { Id } from '../kernel/index.ts';
 import { openCrypto } from '../runtime/embedded/index.ts';
+import { issueCertificate } from './certificate.ts';
 import { defineContract } from './contract.ts';
 import { makeEnvelope } from './envelope.ts';
+import { revokeKey } from './membership.ts';
 import { Speakers } from './speakers.ts';
 
 const Stop = defineContract('test.intent.stop.v1', Type.Object({ why: Type.String() }), { signing: 'each' });
@@ -29,4 +31,36 @@ it("a message with its author's own signature is believed for its ttl and the sk
     'expired',
   ]);
   expect(heard(T0, { ...brought, audience: 'agent:test/y' })).toBe('bad-signature');
+});
+
+const AGENT = 'agent:test/ada';
+const Note = defineContract('test.event.note.v1', Type.Null());
+
+/** A third host, to which others show certificates of the agent, each under a key of its own. */
+async function listener() {
+  const realm = makeRealm((await openCrypto()).crypto);
+  const speakers = new Speakers({
+    ring: realm.ring,
+    host: hostName('cccccccccccc'),
+    contract: () => Note,
+    signer: () => realm.authority,
+  });
+  const note = makeEnvelope(Note, null, { id: 'a'.repeat(32) as Id, source: AGENT, time: T0, subject: '', audience: '' });
+  return {
+    ...realm,
+    shown: (host: string, fill: number, until: number) => {
+      const key = realm.member(AGENT, fill);
+      const certificate = issueCertificate({ agent: AGENT, host: hostName(host), kinds: ['event'], from: T0, until }, key);
+      expect(speakers.learn(certificate, hostName(host), T0)).toBe(null);
+      return key;
+    },
+    heard: (host: string, at: number) => speakers.hear(note, hostName(host), null, false, at)?.reason,
+  };
+}
+
+it('a certificate that was shown counts no longer than the key that signed it', async () => {
+  const { ring, authority, shown, heard } = await listener();
+  const key = shown(A, 1, T0 + 60_000);
+  expect(ring.apply(revokeKey({ member: AGENT, from: T0 + 5, about: key.id }, authority), T0)).toBe(null);
+  expect([heard(A, T0 + 4), heard(A, T0 + 5)]).toEqual([undefined, 'bad-signature']);
 });

@@ -24,9 +24,14 @@ export interface SpeakersOptions {
   readonly signer: (member: string, now: Millis) => Signer;
 }
 
+interface Shown {
+  readonly delegation: Delegation;
+  readonly key: string;
+}
+
 export class Speakers {
   readonly #options: SpeakersOptions;
-  readonly #delegations = new Map<string, Delegation>();
+  readonly #delegations = new Map<string, Shown>();
   readonly #signatures = new WeakMap<Envelope, Uint8Array>();
   #signs = false;
 
@@ -69,7 +74,7 @@ export class Speakers {
       return { reason: 'bad-signature', detail: `${host} showed a certificate of ${delegation.agent} for ${delegation.host}` };
     }
     this.#delegations.delete(delegation.agent);
-    this.#delegations.set(delegation.agent, delegation);
+    this.#delegations.set(delegation.agent, opened);
     if (this.#delegations.size > DELEGATIONS_MAX) this.#delegations.delete(this.#delegations.keys().next().value!);
     return null;
   }
@@ -124,12 +129,14 @@ export class Speakers {
     const { source, type } = envelope;
     if (!source.startsWith('agent:'))
       return { reason: 'bad-signature', detail: `${host} spoke for ${source.slice(0, 200)}, which is somebody else` };
-    const delegation = this.#delegations.get(source);
-    if (delegation === undefined)
+    const shown = this.#delegations.get(source);
+    if (shown === undefined)
       return { reason: 'bad-signature', detail: `${host} showed no certificate of ${source.slice(0, 200)}` };
+    if (this.#options.ring.isRevoked(shown.key, now))
+      return { reason: 'bad-signature', detail: `${host} spoke for ${source} by key ${shown.key}, which was revoked` };
     const kind = contract?.kind ?? KIND.exec(type)?.[1];
     if (kind === undefined) return { reason: 'invalid', detail: `"${type.slice(0, 100)}" is no name of a contract` };
-    return speaksFor(delegation, { agent: source, host, kind: kind as Contract['kind'] }, now);
+    return speaksFor(shown.delegation, { agent: source, host, kind: kind as Contract['kind'] }, now);
   }
 }
 
