@@ -64,3 +64,12 @@ it('a certificate that was shown counts no longer than the key that signed it', 
   expect(ring.apply(revokeKey({ member: AGENT, from: T0 + 5, about: key.id }, authority), T0)).toBe(null);
   expect([heard(A, T0 + 4), heard(A, T0 + 5)]).toEqual([undefined, 'bad-signature']);
 });
+
+it('an agent that moved is heard from both hosts, each for as long as its own last certificate says', async () => {
+  const { shown, heard } = await listener();
+  shown(A, 1, T0 + 1000);
+  shown(B, 2, T0 + 1000);
+  shown(B, 3, T0 + 60_000);
+  expect([heard(A, T0), heard(B, T0), heard('dddddddddddd', T0)]).toEqual([undefined, undefined, 'bad-signature']);
+  expect([heard(A, T0 + 3000), heard(B, T0 + 3000)]).toEqual(['expired', undefined]);
+});

@@ -31,7 +31,8 @@ interface Shown {
 
 export class Speakers {
   readonly #options: SpeakersOptions;
-  readonly #delegations = new Map<string, Shown>();
+  /** By agent, then host: what an agent said before it moved is still on its way. */
+  readonly #delegations = new Map<string, Map<string, Shown>>();
   readonly #signatures = new WeakMap<Envelope, Uint8Array>();
   #signs = false;
 
@@ -73,8 +74,10 @@ export class Speakers {
     if (delegation.host !== host) {
       return { reason: 'bad-signature', detail: `${host} showed a certificate of ${delegation.agent} for ${delegation.host}` };
     }
+    const hosts = this.#delegations.get(delegation.agent) ?? new Map<string, Shown>();
+    for (const [other, shown] of hosts) if (now >= shown.delegation.until + SKEW) hosts.delete(other);
     this.#delegations.delete(delegation.agent);
-    this.#delegations.set(delegation.agent, opened);
+    this.#delegations.set(delegation.agent, hosts.set(host, opened));
     if (this.#delegations.size > DELEGATIONS_MAX) this.#delegations.delete(this.#delegations.keys().next().value!);
     return null;
   }
@@ -129,7 +132,7 @@ export class Speakers {
     const { source, type } = envelope;
     if (!source.startsWith('agent:'))
       return { reason: 'bad-signature', detail: `${host} spoke for ${source.slice(0, 200)}, which is somebody else` };
-    const shown = this.#delegations.get(source);
+    const shown = this.#delegations.get(source)?.get(host);
     if (shown === undefined)
       return { reason: 'bad-signature', detail: `${host} showed no certificate of ${source.slice(0, 200)}` };
     if (this.#options.ring.isRevoked(shown.key, now))
