@@ -6,7 +6,7 @@ import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { allHosts, type HostPlan, openHost, type OpenHost } from '../../src/assembly/open-host.ts';
 import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../src/ports/index.ts';
-import { ContractRegistry, makeEnvelope } from '../../src/protocol/index.ts';
+import { ContractRegistry, makeEnvelope, revokeKey, SeedSigner, succeedKey } from '../../src/protocol/index.ts';
 import { HaltRegister, MachineBus, openKeys } from '../../src/runtime/embedded/index.ts';
 import { crypto, Give, newId, Note, REALM, Risk, Say, Stop } from './terms.ts';
 
@@ -115,6 +115,23 @@ describe('hosts of one home', () => {
     await other.say(Give, { from: 1, count: 20, to: c.address });
     await until(async () => ((await kept(c)) as number) >= 21);
     expect(await kept(c)).toBe(21);
+  });
+
+  it('revoke every key of a member: one that it hands over to meanwhile, and one that it gave up for a later day', async () => {
+    const [a, b] = [(await opens('a')).member!.members, (await opens('b')).member!.members];
+    const [first, next] = [
+      new SeedSigner(new Uint8Array(32).fill(1), crypto),
+      new SeedSigner(new Uint8Array(32).fill(2), crypto),
+    ];
+    const later = Date.now() + 86_400_000;
+    await b.admit(AGENT, first);
+    expect(await b.append(revokeKey({ member: AGENT, from: later, about: first.id }, first))).toBe(null);
+    await a.refresh();
+    const handed = b.append(succeedKey({ member: AGENT, from: 0, until: later, key: next }, first));
+    await a.revoke(AGENT);
+    expect(await handed).toBe(null);
+    await a.refresh();
+    expect([first, next].map(({ id }) => a.ring.keyAt(id, later - 1)?.state)).toEqual(['revoked', 'revoked']);
   });
 
   it('halt by rule when one of them brings a risky message that asked no gate', async () => {

@@ -81,10 +81,17 @@ export class Members {
   /** The operator takes a member out: whatever any of its keys signs or seals counts nowhere from now on. */
   async revoke(member: string): Promise<void> {
     const from = this.#options.now();
-    for (const { id, revokedFrom } of this.ring.list().filter((row) => row.member === member)) {
-      const record = { member, from, about: fromHex(id)! };
+    const written = new Set<string>();
+    await this.refresh();
+    // Looked for anew after each record: until its key is out, a member can hand over to another.
+    for (;;) {
+      const left = this.ring
+        .list()
+        .find((row) => row.member === member && !written.has(row.id) && !this.ring.isRevoked(row.id, from));
+      if (left === undefined) return;
+      written.add(left.id);
       // oxlint-disable-next-line no-await-in-loop -- a member has a key or two
-      if (revokedFrom === null) await this.append(revokeKey(record, this.#options.operator.key));
+      await this.append(revokeKey({ member, from, about: fromHex(left.id)! }, this.#options.operator.key));
     }
   }
 
