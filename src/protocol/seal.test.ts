@@ -7,6 +7,7 @@ import { encodeFrame, type FrameHeader, openFrame } from './frame.ts';
 import type { Signer } from './keys.ts';
 import { revokeKey } from './membership.ts';
 import { FrameDoor, type FrameSeal, sealInSession, sealSigned } from './seal.ts';
+import { Session } from './session.ts';
 
 const { crypto } = await openCrypto();
 const MINUTE = 60_000;
@@ -125,6 +126,20 @@ describe('a frame in a session', () => {
     realm.door.add(pairs[2]![1]);
     expect(enter(realm.door, send(sealInSession(pairs[0]![0], T0)!))).toBe('unavailable');
     expect([enter(realm.door, frames[1]!), enter(realm.door, frames[2]!)]).toEqual([null, null]);
+  });
+
+  it('has room for 4,096 hosts at a time, not for so many in all', () => {
+    const { a, b, door } = setUp();
+    const meets = (host: number, since: number): string | undefined => {
+      const id = new Uint8Array(Uint32Array.of(host, 0).buffer);
+      const keys = { sendKey: a.publicKey.slice(), receiveKey: b.publicKey.slice(), peerKeyId: a.id };
+      return door.add(new Session({ ...keys, id, peer: hostName(String(host)), peerContracts: id, version: 2, since }, crypto))
+        ?.reason;
+    };
+    for (let host = 0; host < 4096; host++) meets(host, T0);
+    for (let host = 1; host < 4096; host++) meets(host, T0 + 45 * MINUTE); // all but one are still there
+    const over = T0 + 61 * MINUTE;
+    expect([meets(4096, over - 1), meets(4096, over), meets(4097, over)]).toEqual(['overloaded', undefined, 'overloaded']);
   });
 
   it('is refused as soon as the key that its sender showed is revoked', () => {

@@ -66,15 +66,13 @@ export class FrameDoor {
 
   /** Frames of this session are let in from now on; the one before the last with the same peer is wiped. */
   add(session: Session): Refusal | null {
+    if (this.#byPeer.size >= PEERS_MAX && !this.#byPeer.has(session.peer)) this.#forgetGone(session.since);
     const known = this.#byPeer.get(session.peer) ?? [];
     if (known.length === 0 && this.#byPeer.size >= PEERS_MAX) {
       return { reason: 'overloaded', detail: `${PEERS_MAX} hosts have sessions here: ${session.peer} has to wait` };
     }
     known.push(session);
-    for (const old of known.splice(0, Math.max(0, known.length - SESSIONS_PER_PEER))) {
-      this.#sessions.delete(hex(old.id));
-      old.wipe();
-    }
+    for (const old of known.splice(0, Math.max(0, known.length - SESSIONS_PER_PEER))) this.#drop(old);
     this.#byPeer.set(session.peer, known);
     this.#sessions.set(hex(session.id), session);
     return null;
@@ -94,6 +92,20 @@ export class FrameDoor {
       case 'session':
         return this.#inSession(sender, claims, bytes, tag, now);
     }
+  }
+
+  /** A host that is still there has renewed its session. */
+  #forgetGone(now: Millis): void {
+    for (const [peer, sessions] of this.#byPeer) {
+      if (!sessions.every((session) => session.isOver(now))) continue;
+      for (const session of sessions) this.#drop(session);
+      this.#byPeer.delete(peer);
+    }
+  }
+
+  #drop(session: Session): void {
+    this.#sessions.delete(hex(session.id));
+    session.wipe();
   }
 
   #signed(sender: string, claims: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {

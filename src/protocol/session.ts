@@ -70,6 +70,11 @@ export class Session {
     return this.#sent >= SESSION_FRAMES_MAX * RENEWAL_SHARE || now >= this.since + SESSION_LIFE * RENEWAL_SHARE;
   }
 
+  /** Nothing is accepted under it any more. */
+  isOver(now: Millis): boolean {
+    return this.#wiped || now >= this.since + SESSION_LIFE + SESSION_GRACE;
+  }
+
   /** 32 bytes over a frame that is to be sent. Its bytes must hold session id and sequence number: the tag covers nothing else. */
   tag(bytes: Uint8Array): Uint8Array {
     assert(!this.#wiped, 'a session that was wiped seals nothing: its keys are zeros');
@@ -78,7 +83,7 @@ export class Session {
 
   /** Accepts a frame once. `sequence` as the bytes say it. Age and window first, because they cost nothing; marked only when the tag holds. */
   receive(sequence: number, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
-    if (this.#wiped || now >= this.since + SESSION_LIFE + SESSION_GRACE) {
+    if (this.isOver(now)) {
       return { reason: 'expired', detail: `the session with ${this.peer} is ${now - this.since} ms old: shake hands again` };
     }
     if (sequence > SESSION_FRAMES_MAX) return { reason: 'invalid', detail: `${this.peer} sent frame ${sequence} of a session` };
