@@ -127,7 +127,15 @@ function refuseFractions(value: unknown, type: string): void {
 /** Words for people: they may be corrected without anybody noticing on the wire. */
 const ANNOTATIONS = new Set(['title', 'description', '$comment', 'examples', 'default', 'deprecated', 'readOnly', 'writeOnly']);
 /** Under these, keys are names that the author chose, and under those, data. */
-const NAMED = new Set(['properties', 'patternProperties', '$defs', 'definitions', 'dependentSchemas']);
+const NAMED = new Set([
+  'properties',
+  'patternProperties',
+  '$defs',
+  'definitions',
+  'dependentSchemas',
+  'dependentRequired',
+  'dependencies',
+]);
 const DATA = new Set(['const', 'enum']);
 
 /** The schema as the hash sees it: without annotations, `required` as the set that it is. */

@@ -237,6 +237,22 @@ const CASES: readonly Case[] = [
     'yes',
     'patch',
   ],
+  [
+    'a property that is called like an annotation brings another along',
+    object({}, { dependentRequired: { title: ['a'] } }),
+    object({}, { dependentRequired: { title: ['a', 'b'] } }),
+    'no',
+    'yes',
+    'major',
+  ],
+  [
+    'the same in the older form',
+    object({}, { dependencies: { title: ['a'] } }),
+    object({}, { dependencies: { title: ['a', 'b'] } }),
+    'no',
+    'yes',
+    'major',
+  ],
   ['a property brings another along', object({}), object({}, { dependentRequired: { a: ['b'] } }), 'no', 'yes', 'major'],
   [
     'a dependency that required fulfils',
