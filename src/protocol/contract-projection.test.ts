@@ -11,6 +11,12 @@ const order = defineContract(
   Type.Object({ id: Type.String(), lines: Type.Array(Line), extra: Type.Optional(Type.Unsafe({ type: 'object' })) }, closed),
 );
 
+/** A tree of conditions, and a leaf at the end of so many levels of it. */
+const condition = {
+  anyOf: ['all', 'any', 'not'].map((op) => ({ type: 'object', properties: { op: { const: op }, of: { $ref: '#' } }, ...closed })),
+};
+const nested = (levels: number, leaf: object): object => (levels === 1 ? leaf : { op: 'not', of: nested(levels - 1, leaf) });
+
 describe('projection at the consumer', () => {
   it('leaves a message that fits as it is, and does not copy it', () => {
     const message = { id: '1', lines: [{ sku: 'a' }] };
@@ -79,6 +85,16 @@ describe('projection at the consumer', () => {
     let deep: object = {};
     for (let i = 0; i < 10_000; i++) deep = { next: deep };
     expect(new Projector(bundle(schema)).project(deep).value).toBe(deep);
+  });
+
+  it('does not look at a leaf once for every way through the unions above it', () => {
+    let looks = 0;
+    const leaf = new Proxy({ op: 'all', more: 1 }, { ownKeys: (target) => ((looks += 1), Reflect.ownKeys(target)) });
+    expect(new Projector(bundle(condition)).project(nested(9, leaf))).toEqual({
+      value: nested(9, { op: 'all' }),
+      dropped: [`${'/of'.repeat(8)}/more`],
+    });
+    expect(looks).toBeLessThan(200);
   });
 
   it('reports at most 16 paths of one message', () => {

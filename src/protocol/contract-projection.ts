@@ -43,9 +43,19 @@ export function projectorOf(schema: object): Projector {
   return known;
 }
 
+/** What a union made of the value at one place. */
+interface Choice {
+  readonly parts: readonly JsonSchema[];
+  readonly path: string;
+  readonly kept: unknown;
+  readonly dropped: readonly string[];
+}
+
 export class Projector {
   readonly #bundle: Bundle;
   readonly #checks = new Map<JsonSchema, Checker>();
+  /** By value, for one message. Each part of a union comes to the same unions below it: asked anew, time would multiply by level. */
+  readonly #chosen = new Map<unknown, readonly Choice[]>();
   #dropped: string[] = [];
 
   constructor(of: Bundle) {
@@ -54,7 +64,11 @@ export class Projector {
 
   project(value: unknown): { readonly value: unknown; readonly dropped: readonly string[] } {
     this.#dropped = [];
-    return { value: this.#walk(this.#bundle.root, value, '', 0), dropped: this.#dropped };
+    try {
+      return { value: this.#walk(this.#bundle.root, value, '', 0), dropped: this.#dropped };
+    } finally {
+      this.#chosen.clear();
+    }
   }
 
   #walk(schema: JsonSchema, value: unknown, path: string, depth: number): unknown {
@@ -109,6 +123,16 @@ export class Projector {
   #best(parts: readonly JsonSchema[], value: unknown, path: string, depth: number): unknown {
     if (parts.some((part) => this.#accepts(part, value))) return value;
     const before = this.#dropped;
+    let choice = this.#chosen.get(value)?.find((each) => each.parts === parts && each.path === path);
+    if (choice === undefined) {
+      choice = this.#choose(parts, value, path, depth);
+      this.#chosen.set(value, [...(this.#chosen.get(value) ?? []), choice]);
+    }
+    this.#dropped = [...before, ...choice.dropped].slice(0, DROPPED_MAX);
+    return choice.kept;
+  }
+
+  #choose(parts: readonly JsonSchema[], value: unknown, path: string, depth: number): Choice {
     let best: { readonly kept: unknown; readonly dropped: string[]; readonly size: number } | null = null;
     for (const part of parts) {
       this.#dropped = [];
@@ -116,8 +140,7 @@ export class Projector {
       const size = JSON.stringify(kept).length;
       if (this.#accepts(part, kept) && (best === null || size > best.size)) best = { kept, dropped: this.#dropped, size };
     }
-    this.#dropped = [...before, ...(best?.dropped ?? [])].slice(0, DROPPED_MAX);
-    return best === null ? value : best.kept;
+    return { parts, path, kept: best?.kept ?? value, dropped: best?.dropped ?? [] };
   }
 
   #accepts(part: JsonSchema, value: unknown): boolean {
