@@ -97,6 +97,12 @@ describe('projection at the consumer', () => {
     expect(looks).toBeLessThan(200);
   });
 
+  it('goes as deep as a message may be: references and unions are no levels of it', () => {
+    const { value } = new Projector(bundle(condition)).project(nested(63, { op: 'all', more: 1 }));
+    expect(value).toEqual(nested(63, { op: 'all' }));
+    expect(new Projector(bundle({ $ref: '#' })).project(value).value, 'a circle ends').toBe(value);
+  });
+
   it('reports at most 16 paths of one message', () => {
     const message = { id: '1', lines: [], ...Object.fromEntries(Array.from({ length: 100 }, (_, i) => [`x${i}`, i])) };
     const seen = projectMessage(order, message);

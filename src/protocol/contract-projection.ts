@@ -74,9 +74,10 @@ export class Projector {
   #walk(schema: JsonSchema, value: unknown, path: string, depth: number): unknown {
     if (typeof schema === 'boolean' || value === null || typeof value !== 'object' || depth > DEPTH_MAX) return value;
     let out: unknown = value;
-    if (typeof schema.$ref === 'string') {
+    // Only in what is malformed do references go round without a step into the value.
+    if (typeof schema.$ref === 'string' && this.#bundle.malformed === null) {
       const target = this.#bundle.defs[schema.$ref.slice('#/$defs/'.length)];
-      if (target !== undefined) out = this.#walk(target, out, path, depth + 1);
+      if (target !== undefined) out = this.#walk(target, out, path, depth);
     }
     if (Array.isArray(schema.allOf)) for (const part of schema.allOf as JsonSchema[]) out = this.#walk(part, out, path, depth);
     for (const keyword of ['anyOf', 'oneOf']) {
@@ -136,7 +137,7 @@ export class Projector {
     let best: { readonly kept: unknown; readonly dropped: string[]; readonly size: number } | null = null;
     for (const part of parts) {
       this.#dropped = [];
-      const kept = this.#walk(part, value, path, depth + 1);
+      const kept = this.#walk(part, value, path, depth);
       const size = JSON.stringify(kept).length;
       if (this.#accepts(part, kept) && (best === null || size > best.size)) best = { kept, dropped: this.#dropped, size };
     }
