@@ -94,6 +94,15 @@ export function assertCanonical(value: unknown, depth = 0): void {
   }
 }
 
+/** One text for equal values that may hold fractions: to compare by, never to sign. */
+export function sortedJson(value: unknown): string {
+  return JSON.stringify(value, (_, each: unknown) =>
+    typeof each === 'object' && each !== null && !Array.isArray(each)
+      ? Object.fromEntries(Object.entries(each).toSorted(([a], [b]) => (a < b ? -1 : 1)))
+      : each,
+  );
+}
+
 /** Equal as JSON: the order of properties does not matter, 1 and 1.0 are one number. */
 export function equalJson(a: unknown, b: unknown): boolean {
   if (a === b) return true;

@@ -16,7 +16,7 @@ export {
 } from './bytes.ts';
 export { sha256, sha256Hex } from './hash.ts';
 export { naturalExp, naturalLog } from './math.ts';
-export { assertCanonical, canonicalJson, equalJson, type Json, sortedKeys } from './canonical.ts';
+export { assertCanonical, canonicalJson, equalJson, sortedJson, type Json, sortedKeys } from './canonical.ts';
 export { type Random, seededRandom } from './random.ts';
 export { type Id, type IdSource, idSource, isId } from './id.ts';
 export { Lanes, type Priority } from './lanes.ts';

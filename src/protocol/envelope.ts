@@ -2,7 +2,7 @@
  * The message as hosts and rooms see it: a CloudEvent 1.0.2 with the attributes a fleet needs.
  * Frozen and decoded; bytes, signatures and frames belong to the codec. Source: DESIGN of the fleet, seed 3 (2.4).
  */
-import { type Id, type Millis, type Priority, sha256Hex } from '../kernel/index.ts';
+import { type Id, type Millis, type Priority, sha256Hex, sortedJson } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
 import { foreignOf } from './foreign-event.ts';
 
@@ -109,7 +109,8 @@ export function deedOf({ idempotency }: Pick<Contract, 'idempotency'>, envelope:
   const { id, type, source, audience, idempotencyKey, data, routing, correlation } = envelope;
   const by = routing === 'pipeline' && correlation !== id ? correlation : source;
   const field = idempotency === 'id' || hasKey(envelope) ? undefined : (data as Record<string, unknown>)[idempotency];
-  const deed = JSON.stringify([type, by, audience, field ?? idempotencyKey]);
+  const named = [type, by, audience, field ?? idempotencyKey];
+  const deed = typeof field === 'object' ? sortedJson(named) : JSON.stringify(named);
   return deed.length <= DEED_CHARS_MAX ? deed : `["${sha256Hex(deed)}"]`;
 }
 

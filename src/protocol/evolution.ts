@@ -3,6 +3,7 @@
  * accepts and the other refuses, and "unsure" refuses: it never guesses. Two readings. `strict`: the sets of documents. `live`:
  * closed at the producer, projected at the consumer, as hosts of two versions talk; from it the version bump is derived.
  */
+import { sortedJson } from '../kernel/index.ts';
 import { type ContractTerms, meaningOf } from './contract.ts';
 import { isProjectable, opened, Projector } from './contract-projection.ts';
 import { Effort, type Part, Undecided } from './evolution/clauses.ts';
@@ -247,7 +248,5 @@ function withTerms(live: Reading, terms: readonly TermChange[]): Reading {
 
 /** Equal for equal schemas; foreign ones may hold fractions, which canonical JSON refuses. */
 function plainText(schema: unknown): string {
-  return JSON.stringify(schema ?? true, (_, value: unknown) =>
-    isSchemaObject(value) ? Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1))) : value,
-  );
+  return sortedJson(schema ?? true);
 }
