@@ -88,6 +88,14 @@ describe('skein contracts', () => {
     });
   });
 
+  test('what it wrote itself and is no contract is not compared: as a schema it would allow anything, and so never break', async () => {
+    for (const args of [['asyncapi'], ['list'], ['show', 'no.such.thing']]) {
+      const kept = file('kept.json', (await json(args)).document);
+      const { code, err } = await skein(['contracts', 'check', kept, kept], plain).done;
+      expect([code, err]).toEqual([4, expect.stringContaining('is neither a contract nor a JSON Schema')]);
+    }
+  });
+
   test('prints one AsyncAPI document, also on a terminal', async () => {
     const { code, out } = await skein(['contracts', 'asyncapi'], plain).done;
     expect([code, JSON.parse(out)]).toMatchObject([0, { asyncapi: '3.1.0', channels: { 'mesh.intent.freeze.v1': {} } }]);

@@ -133,9 +133,13 @@ async function side(registry: ContractRegistry, word: string, surface: Surface):
   } catch (error) {
     return missing(`${word} cannot be read: ${(error as Error).message}`);
   }
-  const document = read as { schema?: unknown; jsonSchema?: unknown } | null;
-  if (document?.schema !== 'skein.contract.v1') return { ok: true, value: { name: word, schema: read } };
-  return { ok: true, value: { name: word, schema: document.jsonSchema, terms: document as Partial<ContractTerms> } };
+  const document = read as { schema?: unknown; jsonSchema?: unknown; asyncapi?: unknown } | null;
+  if (document?.schema === 'skein.contract.v1' && document.jsonSchema !== undefined)
+    return { ok: true, value: { name: word, schema: document.jsonSchema, terms: document as Partial<ContractTerms> } };
+  // Read as schemas these allow everything, so that any two of them would agree.
+  if (document === null || document.schema !== undefined || document.asyncapi !== undefined)
+    return missing(`${word} is neither a contract nor a JSON Schema`);
+  return { ok: true, value: { name: word, schema: read } };
 }
 
 // ---- text -----------------------------------------------------------------------------------------------------------
