@@ -408,6 +408,7 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
     return 'its audience begins with more than its source has';
   const rest = from.next(u16(bytes, start + 30));
   const audience = shared === 0 ? rest : source.substring(0, shared) + rest;
+  if (audience.length > NAME_UNITS_MAX) return `its audience is longer than ${NAME_UNITS_MAX} characters`;
   let at = start + ID_AT + ids;
   const counted = (bit: number): number => ((more & bit) === 0 ? 0 : u48(bytes, (at += 6) - 6));
   const named = (isThere: boolean): string => (isThere ? from.next(u16(bytes, (at += 2) - 2)) : '');

@@ -116,6 +116,14 @@ describe('a message whose lengths lie, under a right tag', () => {
     expect(refusal(numbers[0]!.data()).detail).toMatch('its parts are longer than the whole');
   });
 
+  it('has no audience of more than 1,024 characters, with what it takes from its source', () => {
+    const frame = frameOf({ ...orderNumber(1), audience: 'x'.repeat(1024) });
+    const head = (): Result<Envelope> => value(openFrame(frame, TABLE, () => null)).messages[0]!.head();
+    expect(head().ok).toBe(true);
+    frame[start + 32] = 1;
+    expect(refusal(head()).detail).toMatch('its audience is longer than 1024');
+  });
+
   it('ends where the frame ends, and fills it', () => {
     const detail = (length: (real: number) => number): string =>
       refusal(bent((view) => view.setUint32(start, length(view.getUint32(start))))).detail;
