@@ -188,7 +188,16 @@ export {
   type Sighting,
   SIGHTINGS_MAX,
 } from './witness.ts';
-export { isRecord, Meeting, type MeetingSelf, type MeetingStep, type Met, RECORD_BYTES_MAX, refusalRecord } from './meeting.ts';
+export {
+  isRecord,
+  Meeting,
+  type MeetingSelf,
+  type MeetingStep,
+  type Met,
+  RECORD_BYTES_MAX,
+  refusalRecord,
+  toldRefusal,
+} from './meeting.ts';
 export { Speakers, type SpeakersOptions } from './speakers.ts';
 export {
   authorityProblem,

@@ -99,7 +99,7 @@ export class Meeting {
     const kind = KINDS[bytes[4]! - 1];
     const content = bytes.subarray(RECORD_HEAD_BYTES);
     if (kind === undefined || (bytes[5]! | bytes[6]! | bytes[7]!) !== 0) return no('invalid', 'no record of a meeting');
-    if (kind === 'refusal') return { ok: false, refusal: toldRefusal(content) };
+    if (kind === 'refusal') return { ok: false, refusal: toldRefusal(bytes) };
     if (kind === 'contracts') {
       if (this.#theirs !== null) return no('invalid', 'a second list of contracts');
       this.#theirs = content.slice();
@@ -167,8 +167,9 @@ function readIdentities(value: Json): readonly ContractIdentity[] | null {
   return fits ? (value as never) : null;
 }
 
-function toldRefusal(content: Uint8Array): Refusal {
-  const read = parseForeignJson(content);
+/** What a `refusalRecord` says, which may come at any time of a connection. */
+export function toldRefusal(bytes: Uint8Array): Refusal {
+  const read = parseForeignJson(bytes.subarray(RECORD_HEAD_BYTES));
   const { reason, detail } = (read.ok && typeof read.value === 'object' && read.value !== null ? read.value : {}) as Record<
     string,
     Json

@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { duplexPair } from 'node:stream';
 import { setTimeout as after } from 'node:timers/promises';
 import { Type } from 'typebox';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -17,6 +18,7 @@ import {
   type Refusal,
 } from '../../src/protocol/index.ts';
 import { type SocketBusOptions, SocketHub, type SocketIdentity, SocketSpoke } from '../../src/runtime/embedded/index.ts';
+import { SocketTrust } from '../../src/runtime/embedded/socket-trust.ts';
 import { AGENT, CHILD, HUB, type Member, member, nameOf, newId, OTHER, say, SayMore, Stop, STRANGER } from './terms.ts';
 
 const POLL_MS = 2;
@@ -119,6 +121,21 @@ describe('the hub of a socket bus', () => {
     expect(projected).toEqual(['test.event.say.v1 /loud']);
     expect([whole, verdicts]).toEqual([{ n: 5, text: 'x', loud: true }, [null, null]]);
     expect(hub.verify(heard[0]!, false)).toMatchObject({ reason: 'bad-signature' }); // handed in from elsewhere
+  });
+
+  it('is understood when it says why it cuts one that it has met', async () => {
+    const [here, there] = duplexPair().map((end) => Object.assign(end, { bytesRead: 0 }));
+    const options = { path, now: Date.now, onUndelivered() {} };
+    const on = { onMet() {}, onRenewed() {}, onFrame() {} };
+    new SocketTrust({ ...options, identity: member(HUB).identity }, false).link(here!, null, {
+      ...on,
+      onMet: (link) => link.cut({ reason: 'overloaded', detail: 'no place' }),
+    });
+    const why = await new Promise((resolve) => {
+      const onBroken = (...said: unknown[]): void => resolve(said);
+      new SocketTrust({ ...options, identity: member(CHILD).identity, onBroken }, true).link(there!, nameOf(HUB), on).begin();
+    });
+    expect(why).toEqual([{ reason: 'overloaded', detail: 'the other host says: no place' }, nameOf(HUB), true]);
   });
 
   it('refuses what a host says for another one, tells it so, and cuts it when it goes on', async () => {

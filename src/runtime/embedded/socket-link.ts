@@ -23,6 +23,7 @@ import {
   sealInSession,
   sealSigned,
   type Signer,
+  toldRefusal,
   type WireTable,
 } from '../../protocol/index.ts';
 import { type FrameLine, type Line, readUnits } from './socket-frames.ts';
@@ -189,6 +190,7 @@ export class SocketLink implements FrameLine {
   #hear(bytes: Uint8Array): void {
     const { now, peer } = this.#options;
     const time = now();
+    if (bytes[4] === REFUSAL) return this.cut(toldRefusal(bytes), true);
     if (bytes[4] === HELLO) this.#meeting = null; // the one before was given up
     if (this.#meeting === null) {
       if (peer !== null) return this.cut({ reason: 'invalid', detail: `${peer} answered what was not asked` });
@@ -200,7 +202,7 @@ export class SocketLink implements FrameLine {
       this.#meeting = Meeting.answer(this.#self, randomBytes(32), time);
     }
     const step = this.#meeting.hear(bytes, time);
-    if (!step.ok) return this.cut(step.refusal, bytes[4] === REFUSAL);
+    if (!step.ok) return this.cut(step.refusal);
     const { send, met } = step.value;
     if (met !== null) {
       this.#meeting = null;
