@@ -298,7 +298,8 @@ export class Partition {
       if (!this.#failed) {
         this.#database.exec('BEGIN IMMEDIATE');
         const { changes } = this.#statements.release.run(realm, host, instance);
-        if (changes === 1 && this.#range.size > 0) this.#sign(this.#range.size, this.#range.root());
+        // What the witness has seen is signed already, by both.
+        if (changes === 1 && this.#range.size > this.#witnessed.size) this.#sign(this.#range.size, this.#range.root());
         this.#database.exec('COMMIT');
         if (changes === 1) this.showWitness();
         this.fold();

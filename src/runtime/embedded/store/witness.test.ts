@@ -1,0 +1,41 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import type { Id } from '../../../kernel/index.ts';
+import { ownIdentity } from '../process-identity.ts';
+import { verifyLedger } from './ledger-check.ts';
+import { ledgerWriter, Packet } from './packing.ts';
+import { Partition } from './partition.ts';
+
+const OWNER = { realm: 'test', host: '0123456789ab' };
+let directory = '';
+let path = '';
+let witness = '';
+let partition: Partition;
+
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), 'skein-witnessed-'));
+  [path, witness] = [join(directory, 'store.db'), join(directory, 'witness', 'seen.db')];
+  const opening = { owner: ownIdentity(), instance: 'one', journal: null, erases: false };
+  partition = new Partition({ ...OWNER, ...opening, path, witness: { path: witness, name: 'run/1' } });
+});
+afterEach(() => rmSync(directory, { recursive: true }));
+
+/** One entry more, and ten seconds pass. */
+function goOn(): void {
+  const sequence = partition.ledgerLength + 1;
+  const packet = new Packet({ writer: ledgerWriter(OWNER, 1), length: sequence - 1 }, null);
+  const entry = { kind: 'cost', id: 'a'.repeat(32) as Id, causation: null, time: 1, body: '{}' } as const;
+  packet.add({ sequence, writes: [], entries: [entry] });
+  partition.commit(packet.take(), packet.length, sequence, sequence);
+  partition.showWitness();
+}
+
+it('is missed also by a ledger to which nothing was added between its last look and the end', () => {
+  goOn();
+  partition.close();
+  expect(verifyLedger(path, { witness })).toMatchObject({ sound: true, signed: 1 });
+  rmSync(join(directory, 'witness'), { recursive: true });
+  expect(verifyLedger(path, { witness }).findings).toMatchObject([{ problem: 'dropped' }]);
+});
