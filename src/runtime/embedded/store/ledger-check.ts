@@ -25,7 +25,7 @@ import { CHECKPOINT_EVERY, ledgerOrigin } from './partition.ts';
 import { withSnapshot } from './reading.ts';
 import { type StoredEntry, storedEntries } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
-import { readWitness, WITNESS_NAME } from './witness.ts';
+import { readWitness, WITNESS_NAME, type WitnessReading } from './witness.ts';
 
 export interface LedgerFinding {
   /** Where in the log; entries before it are sound. */
@@ -77,6 +77,8 @@ type Find = (index: number, problem: LedgerFinding['problem'], detail: string) =
 
 /** Throws `StoreError` when the file cannot be read at all. */
 export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerVerdict {
+  // First: beside a host that is at work, a witness that is asked later has seen more than the snapshot holds.
+  const seen = options.witness === undefined ? null : readWitness(options.witness);
   return withSnapshot(path, (database) => {
     const findings: LedgerFinding[] = [];
     const find: Find = (index, problem, detail) => {
@@ -85,7 +87,7 @@ export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerV
     const owner = database.prepare('SELECT * FROM host').get() as unknown as
       | (HostRow & { ledger_chain?: Uint8Array })
       | undefined;
-    const notes = new Notes(database, path, owner, options, find);
+    const notes = new Notes(database, path, owner, { ...options, seen }, find);
     const order = new Order(find);
     const tree = new Tree(find);
     const erasures = new Erasures();
@@ -202,8 +204,14 @@ class Notes {
   signed = 0;
   witnessed: LedgerVerdict['witnessed'] = null;
 
-  constructor(database: DatabaseSync, path: string, owner: HostRow | undefined, options: VerifyOptions, find: Find) {
-    const { keys, against, witness, name } = options;
+  constructor(
+    database: DatabaseSync,
+    path: string,
+    owner: HostRow | undefined,
+    options: VerifyOptions & { readonly seen: WitnessReading | null },
+    find: Find,
+  ) {
+    const { keys, against, witness, name, seen } = options;
     this.#find = find;
     this.#layout = layoutOf(database, path);
     this.#origin = owner === undefined ? null : ledgerOrigin(owner.realm, owner.host);
@@ -214,7 +222,7 @@ class Notes {
         this.#take(note, `the checkpoint at ${size}`, size);
     }
     if (against !== undefined) this.#compare(splitNotes(against));
-    if (witness !== undefined) this.#askWitness(witness, name);
+    if (witness !== undefined) this.#askWitness(witness, seen, name);
     this.#due.sort((a, b) => a.size - b.size);
   }
 
@@ -226,8 +234,7 @@ class Notes {
   }
 
   /** What this log was when it was countersigned last, and what the witness refused to countersign. */
-  #askWitness(path: string, name: string | undefined): void {
-    const reading = readWitness(path);
+  #askWitness(path: string, reading: WitnessReading | null, name: string | undefined): void {
     const known = reading?.logs.find(({ origin }) => origin === this.#origin);
     const there = reading?.logs.filter((log) => log.name === name) ?? [];
     if (there.length > 0 && there.every(({ origin }) => origin !== this.#origin))
@@ -241,6 +248,7 @@ class Notes {
       if (seen === undefined) this.#find(0, 'checkpoint', 'what the witness keeps of this log is not what it countersigned');
       else this.witnessed = { by: seen.name, size: opened.checkpoint.size, at: seen.at };
     } else if (this.#countersigned) {
+      if (readWitness(path)?.logs.some(({ origin }) => origin === this.#origin) === true) return; // its first look was just now
       this.#find(0, 'dropped', `it was countersigned, and ${path} knows nothing of it: restore that file`);
     }
   }

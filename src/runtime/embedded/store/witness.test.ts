@@ -1,12 +1,14 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { DatabaseSync } from 'node:sqlite';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { Id } from '../../../kernel/index.ts';
 import { ownIdentity } from '../process-identity.ts';
 import { verifyLedger } from './ledger-check.ts';
 import { ledgerWriter, Packet } from './packing.ts';
 import { Partition } from './partition.ts';
+import { WitnessFile } from './witness.ts';
 
 const OWNER = { realm: 'test', host: '0123456789ab' };
 let directory = '';
@@ -38,4 +40,29 @@ it('is missed also by a ledger to which nothing was added between its last look 
   expect(verifyLedger(path, { witness })).toMatchObject({ sound: true, signed: 1 });
   rmSync(join(directory, 'witness'), { recursive: true });
   expect(verifyLedger(path, { witness }).findings).toMatchObject([{ problem: 'dropped' }]);
+});
+
+it.each([
+  ['FROM checkpoint', 1],
+  ['FROM fleet', 1],
+  ['FROM log ORDER', 0],
+])('looks while a ledger is verified, and nothing is called cut for it: at %s, after %i looks', (when, looks) => {
+  new WitnessFile(witness).close();
+  if (looks > 0) goOn();
+  // oxlint-disable-next-line typescript/unbound-method -- called with its database
+  const { prepare } = DatabaseSync.prototype;
+  const reads = vi.spyOn(DatabaseSync.prototype, 'prepare').mockImplementation(function (this: DatabaseSync, sql) {
+    if (sql.includes(when)) {
+      reads.mockRestore();
+      goOn();
+    }
+    return prepare.call(this, sql);
+  });
+  try {
+    expect(verifyLedger(path, { witness }).findings).toEqual([]);
+    expect(partition.ledgerLength).toBe(looks + 1);
+  } finally {
+    reads.mockRestore();
+    partition.close();
+  }
 });
