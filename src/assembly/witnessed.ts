@@ -49,6 +49,9 @@ export function verifyFleet(places: Places, runs: readonly string[], against: st
   }
   const { stores, gone } = storesOf(places, runs);
   findings.push(...gone.map((name) => `the ledger of ${name} ${GONE}`));
+  // Nobody signs the names, and one name leads to one file.
+  for (const { name, origin } of reading?.logs ?? [])
+    if (known.get(name) !== origin) findings.push(`the witness knows two ledgers as ${name}: one of them ${GONE}`);
   const ledgers = [...stores].map(([name, store]) => {
     const own = kept.get(known.get(name) ?? '');
     return judged(places, name, store, own === undefined ? {} : { against: own });

@@ -321,6 +321,15 @@ describe('all runs at once', () => {
     renameSync(away, join(top, '.skein/runs/1'));
   });
 
+  it('miss a run also where the witness was made to call it by the name of another', async () => {
+    const away = join(top, '..', 'away');
+    renameSync(join(top, '.skein/runs/1'), away);
+    const renamed = `UPDATE log SET name = 'run/2' WHERE name = 'run/1'`;
+    const found = await withChanged(renamed, () => fleet.verifyAll(null), join(top, '.skein/witness/seen.db'));
+    renameSync(away, join(top, '.skein/runs/1'));
+    expect(value(found)).toMatchObject({ sound: false, findings: [expect.stringContaining('was countersigned and is gone')] });
+  });
+
   it('are compared with a text that was kept, and a run that began later is newer, not changed', async () => {
     const kept = value(await fleet.verifyAll(null)).checkpoint!;
     const { run } = value(await fleet.fork('1', entries - 1));
