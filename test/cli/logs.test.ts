@@ -72,6 +72,12 @@ describe('skein verify', () => {
     expect((await skein(['verify', '12', '--checkpoint'], { tty: 'none', world: bad }).done).code).toBe(1);
   });
 
+  test('does not call all ledgers sound by keys that it never read', async () => {
+    const value = { sound: true, root: null, ledgers: [], findings: [], checkpoint: null };
+    const world = fleetOf({ verifyAll: async () => ({ ok: true, value }) });
+    expect((await skein(['verify', '--all', '--keys', 'trusted'], { world }).done).code).toBe(2);
+  });
+
   test('hands on the checkpoint and the keys it is given, and says which file cannot be read', async () => {
     const file = join(directory, 'kept');
     writeFileSync(file, 'a note');

@@ -85,6 +85,8 @@ function printCheckpoint(
 }
 
 async function verifyAll(fleet: Fleet, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode> {
+  if (flags.text('keys') !== null)
+    return fail(surface, json, usage('--keys is for one ledger, not for --all', 'skein verify RUN --keys FILE').problem);
   const against = await textOf(surface, flags.text('against'));
   if (!against.ok) return fail(surface, json, against.problem);
   const verified = await fleet.verifyAll(against.value);
