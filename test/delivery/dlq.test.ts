@@ -122,3 +122,14 @@ it('the verb lists, shows, retries and drops, by the end of a key', async () => 
   const { out } = await skein(['dlq', '--run', '1'], { world: fleetOf(fleet), tty: 'none' }).done;
   expect(JSON.parse(out)).toMatchObject({ schema: 'skein.dead-letters.v1', letters: [{ key: letter.key }] });
 });
+
+it('the verb finds each letter by what its list shows, also where keys end alike', async () => {
+  const { letter } = poisoned();
+  // The first message of two hosts, and of another life of one of them.
+  const keys = [`${B}00000001`, `${B}00000002`, 'aaaaaaaaaaaa00000001'].map((life) => `in/${life}000000000001`);
+  const world = fleetOf({ deadLetters: async () => ({ ok: true, value: keys.map((key) => ({ ...letter, key })) }) });
+  const call = (...words: string[]) => skein(['dlq', ...words, '--run', '1'], { world, env: { NO_COLOR: '1' } }).done;
+  const ends = Array.from((await call()).out.matchAll(/in\/\.\.\.(\w+)/g), ([, end]) => end!);
+  const shown = await Promise.all(ends.map((end) => call('show', end)));
+  expect(shown.map(({ out }) => out)).toEqual(keys.map((key) => expect.stringContaining(key)));
+});

@@ -87,7 +87,7 @@ function listText(run: string, letters: readonly host.DeadLetter[], style: Style
   const rows = letters
     .slice(-SHOWN_MAX)
     .map((letter): Cell[] => [
-      { text: clean(shortKey(letter)) },
+      { text: clean(shortKey(letter, letters)) },
       { text: letter.type === '' ? letter.kind : clean(letter.type), tone: 'dim' },
       { text: letter.reason, tone: 'alarm' },
       { text: plural(letter.triesTotal, 'try', 'tries'), tone: 'dim' },
@@ -98,9 +98,11 @@ function listText(run: string, letters: readonly host.DeadLetter[], style: Style
   return [`${nameOf(run)}  ${plural(letters.length, 'dead letter')}`, ...table(style, rows, [5, 1]), ...more];
 }
 
-/** Its end is what tells one from another, and enough for the other actions. */
-function shortKey({ key, kind }: host.DeadLetter): string {
-  return kind === 'timer' ? key : `${kind}/...${key.slice(-12)}`;
+/** As much of its end as tells it from the others, which is enough for the other actions: every life of every host counts from 1. */
+function shortKey({ key, kind }: host.DeadLetter, all: readonly host.DeadLetter[]): string {
+  let length = 12;
+  for (const other of all) while (other.key !== key && length < key.length && other.key.endsWith(key.slice(-length))) length += 1;
+  return kind === 'timer' || length > key.length - `${kind}/`.length ? key : `${kind}/...${key.slice(-length)}`;
 }
 
 function letterText(run: string, letter: host.DeadLetter, style: Style): string[] {
