@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import fs, { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
 import type { Commit, Store, StoredWrite } from '../../../ports/index.ts';
 import { SealedStore, SegmentKeys, type SegmentOf } from './sealed-store.ts';
 
@@ -77,5 +78,31 @@ describe('a sealed store', () => {
     store.open((_, opened) => (moved = opened!.records.map((record) => ({ ...record, key: 's1/y' }))));
     const forged: Store = { ...store, open: (done) => done(null, { incarnation: 1, records: moved }) };
     expect(read(new SealedStore(forged, keys, byScope))).toEqual([]);
+  });
+});
+
+describe('the file of keys', () => {
+  const master = randomBytes(32);
+  afterEach(() => {
+    vi.restoreAllMocks();
+    syncBuiltinESMExports();
+  });
+
+  it('is overwritten only when no power cut can give it its name back', () => {
+    const path = join(directory, 'cut.keys');
+    const keys = new SegmentKeys({ path, master });
+    const sealed = keys.seal('a', '', 'words');
+    // What the name leads to on the disk, until its directory is synced.
+    const named = join(directory, 'named.keys');
+    fs.linkSync(path, named);
+    const afterCut: (string | null)[] = [];
+    let onDisk = named;
+    vi.spyOn(fs, 'fsyncSync').mockImplementation((file) => {
+      afterCut.push(new SegmentKeys({ path: onDisk, master }).open('a', '', sealed));
+      if (fs.fstatSync(file).isDirectory()) onDisk = path;
+    });
+    syncBuiltinESMExports();
+    keys.rotate('b');
+    expect([new Set(afterCut), onDisk]).toEqual([new Set(['words']), path]);
   });
 });

@@ -156,14 +156,24 @@ export class SegmentKeys {
     }
     // The file that it replaces has the keys that were dropped: its blocks are overwritten while somebody still knows them.
     const before = existsSync(this.#path) ? openSync(this.#path, 'r+') : null;
-    renameSync(beside, this.#path);
-    if (before === null) return;
     try {
+      renameSync(beside, this.#path);
+      syncNames(dirname(this.#path)); // or a power cut gives the name back to what is overwritten next
+      if (before === null) return;
       writeSync(before, new Uint8Array(fstatSync(before).size), 0, null, 0);
       fsyncSync(before);
     } finally {
-      closeSync(before);
+      if (before !== null) closeSync(before);
     }
+  }
+}
+
+function syncNames(path: string): void {
+  const directory = openSync(path, 'r');
+  try {
+    fsyncSync(directory);
+  } finally {
+    closeSync(directory);
   }
 }
 
