@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import fs, { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
@@ -86,6 +87,19 @@ describe('the file of keys', () => {
   afterEach(() => {
     vi.restoreAllMocks();
     syncBuiltinESMExports();
+  });
+
+  it('stays as it was where the disk takes only a part of the next one', () => {
+    const path = join(directory, 'full.keys');
+    const sealed = new SegmentKeys({ path, master }).seal('a', '', 'words');
+    const program = `
+      import { SegmentKeys } from '${new URL('./sealed-store.ts', import.meta.url).href}';
+      const keys = new SegmentKeys({ path: process.argv[1], master: Buffer.from(process.argv[2], 'hex') });
+      keys.rotate('b'.repeat(4000));`;
+    const node = [process.execPath, '--input-type=module', '-e', program, path, master.toString('hex')];
+    const { stderr } = spawnSync('/bin/sh', ['-c', 'ulimit -f 1; exec "$@"', 'sh', ...node], { encoding: 'utf8', env: {} });
+    expect(new SegmentKeys({ path, master }).open('a', '', sealed)).toBe('words');
+    expect(stderr).toContain('EFBIG');
   });
 
   it('is overwritten only when no power cut can give it its name back', () => {

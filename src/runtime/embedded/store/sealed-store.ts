@@ -9,7 +9,18 @@
  *   keys     { segment: { key number: base 64 of nonce, wrapped key and tag } }
  */
 import { randomBytes, scryptSync } from 'node:crypto';
-import { closeSync, existsSync, fstatSync, fsyncSync, mkdirSync, openSync, readFileSync, renameSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
 import { dirname } from 'node:path';
 import { canonicalJson, concat, fromUtf8, utf8 } from '../../../kernel/index.ts';
 import type { Commit, LedgerDraft, LedgerEntry, Opened, Store, StoredWrite, Survives } from '../../../ports/index.ts';
@@ -149,7 +160,7 @@ export class SegmentKeys {
     const beside = `${this.#path}.new`;
     const file = openSync(beside, 'w', 0o600);
     try {
-      writeSync(file, canonicalJson(wrapped));
+      writeFileSync(file, canonicalJson(wrapped)); // all of it, or it throws
       fsyncSync(file);
     } finally {
       closeSync(file);
