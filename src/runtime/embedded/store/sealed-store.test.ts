@@ -102,6 +102,16 @@ describe('the file of keys', () => {
     expect(stderr).toContain('EFBIG');
   });
 
+  it('holds every key that seals something, also after it could not be written once', () => {
+    const path = join(directory, 'again.keys');
+    const keys = new SegmentKeys({ path, master });
+    fs.mkdirSync(`${path}.new`);
+    expect(() => keys.seal('a', '', 'words')).toThrow('EISDIR');
+    fs.rmdirSync(`${path}.new`);
+    const sealed = keys.seal('a', '', 'words');
+    expect(new SegmentKeys({ path, master }).open('a', '', sealed)).toBe('words');
+  });
+
   it('is overwritten only when no power cut can give it its name back', () => {
     const path = join(directory, 'cut.keys');
     const keys = new SegmentKeys({ path, master });

@@ -56,6 +56,8 @@ export class SegmentKeys {
   readonly #path: string;
   #master: Uint8Array;
   readonly #keys = new Map<string, Map<number, Uint8Array>>();
+  /** False after a write that failed: some of them may be in no file. */
+  #isWritten = true;
 
   /** Throws `StoreError` where the master key is not the one that wrapped them. */
   constructor({ path, master }: SegmentKeysOptions) {
@@ -77,6 +79,7 @@ export class SegmentKeys {
 
   seal(segment: string, associated: string, text: string): string {
     if (!this.#keys.has(segment)) this.rotate(segment);
+    else if (!this.#isWritten) this.#write();
     const keys = this.#keys.get(segment)!;
     const number = Math.max(...keys.keys());
     const nonce = randomBytes(NONCE_BYTES); // one key seals far below 2^32 values before its segment is rotated
@@ -147,6 +150,7 @@ export class SegmentKeys {
 
   /** Whole or not at all, and on the disk before anything is sealed with what is new in it. */
   #write(): void {
+    this.#isWritten = false;
     const wrapped: Record<string, Record<string, string>> = {};
     for (const [segment, keys] of this.#keys) {
       wrapped[segment] = {};
@@ -170,6 +174,7 @@ export class SegmentKeys {
     try {
       renameSync(beside, this.#path);
       syncNames(dirname(this.#path)); // or a power cut gives the name back to what is overwritten next
+      this.#isWritten = true;
       if (before === null) return;
       writeSync(before, new Uint8Array(fstatSync(before).size), 0, null, 0);
       fsyncSync(before);
