@@ -183,7 +183,7 @@ class Backup {
     if (kind === null) return this.#leave(path, 'nobody knows what it is');
     const there = join(this.#places.home, path);
     if (!existsSync(there)) return null; // of a run that was dropped
-    if (kind === 'store') return this.#store(path, names.get(there) ?? path);
+    if (kind === 'store') return this.#store(path, names.get(there));
     return kind === 'database' ? this.#copied(path) : there;
   }
 
@@ -218,9 +218,11 @@ class Backup {
     }
   }
 
-  #store(path: string, name: string): string | null {
+  #store(path: string, name: string | undefined): string | null {
     const staged = this.#copied(path);
     if (staged === null) return null;
+    // A restore finds each ledger by its name. There is none where a host never finished opening its store.
+    if (name === undefined) return lookAtStore(staged) === null ? null : this.#leave(path, 'no ledger was known there');
     const { sound, entries, finding } = judged(this.#staged, name, staged);
     this.#ledgers.push({ name, sound, entries, finding });
     const run = /^run\/(\d+)$/.exec(name)?.[1];

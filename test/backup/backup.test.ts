@@ -1,6 +1,6 @@
 /** A backup of real work, restored elsewhere; and files that only look like one. */
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { commitOnce } from '../../src/assembly/new-store.ts';
@@ -33,6 +33,13 @@ const incarnationOf = (store: string): number => {
     database.close();
   }
 };
+
+const HOST = 'a'.repeat(12);
+
+function lay(top: string, path: string, text: string): void {
+  mkdirSync(dirname(join(top, '.skein', path)), { recursive: true });
+  writeFileSync(join(top, '.skein', path), text);
+}
 
 describe('a backup', () => {
   it('brings a ledger to another place, where its host goes on as the original never will', async ({ annotate }) => {
@@ -109,6 +116,12 @@ describe('a backup', () => {
     const { before } = await restored(top, file, { replace: true });
     expect(readFileSync(join(before!, 'halt.db')).length).toBeGreaterThan(0);
     expect(await (await fleetOf(top)).halts()).toMatchObject({ ok: true, value: [{ scope: 'venue/x' }] });
+  });
+
+  it('can be restored though a host was killed before its store had tables', async () => {
+    const top = repository('backup-unopened', {});
+    lay(top, `hosts/${HOST}/store.db`, '');
+    expect(await restored(repository('copy', {}), (await kept(top)).file)).toMatchObject({ ledgers: [], left: [] });
   });
 
   it('is a file that is there', async () => {
