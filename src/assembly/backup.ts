@@ -4,7 +4,7 @@
  * seal them. Reads what is there, writes the file, and nothing else.
  */
 import { randomBytes } from 'node:crypto';
-import { copyFileSync, existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
+import { copyFileSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { utf8 } from '../kernel/index.ts';
 import { StoreError } from '../ports/index.ts';
@@ -106,6 +106,8 @@ function clearStagings(home: string): void {
   }
 }
 
+type Step = Found | { readonly path: string; readonly kind: 'blobs' | 'bundle' | 'keys' };
+
 class Backup {
   readonly #places: Places;
   /** One part after the other lies here as it will lie after a restore, beside the witness. */
@@ -116,6 +118,8 @@ class Backup {
   readonly #left: BackupSays['left'][number][] = [];
   /** Of runs that are at work: their branch may be ahead of the ledger by the time it is read. */
   readonly #tips = new Map<string, string>();
+  /** Stores that were copied before their turn, as `#from` answered. */
+  readonly #ahead = new Map<string, string | null>();
   #witnessed: readonly string[] = [];
   #refs: Map<string, string> = new Map();
 
@@ -139,8 +143,10 @@ class Backup {
     );
     const names = new Map([...stores].map(([name, path]) => [path, name]));
     const secrets = found.filter(({ kind }) => kind === 'secret');
-    const parts: readonly (Found | { readonly path: string; readonly kind: 'bundle' | 'keys' })[] = [
-      ...found.filter(({ kind }) => kind !== 'soft' && kind !== 'secret'),
+    const blobs = new Set(found.flatMap(({ path, kind }) => (kind === 'store' || kind === 'blob' ? blobsBeside(path) : [])));
+    const parts: readonly Step[] = [
+      ...found.filter(({ kind }) => kind !== 'soft' && kind !== 'secret' && kind !== 'blob'),
+      ...Array.from(blobs, (path) => ({ path, kind: 'blobs' as const })),
       { path: BUNDLE, kind: 'bundle' as const },
       ...(passphrase === null ? [] : [{ path: KEYS, kind: 'keys' as const }]),
     ].toSorted((a, b) => (a.path < b.path ? -1 : 1));
@@ -149,6 +155,11 @@ class Backup {
     try {
       for (const [index, { path, kind }] of parts.entries()) {
         onStep(path, index, parts.length);
+        if (kind === 'blobs') {
+          // oxlint-disable-next-line no-await-in-loop -- as below
+          await this.#addBlobs(archive, path, parts, names);
+          continue;
+        }
         // oxlint-disable-next-line no-await-in-loop -- one after the other into one file
         const from = kind === 'keys' ? sealed(home, secrets, passphrase!, salt!) : await this.#from(path, kind, names);
         if (from === null) continue;
@@ -177,8 +188,26 @@ class Backup {
     }
   }
 
+  /** Listed when their store is copied, which comes later in the file: its records name what was there by then. */
+  async #addBlobs(
+    archive: ArchiveWriter,
+    directory: string,
+    parts: readonly Step[],
+    names: ReadonlyMap<string, string>,
+  ): Promise<void> {
+    const { home } = this.#places;
+    const store = join(dirname(directory), 'store.db');
+    if (parts.some(({ path, kind }) => kind === 'store' && path === store))
+      this.#ahead.set(store, await this.#from(store, 'store', names));
+    if (lstatSync(join(home, directory), { throwIfNoEntry: false })?.isDirectory() !== true) return;
+    for (const { path, kind } of partsIn(home, directory))
+      // oxlint-disable-next-line no-await-in-loop -- one after the other into one file
+      if (kind === 'blob' && existsSync(join(home, path))) await archive.add(path, join(home, path));
+  }
+
   /** Where to read a part; null: it is not in the backup. */
   async #from(path: string, kind: Found['kind'] | 'bundle', names: ReadonlyMap<string, string>): Promise<string | null> {
+    if (this.#ahead.has(path)) return this.#ahead.get(path) ?? null;
     if (kind === 'bundle') return this.#bundle();
     if (kind === null) return this.#leave(path, 'nobody knows what it is');
     const there = join(this.#places.home, path);
@@ -249,6 +278,8 @@ class Backup {
   }
 }
 
+/** Of a store or of a blob; all meshes share theirs. */
+const blobsBeside = (path: string): string => `${path.split('/', path.startsWith('mesh/') ? 1 : 2).join('/')}/blobs`;
 const isRun = (name: string): boolean => /^[1-9]\d{0,8}$/.test(name);
 
 function sealed(home: string, secrets: readonly Found[], passphrase: string, salt: string): Uint8Array {

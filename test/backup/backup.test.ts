@@ -10,8 +10,12 @@ import { CALCULATOR, fleetOf, git, repository, temporary } from '../run/reposito
 
 const onStep = (): void => {};
 
-async function kept(top: string, passphrase: string | null = null): Promise<BackupReport> {
-  const written = await backUp(top, { file: join(temporary('backup'), 'kept'), passphrase, version: '0', onStep });
+async function kept(
+  top: string,
+  passphrase: string | null = null,
+  meanwhile: (step: string) => void = onStep,
+): Promise<BackupReport> {
+  const written = await backUp(top, { file: join(temporary('backup'), 'kept'), passphrase, version: '0', onStep: meanwhile });
   if (!written.ok) throw new Error(written.problem.what);
   return written.value;
 }
@@ -122,6 +126,19 @@ describe('a backup', () => {
     const top = repository('backup-unopened', {});
     lay(top, `hosts/${HOST}/store.db`, '');
     expect(await restored(repository('copy', {}), (await kept(top)).file)).toMatchObject({ ledgers: [], left: [] });
+  });
+
+  it('has the outputs that came while it was written, of which its ledgers may speak', async () => {
+    const top = repository('backup-outputs', {});
+    await commitOnce({ realm: 'r', host: HOST, path: join(top, '.skein/runs/1/store.db') }, [], {});
+    lay(top, 'memory/host', 'earlier in the file');
+    const blob = `runs/1/blobs/ab/${'c'.repeat(62)}`;
+    const { file } = await kept(top, null, (step) => {
+      if (step === 'memory/host') lay(top, blob, 'a patch');
+    });
+    const copy = repository('copy', {});
+    await restored(copy, file);
+    expect(readFileSync(join(copy, '.skein', blob), 'utf8')).toBe('a patch');
   });
 
   it('is a file that is there', async () => {

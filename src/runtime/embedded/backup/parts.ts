@@ -41,9 +41,9 @@ export interface Found {
   readonly kind: PartKind | null;
 }
 
-/** In the order of names, by code units. */
-export function partsIn(home: string): readonly Found[] {
-  const entries: readonly Dirent[] = readdirSync(home, { recursive: true, withFileTypes: true });
+/** In the order of names, by code units. `below`: of this directory in it alone. */
+export function partsIn(home: string, below = ''): readonly Found[] {
+  const entries: readonly Dirent[] = readdirSync(join(home, below), { recursive: true, withFileTypes: true });
   const found = entries.flatMap((entry): Found[] => {
     if (entry.isDirectory()) return [];
     const path = relative(home, join(entry.parentPath, entry.name));
