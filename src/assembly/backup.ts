@@ -78,10 +78,11 @@ export async function backUp(repository: string, options: BackupOptions): Promis
   try {
     for (let tries = 1; ; tries++) {
       rmSync(staging, { recursive: true, force: true });
-      // oxlint-disable-next-line no-await-in-loop -- again only when a run went away meanwhile
+      // oxlint-disable-next-line no-await-in-loop -- again only when its parts did not fit
       const report = await new Backup(places, repository, staging, options).write();
       if (report !== null) return { ok: true, value: report };
-      if (tries === TRIES_MAX) return refuse('refused', 'runs were dropped while this was written', [], 'skein backup again');
+      if (tries === TRIES_MAX)
+        return refuse('refused', 'what belongs together kept changing while this was written', [], 'skein backup again');
     }
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
@@ -121,6 +122,8 @@ class Backup {
   /** Stores that were copied before their turn, as `#from` answered. */
   readonly #ahead = new Map<string, string | null>();
   #witnessed: readonly string[] = [];
+  /** Two parts that belong together are of different times. */
+  #isTorn = false;
   #refs: Map<string, string> = new Map();
 
   constructor(places: Places, repository: string, staging: string, options: BackupOptions) {
@@ -130,7 +133,7 @@ class Backup {
     this.#options = options;
   }
 
-  /** Null: a run that the witness knows went away meanwhile. */
+  /** Null: its parts do not fit, for what happened meanwhile. */
   async write(): Promise<BackupReport | null> {
     const { file, passphrase, version, onStep } = this.#options;
     const { home, witness } = this.#places;
@@ -216,11 +219,11 @@ class Backup {
     return kind === 'database' ? this.#copied(path) : there;
   }
 
-  /** Whether a run was dropped since its witness was copied, which would miss it. */
+  /** Whether the copy of the witness would miss a run that was dropped since, or be missed by a ledger that it has met since. */
   #isIncomplete(): boolean {
     const kept = new Set(this.#ledgers.map(({ name }) => name));
     const known = new Set(readWitness(this.#places.witness)?.logs.map(({ name }) => name));
-    return this.#witnessed.some((name) => !kept.has(name) && !known.has(name));
+    return this.#isTorn || this.#witnessed.some((name) => !kept.has(name) && !known.has(name));
   }
 
   #leave(path: string, why: string): null {
@@ -254,6 +257,10 @@ class Backup {
     if (name === undefined) return lookAtStore(staged) === null ? null : this.#leave(path, 'no ledger was known there');
     const { sound, entries, finding } = judged(this.#staged, name, staged);
     this.#ledgers.push({ name, sound, entries, finding });
+    if (!sound && !this.#witnessed.includes(name)) {
+      const beside = judged(this.#places, name, join(this.#places.home, path));
+      this.#isTorn ||= beside.sound && beside.witnessed > 0;
+    }
     const run = /^run\/(\d+)$/.exec(name)?.[1];
     const isAtWork = run !== undefined && lookAtStore(staged)?.opened?.alive === true;
     const view = isAtWork ? viewOf(readStore(staged).records) : null;

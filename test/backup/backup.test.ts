@@ -6,6 +6,8 @@ import { describe, expect, it } from 'vitest';
 import { commitOnce } from '../../src/assembly/new-store.ts';
 import { backUp, type BackupReport, restore, type RestoreReport } from '../../src/assembly/index.ts';
 import { ArchiveWriter, SqliteRegister } from '../../src/runtime/embedded/index.ts';
+import { ownIdentity } from '../../src/runtime/embedded/process-identity.ts';
+import { Partition } from '../../src/runtime/embedded/store/partition.ts';
 import { CALCULATOR, fleetOf, git, repository, temporary } from '../run/repositories.ts';
 
 const onStep = (): void => {};
@@ -139,6 +141,16 @@ describe('a backup', () => {
     const copy = repository('copy', {});
     await restored(copy, file);
     expect(readFileSync(join(copy, '.skein', blob), 'utf8')).toBe('a patch');
+  });
+
+  it('has a witness for a ledger that is countersigned for the first time while it is written', async () => {
+    const top = repository('backup-young', {});
+    const wish = { realm: 'r', host: HOST, path: join(top, '.skein/hosts', HOST, 'store.db') };
+    await commitOnce(wish, [], {});
+    const witness = { path: join(top, '.skein/witness/seen.db'), name: 'host/r/young' };
+    const host = new Partition({ ...wish, witness, owner: ownIdentity(), instance: 'one', journal: null, erases: false });
+    const { ledgers } = await kept(top, null, () => host.showWitness()).finally(() => host.close());
+    expect(ledgers).toMatchObject([{ sound: true, finding: null }]);
   });
 
   it('is a file that is there', async () => {
