@@ -34,6 +34,7 @@ import { judged, storesOf } from './witnessed.ts';
 
 export const BUNDLE = 'skein.bundle';
 export const KEYS = 'keys.sealed';
+const SEALING = /^(?:memory\/[^/]+|hosts\/\w+\/store)\.keys$/;
 const TRIES_MAX = 3; // runs are dropped now and then, when another one starts
 
 /** What the manifest says of all files together. */
@@ -120,7 +121,9 @@ class Backup {
   /** Of runs that are at work: their branch may be ahead of the ledger by the time it is read. */
   readonly #tips = new Map<string, string>();
   /** Stores that were copied before their turn, as `#from` answered. */
-  readonly #ahead = new Map<string, string | null>();
+  readonly #ahead = new Map<string, string | Uint8Array | null>();
+  /** Files of data keys before any store was copied. Each comes after its store, and opens that copy if it is still the same. */
+  readonly #sealing = new Map<string, Buffer>();
   #witnessed: readonly string[] = [];
   /** Two parts that belong together are of different times. */
   #isTorn = false;
@@ -145,6 +148,8 @@ class Backup {
       readdirSync(home).includes('runs') ? readdirSync(join(home, 'runs')).filter(isRun) : [],
     );
     const names = new Map([...stores].map(([name, path]) => [path, name]));
+    for (const { path, kind } of found)
+      if (kind === 'file' && SEALING.test(path)) this.#sealing.set(path, readFileSync(join(home, path)));
     const secrets = found.filter(({ kind }) => kind === 'secret');
     const blobs = new Set(found.flatMap(({ path, kind }) => (kind === 'store' || kind === 'blob' ? blobsBeside(path) : [])));
     const parts: readonly Step[] = [
@@ -209,17 +214,23 @@ class Backup {
   }
 
   /** Where to read a part; null: it is not in the backup. */
-  async #from(path: string, kind: Found['kind'] | 'bundle', names: ReadonlyMap<string, string>): Promise<string | null> {
+  async #from(
+    path: string,
+    kind: Found['kind'] | 'bundle',
+    names: ReadonlyMap<string, string>,
+  ): Promise<string | Uint8Array | null> {
     if (this.#ahead.has(path)) return this.#ahead.get(path) ?? null;
     if (kind === 'bundle') return this.#bundle();
     if (kind === null) return this.#leave(path, 'nobody knows what it is');
     const there = join(this.#places.home, path);
     if (!existsSync(there)) return null; // of a run that was dropped
     if (kind === 'store') return this.#store(path, names.get(there));
-    return kind === 'database' ? this.#copied(path) : there;
+    const keys = this.#sealing.get(path);
+    this.#isTorn ||= keys?.equals(readFileSync(there)) === false;
+    return kind === 'database' ? this.#copied(path) : (keys ?? there);
   }
 
-  /** Whether the copy of the witness would miss a run that was dropped since, or be missed by a ledger that it has met since. */
+  /** Whether it is torn, or a run was dropped since its witness was copied, which would miss it. */
   #isIncomplete(): boolean {
     const kept = new Set(this.#ledgers.map(({ name }) => name));
     const known = new Set(readWitness(this.#places.witness)?.logs.map(({ name }) => name));

@@ -5,7 +5,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { commitOnce } from '../../src/assembly/new-store.ts';
 import { backUp, type BackupReport, restore, type RestoreReport } from '../../src/assembly/index.ts';
-import { ArchiveWriter, SqliteRegister } from '../../src/runtime/embedded/index.ts';
+import { ArchiveWriter, readStore, SegmentKeys, SqliteRegister } from '../../src/runtime/embedded/index.ts';
 import { ownIdentity } from '../../src/runtime/embedded/process-identity.ts';
 import { Partition } from '../../src/runtime/embedded/store/partition.ts';
 import { CALCULATOR, fleetOf, git, repository, temporary } from '../run/repositories.ts';
@@ -151,6 +151,27 @@ describe('a backup', () => {
     const host = new Partition({ ...wish, witness, owner: ownIdentity(), instance: 'one', journal: null, erases: false });
     const { ledgers } = await kept(top, null, () => host.showWitness()).finally(() => host.close());
     expect(ledgers).toMatchObject([{ sound: true, finding: null }]);
+  });
+
+  it('has the keys of what is sealed in it, though they were renewed after its store was copied', async () => {
+    const top = repository('backup-renewed', {});
+    const [store, master] = [join('.skein/hosts', HOST, 'store.db'), new Uint8Array(32)];
+    const keysIn = (place: string) => new SegmentKeys({ path: join(place, '.skein/memory/m.keys'), master });
+    const keys = keysIn(top);
+    const write = { room: 'r', table: 't', key: 'k', version: 1, value: keys.seal('a', '', 'words') };
+    await commitOnce({ realm: 'r', host: HOST, path: join(top, store) }, [write], {});
+    let renewals = 0;
+    const { file } = await kept(top, null, (step) => {
+      if (step !== 'memory/m.keys' || renewals++ > 0) return;
+      keys.rotate('a');
+      const database = new DatabaseSync(join(top, store));
+      database.prepare('UPDATE record SET value = ?').run(keys.seal('a', '', 'words'));
+      database.close();
+      keys.retire('a');
+    });
+    const copy = repository('copy', {});
+    await restored(copy, file);
+    expect(keysIn(copy).open('a', '', readStore(join(copy, store)).records[0]!.value)).toBe('words');
   });
 
   it('is a file that is there', async () => {
