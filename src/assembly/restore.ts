@@ -17,6 +17,7 @@ import {
   checkedOutAmong,
   direct,
   flushed,
+  type Found,
   type GitIo,
   HaltRecordError,
   HaltRegister,
@@ -99,11 +100,11 @@ export async function restore(top: string, options: RestoreOptions): Promise<Out
     archive = await Archive.open(options.file);
     const says = readSays(archive);
     const refs = await refsFor(top, says, options.replace);
-    const isEmpty = checkPlace(top, options.replace);
+    checkPlace(top, options.replace);
     lock = begin(beside, archive);
     const id = await new Restore(top, beside, archive, says, options).prepare().catch(doubted);
-    const time = new Date().toISOString().slice(0, 19).replaceAll(/\D/g, '');
-    const before = isEmpty ? null : join(top, `.skein.before-${time}`);
+    checkPlace(top, options.replace); // that may have taken minutes
+    const before = keptAt(top);
     await noteUnder(io, top, RESTORING, JSON.stringify({ top, id, refs, before } satisfies Plan));
     counts = true;
     await finishLocked(top);
@@ -165,9 +166,10 @@ async function finishLocked(top: string): Promise<void> {
   if (at === beside) {
     if (!counts) return; // it was cut short before
     await setOwnRefs(io, top, new Map(Object.entries(plan.refs)));
-    if (plan.before === null) rmSync(home, { recursive: true, force: true });
+    const before = plan.before ?? keptAt(top); // a program that opens a host finishes no restore first
+    if (before === null) rmSync(home, { recursive: true, force: true });
     // Somebody may have begun another one between two tries.
-    else if (existsSync(home)) renameSync(home, existsSync(plan.before) ? `${plan.before}-${process.pid}` : plan.before);
+    else if (existsSync(home)) renameSync(home, existsSync(before) ? `${before}-${process.pid}` : before);
     renameSync(beside, home);
     await synced(top);
   }
@@ -227,12 +229,31 @@ async function refsFor(top: string, { refs }: BackupSays, replace: boolean): Pro
   return { ...refs, ...Object.fromEntries(kept) };
 }
 
-/** Whether nothing is here that somebody would miss. */
-function checkPlace(top: string, replace: boolean): boolean {
+/** Where to keep what is here; null: there is no work, no halt and no key that would be lost with it. */
+function keptAt(top: string): string | null {
   const places = placesOf(top);
-  if (!existsSync(places.home)) return true;
+  if (!existsSync(places.home)) return null;
+  const isLost = ({ path, kind }: Found): boolean => {
+    const next = join(top, BESIDE, path);
+    return kind === 'secret' && !(existsSync(next) && readFileSync(next).equals(readFileSync(join(places.home, path))));
+  };
+  if (!partsIn(places.home).some((part) => isWork(part) || isLost(part)) && holdsNothing(new Halts(places))) return null;
+  return join(top, `.skein.before-${new Date().toISOString().slice(0, 19).replaceAll(/\D/g, '')}`);
+}
+
+const isWork = ({ path, kind }: Found): boolean => kind !== 'soft' && kind !== 'secret' && path !== 'halt.db';
+
+function holdsNothing(halts: Halts): boolean {
+  const held = halts.look();
+  return held.ok && held.value.length === 0;
+}
+
+/** Refuses where somebody is at work, or was and is not to be replaced. */
+function checkPlace(top: string, replace: boolean): void {
+  const places = placesOf(top);
+  if (!existsSync(places.home)) return;
   const halts = new Halts(places);
-  const work = partsIn(places.home).filter(({ path, kind }) => kind !== 'soft' && kind !== 'secret' && path !== 'halt.db');
+  const work = partsIn(places.home).filter(isWork);
   const stores = work.filter(({ kind }) => kind === 'store');
   const busy = stores.find(({ path }) => isOpen(join(places.home, path)));
   if (busy !== undefined || halts.isBusy())
@@ -242,8 +263,7 @@ function checkPlace(top: string, replace: boolean): boolean {
       [],
       'skein status; then again when it has ended',
     );
-  const held = halts.look();
-  const isEmpty = work.length === 0 && held.ok && held.value.length === 0;
+  const isEmpty = work.length === 0 && holdsNothing(halts);
   if (!isEmpty && !replace)
     throw new Refused(
       'refused',
@@ -251,7 +271,6 @@ function checkPlace(top: string, replace: boolean): boolean {
       [],
       'skein restore FILE --replace keeps what is here beside it',
     );
-  return isEmpty;
 }
 
 function isOpen(store: string): boolean {

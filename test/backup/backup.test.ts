@@ -174,6 +174,39 @@ describe('a backup', () => {
     expect(keysIn(copy).open('a', '', readStore(join(copy, store)).records[0]!.value)).toBe('words');
   });
 
+  it('deletes neither work that began while it was unpacked, nor a key that was here', async () => {
+    const top = repository('backup-meanwhile', {});
+    lay(top, 'memory/host', 'kept');
+    const { file } = await kept(top);
+    const busy = repository('busy', {});
+    const begins = (): void => lay(busy, 'policy/new', 'work');
+    expect
+      .soft(await restore(busy, { file, replace: false, passphrase: null, onStep: begins }))
+      .toMatchObject({ problem: { kind: 'refused' } });
+    expect.soft(existsSync(join(busy, '.skein/policy/new'))).toBe(true);
+    const joined = repository('joined', {});
+    lay(joined, 'realm.seed', 'copied by hand');
+    const { before } = await restored(joined, file);
+    expect(before && readFileSync(join(before, 'realm.seed'), 'utf8')).toBe('copied by hand');
+  });
+
+  it('deletes nothing that came before its restore could be finished', async () => {
+    const top = repository('backup-unfinished', {});
+    lay(top, 'memory/host', 'kept');
+    git(top, 'update-ref', 'refs/skein/x', 'HEAD');
+    const copy = repository('copy', {});
+    lay(copy, '../.git/refs/skein/x.lock', '');
+    expect(await back(copy, (await kept(top)).file)).toMatchObject({
+      problem: { what: expect.stringContaining('not finished') },
+    });
+    lay(copy, 'policy/new', 'work');
+    rmSync(join(copy, '.git/refs/skein/x.lock'));
+    await fleetOf(copy);
+    expect(readdirSync(copy).filter((name) => existsSync(join(copy, name, 'policy/new')))).toEqual([
+      expect.stringContaining('.skein.before-'),
+    ]);
+  });
+
   it('is a file that is there', async () => {
     const top = repository('absent', {});
     for (const file of [join(top, 'absent'), top])
