@@ -304,10 +304,10 @@ export class Partition {
         if (changes === 1) this.showWitness();
         this.fold();
       }
-      this.#witness?.close();
     } catch {
-      // a full or damaged disk: the next open finds this process gone all the same
+      // a full or damaged disk, or a long reader: the next open finds this process gone all the same
     }
+    this.#witness?.close();
     this.#log.close();
   }
 }

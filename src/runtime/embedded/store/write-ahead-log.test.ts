@@ -81,3 +81,22 @@ it('is folded beside the commits, and a power cut at any time leaves all that wa
   log.close();
   rmSync(directory, { recursive: true });
 });
+
+it('does not pass for empty while a reader keeps what was deleted in it', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-log-'));
+  const path = join(directory, 'store.db');
+  const database = openForWriting(path);
+  database.exec("PRAGMA busy_timeout = 0; PRAGMA secure_delete = ON; CREATE TABLE row (text); INSERT INTO row VALUES ('secret')");
+  const log = new WriteAheadLog(database, path);
+  const isThere = (): boolean => [path, `${path}-wal`].some((file) => readFileSync(file).includes('secret'));
+  const reader = new DatabaseSync(path, { readOnly: true });
+  reader.exec('BEGIN; SELECT * FROM row');
+  database.exec('DELETE FROM row');
+  expect(() => log.empty()).toThrow('is being read');
+  expect(isThere()).toBe(true);
+  reader.close();
+  log.empty();
+  expect(isThere()).toBe(false);
+  log.close();
+  rmSync(directory, { recursive: true });
+});

@@ -11,6 +11,7 @@
  */
 import { closeSync, existsSync, fdatasync, fdatasyncSync, openSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
+import { StoreError } from '../../../ports/store.ts';
 
 const FOLD_PAGES = 4096; // 16 MiB
 const STEPS = 32; // commits wait for one of them: 1 ms
@@ -82,10 +83,14 @@ export class WriteAheadLog {
     fdatasyncSync(this.#log);
   }
 
-  /** Leaves nothing in the log: what was deleted in the file stands there until then. */
+  /** Leaves nothing in the log: what was deleted in the file stands there until then. Throws where a reader holds on to it. */
   empty(): void {
     this.#letGo();
-    this.#database.exec('PRAGMA wal_checkpoint(TRUNCATE)');
+    if (this.#database.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get()!['busy'] !== 0)
+      throw new StoreError(
+        'busy',
+        `${this.#path} is being read: what was deleted stays in its files until it is opened and closed after that`,
+      );
     this.#startOver();
   }
 
