@@ -73,7 +73,7 @@ import type {
   StartOptions,
 } from './run.ts';
 import { gaugesOf } from './gauges.ts';
-import { forgetRun, hostStore, storesOf, verifyFleet } from './witnessed.ts';
+import { forgetLedger, hostStore, storesOf, verifyFleet } from './witnessed.ts';
 import { agentScopes } from '../work/held.ts';
 
 export { schemaLibrary } from '../runtime/embedded/checking.ts'; // loading this is what provides it, as with the whole runtime
@@ -695,7 +695,7 @@ class EmbeddedFleet implements Fleet {
     if (stored.ok) await rememberSpent(this.#places.money, run, stored.value.view);
     await rm(this.#places.workspaces(run), { recursive: true, force: true });
     await rm(this.#places.runDirectory(run), { recursive: true, force: true });
-    forgetRun(this.#places, run);
+    forgetLedger(this.#places.witness, `run/${run}`);
     return { ok: true, value: { freedBytes: used.usedBytes } };
   }
 

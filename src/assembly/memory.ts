@@ -49,6 +49,7 @@ import {
   SqliteQuery,
   type SqliteStore,
   unsealed,
+  witnessOf,
 } from '../runtime/embedded/index.ts';
 import { type Card, cardText } from './memory-card.ts';
 import { hasMemory, MEMORY_REALM } from './memory-place.ts';
@@ -56,6 +57,7 @@ import { type MemoryNeeds, memoryTable } from './memory-table.ts';
 import { hostAddress } from './host-address.ts';
 import { CannotStart, openHost, type OpenHost } from './open-host.ts';
 import { gateInForce, policyState } from './policy.ts';
+import { forgetLedger } from './witnessed.ts';
 
 const ANSWER_MS = 30_000;
 const BUSY_MS = 10_000; // another command has the memory for a fraction of a second
@@ -157,6 +159,7 @@ export function shareSecret(home: string, secret: string): void {
 export function forgetMemory(plan: MemoryPlan): void {
   if (!hasMemory(plan.home)) return;
   rmSync(join(plan.home, 'hosts', idOf(addressOf(plan))), { recursive: true, force: true });
+  forgetLedger(witnessOf(plan.home), `host/${plan.realm ?? MEMORY_REALM}/${nameOf(plan)}`);
   const directory = join(plan.home, 'memory');
   for (const name of readdirSync(directory)) if (/\.(keys|seed)$/.test(name)) shred(join(directory, name));
   rmSync(directory, { recursive: true, force: true });

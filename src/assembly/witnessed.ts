@@ -142,14 +142,14 @@ function wrongFleet(places: Places, fleet: string | null, notes: readonly string
   return [`${whose} signed ${opened.checkpoint.size} ledgers under another root: one was changed, added or left out`];
 }
 
-/** After a run was dropped on purpose. */
-export function forgetRun(places: Places, run: string): void {
-  if (!existsSync(places.witness)) return;
+/** After a run or a memory was removed on purpose. `path`: of the witness. */
+export function forgetLedger(path: string, name: string): void {
+  if (!existsSync(path)) return;
   try {
-    const witness = new WitnessFile(places.witness);
-    witness.forget(`run/${run}`, Date.now());
+    const witness = new WitnessFile(path);
+    witness.forget(name, Date.now());
     witness.close();
   } catch (error) {
-    if (!(error instanceof StoreError)) throw error; // then `verify --all` goes on naming the run
+    if (!(error instanceof StoreError)) throw error; // then `verify --all` goes on naming it
   }
 }

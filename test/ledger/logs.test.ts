@@ -5,7 +5,16 @@ import { copyFileSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync,
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { type Fleet, type LedgerReport, openHost, type OpenHost, type Outcome, type RunView } from '../../src/assembly/index.ts';
+import {
+  type Fleet,
+  forgetMemory,
+  type LedgerReport,
+  openHost,
+  type OpenHost,
+  openMemory,
+  type Outcome,
+  type RunView,
+} from '../../src/assembly/index.ts';
 import { viewOf } from '../../src/assembly/projection.ts';
 import { unfounded, verifyRun } from '../../src/assembly/receipts.ts';
 import { hex, type Id } from '../../src/kernel/index.ts';
@@ -505,6 +514,16 @@ describe('what a host that is no run gave up on', () => {
     expect([await settle(third, 'retry'), await settle(second, 'drop')]).toMatchObject([{ ok: true }, { ok: true }]);
     await till.close();
     expect([paid, await fleet.deadLetters('host/post/till')]).toEqual([[{ amount: 1 }, { amount: 3 }], { ok: true, value: [] }]);
+  });
+});
+
+describe('a memory that was forgotten as a whole', () => {
+  it('is not missed by its witness', async () => {
+    const place = repository('forgotten', {});
+    const home = join(place, '.skein');
+    await (await openMemory({ home })).close();
+    forgetMemory({ home });
+    expect(value(await (await fleetOf(place)).verifyAll(null))).toMatchObject({ sound: true, findings: [] });
   });
 });
 
