@@ -4,7 +4,7 @@
  * seal them. Reads what is there, writes the file, and nothing else.
  */
 import { randomBytes } from 'node:crypto';
-import { copyFileSync, existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
+import { copyFileSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { utf8 } from '../kernel/index.ts';
 import { StoreError } from '../ports/index.ts';
@@ -34,6 +34,7 @@ import { judged, storesOf } from './witnessed.ts';
 
 export const BUNDLE = 'skein.bundle';
 export const KEYS = 'keys.sealed';
+const SEALING = /^(?:memory\/[^/]+|hosts\/\w+\/store)\.keys$/;
 const TRIES_MAX = 3; // runs are dropped now and then, when another one starts
 
 /** What the manifest says of all files together. */
@@ -78,10 +79,11 @@ export async function backUp(repository: string, options: BackupOptions): Promis
   try {
     for (let tries = 1; ; tries++) {
       rmSync(staging, { recursive: true, force: true });
-      // oxlint-disable-next-line no-await-in-loop -- again only when a run went away meanwhile
+      // oxlint-disable-next-line no-await-in-loop -- again only when its parts did not fit
       const report = await new Backup(places, repository, staging, options).write();
       if (report !== null) return { ok: true, value: report };
-      if (tries === TRIES_MAX) return refuse('refused', 'runs were dropped while this was written', [], 'skein backup again');
+      if (tries === TRIES_MAX)
+        return refuse('refused', 'what belongs together kept changing while this was written', [], 'skein backup again');
     }
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
@@ -106,6 +108,8 @@ function clearStagings(home: string): void {
   }
 }
 
+type Step = Found | { readonly path: string; readonly kind: 'blobs' | 'bundle' | 'keys' };
+
 class Backup {
   readonly #places: Places;
   /** One part after the other lies here as it will lie after a restore, beside the witness. */
@@ -116,7 +120,13 @@ class Backup {
   readonly #left: BackupSays['left'][number][] = [];
   /** Of runs that are at work: their branch may be ahead of the ledger by the time it is read. */
   readonly #tips = new Map<string, string>();
+  /** Stores that were copied before their turn, as `#from` answered. */
+  readonly #ahead = new Map<string, string | Uint8Array | null>();
+  /** Files of data keys before any store was copied. Each comes after its store, and opens that copy if it is still the same. */
+  readonly #sealing = new Map<string, Buffer>();
   #witnessed: readonly string[] = [];
+  /** Two parts that belong together are of different times. */
+  #isTorn = false;
   #refs: Map<string, string> = new Map();
 
   constructor(places: Places, repository: string, staging: string, options: BackupOptions) {
@@ -126,7 +136,7 @@ class Backup {
     this.#options = options;
   }
 
-  /** Null: a run that the witness knows went away meanwhile. */
+  /** Null: its parts do not fit, for what happened meanwhile. */
   async write(): Promise<BackupReport | null> {
     const { file, passphrase, version, onStep } = this.#options;
     const { home, witness } = this.#places;
@@ -138,9 +148,13 @@ class Backup {
       readdirSync(home).includes('runs') ? readdirSync(join(home, 'runs')).filter(isRun) : [],
     );
     const names = new Map([...stores].map(([name, path]) => [path, name]));
+    for (const { path, kind } of found)
+      if (kind === 'file' && SEALING.test(path)) this.#sealing.set(path, readFileSync(join(home, path)));
     const secrets = found.filter(({ kind }) => kind === 'secret');
-    const parts: readonly (Found | { readonly path: string; readonly kind: 'bundle' | 'keys' })[] = [
-      ...found.filter(({ kind }) => kind !== 'soft' && kind !== 'secret'),
+    const blobs = new Set(found.flatMap(({ path, kind }) => (kind === 'store' || kind === 'blob' ? blobsBeside(path) : [])));
+    const parts: readonly Step[] = [
+      ...found.filter(({ kind }) => kind !== 'soft' && kind !== 'secret' && kind !== 'blob'),
+      ...Array.from(blobs, (path) => ({ path, kind: 'blobs' as const })),
       { path: BUNDLE, kind: 'bundle' as const },
       ...(passphrase === null ? [] : [{ path: KEYS, kind: 'keys' as const }]),
     ].toSorted((a, b) => (a.path < b.path ? -1 : 1));
@@ -149,6 +163,11 @@ class Backup {
     try {
       for (const [index, { path, kind }] of parts.entries()) {
         onStep(path, index, parts.length);
+        if (kind === 'blobs') {
+          // oxlint-disable-next-line no-await-in-loop -- as below
+          await this.#addBlobs(archive, path, parts, names);
+          continue;
+        }
         // oxlint-disable-next-line no-await-in-loop -- one after the other into one file
         const from = kind === 'keys' ? sealed(home, secrets, passphrase!, salt!) : await this.#from(path, kind, names);
         if (from === null) continue;
@@ -177,21 +196,45 @@ class Backup {
     }
   }
 
+  /** Listed when their store is copied, which comes later in the file: its records name what was there by then. */
+  async #addBlobs(
+    archive: ArchiveWriter,
+    directory: string,
+    parts: readonly Step[],
+    names: ReadonlyMap<string, string>,
+  ): Promise<void> {
+    const { home } = this.#places;
+    const store = join(dirname(directory), 'store.db');
+    if (parts.some(({ path, kind }) => kind === 'store' && path === store))
+      this.#ahead.set(store, await this.#from(store, 'store', names));
+    if (lstatSync(join(home, directory), { throwIfNoEntry: false })?.isDirectory() !== true) return;
+    for (const { path, kind } of partsIn(home, directory))
+      // oxlint-disable-next-line no-await-in-loop -- one after the other into one file
+      if (kind === 'blob' && existsSync(join(home, path))) await archive.add(path, join(home, path));
+  }
+
   /** Where to read a part; null: it is not in the backup. */
-  async #from(path: string, kind: Found['kind'] | 'bundle', names: ReadonlyMap<string, string>): Promise<string | null> {
+  async #from(
+    path: string,
+    kind: Found['kind'] | 'bundle',
+    names: ReadonlyMap<string, string>,
+  ): Promise<string | Uint8Array | null> {
+    if (this.#ahead.has(path)) return this.#ahead.get(path) ?? null;
     if (kind === 'bundle') return this.#bundle();
     if (kind === null) return this.#leave(path, 'nobody knows what it is');
     const there = join(this.#places.home, path);
     if (!existsSync(there)) return null; // of a run that was dropped
-    if (kind === 'store') return this.#store(path, names.get(there) ?? path);
-    return kind === 'database' ? this.#copied(path) : there;
+    if (kind === 'store') return this.#store(path, names.get(there));
+    const keys = this.#sealing.get(path);
+    this.#isTorn ||= keys?.equals(readFileSync(there)) === false;
+    return kind === 'database' ? this.#copied(path) : (keys ?? there);
   }
 
-  /** Whether a run was dropped since its witness was copied, which would miss it. */
+  /** Whether it is torn, or a run was dropped since its witness was copied, which would miss it. */
   #isIncomplete(): boolean {
     const kept = new Set(this.#ledgers.map(({ name }) => name));
     const known = new Set(readWitness(this.#places.witness)?.logs.map(({ name }) => name));
-    return this.#witnessed.some((name) => !kept.has(name) && !known.has(name));
+    return this.#isTorn || this.#witnessed.some((name) => !kept.has(name) && !known.has(name));
   }
 
   #leave(path: string, why: string): null {
@@ -218,11 +261,17 @@ class Backup {
     }
   }
 
-  #store(path: string, name: string): string | null {
+  #store(path: string, name: string | undefined): string | null {
     const staged = this.#copied(path);
     if (staged === null) return null;
+    // A restore finds each ledger by its name. There is none where a host never finished opening its store.
+    if (name === undefined) return lookAtStore(staged) === null ? null : this.#leave(path, 'no ledger was known there');
     const { sound, entries, finding } = judged(this.#staged, name, staged);
     this.#ledgers.push({ name, sound, entries, finding });
+    if (!sound && !this.#witnessed.includes(name)) {
+      const beside = judged(this.#places, name, join(this.#places.home, path));
+      this.#isTorn ||= beside.sound && beside.witnessed > 0;
+    }
     const run = /^run\/(\d+)$/.exec(name)?.[1];
     const isAtWork = run !== undefined && lookAtStore(staged)?.opened?.alive === true;
     const view = isAtWork ? viewOf(readStore(staged).records) : null;
@@ -247,6 +296,8 @@ class Backup {
   }
 }
 
+/** Of a store or of a blob; all meshes share theirs. */
+const blobsBeside = (path: string): string => `${path.split('/', path.startsWith('mesh/') ? 1 : 2).join('/')}/blobs`;
 const isRun = (name: string): boolean => /^[1-9]\d{0,8}$/.test(name);
 
 function sealed(home: string, secrets: readonly Found[], passphrase: string, salt: string): Uint8Array {

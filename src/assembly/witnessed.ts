@@ -49,6 +49,9 @@ export function verifyFleet(places: Places, runs: readonly string[], against: st
   }
   const { stores, gone } = storesOf(places, runs);
   findings.push(...gone.map((name) => `the ledger of ${name} ${GONE}`));
+  // Nobody signs the names, and one name leads to one file.
+  for (const { name, origin } of reading?.logs ?? [])
+    if (known.get(name) !== origin) findings.push(`the witness knows two ledgers as ${name}: one of them ${GONE}`);
   const ledgers = [...stores].map(([name, store]) => {
     const own = kept.get(known.get(name) ?? '');
     return judged(places, name, store, own === undefined ? {} : { against: own });
@@ -139,14 +142,14 @@ function wrongFleet(places: Places, fleet: string | null, notes: readonly string
   return [`${whose} signed ${opened.checkpoint.size} ledgers under another root: one was changed, added or left out`];
 }
 
-/** After a run was dropped on purpose. */
-export function forgetRun(places: Places, run: string): void {
-  if (!existsSync(places.witness)) return;
+/** After a run or a memory was removed on purpose. `path`: of the witness. */
+export function forgetLedger(path: string, name: string): void {
+  if (!existsSync(path)) return;
   try {
-    const witness = new WitnessFile(places.witness);
-    witness.forget(`run/${run}`, Date.now());
+    const witness = new WitnessFile(path);
+    witness.forget(name, Date.now());
     witness.close();
   } catch (error) {
-    if (!(error instanceof StoreError)) throw error; // then `verify --all` goes on naming the run
+    if (!(error instanceof StoreError)) throw error; // then `verify --all` goes on naming it
   }
 }

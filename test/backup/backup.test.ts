@@ -1,17 +1,23 @@
 /** A backup of real work, restored elsewhere; and files that only look like one. */
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { commitOnce } from '../../src/assembly/new-store.ts';
 import { backUp, type BackupReport, restore, type RestoreReport } from '../../src/assembly/index.ts';
-import { ArchiveWriter, SqliteRegister } from '../../src/runtime/embedded/index.ts';
+import { ArchiveWriter, readStore, SegmentKeys, SqliteRegister } from '../../src/runtime/embedded/index.ts';
+import { ownIdentity } from '../../src/runtime/embedded/process-identity.ts';
+import { Partition } from '../../src/runtime/embedded/store/partition.ts';
 import { CALCULATOR, fleetOf, git, repository, temporary } from '../run/repositories.ts';
 
 const onStep = (): void => {};
 
-async function kept(top: string, passphrase: string | null = null): Promise<BackupReport> {
-  const written = await backUp(top, { file: join(temporary('backup'), 'kept'), passphrase, version: '0', onStep });
+async function kept(
+  top: string,
+  passphrase: string | null = null,
+  meanwhile: (step: string) => void = onStep,
+): Promise<BackupReport> {
+  const written = await backUp(top, { file: join(temporary('backup'), 'kept'), passphrase, version: '0', onStep: meanwhile });
   if (!written.ok) throw new Error(written.problem.what);
   return written.value;
 }
@@ -33,6 +39,13 @@ const incarnationOf = (store: string): number => {
     database.close();
   }
 };
+
+const HOST = 'a'.repeat(12);
+
+function lay(top: string, path: string, text: string): void {
+  mkdirSync(dirname(join(top, '.skein', path)), { recursive: true });
+  writeFileSync(join(top, '.skein', path), text);
+}
 
 describe('a backup', () => {
   it('brings a ledger to another place, where its host goes on as the original never will', async ({ annotate }) => {
@@ -109,6 +122,89 @@ describe('a backup', () => {
     const { before } = await restored(top, file, { replace: true });
     expect(readFileSync(join(before!, 'halt.db')).length).toBeGreaterThan(0);
     expect(await (await fleetOf(top)).halts()).toMatchObject({ ok: true, value: [{ scope: 'venue/x' }] });
+  });
+
+  it('can be restored though a host was killed before its store had tables', async () => {
+    const top = repository('backup-unopened', {});
+    lay(top, `hosts/${HOST}/store.db`, '');
+    expect(await restored(repository('copy', {}), (await kept(top)).file)).toMatchObject({ ledgers: [], left: [] });
+  });
+
+  it('has the outputs that came while it was written, of which its ledgers may speak', async () => {
+    const top = repository('backup-outputs', {});
+    await commitOnce({ realm: 'r', host: HOST, path: join(top, '.skein/runs/1/store.db') }, [], {});
+    lay(top, 'memory/host', 'earlier in the file');
+    const blob = `runs/1/blobs/ab/${'c'.repeat(62)}`;
+    const { file } = await kept(top, null, (step) => {
+      if (step === 'memory/host') lay(top, blob, 'a patch');
+    });
+    const copy = repository('copy', {});
+    await restored(copy, file);
+    expect(readFileSync(join(copy, '.skein', blob), 'utf8')).toBe('a patch');
+  });
+
+  it('has a witness for a ledger that is countersigned for the first time while it is written', async () => {
+    const top = repository('backup-young', {});
+    const wish = { realm: 'r', host: HOST, path: join(top, '.skein/hosts', HOST, 'store.db') };
+    await commitOnce(wish, [], {});
+    const witness = { path: join(top, '.skein/witness/seen.db'), name: 'host/r/young' };
+    const host = new Partition({ ...wish, witness, owner: ownIdentity(), instance: 'one', journal: null, erases: false });
+    const { ledgers } = await kept(top, null, () => host.showWitness()).finally(() => host.close());
+    expect(ledgers).toMatchObject([{ sound: true, finding: null }]);
+  });
+
+  it('has the keys of what is sealed in it, though they were renewed after its store was copied', async () => {
+    const top = repository('backup-renewed', {});
+    const [store, master] = [join('.skein/hosts', HOST, 'store.db'), new Uint8Array(32)];
+    const keysIn = (place: string) => new SegmentKeys({ path: join(place, '.skein/memory/m.keys'), master });
+    const keys = keysIn(top);
+    const write = { room: 'r', table: 't', key: 'k', version: 1, value: keys.seal('a', '', 'words') };
+    await commitOnce({ realm: 'r', host: HOST, path: join(top, store) }, [write], {});
+    let renewals = 0;
+    const { file } = await kept(top, null, (step) => {
+      if (step !== 'memory/m.keys' || renewals++ > 0) return;
+      keys.rotate('a');
+      const database = new DatabaseSync(join(top, store));
+      database.prepare('UPDATE record SET value = ?').run(keys.seal('a', '', 'words'));
+      database.close();
+      keys.retire('a');
+    });
+    const copy = repository('copy', {});
+    await restored(copy, file);
+    expect(keysIn(copy).open('a', '', readStore(join(copy, store)).records[0]!.value)).toBe('words');
+  });
+
+  it('deletes neither work that began while it was unpacked, nor a key that was here', async () => {
+    const top = repository('backup-meanwhile', {});
+    lay(top, 'memory/host', 'kept');
+    const { file } = await kept(top);
+    const busy = repository('busy', {});
+    const begins = (): void => lay(busy, 'policy/new', 'work');
+    expect
+      .soft(await restore(busy, { file, replace: false, passphrase: null, onStep: begins }))
+      .toMatchObject({ problem: { kind: 'refused' } });
+    expect.soft(existsSync(join(busy, '.skein/policy/new'))).toBe(true);
+    const joined = repository('joined', {});
+    lay(joined, 'realm.seed', 'copied by hand');
+    const { before } = await restored(joined, file);
+    expect(before && readFileSync(join(before, 'realm.seed'), 'utf8')).toBe('copied by hand');
+  });
+
+  it('deletes nothing that came before its restore could be finished', async () => {
+    const top = repository('backup-unfinished', {});
+    lay(top, 'memory/host', 'kept');
+    git(top, 'update-ref', 'refs/skein/x', 'HEAD');
+    const copy = repository('copy', {});
+    lay(copy, '../.git/refs/skein/x.lock', '');
+    expect(await back(copy, (await kept(top)).file)).toMatchObject({
+      problem: { what: expect.stringContaining('not finished') },
+    });
+    lay(copy, 'policy/new', 'work');
+    rmSync(join(copy, '.git/refs/skein/x.lock'));
+    await fleetOf(copy);
+    expect(readdirSync(copy).filter((name) => existsSync(join(copy, name, 'policy/new')))).toEqual([
+      expect.stringContaining('.skein.before-'),
+    ]);
   });
 
   it('is a file that is there', async () => {

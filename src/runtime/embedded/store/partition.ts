@@ -298,15 +298,16 @@ export class Partition {
       if (!this.#failed) {
         this.#database.exec('BEGIN IMMEDIATE');
         const { changes } = this.#statements.release.run(realm, host, instance);
-        if (changes === 1 && this.#range.size > 0) this.#sign(this.#range.size, this.#range.root());
+        // What the witness has seen is signed already, by both.
+        if (changes === 1 && this.#range.size > this.#witnessed.size) this.#sign(this.#range.size, this.#range.root());
         this.#database.exec('COMMIT');
         if (changes === 1) this.showWitness();
         this.fold();
       }
-      this.#witness?.close();
     } catch {
-      // a full or damaged disk: the next open finds this process gone all the same
+      // a full or damaged disk, or a long reader: the next open finds this process gone all the same
     }
+    this.#witness?.close();
     this.#log.close();
   }
 }

@@ -1,8 +1,10 @@
+import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import fs, { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
 import type { Commit, Store, StoredWrite } from '../../../ports/index.ts';
 import { SealedStore, SegmentKeys, type SegmentOf } from './sealed-store.ts';
 
@@ -77,5 +79,54 @@ describe('a sealed store', () => {
     store.open((_, opened) => (moved = opened!.records.map((record) => ({ ...record, key: 's1/y' }))));
     const forged: Store = { ...store, open: (done) => done(null, { incarnation: 1, records: moved }) };
     expect(read(new SealedStore(forged, keys, byScope))).toEqual([]);
+  });
+});
+
+describe('the file of keys', () => {
+  const master = randomBytes(32);
+  afterEach(() => {
+    vi.restoreAllMocks();
+    syncBuiltinESMExports();
+  });
+
+  it('stays as it was where the disk takes only a part of the next one', () => {
+    const path = join(directory, 'full.keys');
+    const sealed = new SegmentKeys({ path, master }).seal('a', '', 'words');
+    const program = `
+      import { SegmentKeys } from '${new URL('./sealed-store.ts', import.meta.url).href}';
+      const keys = new SegmentKeys({ path: process.argv[1], master: Buffer.from(process.argv[2], 'hex') });
+      keys.rotate('b'.repeat(4000));`;
+    const node = [process.execPath, '--input-type=module', '-e', program, path, master.toString('hex')];
+    const { stderr } = spawnSync('/bin/sh', ['-c', 'ulimit -f 1; exec "$@"', 'sh', ...node], { encoding: 'utf8', env: {} });
+    expect(new SegmentKeys({ path, master }).open('a', '', sealed)).toBe('words');
+    expect(stderr).toContain('EFBIG');
+  });
+
+  it('holds every key that seals something, also after it could not be written once', () => {
+    const path = join(directory, 'again.keys');
+    const keys = new SegmentKeys({ path, master });
+    fs.mkdirSync(`${path}.new`);
+    expect(() => keys.seal('a', '', 'words')).toThrow('EISDIR');
+    fs.rmdirSync(`${path}.new`);
+    const sealed = keys.seal('a', '', 'words');
+    expect(new SegmentKeys({ path, master }).open('a', '', sealed)).toBe('words');
+  });
+
+  it('is overwritten only when no power cut can give it its name back', () => {
+    const path = join(directory, 'cut.keys');
+    const keys = new SegmentKeys({ path, master });
+    const sealed = keys.seal('a', '', 'words');
+    // What the name leads to on the disk, until its directory is synced.
+    const named = join(directory, 'named.keys');
+    fs.linkSync(path, named);
+    const afterCut: (string | null)[] = [];
+    let onDisk = named;
+    vi.spyOn(fs, 'fsyncSync').mockImplementation((file) => {
+      afterCut.push(new SegmentKeys({ path: onDisk, master }).open('a', '', sealed));
+      if (fs.fstatSync(file).isDirectory()) onDisk = path;
+    });
+    syncBuiltinESMExports();
+    keys.rotate('b');
+    expect([new Set(afterCut), onDisk]).toEqual([new Set(['words']), path]);
   });
 });

@@ -9,7 +9,18 @@
  *   keys     { segment: { key number: base 64 of nonce, wrapped key and tag } }
  */
 import { randomBytes, scryptSync } from 'node:crypto';
-import { closeSync, existsSync, fstatSync, fsyncSync, mkdirSync, openSync, readFileSync, renameSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
 import { dirname } from 'node:path';
 import { canonicalJson, concat, fromUtf8, utf8 } from '../../../kernel/index.ts';
 import type { Commit, LedgerDraft, LedgerEntry, Opened, Store, StoredWrite, Survives } from '../../../ports/index.ts';
@@ -45,6 +56,8 @@ export class SegmentKeys {
   readonly #path: string;
   #master: Uint8Array;
   readonly #keys = new Map<string, Map<number, Uint8Array>>();
+  /** False after a write that failed: some of them may be in no file. */
+  #isWritten = true;
 
   /** Throws `StoreError` where the master key is not the one that wrapped them. */
   constructor({ path, master }: SegmentKeysOptions) {
@@ -66,6 +79,7 @@ export class SegmentKeys {
 
   seal(segment: string, associated: string, text: string): string {
     if (!this.#keys.has(segment)) this.rotate(segment);
+    else if (!this.#isWritten) this.#write();
     const keys = this.#keys.get(segment)!;
     const number = Math.max(...keys.keys());
     const nonce = randomBytes(NONCE_BYTES); // one key seals far below 2^32 values before its segment is rotated
@@ -136,6 +150,7 @@ export class SegmentKeys {
 
   /** Whole or not at all, and on the disk before anything is sealed with what is new in it. */
   #write(): void {
+    this.#isWritten = false;
     const wrapped: Record<string, Record<string, string>> = {};
     for (const [segment, keys] of this.#keys) {
       wrapped[segment] = {};
@@ -149,21 +164,32 @@ export class SegmentKeys {
     const beside = `${this.#path}.new`;
     const file = openSync(beside, 'w', 0o600);
     try {
-      writeSync(file, canonicalJson(wrapped));
+      writeFileSync(file, canonicalJson(wrapped)); // all of it, or it throws
       fsyncSync(file);
     } finally {
       closeSync(file);
     }
     // The file that it replaces has the keys that were dropped: its blocks are overwritten while somebody still knows them.
     const before = existsSync(this.#path) ? openSync(this.#path, 'r+') : null;
-    renameSync(beside, this.#path);
-    if (before === null) return;
     try {
+      renameSync(beside, this.#path);
+      syncNames(dirname(this.#path)); // or a power cut gives the name back to what is overwritten next
+      this.#isWritten = true;
+      if (before === null) return;
       writeSync(before, new Uint8Array(fstatSync(before).size), 0, null, 0);
       fsyncSync(before);
     } finally {
-      closeSync(before);
+      if (before !== null) closeSync(before);
     }
+  }
+}
+
+function syncNames(path: string): void {
+  const directory = openSync(path, 'r');
+  try {
+    fsyncSync(directory);
+  } finally {
+    closeSync(directory);
   }
 }
 
