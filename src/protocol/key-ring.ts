@@ -67,6 +67,8 @@ export class KeyRing {
   readonly #crypto: Crypto;
   readonly #overlap: Millis;
   readonly #entries: Map<string, Entry> = new Map();
+  /** All keys of each member of which one was revoked. */
+  readonly #suspects = new Map<string, Entry[]>();
 
   /** `authorities`: trusted from the configuration; only they admit members. `overlap` at least the longest ttl and the skew. */
   constructor(authorities: readonly Authority[], primitives: Crypto, overlap: Millis = KEY_OVERLAP) {
@@ -128,6 +130,11 @@ export class KeyRing {
       const since = signer.authority ? from : Math.max(from, at); // nobody disowns what it has said itself
       if (entry.revokedFrom <= since) return no('duplicate', `key ${keyText(record.about)} of ${member} is revoked already`);
       entry.revokedFrom = since; // an earlier time only: a revocation is never taken back
+      if (!this.#suspects.has(member))
+        this.#suspects.set(
+          member,
+          [...this.#entries.values()].filter((each) => each.member === member),
+        );
       return null;
     }
     const id = keyText(newKeyId(record, this.#crypto));
@@ -156,6 +163,7 @@ export class KeyRing {
       succeeded: false,
       authority: false,
     });
+    this.#suspects.get(member)?.push(this.#entries.get(id)!);
     return null;
   }
 
@@ -181,6 +189,16 @@ export class KeyRing {
   /** By its id as text: one look, cheap enough for every message. */
   isRevoked(id: string, at: Millis): boolean {
     return at >= (this.#entries.get(id)?.revokedFrom ?? NEVER);
+  }
+
+  /** Whether any key was revoked: until then nobody is out. */
+  get hasRevoked(): boolean {
+    return this.#suspects.size > 0;
+  }
+
+  /** A key of it was revoked, and no other one counts at that time. */
+  isOut(member: string, at: Millis): boolean {
+    return this.#suspects.get(member)?.every((entry) => at >= entry.revokedFrom || at >= entry.until + this.#overlap) === true;
   }
 
   /** Whether the key may begin something new at that time: active, give or take `SKEW`, because its holder's clock may be another. */

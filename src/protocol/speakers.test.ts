@@ -54,6 +54,7 @@ async function listener() {
       expect(speakers.learn(certificate, hostName(host), T0)).toBe(null);
       return key;
     },
+    retried: (at: number) => speakers.verify(note, true, at)?.reason,
     heard: (host: string, at: number) => speakers.hear(note, hostName(host), null, false, at)?.reason,
   };
 }
@@ -63,6 +64,13 @@ it('a certificate that was shown counts no longer than the key that signed it', 
   const key = shown(A, 1, T0 + 60_000);
   expect(ring.apply(revokeKey({ member: AGENT, from: T0 + 5, about: key.id }, authority), T0)).toBe(null);
   expect([heard(A, T0 + 4), heard(A, T0 + 5)]).toEqual([undefined, 'bad-signature']);
+});
+
+it('a dead letter is not handed in again once no key of its sender counts', async () => {
+  const { ring, authority, shown, retried } = await listener();
+  for (const [n, key] of [shown(A, 1, T0 + 1000), shown(B, 2, T0 + 1000)].entries())
+    ring.apply(revokeKey({ member: AGENT, from: T0 + 5 + n, about: key.id }, authority), T0);
+  expect([retried(T0 + 5), retried(T0 + 6)]).toEqual([undefined, 'bad-signature']);
 });
 
 it('an agent that moved is heard from both hosts, each for as long as its own last certificate says', async () => {

@@ -12,7 +12,7 @@ import { keyText, type Signer } from './keys.ts';
 import type { Refusal } from './refusal.ts';
 import { signMessage, verifyMessage } from './signature.ts';
 
-const DELEGATIONS_MAX = 65_536; // agents of 30,000 hosts' worth of one realm, twice; the oldest is asked for again
+const DELEGATIONS_MAX = 65_536; // agents of 30,000 hosts' worth of one realm, twice; the oldest is not heard until it is shown again
 
 export interface SpeakersOptions {
   readonly ring: KeyRing;
@@ -106,7 +106,16 @@ export class Speakers {
     if (authorOf(source) === this.#options.host) return null;
     if (!again) return { reason: 'bad-signature', detail: `message ${envelope.id} of ${source} did not come over a session` };
     const id = fromHex(keyId);
-    return keyId === '' || id === null ? null : this.#options.ring.accepts(id, now);
+    return keyId === '' || id === null ? this.revoked(envelope, now) : this.#options.ring.accepts(id, now);
+  }
+
+  /** Whoever brought it, a hub or this host itself: nothing counts of an author that was taken out. */
+  revoked({ id, source }: Envelope, now: Millis): Refusal | null {
+    const { ring, host } = this.#options;
+    if (!ring.hasRevoked) return null;
+    const author = authorOf(source);
+    if (author === host || !ring.isOut(author, now)) return null;
+    return { reason: 'bad-signature', detail: `message ${id} is of ${author}, which was revoked` };
   }
 
   #keep(envelope: Envelope, signature: Uint8Array): void {

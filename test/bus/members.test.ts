@@ -117,6 +117,27 @@ describe('hosts of one home', () => {
     expect(await kept(c)).toBe(21);
   });
 
+  it('hear a revoked agent nowhere, also where the hub speaks for it, until it is let in again', async () => {
+    const [hub, b] = [await opens('a'), await opens('b')];
+    const say = (source: string, text: string): void =>
+      hub.bus.send(
+        makeEnvelope(Say, { n: 1, text }, { id: newId(), source, time: Date.now(), subject: '', audience: allHosts(REALM) }),
+      );
+    await hub.member!.speakFor(AGENT);
+    await b.member!.members.revoke(AGENT);
+    await hub.member!.members.refresh();
+    const revokedBy = Date.now() + 2; // clocks of hosts are rounded, each by itself
+    await until(() => Date.now() > revokedBy);
+    say(AGENT, 'revoked');
+    say(hub.address, 'last');
+    await until(() => heard.filter((one) => one.endsWith('last')).length === 2);
+    expect(heard).toHaveLength(2);
+    await hub.member!.speakFor(AGENT);
+    await b.member!.members.refresh();
+    say(AGENT, 'back');
+    await until(() => heard.length === 4);
+  });
+
   it('revoke every key of a member: one that it hands over to meanwhile, and one that it gave up for a later day', async () => {
     const [a, b] = [(await opens('a')).member!.members, (await opens('b')).member!.members];
     const [first, next] = [

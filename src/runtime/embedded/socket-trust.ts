@@ -117,10 +117,11 @@ export class SocketTrust {
     return refusal;
   }
 
-  /** While a receiver is called, what it is called with is believed: nothing comes so far that was not heard, or sent here. */
+  /** While a receiver is called, what it is called with was heard or sent here: it is believed unless its author is revoked. */
   verify(envelope: Envelope, again: boolean): Refusal | null {
-    if (this.#delivering?.includes(envelope) === true) return null;
-    return this.#speakers.verify(envelope, again, this.#options.now());
+    const { now } = this.#options;
+    if (this.#delivering?.includes(envelope) === true) return this.#speakers.revoked(envelope, now());
+    return this.#speakers.verify(envelope, again, now());
   }
 
   /** A receiver that is given what its own contracts know. */
