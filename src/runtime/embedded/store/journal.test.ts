@@ -81,3 +81,9 @@ it('names a long result by its hash and keeps its words once, however often an a
   expect(full!.length).toBeLessThan(800);
   expect(full).toContain('"value":"short"');
 });
+
+it('keeps nothing for ever of a commit whose inputs are only counted', () => {
+  const pending = new PendingInputs();
+  pending.add({ room: 'r', input: { kind: 'timer', key: 'beat' }, at: 1, causation: null, ids: [] }, 'none');
+  expect(pending.take()).toMatchObject({ full: null, window: '{"inputs":[],"skipped":{"timer":1}}' });
+});

@@ -68,13 +68,16 @@ export class PendingInputs {
 
   /** What the next commit keeps. A commit without inputs is kept for what it writes. */
   take(): JournalTexts {
-    const onlyWindow = this.#full.length === 0 && this.#window.length > 0 && Object.keys(this.#skipped).length === 0;
-    const skipped = Object.keys(this.#skipped).length === 0 ? {} : { skipped: this.#skipped };
-    const texts = {
-      full: onlyWindow ? null : JSON.stringify({ inputs: this.#full, ...skipped }),
-      window: this.#window.length === 0 ? null : JSON.stringify({ inputs: this.#window }),
-      results: this.#results,
-    };
+    const skipped = Object.keys(this.#skipped).length === 0 ? undefined : this.#skipped;
+    const onlyWindow = this.#full.length === 0 && (this.#window.length > 0 || skipped !== undefined);
+    const results = this.#results;
+    const texts = onlyWindow
+      ? { full: null, window: JSON.stringify({ inputs: this.#window, skipped }), results }
+      : {
+          full: JSON.stringify({ inputs: this.#full, skipped }),
+          window: this.#window.length === 0 ? null : JSON.stringify({ inputs: this.#window }),
+          results,
+        };
     this.#results = new Map();
     this.#full = [];
     this.#window = [];
