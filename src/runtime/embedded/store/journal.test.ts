@@ -61,7 +61,7 @@ it('counts inputs that cause nothing for too long, instead of keeping all of the
   const input = { room: 'work', input: { kind: 'timer' as const, key: 't' }, at: 1, causation: null, ids: [] };
   for (let i = 0; i < 5000; i++) pending.add(input, 'window');
   const { full, window } = pending.take();
-  expect(JSON.parse(full!)).toEqual({ inputs: [], skipped: { timer: 904 } });
+  expect([full, JSON.parse(window!)]).toMatchObject([null, { skipped: { timer: 904 } }]);
   expect((JSON.parse(window!) as { inputs: unknown[] }).inputs).toHaveLength(4096);
   expect(pending.take()).toEqual({ full: '{"inputs":[]}', window: null, results: new Map() });
 });
