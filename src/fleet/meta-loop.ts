@@ -72,6 +72,7 @@ export class MetaLoop {
     for (const [capability, at] of this.#critical) {
       const able = all.filter(({ view }) => canDo(view, capability));
       const isBusy = able.length > 0 && able.every(({ view }) => view.load > 0 && view.kind !== 'swat');
+      if (isBusy && this.#awaitsHelp(leastLoaded(able))) continue; // nobody calls it critical a second time
       if (isBusy)
         this.#start(leastLoaded(able), 'swat', [capability], `${capability} is critical, and everybody who can is busy`, turn);
       if (isBusy || now - at >= fullMs) this.#critical.delete(capability);
@@ -98,13 +99,15 @@ export class MetaLoop {
     }
   }
 
-  #start({ address, view }: Peer, kind: 'swat' | 'replica', capabilities: readonly string[], reason: string, turn: Turn): void {
-    const taken = new Set(this.#roster.all().map((peer) => peer.view.name));
+  #awaitsHelp({ address, view }: Peer): boolean {
+    return [...this.#sentFor.values()].some(({ origin }) => origin === (view.origin ?? address));
+  }
+
+  #start(peer: Peer, kind: 'swat' | 'replica', capabilities: readonly string[], reason: string, turn: Turn): void {
+    if (this.#awaitsHelp(peer)) return;
+    const { address, view } = peer;
+    const taken = new Set([...this.#roster.all().map((each) => each.view.name), ...this.#sentFor.keys()]);
     const origin = view.origin ?? address; // a full helper is helped by another one of its origin
-    for (const [name, sent] of this.#sentFor) {
-      if (sent.origin === origin) return;
-      taken.add(name);
-    }
     // There are only so many names, and one shard of each: two leaders in a row cannot start more than one may.
     const names = Array.from({ length: this.#rules.helpersMax }, (_, n) => `helper-${n + 1}`);
     const name = names.find((each) => !taken.has(each));
