@@ -218,6 +218,7 @@ export class Shard {
   readonly #closing: AbortController;
   readonly #helpers: ReadonlySet<Shard>;
   readonly #lead: HeldLease;
+  #ending: Promise<void> | null = null;
 
   constructor(name: string, { host, known, closing, helpers, lead }: Parts) {
     this.name = name;
@@ -280,8 +281,11 @@ export class Shard {
   }
 
   /** At once, as if it had died: what it held goes to others when its lease is over, and what it needed waits until it is opened again. */
-  async close(): Promise<void> {
-    if (this.#closing.signal.aborted) return;
+  close(): Promise<void> {
+    return (this.#ending ??= this.#close());
+  }
+
+  async #close(): Promise<void> {
     this.#closing.abort();
     for (const helper of this.#helpers) await helper.close();
     await new Promise<void>((resolve) => this.#lead.release(resolve));

@@ -48,6 +48,13 @@ describe('shards of one home', () => {
     ]);
   });
 
+  it('are closed for whoever closes them, also when somebody else began it', async () => {
+    const app = await shard('app');
+    void app.close(); // as a helper does that had nothing to do
+    await app.close();
+    expect(await Promise.race([app.closed, Promise.resolve('still closing')])).toBeUndefined();
+  });
+
   it('go on with what one of them held when it died, under a higher fence', async ({ annotate }) => {
     await annotate('waits until a lease is over');
     const hung = endless();
