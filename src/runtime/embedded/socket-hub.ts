@@ -318,6 +318,7 @@ export class SocketHub implements Bus, Membership {
     };
     forward.spoke = spoke;
     forward.told = false;
+    forward.full = false; // who attaches knows nothing of it, and would never say `resume`
     this.#forwards.set(address, forward);
     for (const envelope of forward.ahead.flat()) this.#forward(forward, address, envelope);
     this.#bus.detach(address);

@@ -1,0 +1,75 @@
+/** A hub and a spoke in one process: what each believes of the other stays true over refusals and new connections. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setImmediate as turn } from 'node:timers/promises';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import type { Envelope } from '../../src/protocol/index.ts';
+import { SocketHub, SocketSpoke } from '../../src/runtime/embedded/index.ts';
+import { CHILD, HUB, member, nameOf, say } from './terms.ts';
+
+const [CENTRE, RIM] = [nameOf(HUB), nameOf(CHILD)];
+const DESK = `${RIM}/desk`;
+let directory = '';
+let hub: SocketHub;
+let spoke: SocketSpoke;
+let line: Socket;
+let taken: number[] = [];
+let undelivered: string[] = [];
+let hasRoom = true;
+let onEcho = (): void => {};
+
+const numberOf = ({ data }: Envelope): number => (data as { n: number }).n;
+
+beforeEach(async () => {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'Date'] });
+  directory = mkdtempSync(join(tmpdir(), 'skein-ends-'));
+  [taken, undelivered, hasRoom] = [[], [], true];
+  const path = join(directory, 'bus.sock');
+  const shared = {
+    path,
+    now: Date.now,
+    onUndelivered: (_: Envelope, { reason }: { readonly reason: string }) => void undelivered.push(reason),
+  };
+  hub = new SocketHub({ ...shared, identity: member(HUB).identity });
+  await hub.listen();
+  spoke = new SocketSpoke({ ...shared, identity: member(CHILD).identity, hub: CENTRE, dial: () => (line = connect(path)) });
+  spoke.attach(RIM, () => (onEcho(), true));
+  spoke.attach(DESK, (envelope) => hasRoom && taken.push(numberOf(envelope)) > 0);
+  await settled();
+});
+
+afterEach(async () => {
+  spoke.close();
+  await hub.close();
+  vi.useRealTimers();
+  rmSync(directory, { recursive: true });
+});
+
+/** To the hub and back behind everything else, for what was said, its answers, and theirs. */
+async function settled(): Promise<void> {
+  for (let round = 0; round < 4; round++) {
+    spoke.send(say(RIM, RIM, round, 3));
+    await new Promise<void>((resolve) => (onEcho = resolve));
+  }
+}
+
+async function cut(): Promise<void> {
+  line.destroy();
+  while (spoke.connected) await turn();
+}
+
+describe('a hub and its spoke', () => {
+  it('go on with the work of a pool when a member that was full comes again', async () => {
+    spoke.join(DESK, 'sk.r.q.work');
+    hasRoom = false;
+    hub.send(say(CENTRE, 'sk.r.q.work', 1));
+    await settled();
+    await cut();
+    hasRoom = true;
+    spoke.resume(DESK);
+    await settled();
+    expect(taken).toEqual([1]);
+  });
+});
