@@ -72,4 +72,13 @@ describe('a hub and its spoke', () => {
     await settled();
     expect(taken).toEqual([1]);
   });
+
+  it('keep no place for messages that no frame takes', async () => {
+    const text = 'x'.repeat(256 * 1024 + 1);
+    for (let n = 0; n < 256; n++) hub.send(say(CENTRE, DESK, n, 2, text));
+    hub.send(say(CENTRE, DESK, 256));
+    await settled();
+    expect(undelivered).toEqual(Array.from({ length: 256 }, () => 'invalid'));
+    expect(taken).toEqual([256]);
+  });
 });

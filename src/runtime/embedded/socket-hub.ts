@@ -170,7 +170,10 @@ export class SocketHub implements Bus, Membership {
         connection.cut({ reason: 'overloaded', detail: `${SPOKES_MAX} processes are on this bus: ${name} has to wait` });
         return null;
       }
-      const outgoing = this.#trust.outgoing((envelope, refusal) => this.#undelivered(envelope, refusal));
+      const outgoing = this.#trust.outgoing((envelope, refusal) => {
+        this.#unsent(name, envelope);
+        this.#undelivered(envelope, refusal);
+      });
       spoke = { name, outgoing, to: ['', '', '', ''], link: null, overloads: 0, lastSource: '' };
       this.#spokes.set(name, spoke);
     }
@@ -187,6 +190,17 @@ export class SocketHub implements Bus, Membership {
     spoke.outgoing.connect(connection, (envelope) => linkOf(envelope)?.do === 'undelivered');
     if (this.#options.direct === true) this.#certify(spoke);
     return spoke;
+  }
+
+  /** No frame takes it, so the spoke will never say that it was taken. */
+  #unsent(name: string, envelope: Envelope): void {
+    for (const [address, forward] of this.#forwards) {
+      const lane = forward.ahead[envelope.priority];
+      if (forward.spoke.name !== name || !lane.includes(envelope)) continue;
+      lane.splice(lane.indexOf(envelope), 1);
+      forward.count -= 1;
+      if (!forward.told) this.#bus.resume(address);
+    }
   }
 
   /** Somebody who is away gives its place to somebody new; what it had not taken waits for it as for anybody. */
