@@ -81,4 +81,17 @@ describe('a hub and its spoke', () => {
     expect(undelivered).toEqual(Array.from({ length: 256 }, () => 'invalid'));
     expect(taken).toEqual([256]);
   });
+
+  it('lose no message because one behind it expired', async () => {
+    hasRoom = false;
+    hub.send(say(CENTRE, DESK, 1));
+    hub.send({ ...say(CENTRE, DESK, 2), ttl: 1000 });
+    await settled();
+    vi.advanceTimersByTime(4000);
+    await settled();
+    await cut();
+    hasRoom = true;
+    await settled();
+    expect([taken, undelivered]).toEqual([[1], ['expired']]);
+  });
 });

@@ -277,7 +277,11 @@ export class SocketHub implements Bus, Membership {
     } else if (forward?.spoke !== spoke) return;
     else if (said.do === 'detach') this.#stop(address, forward);
     else if (said.do === 'taken') {
-      counts.forEach((count, lane) => (forward.count -= forward.ahead[lane as Priority].splice(0, count).length));
+      counts.forEach((count, lane) => {
+        const ahead = forward.ahead[lane as Priority];
+        const from = other === '' ? 0 : ahead.findIndex(({ id }) => id === other);
+        if (from >= 0) forward.count -= ahead.splice(from, count).length;
+      });
       if (!forward.told) this.#bus.resume(address);
     } else if (said.do === 'back') {
       forward.full = true;

@@ -236,9 +236,9 @@ export class SocketSpoke implements Bus, Membership {
     return exchange;
   }
 
-  /** Counts as taken. A hub that speaks for itself hears why; one that passes on has asked itself. */
+  /** Counts as taken, by its id: others may wait before it. A hub that speaks for itself hears why; one that passes on has asked itself. */
   #refuse(address: string, envelope: Envelope, refusal: Refusal): void {
-    this.#tookOne(address, envelope.priority);
+    this.#say({ do: 'taken', address, other: envelope.id, counts: [0, 0, 0, 0].with(envelope.priority, 1) });
     if (this.#options.direct === true) this.#say({ do: 'undelivered', address, envelope, refusal });
   }
 

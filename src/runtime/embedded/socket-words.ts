@@ -23,7 +23,7 @@ export const LinkContract: Contract = defineContract(
     ]),
     /** signed: the id of the message that follows. */
     address: Type.String(),
-    /** join, leave: of which group or pool. certificate, signed: its bytes in base64. */
+    /** join, leave: of which group or pool. certificate, signed: its bytes in base64. taken: from this id on, else from the head. */
     other: Type.String(),
     /**
      * got: [frame]. taken: by lane. back: of pools, by lane. to: [1] when what follows comes only for each `resume`. pressed: [1] when
