@@ -94,4 +94,17 @@ describe('a hub and its spoke', () => {
     await settled();
     expect([taken, undelivered]).toEqual([[1], ['expired']]);
   });
+
+  it('agree that a group was left while they were apart', async () => {
+    for (const group of ['sk.r.g.left', 'sk.r.g.again']) spoke.join(DESK, group);
+    await settled();
+    await cut();
+    for (const group of ['sk.r.g.left', 'sk.r.g.again']) spoke.leave(DESK, group);
+    spoke.join(DESK, 'sk.r.g.again');
+    await settled();
+    hub.send(say(CENTRE, 'sk.r.g.left', 1));
+    hub.send(say(CENTRE, 'sk.r.g.again', 2));
+    await settled();
+    expect(taken).toEqual([2]);
+  });
 });

@@ -129,7 +129,11 @@ export class SocketSpoke implements Bus, Membership {
   }
 
   leave(address: string, from: string): void {
-    if (this.#joined.get(address)?.delete(from) === true) this.#say({ do: 'leave', address, other: from });
+    if (this.#joined.get(address)?.delete(from) !== true) return;
+    const said = { do: 'leave', address, other: from } as const;
+    // The hub keeps members that are away, so this is kept for it like a message.
+    if (this.#link === null) this.#outgoing.push(link(said, this.#options.now()));
+    else this.#say(said);
   }
 
   /** Another process is the hub now. What the one before had not acknowledged is sent to this one, first and in order. */
@@ -192,7 +196,7 @@ export class SocketSpoke implements Bus, Membership {
     this.#failures = 0;
     this.#to = ['', '', '', ''];
     this.#pressed.clear();
-    this.#outgoing.connect(connection, isMessage);
+    this.#outgoing.connect(connection, (envelope) => isMessage(envelope) || linkOf(envelope)?.do === 'leave');
     for (const said of this.#trust.certificates()) this.#say(said);
     for (const [address, local] of this.#locals) {
       // The hub sends again what it has not heard to be taken, so what waits here would come twice and out of order.
