@@ -174,11 +174,9 @@ export class Exchange {
 
   /** Makes an address a member of a group, a topic (or one bucket of it) or a pool. Twice is once. */
   join(address: string, to: string): void {
-    const kind = parseSubject(to)?.kind;
-    assert(kind === 'group' || kind === 'topic' || kind === 'pool', `${to} has no members: join a group, a topic or a pool`);
+    assertJoinable(address, to);
     const [queue, target] = [this.#queueOf(address), this.#queueOf(to)];
     assert(queue && target, `${ADDRESSES_MAX} addresses are known here: leave some groups before ${address} joins ${to}`);
-    assert(queue.kind === 'address', `${address} is no address of its own: it cannot be a member of ${to}`);
     if (queue.memberOf.has(target)) return;
     queue.memberOf.add(target);
     target.members = [...target.members, queue];
@@ -431,6 +429,17 @@ export class Exchange {
     if (queue.receive !== null || queue.lanes.size > 0 || queue.listed || queue.pinned) return;
     if (queue.members.length === 0 && queue.memberOf.size === 0) this.#queues.delete(queue.address);
   }
+}
+
+/** A caller's mistake, wherever the exchange is. */
+export function assertJoinable(address: string, to: string): void {
+  assert(hasMembers(to), `${to} has no members: join a group, a topic or a pool`);
+  assert(!hasMembers(address), `${address} is no address of its own: it cannot be a member of ${to}`);
+}
+
+export function hasMembers(address: string): boolean {
+  const kind = parseSubject(address)?.kind;
+  return kind === 'group' || kind === 'topic' || kind === 'pool';
 }
 
 /** The least urgent lane that may be offered; -1: none. */

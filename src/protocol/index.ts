@@ -115,7 +115,15 @@ export {
   verifyMessage,
   verifyRoot,
 } from './signature.ts';
-export { type ConsumerNotice, Exchange, type ExchangeOptions, PRESSURED_ABOVE, type Receive } from './exchange.ts';
+export {
+  assertJoinable,
+  type ConsumerNotice,
+  Exchange,
+  type ExchangeOptions,
+  hasMembers,
+  PRESSURED_ABOVE,
+  type Receive,
+} from './exchange.ts';
 export {
   bucketOf,
   controlSubject,

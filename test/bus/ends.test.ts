@@ -7,6 +7,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Envelope } from '../../src/protocol/index.ts';
 import { SocketHub, SocketSpoke } from '../../src/runtime/embedded/index.ts';
+import { link } from '../../src/runtime/embedded/socket-words.ts';
 import { CHILD, HUB, member, nameOf, say } from './terms.ts';
 
 const [CENTRE, RIM] = [nameOf(HUB), nameOf(CHILD)];
@@ -106,5 +107,12 @@ describe('a hub and its spoke', () => {
     hub.send(say(CENTRE, 'sk.r.g.again', 2));
     await settled();
     expect(taken).toEqual([2]);
+  });
+
+  it('leave the mistake of joining what is no group with whoever made it', async () => {
+    spoke.send(link({ do: 'join', address: DESK, other: 'workers' }, Date.now())); // as one that does not look
+    while (spoke.connected) await turn();
+    await settled();
+    expect(() => spoke.join(DESK, 'workers')).toThrow(/workers has no members/);
   });
 });

@@ -94,8 +94,8 @@ export class PeerBus implements Bus, Membership {
   }
 
   join(address: string, to: string): void {
-    this.#joined.set(address, (this.#joined.get(address) ?? new Set()).add(to));
     for (const each of this.#all()) each.join(address, to);
+    this.#joined.set(address, (this.#joined.get(address) ?? new Set()).add(to));
   }
 
   leave(address: string, from: string): void {

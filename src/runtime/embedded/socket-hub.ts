@@ -9,7 +9,7 @@ import { rmSync } from 'node:fs';
 import { connect, createServer, type Server } from 'node:net';
 import type { Priority } from '../../kernel/index.ts';
 import type { Bus, Membership, Receive } from '../../ports/index.ts';
-import type { Envelope, Refusal } from '../../protocol/index.ts';
+import { type Envelope, hasMembers, type Refusal } from '../../protocol/index.ts';
 import { inProcessBus } from './bus.ts';
 import { Answers, cutStalled, isFromPool, type SocketBusOptions } from './socket-bus.ts';
 import type { Line, Outgoing } from './socket-frames.ts';
@@ -268,6 +268,11 @@ export class SocketHub implements Bus, Membership {
     if (this.#options.direct === true && !isPartOf(address, spoke.name)) return;
     const forward = this.#forwards.get(address);
     if (said.do === 'undelivered') return this.#refused(spoke, said);
+    if (said.do === 'join' && (hasMembers(address) || !hasMembers(other)))
+      return connection.cut({
+        reason: 'invalid',
+        detail: `${spoke.name} may only join a group, a topic or a pool, by an address`,
+      });
     if (said.do === 'attach') this.#attachSpoke(spoke, address);
     else if (said.do === 'join') this.#bus.join(address, other);
     else if (said.do === 'leave') this.#bus.leave(address, other);

@@ -5,7 +5,7 @@
 import { connect } from 'node:net';
 import { assert, type Priority } from '../../kernel/index.ts';
 import type { Bus, Membership, Receive } from '../../ports/index.ts';
-import { type Envelope, Exchange, HANDSHAKE_LIFE, PRESSURED_ABOVE, type Refusal } from '../../protocol/index.ts';
+import { assertJoinable, type Envelope, Exchange, HANDSHAKE_LIFE, PRESSURED_ABOVE, type Refusal } from '../../protocol/index.ts';
 import { fullJitter } from '../../structures/index.ts';
 import { Answers, cutStalled, isFromPool, type SocketBusOptions } from './socket-bus.ts';
 import type { Line, Outgoing } from './socket-frames.ts';
@@ -123,6 +123,7 @@ export class SocketSpoke implements Bus, Membership {
   }
 
   join(address: string, to: string): void {
+    assertJoinable(address, to);
     const joined = this.#joined.get(address) ?? new Set();
     this.#joined.set(address, joined.add(to));
     this.#say({ do: 'join', address, other: to });
