@@ -39,6 +39,8 @@ export class MachineBus implements Bus, Membership {
   readonly #receivers = new Map<string, Receive>();
   readonly #joined = new Map<string, Set<string>>();
   #bus: SocketHub | SocketSpoke | null = null;
+  /** Who is handing something over right now: it may be the one before, with what it had let in. */
+  #speaking: SocketHub | SocketSpoke | null = null;
   /** Of the entry by which this host is what it is. */
   #revision = 0;
   #settling: Promise<void> | null = null;
@@ -63,7 +65,7 @@ export class MachineBus implements Bus, Membership {
   }
 
   verify(envelope: Envelope, again: boolean): Refusal | null {
-    return this.#bus!.verify(envelope, again);
+    return (this.#speaking ?? this.#bus!).verify(envelope, again);
   }
 
   /** The identity has new certificates. A hub needs none: it is the one who asks for them. */
@@ -80,7 +82,7 @@ export class MachineBus implements Bus, Membership {
   }
 
   attach(address: string, receive: Receive): void {
-    this.#bus!.attach(address, receive);
+    this.#attachTo(this.#bus!, address, receive);
     this.#receivers.set(address, receive);
   }
 
@@ -172,10 +174,21 @@ export class MachineBus implements Bus, Membership {
     const before = this.#bus;
     this.#bus = bus;
     this.#revision = revision;
-    for (const [address, receive] of this.#receivers) bus.attach(address, receive);
+    for (const [address, receive] of this.#receivers) this.#attachTo(bus, address, receive);
     for (const [address, joined] of this.#joined) for (const to of joined) bus.join(address, to);
     if (before instanceof SocketSpoke) for (const envelope of before.close()) bus.send(envelope);
     else void before?.close();
+  }
+
+  #attachTo(bus: SocketHub | SocketSpoke, address: string, receive: Receive): void {
+    bus.attach(address, (envelope, pull, received) => {
+      this.#speaking = bus;
+      try {
+        return receive(envelope, pull, received);
+      } finally {
+        this.#speaking = null;
+      }
+    });
   }
 
   /** The new revision; null: somebody else was first. */
