@@ -215,13 +215,13 @@ export class Exchange {
 
   /** Takes out what expired while it waited, and says so. O(waiting): call it at `expiry`, not more often than once a second. */
   sweep(now: Millis): void {
-    let earliest = Number.POSITIVE_INFINITY;
+    this.#earliest = Number.POSITIVE_INFINITY; // first: whoever is told may send
     for (const queue of this.#queues.values()) {
       if (queue.lanes.size === 0) continue;
       const expired = queue.lanes.remove((envelope) => {
         const expiry = expiryOf(envelope);
         if (expiry < now) return true;
-        if (expiry < earliest) earliest = expiry;
+        if (expiry < this.#earliest) this.#earliest = expiry;
         return false;
       });
       this.#waiting -= expired.length;
@@ -231,7 +231,6 @@ export class Exchange {
       this.#wake(queue);
       this.#drop(queue);
     }
-    this.#earliest = earliest;
   }
 
   #deliverQueue(queue: Queue, now: Millis): void {

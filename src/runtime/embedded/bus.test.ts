@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import type { Id, Priority } from '../../kernel/index.ts';
 import type { Envelope } from '../../protocol/index.ts';
 import { inProcessBus } from './bus.ts';
@@ -34,4 +34,20 @@ it('takes at most 256 messages to one audience in a turn, so that timers and I/O
   expect(got).toBe(256);
   for (let n = 0; n < 4; n++) await turn();
   expect(got).toBe(1000);
+});
+
+it('tells of an expiry within a second, also beside a message that may wait long, and of what was sent in its place', () => {
+  vi.useFakeTimers({ now: 0 });
+  onTestFinished(() => void vi.useRealTimers());
+  const told: number[] = [];
+  const bus = inProcessBus({
+    now: Date.now,
+    onUndelivered() {
+      if (told.push(Date.now()) === 1) bus.send({ ...message(3), time: Date.now() });
+    },
+  });
+  bus.send({ ...message(1), ttl: 600_000 });
+  bus.send(message(2));
+  vi.advanceTimersByTime(120_000);
+  expect(told).toEqual([4000, 8000]); // a life of one second, and two for the skew
 });

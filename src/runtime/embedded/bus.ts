@@ -21,7 +21,7 @@ export function inProcessBus(options: BusOptions): Bus & Membership {
   const sweepLater = (): void => {
     sweeping = true;
     // It keeps no process alive: whoever waits for an answer does.
-    setTimeout(sweep, Math.min(Math.max(SWEEP_MS, exchange.expiry - options.now()), 60 * SWEEP_MS)).unref();
+    setTimeout(sweep, SWEEP_MS).unref();
   };
   const sweep = (): void => {
     sweeping = false;
