@@ -119,7 +119,7 @@ export class Member {
           },
           crypto,
           ring: members.ring,
-          refresh: () => void Promise.resolve(members.refresh()).catch(() => {}), // the server is away: who is new knocks again
+          refresh: () => members.refresh()?.catch(() => {}), // the server is away: who is new knocks again
           signer: (member, time) => keys.signer(member, time),
           contracts: known,
           certificates: () => [...agents.values()].map(({ certificate }) => certificate),

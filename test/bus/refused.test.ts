@@ -4,10 +4,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as after } from 'node:timers/promises';
+import { setImmediate as turn, setTimeout as after } from 'node:timers/promises';
 import { Type } from 'typebox';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
+  admitMember,
   ContractRegistry,
   type Crypto,
   defineContract,
@@ -17,7 +18,7 @@ import {
   type Refusal,
 } from '../../src/protocol/index.ts';
 import { type SocketBusOptions, SocketHub, type SocketIdentity, SocketSpoke } from '../../src/runtime/embedded/index.ts';
-import { AGENT, CHILD, HUB, type Member, member, nameOf, newId, OTHER, say, SayMore, Stop, STRANGER } from './terms.ts';
+import { AGENT, CHILD, HUB, type Member, member, nameOf, newId, OTHER, root, say, SayMore, Stop, STRANGER } from './terms.ts';
 
 const POLL_MS = 2;
 let directory = '';
@@ -146,6 +147,32 @@ describe('the hub of a socket bus', () => {
     joins({ ...own, identity: { ...own.identity, certificates: () => [certificate] } }).send(say(AGENT, nameOf(HUB), 2));
     await until(() => heard.length === 1);
     expect(heard[0]).toMatchObject({ source: AGENT, data: { n: 2 } });
+  });
+
+  it('hears an agent whose certificate is here before the word that it was let in', async () => {
+    const [own, { identity, ring }] = [member(CHILD), member(HUB)];
+    const [agent, from] = [`${AGENT}-new`, Date.now() - 1000];
+    const key = own.keys.signer(agent, from);
+    const delegation = { agent, host: nameOf(CHILD), kinds: ['event'], from, until: from + 60_000 } as const;
+    const [log, certificates]: [Uint8Array[], Uint8Array[]] = [[], []];
+    const refresh = async (): Promise<void> => {
+      await turn(); // a server has the log
+      for (const record of log.splice(0)) ring.apply(record, from);
+    };
+    await hub.close();
+    hub = new SocketHub({ identity: { ...identity, refresh }, path, now: Date.now, onUndelivered: () => {} });
+    await hub.listen();
+    hub.attach(nameOf(HUB), (envelope) => heard.push(envelope) > 0);
+    const spoke = joins({ ...own, identity: { ...own.identity, certificates: () => certificates } });
+    await until(() => spoke.connected);
+    log.push(admitMember({ member: agent, from, until: from + 60_000, key }, root));
+    certificates.push(issueCertificate(delegation, key));
+    spoke.certify();
+    const numbers = Array.from({ length: 300 }, (_, n) => n); // two frames
+    for (const n of numbers) spoke.send(say(agent, nameOf(HUB), n));
+    await until(() => heard.length + undelivered.length >= numbers.length);
+    expect(undelivered[0]).toBeUndefined();
+    expect(heard).toMatchObject(numbers.map((n) => ({ data: { n } })));
   });
 
   it('hears an agent that has to sign itself, and gives its signature to whoever gets the message', async () => {

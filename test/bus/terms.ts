@@ -12,6 +12,7 @@ import {
   KeyChain,
   KeyRing,
   makeEnvelope,
+  type Signer,
 } from '../../src/protocol/index.ts';
 import { openCrypto, type SocketIdentity } from '../../src/runtime/embedded/index.ts';
 
@@ -62,6 +63,8 @@ export const Note: Contract<{ n: number }> = defineContract(
 const { crypto: primitives } = await openCrypto();
 export const crypto: Crypto = primitives;
 const seedOf = (name: string): Uint8Array => crypto.hash(new TextEncoder().encode(name));
+/** Lets members in. */
+export const root: Signer = new KeyChain(seedOf(AUTHORITY), crypto).key(AUTHORITY, 0);
 
 export interface Member {
   readonly identity: SocketIdentity;
@@ -72,7 +75,6 @@ export interface Member {
 /** One host as it knows itself and the others. A stranger's keys are nowhere in the ring. */
 export function member(host: string, more: Partial<SocketIdentity> & { contracts?: ContractRegistry } = {}): Member {
   const now = Date.now();
-  const root = new KeyChain(seedOf(AUTHORITY), crypto).key(AUTHORITY, 0);
   const ring = new KeyRing([{ name: AUTHORITY, publicKey: root.publicKey }], crypto);
   const admit = (name: string, holder: string): void => {
     const key = new KeyChain(seedOf(holder), crypto).key(name, 0);

@@ -26,6 +26,7 @@ import {
   type WireTable,
 } from '../../protocol/index.ts';
 import { type FrameLine, type Line, readUnits } from './socket-frames.ts';
+import { isCertificate } from './socket-words.ts';
 
 const HELLO = 1; // kinds of a record
 const REFUSAL = 5;
@@ -40,8 +41,8 @@ export interface SocketIdentity {
   readonly incarnation: number;
   readonly crypto: Crypto;
   readonly ring: KeyRing;
-  /** Reads on in the log of the ring, before somebody is met who may be new. */
-  readonly refresh?: () => void;
+  /** Reads on in the log of the ring, before somebody is met who may be new. A promise where that takes time; it never rejects. */
+  readonly refresh?: () => void | Promise<void>;
   /** The current key of this host or of one of its agents. */
   readonly signer: (member: string, now: Millis) => Signer;
   /** What this host speaks; the bus adds its own contract. */
@@ -82,6 +83,8 @@ export class SocketLink implements FrameLine {
   #hellos = 0;
   #met: Met | null = null;
   #over = false;
+  /** What was read already behind a frame that waits; null: none waits. */
+  #held: Uint8Array[] | null = null;
 
   constructor(options: LinkOptions) {
     const { identity, socket } = options;
@@ -111,7 +114,7 @@ export class SocketLink implements FrameLine {
   begin(): void {
     const { now, peer } = this.#options;
     assert(peer !== null, 'the side that listens does not begin');
-    this.#options.identity.refresh?.();
+    void this.#options.identity.refresh?.();
     const { meeting, send } = Meeting.begin(this.#self, peer, randomBytes(32), now());
     this.#meeting = meeting;
     this.#meetingSince = now();
@@ -162,6 +165,7 @@ export class SocketLink implements FrameLine {
 
   #take(unit: Uint8Array): void {
     if (this.#over) return;
+    if (this.#held !== null) return void this.#held.push(unit);
     if (isRecord(unit)) return this.#hear(unit);
     const met = this.#met;
     if (met === null)
@@ -183,7 +187,22 @@ export class SocketLink implements FrameLine {
       if (!read.ok) return this.cut(read.refusal);
       envelopes.push(read.value);
     }
+    // Its agent may have been let in a moment ago, and a certificate is shown once.
+    const reading = envelopes.some(isCertificate) ? identity.refresh?.() : undefined;
+    if (reading === undefined) this.#options.onFrame(envelopes);
+    else void this.#handOnAfter(reading, envelopes);
+  }
+
+  async #handOnAfter(reading: Promise<void>, envelopes: readonly Envelope[]): Promise<void> {
+    const held: Uint8Array[] = [];
+    this.#held = held;
+    this.socket.pause();
+    await reading;
+    this.#held = null;
+    if (this.#over || this.socket.destroyed) return; // not acknowledged: it comes again on the next connection
+    this.socket.resume(); // in a later tick
     this.#options.onFrame(envelopes);
+    for (const unit of held) this.#take(unit);
   }
 
   #hear(bytes: Uint8Array): void {
@@ -196,7 +215,7 @@ export class SocketLink implements FrameLine {
       // A hello costs an exchange of keys: at once for a renewal or two, and then one each second.
       if (this.#hellos > 3 + (time - this.#began) / 1000)
         return this.cut({ reason: 'overloaded', detail: `${this.#hellos} handshakes on one connection: wait between them` });
-      this.#options.identity.refresh?.();
+      void this.#options.identity.refresh?.();
       this.#meeting = Meeting.answer(this.#self, randomBytes(32), time);
     }
     const step = this.#meeting.hear(bytes, time);

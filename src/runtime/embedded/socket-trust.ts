@@ -88,7 +88,6 @@ export class SocketTrust {
   heard(said: Link, from: SocketLink): boolean {
     const bytes = said.do === 'certificate' || said.do === 'signed' ? fromBase64(said.other) : null;
     if (said.do === 'certificate') {
-      this.#options.identity.refresh?.(); // its agent may have been let in a moment ago
       const refusal =
         bytes === null
           ? ({ reason: 'invalid', detail: 'a certificate that is no base64' } as const)
