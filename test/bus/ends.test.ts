@@ -115,4 +115,18 @@ describe('a hub and its spoke', () => {
     await settled();
     expect(() => spoke.join(DESK, 'workers')).toThrow(/workers has no members/);
   });
+
+  it('acknowledge each other when both have all under way that they may', async () => {
+    const desks = [1, 2, 3].map((n) => `${DESK}-${n}`);
+    for (const desk of desks) spoke.attach(desk, () => taken.push(0) > 0);
+    hub.attach(CENTRE, () => taken.push(0) > 0);
+    await settled();
+    line.cork(); // the frames of the two cross
+    for (const desk of desks) for (let n = 0; n < 500; n++) hub.send(say(CENTRE, desk, n, 0));
+    for (let n = 0; n < 1500; n++) spoke.send(say(RIM, CENTRE, n, 0));
+    while (taken.length < 1000) await turn();
+    line.uncork();
+    await settled();
+    expect(taken).toHaveLength(3000);
+  });
 });

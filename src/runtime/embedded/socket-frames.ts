@@ -58,6 +58,8 @@ export class Outgoing {
   #builder: FrameBuilder | null = null;
   #table: WireTable | null = null;
   #again: Envelope[] = [];
+  /** The newest acknowledgement for the other end, which stands for all before it. */
+  #answer: Envelope | null = null;
   #underWay: UnderWay[] = [];
   #messages = 0;
   #bytes = 0;
@@ -88,11 +90,19 @@ export class Outgoing {
     return true;
   }
 
+  /** In its turn, and past everything when no more may be under way: two full ends would wait for each other. */
+  answer(got: Envelope): void {
+    this.#answer = got;
+    this.#lanes.push(got, got.priority);
+    this.flushSoon();
+  }
+
   /** Begins on a new connection. `keep`: what still means something there. */
   connect(line: FrameLine, keep: (envelope: Envelope) => boolean): void {
     this.#again = [...this.#underWay.flatMap(({ envelopes }) => envelopes), ...this.#again].filter(keep);
     this.#lanes.remove((envelope) => !keep(envelope));
     this.#underWay = [];
+    this.#answer = null;
     [this.#messages, this.#bytes, this.#number] = [0, 0, 0];
     this.#line = line;
     this.#isFull = false;
@@ -143,6 +153,11 @@ export class Outgoing {
       if (this.#builder === null || this.#table !== line.table) {
         this.#builder = new FrameBuilder(line.table);
         this.#table = line.table;
+      }
+      // Only while the other end owes an answer: so one that never gives any is cut.
+      if (this.#messages >= UNDER_WAY_MAX + UNDER_WAY_RESERVE && this.#answer !== null && this.owedSince !== null) {
+        this.#again.push(this.#answer);
+        this.#answer = null;
       }
       const builder = this.#builder;
       const envelopes: Envelope[] = [];

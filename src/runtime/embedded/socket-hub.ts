@@ -139,7 +139,7 @@ export class SocketHub implements Bus, Membership {
     let spoke: Spoke | null = null;
     const answers = new Answers((frames) => {
       // On the next connection the same number would acknowledge what has not arrived.
-      if (spoke?.link === connection) spoke.outgoing.push(link({ do: 'got', counts: [frames] }, this.#options.now()));
+      if (spoke?.link === connection) spoke.outgoing.answer(link({ do: 'got', counts: [frames] }, this.#options.now()));
     });
     const connection = this.#trust.link(socket, null, {
       onMet: () => (spoke = this.#welcome(connection)),

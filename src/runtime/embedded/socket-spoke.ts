@@ -162,7 +162,7 @@ export class SocketSpoke implements Bus, Membership {
     const socket = this.#options.dial?.() ?? connect(path);
     const began = performance.now();
     this.#socket = socket;
-    const answers = new Answers((frames) => this.#say({ do: 'got', counts: [frames] }));
+    const answers = new Answers((frames) => this.#outgoing.answer(link({ do: 'got', counts: [frames] }, this.#options.now())));
     const connection = this.#trust.link(socket, host, {
       onMet: () => this.#begin(connection),
       onRenewed: () => this.#outgoing.flushSoon(),
