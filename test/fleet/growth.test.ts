@@ -6,13 +6,38 @@ import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openShard } from '../../src/assembly/index.ts';
+import { openShard, type WorkHandler } from '../../src/assembly/index.ts';
 
 let home = '';
 beforeEach(() => {
   home = mkdtempSync(join(tmpdir(), 'skein-fleet-'));
 });
 afterEach(() => rmSync(home, { recursive: true }));
+
+async function until(done: () => boolean): Promise<void> {
+  while (!done()) await after(5);
+}
+
+/** A shard with one place that may get one helper. `seen`: who was there, with what roles. `alone`: closes it once it is. */
+async function watched(work: Readonly<Record<string, WorkHandler>>, fullMs: number) {
+  const growth = { fullMs, idleMs: 400, coolMs: 400, helpersMax: 1 };
+  const app = await openShard({ home, name: 'app', work, atOnce: 1, growth, timing: { beatMs: 50 } });
+  const seen = new Set<string>();
+  let names: readonly string[] = [];
+  const look = async (): Promise<void> => {
+    const { shards } = await app.status();
+    for (const { kind, capabilities } of shards) seen.add([kind, ...capabilities].join(' '));
+    names = shards.map(({ name }) => name);
+  };
+  const looking = setInterval(() => void look(), 20);
+  const alone = async (): Promise<void> => {
+    await until(() => names.length === 1);
+    clearInterval(looking);
+    expect(names).toEqual(['app']);
+    await app.close();
+  };
+  return { app, seen, alone };
+}
 
 describe('shards', () => {
   it('find each other, and one does what another needs, as the reference shows', async ({ annotate }) => {
@@ -25,33 +50,35 @@ describe('shards', () => {
     expect(execFileSync(process.execPath, argv, { cwd: home, encoding: 'utf8' })).toBe('{ workers: 9 }\n');
   });
 
-  it('get help when one has more than it can do, for a role or an incident, and end it when it idles', async ({ annotate }) => {
-    await annotate('opens a host for each helper');
-    const seen = new Set<string>();
-    /** Work that is not done before such a shard was there. */
-    const until = (helper: string) => async (): Promise<void> => {
-      while (!seen.has(helper)) await after(20);
-      await after(100);
+  it('get help for a role when one has more than it can do, and end it when it idles', async ({ annotate }) => {
+    await annotate('opens a host for the helper');
+    let begun = 0;
+    // The first piece fills the shard until a helper has begun another one, and has its role.
+    const plan = async (): Promise<void> => {
+      if ((begun += 1) === 1) await until(() => begun > 1 && seen.has('domain self_healing'));
     };
-    const work = { self_healing: until('swat self_healing'), capacity_planner: until('replica capacity_planner') };
-    const growth = { fullMs: 200, idleMs: 400, coolMs: 400, helpersMax: 2 };
-    const timing = { beatMs: 50, leaseMs: 600, offerMs: 100, drainMs: 1500 };
-    const app = await openShard({ home, name: 'app', work, atOnce: 1, growth, timing });
-    let names: readonly string[] = [];
-    const look = async (): Promise<void> => {
-      const { shards } = await app.status();
-      for (const { kind, capabilities } of shards) seen.add([kind, ...capabilities].join(' '));
-      names = shards.map(({ name }) => name);
-    };
-    const looking = setInterval(() => void look(), 20);
+    const { app, seen, alone } = await watched({ self_healing: () => {}, capacity_planner: plan }, 200);
     const planned = await Promise.all(Array.from({ length: 6 }, () => app.need('capacity_planner')));
+    expect(planned.every(({ ok }) => ok)).toBe(true);
     expect(new Set(planned.map((each) => each.ok && each.by)).size).toBe(2);
-    while (names.length > 1) await after(20);
-    expect(seen).toContain('domain self_healing'); // its other role had moved
-    await Promise.all([app.need('self_healing'), app.need('self_healing', null, { urgency: 'critical' })]);
-    while (names.length > 1) await after(20);
-    clearInterval(looking);
-    expect(names).toEqual(['app']);
-    await app.close();
+    expect(seen).toContain('replica capacity_planner');
+    await alone();
+  });
+
+  it('get help for an incident when one is busy, and end it when it idles', async ({ annotate }) => {
+    await annotate('opens a host for the helper');
+    const busy = Promise.withResolvers<void>();
+    const heal = async (): Promise<void> => {
+      busy.resolve();
+      await until(() => seen.has('swat self_healing'));
+    };
+    const { app, seen, alone } = await watched({ self_healing: heal, capacity_planner: () => {} }, 600_000);
+    const first = app.need('self_healing');
+    await busy.promise;
+    expect([await app.need('self_healing', null, { urgency: 'critical' }), await first]).toMatchObject([
+      { ok: true },
+      { ok: true },
+    ]);
+    await alone();
   });
 });
