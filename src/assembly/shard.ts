@@ -108,12 +108,16 @@ export async function openShard(plan: ShardPlan): Promise<Shard> {
   const closing = new AbortController();
   const { leaseMs } = { ...FLEET_TIMING, ...timing };
   const helpers = new Set<Shard>();
+  const starting = new Set<Promise<void>>();
   const start = async ({ name: helper, kind: like, capabilities }: fleet.StartCall): Promise<null> => {
     const { onChange: _, ...same } = plan;
     const its = Object.fromEntries(Object.entries(work).filter(([capability]) => capabilities.includes(capability)));
     const helping: ShardPlan = { ...same, name: helper, kind: like, work: its, origin: me };
-    if (plan.start === undefined) await inPlace(helping, await register.promise, helpers);
-    else await plan.start(helping);
+    if (plan.start === undefined) {
+      const started = inPlace(helping, await register.promise, helpers, closing.signal);
+      starting.add(started);
+      await started.finally(() => starting.delete(started));
+    } else await plan.start(helping);
     return null;
   };
   const options = {
@@ -153,11 +157,12 @@ export async function openShard(plan: ShardPlan): Promise<Shard> {
   });
   register.resolve(host.register!);
   host.bus.join(host.address, group);
-  return new Shard(name, { host, known, closing, helpers, lead: leadership(host) });
+  return new Shard(name, { host, known, closing, helpers, starting, lead: leadership(host) });
 }
 
 /** Starts a helper here while it holds its place among the few that there are in the whole fleet. */
-async function inPlace(plan: ShardPlan, register: Register, helpers: Set<Shard>): Promise<void> {
+async function inPlace(plan: ShardPlan, register: Register, helpers: Set<Shard>, closed: AbortSignal): Promise<void> {
+  closed.throwIfAborted();
   const { name, origin = '' } = plan;
   const held = Promise.withResolvers<void>();
   let helper: Shard | null = null;
@@ -167,6 +172,8 @@ async function inPlace(plan: ShardPlan, register: Register, helpers: Set<Shard>)
     onLost: () => void helper?.close(),
   });
   const late = setTimeout(() => held.reject(new ActivityError(`${name} is there already`, { retryable: true })), CLOSING_MS);
+  const giveUp = (): void => held.reject(closed.reason);
+  closed.addEventListener('abort', giveUp);
   try {
     await held.promise;
     helper = await openShard(plan);
@@ -177,6 +184,7 @@ async function inPlace(plan: ShardPlan, register: Register, helpers: Set<Shard>)
     throw error;
   } finally {
     clearTimeout(late);
+    closed.removeEventListener('abort', giveUp);
   }
 }
 
@@ -205,6 +213,8 @@ interface Parts {
   readonly known: Known;
   readonly closing: AbortController;
   readonly helpers: ReadonlySet<Shard>;
+  /** Helpers that are not open yet. */
+  readonly starting: ReadonlySet<Promise<void>>;
   readonly lead: HeldLease;
 }
 
@@ -217,16 +227,18 @@ export class Shard {
   readonly #known: Known;
   readonly #closing: AbortController;
   readonly #helpers: ReadonlySet<Shard>;
+  readonly #starting: Parts['starting'];
   readonly #lead: HeldLease;
   #ending: Promise<void> | null = null;
 
-  constructor(name: string, { host, known, closing, helpers, lead }: Parts) {
+  constructor(name: string, { host, known, closing, helpers, starting, lead }: Parts) {
     this.name = name;
     this.address = host.address;
     this.#host = host;
     this.#known = known;
     this.#closing = closing;
     this.#helpers = helpers;
+    this.#starting = starting;
     this.#lead = lead;
     void known.ended.then(() => this.#leave());
     this.closed = known.closed;
@@ -287,6 +299,7 @@ export class Shard {
 
   async #close(): Promise<void> {
     this.#closing.abort();
+    await Promise.allSettled(this.#starting);
     for (const helper of this.#helpers) await helper.close();
     await new Promise<void>((resolve) => this.#lead.release(resolve));
     await this.#host.close();

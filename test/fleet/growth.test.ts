@@ -1,6 +1,6 @@
 /** A fleet that grows and shrinks by itself, and the example of the reference as a program. */
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
@@ -80,5 +80,17 @@ describe('shards', () => {
       { ok: true },
     ]);
     await alone();
+  });
+
+  it('leave no helper behind that was starting when they were closed', async ({ annotate }) => {
+    await annotate('opens a host for the helper, twice');
+    const work = { self_healing: () => new Promise(() => {}) };
+    const app = await openShard({ home, name: 'app', work, atOnce: 1, growth: { fullMs: 0 }, timing: { beatMs: 50 } });
+    for (const n of [1, 2]) void app.need('self_healing', n).catch(() => {});
+    await until(() => readdirSync(join(home, 'hosts')).length === 2);
+    await app.close();
+    const again = await openShard({ home, name: 'helper-1', origin: app.address }); // rejects while somebody has its store
+    expect(readdirSync(join(home, 'hosts'))).toHaveLength(2);
+    await again.close();
   });
 });
