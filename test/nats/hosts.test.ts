@@ -50,7 +50,7 @@ describe.skipIf(!hasNats)('hosts on several machines (needs nats-server)', () =>
     const untilAnswered =
       (client: string) =>
       (lines: number): boolean => {
-        if (since() <= back) before.set(client, lines);
+        if (since() <= back && lines >= 2) before.set(client, lines); // the first is a call, the second its answer
         return since() > back && lines > (before.get(client) ?? 0) + 100;
       };
     const clients = {
