@@ -62,6 +62,10 @@ describe.skipIf(!hasNats)('hosts that meet over a server (needs nats-server)', (
 
   it('hear each other and their agents, and nothing more of one whose key was revoked', async () => {
     const [a, b, c] = [await opens('a'), await opens('b'), await opens('c')];
+    // A group is those who are in it when something is said; who hears b has told it what he joined.
+    for (const { address } of [a, c]) say(b, address, 'met');
+    await until(() => heard.length === 2);
+    heard.length = 0;
     await b.member!.speakFor(AGENT);
     for (const { address } of [a, b]) say(c, address, 'false', AGENT); // c showed no certificate of it
     say(b, allHosts(REALM), 'true', AGENT);
