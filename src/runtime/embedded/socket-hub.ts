@@ -9,7 +9,7 @@ import { rmSync } from 'node:fs';
 import { connect, createServer, type Server } from 'node:net';
 import type { Priority } from '../../kernel/index.ts';
 import type { Bus, Membership, Receive } from '../../ports/index.ts';
-import type { Envelope, Refusal } from '../../protocol/index.ts';
+import { type Envelope, hasMembers, type Refusal } from '../../protocol/index.ts';
 import { inProcessBus } from './bus.ts';
 import { Answers, cutStalled, isFromPool, type SocketBusOptions } from './socket-bus.ts';
 import type { Line, Outgoing } from './socket-frames.ts';
@@ -139,7 +139,7 @@ export class SocketHub implements Bus, Membership {
     let spoke: Spoke | null = null;
     const answers = new Answers((frames) => {
       // On the next connection the same number would acknowledge what has not arrived.
-      if (spoke?.link === connection) spoke.outgoing.push(link({ do: 'got', counts: [frames] }, this.#options.now()));
+      if (spoke?.link === connection) spoke.outgoing.answer(link({ do: 'got', counts: [frames] }, this.#options.now()));
     });
     const connection = this.#trust.link(socket, null, {
       onMet: () => (spoke = this.#welcome(connection)),
@@ -170,7 +170,10 @@ export class SocketHub implements Bus, Membership {
         connection.cut({ reason: 'overloaded', detail: `${SPOKES_MAX} processes are on this bus: ${name} has to wait` });
         return null;
       }
-      const outgoing = this.#trust.outgoing((envelope, refusal) => this.#undelivered(envelope, refusal));
+      const outgoing = this.#trust.outgoing((envelope, refusal) => {
+        this.#unsent(name, envelope);
+        this.#undelivered(envelope, refusal);
+      });
       spoke = { name, outgoing, to: ['', '', '', ''], link: null, overloads: 0, lastSource: '' };
       this.#spokes.set(name, spoke);
     }
@@ -187,6 +190,17 @@ export class SocketHub implements Bus, Membership {
     spoke.outgoing.connect(connection, (envelope) => linkOf(envelope)?.do === 'undelivered');
     if (this.#options.direct === true) this.#certify(spoke);
     return spoke;
+  }
+
+  /** No frame takes it, so the spoke will never say that it was taken. */
+  #unsent(name: string, envelope: Envelope): void {
+    for (const [address, forward] of this.#forwards) {
+      const lane = forward.ahead[envelope.priority];
+      if (forward.spoke.name !== name || !lane.includes(envelope)) continue;
+      lane.splice(lane.indexOf(envelope), 1);
+      forward.count -= 1;
+      if (!forward.told) this.#bus.resume(address);
+    }
   }
 
   /** Somebody who is away gives its place to somebody new; what it had not taken waits for it as for anybody. */
@@ -254,6 +268,11 @@ export class SocketHub implements Bus, Membership {
     if (this.#options.direct === true && !isPartOf(address, spoke.name)) return;
     const forward = this.#forwards.get(address);
     if (said.do === 'undelivered') return this.#refused(spoke, said);
+    if (said.do === 'join' && (hasMembers(address) || !hasMembers(other)))
+      return connection.cut({
+        reason: 'invalid',
+        detail: `${spoke.name} may only join a group, a topic or a pool, by an address`,
+      });
     if (said.do === 'attach') this.#attachSpoke(spoke, address);
     else if (said.do === 'join') this.#bus.join(address, other);
     else if (said.do === 'leave') this.#bus.leave(address, other);
@@ -263,7 +282,11 @@ export class SocketHub implements Bus, Membership {
     } else if (forward?.spoke !== spoke) return;
     else if (said.do === 'detach') this.#stop(address, forward);
     else if (said.do === 'taken') {
-      counts.forEach((count, lane) => (forward.count -= forward.ahead[lane as Priority].splice(0, count).length));
+      counts.forEach((count, lane) => {
+        const ahead = forward.ahead[lane as Priority];
+        const from = other === '' ? 0 : ahead.findIndex(({ id }) => id === other);
+        if (from >= 0) forward.count -= ahead.splice(from, count).length;
+      });
       if (!forward.told) this.#bus.resume(address);
     } else if (said.do === 'back') {
       forward.full = true;
@@ -318,6 +341,7 @@ export class SocketHub implements Bus, Membership {
     };
     forward.spoke = spoke;
     forward.told = false;
+    forward.full = false; // who attaches knows nothing of it, and would never say `resume`
     this.#forwards.set(address, forward);
     for (const envelope of forward.ahead.flat()) this.#forward(forward, address, envelope);
     this.#bus.detach(address);

@@ -5,7 +5,7 @@
 import { connect } from 'node:net';
 import { assert, type Priority } from '../../kernel/index.ts';
 import type { Bus, Membership, Receive } from '../../ports/index.ts';
-import { type Envelope, Exchange, HANDSHAKE_LIFE, PRESSURED_ABOVE, type Refusal } from '../../protocol/index.ts';
+import { assertJoinable, type Envelope, Exchange, HANDSHAKE_LIFE, PRESSURED_ABOVE, type Refusal } from '../../protocol/index.ts';
 import { fullJitter } from '../../structures/index.ts';
 import { Answers, cutStalled, isFromPool, type SocketBusOptions } from './socket-bus.ts';
 import type { Line, Outgoing } from './socket-frames.ts';
@@ -123,13 +123,18 @@ export class SocketSpoke implements Bus, Membership {
   }
 
   join(address: string, to: string): void {
+    assertJoinable(address, to);
     const joined = this.#joined.get(address) ?? new Set();
     this.#joined.set(address, joined.add(to));
     this.#say({ do: 'join', address, other: to });
   }
 
   leave(address: string, from: string): void {
-    if (this.#joined.get(address)?.delete(from) === true) this.#say({ do: 'leave', address, other: from });
+    if (this.#joined.get(address)?.delete(from) !== true) return;
+    const said = { do: 'leave', address, other: from } as const;
+    // The hub keeps members that are away, so this is kept for it like a message.
+    if (this.#link === null) this.#outgoing.push(link(said, this.#options.now()));
+    else this.#say(said);
   }
 
   /** Another process is the hub now. What the one before had not acknowledged is sent to this one, first and in order. */
@@ -157,7 +162,7 @@ export class SocketSpoke implements Bus, Membership {
     const socket = this.#options.dial?.() ?? connect(path);
     const began = performance.now();
     this.#socket = socket;
-    const answers = new Answers((frames) => this.#say({ do: 'got', counts: [frames] }));
+    const answers = new Answers((frames) => this.#outgoing.answer(link({ do: 'got', counts: [frames] }, this.#options.now())));
     const connection = this.#trust.link(socket, host, {
       onMet: () => this.#begin(connection),
       onRenewed: () => this.#outgoing.flushSoon(),
@@ -192,7 +197,7 @@ export class SocketSpoke implements Bus, Membership {
     this.#failures = 0;
     this.#to = ['', '', '', ''];
     this.#pressed.clear();
-    this.#outgoing.connect(connection, isMessage);
+    this.#outgoing.connect(connection, (envelope) => isMessage(envelope) || linkOf(envelope)?.do === 'leave');
     for (const said of this.#trust.certificates()) this.#say(said);
     for (const [address, local] of this.#locals) {
       // The hub sends again what it has not heard to be taken, so what waits here would come twice and out of order.
@@ -236,9 +241,9 @@ export class SocketSpoke implements Bus, Membership {
     return exchange;
   }
 
-  /** Counts as taken. A hub that speaks for itself hears why; one that passes on has asked itself. */
+  /** Counts as taken, by its id: others may wait before it. A hub that speaks for itself hears why; one that passes on has asked itself. */
   #refuse(address: string, envelope: Envelope, refusal: Refusal): void {
-    this.#tookOne(address, envelope.priority);
+    this.#say({ do: 'taken', address, other: envelope.id, counts: [0, 0, 0, 0].with(envelope.priority, 1) });
     if (this.#options.direct === true) this.#say({ do: 'undelivered', address, envelope, refusal });
   }
 
