@@ -7,6 +7,7 @@ import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import type { Register, RegisterChange, Registered, Swapped } from '../../ports/index.ts';
 import { assertFits, RegisterError } from '../../ports/register.ts';
 import { fullJitter } from '../../structures/retry.ts';
+import { codeOf, shareDurably, SQLITE_BUSY } from './transaction.ts';
 
 const APPLICATION_ID = 0x536b5267; // "SkRg"
 const KEYS_MAX = 262_144; // eight for each agent of a mesh of 30,000
@@ -16,7 +17,6 @@ const LOCK_WAIT_MS = 5000; // the longest that another process may sync, and a g
 const LOCK_RETRY_MS = 1;
 const LOCK_RETRY_MS_MAX = 20;
 const LOOK_MS = 50; // how late a change of another process is seen
-const SQLITE_BUSY = 5;
 const SQLITE_FULL = 13;
 
 export interface SqliteRegisterOptions {
@@ -253,7 +253,8 @@ export class SqliteRegister implements Register {
 }
 
 function prepareFile(database: DatabaseSync, path: string): void {
-  database.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; BEGIN IMMEDIATE');
+  shareDurably(database, LOCK_WAIT_MS);
+  database.exec('BEGIN IMMEDIATE');
   const application = Number(database.prepare('PRAGMA application_id').get()!['application_id']);
   const tables = Number(database.prepare('SELECT count(*) AS n FROM sqlite_schema').get()!['n']);
   if (tables > 0 && application !== APPLICATION_ID) {
@@ -270,10 +271,6 @@ function prepareFile(database: DatabaseSync, path: string): void {
     `);
   }
   database.exec('COMMIT');
-}
-
-function codeOf(cause: unknown): number {
-  return ((cause as { errcode?: number } | null)?.errcode ?? 0) & 0xff;
 }
 
 function registerError(path: string, cause: unknown): RegisterError {

@@ -14,7 +14,7 @@ import { LEASE_LIFE } from '../../../protocol/lease-keeper.ts';
 import { nodeCrypto } from '../crypto/node-crypto.ts';
 import { machineName } from '../machine-name.ts';
 import { ownIdentity, type ProcessIdentity } from '../process-identity.ts';
-import { transaction } from '../transaction.ts';
+import { shareDurably, transaction } from '../transaction.ts';
 
 const APPLICATION_ID = 0x536b486c; // "SkHl"
 const LOCK_WAIT_MS = 5000; // the longest that another writer may sync, and a good deal more
@@ -119,7 +119,7 @@ export class HaltRegister {
       this.#database = new DatabaseSync(path, { timeout: LOCK_WAIT_MS, readOnly });
       this.#inode = statSync(path).ino;
       if (!readOnly) {
-        this.#database.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;');
+        shareDurably(this.#database, LOCK_WAIT_MS);
         transaction(this.#database, () => this.#prepare(authority));
       }
       this.#version = this.#database.prepare('PRAGMA data_version');

@@ -11,7 +11,7 @@ import type { Millis } from '../../../kernel/index.ts';
 import type { Checkpoint, Continuation, NoteSigner } from '../../../protocol/index.ts';
 import { checkpointText, countersign, parseNote, signNote } from '../../../protocol/checkpoint.ts';
 import { fleetRoot, judgeCheckpoint } from '../../../protocol/witness.ts';
-import { transaction } from '../transaction.ts';
+import { shareDurably, transaction } from '../transaction.ts';
 import { storeError } from './database.ts';
 import { signerBeside } from './host-key.ts';
 import { readFrom } from './reading.ts';
@@ -58,7 +58,7 @@ export class WitnessFile {
     try {
       mkdirSync(dirname(path), { recursive: true });
       this.#database = new DatabaseSync(path, { timeout: LOCK_WAIT_MS });
-      this.#database.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;');
+      shareDurably(this.#database, LOCK_WAIT_MS);
       [this.#signer, this.#cosigner] = transaction(this.#database, () => {
         const tables = Number(this.#database.prepare('SELECT count(*) AS n FROM sqlite_schema').get()!['n']);
         if (tables === 0) this.#database.exec(TABLES);
