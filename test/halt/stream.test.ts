@@ -13,6 +13,7 @@ import {
   type Operator,
   placesOf,
 } from '../../src/runtime/embedded/index.ts';
+import { machineNow } from '../../src/runtime/embedded/halt/register.ts';
 import { LEASE_LIFE } from '../../src/protocol/index.ts';
 import { until } from '../warden/world.ts';
 
@@ -121,4 +122,10 @@ it('come from no older copy of the record: who answers there may not know of a h
     leases: 0,
     why: 'the halt record there ends at 0, and 1 was heard: it is another one',
   });
+});
+
+it('do not outlive a reboot, however quick it was', async () => {
+  await connected(0, {}, isLeased);
+  follower!.register.permit(machineNow() + 3_600_000); // by a clock that had run for an hour longer
+  expect(follower!.register.heardAgo).toBe(LEASE_LIFE);
 });

@@ -160,7 +160,8 @@ export class HaltRegister {
   get heardAgo(): Millis {
     if (this.#log?.followed == null) return 0;
     const left = Date.now() - this.#permitted.at > REBOOT_MS ? 0 : this.#permitted.until - machineNow();
-    return LEASE_LIFE - Math.min(Math.max(left, 0), LEASE_LIFE);
+    // No lease is longer than its life: one that seems so is by the clock of before a reboot.
+    return left > LEASE_LIFE ? LEASE_LIFE : LEASE_LIFE - Math.max(left, 0);
   }
 
   /** A lease came from where the followed record is held. `until`: by `machineNow`. */
