@@ -73,7 +73,7 @@ export class Halts {
         const { groups, escaped } = record === null ? { groups: 0, escaped: 0 } : await cleanWardenRecord(record);
         fenced += groups + escaped;
       }
-      for (const { who } of gone) register.leave(who);
+      for (const { who, process } of gone) register.leave(who, process);
       const { resumeNeeds, signers } = register.read().authority;
       const roles = [...new Set(signers.map(({ role }) => role))].filter((role) => role !== HALTS_ONLY);
       const told = { id: haltId(epoch), scope, level, reason, by, durableMs: Math.round(durableMs) };

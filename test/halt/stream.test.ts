@@ -129,3 +129,14 @@ it('do not outlive a reboot, however quick it was', async () => {
   follower!.register.permit(machineNow() + 3_600_000); // by a clock that had run for an hour longer
   expect(follower!.register.heardAgo).toBe(LEASE_LIFE);
 });
+
+it('leave a machine among those who are waited for when a connection ends that it has replaced', async () => {
+  const next = { who: 'machine b', process: { pid: process.pid + 1, started: 'later' } };
+  await connected(0, {}, isLeased);
+  expect(holder!.register.present()).toEqual([]);
+  await connected(0, {}, async () => {
+    await until('it is there', () => holder!.register.present().length === 1);
+    holder!.register.enter(next);
+  });
+  expect(holder!.register.present()).toMatchObject([next]);
+});

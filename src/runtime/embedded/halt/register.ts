@@ -244,8 +244,10 @@ export class HaltRegister {
     this.#change('INSERT OR REPLACE INTO present (who, value) VALUES (?, ?)', who, value);
   }
 
-  leave(who: string): void {
-    this.#change('DELETE FROM present WHERE who = ?', who);
+  /** Another process that has entered under this name since then stays. */
+  leave(who: string, { pid, started }: ProcessIdentity = ownIdentity()): void {
+    const same = "value ->> '$.process.pid' = ? AND value ->> '$.process.started' = ?";
+    this.#change(`DELETE FROM present WHERE who = ? AND ${same}`, who, pid, started);
   }
 
   /** Also those whose process died without a word. */

@@ -131,7 +131,7 @@ export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): Ha
       // oxlint-disable-next-line no-await-in-loop -- one look after another, for a second at most
       while (owes()) await new Promise((resolve) => void setTimeout(resolve, LOOK_MS));
       clearInterval(timer);
-      if (register?.isInPlace === true) register.leave(who);
+      if (register?.isInPlace === true) register.leave(who, settings.process);
       register?.close();
     },
   };
