@@ -66,8 +66,12 @@ export class Halts {
         ({ gone, silent, answers } = account());
       }
       const acknowledgedMs = silent.length === 0 && answers.length > 0 ? Math.round(performance.now() - began) : null;
+      const unfinished = present.filter(
+        ({ who, process }) =>
+          answers.some((one) => one.who === who && one.acknowledged && one.left.length > 0) && !isAlive(process),
+      );
       let fenced = 0;
-      for (const { record } of isStop(level) ? [...gone, ...silent] : []) {
+      for (const { record } of isStop(level) ? [...gone, ...silent, ...unfinished] : []) {
         // Nobody is there who could end them: by their record, from here.
         // oxlint-disable-next-line no-await-in-loop -- one after another
         const { groups, escaped } = record === null ? { groups: 0, escaped: 0 } : await cleanWardenRecord(record);
@@ -261,10 +265,10 @@ export class Halts {
 }
 
 export interface HaltAccount {
-  /** Of everybody who lives and is asked, by name: those who said nothing with themselves as what may still run. */
+  /** Of everybody who is asked and lives or has answered, by name: those who said nothing with themselves as what may still run. */
   readonly answers: readonly HaltAnswer[];
   readonly silent: readonly Present[];
-  /** Asked, and their process is dead. */
+  /** Asked, and their process died without an answer. */
   readonly gone: readonly Present[];
 }
 
@@ -276,11 +280,12 @@ export function accountFor(
   lives: (process: Present['process']) => boolean,
 ): HaltAccount {
   const asked = present.filter((one) => isAsked(one, level, scope));
-  const live = asked.filter((one) => lives(one.process));
+  // A run ends soon after its answer, which counts all the same.
+  const counted = asked.filter((one) => acks.some(({ who }) => who === one.who) || lives(one.process));
   return {
-    answers: live.map(({ who }) => answerOf(who, acks)),
-    silent: live.filter(({ who }) => acks.every((ack) => ack.who !== who)),
-    gone: asked.filter((one) => !live.includes(one)),
+    answers: counted.map(({ who }) => answerOf(who, acks)),
+    silent: counted.filter(({ who }) => acks.every((ack) => ack.who !== who)),
+    gone: asked.filter((one) => !counted.includes(one)),
   };
 }
 

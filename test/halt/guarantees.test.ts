@@ -328,6 +328,7 @@ describe('a halt, whatever the network does', () => {
         const ack = acks.find((one) => one.who === who);
         expect([acknowledged, left]).toEqual(ack === undefined ? [false, [who]] : [true, ack.left]);
       }
+      expect(names(gone).filter((who) => names(acks).includes(who))).toEqual([]); // what it said before its end counts
       expect(names(silent)).toEqual(names(answers.filter(({ acknowledged }) => !acknowledged)));
       listed += silent.length;
     }
