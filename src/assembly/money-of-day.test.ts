@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { isFree, type MoneyOfDay, rememberSpent, shareOfDay } from './money-of-day.ts';
 import type { RunView } from './run.ts';
 
@@ -62,4 +62,19 @@ it('keeps nobody waiting whose agents cost nothing', () => {
   const agents = (...prices: (number | null)[]) =>
     prices.map((attemptPrice) => ({ attemptPrice })) as Parameters<typeof isFree>[0];
   expect([isFree(agents(0, 0)), isFree(agents(0, null)), isFree(agents(1))]).toEqual([true, false, false]);
+});
+
+it('counts a dropped run beside the one that gets its number', async () => {
+  await rememberSpent(path, '1', view(null, { cost: 6, hours: 2 }));
+  const next = view(null, { cost: 3, hours: 1 });
+  expect(await share('2', null, 10, [{ run: '1', view: next, isLive: false }])).toBe(1);
+  await rememberSpent(path, '1', next);
+  expect(await share('2', null, 10)).toBe(1);
+});
+
+it('frees nothing of a dropped run that it spent within 24 hours', async () => {
+  await rememberSpent(path, '1', view(null, { cost: 1, hours: 23 }, { cost: 6, hours: 1 }));
+  vi.setSystemTime(Date.now() + 2 * HOUR);
+  onTestFinished(() => void vi.useRealTimers());
+  expect(await share('2', null, 10)).toBeLessThanOrEqual(4);
 });

@@ -74,10 +74,15 @@ export async function shareOfDay(
   });
 }
 
-/** Before the records of a run are removed. */
+/** Before the records of a run are removed. Its number may be given again, and all of it counts as long as its last attempt does. */
 export async function rememberSpent(path: string, run: string, view: RunView): Promise<void> {
   const used = usedBy(view, false, Date.now());
-  if (used.spent > 0) await withBook(path, (book) => [{ ...withoutOld(book, Date.now()), [run]: used }, undefined]);
+  if (used.spent === 0) return;
+  const at = view.tasks.flatMap(({ attempts }) => attempts).reduce((last, { endedAt }) => Math.max(last, endedAt ?? 0), 0);
+  await withBook(path, (book) => {
+    const { [run]: _, ...others } = withoutOld(book, Date.now());
+    return [{ ...others, [`${run} of ${new Date(at).toISOString()}, dropped,`]: { ...used, at } }, undefined];
+  });
 }
 
 function withoutOld(book: Book, now: Millis): Book {
