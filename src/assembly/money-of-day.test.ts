@@ -17,7 +17,7 @@ function view(costMax: number | null, ...attempts: readonly { cost: number; hour
   const spent = ended.reduce((sum, { cost }) => sum + cost, 0);
   const limits = { costMax: costMax === null ? null : costMax * USD, all: { cost: 20 * USD } };
   return {
-    run: { spent, spec: { agents: [{ attemptPrice: null }], limits } },
+    run: { spent, sittings: 1, spec: { agents: [{ attemptPrice: null }], limits } },
     tasks: [{ attempts: ended }],
   } as unknown as RunView;
 }
@@ -77,4 +77,12 @@ it('frees nothing of a dropped run that it spent within 24 hours', async () => {
   vi.setSystemTime(Date.now() + 2 * HOUR);
   onTestFinished(() => void vi.useRealTimers());
   expect(await share('2', null, 10)).toBeLessThanOrEqual(4);
+});
+
+it('gives no money twice to runs that are resumed at the same instant, and frees it after their sitting', async () => {
+  const stopped = view(9, { cost: 1, hours: 1 });
+  const runs = ['1', '2'].map((run) => ({ run, view: stopped, isLive: false }));
+  expect([await share('1', 6, 10, runs), await share('2', 6, 10, runs)]).toEqual([6, 2]);
+  const later = runs.map((each) => ({ ...each, view: { ...stopped, run: { ...stopped.run, sittings: 2 } } }));
+  expect(await share('3', null, 10, later)).toBe(8);
 });

@@ -8,6 +8,7 @@ import { dirname } from 'node:path';
 import type { Millis } from '../kernel/index.ts';
 import type { work } from '../contracts/index.ts';
 import type { Registered } from '../ports/index.ts';
+import { isAlive, ownIdentity, type ProcessIdentity } from '../runtime/embedded/process-identity.ts';
 import { SqliteRegister } from '../runtime/embedded/register.ts';
 import { refuse } from './problem.ts';
 import type { Outcome, RunView } from './run.ts';
@@ -22,6 +23,8 @@ interface Used {
   /** May still be used; 0 when it is over. */
   readonly open: number;
   readonly at: Millis;
+  /** `open` is for the sitting after so many, of which the run's records say nothing yet. */
+  readonly taken?: { readonly sittings: number; readonly by: ProcessIdentity; readonly at: Millis };
 }
 type Book = Readonly<Record<string, Used>>;
 
@@ -48,7 +51,13 @@ export async function shareOfDay(
   return withBook<Outcome<number>>(path, async (before) => {
     const now = Date.now();
     const book = { ...withoutOld(before, now) };
-    for (const { run: other, view, isLive } of await runs()) book[other] = usedBy(view, isLive, now);
+    let sittings = 0;
+    for (const { run: other, view, isLive } of await runs()) {
+      const { taken, open = 0 } = before[other] ?? {};
+      const isResuming = taken?.sittings === view.run.sittings && taken.at > now - STARTING_MS && isAlive(taken.by);
+      book[other] = { ...usedBy(view, isLive, now), ...(isResuming ? { open, taken } : {}) };
+      if (other === run) sittings = view.run.sittings;
+    }
     const own = { at: now, ...book[run], spent: book[run]?.spent ?? 0, open: 0 };
     const used = Object.entries({ ...book, [run]: own }).filter(([, { spent, open }]) => spent + open > 0);
     const left = max - used.reduce((sum, [, { spent, open }]) => sum + spent + open, 0);
@@ -68,7 +77,7 @@ export async function shareOfDay(
     }
     const share = Math.min(amount ?? left, left);
     return [
-      { ...book, [run]: { ...own, open: share } },
+      { ...book, [run]: { ...own, open: share, taken: { sittings, by: ownIdentity(), at: now } } },
       { ok: true, value: share },
     ];
   });
