@@ -85,9 +85,8 @@ export interface WorkOptions {
 
 export class Work implements AgentExecutor {
   readonly #options: WorkOptions;
-  /** By id: what runs; null = it waits for its turn. */
-  readonly #tasks = new Map<string, Call | null>();
-  readonly #cancelled = new Set<string>();
+  /** By id: the one that runs, and those that wait for their turn. */
+  readonly #tasks = new Map<string, { readonly done: Promise<void>; readonly cancel: AbortController }>();
   #last: Promise<unknown> = Promise.resolve();
   #isEnding = false;
 
@@ -100,7 +99,9 @@ export class Work implements AgentExecutor {
     const voice = new Voice(this.#options, { taskId, contextId }, bus);
     if (known?.status !== undefined) {
       const words = 'a task does not change while it is done: cancel it, or give the rest as another one';
-      return voice.status(known.status.state, words);
+      await voice.status(known.status.state, words);
+      // When this returns the handler takes the task for over: it hangs up on who listens, and cancels without telling us.
+      return this.#tasks.get(taskId)?.done;
     }
     const timestamp = new Date().toISOString();
     const status = { state: TaskState.TASK_STATE_SUBMITTED, message: undefined, timestamp };
@@ -141,30 +142,31 @@ export class Work implements AgentExecutor {
   }
 
   async #inTurn(id: string, voice: Voice, begin: () => Promise<Call>): Promise<void> {
-    this.#tasks.set(id, null);
+    const cancel = new AbortController();
+    const { signal } = cancel;
     const done = this.#last.then(async () => {
-      if (!this.#isEnding && !this.#cancelled.has(id)) await this.#work(id, voice, begin);
-      if (this.#cancelled.has(id)) await voice.status(this.#options.sdk.TaskState.TASK_STATE_CANCELED);
+      if (!this.#isEnding && !signal.aborted) await this.#work(signal, voice, begin);
+      if (signal.aborted) await voice.status(this.#options.sdk.TaskState.TASK_STATE_CANCELED);
     });
+    this.#tasks.set(id, { done, cancel });
     this.#last = done.catch(() => {});
     try {
       await done;
     } finally {
       this.#tasks.delete(id);
-      this.#cancelled.delete(id);
     }
   }
 
-  async #work(id: string, voice: Voice, begin: () => Promise<Call>): Promise<void> {
+  async #work(signal: AbortSignal, voice: Voice, begin: () => Promise<Call>): Promise<void> {
     const { AgentEvent, TaskState } = this.#options.sdk;
     const call = await begin();
-    this.#tasks.set(id, call);
-    if (this.#cancelled.has(id)) call.stop();
+    signal.addEventListener('abort', call.stop);
+    if (signal.aborted) call.stop();
     const document = parsed(await call.document) as
       | RunSummary
       | { readonly schema: 'skein.problem.v1'; readonly what: string }
       | null;
-    if (this.#cancelled.has(id) || this.#isEnding) return;
+    if (signal.aborted || this.#isEnding) return;
     if (document === null || document.schema !== 'skein.run-summary.v1')
       return voice.status(TaskState.TASK_STATE_FAILED, document === null ? 'the run ended without a word' : document.what);
     const patch = document.landed === 0 ? [] : [text(await patchOf(document), 'text/x-patch', `skein-${document.run}.patch`)];
@@ -226,9 +228,7 @@ export class Work implements AgentExecutor {
   }
 
   readonly cancelTask = async (taskId: string): Promise<void> => {
-    if (!this.#tasks.has(taskId)) return;
-    this.#cancelled.add(taskId);
-    this.#tasks.get(taskId)?.stop();
+    this.#tasks.get(taskId)?.cancel.abort();
   };
 }
 

@@ -1,0 +1,60 @@
+/** Tasks of other agents before the protocol's own handler, with runs that end when the test says so. */
+import { setImmediate as settled } from 'node:timers/promises';
+import * as core from '@a2a-js/sdk';
+import * as server from '@a2a-js/sdk/server';
+import { expect, it } from 'vitest';
+import type { KeptRecords } from '../../src/assembly/index.ts';
+import { KeptTasks, Work } from '../../src/surfaces/cli/a2a-work.ts';
+import type { Call, Calls } from '../../src/surfaces/cli/calls.ts';
+
+const sdk = { ...core, ...server };
+
+interface Started {
+  readonly args: readonly string[];
+  readonly end: (document: object | null) => void;
+  isStopped: boolean;
+}
+
+/** `left`: what an earlier process had noted of the task `old`, at which it worked. */
+async function serving(left: object | null = null, flags: readonly string[] = []) {
+  const started: Started[] = [];
+  const start = (args: readonly string[]): Call => {
+    const document = new Promise<string>((resolve) => {
+      started.push({ args, end: (said) => resolve(JSON.stringify(said)), isStopped: false });
+    });
+    const own = started.at(-1)!;
+    return { document, run: new Promise(() => {}), stop: () => ((own.isStopped = true), own.end(null)) };
+  };
+  const words = { role: 'ROLE_USER', parts: [{ text: 'mend it' }] };
+  const old = { id: 'old', status: { state: 'TASK_STATE_WORKING' }, history: [words], metadata: left };
+  const kept = new Map(left === null ? [] : [['old', old]]);
+  const put = async (key: string, value: typeof old): Promise<void> => void kept.set(key, value);
+  const tasks = new KeptTasks({ before: new Map(kept), put } as unknown as KeptRecords, sdk);
+  const buses = new sdk.DefaultExecutionEventBusManager();
+  const work = new Work({ sdk, calls: { start } as unknown as Calls, flags, tasks, buses });
+  const handler = new sdk.DefaultRequestHandler(sdk.AgentCard.fromJSON({}), tasks, work, buses);
+  const context = new sdk.ServerCallContext();
+  await work.restore();
+  await settled();
+  return {
+    started,
+    state: (id: string) => kept.get(id)!.status.state,
+    send: async (taskId = '') => {
+      const asked = { message: { ...words, taskId, messageId: crypto.randomUUID() }, configuration: { returnImmediately: true } };
+      const { id } = (await handler.sendMessage(sdk.SendMessageRequest.fromJSON(asked), context)) as core.Task;
+      return settled(id);
+    },
+    cancel: (id: string) => Promise.race([handler.cancelTask({ id, tenant: '', metadata: {} }, context), settled()]),
+    end: async (document: object | null) => {
+      started.at(-1)!.end(document);
+      await settled();
+    },
+  };
+}
+
+it('stops the run of a cancelled task, also after a second message for it', async () => {
+  const { send, cancel, state, started } = await serving();
+  const id = await send(await send());
+  await cancel(id);
+  expect([state(id), started]).toMatchObject(['TASK_STATE_CANCELED', [{ isStopped: true }]]);
+});
