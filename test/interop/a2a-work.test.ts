@@ -58,3 +58,13 @@ it('stops the run of a cancelled task, also after a second message for it', asyn
   await cancel(id);
   expect([state(id), started]).toMatchObject(['TASK_STATE_CANCELED', [{ isStopped: true }]]);
 });
+
+it('cancels a task that waits at once, and those behind it go on waiting', async () => {
+  const { send, cancel, end, state, started } = await serving();
+  const [, second] = [await send(), await send(), await send()];
+  await cancel(second);
+  await settled();
+  expect([state(second), started.length]).toEqual(['TASK_STATE_CANCELED', 1]);
+  await end(null);
+  expect(started).toHaveLength(2);
+});

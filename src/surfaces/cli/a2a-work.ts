@@ -8,6 +8,7 @@
  */
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { Message, Part, Task } from '@a2a-js/sdk';
@@ -144,12 +145,12 @@ export class Work implements AgentExecutor {
   async #inTurn(id: string, voice: Voice, begin: () => Promise<Call>): Promise<void> {
     const cancel = new AbortController();
     const { signal } = cancel;
-    const done = this.#last.then(async () => {
+    const done = Promise.race([this.#last, once(signal, 'abort')]).then(async () => {
       if (!this.#isEnding && !signal.aborted) await this.#work(signal, voice, begin);
       if (signal.aborted) await voice.status(this.#options.sdk.TaskState.TASK_STATE_CANCELED);
     });
     this.#tasks.set(id, { done, cancel });
-    this.#last = done.catch(() => {});
+    this.#last = this.#last.then(() => done).catch(() => {});
     try {
       await done;
     } finally {
