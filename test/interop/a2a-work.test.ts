@@ -1,9 +1,11 @@
 /** Tasks of other agents before the protocol's own handler, with runs that end when the test says so. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { setImmediate as settled } from 'node:timers/promises';
 import * as core from '@a2a-js/sdk';
 import * as server from '@a2a-js/sdk/server';
 import { expect, it } from 'vitest';
-import type { KeptRecords } from '../../src/assembly/index.ts';
+import { identityOf, type KeptRecords } from '../../src/assembly/index.ts';
 import { KeptTasks, Work } from '../../src/surfaces/cli/a2a-work.ts';
 import type { Call, Calls } from '../../src/surfaces/cli/calls.ts';
 
@@ -67,4 +69,12 @@ it('cancels a task that waits at once, and those behind it go on waiting', async
   expect([state(second), started.length]).toEqual(['TASK_STATE_CANCELED', 1]);
   await end(null);
   expect(started).toHaveLength(2);
+});
+
+it('stops the run that an earlier process began when its task is cancelled', async () => {
+  const run = spawn('sleep', ['10']);
+  const ended = once(run, 'exit');
+  const { cancel } = await serving({ run: '1', began: { at: '', by: identityOf(run.pid!) } });
+  await cancel('old');
+  expect(await ended).toEqual([null, 'SIGTERM']);
 });

@@ -125,7 +125,8 @@ export class Work implements AgentExecutor {
       const voice = new Voice(this.#options, { taskId: id, contextId }, bus);
       const asked = wordsIn(history[0]!);
       const { began, run } = (metadata ?? {}) as { readonly began?: Began; readonly run?: string };
-      const begin = async (): Promise<Call> => {
+      const begin = async (signal: AbortSignal): Promise<Call> => {
+        signal.addEventListener('abort', () => stop(began?.by ?? null));
         const known = run ?? (began === undefined ? null : await this.#runOf(id, began, voice));
         return known === null ? this.#start(id, asked, voice) : this.#goOn(known, voice);
       };
@@ -142,7 +143,7 @@ export class Work implements AgentExecutor {
     this.#isEnding = true;
   }
 
-  async #inTurn(id: string, voice: Voice, begin: () => Promise<Call>): Promise<void> {
+  async #inTurn(id: string, voice: Voice, begin: (signal: AbortSignal) => Promise<Call>): Promise<void> {
     const cancel = new AbortController();
     const { signal } = cancel;
     const done = Promise.race([this.#last, once(signal, 'abort')]).then(async () => {
@@ -158,9 +159,9 @@ export class Work implements AgentExecutor {
     }
   }
 
-  async #work(signal: AbortSignal, voice: Voice, begin: () => Promise<Call>): Promise<void> {
+  async #work(signal: AbortSignal, voice: Voice, begin: (signal: AbortSignal) => Promise<Call>): Promise<void> {
     const { AgentEvent, TaskState } = this.#options.sdk;
-    const call = await begin();
+    const call = await begin(signal);
     signal.addEventListener('abort', call.stop);
     if (signal.aborted) call.stop();
     const document = parsed(await call.document) as
@@ -237,6 +238,15 @@ export class Work implements AgentExecutor {
 interface Began {
   readonly at: string;
   readonly by: ProcessIdentity | null;
+}
+
+/** Of a run that outlived the process that began it. */
+function stop(by: ProcessIdentity | null): void {
+  try {
+    if (by !== null && isAlive(by)) process.kill(by.pid, 'SIGTERM');
+  } catch {
+    // it ended this moment
+  }
 }
 
 const INTERRUPTED: ReadonlySet<string> = new Set(['drained', 'killed']);
