@@ -78,3 +78,17 @@ it('stops the run that an earlier process began when its task is cancelled', asy
   await cancel('old');
   expect(await ended).toEqual([null, 'SIGTERM']);
 });
+
+it('fails a task of before whose patch cannot be made, and goes on', async () => {
+  const { end, state } = await serving({ run: '1' });
+  await end({ state: 'stored', summary: { phase: 'finished' } });
+  await end({
+    schema: 'skein.run-summary.v1',
+    run: '1',
+    landed: 1,
+    repository: '/',
+    base: { commit: 'a' },
+    tip: { commit: 'b' },
+  });
+  await expect.poll(() => state('old'), { timeout: 10_000 }).toBe('TASK_STATE_FAILED');
+});

@@ -130,10 +130,14 @@ export class Work implements AgentExecutor {
         const known = run ?? (began === undefined ? null : await this.#runOf(id, began, voice));
         return known === null ? this.#start(id, asked, voice) : this.#goOn(known, voice);
       };
-      void this.#inTurn(id, voice, begin).finally(() => {
-        bus.finished();
-        buses.cleanupByTaskId(id, context);
-      });
+      // As the handler does for a task that came by it.
+      const failed = (error: Error): Promise<void> => voice.status(sdk.TaskState.TASK_STATE_FAILED, error.message);
+      void this.#inTurn(id, voice, begin)
+        .catch(failed)
+        .finally(() => {
+          bus.finished();
+          buses.cleanupByTaskId(id, context);
+        });
     }
     return left.length;
   }
