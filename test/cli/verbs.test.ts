@@ -1,4 +1,6 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { Check } from 'typebox/value';
 import { describe, expect, test } from 'vitest';
 import { PlanDocument, RunSummary, SCHEMAS, schemaText } from '../../src/surfaces/cli/index.ts';
@@ -144,6 +146,23 @@ describe('what loosens asks again', () => {
     await call(['--yes'], null);
     await call(['--key', 'ann.pem'], null);
     expect(done).toEqual([what, what, what]);
+  });
+
+  test('a resume keeps to the money of the day in skein.yaml, and takes no other limit from there', async () => {
+    const repository = mkdtempSync(join(tmpdir(), 'skein-day-'));
+    writeFileSync(join(repository, 'skein.yaml'), 'limits: { cost: 3, cost-day: 5 }\n');
+    const asked: unknown[] = [];
+    const here = fleetOf({
+      repository,
+      raised: async () => ({ ok: true, value: [] }),
+      resume: async (_, limits) => (
+        asked.push(limits),
+        { ok: false, problem: { kind: 'refused', what: 'enough', details: [], next: '' } }
+      ),
+    });
+    await skein(['resume', '12'], { world: here }).done;
+    rmSync(repository, { recursive: true });
+    expect(asked).toMatchObject([{ costMax: null, costDayMax: 5_000_000 }]);
   });
 
   test('whoever ends a halt or a freeze is told how a run goes on that stopped for it', async () => {

@@ -92,3 +92,9 @@ it('fails a task of before whose patch cannot be made, and goes on', async () =>
   });
   await expect.poll(() => state('old'), { timeout: 10_000 }).toBe('TASK_STATE_FAILED');
 });
+
+it('resumes a run within the money of the day', async () => {
+  const { end, started } = await serving({ run: '1' }, ['--agent=claude', '--max-cost-day=5']);
+  await end({ state: 'stored', summary: { phase: 'stopped', reason: 'killed' } });
+  expect(started.at(-1)!.args).toEqual(['resume', '1', '--max-cost-day=5']);
+});

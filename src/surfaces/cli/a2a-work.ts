@@ -217,13 +217,14 @@ export class Work implements AgentExecutor {
 
   /** Waits while its own process still works on it, and resumes it where nobody does. */
   async #goOn(run: string, voice: Voice): Promise<Call> {
-    const { calls } = this.#options;
+    const { calls, flags } = this.#options;
+    const day = flags.filter((flag) => flag.startsWith('--max-cost-day=')); // its other limits a run remembers
     await voice.working(`goes on with run ${run}`, { run });
     for (;;) {
       const { state, summary } = (await this.#ask(['status', run])) as { state?: string; summary?: RunSummary };
       if (state !== 'live') {
         const isOver = summary?.phase === 'finished' || (summary?.phase === 'stopped' && !INTERRUPTED.has(summary.reason));
-        return isOver ? calls.start(['runs', 'show', run]) : calls.start(['resume', run], voice.heard);
+        return isOver ? calls.start(['runs', 'show', run]) : calls.start(['resume', run, ...day], voice.heard);
       }
       await sleep(LOOK_MS, undefined, { ref: false });
     }

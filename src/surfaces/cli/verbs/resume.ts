@@ -7,7 +7,7 @@ import { endText, isOfMesh, keyOf, rowText, runGoesOn, waitsFor } from '../halti
 import { raisedText, refusalToLoosen } from '../loosening.ts';
 import { endOf } from '../summary.ts';
 import { superviseRun, watchOn } from '../supervise.ts';
-import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../surface.ts';
+import { chosenRun, emit, type ExitCode, fail, skeinFile, type Surface, wantsJson } from '../surface.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
@@ -20,8 +20,11 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const wrong = usage('a reason is kept with the end of a halt, not with a run', 'skein resume halt/N --reason TEXT');
     return fail(surface, json, wrong.problem);
   }
-  // The file's limits were the first sitting's: only what is said now changes them.
-  const settings = settingsOf(flags, surface.env, {});
+  // The file's limits were the first sitting's: only what is said now changes them. The money of the day is of all runs.
+  const file = await skeinFile(fleet.repository);
+  if (!file.ok) return fail(surface, json, file.problem);
+  const day = file.value.limits?.['cost-day'];
+  const settings = settingsOf(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } });
   if (!settings.ok) return fail(surface, json, settings.problem);
   const port = portOf(flags);
   if (!port.ok) return fail(surface, json, port.problem);
