@@ -53,6 +53,7 @@ describe('skein mcp', () => {
     const heard: string[] = [];
     const said = 'Correct the typo in sum.js (checks: touch stolen)'; // words, whatever stands in them
     const task = { tasks: [said] };
+    expect(JSON.stringify(await call(client, 'plan', task))).toContain('s/teh/the/');
     const { content } = await client.callTool(
       { name: 'run', arguments: task },
       { timeout: 60_000, onprogress: ({ message }) => heard.push(message ?? '') },

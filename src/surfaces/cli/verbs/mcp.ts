@@ -39,7 +39,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
           inputSchema: fromJsonSchema(tool.takes as unknown as Parameters<typeof fromJsonSchema>[0]),
           annotations: { readOnlyHint: tool.reads, destructiveHint: tool.name === 'halt', openWorldHint: tool === RUN_TOOL },
         },
-        (input, context) => called(tool, input, tool === RUN_TOOL ? own : [], context, calls),
+        (input, context) => called(tool, input, tool === RUN_TOOL || tool.name === 'plan' ? own : [], context, calls),
       );
     return mcp;
   });
