@@ -1,7 +1,7 @@
 /** Real servers on loopback behind one address: what reaches them, what comes back, and what happens when one of them fails. */
 import { once } from 'node:events';
 import { createServer, request as httpRequest, type RequestListener, type Server } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, connect } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type ModelServers, type ModelsOptions, openModels } from '../../src/assembly/index.ts';
 import { breaksOff, calls, type Endpoint, endpoint, fails, hangs, says, type Script } from '../model/endpoint.ts';
@@ -244,6 +244,18 @@ describe('a caller', () => {
     await second;
     held[1]!();
     expect((await Promise.all(answers)).map(({ status }) => status)).toEqual([200, 200]);
+  });
+
+  it('hears that a request is too large also when it listens only after it has sent all of it', async () => {
+    const [server] = await servers([says('ok')]);
+    const models = await front([server!.url]);
+    const body = Buffer.alloc(64 * 2 ** 20);
+    const caller = connect(Number(new URL(models.address).port), '127.0.0.1').on('error', () => {});
+    caller.write(`POST /v1/completions HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${body.length}\r\n\r\n`);
+    expect(await new Promise((resolve) => caller.write(body, resolve))).toBeFalsy();
+    expect(caller.destroyed).toBe(false);
+    expect(String(await once(caller, 'data'))).toContain('HTTP/1.1 413');
+    caller.destroy();
   });
 
   it('is refused with too large a request, one that is no JSON, an unknown path, or from a page in a browser', async () => {

@@ -204,6 +204,8 @@ class Front {
       }
     } catch {
       return; // whoever asked went away
+    } finally {
+      request.resume();
     }
     const body = Buffer.concat(chunks);
     const prompt = promptOf(path, request.headers, body);
