@@ -14,6 +14,8 @@ import { tinyModel } from '../inference/tiny-model.ts';
 const hasLlama = spawnSync('llama-server', ['--version']).error === undefined;
 const RULES = `You are an engineer in this repository. ${'Keep the rules of this house in mind. '.repeat(40)}`;
 const TURNS = 6;
+/** llama-server says that it keeps a connection, and closes it after a stream: a request that was quicker than that is lost. */
+const ONCE = { connection: 'close' };
 
 let directory = '';
 beforeAll(() => {
@@ -35,7 +37,7 @@ async function llama(): Promise<string> {
   const args = ['-m', 'tiny.gguf', '--port', String(port), '-c', '65536', '-np', '4', '-t', '1', '--chat-template', 'chatml'];
   running.push(spawn('llama-server', args, { cwd: directory, stdio: 'ignore' }));
   const address = `http://127.0.0.1:${port}`;
-  await expect.poll(() => fetch(`${address}/health`).then(({ ok }) => ok, () => false), { timeout: 60_000 }).toBe(true); // prettier-ignore
+  await expect.poll(() => fetch(`${address}/health`, { headers: ONCE }).then(({ ok }) => ok, () => false), { timeout: 60_000 }).toBe(true); // prettier-ignore
   return address;
 }
 
@@ -64,7 +66,7 @@ async function talk(at: () => string, onTurn: (turn: number) => void = () => {})
         stream_options: { include_usage: true },
       };
       // oxlint-disable-next-line no-await-in-loop -- a conversation
-      const text = await fetch(`${at()}/v1/chat/completions`, { method: 'POST', body: JSON.stringify(body) })
+      const text = await fetch(`${at()}/v1/chat/completions`, { method: 'POST', headers: ONCE, body: JSON.stringify(body) })
         .then((answer) => answer.text())
         .catch(() => '');
       if (!text.includes('[DONE]')) talked.broken += 1;
