@@ -48,9 +48,9 @@ interface Talked {
 }
 
 /** Six agents with the same rules and a task each; `at` says who answers next. */
-async function talk(at: () => string, onTurn: (turn: number) => void = () => {}): Promise<Talked> {
+async function talk(at: (agent: number, turn: number) => string, onTurn: (turn: number) => void = () => {}): Promise<Talked> {
   const talked: Talked = { prompt: 0, cached: 0, broken: 0 };
-  const agent = async (name: string): Promise<void> => {
+  const agent = async (name: string, index: number): Promise<void> => {
     const task = `Task of ${name}: ${`look at the file of ${name}. `.repeat(10)}`;
     const messages = [
       { role: 'system', content: RULES },
@@ -66,7 +66,11 @@ async function talk(at: () => string, onTurn: (turn: number) => void = () => {})
         stream_options: { include_usage: true },
       };
       // oxlint-disable-next-line no-await-in-loop -- a conversation
-      const text = await fetch(`${at()}/v1/chat/completions`, { method: 'POST', headers: ONCE, body: JSON.stringify(body) })
+      const text = await fetch(`${at(index, turn)}/v1/chat/completions`, {
+        method: 'POST',
+        headers: ONCE,
+        body: JSON.stringify(body),
+      })
         .then((answer) => answer.text())
         .catch(() => '');
       if (!text.includes('[DONE]')) talked.broken += 1;
@@ -93,8 +97,8 @@ describe.skipIf(!hasLlama)('agents at two real model servers (needs llama-server
   it('have read much less when each conversation stays where it is known', async ({ annotate }) => {
     await annotate('four servers read 200,000 tokens on one core each');
     const plain = await Promise.all([llama(), llama()]);
-    let turn = 0;
-    const turns = await talk(() => plain[turn++ % 2]!);
+    // By each agent's own turns: by one count for all, six agents that keep their order would each stay with one server.
+    const turns = await talk((agent, turn) => plain[(agent + turn) % 2]!);
     for (const child of running.splice(0)) child.kill('SIGKILL');
     const served = await front();
     const ours = await talk(() => served.address);
