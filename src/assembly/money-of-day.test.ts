@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { isFree, type MoneyOfDay, rememberSpent, shareOfDay } from './money-of-day.ts';
 import type { RunView } from './run.ts';
 
@@ -17,7 +17,7 @@ function view(costMax: number | null, ...attempts: readonly { cost: number; hour
   const spent = ended.reduce((sum, { cost }) => sum + cost, 0);
   const limits = { costMax: costMax === null ? null : costMax * USD, all: { cost: 20 * USD } };
   return {
-    run: { spent, spec: { agents: [{ attemptPrice: null }], limits } },
+    run: { spent, sittings: 1, spec: { agents: [{ attemptPrice: null }], limits } },
     tasks: [{ attempts: ended }],
   } as unknown as RunView;
 }
@@ -62,4 +62,27 @@ it('keeps nobody waiting whose agents cost nothing', () => {
   const agents = (...prices: (number | null)[]) =>
     prices.map((attemptPrice) => ({ attemptPrice })) as Parameters<typeof isFree>[0];
   expect([isFree(agents(0, 0)), isFree(agents(0, null)), isFree(agents(1))]).toEqual([true, false, false]);
+});
+
+it('counts a dropped run beside the one that gets its number', async () => {
+  await rememberSpent(path, '1', view(null, { cost: 6, hours: 2 }));
+  const next = view(null, { cost: 3, hours: 1 });
+  expect(await share('2', null, 10, [{ run: '1', view: next, isLive: false }])).toBe(1);
+  await rememberSpent(path, '1', next);
+  expect(await share('2', null, 10)).toBe(1);
+});
+
+it('frees nothing of a dropped run that it spent within 24 hours', async () => {
+  await rememberSpent(path, '1', view(null, { cost: 1, hours: 23 }, { cost: 6, hours: 1 }));
+  vi.setSystemTime(Date.now() + 2 * HOUR);
+  onTestFinished(() => void vi.useRealTimers());
+  expect(await share('2', null, 10)).toBeLessThanOrEqual(4);
+});
+
+it('gives no money twice to runs that are resumed at the same instant, and frees it after their sitting', async () => {
+  const stopped = view(9, { cost: 1, hours: 1 });
+  const runs = ['1', '2'].map((run) => ({ run, view: stopped, isLive: false }));
+  expect([await share('1', 6, 10, runs), await share('2', 6, 10, runs)]).toEqual([6, 2]);
+  const later = runs.map((each) => ({ ...each, view: { ...stopped, run: { ...stopped.run, sittings: 2 } } }));
+  expect(await share('3', null, 10, later)).toBe(8);
 });

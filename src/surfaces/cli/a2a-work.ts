@@ -8,6 +8,7 @@
  */
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { Message, Part, Task } from '@a2a-js/sdk';
@@ -85,9 +86,8 @@ export interface WorkOptions {
 
 export class Work implements AgentExecutor {
   readonly #options: WorkOptions;
-  /** By id: what runs; null = it waits for its turn. */
-  readonly #tasks = new Map<string, Call | null>();
-  readonly #cancelled = new Set<string>();
+  /** By id: the one that runs, and those that wait for their turn. */
+  readonly #tasks = new Map<string, { readonly done: Promise<void>; readonly cancel: AbortController }>();
   #last: Promise<unknown> = Promise.resolve();
   #isEnding = false;
 
@@ -100,7 +100,9 @@ export class Work implements AgentExecutor {
     const voice = new Voice(this.#options, { taskId, contextId }, bus);
     if (known?.status !== undefined) {
       const words = 'a task does not change while it is done: cancel it, or give the rest as another one';
-      return voice.status(known.status.state, words);
+      await voice.status(known.status.state, words);
+      // When this returns the handler takes the task for over: it hangs up on who listens, and cancels without telling us.
+      return this.#tasks.get(taskId)?.done;
     }
     const timestamp = new Date().toISOString();
     const status = { state: TaskState.TASK_STATE_SUBMITTED, message: undefined, timestamp };
@@ -123,14 +125,19 @@ export class Work implements AgentExecutor {
       const voice = new Voice(this.#options, { taskId: id, contextId }, bus);
       const asked = wordsIn(history[0]!);
       const { began, run } = (metadata ?? {}) as { readonly began?: Began; readonly run?: string };
-      const begin = async (): Promise<Call> => {
+      const begin = async (signal: AbortSignal): Promise<Call> => {
+        signal.addEventListener('abort', () => stop(began?.by ?? null));
         const known = run ?? (began === undefined ? null : await this.#runOf(id, began, voice));
         return known === null ? this.#start(id, asked, voice) : this.#goOn(known, voice);
       };
-      void this.#inTurn(id, voice, begin).finally(() => {
-        bus.finished();
-        buses.cleanupByTaskId(id, context);
-      });
+      // As the handler does for a task that came by it.
+      const failed = (error: Error): Promise<void> => voice.status(sdk.TaskState.TASK_STATE_FAILED, error.message);
+      void this.#inTurn(id, voice, begin)
+        .catch(failed)
+        .finally(() => {
+          bus.finished();
+          buses.cleanupByTaskId(id, context);
+        });
     }
     return left.length;
   }
@@ -140,31 +147,32 @@ export class Work implements AgentExecutor {
     this.#isEnding = true;
   }
 
-  async #inTurn(id: string, voice: Voice, begin: () => Promise<Call>): Promise<void> {
-    this.#tasks.set(id, null);
-    const done = this.#last.then(async () => {
-      if (!this.#isEnding && !this.#cancelled.has(id)) await this.#work(id, voice, begin);
-      if (this.#cancelled.has(id)) await voice.status(this.#options.sdk.TaskState.TASK_STATE_CANCELED);
+  async #inTurn(id: string, voice: Voice, begin: (signal: AbortSignal) => Promise<Call>): Promise<void> {
+    const cancel = new AbortController();
+    const { signal } = cancel;
+    const done = Promise.race([this.#last, once(signal, 'abort')]).then(async () => {
+      if (!this.#isEnding && !signal.aborted) await this.#work(signal, voice, begin);
+      if (signal.aborted) await voice.status(this.#options.sdk.TaskState.TASK_STATE_CANCELED);
     });
-    this.#last = done.catch(() => {});
+    this.#tasks.set(id, { done, cancel });
+    this.#last = this.#last.then(() => done).catch(() => {});
     try {
       await done;
     } finally {
       this.#tasks.delete(id);
-      this.#cancelled.delete(id);
     }
   }
 
-  async #work(id: string, voice: Voice, begin: () => Promise<Call>): Promise<void> {
+  async #work(signal: AbortSignal, voice: Voice, begin: (signal: AbortSignal) => Promise<Call>): Promise<void> {
     const { AgentEvent, TaskState } = this.#options.sdk;
-    const call = await begin();
-    this.#tasks.set(id, call);
-    if (this.#cancelled.has(id)) call.stop();
+    const call = await begin(signal);
+    signal.addEventListener('abort', call.stop);
+    if (signal.aborted) call.stop();
     const document = parsed(await call.document) as
       | RunSummary
       | { readonly schema: 'skein.problem.v1'; readonly what: string }
       | null;
-    if (this.#cancelled.has(id) || this.#isEnding) return;
+    if (signal.aborted || this.#isEnding) return;
     if (document === null || document.schema !== 'skein.run-summary.v1')
       return voice.status(TaskState.TASK_STATE_FAILED, document === null ? 'the run ended without a word' : document.what);
     const patch = document.landed === 0 ? [] : [text(await patchOf(document), 'text/x-patch', `skein-${document.run}.patch`)];
@@ -209,13 +217,14 @@ export class Work implements AgentExecutor {
 
   /** Waits while its own process still works on it, and resumes it where nobody does. */
   async #goOn(run: string, voice: Voice): Promise<Call> {
-    const { calls } = this.#options;
+    const { calls, flags } = this.#options;
+    const day = flags.filter((flag) => flag.startsWith('--max-cost-day=')); // its other limits a run remembers
     await voice.working(`goes on with run ${run}`, { run });
     for (;;) {
       const { state, summary } = (await this.#ask(['status', run])) as { state?: string; summary?: RunSummary };
       if (state !== 'live') {
         const isOver = summary?.phase === 'finished' || (summary?.phase === 'stopped' && !INTERRUPTED.has(summary.reason));
-        return isOver ? calls.start(['runs', 'show', run]) : calls.start(['resume', run], voice.heard);
+        return isOver ? calls.start(['runs', 'show', run]) : calls.start(['resume', run, ...day], voice.heard);
       }
       await sleep(LOOK_MS, undefined, { ref: false });
     }
@@ -226,9 +235,7 @@ export class Work implements AgentExecutor {
   }
 
   readonly cancelTask = async (taskId: string): Promise<void> => {
-    if (!this.#tasks.has(taskId)) return;
-    this.#cancelled.add(taskId);
-    this.#tasks.get(taskId)?.stop();
+    this.#tasks.get(taskId)?.cancel.abort();
   };
 }
 
@@ -236,6 +243,15 @@ export class Work implements AgentExecutor {
 interface Began {
   readonly at: string;
   readonly by: ProcessIdentity | null;
+}
+
+/** Of a run that outlived the process that began it. */
+function stop(by: ProcessIdentity | null): void {
+  try {
+    if (by !== null && isAlive(by)) process.kill(by.pid, 'SIGTERM');
+  } catch {
+    // it ended this moment
+  }
 }
 
 const INTERRUPTED: ReadonlySet<string> = new Set(['drained', 'killed']);

@@ -14,7 +14,7 @@ import { LEASE_LIFE } from '../../../protocol/lease-keeper.ts';
 import { nodeCrypto } from '../crypto/node-crypto.ts';
 import { machineName } from '../machine-name.ts';
 import { ownIdentity, type ProcessIdentity } from '../process-identity.ts';
-import { transaction } from '../transaction.ts';
+import { shareDurably, transaction } from '../transaction.ts';
 
 const APPLICATION_ID = 0x536b486c; // "SkHl"
 const LOCK_WAIT_MS = 5000; // the longest that another writer may sync, and a good deal more
@@ -119,7 +119,7 @@ export class HaltRegister {
       this.#database = new DatabaseSync(path, { timeout: LOCK_WAIT_MS, readOnly });
       this.#inode = statSync(path).ino;
       if (!readOnly) {
-        this.#database.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;');
+        shareDurably(this.#database, LOCK_WAIT_MS);
         transaction(this.#database, () => this.#prepare(authority));
       }
       this.#version = this.#database.prepare('PRAGMA data_version');
@@ -160,7 +160,8 @@ export class HaltRegister {
   get heardAgo(): Millis {
     if (this.#log?.followed == null) return 0;
     const left = Date.now() - this.#permitted.at > REBOOT_MS ? 0 : this.#permitted.until - machineNow();
-    return LEASE_LIFE - Math.min(Math.max(left, 0), LEASE_LIFE);
+    // No lease is longer than its life: one that seems so is by the clock of before a reboot.
+    return left > LEASE_LIFE ? LEASE_LIFE : LEASE_LIFE - Math.max(left, 0);
   }
 
   /** A lease came from where the followed record is held. `until`: by `machineNow`. */
@@ -243,8 +244,10 @@ export class HaltRegister {
     this.#change('INSERT OR REPLACE INTO present (who, value) VALUES (?, ?)', who, value);
   }
 
-  leave(who: string): void {
-    this.#change('DELETE FROM present WHERE who = ?', who);
+  /** Another process that has entered under this name since then stays. */
+  leave(who: string, { pid, started }: ProcessIdentity = ownIdentity()): void {
+    const same = "value ->> '$.process.pid' = ? AND value ->> '$.process.started' = ?";
+    this.#change(`DELETE FROM present WHERE who = ? AND ${same}`, who, pid, started);
   }
 
   /** Also those whose process died without a word. */
