@@ -58,6 +58,7 @@ export default defineConfig({
     setupFiles: ['./src/runtime/embedded/checking.ts', './test/set-up.ts'], // tests of contracts have no runtime of their own
     maxWorkers: 2,
     maxConcurrency: 2, // of tests that say that they are concurrent: each starts processes of its own
+    expect: { poll: { timeout: 30_000 } }, // what is polled for has to come; how fast, the benches say
     reporters: ['default', './tools/closing-line.ts'],
     projects: [
       {

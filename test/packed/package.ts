@@ -1,13 +1,13 @@
 /** The package as it would be published: built, packed, and installed in an empty directory. */
 import { execFile, execFileSync } from 'node:child_process';
-import { chmodSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { chmodSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { temporary } from '../run/repositories.ts';
 
 const HERE = fileURLToPath(new URL('../..', import.meta.url));
-const NPM_MS_MAX = 40_000;
+const NPM_MS_MAX = 120_000; // 300 MB of tools, beside a build
 const NPM_BYTES_MAX = 16 * 1024 * 1024; // `pack --json` lists every file
 const run = promisify(execFile);
 const QUIET = ['--prefer-offline', '--no-audit', '--no-fund', '--no-save', '--loglevel=error', '--fetch-retries=0'];
@@ -27,6 +27,7 @@ export async function npm(cwd: string, args: readonly string[]): Promise<string>
   const { stdout } = await run('npm', args, {
     cwd,
     timeout: NPM_MS_MAX,
+    killSignal: 'SIGKILL', // asked to end, it goes on for most of a minute
     maxBuffer: NPM_BYTES_MAX,
     env: { ...kept, PATH: [dirname(process.execPath), process.env.PATH ?? ''].join(delimiter) },
   });
@@ -45,7 +46,7 @@ export async function installPacked(): Promise<Installed> {
   mkdirSync(app);
   const file = join(home, tarball!.filename);
   try {
-    await npm(app, ['install', ...QUIET, file]);
+    await npm(app, ['install', '--prefix', app, ...QUIET, file]);
   } catch {
     unpack(file, app); // no registry and nothing in the cache
   }
@@ -61,6 +62,7 @@ export async function installPacked(): Promise<Installed> {
 function unpack(file: string, app: string): void {
   const modules = join(app, 'node_modules');
   const into = join(modules, 'skein');
+  rmSync(modules, { recursive: true, force: true }); // what npm had brought so far
   mkdirSync(into, { recursive: true });
   mkdirSync(join(modules, '.bin'), { recursive: true });
   execFileSync('tar', ['-xzf', file, '-C', into, '--strip-components=1']);
@@ -84,7 +86,7 @@ export async function fromNpm<const Specs extends readonly string[]>(
   const install = async (some: readonly string[]): Promise<string | null> => {
     const home = temporary('tools');
     try {
-      await npm(home, ['install', ...QUIET, '--ignore-scripts', ...some]);
+      await npm(home, ['install', '--prefix', home, ...QUIET, '--ignore-scripts', ...some]);
       return join(home, 'node_modules');
     } catch {
       return null;

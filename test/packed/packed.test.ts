@@ -33,7 +33,7 @@ let oldest: string | null;
 beforeAll(async () => {
   const tools = [`pnpm@${PNPM}`, `yarn@${YARN}`, `${BUN_PACKAGE}@${BUN}`, `${NODE_PACKAGE}@${OLDEST}`] as const;
   [skein, [pnpm, yarn, bun, oldest]] = await Promise.all([installPacked(), fromNpm(tools)]);
-}, 120_000);
+}, 600_000);
 
 describe('what is published', () => {
   it('is the compiled program, its types, its data and schemas and the papers, and no test or source', () => {

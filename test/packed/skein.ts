@@ -22,7 +22,7 @@ export interface Call {
   readonly node?: string;
 }
 
-const HANGS_MS = 50_000;
+const HANGS_MS = 300_000; // each check of Go compiles its standard library anew
 
 /** What a shell of this person has, and no more: nothing of the test runner reaches the program. */
 export function environment(cwd: string, more: Readonly<Record<string, string>> = {}): Record<string, string> {

@@ -87,7 +87,7 @@ describe.skipIf(executable === undefined)('the console in a browser (chromium)',
     expect(await page.isVisible('dialog .said')).toBe(false);
     await page.hover('.hold');
     await page.mouse.down();
-    await expect.poll(() => page.textContent('dialog .said'), { timeout: 20_000 }).toContain('all is HALTED');
+    await expect.poll(() => page.textContent('dialog .said')).toContain('all is HALTED');
     await page.mouse.up();
     await expect.poll(() => page.textContent('.halted')).toContain('skein resume halt/1');
     expect(said).toEqual([]);
