@@ -53,3 +53,16 @@ it('who takes over begins at once, however often the one before failed', () => {
   made.changeHands(11);
   expect([made.restsUntil(11), begun(made, 11)]).toEqual([0, ['11', '12', '13']]);
 });
+
+it.each([
+  ['worked', 3],
+  ['unclear', 1],
+  ['halted', 1],
+  ['failed', 0],
+] as const)('when the one that went ahead of a rest ends as %s, %i begin without waiting for its time-out', (how, count) => {
+  const made = line(Array.from({ length: 20 }, (_, n) => `${n}`));
+  for (let n = 0; n < 10; n++) made.end(made.begin(0)!, 'failed', 0);
+  expect(begun(made, 1_000)).toEqual(['10']);
+  made.end('10', how, 1_001);
+  expect(begun(made, 1_501)).toHaveLength(count);
+});

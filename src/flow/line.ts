@@ -90,6 +90,8 @@ export class Line {
     const permit = this.#permits.get(key)!;
     this.#permits.delete(key);
     if (how === 'worked' || how === 'failed') this.#breaker.report(permit, how === 'worked', now);
+    else this.#breaker.withdraw(permit, now);
+    if (this.#haltedMs === 0) this.#restsUntil = 0; // the breaker is asked anew: this may be the try that it waited for
     if (how !== 'halted') this.#haltedMs = 0;
     else if (now >= this.#restsUntil) {
       this.#haltedMs = Math.min(HALTED_MS_MAX, Math.max(HALTED_MS, this.#haltedMs * 2));

@@ -113,6 +113,11 @@ export class CircuitBreaker {
     return this.#state;
   }
 
+  /** In place of `report`, for a call that says nothing: where it was a probe, another one may go. */
+  withdraw(permit: number, now: number): void {
+    if (this.state(now) === 'half-open' && permit === this.#permit) this.#probing -= 1;
+  }
+
   /** By an operator or a message: open for the first open time, from now on. */
   trip(now: number): void {
     this.#openMs = this.#rules.openMs;
