@@ -127,7 +127,8 @@ export function agent<const C extends readonly Contract[], M = null>(
     ...(terms.slo === undefined ? {} : { slo: terms.slo.p95 }),
   };
   const edition = next === undefined ? null : `${next.edition} ${sha256Hex(String(next.handler)).slice(0, 8)}`;
-  const run: Agent['run'] = async ({ message, memory, now, attempt, edition: asked }, { idempotencyKey, signal }) => {
+  const run: Agent['run'] = async ({ message: kept, memory, now, attempt, edition: asked }, { idempotencyKey, signal }) => {
+    const message = { ...kept, data: copyOf(kept.data) };
     const said: { type: string; data: Json }[] = [];
     let remembered: { memory?: Json } = {};
     const turn: Turn<Wide<M>> = {
@@ -136,8 +137,8 @@ export function agent<const C extends readonly Contract[], M = null>(
         if (wrong !== null) throw new Error(wrong);
         said.push({ type: contract.type, data: data as Json });
       },
-      memory: (memory ?? terms.memory ?? null) as Wide<M>,
-      remember: (kept) => void (remembered = { memory: kept as Json }),
+      memory: copyOf(memory ?? terms.memory ?? null) as Wide<M>,
+      remember: (value) => void (remembered = { memory: value as Json }),
       message,
       now,
       attempt,
@@ -157,6 +158,11 @@ export function agent<const C extends readonly Contract[], M = null>(
   if (next === undefined || edition === null) return { plan, run };
   const { share = SHARE, costMax = COST_MAX } = next;
   return { plan: { ...plan, next: { edition, share, costMax: Math.round(costMax * 10_000) } }, run };
+}
+
+/** A function may change what it is given: other keys, other agents and its next try must not see that. */
+function copyOf(value: Json): Json {
+  return typeof value === 'object' && value !== null ? (JSON.parse(JSON.stringify(value)) as Json) : value;
 }
 
 export interface FlowOptions extends Pick<

@@ -283,6 +283,25 @@ describe('a flow', () => {
     expect(called.length).toBeGreaterThan(before);
   });
 
+  it('keeps to one try what an agent changes in its memory or its message', async () => {
+    const terms = { takes: [Asked], says: [Billed], memory: { sum: 0 }, tries: 1 };
+    const count = agent('count', terms, (data, { say, memory, remember }) => {
+      const { item, n } = data;
+      memory.sum += n;
+      data.n = 0;
+      if (n === 10) throw new Error('not this one');
+      say(Billed, { item, n: memory.sum });
+      remember(memory);
+    });
+    const flow = await open({ agents: [count] });
+    for (const n of [1, 10, 100]) await flow.tell(Asked, { item: 'a', n });
+    await flow.settled();
+    await flow.tell(Asked, { item: 'b', n: 2 });
+    await flow.settled();
+    expect(await billed(flow)).toMatchObject([{ n: 1 }, { n: 101 }, { n: 2 }]);
+    expect((await flow.deadLetters())[0]!.bytes).toContain('"n":10');
+  });
+
   it('does not open without an agent that still has something to do', async () => {
     const never = agent('later', { takes: [Asked], says: [Billed] }, () => Promise.reject(new Error('not yet')));
     const flow = await open({ agents: [never] });
