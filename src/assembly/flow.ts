@@ -14,6 +14,7 @@ import {
   FlowRoom,
   type FlowStatus,
   misfits,
+  placesLeft,
   type Said,
   type SaidOutside,
   WHOLE,
@@ -245,30 +246,26 @@ export async function openFlow(options: FlowOptions): Promise<Flow> {
     },
   });
   const status = (): Promise<FlowStatus> => host.ask(FLOW_ROOM, { ask: 'status' }) as Promise<FlowStatus>;
-  // Whoever says something while one looks waits for the same answer.
-  let looking: Promise<boolean> | null = null;
-  const pressed = (): Promise<boolean> => {
-    looking ??= status()
-      .then((now) => now.pressed)
-      .finally(() => (looking = null));
-    return looking;
-  };
+  const door = new Door(async () => {
+    const { agents: queues } = await status();
+    return Math.min(...queues.map(({ waiting, running }, n) => placesLeft(waiting + running, plans[n]!.waitingMax)));
+  });
   return {
     host,
     status,
     async tell(contract, data, key) {
       if (!contract.check(data))
         throw new Error(`${contract.type} does not keep its contract: ${contract.explain(data).join('; ')}`);
-      // oxlint-disable-next-line no-await-in-loop -- until there is room
-      while (await pressed()) await pause(FULL_MS);
       const field = contract.idempotency === 'id' ? undefined : (data as Readonly<Record<string, unknown>>)[contract.idempotency];
       const spoken = {
         idempotencyKey: key ?? (field === undefined ? randomUUID() : `${contract.type}/${JSON.stringify(field)}`),
       };
       const isKept = contract.durability === 'durable';
-      const answer = await (isKept
-        ? host.say(contract, data, spoken)
-        : host.say(contracts.TakeIntent, { type: contract.type, data: data as Readonly<Record<string, unknown>> }, spoken));
+      const answer = await door.pass(() =>
+        isKept
+          ? host.say(contract, data, spoken)
+          : host.say(contracts.TakeIntent, { type: contract.type, data: data as Readonly<Record<string, unknown>> }, spoken),
+      );
       const refused = (answer as { readonly refused?: string } | null)?.refused;
       if (refused !== undefined) throw new Error(refused);
     },
@@ -287,6 +284,42 @@ export async function openFlow(options: FlowOptions): Promise<Flow> {
     retry: async (letter) => void (await host.say(own.RetryDead, { key: letter }, { priority: 0 })),
     close: () => host.close(),
   };
+}
+
+/** Lets in as many as there are places, in the order in which they came. */
+class Door {
+  readonly #places: () => Promise<number>;
+  readonly #waiting: PromiseWithResolvers<void>[] = [];
+  /** Let in, and perhaps in no queue yet. */
+  #passing = 0;
+
+  constructor(places: () => Promise<number>) {
+    this.#places = places;
+  }
+
+  async pass<T>(enter: () => Promise<T>): Promise<T> {
+    const turn = Promise.withResolvers<void>();
+    if (this.#waiting.push(turn) === 1) void this.#look();
+    await turn.promise;
+    try {
+      return await enter();
+    } finally {
+      this.#passing -= 1;
+    }
+  }
+
+  /** Once for all who wait, and again for as long as somebody does. */
+  async #look(): Promise<void> {
+    const passing = this.#passing; // as of the question: its answer waits for the disk
+    try {
+      const admitted = this.#waiting.splice(0, Math.max(0, (await this.#places()) - passing));
+      this.#passing += admitted.length;
+      for (const { resolve } of admitted) resolve();
+      if (this.#waiting.length > 0) setTimeout(() => void this.#look(), admitted.length > 0 ? 0 : FULL_MS);
+    } catch (error) {
+      for (const { reject } of this.#waiting.splice(0)) reject(error);
+    }
+  }
 }
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

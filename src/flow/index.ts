@@ -3,4 +3,4 @@ export { type Decided, decideRelease, type Release, type Tally } from './canary.
 export { type AgentPayload, type FlowQuestion, FlowRoom, type FlowRoomOptions, type SaidOutside } from './flow-room.ts';
 export { FLOW_ROOM, type FlowAgent, type FlowPlan, misfits, type NextEdition, WHOLE } from './plan.ts';
 export { findUnsaid, type FlowMessage, type Said } from './speech.ts';
-export { type AgentStatus, type Counts, type FlowStatus, readStatus } from './status.ts';
+export { type AgentStatus, type Counts, type FlowStatus, placesLeft, readStatus } from './status.ts';

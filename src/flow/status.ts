@@ -58,6 +58,11 @@ export interface Queue {
   readonly running: number;
 }
 
+/** For messages from outside: the last quarter of a queue is for what agents say to each other. */
+export function placesLeft(size: number, waitingMax: number): number {
+  return Math.ceil((waitingMax * 3) / 4) - size;
+}
+
 export function statusOf(
   { agents, slo }: Outline,
   queues: ReadonlyMap<string, Queue>,
@@ -68,7 +73,7 @@ export function statusOf(
   const { done, p50, p95 } = counts.get(WHOLE) ?? NONE;
   return {
     open: agents.reduce((sum, { name }) => sum + sizeOf(name).size, 0),
-    pressed: agents.some(({ name, waitingMax }) => sizeOf(name).size * 4 >= waitingMax * 3),
+    pressed: agents.some(({ name, waitingMax }) => placesLeft(sizeOf(name).size, waitingMax) <= 0),
     agents: agents.map(({ name, slo: own }) => {
       const { size, running } = sizeOf(name);
       const numbers = counts.get(name) ?? NONE;

@@ -302,6 +302,15 @@ describe('a flow', () => {
     expect((await flow.deadLetters())[0]!.bytes).toContain('"n":10');
   });
 
+  it('lets those wait who tell more at once than a queue holds, and keeps their order', async () => {
+    const bill = agent('bill', { takes: [Asked], says: [Billed], waitingMax: 8 }, (data, { say }) => say(Billed, data));
+    const flow = await open({ agents: [bill] });
+    const all = Array.from({ length: 20 }, (_, n) => ({ item: 'a', n }));
+    await Promise.all(all.map((one) => flow.tell(Asked, one)));
+    await flow.settled();
+    expect([(await flow.deadLetters()).length, await billed(flow)]).toEqual([0, all]);
+  });
+
   it('does not open without an agent that still has something to do', async () => {
     const never = agent('later', { takes: [Asked], says: [Billed] }, () => Promise.reject(new Error('not yet')));
     const flow = await open({ agents: [never] });
