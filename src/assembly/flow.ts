@@ -47,7 +47,7 @@ export interface AgentTerms<C extends readonly Contract[], M> {
   readonly memory?: M;
   /** key: messages with the same ordering key one after the other (default); all: each after the one before it. */
   readonly order?: 'key' | 'all';
-  /** Never begun a second time: after a crash in the middle its message is a dead letter. Else it is begun again, under the same key. */
+  /** Never begun a second time: whatever cuts it short, its message is a dead letter. Else it is begun again, under the same key. */
   readonly once?: true;
   /** Messages in hand at the same time; default 8 of an async function and 256 of one that waits for nothing. */
   readonly atOnce?: number;

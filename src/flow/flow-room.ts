@@ -247,7 +247,9 @@ export class FlowRoom implements Room<RoomInput, FlowQuestion, FlowStatus | read
     if (item === undefined) assert(false, `${key} ended, and nobody began it`);
     const line = this.#lineOf(key);
     const { now } = context;
-    const failed = (refusal: Refusal, isFinal = false): void => this.#failed(key, item, refusal, isFinal, context, out);
+    const isSpent = line.agent.kind === 'once' && outcome.status !== 'refused'; // only what was refused has surely not begun
+    const failed = (refusal: Refusal, isFinal = false): void =>
+      this.#failed(key, item, refusal, isFinal || isSpent, context, out);
     // An edition on trial that fails must not keep the other one from its work.
     const fault = this.#isTrial(item) ? 'unclear' : 'failed';
     switch (outcome.status) {
@@ -273,7 +275,7 @@ export class FlowRoom implements Room<RoomInput, FlowQuestion, FlowStatus | read
       case 'refused': {
         const refusal: Refusal = outcome.status === 'refused' ? outcome.refusal : { reason: 'halted', detail: outcome.detail };
         // What was about to be risked must not happen by itself when the halt is over: each is asked for at once, and laid down.
-        const waits = refusal.reason === 'halted' && this.#known.get(item.message.type)!.risk !== 'gated';
+        const waits = !isSpent && refusal.reason === 'halted' && this.#known.get(item.message.type)!.risk !== 'gated';
         line.end(key, waits ? 'halted' : 'unclear', now);
         if (!waits) return failed(refusal, refusal.reason !== 'overloaded');
         line.again(key);

@@ -15,7 +15,7 @@ export interface FlowAgent {
    * one before it. What an agent remembers belongs to the key, or to all.
    */
   readonly order: 'key' | 'all';
-  /** once: after a crash nobody tries again what may have happened; it is a dead letter. */
+  /** once: nobody tries again what may have happened; it is a dead letter. */
   readonly kind: 'idempotent' | 'once';
   readonly atOnce: number;
   readonly waitingMax: number;

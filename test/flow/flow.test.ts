@@ -1,5 +1,6 @@
 /** Flows of real agents on a real host: what their users are promised, one by one. */
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -44,6 +45,9 @@ const pass = (name: string, from: Contract, to: typeof Priced, work: (n: number)
     say(to, { item, n });
   });
 const billed = async (flow: Flow): Promise<unknown[]> => (await flow.said()).map(({ message }) => message.data);
+
+/** Works until it is told to stop. */
+const untilStopped = (signal: AbortSignal): Promise<unknown> => once(signal, 'abort');
 
 describe('a flow', () => {
   it('brings each message through all agents, once, in order for each key, with its cause', async () => {
@@ -309,6 +313,31 @@ describe('a flow', () => {
     await Promise.all(all.map((one) => flow.tell(Asked, one)));
     await flow.settled();
     expect([(await flow.deadLetters()).length, await billed(flow)]).toEqual([0, all]);
+  });
+
+  it('begins an agent that works once no second time, after an error or a halt', async () => {
+    execFileSync('git', ['init', '-q'], { cwd: home });
+    const begun: number[] = [];
+    const working = Promise.withResolvers<void>();
+    const pay = agent('pay', { takes: [Asked], says: [Billed], once: true }, async ({ n }, { signal }) => {
+      const isAgain = begun.includes(n);
+      begun.push(n);
+      if (isAgain) return;
+      if (n === 1) throw new Error('the bank did not answer');
+      working.resolve();
+      await untilStopped(signal);
+    });
+    const flow = await open({ home: join(home, '.skein'), agents: [pay] });
+    for (const n of [1, 2]) await flow.tell(Asked, { item: 'a', n });
+    await working.promise;
+    const fleet = await openFleet(home);
+    if (!fleet.ok) throw new Error(fleet.problem.what);
+    const halted = await fleet.value.halt({ scope: 'agent/pay', level: 'HALTED', reason: 'test', key: null });
+    if (!halted.ok) throw new Error(halted.problem.what);
+    await fleet.value.resumeHalt(halted.value.id, 'test', null);
+    await flow.settled();
+    expect(begun).toEqual([1, 2]);
+    expect(await flow.deadLetters()).toMatchObject([{ reason: 'unavailable' }, { reason: 'halted' }]);
   });
 
   it('does not open without an agent that still has something to do', async () => {
