@@ -15,6 +15,7 @@ import {
   type FlowStatus,
   misfits,
   placesLeft,
+  type Release,
   type Said,
   type SaidOutside,
   WHOLE,
@@ -221,7 +222,10 @@ export async function openFlow(options: FlowOptions): Promise<Flow> {
       if (target !== undefined) yield [`skein_flow_slo_ms{class="${who}"}`, target];
     if (slo !== undefined) yield [`skein_flow_slo_ms{class="${WHOLE}"}`, slo.p95];
   });
-  const table: ActivityTable = Object.fromEntries(agents.map(({ plan: { name: who }, run }) => [`flow.${who}`, run]));
+  const releases = new Map<string, Release>();
+  const table: ActivityTable = Object.fromEntries(
+    agents.map((one) => [`flow.${one.plan.name}`, unlessRolledBack(one, releases)]),
+  );
   const atOnce = Object.fromEntries(agents.map(({ plan: { name: who, atOnce: most } }) => [`flow.${who}`, most]));
   const host = await openHost({
     ...plan,
@@ -240,9 +244,11 @@ export async function openFlow(options: FlowOptions): Promise<Flow> {
       },
     }),
     onCommitted(writes, loaded) {
-      if (loaded || onSaid === undefined) return;
-      for (const { room, table: kept, value } of writes)
-        if (room === FLOW_ROOM && kept === 'said' && value !== null) onSaid(JSON.parse(value) as SaidOutside);
+      for (const { room, table: kept, key, value } of writes) {
+        if (room !== FLOW_ROOM || value === null) continue;
+        if (kept === 'said' && !loaded) onSaid?.(JSON.parse(value) as SaidOutside);
+        if (kept === 'release') releases.set(key, JSON.parse(value) as Release);
+      }
     },
   });
   const status = (): Promise<FlowStatus> => host.ask(FLOW_ROOM, { ask: 'status' }) as Promise<FlowStatus>;
@@ -283,6 +289,16 @@ export async function openFlow(options: FlowOptions): Promise<Flow> {
     },
     retry: async (letter) => void (await host.say(own.RetryDead, { key: letter }, { priority: 0 })),
     close: () => host.close(),
+  };
+}
+
+/** A host begins again what was at work when it ended, without asking the room. Given up, it goes to the edition before. */
+function unlessRolledBack({ plan, run }: Agent, releases: ReadonlyMap<string, Release>): Agent['run'] {
+  if (plan.next === undefined || plan.kind === 'once') return run;
+  return (payload, io) => {
+    const release = releases.get(plan.name);
+    if (release?.state !== 'rolled-back' || release.edition !== payload.edition) return run(payload, io);
+    return Promise.reject(new ActivityError(`edition ${release.edition} was rolled back`, { retryable: false }));
   };
 }
 

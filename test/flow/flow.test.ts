@@ -17,6 +17,7 @@ import {
   replayFlow,
   Type,
 } from '../../src/assembly/index.ts';
+import { decideEdition } from '../../src/assembly/flows.ts';
 
 const closed = { additionalProperties: false } as const;
 const of = (type: string, terms = {}) =>
@@ -338,6 +339,30 @@ describe('a flow', () => {
     await flow.settled();
     expect(begun).toEqual([1, 2]);
     expect(await flow.deadLetters()).toMatchObject([{ reason: 'unavailable' }, { reason: 'halted' }]);
+  });
+
+  it('does not call an edition again that was at work when the program ended, and was rolled back since', async () => {
+    let calls = 0;
+    const working = Promise.withResolvers<void>();
+    const bill = agent('bill', { takes: [Asked], says: [Billed], tries: 1 }, (data, { say }) => say(Billed, data), {
+      next: {
+        edition: '2',
+        async handler(_, { signal }) {
+          working.resolve();
+          if ((calls += 1) === 1) await untilStopped(signal);
+        },
+      },
+    });
+    const edition = { agent: 'bill', edition: bill.plan.next!.edition };
+    const first = await open({ agents: [bill] });
+    await decideEdition(home, 'shop', edition, 'promoted', 'ann');
+    await first.tell(Asked, { item: 'a', n: 1 });
+    await working.promise;
+    await flows.pop()!.close();
+    await decideEdition(home, 'shop', edition, 'rolled-back', 'ann');
+    const again = await open({ agents: [bill] });
+    await again.settled();
+    expect([calls, await billed(again)]).toEqual([1, [{ item: 'a', n: 1 }]]);
   });
 
   it('does not open without an agent that still has something to do', async () => {
