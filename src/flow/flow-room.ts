@@ -94,6 +94,8 @@ export class FlowRoom implements Room<RoomInput, FlowQuestion, FlowStatus | read
   readonly #followed = new PassingMap<Id, { readonly at: Millis; ledTo: number }>();
   /** Of agents with a next edition, by name. */
   readonly #canaries = new Map<string, Canary>();
+  /** Items whose try began in an earlier life: the host begins it again, with the deadline of then. */
+  readonly #inherited = new Set<string>();
   #order = 0;
 
   constructor(options: FlowRoomOptions) {
@@ -137,6 +139,7 @@ export class FlowRoom implements Room<RoomInput, FlowQuestion, FlowStatus | read
       if (line === undefined || !this.#known.has(type))
         assert(false, `${type} waits for the agent ${item.agent}: open the flow with both until that is done`);
       this.#items.set(key, item);
+      if (item.running) this.#inherited.add(key);
       const isResting = !item.running && item.from > now;
       if (isResting) out.timer(key, item.from);
       line.add(key, this.#laneOf(line.agent, item.message), item.running ? 'running' : isResting ? 'resting' : 'waiting', now);
@@ -247,6 +250,11 @@ export class FlowRoom implements Room<RoomInput, FlowQuestion, FlowStatus | read
     if (item === undefined) assert(false, `${key} ended, and nobody began it`);
     const line = this.#lineOf(key);
     const { now } = context;
+    if (this.#inherited.delete(key) && outcome.status === 'timed-out') {
+      line.end(key, 'unclear', now);
+      line.again(key);
+      return this.#put(key, { ...item, running: false });
+    }
     const isSpent = line.agent.kind === 'once' && outcome.status !== 'refused'; // only what was refused has surely not begun
     const failed = (refusal: Refusal, isFinal = false): void =>
       this.#failed(key, item, refusal, isFinal || isSpent, context, out);

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
   agent,
   type Contract,
@@ -363,6 +363,27 @@ describe('a flow', () => {
     const again = await open({ agents: [bill] });
     await again.settled();
     expect([calls, await billed(again)]).toEqual([1, [{ item: 'a', n: 1 }]]);
+  });
+
+  it('holds the time for which its program was away against no message', async () => {
+    const working = Promise.withResolvers<void>();
+    const terms = { takes: [Asked], says: [Billed], tries: 1 };
+    const cut = agent('bill', terms, (_, { signal }) => {
+      working.resolve();
+      return untilStopped(signal);
+    });
+    await (await open({ agents: [cut] })).tell(Asked, { item: 'a', n: 1 });
+    await working.promise;
+    await flows.pop()!.close();
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 60_000 });
+    onTestFinished(() => void vi.useRealTimers());
+    const bill = agent('bill', terms, async (data, { say, signal, now }) => {
+      if (now < Date.now() - 30_000) await untilStopped(signal); // no time is left for this try
+      say(Billed, data);
+    });
+    const again = await open({ agents: [bill] });
+    await again.settled();
+    expect((await again.status()).agents).toMatchObject([{ done: 1, failed: 0, given_up: 0 }]);
   });
 
   it('does not open without an agent that still has something to do', async () => {
