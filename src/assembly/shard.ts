@@ -300,9 +300,17 @@ export class Shard {
   }
 }
 
+/** A host knows a key for longer than its room keeps the piece. */
+const FORGOTTEN: fleet.NeedEnd = {
+  status: 'failed',
+  detail:
+    'the piece with this key has ended, and how is no longer kept: it may have been done; under another key it is done anew',
+};
+
 /** What is durable, for whoever waits for it. */
 class Known {
-  readonly #ends = new Map<string, fleet.NeedEnd>();
+  /** Of each piece that is kept; null: it is open. */
+  readonly #ends = new Map<string, fleet.NeedEnd | null>();
   readonly #waiting = new Map<string, ((end: fleet.NeedEnd) => void)[]>();
   readonly #entities = new Map<string, Entity>();
   readonly #versions = new Map<string, Versions>();
@@ -323,7 +331,8 @@ class Known {
       if (value === null) this.#ends.delete(key);
       else if (table === fleet.NEED_TABLE) {
         const { end } = JSON.parse(value) as { readonly end: fleet.NeedEnd | null };
-        if (end !== null) this.#tell(key, end);
+        if (end === null) this.#ends.set(key, null);
+        else this.#tell(key, end);
       } else if (table === fleet.ENDED_TABLE && !loaded) this.#ended.resolve();
       else if (table === fleet.ENTITY_TABLE) {
         const record = JSON.parse(value) as fleet.EntityRecord;
@@ -369,7 +378,7 @@ class Known {
 
   endOf(id: string): Promise<fleet.NeedEnd> {
     const known = this.#ends.get(id);
-    if (known !== undefined) return Promise.resolve(known);
+    if (known !== null) return Promise.resolve(known ?? FORGOTTEN);
     return new Promise((resolve) => this.#waiting.set(id, [...(this.#waiting.get(id) ?? []), resolve]));
   }
 

@@ -1,10 +1,11 @@
 /** Shards of one home: real hosts with stores, keys and sockets of their own, that find each other and share work. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Entity, openShard, type Shard, type ShardPlan, type ShardWork } from '../../src/assembly/index.ts';
+import { changeStored } from '../../src/assembly/host-commands.ts';
 
 const TIMING = { beatMs: 50, leaseMs: 1500, offerMs: 100, drainMs: 1500 };
 let home = '';
@@ -46,6 +47,20 @@ describe('shards of one home', () => {
       ...Array.from({ length: 2 }, () => ({ ok: true, result: 1, by: app.address })),
       1,
     ]);
+  });
+
+  it('say so when the answer for a key is no longer kept', async () => {
+    const app = await shard('app', { capacity_planner: () => 1 });
+    await app.need('capacity_planner', null, { key: 'incident 7' });
+    await app.close();
+    // As a thousand later pieces do.
+    await changeStored(join(home, 'hosts', basename(app.address), 'store.db'), (records) => {
+      return { write: { ...records.find(({ table }) => table === 'need')!, value: null }, body: {}, causation: null };
+    });
+    expect(await (await shard('app')).need('capacity_planner', null, { key: 'incident 7' })).toMatchObject({
+      ok: false,
+      detail: expect.stringContaining('no longer kept'),
+    });
   });
 
   it('go on with what one of them held when it died, under a higher fence', async ({ annotate }) => {
