@@ -3,12 +3,12 @@
  * home find each other, in one process or in many. What is asked for is durable before `need` waits for it; who acts on something
  * holds its claim in the register of the home before he begins.
  */
-import { randomUUID } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { setTimeout as after } from 'node:timers/promises';
 import { fleet, host as own } from '../contracts/index.ts';
 import { FLEET_TIMING, FleetRoom, type FleetTiming, type FleetView, type GrowthRules } from '../fleet/index.ts';
 import { HeldLease, type HeldLeaseOptions } from '../host/index.ts';
-import type { Json } from '../kernel/index.ts';
+import type { Id, Json } from '../kernel/index.ts';
 import type { RecordWrite, Register, Registered } from '../ports/index.ts';
 import { subjectOf } from '../protocol/index.ts';
 import { ActivityError, type ActivityIo, callAt } from '../runtime/embedded/index.ts';
@@ -200,6 +200,13 @@ function leadership(host: OpenHost): HeldLease {
   });
 }
 
+/** The piece; or why there is none, and which message was told so. */
+interface AskAnswer {
+  readonly id?: string;
+  readonly refused?: string;
+  readonly message?: string;
+}
+
 interface Parts {
   readonly host: OpenHost;
   readonly known: Known;
@@ -243,8 +250,7 @@ export class Shard {
       ...(entity === undefined ? {} : { entity_id: entity }),
       ...(scope === undefined ? {} : { scope }),
     };
-    const answer = await this.#host.say(fleet.AskIntent, asked, key === undefined ? {} : { idempotencyKey: key });
-    const { id, refused } = answer as { readonly id?: string; readonly refused?: string };
+    const { id, refused } = await this.#ask(asked, key);
     if (id === undefined) return { ok: false, detail: refused! };
     const end = await this.#known.endOf(id);
     if (end.status === 'failed') return { ok: false, detail: end.detail };
@@ -287,6 +293,13 @@ export class Shard {
     await new Promise<void>((resolve) => this.#lead.release(resolve));
     await this.#host.close();
     this.#known.close(this.name);
+  }
+
+  /** A host repeats its first answer to a key, also a refusal: one of an earlier message leads to the key that comes after it. */
+  async #ask(asked: fleet.Asked, key: string | undefined): Promise<AskAnswer> {
+    const id = randomBytes(16).toString('hex') as Id;
+    const answer = (await this.#host.say(fleet.AskIntent, asked, { id, idempotencyKey: key ?? id })) as AskAnswer;
+    return answer.message === undefined || answer.message === id ? answer : this.#ask(asked, `after ${answer.message}`);
   }
 
   async #leave(): Promise<void> {

@@ -143,7 +143,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     return capabilities.filter((each) => !given.has(each));
   }
 
-  #message({ type, data, source }: Envelope, turn: Turn): void {
+  #message({ id, type, data, source }: Envelope, turn: Turn): void {
     const from = source.endsWith(`/${fleet.FLEET_ROOM}`) ? source.slice(0, -fleet.FLEET_ROOM.length - 1) : source;
     const own = from === this.#options.me;
     if (!own && OWN_PROGRAM.has(type) && source.startsWith('host:'))
@@ -177,10 +177,11 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
         return this.#steered(data as fleet.Steered, turn);
       case fleet.LeadIntent.type:
         return this.#metaLoop.lead(data as fleet.Led);
-      case fleet.AskIntent.type:
-        return turn.out.answer(
-          this.#retiresAt === null ? this.#needs.ask(data as fleet.Asked, turn) : { refused: `${this.#options.name} is ending` },
-        );
+      case fleet.AskIntent.type: {
+        const answer =
+          this.#retiresAt === null ? this.#needs.ask(data as fleet.Asked, turn) : { refused: `${this.#options.name} is ending` };
+        return turn.out.answer('id' in answer ? answer : { ...answer, message: id });
+      }
       default:
         return this.#retire(turn);
     }

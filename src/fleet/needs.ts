@@ -84,7 +84,7 @@ export class Needs {
     return this.#open.size;
   }
 
-  ask(asked: fleet.Asked, turn: Turn): Json {
+  ask(asked: fleet.Asked, turn: Turn): { readonly id: Id } | { readonly refused: string } {
     if (this.#open.size >= OPEN_MAX)
       return { refused: `${OPEN_MAX} pieces of work are open at ${this.#options.me}: ask again when some have ended` };
     const id = turn.ctx.nextId();

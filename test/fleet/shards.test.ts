@@ -63,6 +63,26 @@ describe('shards of one home', () => {
     });
   });
 
+  it('do a piece whose key was refused before, once', async () => {
+    const [begun, done] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const old = await shard('app', {
+      self_healing() {
+        begun.resolve();
+        return done.promise;
+      },
+    });
+    void old.need('self_healing');
+    await begun.promise;
+    const retired = old.retire();
+    const ask = (whom: Shard): Promise<unknown> => whom.need('self_healing', null, { key: 'incident 7' });
+    for (let n = 0; n < 2; n++) expect(await ask(old)).toEqual({ ok: false, detail: 'app is ending' });
+    done.resolve();
+    await retired;
+    let calls = 0;
+    const app = await shard('app', { self_healing: () => (calls += 1) });
+    expect([await ask(app), await ask(app)]).toMatchObject([{ result: 1 }, { result: 1 }]);
+  });
+
   it('go on with what one of them held when it died, under a higher fence', async ({ annotate }) => {
     await annotate('waits until a lease is over');
     const hung = endless();
