@@ -124,8 +124,9 @@ export class MetaLoop {
   }
 }
 
-function isHelper({ kind }: fleet.ShardView): boolean {
-  return kind === 'replica' || kind === 'swat';
+/** Not by its kind: a program may call a shard of its own a replica. */
+function isHelper({ origin }: fleet.ShardView): boolean {
+  return origin !== undefined;
 }
 
 /** Since when something holds, for those of whom it holds now. */

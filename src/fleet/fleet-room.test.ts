@@ -1,0 +1,37 @@
+/** One shard by itself: what it says to what it hears. */
+import { expect, it } from 'vitest';
+import { fleet } from '../contracts/index.ts';
+import { seededRandom } from '../kernel/index.ts';
+import type { Context, Draft, Effects, RoomInput, StoredRecord } from '../ports/index.ts';
+import type { Contract, Envelope } from '../protocol/index.ts';
+import { FleetRoom, type FleetRoomOptions } from './fleet-room.ts';
+
+const [ME, OTHER] = ['host:test/a', 'host:test/b'];
+const nothing = (): void => {};
+
+function shard(options: Partial<FleetRoomOptions>, records: readonly StoredRecord[] = []) {
+  const room = new FleetRoom({ me: ME, name: 'a', kind: 'domain', scope: {}, capabilities: [], group: 'all', ...options });
+  const sent: string[] = [];
+  const send = ({ contract }: Draft): void => void sent.push(contract.type);
+  const out = { send, put: nothing, timer: nothing, audit: nothing } as unknown as Effects;
+  const handle = (input: RoomInput, now: number): void => room.handle(input, { now, random: seededRandom('a') } as Context, out);
+  room.load(records, 0, out);
+  return {
+    room,
+    sent,
+    beat: (now: number): void => handle({ kind: 'timer', key: 'beat' }, now),
+    hear: <T>({ type }: Contract<T>, data: T, source: string): void =>
+      handle({ kind: 'message', envelope: { type, data, source } as Envelope }, 0),
+  };
+}
+
+it.each([
+  [{ kind: 'replica' }, false],
+  [{ kind: 'swat' }, false],
+  [{ kind: 'replica', origin: OTHER }, true],
+] as const)('of shards that idle the fleet ends only those that it started: %j', (options, ends) => {
+  const { sent, beat, hear } = shard(options);
+  hear(fleet.LeadIntent, { token: 1, leads: true }, ME);
+  for (const now of [0, 500, 20_000]) beat(now);
+  expect(sent.includes(fleet.SteerIntent.type)).toBe(ends);
+});
