@@ -35,3 +35,15 @@ it.each([
   for (const now of [0, 500, 20_000]) beat(now);
   expect(sent.includes(fleet.SteerIntent.type)).toBe(ends);
 });
+
+it('what a shard handed over when it ended is its own again when the heir ends in turn', () => {
+  const asked = { need_type: 'planner', input: '7', urgency: 'low', within_ms: 60_000 };
+  const end = { status: 'failed', detail: 'this shard ended: b goes on with it' };
+  const value = { asked, at: 0, until: 60_000, rounds: 0, fence: 1, holder: null, tried: [], end };
+  const { room, sent, hear } = shard({}, [{ table: fleet.NEED_TABLE, key: 'piece', version: 1, value }]);
+  const handed = { sender: OTHER, task_id: 'piece', fence: 1 };
+  hear(fleet.HandoffIntent, { ...handed, task: { need_type: 'planner' } }, OTHER); // who held it then gives it back late
+  expect(room.query().open).toBe(0);
+  hear(fleet.HandoffIntent, { ...handed, task: asked }, OTHER);
+  expect([room.query().open, sent]).toEqual([1, [fleet.NeedIntent.type]]);
+});

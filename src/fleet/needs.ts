@@ -99,7 +99,8 @@ export class Needs {
 
   /** Takes over what a shard that ends still needed: under a fence above all that it gave. */
   adopt({ task_id: id, task, fence }: fleet.Handed, from: string, turn: Turn): void {
-    if (!fleet.AskIntent.check(task) || this.#open.has(id) || this.#ended.includes(id)) return;
+    if (!fleet.AskIntent.check(task) || this.#open.has(id)) return;
+    this.#ended = this.#ended.filter((each) => each !== id); // this shard may have handed it over itself, in an earlier life
     const tried = [{ shard: this.#options.roster.nameOf(from), why: 'ended, and handed over what it needed' }];
     const { now } = turn;
     this.#begin(
@@ -165,7 +166,7 @@ export class Needs {
   /** The holder gives it back: it ends, or others have more room. That is nobody's failure, so all are called as at first. */
   returned(id: string, fence: number, from: string, turn: Turn): boolean {
     const open = this.#open.get(id);
-    if (open === undefined) return this.#ended.includes(id);
+    if (open === undefined) return false;
     if (open.record.holder !== from || open.record.fence !== fence) return true;
     this.#put(id, open, { holder: null, rounds: 0 }, turn);
     this.#call(id, open, turn, from);
