@@ -37,7 +37,8 @@ export async function underClaim<T>(
     onHeld: held.resolve,
     onLost: () => lost.abort(new ActivityError(`the claim on ${entity} was lost: nobody could renew it`, { retryable: true })),
   });
-  closed.addEventListener('abort', () => lease.abandon(), { once: true });
+  const abandon = (): void => lease.abandon();
+  closed.addEventListener('abort', abandon, { once: true });
   const stop = AbortSignal.any([signal, lost.signal]);
   try {
     stop.addEventListener('abort', () => held.reject(stop.reason), { once: true });
@@ -45,6 +46,6 @@ export async function underClaim<T>(
     lost.signal.throwIfAborted();
     return result;
   } finally {
-    if (!closed.aborted) lease.release();
+    if (!closed.aborted) lease.release(() => closed.removeEventListener('abort', abandon));
   }
 }
