@@ -113,10 +113,10 @@ for (let n = 1; health.status !== 'normal'; n++) {
     screen.end({ ok: false, why: answer.detail });
     process.exit(1);
   }
-  screen.say(
-    'application',
-    `hears that there are ${(answer.result as { workers: number }).workers} workers, and waits for the measurement`,
-  );
+  const { workers } = answer.result as { workers: number };
+  // The last word of the planner that was killed may have come here and not to the other one: a conflict, until who heard it says more.
+  await application.share(SERVICE, { workers });
+  screen.say('application', `hears that there are ${workers} workers, and waits for the measurement`);
   for (const until = performance.now() + DRAINED_MS; health.status !== 'normal' && performance.now() < until;)
     await after(LOOK_MS / 5);
 }
