@@ -21,7 +21,8 @@ const [QUIET, SURGE] = [40, 220]; // requests a second; each worker does some 48
 const WANTED_MS = 100;
 const LOOK_MS = 500;
 const KILLED_AFTER = 2; // workers that the first planner has started
-const DRAINED_MS = 4000; // for those who wait already
+const WELL_LOOKS = 5; // in a row: two until it is called normal, three that it stays so
+const DRAINED_MS = 5500; // for those who wait already, and for these looks
 const GIVEN_UP_MS = 30_000;
 
 const home = mkdtempSync(join(tmpdir(), 'skein-incident-'));
@@ -86,7 +87,7 @@ screen.workers = WORKERS;
 screen.start();
 
 /** The infrastructure shard measures, and tells all when two measurements in a row say something else than before. */
-const health = { status: '', last: '' };
+const health = { status: '', last: '', wellLooks: 0 };
 const measuring = setInterval(() => {
   const p95 = traffic.p95(LOOK_MS);
   if (p95 === null) return;
@@ -94,6 +95,7 @@ const measuring = setInterval(() => {
   const now = p95 > WANTED_MS ? 'degraded' : 'normal';
   const isSure = now === health.last;
   health.last = now;
+  health.wellLooks = now === 'normal' ? health.wellLooks + 1 : 0;
   if (!isSure || now === health.status) return;
   health.status = now;
   screen.say('infrastructure', `measures ${p95.toFixed(0)} ms at p95: ${SERVICE} is ${now}`, now === 'normal' ? 'good' : 'alarm');
@@ -106,8 +108,9 @@ traffic.perSecond = SURGE;
 
 await incident.promise;
 screen.say('application', `is responsible for ${SERVICE} and needs capacity_planner`);
+const isRepaired = (): boolean => health.wellLooks >= WELL_LOOKS;
 /** Done is what the other shard measures, not what was answered: until then it is asked again. */
-for (let n = 1; health.status !== 'normal'; n++) {
+for (let n = 1; !isRepaired(); n++) {
   const answer = await application.need('capacity_planner', null, { entity: SERVICE, urgency: 'high', key: `incident ${n}` });
   if (!answer.ok) {
     screen.end({ ok: false, why: answer.detail });
@@ -117,14 +120,12 @@ for (let n = 1; health.status !== 'normal'; n++) {
   // The last word of the planner that was killed may have come here and not to the other one: a conflict, until who heard it says more.
   await application.share(SERVICE, { workers });
   screen.say('application', `hears that there are ${workers} workers, and waits for the measurement`);
-  for (const until = performance.now() + DRAINED_MS; health.status !== 'normal' && performance.now() < until;)
-    await after(LOOK_MS / 5);
+  for (const until = performance.now() + DRAINED_MS; !isRepaired() && performance.now() < until;) await after(LOOK_MS / 5);
 }
-await after(3 * LOOK_MS); // it stays so
+clearInterval(measuring);
 const { shards } = await application.status();
 const by = planners.find(({ name }) => name !== killed)!;
 clearTimeout(late);
-clearInterval(measuring);
 const known = application.entity(SERVICE)!;
 traffic.end();
 screen.end({
