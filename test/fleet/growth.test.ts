@@ -33,9 +33,17 @@ describe('shards', () => {
       while (!seen.has(helper)) await after(20);
       await after(100);
     };
-    const work = { self_healing: until('swat self_healing'), capacity_planner: until('replica capacity_planner') };
+    let begun = 0;
+    const helped = Promise.withResolvers<void>();
+    /** Each shard has one place: the second piece that begins is the helper's. */
+    const plan = async (): Promise<void> => {
+      if ((begun += 1) === 2) helped.resolve();
+      await helped.promise;
+      await until('replica capacity_planner')();
+    };
+    const work = { self_healing: until('swat self_healing'), capacity_planner: plan };
     const growth = { fullMs: 200, idleMs: 400, coolMs: 400, helpersMax: 2 };
-    const timing = { beatMs: 50, leaseMs: 600, offerMs: 100, drainMs: 1500 };
+    const timing = { beatMs: 50, offerMs: 100, drainMs: 1500 };
     const app = await openShard({ home, name: 'app', work, atOnce: 1, growth, timing });
     let names: readonly string[] = [];
     const look = async (): Promise<void> => {
