@@ -14,6 +14,8 @@ import {
   FlowRoom,
   type FlowStatus,
   misfits,
+  placesLeft,
+  type Release,
   type Said,
   type SaidOutside,
   WHOLE,
@@ -46,7 +48,7 @@ export interface AgentTerms<C extends readonly Contract[], M> {
   readonly memory?: M;
   /** key: messages with the same ordering key one after the other (default); all: each after the one before it. */
   readonly order?: 'key' | 'all';
-  /** Never begun a second time: after a crash in the middle its message is a dead letter. Else it is begun again, under the same key. */
+  /** Never begun a second time: whatever cuts it short, its message is a dead letter. Else it is begun again, under the same key. */
   readonly once?: true;
   /** Messages in hand at the same time; default 8 of an async function and 256 of one that waits for nothing. */
   readonly atOnce?: number;
@@ -127,7 +129,8 @@ export function agent<const C extends readonly Contract[], M = null>(
     ...(terms.slo === undefined ? {} : { slo: terms.slo.p95 }),
   };
   const edition = next === undefined ? null : `${next.edition} ${sha256Hex(String(next.handler)).slice(0, 8)}`;
-  const run: Agent['run'] = async ({ message, memory, now, attempt, edition: asked }, { idempotencyKey, signal }) => {
+  const run: Agent['run'] = async ({ message: kept, memory, now, attempt, edition: asked }, { idempotencyKey, signal }) => {
+    const message = { ...kept, data: copyOf(kept.data) };
     const said: { type: string; data: Json }[] = [];
     let remembered: { memory?: Json } = {};
     const turn: Turn<Wide<M>> = {
@@ -136,8 +139,8 @@ export function agent<const C extends readonly Contract[], M = null>(
         if (wrong !== null) throw new Error(wrong);
         said.push({ type: contract.type, data: data as Json });
       },
-      memory: (memory ?? terms.memory ?? null) as Wide<M>,
-      remember: (kept) => void (remembered = { memory: kept as Json }),
+      memory: copyOf(memory ?? terms.memory ?? null) as Wide<M>,
+      remember: (value) => void (remembered = { memory: value as Json }),
       message,
       now,
       attempt,
@@ -157,6 +160,11 @@ export function agent<const C extends readonly Contract[], M = null>(
   if (next === undefined || edition === null) return { plan, run };
   const { share = SHARE, costMax = COST_MAX } = next;
   return { plan: { ...plan, next: { edition, share, costMax: Math.round(costMax * 10_000) } }, run };
+}
+
+/** A function may change what it is given: other keys, other agents and its next try must not see that. */
+function copyOf(value: Json): Json {
+  return typeof value === 'object' && value !== null ? (JSON.parse(JSON.stringify(value)) as Json) : value;
 }
 
 export interface FlowOptions extends Pick<
@@ -214,7 +222,10 @@ export async function openFlow(options: FlowOptions): Promise<Flow> {
       if (target !== undefined) yield [`skein_flow_slo_ms{class="${who}"}`, target];
     if (slo !== undefined) yield [`skein_flow_slo_ms{class="${WHOLE}"}`, slo.p95];
   });
-  const table: ActivityTable = Object.fromEntries(agents.map(({ plan: { name: who }, run }) => [`flow.${who}`, run]));
+  const releases = new Map<string, Release>();
+  const table: ActivityTable = Object.fromEntries(
+    agents.map((one) => [`flow.${one.plan.name}`, unlessRolledBack(one, releases)]),
+  );
   const atOnce = Object.fromEntries(agents.map(({ plan: { name: who, atOnce: most } }) => [`flow.${who}`, most]));
   const host = await openHost({
     ...plan,
@@ -233,36 +244,34 @@ export async function openFlow(options: FlowOptions): Promise<Flow> {
       },
     }),
     onCommitted(writes, loaded) {
-      if (loaded || onSaid === undefined) return;
-      for (const { room, table: kept, value } of writes)
-        if (room === FLOW_ROOM && kept === 'said' && value !== null) onSaid(JSON.parse(value) as SaidOutside);
+      for (const { room, table: kept, key, value } of writes) {
+        if (room !== FLOW_ROOM || value === null) continue;
+        if (kept === 'said' && !loaded) onSaid?.(JSON.parse(value) as SaidOutside);
+        if (kept === 'release') releases.set(key, JSON.parse(value) as Release);
+      }
     },
   });
   const status = (): Promise<FlowStatus> => host.ask(FLOW_ROOM, { ask: 'status' }) as Promise<FlowStatus>;
-  // Whoever says something while one looks waits for the same answer.
-  let looking: Promise<boolean> | null = null;
-  const pressed = (): Promise<boolean> => {
-    looking ??= status()
-      .then((now) => now.pressed)
-      .finally(() => (looking = null));
-    return looking;
-  };
+  const door = new Door(async () => {
+    const { agents: queues } = await status();
+    return Math.min(...queues.map(({ waiting, running }, n) => placesLeft(waiting + running, plans[n]!.waitingMax)));
+  });
   return {
     host,
     status,
     async tell(contract, data, key) {
       if (!contract.check(data))
         throw new Error(`${contract.type} does not keep its contract: ${contract.explain(data).join('; ')}`);
-      // oxlint-disable-next-line no-await-in-loop -- until there is room
-      while (await pressed()) await pause(FULL_MS);
       const field = contract.idempotency === 'id' ? undefined : (data as Readonly<Record<string, unknown>>)[contract.idempotency];
       const spoken = {
         idempotencyKey: key ?? (field === undefined ? randomUUID() : `${contract.type}/${JSON.stringify(field)}`),
       };
       const isKept = contract.durability === 'durable';
-      const answer = await (isKept
-        ? host.say(contract, data, spoken)
-        : host.say(contracts.TakeIntent, { type: contract.type, data: data as Readonly<Record<string, unknown>> }, spoken));
+      const answer = await door.pass(() =>
+        isKept
+          ? host.say(contract, data, spoken)
+          : host.say(contracts.TakeIntent, { type: contract.type, data: data as Readonly<Record<string, unknown>> }, spoken),
+      );
       const refused = (answer as { readonly refused?: string } | null)?.refused;
       if (refused !== undefined) throw new Error(refused);
     },
@@ -281,6 +290,52 @@ export async function openFlow(options: FlowOptions): Promise<Flow> {
     retry: async (letter) => void (await host.say(own.RetryDead, { key: letter }, { priority: 0 })),
     close: () => host.close(),
   };
+}
+
+/** A host begins again what was at work when it ended, without asking the room. Given up, it goes to the edition before. */
+function unlessRolledBack({ plan, run }: Agent, releases: ReadonlyMap<string, Release>): Agent['run'] {
+  if (plan.next === undefined || plan.kind === 'once') return run;
+  return (payload, io) => {
+    const release = releases.get(plan.name);
+    if (release?.state !== 'rolled-back' || release.edition !== payload.edition) return run(payload, io);
+    return Promise.reject(new ActivityError(`edition ${release.edition} was rolled back`, { retryable: false }));
+  };
+}
+
+/** Lets in as many as there are places, in the order in which they came. */
+class Door {
+  readonly #places: () => Promise<number>;
+  readonly #waiting: PromiseWithResolvers<void>[] = [];
+  /** Let in, and perhaps in no queue yet. */
+  #passing = 0;
+
+  constructor(places: () => Promise<number>) {
+    this.#places = places;
+  }
+
+  async pass<T>(enter: () => Promise<T>): Promise<T> {
+    const turn = Promise.withResolvers<void>();
+    if (this.#waiting.push(turn) === 1) void this.#look();
+    await turn.promise;
+    try {
+      return await enter();
+    } finally {
+      this.#passing -= 1;
+    }
+  }
+
+  /** Once for all who wait, and again for as long as somebody does. */
+  async #look(): Promise<void> {
+    const passing = this.#passing; // as of the question: its answer waits for the disk
+    try {
+      const admitted = this.#waiting.splice(0, Math.max(0, (await this.#places()) - passing));
+      this.#passing += admitted.length;
+      for (const { resolve } of admitted) resolve();
+      if (this.#waiting.length > 0) setTimeout(() => void this.#look(), admitted.length > 0 ? 0 : FULL_MS);
+    } catch (error) {
+      for (const { reject } of this.#waiting.splice(0)) reject(error);
+    }
+  }
 }
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

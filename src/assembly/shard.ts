@@ -3,12 +3,12 @@
  * home find each other, in one process or in many. What is asked for is durable before `need` waits for it; who acts on something
  * holds its claim in the register of the home before he begins.
  */
-import { randomUUID } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { setTimeout as after } from 'node:timers/promises';
 import { fleet, host as own } from '../contracts/index.ts';
 import { FLEET_TIMING, FleetRoom, type FleetTiming, type FleetView, type GrowthRules } from '../fleet/index.ts';
 import { HeldLease, type HeldLeaseOptions } from '../host/index.ts';
-import type { Json } from '../kernel/index.ts';
+import type { Id, Json } from '../kernel/index.ts';
 import type { RecordWrite, Register, Registered } from '../ports/index.ts';
 import { subjectOf } from '../protocol/index.ts';
 import { ActivityError, type ActivityIo, callAt } from '../runtime/embedded/index.ts';
@@ -208,6 +208,13 @@ function leadership(host: OpenHost): HeldLease {
   });
 }
 
+/** The piece; or why there is none, and which message was told so. */
+interface AskAnswer {
+  readonly id?: string;
+  readonly refused?: string;
+  readonly message?: string;
+}
+
 interface Parts {
   readonly host: OpenHost;
   readonly known: Known;
@@ -256,8 +263,7 @@ export class Shard {
       ...(entity === undefined ? {} : { entity_id: entity }),
       ...(scope === undefined ? {} : { scope }),
     };
-    const answer = await this.#host.say(fleet.AskIntent, asked, key === undefined ? {} : { idempotencyKey: key });
-    const { id, refused } = answer as { readonly id?: string; readonly refused?: string };
+    const { id, refused } = await this.#ask(asked, key);
     if (id === undefined) return { ok: false, detail: refused! };
     const end = await this.#known.endOf(id);
     if (end.status === 'failed') return { ok: false, detail: end.detail };
@@ -306,6 +312,13 @@ export class Shard {
     this.#known.close(this.name);
   }
 
+  /** A host repeats its first answer to a key, also a refusal: one of an earlier message leads to the key that comes after it. */
+  async #ask(asked: fleet.Asked, key: string | undefined): Promise<AskAnswer> {
+    const id = randomBytes(16).toString('hex') as Id;
+    const answer = (await this.#host.say(fleet.AskIntent, asked, { id, idempotencyKey: key ?? id })) as AskAnswer;
+    return answer.message === undefined || answer.message === id ? answer : this.#ask(asked, `after ${answer.message}`);
+  }
+
   async #leave(): Promise<void> {
     for (const until = Date.now() + DELIVERED_MS; Date.now() < until && (await this.#owes());) await after(SETTLING_MS);
     await this.close();
@@ -317,9 +330,17 @@ export class Shard {
   }
 }
 
+/** A host knows a key for longer than its room keeps the piece. */
+const FORGOTTEN: fleet.NeedEnd = {
+  status: 'failed',
+  detail:
+    'the piece with this key has ended, and how is no longer kept: it may have been done; under another key it is done anew',
+};
+
 /** What is durable, for whoever waits for it. */
 class Known {
-  readonly #ends = new Map<string, fleet.NeedEnd>();
+  /** Of each piece that is kept; null: it is open. */
+  readonly #ends = new Map<string, fleet.NeedEnd | null>();
   readonly #waiting = new Map<string, ((end: fleet.NeedEnd) => void)[]>();
   readonly #entities = new Map<string, Entity>();
   readonly #versions = new Map<string, Versions>();
@@ -340,7 +361,8 @@ class Known {
       if (value === null) this.#ends.delete(key);
       else if (table === fleet.NEED_TABLE) {
         const { end } = JSON.parse(value) as { readonly end: fleet.NeedEnd | null };
-        if (end !== null) this.#tell(key, end);
+        if (end === null) this.#ends.set(key, null);
+        else this.#tell(key, end);
       } else if (table === fleet.ENDED_TABLE && !loaded) this.#ended.resolve();
       else if (table === fleet.ENTITY_TABLE) {
         const record = JSON.parse(value) as fleet.EntityRecord;
@@ -386,7 +408,7 @@ class Known {
 
   endOf(id: string): Promise<fleet.NeedEnd> {
     const known = this.#ends.get(id);
-    if (known !== undefined) return Promise.resolve(known);
+    if (known !== null) return Promise.resolve(known ?? FORGOTTEN);
     return new Promise((resolve) => this.#waiting.set(id, [...(this.#waiting.get(id) ?? []), resolve]));
   }
 

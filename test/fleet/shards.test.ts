@@ -1,10 +1,11 @@
 /** Shards of one home: real hosts with stores, keys and sockets of their own, that find each other and share work. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Entity, openShard, type Shard, type ShardPlan, type ShardWork } from '../../src/assembly/index.ts';
+import { changeStored } from '../../src/assembly/host-commands.ts';
 
 const TIMING = { beatMs: 50, leaseMs: 1500, offerMs: 100, drainMs: 1500 };
 let home = '';
@@ -53,6 +54,40 @@ describe('shards of one home', () => {
     void app.close(); // as a helper does that had nothing to do
     await app.close();
     expect(await Promise.race([app.closed, Promise.resolve('still closing')])).toBeUndefined();
+  });
+
+  it('say so when the answer for a key is no longer kept', async () => {
+    const app = await shard('app', { capacity_planner: () => 1 });
+    await app.need('capacity_planner', null, { key: 'incident 7' });
+    await app.close();
+    // As a thousand later pieces do.
+    await changeStored(join(home, 'hosts', basename(app.address), 'store.db'), (records) => {
+      return { write: { ...records.find(({ table }) => table === 'need')!, value: null }, body: {}, causation: null };
+    });
+    expect(await (await shard('app')).need('capacity_planner', null, { key: 'incident 7' })).toMatchObject({
+      ok: false,
+      detail: expect.stringContaining('no longer kept'),
+    });
+  });
+
+  it('do a piece whose key was refused before, once', async () => {
+    const [begun, done] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const old = await shard('app', {
+      self_healing() {
+        begun.resolve();
+        return done.promise;
+      },
+    });
+    void old.need('self_healing');
+    await begun.promise;
+    const retired = old.retire();
+    const ask = (whom: Shard): Promise<unknown> => whom.need('self_healing', null, { key: 'incident 7' });
+    for (let n = 0; n < 2; n++) expect(await ask(old)).toEqual({ ok: false, detail: 'app is ending' });
+    done.resolve();
+    await retired;
+    let calls = 0;
+    const app = await shard('app', { self_healing: () => (calls += 1) });
+    expect([await ask(app), await ask(app)]).toMatchObject([{ result: 1 }, { result: 1 }]);
   });
 
   it('go on with what one of them held when it died, under a higher fence', async ({ annotate }) => {

@@ -1,9 +1,10 @@
 /** Flows of real agents on a real host: what their users are promised, one by one. */
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
   agent,
   type Contract,
@@ -16,6 +17,7 @@ import {
   replayFlow,
   Type,
 } from '../../src/assembly/index.ts';
+import { decideEdition } from '../../src/assembly/flows.ts';
 
 const closed = { additionalProperties: false } as const;
 const of = (type: string, terms = {}) =>
@@ -44,6 +46,9 @@ const pass = (name: string, from: Contract, to: typeof Priced, work: (n: number)
     say(to, { item, n });
   });
 const billed = async (flow: Flow): Promise<unknown[]> => (await flow.said()).map(({ message }) => message.data);
+
+/** Works until it is told to stop. */
+const untilStopped = (signal: AbortSignal): Promise<unknown> => once(signal, 'abort');
 
 describe('a flow', () => {
   it('brings each message through all agents, once, in order for each key, with its cause', async () => {
@@ -281,6 +286,104 @@ describe('a flow', () => {
     const other = { edition: '2', handler: ({ item }: { item: string }) => void called.push(item) };
     await ask(await open({ agents: [count(other)] }), 120);
     expect(called.length).toBeGreaterThan(before);
+  });
+
+  it('keeps to one try what an agent changes in its memory or its message', async () => {
+    const terms = { takes: [Asked], says: [Billed], memory: { sum: 0 }, tries: 1 };
+    const count = agent('count', terms, (data, { say, memory, remember }) => {
+      const { item, n } = data;
+      memory.sum += n;
+      data.n = 0;
+      if (n === 10) throw new Error('not this one');
+      say(Billed, { item, n: memory.sum });
+      remember(memory);
+    });
+    const flow = await open({ agents: [count] });
+    for (const n of [1, 10, 100]) await flow.tell(Asked, { item: 'a', n });
+    await flow.settled();
+    await flow.tell(Asked, { item: 'b', n: 2 });
+    await flow.settled();
+    expect(await billed(flow)).toMatchObject([{ n: 1 }, { n: 101 }, { n: 2 }]);
+    expect((await flow.deadLetters())[0]!.bytes).toContain('"n":10');
+  });
+
+  it('lets those wait who tell more at once than a queue holds, and keeps their order', async () => {
+    const bill = agent('bill', { takes: [Asked], says: [Billed], waitingMax: 8 }, (data, { say }) => say(Billed, data));
+    const flow = await open({ agents: [bill] });
+    const all = Array.from({ length: 20 }, (_, n) => ({ item: 'a', n }));
+    await Promise.all(all.map((one) => flow.tell(Asked, one)));
+    await flow.settled();
+    expect([(await flow.deadLetters()).length, await billed(flow)]).toEqual([0, all]);
+  });
+
+  it('begins an agent that works once no second time, after an error or a halt', async () => {
+    execFileSync('git', ['init', '-q'], { cwd: home });
+    const begun: number[] = [];
+    const working = Promise.withResolvers<void>();
+    const pay = agent('pay', { takes: [Asked], says: [Billed], once: true }, async ({ n }, { signal }) => {
+      const isAgain = begun.includes(n);
+      begun.push(n);
+      if (isAgain) return;
+      if (n === 1) throw new Error('the bank did not answer');
+      working.resolve();
+      await untilStopped(signal);
+    });
+    const flow = await open({ home: join(home, '.skein'), agents: [pay] });
+    for (const n of [1, 2]) await flow.tell(Asked, { item: 'a', n });
+    await working.promise;
+    const fleet = await openFleet(home);
+    if (!fleet.ok) throw new Error(fleet.problem.what);
+    const halted = await fleet.value.halt({ scope: 'agent/pay', level: 'HALTED', reason: 'test', key: null });
+    if (!halted.ok) throw new Error(halted.problem.what);
+    await fleet.value.resumeHalt(halted.value.id, 'test', null);
+    await flow.settled();
+    expect(begun).toEqual([1, 2]);
+    expect(await flow.deadLetters()).toMatchObject([{ reason: 'unavailable' }, { reason: 'halted' }]);
+  });
+
+  it('does not call an edition again that was at work when the program ended, and was rolled back since', async () => {
+    let calls = 0;
+    const working = Promise.withResolvers<void>();
+    const bill = agent('bill', { takes: [Asked], says: [Billed], tries: 1 }, (data, { say }) => say(Billed, data), {
+      next: {
+        edition: '2',
+        async handler(_, { signal }) {
+          working.resolve();
+          if ((calls += 1) === 1) await untilStopped(signal);
+        },
+      },
+    });
+    const edition = { agent: 'bill', edition: bill.plan.next!.edition };
+    const first = await open({ agents: [bill] });
+    await decideEdition(home, 'shop', edition, 'promoted', 'ann');
+    await first.tell(Asked, { item: 'a', n: 1 });
+    await working.promise;
+    await flows.pop()!.close();
+    await decideEdition(home, 'shop', edition, 'rolled-back', 'ann');
+    const again = await open({ agents: [bill] });
+    await again.settled();
+    expect([calls, await billed(again)]).toEqual([1, [{ item: 'a', n: 1 }]]);
+  });
+
+  it('holds the time for which its program was away against no message', async () => {
+    const working = Promise.withResolvers<void>();
+    const terms = { takes: [Asked], says: [Billed], tries: 1 };
+    const cut = agent('bill', terms, (_, { signal }) => {
+      working.resolve();
+      return untilStopped(signal);
+    });
+    await (await open({ agents: [cut] })).tell(Asked, { item: 'a', n: 1 });
+    await working.promise;
+    await flows.pop()!.close();
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 60_000 });
+    onTestFinished(() => void vi.useRealTimers());
+    const bill = agent('bill', terms, async (data, { say, signal, now }) => {
+      if (now < Date.now() - 30_000) await untilStopped(signal); // no time is left for this try
+      say(Billed, data);
+    });
+    const again = await open({ agents: [bill] });
+    await again.settled();
+    expect((await again.status()).agents).toMatchObject([{ done: 1, failed: 0, given_up: 0 }]);
   });
 
   it('does not open without an agent that still has something to do', async () => {
