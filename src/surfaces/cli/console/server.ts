@@ -22,7 +22,7 @@ import { Calls, parsed } from '../calls.ts';
 import { readRun } from '../reading.ts';
 import { palette } from '../report-page/mesh-map.ts';
 import type { Surface } from '../surface.ts';
-import { hasToken } from '../token.ts';
+import { authorityOf, hasToken } from '../token.ts';
 import type { Answer, Boot, Mesh, Now } from './page/data.ts';
 import { CONSOLE_STYLE } from './style.ts';
 
@@ -79,8 +79,8 @@ class ConsoleServer implements Console {
     this.#surface = surface;
     this.#calls = new Calls(surface.cwd);
     this.#server = server;
-    this.#names = new Set([host, 'localhost', '127.0.0.1'].map((name) => `${name}:${port}`));
-    this.url = `http://${host}:${port}/#k=${this.#token}`;
+    this.#names = new Set([host, 'localhost', '127.0.0.1'].map((name) => authorityOf(name, port)));
+    this.url = `http://${authorityOf(host, port)}/#k=${this.#token}`;
     server.on('request', (request, response) => {
       this.#answer(request, response).catch((error: Error) => {
         if (!response.headersSent) response.writeHead(500);

@@ -12,7 +12,7 @@ import { listenOf } from '../config.ts';
 import type { Parsed } from '../flags.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../surface.ts';
 import { plural } from '../terminal.ts';
-import { hasToken } from '../token.ts';
+import { authorityOf, hasToken } from '../token.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const listen = listenOf(flags, 0);
@@ -35,8 +35,13 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const work = new Work({ sdk, calls, flags: flagsOfRun(flags), tasks, buses });
   const app = express();
   const server = app.listen(port, host);
-  await new Promise((resolve, reject) => server.once('listening', resolve).once('error', reject));
-  const url = `http://${host}:${(server.address() as AddressInfo).port}/`;
+  const refused = await new Promise<Error | undefined>((resolve) => server.once('listening', resolve).once('error', resolve));
+  if (refused !== undefined) {
+    await kept.value.close();
+    const what = `nobody can give tasks at ${authorityOf(host, port)}: ${refused.message}`;
+    return fail(surface, false, { kind: 'missing', what, details: [], next: 'name another port with --listen' });
+  }
+  const url = `http://${authorityOf(host, (server.address() as AddressInfo).port)}/`;
   const card = cardOf(url, surface.versions.skein);
   const handler = new DefaultRequestHandler(card, tasks, work, buses);
   // The SDK's own handler for it sends the card as it lies in memory, which strict readers refuse.
