@@ -252,6 +252,7 @@ class Stage implements Scenario {
       host: HOST,
       rooms: [() => new WorkRoom()],
       table: this.#table(),
+      unhashed: true,
       onCommitted: (writes) => this.#onCommitted(writes),
     });
     this.#host.start();

@@ -21,6 +21,7 @@ export interface Try {
 
 /** Rivals that are agents of this run, in the task's order. */
 export function rivalsOf(agents: Agents, { rivals }: work.TaskSpec): readonly string[] {
+  if (rivals.length === 0) return rivals; // asked of every task that waits, at every input
   return [...new Set(rivals)].filter((name) => agents.some((agent) => agent.name === name));
 }
 

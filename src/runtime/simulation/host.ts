@@ -51,6 +51,8 @@ export interface SimHostOptions {
   readonly clockOffset?: Millis;
   /** Its port of a network of hosts. Then whoever sends to it keeps the message and sends it again, and nobody here does. */
   readonly bus?: Bus;
+  /** What it writes stays out of the run's hash: a tenth faster, for who compares no runs. */
+  readonly unhashed?: true;
   /** Restarts by itself after a crash; default true. */
   readonly restarts?: boolean;
   onCommitted?(writes: readonly RecordWrite[], loaded: boolean): void;
@@ -329,14 +331,14 @@ export class SimHost {
       oscillator: this.#oscillator,
       wakeDelayMax: () => this.#simulation.faults.wakeDelayMax,
     });
-    const { halt } = this.#options;
+    const { halt, unhashed } = this.#options;
     const ports: SimPorts = {
       ...(halt === undefined ? {} : { halt: this.#haltOf(halt, enter) }),
       store: {
         survives: store.survives,
         open: (done) => store.open((error, opened) => enter('opened', () => done(error, opened))),
         commit: (commit, done) => {
-          if (!reaches('handled', '', commit.sequence, written(commit))) return;
+          if (!reaches('handled', '', commit.sequence, unhashed === true ? 0 : written(commit))) return;
           store.commit(commit, (error, sequence) => {
             if (reaches(error === null ? 'durable' : 'failed', '', sequence)) this.#guard(() => done(error, sequence));
           });
