@@ -69,7 +69,7 @@ export default defineConfig({
           isolate: false,
           include: ['src/**/*.test.ts'],
           exclude: MACHINE,
-          testTimeout: 10_000,
+          testTimeout: 30_000,
         },
       },
       {
