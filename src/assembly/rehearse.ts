@@ -9,7 +9,7 @@
  */
 import { work } from '../contracts/index.ts';
 import { idSource, type Millis, type Random, sha256Hex } from '../kernel/index.ts';
-import type { Outcome, RecordWrite } from '../ports/index.ts';
+import type { Effects, Outcome, Room } from '../ports/index.ts';
 import { makeEnvelope } from '../protocol/index.ts';
 import {
   type ActivityScene,
@@ -250,10 +250,9 @@ class Stage implements Scenario {
       simulation,
       realm: REALM,
       host: HOST,
-      rooms: [() => new WorkRoom()],
+      rooms: [() => this.#room()],
       table: this.#table(),
       unhashed: true,
-      onCommitted: (writes) => this.#onCommitted(writes),
     });
     this.#host.start();
     simulation.timeline.after(1, () => {
@@ -281,8 +280,15 @@ class Stage implements Scenario {
     return { endedAt, attempts: this.#attempts, landed: this.#landed };
   }
 
-  #onCommitted(writes: readonly RecordWrite[]): void {
-    for (const { table, value } of writes) if (table === 'run' && value !== null) this.#run = JSON.parse(value) as work.RunRecord;
+  /** Its host never starts again, so its records are not written. */
+  #room(): Room {
+    const room: Room = new WorkRoom();
+    const handle = room.handle.bind(room);
+    const put: Effects['put'] = (table, _, value) => {
+      if (table === 'run') this.#run = value as unknown as work.RunRecord;
+    };
+    room.handle = (input, context, out) => handle(input, context, { ...out, put });
+    return room;
   }
 
   #table(): ReadonlyMap<string, SimActivity> {
