@@ -9,23 +9,20 @@ import type { host, work } from '../contracts/index.ts';
 import { StoreError } from '../ports/store.ts';
 import type { HaltAuthority } from '../protocol/index.ts';
 import { withAncestors } from '../protocol/halt-order.ts';
-import type { ExecResult, GitIo, Places, Services, StoreReading, VerifyOptions } from '../runtime/embedded/index.ts';
-import { ActivityError, blameless } from '../runtime/embedded/activity.ts';
-import { findOnPath } from '../runtime/embedded/agents/presets.ts';
-import { fileBlobs } from '../runtime/embedded/blobs.ts';
+import type { GitIo, Places, StoreReading, VerifyOptions } from '../runtime/embedded/index.ts';
+import { ActivityError } from '../runtime/embedded/activity.ts';
 import { callHost } from '../runtime/embedded/control/host-file.ts';
 import { direct } from '../runtime/embedded/exec.ts';
 import { exposition, Metrics } from '../runtime/embedded/metrics.ts';
 import { placesOf } from '../runtime/embedded/places.ts';
-import { ownIdentity } from '../runtime/embedded/process-identity.ts';
 import { claimedRuns, emptyClaim, workingTrees } from '../runtime/embedded/repository/claims.ts';
-import { applyLand, planLand } from '../runtime/embedded/repository/onto.ts';
 import { allocateRun, ensureBranch, locateRepository, openRepository } from '../runtime/embedded/repository/open.ts';
 import { removeRun } from '../runtime/embedded/repository/remove.ts';
 import { verifyLedger } from '../runtime/embedded/store/ledger-check.ts';
 import { proveEntry } from '../runtime/embedded/store/proof.ts';
 import { readStore } from '../runtime/embedded/store/reading.ts';
 import { changedAllowances, NOTHING_SAID, raisedLimits } from './allowances.ts';
+import { asUser } from './as-user.ts';
 import { deadLettersOf, settleLetter } from './dead-letters.ts';
 import { readEvidence, writeWhole } from './evidence.ts';
 import { Halts } from './halts.ts';
@@ -50,6 +47,7 @@ import type {
   HaltReport,
   HaltRequest,
   HaltRow,
+  LandOptions,
   LandReport,
   LedgerReport,
   LiveProcess,
@@ -60,6 +58,7 @@ import type {
   Prepared,
   Problem,
   RaisedLimit,
+  PublishOptions,
   PullRequest,
   ReplayReport,
   ResumeLimits,
@@ -111,7 +110,7 @@ function changedLimits(before: work.Limits, changed: ResumeLimits): work.Limits 
 
 async function openMachines(names: readonly string[], sandbox: work.RunSpec['sandbox']): Promise<Outcome<Machines | null>> {
   if (names.length === 0) return { ok: true, value: null };
-  const [{ Machines: Others }, { VERSION }] = await Promise.all([import('./machines.ts'), import('./work-table.ts')]);
+  const [{ Machines: Others }, { VERSION }] = await Promise.all([import('./machines.ts'), import('./confinement.ts')]);
   return Others.open(names, { version: VERSION, sandbox });
 }
 
@@ -168,6 +167,8 @@ class EmbeddedFleet implements Fleet {
       run,
       beginning: { kind: 'start', spec },
       passEnv: spec.passEnv,
+      access: spec.access,
+      agents: agentsOf(spec),
       limits: spec.limits,
       used: {},
       scopes: spec.scopes ?? [],
@@ -209,6 +210,8 @@ class EmbeddedFleet implements Fleet {
       run,
       beginning: { kind: 'resume', limits: now, ...(policy === null ? {} : { policy }) },
       passEnv,
+      access: view.run.spec.access,
+      agents: agentsOf(view.run.spec),
       limits: now,
       machines: others.value,
       used: view.run.used ?? {},
@@ -517,156 +520,27 @@ class EmbeddedFleet implements Fleet {
     return rows;
   }
 
-  async land(run: string, tasks: readonly string[]): Promise<Outcome<LandReport>> {
+  async land(run: string, tasks: readonly string[], options: LandOptions = {}): Promise<Outcome<LandReport>> {
     const stored = await this.#stored(run);
     if (!stored.ok) return stored;
-    const { view } = stored.value;
-    const scopes = [`run/${run}`, ...(view.run.spec.scopes ?? [])];
-    const halted = await this.#halts.refusal(scopes);
-    if (halted !== null) return { ok: false, problem: halted };
-    if (view.run.landed === 0)
-      return refuse('refused', `run ${run} landed nothing, so there is nothing to put on a branch`, [], `skein runs open ${run}`);
-    const plan = await planLand(this.#io, this.repository, run, tasks.length === 0 ? undefined : tasks);
-    if (!plan.ok) return refuse('refused', plan.message, plan.paths, plan.todo);
-    const report = {
-      branch: plan.branch.replace('refs/heads/', ''),
-      from: plan.from,
-      to: plan.to,
-      tasks: plan.commits.map((commit) => commit.task),
-    };
-    if (plan.kind === 'nothing') return { ok: true, value: { ...report, how: 'already there', verdicts: [] } };
-    const checked = await this.#recheck(view, plan, scopes).catch((error: unknown) => error as Error);
-    const since = await this.#halts.refusal(scopes); // it ended the checks, and the branch is not to move
-    if (since !== null) return { ok: false, problem: since };
-    if (checked instanceof Error) throw checked;
-    if (checked.violations.length > 0) {
-      const details = checked.violations.map((violation) => `${violation.rule}: ${violation.detail}`);
-      return refuse(
-        'refused',
-        `the work of run ${run} does not pass the checks on today's ${report.branch}`,
-        details,
-        `skein runs show ${run}`,
-      );
-    }
-    const done = await applyLand(this.#io, this.repository, plan);
-    if (!done.ok) return refuse('refused', done.message, done.paths, done.todo);
-    const how = plan.kind === 'fastForward' ? 'fast-forward' : 'rebase';
-    return { ok: true, value: { ...report, how, verdicts: checked.verdicts } };
-  }
-
-  /** The run's checks on exactly the tree that would be landed, against a baseline of today's HEAD. Verdicts already known are used. */
-  async #recheck(
-    view: RunView,
-    plan: {
-      readonly from: string;
-      readonly to: string;
-      readonly tree: string;
-      readonly commits: readonly { readonly task: string }[];
-    },
-    scopes: readonly string[],
-  ): Promise<work.CheckResult> {
-    const { spec } = view.run;
-    const record = join(this.#places.workspaces(spec.run), 'land.jsonl');
-    const [{ connectWarden }, { pureThread, workTable }] = await Promise.all([
-      import('../runtime/embedded/warden/client.ts'),
-      import('./work-table.ts'),
-    ]);
-    const warden = await connectWarden({
-      run: spec.run,
-      record,
-      halt: {
-        path: this.#places.haltRecord,
-        scopes,
-        who: `warden land/${spec.run}`,
-        answers: 'stop',
-        process: ownIdentity(),
-        record,
-      },
-    });
-    const pure = pureThread();
-    try {
-      // Of the table only baseline and checks are used, and those know no services.
-      const none: Services = { directory: null, variables: async () => ({}), close: async () => {} };
-      const table = workTable({ places: this.#places, passEnv: spec.passEnv, pure, services: () => none, say: () => {} });
-      const io = {
-        exec: blameless(warden.exec),
-        blobs: fileBlobs(this.#places.blobs(spec.run)),
-        signal: new AbortController().signal,
-        idempotencyKey: `land/${plan.to}`,
-      };
-      const { run, checks, setup, sandbox } = spec;
-      const { repository } = this;
-      const fromTree = await treeOf(this.#io, this.repository, plan.from);
-      const baseline = await table['work.baseline'](
-        { run, repository, commit: plan.from, tree: fromTree, checks, setup, budget: spec.limits.wallTime, sandbox },
-        io,
-      );
-      const landed = new Set(plan.commits.map((commit) => commit.task));
-      const taskChecks = view.tasks.filter((task) => landed.has(task.spec.id)).flatMap((task) => task.spec.checks);
-      const { blob, unstable, serial } = baseline;
-      return await table['work.check'](
-        {
-          run,
-          repository,
-          task: 'land',
-          fence: 0,
-          commit: plan.to,
-          tree: plan.tree,
-          checks,
-          taskChecks,
-          mends: [],
-          setup,
-          baseline: blob,
-          unstable,
-          serial,
-          sandbox,
-        },
-        io,
-      );
-    } finally {
-      await pure.close();
-      await warden.close();
-    }
-  }
-
-  async publish(run: string, text: { readonly title: string; readonly body: string }): Promise<Outcome<PullRequest>> {
-    const branch = `skein/${run}`;
-    const remote = (await this.#user(['git', 'remote'])).stdout.toString().split('\n')[0] ?? '';
-    const commands = [`git push ${remote === '' ? '<remote>' : remote} ${branch}`, `skein pr ${run}`];
-    if (remote === '') return { ok: true, value: { published: false, why: 'this repository has no remote', commands } };
-    if (findOnPath('gh', process.env.PATH ?? '') === null)
-      return { ok: true, value: { published: false, why: 'gh is not on PATH', commands } };
-    const halted = await this.#halts.refusal([`run/${run}`]);
-    if (halted !== null) return { ok: false, problem: halted };
-    const pushed = await this.#user(['git', 'push', remote, `refs/heads/${branch}:refs/heads/${branch}`]);
-    if (pushed.exitCode !== 0)
-      return refuse(
-        'missing',
-        `git push to ${remote} ended with ${pushed.exitCode}`,
-        [pushed.stderr.toString().trim()],
-        commands[0]!,
-      );
-    const since = await this.#halts.refusal([`run/${run}`]);
-    if (since !== null) return { ok: false, problem: since };
-    const made = await this.#user(['gh', 'pr', 'create', '--head', branch, '--title', text.title, '--body-file', '-'], text.body);
-    if (made.exitCode !== 0)
-      return refuse('missing', `gh pr create ended with ${made.exitCode}`, [made.stderr.toString().trim()], commands[1]!);
-    return { ok: true, value: { published: true, url: made.stdout.toString().trim().split('\n').at(-1) ?? '' } };
-  }
-
-  /** As the person themself, with their whole environment: their credentials, their configuration. */
-  #user(argv: readonly string[], stdin?: string): Promise<ExecResult> {
-    const env = Object.fromEntries(
-      Object.entries(process.env).filter((entry): entry is [string, string] => entry[1] !== undefined),
+    const { landRun } = await import('./land-run.ts');
+    return landRun(
+      { io: this.#io, repository: this.repository, places: this.#places, halts: this.#halts },
+      stored.value.view,
+      tasks,
+      options,
     );
-    return direct(argv, {
-      cwd: this.repository,
-      env,
-      timeoutMs: 120_000,
-      keepBytes: 65_536,
-      outputBytesMax: 1 << 20,
-      ...(stdin === undefined ? {} : { stdin }),
-    });
+  }
+
+  async publish(
+    run: string,
+    text: { readonly title: string; readonly body: string },
+    options: PublishOptions = {},
+  ): Promise<Outcome<PullRequest>> {
+    const stored = await this.#stored(run);
+    if (!stored.ok) return stored;
+    const { publishRun } = await import('./publish-run.ts');
+    return publishRun({ repository: this.repository, halts: this.#halts }, stored.value.view, text, options);
   }
 
   async drop(run: string, options: { readonly force: boolean }): Promise<Outcome<{ readonly freedBytes: number | null }>> {
@@ -701,7 +575,7 @@ class EmbeddedFleet implements Fleet {
 
   /** Commits on the run's branch that no other branch holds. */
   async #unmerged(run: string): Promise<number> {
-    const listed = await this.#user([
+    const listed = await asUser(this.repository, [
       'git',
       'rev-list',
       '--count',
@@ -797,16 +671,8 @@ class EmbeddedFleet implements Fleet {
   }
 }
 
-async function treeOf(io: GitIo, cwd: string, commit: string): Promise<string> {
-  const env = { PATH: process.env.PATH ?? '', LC_ALL: 'C', GIT_OPTIONAL_LOCKS: '0' };
-  const found = await io.exec(['git', 'rev-parse', `${commit}^{tree}`], {
-    cwd,
-    env,
-    timeoutMs: 30_000,
-    keepBytes: 4096,
-    outputBytesMax: 65_536,
-  });
-  return found.stdout.toString().trim();
+function agentsOf({ agents, reviewer }: Pick<work.RunSpec, 'agents' | 'reviewer'>): readonly work.AgentSpec[] {
+  return reviewer === undefined ? agents : [...agents, reviewer];
 }
 
 function unknownRun(run: string): { readonly ok: false; readonly problem: Problem } {

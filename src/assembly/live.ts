@@ -32,7 +32,8 @@ import {
 } from '../runtime/embedded/index.ts';
 import { join } from 'node:path';
 import type { LiveProcess, LiveRun, RunNews, RunView } from './run.ts';
-import { execOfServices, pureThread, type WorkTable, workTable } from './work-table.ts';
+import { execOfServices } from './confinement.ts';
+import { pureThread, type WorkTable, workTable } from './work-table.ts';
 import { StagedAgents, watchRun } from './halt-watch.ts';
 import { openHome } from './halts.ts';
 import { agentScopes } from '../work/held.ts';
@@ -54,6 +55,8 @@ export interface LiveOptions {
   readonly run: string;
   readonly beginning: Beginning;
   readonly passEnv: readonly string[];
+  readonly access: work.Access | undefined;
+  readonly agents: readonly work.AgentSpec[];
   readonly limits: work.Limits;
   /** By earlier sittings. */
   readonly used: Readonly<Record<string, work.Used>>;
@@ -137,7 +140,16 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
         connected.promise,
         repository,
         elsewhere(
-          workTable({ places, passEnv: options.passEnv, pure, services: running, say, meter }),
+          workTable({
+            places,
+            passEnv: options.passEnv,
+            pure,
+            services: running,
+            say,
+            meter,
+            access: options.access,
+            agents: options.agents,
+          }),
           machines,
           { halts, scopes, limits: options.limits },
           (table) => watched(table, staged, (wait) => host.say(work.WaitIntent, wait)),

@@ -2,11 +2,10 @@
  * Decides everything about a run before anything starts: tasks, agents, checks, order, limits. Reads the repository's commit, not
  * its working tree, because that is what agents and checks will see.
  */
-import { readFile, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { availableParallelism, freemem } from 'node:os';
-import { isAbsolute, normalize, relative, resolve } from 'node:path';
-import { text as readAll } from 'node:stream/consumers';
-import { work } from '../contracts/index.ts';
+import { isAbsolute, normalize, resolve } from 'node:path';
+import type { work } from '../contracts/index.ts';
 import {
   agentsOnPath,
   type ChecksConfig,
@@ -22,9 +21,11 @@ import {
   userPath,
 } from '../runtime/embedded/index.ts';
 import { makePlan } from '../work/plan.ts';
+import { checkedAccess } from './access.ts';
 import { changedAllowances, NOTHING_SAID, usualAllowances } from './allowances.ts';
 import { planGoals, wantedGoals } from './plan-goals.ts';
 import { refuse } from './problem.ts';
+import { readTasks } from './read-tasks.ts';
 import { fromRuns } from './run-memory.ts';
 import type { AgentChoice, CheckChoice, Outcome, PlannedCommand, PlanView, Prepared, Problem, RunRequest } from './run.ts';
 
@@ -43,7 +44,11 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
   const path = userPath(process.env);
   const agents = resolveAgents(request.agents, request, path);
   if (!agents.ok) return agents;
-  const priceless = pricelessAgent(agents.value, request);
+  const reviewers = resolveAgents(request.reviewer === undefined ? [] : [request.reviewer], request, path);
+  if (!reviewers.ok) return reviewers;
+  const access = request.access === undefined ? null : await checkedAccess(request.access, opened.top);
+  if (access?.ok === false) return access;
+  const priceless = pricelessAgent([...agents.value, ...reviewers.value], request);
   if (priceless !== null) return { ok: false, problem: priceless };
   const found = agentsOnPath(path);
   const asked = new Set(request.agents.map((agent) => agent.spec));
@@ -53,7 +58,11 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
   }
 
   const tree = await readTree(io, opened.top, opened.head);
-  const absent = await absentProgram(agents.value, { committed: new Set(tree.treeFiles), path, cwd: request.cwd });
+  const absent = await absentProgram([...agents.value, ...reviewers.value], {
+    committed: new Set(tree.treeFiles),
+    path,
+    cwd: request.cwd,
+  });
   if (absent !== null && tasks.value.list.length > 0) return { ok: false, problem: absent };
   const detected = await detectChecks(opened.top, tree, checksConfig(request.checks), path);
   const fatal = detected.packageManager !== null && !detected.packageManager.found ? detected.unavailable[0] : undefined;
@@ -116,6 +125,11 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
     passEnv: [...request.passEnv],
     planHash: plan.hash,
     ...(request.scopes === undefined || request.scopes.length === 0 ? {} : { scopes: [...request.scopes] }),
+    ...(request.allow === undefined ? {} : { allow: [...request.allow] }),
+    ...(reviewers.value[0] === undefined ? {} : { reviewer: reviewers.value[0] }),
+    ...(access === null ? {} : { access: access.value }),
+    ...(opened.branch === null ? {} : { baseBranch: opened.branch.replace('refs/heads/', '') }),
+    ...(request.commitMessage === undefined ? {} : { commitMessage: request.commitMessage }),
   };
   const critical = new Set(plan.criticalPath);
   const rows = new Map(plan.rows.map((row) => [row.id, row]));
@@ -171,56 +185,6 @@ export function unavailableNote({ check, cause, todo }: Prepared['unavailable'][
 function warned({ id, text }: work.TaskSpec, failures: ReadonlyMap<string, string>): Partial<work.TaskSpec> {
   const failure = failures.get(id);
   return failure === undefined ? {} : { text: `${text}\n\nAn earlier attempt was refused: ${failure}`.trim() };
-}
-
-interface Tasks {
-  readonly list: readonly work.TaskSpec[];
-  readonly notes: readonly string[];
-}
-
-async function readTasks(request: RunRequest): Promise<Outcome<Tasks>> {
-  const list: work.TaskSpec[] = [];
-  const notes: string[] = [];
-  if (request.tasksFile === null && request.messages.length === 0) return { ok: true, value: { list, notes } };
-  const { parseTasks, tasksFromMessages } = await import('../work/task-file.ts');
-  if (request.tasksFile !== null) {
-    const isPiped = request.tasksFile === '-';
-    const path = resolve(request.cwd, request.tasksFile);
-    const shown = isPiped ? 'what was piped in' : isAbsolute(request.tasksFile) ? request.tasksFile : relative(request.cwd, path);
-    let text: string;
-    try {
-      text = isPiped ? await readAll(process.stdin) : await readFile(path, 'utf8');
-    } catch (error) {
-      return refuse(
-        'missing',
-        (error as NodeJS.ErrnoException).code === 'ENOENT'
-          ? `there is no task file ${path}`
-          : `the task file ${shown} cannot be read: ${(error as Error).message}`,
-        [],
-        "name one that is there, or say the task in words: skein run -m 'fix the parser' --agent <agent>",
-      );
-    }
-    const parsed = parseTasks(text, shown);
-    if (!parsed.ok) {
-      const details = parsed.problems.map(({ line, what, todo }) => `${shown}${line > 0 ? `:${line}` : ''}: ${what}; ${todo}`);
-      return refuse('missing', `${shown} cannot be used as a task file`, details, `correct ${shown}; nothing was started`);
-    }
-    list.push(...parsed.tasks);
-    notes.push(...parsed.notes);
-  }
-  if (request.messages.length > 0) {
-    const parsed = tasksFromMessages(request.messages);
-    if (!parsed.ok)
-      return refuse('usage', parsed.problems.map(({ what }) => what).join('; '), [], "say what is to be done: -m 'fix #12'");
-    const taken = new Set(list.map((task) => task.id));
-    for (const task of parsed.tasks) {
-      let id = task.id;
-      for (let copy = 2; taken.has(id); copy++) id = `${task.id}-${copy}`;
-      taken.add(id);
-      list.push({ ...task, id });
-    }
-  }
-  return { ok: true, value: { list, notes } };
 }
 
 function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, path: string): Outcome<work.AgentSpec[]> {
@@ -305,7 +269,8 @@ async function absentProgram(
 function checksConfig(choices: readonly CheckChoice[] | null): ChecksConfig {
   if (choices === null) return {};
   return {
-    checks: choices.map(({ name, command, directory, kind, timeoutMs }) => ({
+    checks: choices.map(({ name, command, directory, kind, timeoutMs, junit }) => ({
+      ...(junit === undefined ? {} : { junit }),
       run: command,
       directory,
       ...(name === null ? {} : { name }),

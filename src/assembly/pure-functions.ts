@@ -1,6 +1,6 @@
 /** What runs on a thread of its own, by the names of its exports: rules of rooms that read much and touch nothing. */
 import type { work } from '../contracts/index.ts';
-import { screen as screenChange } from '../work/landing-rule.ts';
+import { screen as screenChange } from '../work/screen.ts';
 
 export interface ScreenQuestion {
   readonly files: readonly work.FileChange[];

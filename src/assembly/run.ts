@@ -130,6 +130,8 @@ export interface CheckChoice {
   /** Found out from the command when null. */
   readonly kind: work.CheckSpec['kind'] | null;
   readonly timeoutMs: number | null;
+  /** Glob of the JUnit XML reports that it writes. */
+  readonly junit?: string;
   /** `--check`, `skein.yaml checks`. */
   readonly source: string;
 }
@@ -158,6 +160,13 @@ export interface RunRequest {
   /** Others that agents may run on: `build1:app`, or a command that ends in `skein worker`. */
   readonly machines?: readonly string[];
   readonly passEnv: readonly string[];
+  /** Kinds of change that land without review. */
+  readonly allow?: readonly work.ReviewKind[];
+  /** An agent that compares each diff with its task and can hold it for review. */
+  readonly reviewer?: AgentChoice;
+  readonly access?: work.Access;
+  /** Template for the messages of landed commits. */
+  readonly commitMessage?: string;
   /** False only when the person said `--no-sandbox`. */
   readonly sandbox: boolean;
   /** Start nothing with less than a full sandbox. */
@@ -221,6 +230,18 @@ export interface Prepared {
   readonly unavailable: readonly { readonly check: string; readonly cause: string; readonly todo: string }[];
 }
 
+export interface LandOptions {
+  /** False skips the repository's commit hooks, like `git commit --no-verify`. Default: true. */
+  readonly hooks?: boolean;
+}
+
+export interface PublishOptions {
+  /** The remote to push to. Default: the one that the run's base branch pushes to. */
+  readonly remote?: string;
+  /** The branch that the pull request targets. Default: the branch that the run started from. */
+  readonly base?: string;
+}
+
 export interface LandReport {
   readonly branch: string;
   readonly how: 'fast-forward' | 'rebase' | 'already there';
@@ -228,6 +249,8 @@ export interface LandReport {
   readonly to: string;
   readonly tasks: readonly string[];
   readonly verdicts: readonly work.VerdictSummary[];
+  /** What else happened: commits were signed, hooks ran or were skipped. */
+  readonly notes?: readonly string[];
 }
 
 /** What a run's ledger says about itself. */
@@ -524,8 +547,12 @@ export interface Fleet {
   /** Newest first. */
   list(): Promise<readonly RunRow[]>;
   /** Lands the run, or only some of its tasks, on the branch that is checked out. */
-  land(run: string, tasks: readonly string[]): Promise<Outcome<LandReport>>;
-  publish(run: string, text: { readonly title: string; readonly body: string }): Promise<Outcome<PullRequest>>;
+  land(run: string, tasks: readonly string[], options?: LandOptions): Promise<Outcome<LandReport>>;
+  publish(
+    run: string,
+    text: { readonly title: string; readonly body: string },
+    options?: PublishOptions,
+  ): Promise<Outcome<PullRequest>>;
   /** Removes a run with its branch and refs. Refuses one that is live, or whose work is in no other branch unless forced. */
   drop(run: string, options: { readonly force: boolean }): Promise<Outcome<{ readonly freedBytes: number | null }>>;
   /** Removes what is older than both bounds; with `dryRun` only says which. */

@@ -6,7 +6,10 @@ import type { Static } from 'typebox';
 import type { Contract } from '../protocol/index.ts';
 import { defineContract } from '../protocol/contract.ts';
 import { Type } from '../protocol/schema.ts';
+import { REVIEW_KINDS, type ReviewKind } from '../protocol/review-kinds.ts';
 import type { BlobRef } from '../ports/index.ts';
+
+export type { ReviewKind };
 
 const Sha = Type.String({ pattern: '^[0-9a-f]{40}([0-9a-f]{24})?$' });
 const Name = Type.String({ minLength: 1, maxLength: 200 });
@@ -16,6 +19,14 @@ const closed = { additionalProperties: false } as const;
 /** What a halt may name: `venue/x`, `client/acme`. */
 const Scopes = Type.Array(Type.String({ pattern: '^[a-z]+/[!-~]{1,200}$' }), { maxItems: 14 });
 
+const Allow = Type.Array(Type.Unsafe<ReviewKind>({ type: 'string', enum: [...REVIEW_KINDS] }), { maxItems: 32 });
+
+/** One reason to hold a change for review. `detail` names the file or test and is the same whenever the same diff is checked. */
+export interface ReviewReason {
+  readonly kind: ReviewKind;
+  readonly detail: string;
+}
+
 /** One piece of work that a person gave or a check asks for. */
 export const TaskSpec = Type.Object(
   {
@@ -23,7 +34,7 @@ export const TaskSpec = Type.Object(
     title: Type.String({ minLength: 1, maxLength: 500 }),
     text: Text,
     needs: Type.Array(Name, { maxItems: 256 }),
-    /** Globs of the paths it may change; empty = anything but lock files and CI. */
+    /** Globs of the paths it may change; empty = any path. */
     claims: Type.Array(Type.String({ minLength: 1, maxLength: 1024 }), { maxItems: 256 }),
     /** Extra checks (shell lines) that only this task must pass. */
     checks: Type.Array(Type.String({ minLength: 1, maxLength: 4096 }), { maxItems: 32 }),
@@ -42,6 +53,8 @@ export const TaskSpec = Type.Object(
     mends: Type.Union([Name, Type.Null()]),
     /** JSON text for the agents and the judge of its goal; '' = none. */
     input: Type.String({ maxLength: 16_384 }),
+    /** Kinds of change that land without review for this task, in addition to those of the run. */
+    allow: Type.Optional(Allow),
   },
   closed,
 );
@@ -88,7 +101,13 @@ export interface Over {
 export const AgentSpec = Type.Object(
   {
     name: Name,
-    kind: Type.Union([Type.Literal('shell'), Type.Literal('recorded'), Type.Literal('preset'), Type.Literal('model')]),
+    kind: Type.Union([
+      Type.Literal('shell'),
+      Type.Literal('recorded'),
+      Type.Literal('preset'),
+      Type.Literal('model'),
+      Type.Literal('acp'),
+    ]),
     argv: Type.Array(Type.String({ maxLength: 32_768 }), { minItems: 1, maxItems: 256 }),
     /** Arguments added when a session is resumed; `{session}` is replaced. Empty = no sessions. */
     resume: Type.Array(Type.String({ maxLength: 4096 }), { maxItems: 64 }),
@@ -100,6 +119,8 @@ export const AgentSpec = Type.Object(
       Type.Literal('gemini-json'),
       Type.Literal('aider-text'),
       Type.Literal('skein-jsonl'),
+      Type.Literal('opencode-jsonl'),
+      Type.Literal('acp-jsonl'),
     ]),
     /** Names of variables, otherwise withheld, that this agent needs. */
     passEnv: Type.Array(Name, { maxItems: 64 }),
@@ -129,6 +150,8 @@ export const CheckSpec = Type.Object(
     timeout: Count,
     /** Where it was found: `package.json scripts.lint`, `skein.yaml checks`. */
     source: Type.String({ maxLength: 1024 }),
+    /** Glob of the JUnit XML reports that the check writes, relative to `directory`. */
+    junit: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),
   },
   closed,
 );
@@ -210,6 +233,21 @@ const Hash = Type.String({ pattern: '^[0-9a-f]{64}$' });
 const PolicyInForce = Type.Object({ set: Hash, activation: Hash }, closed);
 export type PolicyInForce = Static<typeof PolicyInForce>;
 
+const Paths = Type.Array(Type.String({ minLength: 1, maxLength: 4096 }), { maxItems: 256 });
+/** What the user grants to sandboxed programs in addition to the defaults. */
+export const Access = Type.Object(
+  {
+    /** Paths that the sandbox would hide, such as `~/.aws`: absolute, below `~`, or relative to the repository. */
+    read: Paths,
+    /** Git-ignored files (globs relative to the repository) that are copied into every checkout. */
+    files: Paths,
+    /** Local services that checks can reach: `PORT`, `localhost:PORT` or the path of a Unix socket. */
+    services: Paths,
+  },
+  closed,
+);
+export type Access = Static<typeof Access>;
+
 export const RunSpec = Type.Object(
   {
     /** Number of the run in its repository, as text: `12`; its branch is `skein/12`. */
@@ -237,6 +275,15 @@ export const RunSpec = Type.Object(
     planHash: Type.String({ pattern: '^[0-9a-f]{64}$' }),
     /** A halt of one of them stops all of it, besides one of `run/<run>`. */
     scopes: Type.Optional(Scopes),
+    /** Kinds of change that land without review, for every task. */
+    allow: Type.Optional(Allow),
+    /** Compares each diff with its task. It can hold a change for review and nothing else. */
+    reviewer: Type.Optional(AgentSpec),
+    access: Type.Optional(Access),
+    /** The branch that was checked out when the run started, without `refs/heads/`; missing = a detached HEAD. */
+    baseBranch: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),
+    /** Template for the subject and body of landed commits, with `{title}`, `{text}`, `{id}`, `{run}` and `{agent}`. */
+    commitMessage: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
   },
   closed,
 );
@@ -332,6 +379,8 @@ export interface Violation {
     | 'refused-by-judge'
     | 'affected-test-failed'
     | 'repository-touched'
+    | 'secret'
+    | 'rejected-in-review'
     | 'forbidden';
   readonly detail: string;
 }
@@ -359,6 +408,16 @@ export interface BaselineResult {
   readonly notes: readonly string[];
   /** Of each check that was red or did not end in time, what a person reads first: failing tests, findings or its last lines; at most 20. */
   readonly red?: readonly { readonly check: string; readonly lines: readonly string[] }[];
+  /** Checks that cannot judge a change, because they fail only inside Skein or end before any test runs. */
+  readonly unusable?: readonly UnusableCheck[];
+}
+
+export interface UnusableCheck {
+  readonly check: string;
+  /** One sentence: what goes wrong. */
+  readonly cause: string;
+  /** One sentence: the command or setting that fixes it. */
+  readonly remedy: string;
 }
 
 /** idempotent: a private repository at `base`, with the change of an earlier attempt applied when `from` is given. */
@@ -371,6 +430,9 @@ export interface WorkspacePayload {
   /** Commit of an earlier attempt whose change is put on top of `base`; dropped when it does not apply. */
   readonly from: string | null;
   readonly setup: string | null;
+  readonly sandbox?: RunSpec['sandbox'];
+  /** True when installing changed dependencies may use the network. */
+  readonly installOnline?: boolean;
 }
 export interface WorkspaceResult {
   readonly path: string;
@@ -391,7 +453,29 @@ export interface AgentPayload {
   /** Micro-units that it may cost; null = no cap. */
   readonly budget: number | null;
   readonly sandbox: RunSpec['sandbox'];
+  /** True when the workspace holds the edits of an attempt that was interrupted, and this one continues it. */
+  readonly continues?: boolean;
+  /** Set when the agent reviews the attempt `fence` instead of making it: its transcript is kept apart. */
+  readonly role?: 'reviewer';
 }
+
+/** What a running agent has used so far. Reported while it runs, so that an interrupted attempt is charged too. */
+export interface AgentUsage {
+  /** Micro-units, reported or estimated from tokens; null = unknown. */
+  readonly cost: number | null;
+  readonly tokens: number | null;
+  readonly session: string | null;
+}
+
+/** The model provider refused the agent's request, which is not a failure of the attempt. */
+export interface ProviderRefusal {
+  /** rate-limit: worth another try soon (429, overloaded); quota: nothing is left for now; login: missing or invalid credentials. */
+  readonly kind: 'rate-limit' | 'quota' | 'login';
+  /** The provider's own message, at most 400 characters. */
+  readonly message: string;
+  readonly retryAfterMs?: number;
+}
+
 export interface AgentResult {
   readonly exitCode: number | null;
   /** Why it ended early: nothing, the time-out, output over the bound, a repeating trajectory, more used than `over` allows. */
@@ -409,6 +493,11 @@ export interface AgentResult {
   /** The other machine that it ran on, with what only that one could see of its files. */
   readonly machine?: string;
   readonly violations?: readonly Violation[];
+  readonly provider?: ProviderRefusal;
+  /** The agent's last message, at most 2,000 characters (the end of it). */
+  readonly said?: string;
+  /** One line that says why a failed agent failed, where its output tells more than its last line does. */
+  readonly cause?: string;
 }
 
 export interface FileChange {
@@ -432,6 +521,10 @@ export interface TakePayload {
   readonly base: string;
   /** For the screening of the change: claims, checks. */
   readonly spec: TaskSpec;
+  /** The run's checks: a change to a file that one of them names or is configured by needs review. */
+  readonly checks?: readonly CheckSpec[];
+  /** Command lines of the checks of landed tasks, which judge later changes too. */
+  readonly guards?: readonly string[];
 }
 export interface TakeResult {
   /** A commit on `base` that holds the change, kept by refs/skein/<run>/<task>/<fence>. */
@@ -445,6 +538,10 @@ export interface TakeResult {
   readonly patch: BlobRef;
   /** Findings that need the text of the change: suppressions, skips, conflict markers, size. */
   readonly violations: readonly Violation[];
+  /** Reasons for review that follow from the diff alone. Claims by name are already applied; `allow:` is not. */
+  readonly review?: readonly ReviewReason[];
+  /** True when it changes a test, a check's script or configuration, or dependencies, claimed or not: it is checked on its own. */
+  readonly altersChecks?: boolean;
 }
 
 /**
@@ -618,6 +715,20 @@ export interface CheckPayload {
   readonly unstable: readonly string[];
   readonly serial: boolean;
   readonly sandbox: RunSpec['sandbox'];
+  /** Own checks of tasks that have landed: each must still pass. */
+  readonly guards?: readonly { readonly task: string; readonly command: string }[];
+  /** Set when `commit` adds exactly one change to the tree that `baseline` describes. */
+  readonly single?: {
+    /** The commit that it stands on. */
+    readonly parent: string;
+    readonly claims: readonly string[];
+    /** `TakeResult.altersChecks`: the previous version of its tests and checks is run against the new code. */
+    readonly altersChecks: boolean;
+  };
+  /** True when installing changed dependencies may use the network. */
+  readonly installOnline?: boolean;
+  /** Checks that were unusable on the tree that `baseline` describes. */
+  readonly unusable?: readonly string[];
 }
 export interface CheckResult {
   readonly verdicts: readonly VerdictSummary[];
@@ -625,6 +736,19 @@ export interface CheckResult {
   readonly blob: BlobRef;
   /** The text an agent is given when it has to try again; at most 16 KiB. */
   readonly failure: string;
+  /** Reasons for review that the checks found. Claims by name are already applied; `allow:` is not. */
+  readonly review?: readonly ReviewReason[];
+  /** Set when the checks could not run because changed dependencies could not be installed offline: says why. */
+  readonly untested?: string;
+  /** Tests or task checks that fail without the change and pass with it, at most 10. Only with `single`. */
+  readonly verifiedBy?: readonly string[];
+  /** Tests (`check: test`) or checks that failed and then passed on the same tree, at most 20. */
+  readonly flaky?: readonly string[];
+  /**
+   * The baseline for later changes, once this tree has landed: verdicts of the run's checks alone, and those of the unusable checks
+   * that are still unusable. Missing when no status, test or finding differs from `baseline`.
+   */
+  readonly next?: { readonly blob: BlobRef; readonly unusable: readonly string[] };
 }
 
 /**
@@ -640,13 +764,32 @@ export interface LandPayload {
   readonly branch: string;
   readonly expected: string;
   readonly commit: string;
-  /** Every commit from `expected` to `commit`, oldest first, with its task. */
-  readonly chain: readonly { readonly task: string; readonly fence: number; readonly commit: string }[];
+  /**
+   * Every commit up to `commit`, oldest first, with its task. The first one stands on a commit with the tree of `expected`. Where a
+   * `message` is given, the commit that lands is a copy with that message, the same tree and dates, and the landed parent.
+   */
+  readonly chain: readonly {
+    readonly task: string;
+    readonly fence: number;
+    readonly commit: string;
+    readonly message?: string;
+  }[];
 }
 export type LandResult =
-  | { readonly ok: true; readonly commit: string; readonly already: boolean }
+  /** `commits`: what each entry of the chain landed as; missing = the chain's own commits. */
+  | { readonly ok: true; readonly commit: string; readonly already: boolean; readonly commits?: readonly string[] }
   /** `landed`: how many of the chain's first commits are on the branch already, by a try whose outcome got lost. */
-  | { readonly ok: false; readonly found: string | null; readonly landed: number };
+  | {
+      readonly ok: false;
+      readonly found: string | null;
+      readonly landed: number;
+      /** Ids of those commits on the branch. */
+      readonly commits?: readonly string[];
+      /** The tree of `found`. */
+      readonly tree?: string;
+      /** Tasks that had landed up to `expected` and that `found` no longer contains. */
+      readonly removed?: readonly string[];
+    };
 
 /** idempotent: removes the workspace of an attempt that is over. */
 export interface DiscardPayload {

@@ -47,6 +47,8 @@ const advice: Readonly<Record<work.Violation['rule'], string>> = {
   'unsafe-path':
     'Undo what makes these paths unsafe: links out of the tree, repositories inside it, names other systems cannot hold.',
   'repository-touched': 'Work in the given directory only; leave branches, settings, hooks and stash of the repository alone.',
+  secret: 'Remove the secret from the files, and read it from the environment instead.',
+  'rejected-in-review': 'Change your work as the review asks.',
   forbidden: 'Undo the edits of files that the named policy keeps from agents.',
 };
 

@@ -27,7 +27,7 @@ import { StagedAgents } from '../halt-watch.ts';
 import { openHome } from '../halts.ts';
 import { refuse } from '../problem.ts';
 import type { Outcome } from '../run.ts';
-import { seeing } from '../work-table.ts';
+import { seeing } from '../confinement.ts';
 import { type ProgramLimits, Spending } from './spending.ts';
 
 /** Jobs that ended well and tell how long one takes. */

@@ -14,6 +14,13 @@ export interface Sandbox {
   readonly readable?: readonly string[];
   /** The program's home: under `full` it may write there where the kernel has layers, and all of it is gone when the program ends. */
   readonly home?: string;
+  /** Existing directories that the program can write to under `full`, with every write discarded when it ends. */
+  readonly layers?: readonly string[];
+  /**
+   * Files and directories inside `writable` that keep their content under `full`, whatever the program does to them. One that does
+   * not exist is not left behind either.
+   */
+  readonly preserved?: readonly string[];
   readonly network: boolean;
 }
 

@@ -13,6 +13,7 @@ import type {
   ResumeLimits,
   RunRequest,
 } from '../../assembly/index.ts';
+import { REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
 import { allowancesOf } from './allowances.ts';
 import { type Parsed, usage } from './flags.ts';
 import type { AgentEntry, AGENTS, SkeinFile } from './skein-file.ts';
@@ -135,9 +136,9 @@ export function requestOf(
   const agents: AgentChoice[] = [];
   const price = tokenPrice(flags.text('model-price'));
   if (!price.ok) return price;
-  for (const spec of asked.filter((text) => text !== '')) {
+  const choiceOf = (spec: string): AgentChoice => {
     const entry = defined.get(spec);
-    agents.push({
+    return {
       name: unused(nameOf(spec), agents),
       spec: entry === undefined ? spec : programOf(entry),
       args: entry !== undefined && 'args' in entry ? (entry.args ?? []) : [],
@@ -146,8 +147,12 @@ export function requestOf(
       attemptPrice: typeof entry?.price === 'number' ? micros(entry.price) : null,
       model: modelOf(entry, env, price.value),
       scopes: entry?.scopes ?? [],
-    });
-  }
+    };
+  };
+  for (const spec of asked.filter((text) => text !== '')) agents.push(choiceOf(spec));
+  const reviewer = flags.text('reviewer');
+  const allow = allowOf(flags, file);
+  if (!allow.ok) return allow;
   const passEnv = [...flags.all('pass-env'), ...(env.SKEIN_PASS_ENV ?? '').split(',').filter((name) => name !== '')];
   const wrong = passEnv.find((name) => !/^[A-Za-z_][A-Za-z0-9_]*$/.test(name));
   if (wrong !== undefined)
@@ -175,6 +180,10 @@ export function requestOf(
       allowances: settings.allowances,
       machines: flags.all('on'),
       passEnv: [...new Set(passEnv)],
+      ...(allow.value.length === 0 ? {} : { allow: allow.value }),
+      ...(reviewer === null ? {} : { reviewer: choiceOf(reviewer) }),
+      ...accessOf(flags, file),
+      ...(file['commit-message'] === undefined ? {} : { commitMessage: file['commit-message'] }),
       sandbox: !flags.on('no-sandbox'),
       sandboxRequired: file.policies?.sandbox === 'full',
       goals: flags.all('goal'),
@@ -182,6 +191,20 @@ export function requestOf(
       packs,
     },
   };
+}
+
+function allowOf(flags: Parsed, file: SkeinFile): Outcome<readonly ReviewKind[]> {
+  const named = [...flags.all('allow').flatMap((list) => list.split(',').map((kind) => kind.trim())), ...(file.allow ?? [])];
+  const wrong = named.find((name) => !REVIEW_KINDS.some((kind) => kind === name));
+  if (wrong !== undefined) return usage(`--allow: "${wrong}" is not a kind of change`, `use one of ${REVIEW_KINDS.join(', ')}`);
+  return { ok: true, value: REVIEW_KINDS.filter((kind) => named.includes(kind)) };
+}
+
+function accessOf(flags: Parsed, { sandbox = {} }: SkeinFile): Pick<RunRequest, 'access'> {
+  const read = [...new Set([...flags.all('sandbox-read'), ...(sandbox.read ?? [])])];
+  const files = [...new Set([...flags.all('sandbox-file'), ...(sandbox.files ?? [])])];
+  const services = [...new Set([...flags.all('sandbox-service'), ...(sandbox.services ?? []).map(String)])];
+  return read.length + files.length + services.length === 0 ? {} : { access: { read, files, services } };
 }
 
 function checksOf(flags: readonly string[], file: SkeinFile): CheckChoice[] | null {
@@ -196,6 +219,7 @@ function checksOf(flags: readonly string[], file: SkeinFile): CheckChoice[] | nu
       directory: check.directory ?? '',
       kind: check.kind ?? null,
       timeoutMs: check.minutes === undefined ? null : Math.round(check.minutes * 60_000),
+      ...(check.junit === undefined ? {} : { junit: check.junit }),
       source: 'skein.yaml checks',
     };
   });
@@ -249,7 +273,11 @@ function unused(name: string, agents: readonly AgentChoice[]): string {
 function nameOf(spec: string): string {
   if (spec.startsWith('recorded:')) return 'recorded';
   if (spec.startsWith('model:')) return nameOf(`sh:${spec.slice('model:'.length)}`);
-  const program = spec.replace(/^sh:/, '').trim().split(/\s+/)[0] ?? 'agent';
+  const program =
+    spec
+      .replace(/^(?:sh|acp):/, '')
+      .trim()
+      .split(/\s+/)[0] ?? 'agent';
   return (
     program
       .split('/')

@@ -64,7 +64,7 @@ export const RUN: Flags = {
     short: 'a',
     multiple: true,
     value: 'SPEC',
-    help: 'claude, codex, gemini, aider, a name from skein.yaml, model:PROVIDER/NAME, recorded:DIR, or a command: "./fix.sh {task}"',
+    help: 'claude, codex, gemini, opencode, aider (each with its flags: "claude --model haiku"), acp:COMMAND, a name from skein.yaml, model:PROVIDER/NAME, recorded:DIR, or a command: "./fix.sh {task}"',
   },
   goal: {
     type: 'string',
@@ -82,6 +82,31 @@ export const RUN: Flags = {
     help: 'USD for a million tokens of model agents; without it their cost is unknown',
   },
   'pass-env': { type: 'string', multiple: true, value: 'NAME', help: 'give this variable back to agents and checks' },
+  allow: {
+    type: 'string',
+    multiple: true,
+    value: 'KIND',
+    help: 'land this kind of change without review: dependency, lock-file, ci, ... (see skein help review)',
+  },
+  reviewer: { type: 'string', value: 'SPEC', help: 'an agent that compares each diff with its task and can hold it for review' },
+  'sandbox-read': {
+    type: 'string',
+    multiple: true,
+    value: 'PATH',
+    help: 'let agents and checks read a path that the sandbox hides, such as ~/.aws',
+  },
+  'sandbox-file': {
+    type: 'string',
+    multiple: true,
+    value: 'GLOB',
+    help: 'copy git-ignored files, such as .env.test, into every checkout',
+  },
+  'sandbox-service': {
+    type: 'string',
+    multiple: true,
+    value: 'PORT',
+    help: 'let checks reach a local service: a TCP port or the path of a Unix socket',
+  },
   'no-sandbox': { type: 'boolean', help: 'run agents and checks as you' },
   ...FAIL_ON,
 };

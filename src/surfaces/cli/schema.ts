@@ -156,7 +156,7 @@ const LimitsInForce = Type.Object(
 const AgentInForce = Type.Object(
   {
     name: Text,
-    kind: Type.Enum(['shell', 'recorded', 'preset', 'model']),
+    kind: Type.Enum(['shell', 'recorded', 'preset', 'model', 'acp']),
     command: Text,
     /** Declared price of one attempt, counted where none is reported. */
     attemptPrice: Money,

@@ -6,6 +6,7 @@ import type { Static } from 'typebox';
 import { isMap as isMapNode, LineCounter, parseDocument } from 'yaml';
 import type { Outcome, Problem } from '../../assembly/index.ts';
 import { HALT_SCOPES } from '../../protocol/halt-order.ts';
+import { REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
 import { checking, Type } from '../../protocol/schema.ts';
 import { AgentAmounts, EachAmounts, RunAmounts } from './allowances.ts';
 import { hint } from './nearest.ts';
@@ -23,6 +24,8 @@ const CheckEntry = Type.Object(
     directory: Type.Optional(Type.String({ maxLength: 1024 })),
     kind: Type.Optional(Type.Union([Type.Literal('tests'), Type.Literal('findings'), Type.Literal('build')])),
     minutes: Type.Optional(Minutes),
+    /** Glob of the JUnit XML reports that the command writes. */
+    junit: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),
   },
   closed,
 );
@@ -65,6 +68,23 @@ export const SkeinFile = Type.Object(
   {
     checks: Type.Optional(Type.Array(Type.Union([Line, CheckEntry]), { maxItems: 256 })),
     setup: Type.Optional(Line),
+    /** Kinds of change that land without review. */
+    allow: Type.Optional(Type.Array(Type.Unsafe<ReviewKind>({ type: 'string', enum: [...REVIEW_KINDS] }), { maxItems: 32 })),
+    /** What sandboxed programs are granted in addition to the defaults. */
+    sandbox: Type.Optional(
+      Type.Object(
+        {
+          read: Type.Optional(Type.Array(Line, { maxItems: 128 })),
+          files: Type.Optional(Type.Array(Line, { maxItems: 128 })),
+          services: Type.Optional(
+            Type.Array(Type.Union([Line, Type.Integer({ minimum: 1, maximum: 65_535 })]), { maxItems: 128 }),
+          ),
+        },
+        closed,
+      ),
+    ),
+    /** Template for the messages of landed commits. */
+    'commit-message': Type.Optional(Line),
     agents: Type.Optional(
       Type.Unsafe<Record<string, AgentEntry>>({ type: 'object', patternProperties: { [AGENT_NAME]: AgentEntry }, ...closed }),
     ),

@@ -465,14 +465,18 @@ export const VERBS: Readonly<Record<string, Verb>> = {
     words: '[run] [task...]',
     wordsMax: 1000,
     does: 'check the work again on the branch you are on, then move that branch',
-    flags: {},
+    flags: { 'no-verify': { type: 'boolean', help: "skip the repository's commit hooks" } },
     load: () => import('./verbs/land.ts'),
   },
   pr: {
     words: '[run]',
     wordsMax: 1,
     does: 'open a pull request with gh, or print its title and body',
-    flags: { print: { type: 'boolean', help: 'only print them' } },
+    flags: {
+      print: { type: 'boolean', help: 'only print them' },
+      remote: { type: 'string', value: 'NAME', help: 'remote to push to (default: the one that the base branch pushes to)' },
+      base: { type: 'string', value: 'BRANCH', help: 'branch to merge into (default: the one that the run started from)' },
+    },
     load: () => import('./verbs/pr.ts'),
   },
   mcp: {

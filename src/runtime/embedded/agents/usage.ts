@@ -68,6 +68,8 @@ const FOLDS: Record<work.AgentSpec['usage'], (state: State) => (line: string) =>
   'gemini-json': gemini,
   'aider-text': aider,
   'skein-jsonl': ownLines,
+  'opencode-jsonl': ownLines,
+  'acp-jsonl': ownLines,
 };
 
 function claude(state: State): (line: string) => void {

@@ -25,6 +25,8 @@ export interface ChecksConfig {
         readonly directory?: string;
         /** ms */
         readonly timeout?: number;
+        /** Glob of the JUnit XML reports that it writes. */
+        readonly junit?: string;
       }
   )[];
   /** Shell line that prepares a fresh clone. */

@@ -1,0 +1,26 @@
+/** What an agent's process is given in a run: its environment, its meter and the watch on the user's repository. */
+import { childEnv, compareFingerprints, direct, fingerprint, freePort, sharedOf } from '../runtime/embedded/index.ts';
+import type { AgentNeeds } from '../runtime/embedded/agents/activity.ts';
+import { LoopDetector } from '../work/loop.ts';
+import type { WorkTableOptions } from './work-table-options.ts';
+
+const RUNTIME_REFS = ['refs/heads/skein/', 'refs/skein/'];
+
+export function agentNeeds({ places, passEnv, services, meter }: WorkTableOptions): AgentNeeds {
+  return {
+    environment: async (names, temp) => ({
+      ...childEnv({ from: process.env, temp, port: await freePort(), passEnv: [...passEnv, ...names] }),
+      ...(await services().variables()),
+    }),
+    shared: (run) => sharedOf(places, run),
+    ...(meter === undefined ? {} : { meter: (task, name, budget) => meter.begin(task, name, budget) }),
+    loop: () => {
+      const detector = new LoopDetector();
+      return { feed: (line) => detector.push(line) !== null };
+    },
+    watch: async (repository) => {
+      const before = await fingerprint({ exec: direct }, repository);
+      return async () => [...compareFingerprints(before, await fingerprint({ exec: direct }, repository), RUNTIME_REFS)];
+    },
+  };
+}

@@ -1,0 +1,18 @@
+/** The kinds of change that need a review. A module of its own, so that the command line can name them without loading contracts. */
+
+/** Why a change whose checks pass still needs a person's decision. `allow:` approves a kind in advance. */
+export const REVIEW_KINDS = [
+  'lock-file',
+  'dependency',
+  'ci',
+  'check-config',
+  'repository-config',
+  'suppression',
+  'skipped-test',
+  'removed-test',
+  'edited-test',
+  'unreadable',
+  'unusable-check',
+  'reviewer',
+] as const;
+export type ReviewKind = (typeof REVIEW_KINDS)[number];

@@ -1,0 +1,26 @@
+/** A bounded list of violations. */
+import type { work } from '../contracts/index.ts';
+
+/** More violations than this are counted, not listed: nobody reads the rest and records stay small. */
+const VIOLATIONS_MAX = 64;
+const DETAIL_MAX = 300;
+
+export class Violations {
+  readonly list: work.Violation[] = [];
+  #more = 0;
+
+  add(rule: work.Violation['rule'], detail: string): void {
+    if (this.list.length < VIOLATIONS_MAX) this.list.push({ rule, detail: clip(detail, DETAIL_MAX) });
+    else this.#more++;
+  }
+
+  done(): work.Violation[] {
+    const last = this.list.at(-1);
+    if (this.#more > 0 && last) this.list[this.list.length - 1] = { ...last, detail: `${last.detail} (and ${this.#more} more)` };
+    return this.list;
+  }
+}
+
+export function clip(text: string, max: number): string {
+  return text.length <= max ? text : `${text.slice(0, max - 3)}...`;
+}
