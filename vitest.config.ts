@@ -7,6 +7,7 @@ process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'node-compile-cache');
 
 const LONG = [
   'test/chaos/**/*.test.ts',
+  'test/real/**/*.test.ts', // whole runs and outside programs
   'test/pains/**/*.test.ts',
   'test/packed/**/*.test.ts',
   'apps/delegation/demonstration.test.ts', // a package with 184 tests, run for each change
