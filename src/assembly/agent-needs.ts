@@ -6,7 +6,7 @@ import type { WorkTableOptions } from './work-table-options.ts';
 
 const RUNTIME_REFS = ['refs/heads/skein/', 'refs/skein/'];
 
-export function agentNeeds({ places, passEnv, services, meter }: WorkTableOptions): AgentNeeds {
+export function agentNeeds({ places, passEnv, services, meter, onUsage }: WorkTableOptions): AgentNeeds {
   return {
     environment: async (names, temp) => ({
       ...childEnv({ from: process.env, temp, port: await freePort(), passEnv: [...passEnv, ...names] }),
@@ -14,6 +14,7 @@ export function agentNeeds({ places, passEnv, services, meter }: WorkTableOption
     }),
     shared: (run) => sharedOf(places, run),
     ...(meter === undefined ? {} : { meter: (task, name, budget) => meter.begin(task, name, budget) }),
+    ...(onUsage === undefined ? {} : { onUsage }),
     loop: () => {
       const detector = new LoopDetector();
       return { feed: (line) => detector.push(line) !== null };

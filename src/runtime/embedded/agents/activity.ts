@@ -17,6 +17,7 @@ import type { Metered } from './meter.ts';
 import { modelOf, programOf, readableOf } from './model/choice.ts';
 import type { ModelJob } from './model/main.ts';
 import { insertBeforeMessage, presetOf, type Preset } from './presets.ts';
+import { UsageReports } from './usage-reports.ts';
 import { journalReader, usageReader, type Usage } from './usage.ts';
 
 export interface LoopDetector {
@@ -34,6 +35,8 @@ export interface AgentNeeds {
   readonly prompt?: (task: work.TaskSpec, failure: string) => string;
   /** Watches what the attempt uses; without it nothing does. */
   readonly meter?: (task: string, agent: string, budget: number | null) => Metered;
+  /** Records what the attempt has used so far. */
+  readonly onUsage?: (payload: work.AgentPayload, usage: work.AgentUsage) => Promise<void>;
   /** Notes the user's refs, config, hooks and stash; the function it gives back names what changed since. */
   readonly watch: (repository: string) => Promise<() => Promise<string[]>>;
 }
@@ -77,7 +80,7 @@ async function labour(payload: work.AgentPayload, io: ActivityIo, needs: AgentNe
     failure,
     workspace: payload.workspace,
     session: payload.session ?? '',
-    prompt: (needs.prompt ?? promptText)(task, failure),
+    prompt: needs.prompt?.(task, failure) ?? promptText(task, failure, payload.continues === true),
     scratch,
     usd: payload.budget === null ? '' : (Math.floor(payload.budget / 1e4) / 100).toFixed(2),
   };
@@ -178,9 +181,12 @@ async function run(
   let watched = WATCHED_AT_ONCE;
   let since = performance.now();
   let beyond = Infinity; // tokens with which it passed a limit
+  const reports = new UsageReports(async (used) => needs.onUsage?.(payload, used));
   const meter = (): void => {
-    if (metered === undefined || payload.agent.usage === 'none') return;
+    if (payload.agent.usage === 'none') return;
     const used = usage();
+    reports.update(used);
+    if (metered === undefined) return;
     over ??= metered.at(used);
     if (over === null) return;
     // It has a moment for its last words; who goes on instead is ended at once.
@@ -235,13 +241,19 @@ async function run(
     signal: AbortSignal.any([io.signal, stop.signal]),
     onStdout: (chunk) => lines.push(chunk),
   });
-  const result = await running.finally(() => {
-    clearTimeout(stopping);
+  let isInterrupted = true;
+  let result: ExecResult;
+  try {
+    result = await running;
+    isInterrupted = io.signal.aborted || result.ended === 'cancelled';
+  } finally {
     ended.abort();
+    lines.end();
+    await following;
+    clearTimeout(stopping);
     metered?.end();
-  });
-  lines.end();
-  await following;
+    await reports.close(isInterrupted);
+  }
   if (result.ended === 'exit') over = null; // what it used counts, and what it finished is not thrown away
   const late = result.ended === 'timed-out' && timeoutMs < payload.agent.timeout ? metered?.time?.over : undefined;
   return { result, usage: usage(), looped, over: over ?? result.over ?? late ?? null };

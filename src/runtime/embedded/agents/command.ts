@@ -52,13 +52,17 @@ const RULE =
   'Work in the current directory and leave the change in the files. Do not commit, push or change git settings: the change is ' +
   'taken from the files and judged by the checks of this repository. Do not skip tests or silence findings; that is refused.';
 
+const CONTINUES =
+  'An earlier attempt at this task was interrupted. Its edits are in the files (see `git status`): continue from there.';
+
 /** From what all tasks share to what changes with each attempt. Begins with a word, never with a dash: a message may be a positional argument. */
-export function promptText(task: work.TaskSpec, failure: string): string {
+export function promptText(task: work.TaskSpec, failure: string, continues = false): string {
   const parts = [RULE, `Task ${task.id}: ${taskText(task)}`];
   if (task.claims.length > 0) parts.push(`Change only files that match one of these:\n${filesText(task)}`);
   if (task.checks.length > 0)
     parts.push(`These commands must pass afterwards:\n${clip(task.checks.join('\n'), CHECKS_BYTES_MAX)}`);
   if (failure !== '') parts.push(`Earlier attempts at this task were refused. What was wrong:\n\n${failure}`);
+  if (continues) parts.push(CONTINUES);
   return parts.join('\n\n');
 }
 
