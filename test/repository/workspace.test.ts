@@ -176,3 +176,25 @@ it('is gone after discard, even when the agent took away its own permissions', a
   expect(exists(join(path, '..'))).toBe(false);
   expect(await discard({ run: b.run, task: 't', fence: 1 }, b.io)).toBeNull();
 });
+
+it('has one path for all attempts of a task, which a late discard or take of an earlier attempt leaves alone', async () => {
+  const b = await bench(makeRepository());
+  const discard = (fence: number): Promise<null> => repository.discardActivity(b)({ run: b.run, task: 't', fence }, b.io);
+  const { path } = await b.workspace();
+  const [, second] = await Promise.all([discard(1), b.workspace('t', { fence: 2 }), discard(1)]);
+  expect(second.path).toBe(path);
+  await expect(b.take(path)).rejects.toThrow('there is no workspace');
+  write(path, { 'n.txt': 'n' });
+  expect((await b.take(path, 't', { fence: 2 })).files).toMatchObject([{ path: 'n.txt' }]);
+  await discard(2);
+  expect(exists(path)).toBe(false);
+});
+
+it('takes from and discards a workspace at the path of an earlier release', async () => {
+  const b = await bench(makeRepository());
+  const old = join(b.places.workspaces(b.run), 't-1', 'tree');
+  write(old, { ...FILES, 'n.txt': 'n' });
+  expect((await b.take(old)).files).toMatchObject([{ path: 'n.txt' }]);
+  await repository.discardActivity(b)({ run: b.run, task: 't', fence: 1 }, b.io);
+  expect(exists(old)).toBe(false);
+});

@@ -4,6 +4,7 @@
  */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { commitOf, writeCommit } from './commits.ts';
 import { gitOk, type GitIo, makeGitDirectory, repositoryAt } from './git.ts';
 
 export type CheckOut = (repository: string, tree: string, into: string, io: GitIo) => Promise<void>;
@@ -14,9 +15,9 @@ export const checkOutTree: CheckOut = async (top, tree, into, io) => {
   await mkdir(into, { recursive: true });
   await makeGitDirectory(gitDir, repository, { head: 'ref: refs/heads/checked', bare: false });
   const inTree = { cwd: into, gitDir, workTree: into };
-  const [commit] = await Promise.all([
-    gitOk(io, ['commit-tree', tree, '-m', 'the tree under check'], { ...inTree, author: 'checks', time: 0 }),
-    gitOk(io, ['read-tree', '-m', '-u', tree], { ...inTree, config: ['core.fsync=none'] }), // made again after a power cut
-  ]);
+  const parts = { tree, parent: null, message: 'the tree under check\n', author: 'checks', time: 0 };
+  // Neither has to outlive a power cut: both are made again.
+  const commit = await writeCommit(join(gitDir, 'objects'), commitOf(parts), false);
+  await gitOk(io, ['read-tree', '-m', '-u', tree], { ...inTree, config: ['core.fsync=none'] });
   await writeFile(join(gitDir, 'HEAD'), `${commit}\n`);
 };

@@ -24,9 +24,6 @@ export interface GitOptions {
   /** GIT_OBJECT_DIRECTORY: where new objects go. */
   readonly objects?: string;
   readonly stdin?: string;
-  /** Author and committer; seconds since the epoch. */
-  readonly author?: string;
-  readonly time?: number;
   /** Extra `-c` settings. */
   readonly config?: readonly string[];
   /** Read the user's global file too: their trust in directories, ignore rules and filters. Only for what the user calls. */
@@ -73,7 +70,7 @@ function environment(options: GitOptions): Record<string, string> {
     GIT_NO_REPLACE_OBJECTS: '1',
     GIT_NO_LAZY_FETCH: '1',
     GIT_LITERAL_PATHSPECS: '1',
-    GIT_AUTHOR_NAME: options.author ?? GIT_NAME,
+    GIT_AUTHOR_NAME: GIT_NAME,
     GIT_AUTHOR_EMAIL: GIT_EMAIL,
     GIT_COMMITTER_NAME: GIT_NAME,
     GIT_COMMITTER_EMAIL: GIT_EMAIL,
@@ -90,10 +87,6 @@ function environment(options: GitOptions): Record<string, string> {
   if (options.workTree !== undefined) env.GIT_WORK_TREE = options.workTree;
   if (options.index !== undefined) env.GIT_INDEX_FILE = options.index;
   if (options.objects !== undefined) env.GIT_OBJECT_DIRECTORY = options.objects;
-  if (options.time !== undefined) {
-    env.GIT_AUTHOR_DATE = `@${options.time} +0000`;
-    env.GIT_COMMITTER_DATE = `@${options.time} +0000`;
-  }
   return env;
 }
 
@@ -254,37 +247,4 @@ export async function runtimeDirectory(path: string, repository: Repository): Pr
   await makeGitDirectory(beside, repository, { head: 'ref: refs/heads/none', bare: true });
   await rename(beside, path).catch(async () => rm(beside, { recursive: true, force: true })); // another activity was first
   return path;
-}
-
-export interface Commit {
-  readonly tree: string;
-  readonly parents: readonly string[];
-  readonly time: number;
-  readonly author: string;
-  readonly message: string;
-}
-
-export async function readCommit(io: GitIo, sha: string, options: GitOptions): Promise<Commit> {
-  const text = await gitOk(io, ['cat-file', 'commit', sha], options);
-  const end = text.indexOf('\n\n');
-  const header = (end < 0 ? text : text.slice(0, end)).split('\n');
-  const field = (name: string): string => header.find((line) => line.startsWith(`${name} `))?.slice(name.length + 1) ?? '';
-  return {
-    tree: field('tree'),
-    parents: header.filter((line) => line.startsWith('parent ')).map((line) => line.slice(7)),
-    time: Number(/ (\d+) [+-]\d{4}$/.exec(field('committer'))?.[1] ?? 0),
-    author: /^(.*) <[^<]*$/.exec(field('author'))?.[1] ?? '',
-    message: end < 0 ? '' : text.slice(end + 2),
-  };
-}
-
-/** Values of one trailer in the last paragraph of a message, in order. */
-export function trailers(message: string, key: string): readonly string[] {
-  const last =
-    message
-      .trimEnd()
-      .split(/\n\s*\n/)
-      .at(-1) ?? '';
-  const prefix = `${key}: `;
-  return last.split('\n').flatMap((line) => (line.startsWith(prefix) ? [line.slice(prefix.length).trim()] : []));
 }

@@ -7,9 +7,10 @@
  */
 import type { work } from '../../../contracts/index.ts';
 import { ActivityError, type ActivityFunction } from '../activity.ts';
-import { git, type GitIo, type Repository, repositoryAt, trailers } from './git.ts';
+import { commitId, type CommitText, readCommit, trailers, writeCommit } from './commits.ts';
+import { type GitIo, gitOk, type Repository, repositoryAt } from './git.ts';
 import { baseRef, branchOf } from './names.ts';
-import { checkedOutIn, isAncestor, moveRef, readRef } from './refs.ts';
+import { checkedOutIn, moveRef, readRef } from './refs.ts';
 
 export type LandStep = 'verified' | 'ref moved' | 'done';
 export const LAND_STEPS: readonly LandStep[] = ['verified', 'ref moved', 'done'];
@@ -32,64 +33,94 @@ export interface Landing {
 export function landActivity(options: LandOptions = {}): ActivityFunction<work.LandPayload, work.LandResult> {
   return async (payload, io) => {
     const repository = await repositoryAt(io, payload.repository);
-    const { branch, commit, expected, chain } = payload;
-    const of = { cwd: repository.commonDir, gitDir: repository.commonDir };
+    const { branch, expected, chain } = payload;
+    const copies = await copiesOf(io, repository, payload);
     // Only looked at: the branch is moved by compare-and-swap, whatever changes between here and there.
-    const [listed, elsewhere, found] = await Promise.all([
-      git(io, ['rev-list', '--parents', `--max-count=${chain.length + 1}`, commit, `^${expected}`, '--'], of),
-      checkedOutIn(io, repository, branch),
-      readRef(io, repository, branch),
-    ]);
-    const line = chain.map((one, i) => `${one.commit} ${i === 0 ? expected : chain[i - 1]!.commit}`);
-    if (listed.code !== 0 || listed.out.trim() !== line.toReversed().join('\n')) {
-      const detail = `${commit} does not stand on ${expected} by its own batch alone: it was not checked as the next commit of ${branch}`;
-      throw new ActivityError(detail, { retryable: false });
-    }
-    const landed = await alreadyLanded(io, repository, payload, found);
-    if (landed !== null) return { ok: true, commit: landed, already: true };
-    if (found !== expected) return { ok: false, found, landed: await landedOf(io, repository, payload, found) };
-    if (elsewhere[0] !== undefined) {
+    const found = await readRef(io, repository, branch);
+    if (found !== expected) return foundMoved(io, repository, payload, copies, found);
+    const [elsewhere] = await checkedOutIn(io, repository, branch);
+    if (elsewhere !== undefined) {
       const name = branch.replace('refs/heads/', '');
       throw new ActivityError(
-        `target checked out elsewhere: ${name} is checked out in ${elsewhere[0]}; switch that to another branch`,
+        `target checked out elsewhere: ${name} is checked out in ${elsewhere}; switch that to another branch`,
         { retryable: true },
       );
     }
+    const commits = copies.map(({ id }) => id);
+    const commit = commits.at(-1)!;
+    await Promise.all(
+      copies.flatMap(({ id, text }, i) => (id === chain[i]!.commit ? [] : [writeCommit(repository.objects, text)])),
+    );
     await options.checkpoint?.('verified');
     const why = `land ${chain.map((one) => `${one.task} ${one.fence}`).join(', ')}`.slice(0, REASON_MAX);
-    const moved = await moveRef(io, repository, branch, commit, expected, why);
-    if (!moved) {
-      const now = await readRef(io, repository, branch);
-      const since = await alreadyLanded(io, repository, payload, now);
-      if (since !== null) return { ok: true, commit: since, already: true };
-      return { ok: false, found: now, landed: await landedOf(io, repository, payload, now) };
-    }
+    if (!(await moveRef(io, repository, branch, commit, expected, why)))
+      return foundMoved(io, repository, payload, copies, await readRef(io, repository, branch));
     await options.checkpoint?.('ref moved');
     await options.checkpoint?.('done');
-    return { ok: true, commit, already: false };
+    return { ok: true, commit, already: false, commits };
   };
 }
 
-/** How much of the batch the branch holds: what was last in an earlier batch may have landed without anybody being told. */
-async function landedOf(io: GitIo, repository: Repository, { chain }: work.LandPayload, found: string | null): Promise<number> {
-  if (found === null) return 0;
-  for (let count = chain.length; count > 0; count--)
-    if (await isAncestor(io, repository, chain[count - 1]!.commit, found)) return count;
-  return 0;
+interface Copy {
+  readonly id: string;
+  readonly text: CommitText;
 }
 
-/** The commit through which these attempts are on the branch already: their own, or the last of those with their trailers. */
-async function alreadyLanded(
+/** The commits that land: the checked trees with their final messages. Throws unless the chain is all that `commit` adds. */
+async function copiesOf(io: GitIo, repository: Repository, payload: work.LandPayload): Promise<readonly Copy[]> {
+  const { branch, commit, expected, chain } = payload;
+  const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
+  const drafts = await Promise.all(chain.map((one) => readCommit(io, one.commit, inside)));
+  const below = drafts[0]?.parents[0];
+  const treeOf = async (sha: string): Promise<string> => (await readCommit(io, sha, inside)).tree;
+  const stands =
+    below !== undefined &&
+    chain.at(-1)!.commit === commit &&
+    drafts.every((draft, i) => draft.parents.join() === (i === 0 ? below : chain[i - 1]!.commit)) &&
+    (below === expected || (await treeOf(below)) === (await treeOf(expected)));
+  if (!stands) {
+    const detail = `${commit} does not stand on ${expected} by its own batch alone: it was not checked as the next commit of ${branch}`;
+    throw new ActivityError(detail, { retryable: false });
+  }
+  let parent = expected;
+  return drafts.map((draft, i) => {
+    const text = { ...draft, parents: [parent], message: chain[i]!.message ?? draft.message };
+    const isSame = draft.parents[0] === parent && text.message === draft.message;
+    parent = isSame ? chain[i]!.commit : commitId(text);
+    return { id: parent, text };
+  });
+}
+
+/**
+ * The branch is not at `expected`. An earlier try whose outcome got lost may have landed the chain or its first commits, with other
+ * messages, so they are recognised by their trailers as well as by id.
+ */
+async function foundMoved(
   io: GitIo,
   repository: Repository,
   payload: work.LandPayload,
+  copies: readonly Copy[],
   found: string | null,
-): Promise<string | null> {
-  if (found === null || found === payload.expected) return null;
-  if (found === payload.commit || (await isAncestor(io, repository, payload.commit, found))) return payload.commit;
-  const landings = await landingsBetween(io, repository, payload.expected, found);
-  const made = payload.chain.map(({ task, fence }) => landings.find((one) => one.task === task && one.fence === fence));
-  return made.every((one) => one !== undefined) ? (made.at(-1)?.commit ?? null) : null;
+): Promise<work.LandResult> {
+  const gained = found === null ? [] : await logOf(io, repository, [found, `^${payload.expected}`]);
+  const holders = new Map(gained.flatMap(({ commit, message }) => keysIn(message).map((key) => [key, commit] as const)));
+  const ids = new Set(gained.map(({ commit }) => commit));
+  const commits: string[] = [];
+  for (const { id, text } of copies) {
+    const there = ids.has(id) ? id : holders.get(keysIn(text.message).at(-1) ?? '');
+    if (there === undefined) break;
+    commits.push(there);
+  }
+  if (commits.length === copies.length) return { ok: true, commit: commits.at(-1)!, already: true, commits };
+  const base = await readRef(io, repository, baseRef(payload.run));
+  const lost = await logOf(io, repository, [
+    payload.expected,
+    ...[found, base].flatMap((sha) => (sha === null ? [] : [`^${sha}`])),
+  ]);
+  const removed = lost.flatMap(landingOf).flatMap((one) => (holders.has(keyOf(one)) ? [] : [one.task]));
+  const result = { ok: false, found, landed: commits.length, commits, removed } as const;
+  if (found === null) return result;
+  return { ...result, tree: (await readCommit(io, found, { cwd: repository.commonDir, gitDir: repository.commonDir })).tree };
 }
 
 /** What a run's branch says has landed, oldest first: commits with `Skein-Task: <id> <fence>` since the run's base. */
@@ -108,20 +139,40 @@ export async function landingsBetween(
   base: string | null,
   tip: string,
 ): Promise<readonly Landing[]> {
-  const range = base === null ? [tip] : [tip, `^${base}`];
-  const options = { cwd: repository.commonDir, gitDir: repository.commonDir };
-  const format = ['--format=%H%n%B%x00', '--first-parent', `--max-count=${LANDINGS_MAX}`, '--no-show-signature'];
-  const log = await git(io, ['log', ...format, ...range, '--'], options);
-  if (log.code !== 0) return [];
-  return log.out
+  return (await logOf(io, repository, ['--first-parent', tip, ...(base === null ? [] : [`^${base}`])])).flatMap(landingOf);
+}
+
+/** Names a landing in every commit that was made from it, whatever its id. */
+export const keyOf = (one: Landing): string => `${one.run} ${one.task} ${one.fence}`;
+
+/** The keys of all landings that a message names: several after a squash, which indents the messages that it joins by four. */
+export function keysIn(message: string): readonly string[] {
+  let run = '';
+  const keys: string[] = [];
+  for (const [, name, value] of message.matchAll(/^(?: {4})?Skein-(Run|Task): (.*)$/gm)) {
+    if (name === 'Run') run = value!.trim();
+    else keys.push(`${run} ${value!.trim()}`);
+  }
+  return keys;
+}
+
+export interface Logged {
+  readonly commit: string;
+  readonly message: string;
+}
+
+/** The commits of a range, oldest first. */
+export async function logOf(io: GitIo, repository: Repository, range: readonly string[]): Promise<readonly Logged[]> {
+  const format = ['-z', '--format=%H%n%B', '--encoding=UTF-8', `--max-count=${LANDINGS_MAX}`, '--no-show-signature'];
+  const log = await gitOk(io, ['log', ...format, ...range, '--'], { cwd: repository.commonDir, gitDir: repository.commonDir });
+  return log
     .split('\0')
-    .flatMap((entry) => {
-      const text = entry.trimStart();
-      const end = text.indexOf('\n');
-      const message = text.slice(end + 1);
-      const [, task, fence] = /^(.+) (\d+)$/.exec(trailers(message, 'Skein-Task').at(-1) ?? '') ?? [];
-      const run = trailers(message, 'Skein-Run').at(-1) ?? '';
-      return task === undefined ? [] : [{ task, fence: Number(fence), commit: text.slice(0, end), run }];
-    })
+    .filter((entry) => entry !== '')
+    .map((entry) => ({ commit: entry.slice(0, entry.indexOf('\n')), message: entry.slice(entry.indexOf('\n') + 1) }))
     .toReversed();
+}
+
+function landingOf({ commit, message }: Logged): readonly Landing[] {
+  const [, task, fence] = /^(.+) (\d+)$/.exec(trailers(message, 'Skein-Task').at(-1) ?? '') ?? [];
+  return task === undefined ? [] : [{ task, fence: Number(fence), commit, run: trailers(message, 'Skein-Run').at(-1) ?? '' }];
 }

@@ -14,7 +14,15 @@ export function taskSlug(task: string): string {
   return `${word === '' ? 'task' : word}-${createHash('sha256').update(task).digest('hex').slice(0, 8)}`;
 }
 
-/** Everything of one attempt: `tree/` (what the agent gets), `tmp/` (its TMPDIR), and what the runtime keeps beside them. */
+/**
+ * Everything of a task's current attempt: `tree/` (what the agent gets), `tmp/`, and what the runtime keeps beside them. The path is
+ * the same for every attempt, because agents find their sessions by working directory.
+ */
+export function taskDirectory(places: Places, run: string, task: string): string {
+  return join(places.workspaces(run), 'tasks', taskSlug(task));
+}
+
+/** Where earlier releases kept each attempt. Their stopped runs still name these paths. */
 export function attemptDirectory(places: Places, run: string, task: string, fence: number): string {
   return join(places.workspaces(run), `${taskSlug(task)}-${fence}`);
 }

@@ -3,8 +3,9 @@
  * runs the checks on exactly the tree that would become theirs. The plan writes commits but moves nothing; applying it moves
  * the branch and its working tree together, forward only, and never over work that is not committed.
  */
-import { git, type GitIo, readCommit, repositoryAt } from './git.ts';
-import { mergeTrees, writeCommit } from './compose.ts';
+import { readCommit, writeCommit } from './commits.ts';
+import { git, type GitIo, repositoryAt } from './git.ts';
+import { mergeTrees } from './compose.ts';
 import { type Landing, landingsBetween, recoverLandings } from './landing.ts';
 import { baseRef, branchOf } from './names.ts';
 import { readRef } from './refs.ts';
@@ -87,7 +88,7 @@ export async function planLand(io: GitIo, top: string, run: string, tasks?: read
   const base = await readRef(io, repository, baseRef(run));
   const held = base === null ? [] : await landingsBetween(io, repository, base, head);
   const here = new Set(held.map(keyOf));
-  const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
+  const inside = { cwd: repository.commonDir, gitDir: repository.commonDir, objects: repository.objects };
   let onto = head;
   const commits: { task: string; was: string; commit: string }[] = [];
   for (const one of landings) {
@@ -105,13 +106,7 @@ export async function planLand(io: GitIo, top: string, run: string, tasks?: read
           paths,
         );
       }
-      commit = await writeCommit(io, inside, {
-        tree: merged.tree,
-        parent: onto,
-        message: was.message,
-        author: was.author,
-        time: was.time,
-      });
+      commit = await writeCommit(repository.objects, { ...was, tree: merged.tree, parents: [onto] });
     }
     commits.push({ task: one.task, was: one.commit, commit });
     onto = commit;

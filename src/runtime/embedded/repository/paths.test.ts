@@ -5,7 +5,7 @@ import { taskSlug } from './names.ts';
 import { linkProblem, Names, pathProblem } from './paths.ts';
 import { rooted } from './base.ts';
 import { fileChanges } from './take.ts';
-import { trailers } from './git.ts';
+import { trailers } from './commits.ts';
 
 describe('pathProblem', () => {
   it.each(['a', 'src/ä b.ts', '.github/ci.yml', '.gitignore', 'git~x', 'console.ts', 'a/.gitkeep', '[id]/page.tsx'])(

@@ -1,4 +1,5 @@
 /** Reading and moving the runtime's own refs in the user's repository. It never moves a ref that is not the runtime's. */
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -12,9 +13,22 @@ import { DURABLE, failure, git, type GitIo, type GitOptions, type Repository } f
 const LOCK_AGE_MS_MAX = 10_000;
 const LOCK_WAIT_MS = 100;
 
+const OWN = /^refs\/(heads\/skein|skein)\//;
+
+function textOf(path: string): string {
+  try {
+    return readFileSync(path, 'utf8').trim();
+  } catch {
+    return '';
+  }
+}
+
 const inside = (repository: Repository): GitOptions => ({ cwd: repository.commonDir, gitDir: repository.commonDir });
 
 export async function readRef(io: GitIo, repository: Repository, ref: string): Promise<string | null> {
+  // A loose ref takes precedence over a packed one, and the runtime's own refs are loose until the user packs them.
+  const loose = OWN.test(ref) ? textOf(join(repository.commonDir, ref)) : '';
+  if (/^[0-9a-f]{40,64}$/.test(loose)) return loose;
   const done = await git(io, ['rev-parse', '--verify', '--quiet', `${ref}^{commit}`], inside(repository));
   return done.code === 0 ? done.out.trim() : null;
 }
@@ -28,7 +42,7 @@ export async function moveRef(
   expected: string | null | undefined,
   reason: string,
 ): Promise<boolean> {
-  assert(/^refs\/(heads\/skein|skein)\//.test(ref), `the runtime moves only its own refs, not ${ref}`);
+  assert(OWN.test(ref), `the runtime moves only its own refs, not ${ref}`);
   const old = expected === undefined ? [] : [expected ?? '0'.repeat(to.length)];
   const args = ['update-ref', '--create-reflog', '-m', `skein: ${reason}`, ref, to, ...old];
   const options = { ...inside(repository), config: DURABLE };
@@ -51,14 +65,15 @@ export async function moveRef(
 
 /** Working trees that have this branch checked out. */
 export async function checkedOutIn(io: GitIo, repository: Repository, ref: string): Promise<readonly string[]> {
+  const linked = join(repository.commonDir, 'worktrees');
+  const folders = [repository.commonDir, ...(existsSync(linked) ? readdirSync(linked).map((name) => join(linked, name)) : [])];
+  // Git is asked only when a HEAD file names the branch or does not tell, as with reftable.
+  const isOther = (head: string): boolean => head !== '' && head !== `ref: ${ref}` && !head.endsWith('/.invalid');
+  if (folders.every((folder) => isOther(textOf(join(folder, 'HEAD'))))) return [];
   const done = await git(io, ['worktree', 'list', '--porcelain', '-z'], inside(repository));
   return done.out
     .split('\0\0')
     .map((entry) => entry.split('\0'))
     .filter((lines) => lines.includes(`branch ${ref}`))
     .map((lines) => lines.find((line) => line.startsWith('worktree '))?.slice(9) ?? '?');
-}
-
-export async function isAncestor(io: GitIo, repository: Repository, ancestor: string, of: string): Promise<boolean> {
-  return (await git(io, ['merge-base', '--is-ancestor', ancestor, of], inside(repository))).code === 0;
 }

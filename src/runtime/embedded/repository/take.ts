@@ -4,17 +4,19 @@
  * hooks, fsmonitor, textconv, excludes) runs or counts, and ignore rules are those of the base. It never says whether a change
  * is good: it names what cannot be taken as it is (size, paths that other systems cannot hold, links that lead out).
  */
+import { existsSync } from 'node:fs';
 import { access, constants, lstat, readFile, readlink, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import type { ActivityFunction } from '../activity.ts';
 import type { Places } from '../places.ts';
 import { type Entry, ignoreRules, nul, readBase } from './base.ts';
-import { writeCommit } from './compose.ts';
-import { DURABLE, failure, git, gitOk, readCommit, repositoryAt, runtimeDirectory } from './git.ts';
-import { attemptDirectory, changeRef, runtimeGitOf } from './names.ts';
+import { commitOf, readCommit, writeCommit } from './commits.ts';
+import { DURABLE, failure, git, gitOk, repositoryAt, runtimeDirectory } from './git.ts';
+import { changeRef, runtimeGitOf } from './names.ts';
 import { linkProblem, Names, pathProblem } from './paths.ts';
 import { moveRef } from './refs.ts';
+import { ownerOf } from './workspace.ts';
 
 /** Of a change that a person could still review. What is over is left out of the commit and named. */
 const PATCH_BYTES_MAX = 4 * 1024 * 1024;
@@ -135,9 +137,9 @@ export function fileChanges(output: string): readonly work.FileChange[] {
 
 export function takeActivity(options: { readonly places: Places }): ActivityFunction<work.TakePayload, work.TakeResult | null> {
   return async (payload, io) => {
-    const attempt = attemptDirectory(options.places, payload.run, payload.task, payload.fence);
     // An agent has `tree` and `tmp` in it; the directory itself is the runtime's.
-    if ((await lstat(attempt).catch(() => null)) === null) return null;
+    const attempt = dirname(payload.workspace);
+    if (!existsSync(attempt) || ownerOf(attempt) > payload.fence) return null;
     const repository = await repositoryAt(io, payload.repository);
     const runtime = await runtimeDirectory(runtimeGitOf(options.places, payload.run), repository);
     const tree = payload.workspace;
@@ -178,13 +180,16 @@ export function takeActivity(options: { readonly places: Places }): ActivityFunc
     const [listed, diff, commit] = await Promise.all([
       gitOk(io, ['diff-tree', '-z', '--raw', '--numstat', ...compared], through),
       git(io, ['diff-tree', '-p', '--binary', '--full-index', ...compared], { ...through, outputBytesMax: PATCH_BYTES_MAX }),
-      writeCommit(io, through, {
-        tree: taken,
-        parent: payload.base,
-        message: `Change of ${payload.task}, attempt ${payload.fence} of run ${payload.run}\n`,
-        author: 'agent',
-        time: base.time,
-      }),
+      writeCommit(
+        repository.objects,
+        commitOf({
+          tree: taken,
+          parent: payload.base,
+          message: `Change of ${payload.task}, attempt ${payload.fence} of run ${payload.run}\n`,
+          author: 'agent',
+          time: base.time,
+        }),
+      ),
     ]);
     const files = fileChanges(listed);
     if (diff.outputLimit) violations.push({ rule: 'too-large', detail: `the patch is over ${PATCH_BYTES_MAX} bytes` });

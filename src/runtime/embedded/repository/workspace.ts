@@ -3,6 +3,7 @@
  * branch, remote, hook, stash or configuration, and what is done to any of these in it reaches nobody. The user's objects are
  * read through alternates and never written. It never decides what a task may change; `take.ts` looks at what was done.
  */
+import { readFileSync } from 'node:fs';
 import { lstat, mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
@@ -10,14 +11,17 @@ import { ActivityError, type ActivityFunction, type ActivityIo } from '../activi
 import type { Places } from '../places.ts';
 import { mergeTrees } from './compose.ts';
 import { ignoreRules, readBase, untracked } from './base.ts';
-import { git, gitOk, makeGitDirectory, readCommit, repositoryAt, runtimeDirectory } from './git.ts';
-import { attemptDirectory, runtimeGitOf } from './names.ts';
+import { readCommit } from './commits.ts';
+import { git, gitOk, makeGitDirectory, repositoryAt, runtimeDirectory } from './git.ts';
+import { attemptDirectory, runtimeGitOf, taskDirectory } from './names.ts';
 
 export interface WorkspaceOptions {
   readonly places: Places;
   /** Puts dependencies into a fresh tree. What it leaves there is not taken as the agent's change. */
   readonly prepare?: (payload: work.WorkspacePayload, tree: string, io: ActivityIo) => Promise<void>;
 }
+
+const OWNER = 'fence';
 
 /** What the clone's own git says and does: agents' commits work without `user.name`, sign nothing and start nothing. */
 const CLONE_CONFIG: readonly string[] = [
@@ -37,14 +41,19 @@ const CLONE_CONFIG: readonly string[] = [
 ];
 
 export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<work.WorkspacePayload, work.WorkspaceResult> {
-  return async (payload, io) => {
+  return (payload, io) => {
+    const attempt = taskDirectory(options.places, payload.run, payload.task);
+    return inTurn(attempt, () => make(attempt, payload, io));
+  };
+
+  async function make(attempt: string, payload: work.WorkspacePayload, io: ActivityIo): Promise<work.WorkspaceResult> {
     const started = performance.now();
     const repository = await repositoryAt(io, payload.repository);
-    const attempt = attemptDirectory(options.places, payload.run, payload.task, payload.fence);
     const tree = join(attempt, 'tree');
     // A crash left half of it: the same payload gives the same clean workspace, so nothing of the first try is kept.
     await removeTree(io, attempt);
     await mkdir(join(attempt, 'tmp'), { recursive: true });
+    await writeFile(join(attempt, OWNER), String(payload.fence));
     await makeGitDirectory(join(tree, '.git'), repository, { head: payload.base, bare: false, config: CLONE_CONFIG });
     // Nothing here has to outlive a power cut: it is made again.
     const inTree = { cwd: tree, gitDir: join(tree, '.git'), workTree: tree, config: ['core.fsync=none'] };
@@ -71,7 +80,7 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
       await writeFile(join(attempt, 'prepared'), prepared.join('\0'));
     }
     return { path: tree, applied: earlier !== null, ms: Math.round(performance.now() - started) };
-  };
+  }
 
   /** The tree of `base` with the change of `from` put on top, or null when the two do not fit. */
   async function earlierChange(
@@ -93,9 +102,35 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
 
 export function discardActivity(options: { readonly places: Places }): ActivityFunction<work.DiscardPayload, null> {
   return async (payload, io) => {
+    const attempt = taskDirectory(options.places, payload.run, payload.task);
+    await inTurn(attempt, async () => {
+      if (ownerOf(attempt) <= payload.fence) await removeTree(io, attempt);
+    });
     await removeTree(io, attemptDirectory(options.places, payload.run, payload.task, payload.fence));
     return null;
   };
+}
+
+/** The fence of the attempt that the directory was made for; 0 when it does not say. */
+export function ownerOf(attempt: string): number {
+  try {
+    return Number(readFileSync(join(attempt, OWNER), 'utf8')) || 0;
+  } catch {
+    return 0;
+  }
+}
+
+const turns = new Map<string, Promise<unknown>>();
+
+/** Orders making and removing one directory: the discard of an attempt runs beside the start of the next. */
+async function inTurn<T>(directory: string, step: () => Promise<T>): Promise<T> {
+  const turn = (turns.get(directory) ?? Promise.resolve()).then(step, step);
+  turns.set(directory, turn);
+  try {
+    return await turn;
+  } finally {
+    if (turns.get(directory) === turn) turns.delete(directory);
+  }
 }
 
 /** Removes a directory that an agent had in its hands: it may have taken away its own write permission. */

@@ -1,0 +1,136 @@
+/**
+ * Reading and writing commits. A commit never changes, so recent ones are kept in memory, and a new one is written as a loose
+ * object (gitformat-loose) without starting git: a task reads and writes about ten of them.
+ */
+import { createHash, randomUUID } from 'node:crypto';
+import { closeSync, fsync, mkdirSync, openSync, renameSync, rmSync, statSync, writeFileSync, chmodSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { deflateSync } from 'node:zlib';
+import { failure, git, GIT_EMAIL, GIT_NAME, type GitIo, type GitOptions } from './git.ts';
+
+export interface Commit {
+  readonly tree: string;
+  readonly parents: readonly string[];
+  /** The committer's date, in seconds since the epoch. */
+  readonly time: number;
+  /** The author's name. */
+  readonly author: string;
+  /** The whole `author` and `committer` header values: name, address, date and zone. */
+  readonly authorLine: string;
+  readonly committerLine: string;
+  readonly message: string;
+}
+
+export type CommitText = Pick<Commit, 'tree' | 'parents' | 'authorLine' | 'committerLine' | 'message'>;
+
+export interface CommitParts {
+  readonly tree: string;
+  readonly parent: string | null;
+  readonly message: string;
+  readonly author: string;
+  readonly time: number;
+}
+
+const KNOWN_MAX = 512; // several times the commits that a full landing queue refers to
+const known = new Map<string, Commit>();
+const FULL_ID = /^[0-9a-f]{40}([0-9a-f]{24})?$/;
+const flush = promisify(fsync);
+
+export async function readCommit(io: GitIo, sha: string, options: GitOptions): Promise<Commit> {
+  const before = known.get(sha);
+  if (before !== undefined) return remember(sha, before);
+  const args = ['cat-file', 'commit', sha];
+  const done = await git(io, args, options);
+  if (done.code !== 0) throw failure(args, options, done);
+  const commit = parse(done.out);
+  return FULL_ID.test(sha) ? remember(sha, commit) : commit;
+}
+
+/** The commit, if it was read or written recently. */
+export const knownCommit = (sha: string): Commit | undefined => known.get(sha);
+
+/** A commit whose author is the agent and whose committer is Skein. The same parts give the same commit. */
+export function commitOf(parts: CommitParts): CommitText {
+  const author = parts.author.replaceAll(/[<>\p{Cc}]/gu, '').trim() || 'agent';
+  return {
+    tree: parts.tree,
+    parents: parts.parent === null ? [] : [parts.parent],
+    authorLine: `${author} <${GIT_EMAIL}> ${parts.time} +0000`,
+    committerLine: `${GIT_NAME} <${GIT_EMAIL}> ${parts.time} +0000`,
+    message: parts.message,
+  };
+}
+
+/** The id that the commit has, whether or not it was written. */
+export function commitId(commit: CommitText): string {
+  return encode(commit).sha;
+}
+
+/** Writes the commit into an object directory. With `durable` it is on disk when the promise resolves. */
+export async function writeCommit(objects: string, commit: CommitText, durable = true): Promise<string> {
+  const { sha, text, object } = encode(commit);
+  const directory = join(objects, sha.slice(0, 2));
+  // In a repository that several users share, new folders and objects get the permissions of the object directory.
+  const { mode } = statSync(objects);
+  if (mkdirSync(directory, { recursive: true }) !== undefined) chmodSync(directory, mode & 0o7777);
+  const temporary = join(directory, `tmp_obj_${randomUUID()}`); // git's own prefix: `git prune` removes what a crash leaves
+  const file = openSync(temporary, 'wx', mode & 0o444);
+  try {
+    writeFileSync(file, deflateSync(object, { level: 1 }));
+    if (durable) await flush(file);
+    renameSync(temporary, join(directory, sha.slice(2)));
+  } catch (error) {
+    rmSync(temporary, { force: true });
+    throw error;
+  } finally {
+    closeSync(file);
+  }
+  remember(sha, parse(text));
+  return sha;
+}
+
+/** Values of one of Skein's trailers, in order. They are found above a paragraph that a `commit-msg` hook appended, too. */
+export function trailers(message: string, key: string): readonly string[] {
+  const prefix = `${key}: `;
+  const lines = message
+    .split(/\n\s*\n/)
+    .map((paragraph) => paragraph.split('\n').filter((line) => line.startsWith(prefix)))
+    .findLast((found) => found.length > 0);
+  return (lines ?? []).map((line) => line.slice(prefix.length).trim());
+}
+
+function encode(commit: CommitText): { readonly sha: string; readonly text: string; readonly object: Buffer } {
+  const header = [
+    `tree ${commit.tree}`,
+    ...commit.parents.map((parent) => `parent ${parent}`),
+    `author ${commit.authorLine}`,
+    `committer ${commit.committerLine}`,
+  ];
+  const text = `${header.join('\n')}\n\n${commit.message.replaceAll('\0', '')}`;
+  const object = Buffer.from(`commit ${Buffer.byteLength(text)}\0${text}`);
+  const hash = createHash(commit.tree.length === 64 ? 'sha256' : 'sha1');
+  return { sha: hash.update(object).digest('hex'), text, object };
+}
+
+function parse(text: string): Commit {
+  const end = text.indexOf('\n\n');
+  const header = (end < 0 ? text : text.slice(0, end)).split('\n');
+  const field = (name: string): string => header.find((line) => line.startsWith(`${name} `))?.slice(name.length + 1) ?? '';
+  return {
+    tree: field('tree'),
+    parents: header.filter((line) => line.startsWith('parent ')).map((line) => line.slice(7)),
+    time: Number(/ (\d+) [+-]\d{4}$/.exec(field('committer'))?.[1] ?? 0),
+    author: /^(.*) <[^<]*$/.exec(field('author'))?.[1] ?? '',
+    authorLine: field('author'),
+    committerLine: field('committer'),
+    message: end < 0 ? '' : text.slice(end + 2),
+  };
+}
+
+function remember(sha: string, commit: Commit): Commit {
+  known.delete(sha);
+  known.set(sha, commit);
+  if (known.size > KNOWN_MAX) known.delete(known.keys().next().value!);
+  return commit;
+}
