@@ -1,0 +1,48 @@
+/** Reads transcript files, also while they are written. A missing file has no events, and a line that a crash tore is skipped. */
+import { closeSync, openSync, readSync, statSync } from 'node:fs';
+import type { TranscriptEvent } from './events.ts';
+import { parseObject } from './formats.ts';
+
+const RECENT_BYTES = 512 * 1024; // more than the longest event
+const TIME_MAX = 8.64e15; // of a Date
+
+export class TranscriptReader {
+  readonly #path: string;
+  #offset: number;
+
+  constructor(path: string, offset = 0) {
+    this.#path = path;
+    this.#offset = offset;
+  }
+
+  /** Returns the events that were completed since the last call. Throws when the file exists and cannot be read. */
+  read(): TranscriptEvent[] {
+    const length = sizeOf(this.#path) - this.#offset;
+    if (length <= 0) return [];
+    const buffer = Buffer.allocUnsafe(length);
+    const file = openSync(this.#path, 'r');
+    let count: number;
+    try {
+      count = readSync(file, buffer, 0, length, this.#offset);
+    } finally {
+      closeSync(file);
+    }
+    const end = buffer.subarray(0, count).lastIndexOf('\n') + 1;
+    this.#offset += end;
+    return buffer.toString('utf8', 0, end).split('\n').map(parseObject).filter(isEvent);
+  }
+}
+
+/** A reader that skips all but the last 512 KiB of what the file holds now. */
+export function recentReader(path: string): TranscriptReader {
+  return new TranscriptReader(path, Math.max(0, sizeOf(path) - RECENT_BYTES));
+}
+
+function sizeOf(path: string): number {
+  return statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+}
+
+function isEvent<T>(value: T): value is T & TranscriptEvent {
+  const { at, type, text, tool = '', task = '' } = (value ?? {}) as Record<string, unknown>;
+  return typeof at === 'number' && Math.abs(at) <= TIME_MAX && [type, text, tool, task].every((each) => typeof each === 'string');
+}
