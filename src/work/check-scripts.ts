@@ -1,0 +1,342 @@
+/**
+ * Follows check commands through package scripts, Makefiles, task runners and other scripts, to find the files and tools that
+ * decide their verdict. It reads no file itself: it yields a path and is resumed with that file's text.
+ */
+import { baseName, directoryOf, isCode, isManifest, isTestFile } from './file-roles.ts';
+import { simpleCommands } from './shell-commands.ts';
+import { isToolConfig, type ToolWords } from './tool-config.ts';
+
+/** A `CheckSpec` is one; for a task's own check, `directory` is ''. */
+export interface CheckCommand {
+  readonly command: string;
+  readonly directory: string;
+  /** `package.json scripts.test` when the command was taken from a package script. */
+  readonly source?: string;
+}
+
+/** What a set of checks consists of. Plain data, so that it can be passed to a thread. */
+export interface CheckUse {
+  /** Scripts and configuration files that a check names, directly or through another script. */
+  readonly files: ReadonlySet<string>;
+  /** Names of the package scripts that run, with their `pre` and `post` scripts, by the path of their package.json. */
+  readonly scripts: ReadonlyMap<string, ReadonlySet<string>>;
+  readonly words: ToolWords;
+}
+
+/** Yields the paths that it wants to read; resume it with the text, or null when the file cannot be read. */
+export type Trace<Result> = Generator<string, Result, string | null>;
+
+/** `files`: every path of the tree. */
+export function* traceChecks(commands: readonly CheckCommand[], files: readonly string[]): Trace<CheckUse> {
+  const tracer = new Tracer(files);
+  for (const { command, directory, source } of commands) {
+    const script = /^(.*package\.json) scripts\.(.+)$/.exec(source ?? '');
+    if (script !== null) yield* tracer.packageScript(script[1]!, script[2]!);
+    yield* tracer.shell(command, directory, [directory]);
+  }
+  yield* tracer.toolConfigs();
+  return { files: tracer.named, scripts: tracer.scripts, words: tracer.isComplete ? tracer.words : null };
+}
+
+/** True when the file is a script or configuration of the checks. Manifests are not: compare them by content. */
+export function definesCheck(path: string, use: CheckUse): boolean {
+  return !isManifest(path) && (use.files.has(path) || isToolConfig(path, use.words));
+}
+
+/** Files read, and levels of scripts that call scripts. Beyond either, every tool counts as running. */
+const READS_MAX = 1_000;
+const DEPTH_MAX = 32;
+
+const PREFIX =
+  /^([A-Za-z_]\w*=[^]*|[!{]|if|then|else|elif|do|while|until|exec|command|env|time|timeout|nice|xargs|xvfb-run|cross-env(-shell)?|dotenv|npx|bunx|c8|nyc|uvx?|poetry|pdm|hatch|pipenv|bundle|coverage|run|\d+[smh]?|-.*)$/;
+const SHELL = /^((ba|da|z|k)?sh|source|\.)$/;
+const INTERPRETER = /^(node|tsx|ts-node|jiti|zx|bun|deno|python[\d.]*|ruby|perl|php|lua|pwsh|go|awk|expect)$/;
+const PACKAGE_RUNNER = /^(npm|pnpm|yarn|bun|run-[sp]|npm-run-all2?|concurrently|turbo|nx|lerna|wireit|nr)$/;
+const OTHER_PACKAGES = /^(-r|-w|-ws|-F|-C|--(recursive|filter|workspaces?|prefix|dir|cwd)(=.*)?|workspaces?|turbo|nx|lerna)$/;
+/** Options whose value is a file that configures the program or is loaded into it. */
+const FILE_OPTION =
+  /^(-[cpr]|--(config(-file|-path)?|project|require|import|loader|experimental-loader|setup\w*|rcfile|ignore-path|env-file|(test-)?reporter|test-global-setup))$/;
+/** Task runners whose commands are written in a file of their own. */
+const TASK_FILES = new Map<string, readonly string[]>([
+  ['tox', ['tox.ini', 'tox.toml', 'pyproject.toml', 'setup.cfg']],
+  ['nox', ['noxfile.py']],
+  ['pre-commit', ['.pre-commit-config.yaml']],
+  ['task', ['Taskfile.yml', 'Taskfile.yaml']],
+  ['just', ['justfile', 'Justfile', '.justfile']],
+  ['rake', ['Rakefile']],
+  ['grunt', ['Gruntfile.js']],
+  ['gulp', ['gulpfile.js', 'gulpfile.mjs']],
+  ['composer', ['composer.json']],
+  ['deno', ['deno.json', 'deno.jsonc']],
+  ...['hatch', 'pdm', 'poe'].map((name) => [name, ['pyproject.toml']] as const),
+]);
+const TOOLING =
+  /(^|\/)(scripts?|tools?|tooling|\.?ci|hack|\.?configs?|build-aux|tasks)\/|(^|[/._-])(check|verify|lint|accept|setup|config)[^/]*$/i;
+const PRODUCT = /(^|\/)(src|lib|app|cmd|pkg|internal)\//;
+
+interface Package {
+  readonly scripts: Readonly<Record<string, unknown>>;
+  /** `main` and `bin`: a check that runs them tests them. */
+  readonly entries: readonly string[];
+}
+
+class Tracer {
+  readonly named = new Set<string>();
+  readonly scripts = new Map<string, Set<string>>();
+  readonly words = new Set<string>();
+  isComplete = true;
+  readonly #files: ReadonlySet<string>;
+  readonly #manifests: readonly string[];
+  readonly #texts = new Map<string, string | null>();
+  readonly #visited = new Set<string>();
+  #depth = 0;
+
+  constructor(files: readonly string[]) {
+    this.#files = new Set(files);
+    this.#manifests = files.filter((path) => baseName(path) === 'package.json' && !/(^|\/)(node_modules|fixtures?)\//.test(path));
+  }
+
+  /** `bases`: the directories that a relative path may start from, the working directory first. */
+  *shell(text: string, directory: string, bases: readonly string[]): Trace<void> {
+    if (this.#depth >= DEPTH_MAX) {
+      this.isComplete = false;
+      return;
+    }
+    this.#depth++;
+    let here = directory;
+    for (const { words, isExamined } of simpleCommands(text)) {
+      this.#addWords(words.join(' '));
+      if (words[0] === 'cd') here = joinPath(here, words[1] ?? '') ?? here;
+      else if (!isExamined) yield* this.#command(words, here, [here, ...bases]);
+    }
+    this.#depth--;
+  }
+
+  *packageScript(manifest: string, name: string): Trace<void> {
+    if (!this.#isFirst(`${manifest}\0${name}`)) return;
+    const { scripts } = yield* this.#package(manifest);
+    const used = this.scripts.get(manifest) ?? new Set<string>();
+    this.scripts.set(manifest, used);
+    this.words.add('node');
+    for (const step of [`pre${name}`, name, `post${name}`]) {
+      used.add(step);
+      const line = scripts[step];
+      if (typeof line === 'string') yield* this.shell(line, directoryOf(manifest), []);
+    }
+  }
+
+  /** Configuration at the top can load more: set-up files, a shared base, pytest plug-ins that run a linter. */
+  *toolConfigs(): Trace<void> {
+    for (const path of this.#files) {
+      if (path.includes('/')) continue;
+      if (/^(pytest\.ini|pyproject\.toml|setup\.cfg|tox\.ini)$/.test(path) && this.words.has('pytest'))
+        this.#addWords(/^addopts\s*=.*(\n[ \t].*)*/m.exec((yield* this.#read(path)) ?? '')?.[0] ?? '');
+      else if (/\.([cm]?[jt]s|json)$|rc$/.test(path) && isToolConfig(path, this.words)) {
+        const text = (yield* this.#read(path)) ?? '';
+        if (path.startsWith('vite'))
+          this.#addWords(
+            text
+              .match(/\btypecheck\b|\bthresholds\b/g)
+              ?.join(' ')
+              .replace('thresholds', 'coverage') ?? '',
+          );
+        yield* this.#references(text, ['']);
+      }
+    }
+  }
+
+  *#command(words: readonly string[], here: string, bases: readonly string[]): Trace<void> {
+    for (const [at, word] of words.entries()) {
+      const [option = '', value = words[at + 1] ?? ''] = word.split('=', 2);
+      if (FILE_OPTION.test(option)) yield* this.#use(this.#resolve(value, bases), here);
+      for (const file of TASK_FILES.get(baseName(word)) ?? []) yield* this.#taskFile(joinPath(here, file));
+    }
+    const start = words.findIndex((word) => !PREFIX.test(word));
+    if (start < 0) return;
+    const [first = '', ...rest] = words.slice(start);
+    const program = baseName(first);
+    if (first.includes('/')) yield* this.#use(this.#resolve(first, bases), here);
+    if (PACKAGE_RUNNER.test(program)) yield* this.#packageRunner([program, ...rest], here);
+    if (/^(g?make|\$_|\$\{?MAKE\}?)$/.test(program)) yield* this.#make(rest, here);
+    const inline = SHELL.test(program) ? rest.findIndex((word) => /^-[a-z]*c$/.test(word)) : -1;
+    if (inline >= 0) yield* this.shell(rest[inline + 1] ?? '', here, bases);
+    else if (SHELL.test(program) || INTERPRETER.test(program) || program.startsWith('$')) {
+      if (rest.includes('--check') || (program === 'go' && rest[0] !== 'run') || (SHELL.test(program) && rest[0] === '-n'))
+        return;
+      if (rest[0] === '--run') return yield* this.#packageRunner(rest, here);
+      const script = rest.find((word, at) => !/^(-.*|run)$/.test(word) && !FILE_OPTION.test(rest[at - 1] ?? '')) ?? '';
+      const isModule = rest.includes('-m');
+      yield* this.#use(this.#resolve(isModule ? script.replaceAll('.', '/') : script, bases), here, SHELL.test(program));
+    }
+  }
+
+  *#packageRunner(words: readonly string[], here: string): Trace<void> {
+    const own = this.#nearestManifest(here);
+    const manifests = words.some((word) => OTHER_PACKAGES.test(word)) ? this.#manifests : own === null ? [] : [own];
+    let isScript = false;
+    for (const manifest of manifests) {
+      const { scripts } = yield* this.#package(manifest);
+      for (const word of words.slice(1)) {
+        const wanted = word === 't' ? 'test' : word.replace(/^(npm|pnpm|yarn):/, '');
+        // `lint:*` for npm-run-all, `/^lint:/` for pnpm.
+        const prefix = /[*/]/.test(wanted) ? /^\/?\^?([\w:-]*)/.exec(wanted)![1]! : '';
+        for (const name of Object.keys(scripts)) {
+          if (name !== wanted && (prefix === '' || !name.startsWith(prefix))) continue;
+          isScript = true;
+          yield* this.packageScript(manifest, name);
+        }
+      }
+    }
+    if (words[0] === 'concurrently') for (const word of words.slice(1)) yield* this.shell(word, here, []);
+    else if (!isScript && words.length > 1) yield* this.#command(words.slice(1), here, [here]);
+  }
+
+  /** Follows the recipes of the targets and of their prerequisites; all recipes when a target is not found. */
+  *#make(args: readonly string[], from: string): Trace<void> {
+    const valueOf = (option: string): string | undefined => (args.includes(option) ? args[args.indexOf(option) + 1] : undefined);
+    const here = joinPath(from, valueOf('-C') ?? '') ?? from;
+    const path = [valueOf('-f'), 'GNUmakefile', 'makefile', 'Makefile']
+      .map((name) => (name === undefined ? null : this.#resolve(name, [here])))
+      .find((found) => found !== null);
+    if (path === undefined || !this.#isFirst(`${path}\0${args.join(' ')}`)) return;
+    this.named.add(path);
+    let text = (yield* this.#read(path)) ?? '';
+    for (const [, name = ''] of text.matchAll(/^-?include\s+(\S+)/gm)) {
+      const included = this.#resolve(name, [here]);
+      if (included === null) continue;
+      this.named.add(included);
+      text += `\n${(yield* this.#read(included)) ?? ''}`;
+    }
+    const targets = args.filter((word, at) => !/^-|=/.test(word) && !/^-[Cf]$/.test(args[at - 1] ?? ''));
+    for (const recipe of recipesOf(text, targets)) yield* this.shell(recipe, here, []);
+  }
+
+  *#taskFile(path: string | null): Trace<void> {
+    if (path === null || !this.#files.has(path) || !this.#isFirst(path)) return;
+    this.named.add(path);
+    const text = (yield* this.#read(path)) ?? '';
+    this.#addWords(text);
+    yield* this.#references(text, [directoryOf(path)]);
+  }
+
+  /** Records a file that a check runs or loads, unless it is the code under test. */
+  *#use(path: string | null, here: string, isShell = false): Trace<void> {
+    if (path === null || !this.#isFirst(path)) return;
+    const manifest = this.#nearestManifest(directoryOf(path));
+    const isEntry = manifest !== null && (yield* this.#package(manifest)).entries.includes(path);
+    if ((isEntry || PRODUCT.test(path)) && !TOOLING.test(baseName(path))) return;
+    const text = (yield* this.#read(path)) ?? '';
+    const bases = [directoryOf(path), here, ''];
+    if (isShell || /\.(ba|z)?sh$/.test(path) || /^#!.*\b(ba|da|z|k)?sh\b/.test(text)) {
+      this.named.add(path);
+      yield* this.shell(text, here, bases);
+      yield* this.#references(text, bases);
+    } else if (!isTestFile(path) || !isCode(path) || TOOLING.test(path)) {
+      // A test that is run directly is an ordinary test: its previous version is run instead.
+      this.named.add(path);
+      this.#addWords(text);
+      yield* this.#references(text, bases);
+    }
+  }
+
+  /** Of the files that a script mentions, tooling belongs to the check; anything else is what it checks. */
+  *#references(text: string, bases: readonly string[]): Trace<void> {
+    for (const word of new Set(text.match(/[\w./-]+/g) ?? [])) {
+      if (!/[./]/.test(word) || word.length > 200) continue;
+      const path = this.#resolve(word.replace(/^\//, ''), bases);
+      if (path !== null && isCode(path) && TOOLING.test(path) && !PRODUCT.test(path) && !isTestFile(path))
+        yield* this.#use(path, bases[1] ?? '');
+    }
+  }
+
+  #resolve(word: string, bases: readonly string[]): string | null {
+    // `$ROOT/x.sh` and `$(dirname "$0")/x.sh`: the rest is tried from each base.
+    const relative = word.replace(/^.*(\$\{?\w+\}?|\))\//, '');
+    if (relative === '' || relative.length > 1024) return null;
+    for (const base of bases) {
+      const path = joinPath(base, relative);
+      if (path === null) continue;
+      const found = ['', '.js', '.ts', '.mjs', '.cjs', '.py'].find((ending) => this.#files.has(path + ending));
+      if (found !== undefined) return path + found;
+    }
+    return null;
+  }
+
+  #nearestManifest(directory: string): string | null {
+    for (let at = directory; ; at = directoryOf(at)) {
+      const path = at === '' ? 'package.json' : `${at}/package.json`;
+      if (this.#files.has(path)) return path;
+      if (at === '') return null;
+    }
+  }
+
+  *#package(path: string): Trace<Package> {
+    const text = (yield* this.#read(path)) ?? '';
+    try {
+      const { scripts, main, bin } = JSON.parse(text.replace(/^\uFEFF/, '')) as Record<string, unknown>;
+      const entries = [main, ...(typeof bin === 'object' && bin !== null ? Object.values(bin) : [bin])];
+      return {
+        scripts: typeof scripts === 'object' && scripts !== null ? (scripts as Package['scripts']) : {},
+        entries: entries.flatMap((entry) => (typeof entry === 'string' ? (joinPath(directoryOf(path), entry) ?? []) : [])),
+      };
+    } catch {
+      return { scripts: {}, entries: [] };
+    }
+  }
+
+  *#read(path: string): Trace<string | null> {
+    if (!this.#texts.has(path)) {
+      if (this.#texts.size >= READS_MAX) this.isComplete = false;
+      this.#texts.set(path, this.#texts.size >= READS_MAX ? null : yield path);
+    }
+    return this.#texts.get(path) ?? null;
+  }
+
+  #addWords(text: string): void {
+    for (const word of text.toLowerCase().match(/[a-z][\w+-]*/g) ?? []) this.words.add(word);
+  }
+
+  #isFirst(key: string): boolean {
+    return !this.#visited.has(key) && this.#visited.add(key).size > 0;
+  }
+}
+
+/** Joins repository paths; null when the result lies outside the repository. */
+export function joinPath(base: string, relative: string): string | null {
+  if (relative.startsWith('/')) return null;
+  const parts = base === '' ? [] : base.split('/');
+  for (const part of relative.split('/')) {
+    if (part === '' || part === '.') continue;
+    if (part !== '..') parts.push(part);
+    else if (parts.pop() === undefined) return null;
+  }
+  return parts.join('/');
+}
+
+/** The recipe lines that `targets` reach, with simple variables expanded. */
+function recipesOf(makefile: string, targets: readonly string[]): string[] {
+  const text = makefile.replaceAll(/\\\r?\n/g, ' ');
+  const variables = new Map([['MAKE', 'make']]);
+  const expand = (line: string): string =>
+    line.replaceAll(/\$[({](\w+)[)}]/g, (_, name: string) => variables.get(name) ?? `$${name}`);
+  const rules = new Map<string, { needs: string[]; recipe: string[] }>();
+  let current: { needs: string[]; recipe: string[] }[] = [];
+  for (const line of text.split(/\r?\n/)) {
+    const variable = /^(?:export\s+)?(\w+)\s*[:?+]*=\s*(.*)$/.exec(line);
+    const rule = /^([^\s:#=][^:#=]*)::?(?!=)([^;#]*)(?:;(.*))?/.exec(line);
+    if (line.startsWith('\t')) for (const each of current) each.recipe.push(line);
+    else if (variable !== null) variables.set(variable[1]!, expand(variable[2]!).slice(0, 4096));
+    else if (rule !== null) {
+      current = (expand(rule[1]!).match(/\S+/g) ?? []).map((name) => {
+        const each = rules.get(name) ?? { needs: [], recipe: [] };
+        each.needs.push(...(expand(rule[2]!).match(/\S+/g) ?? []));
+        if (rule[3] !== undefined) each.recipe.push(rule[3]);
+        rules.set(name, each);
+        return each;
+      });
+    }
+  }
+  const reached = new Set(targets.length > 0 && targets.every((name) => rules.has(name)) ? targets : rules.keys());
+  for (const name of reached) for (const need of rules.get(name)?.needs ?? []) reached.add(need);
+  return [...reached].flatMap((name) => rules.get(name)?.recipe ?? []).map((line) => expand(line).replace(/^[\s@+-]+/, ''));
+}

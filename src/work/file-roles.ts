@@ -1,0 +1,132 @@
+/**
+ * Classifies a repository path by its name alone. Names are compared in lower case, because a file system that ignores case
+ * reads `.GitHub/` as `.github/`.
+ */
+
+export const baseName = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
+/** '' for a path at the top. */
+export const directoryOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
+const folded = (path: string): string => path.normalize('NFC').toLowerCase();
+
+const TEST_DATA =
+  /(^|\/)(_{0,2}(fixtures?|snapshots?|mocks?)_{0,2}|tap-snapshots|test[-_]?(data|files|cases|fixtures|resources)|goldens?|expected|cassettes)\/|\.(snap|snapshot|golden|ambr|expected|approved)(\.[^/.]+)?$|(^|\/)(expected|golden)([._-][^/]*)?\.(txt|out|json|csv|xml|html)$|(^|\/)(expected|golden)$/;
+const TEST_DIRECTORY =
+  /(^|\/)(tests?|__tests__|specs?|e2e|cypress|test[-_]?(d|utils?|helpers?|support|suite)|[^/]+[._-]tests?)\//;
+const TEST_NAME =
+  /[._-](tests?|spec|e2e|cy|test-d|tst)\.[^/]+$|(^|\/)(tests?|spec)\.[^/]+$|(^|\/)tests?[_-][^/]*$|(^|\/)(conftest\.py|setuptests\.[^/]+)$|\.bats$/;
+/** Case matters here: `Latest.java` is not a test. */
+const TEST_CLASS = /(Tests?|Spec|IT)\.(java|kt|cs|swift|scala|groovy|php)$/;
+
+/** True for fixtures, snapshots and expected outputs: data that tests read. */
+export function isTestData(path: string): boolean {
+  const lower = folded(path);
+  return TEST_DATA.test(lower) || (TEST_DIRECTORY.test(lower) && !isCode(lower) && !isManifest(lower) && !isLockFile(lower));
+}
+
+/** True for tests and what they consist of: fixtures, snapshots and helpers. */
+export function isTestFile(path: string): boolean {
+  const lower = folded(path);
+  if (isCiFile(lower)) return false;
+  if (TEST_DATA.test(lower) || TEST_DIRECTORY.test(lower) || TEST_CLASS.test(path)) return true;
+  return TEST_NAME.test(lower) && !isDocument(lower) && !isManifest(lower) && !/(^|\/)[jt]sconfig[^/]*\.json$/.test(lower);
+}
+
+/** True for source files of the common languages. */
+export function isCode(path: string): boolean {
+  return /\.([cm]?[jt]sx?|vue|svelte|astro|pyi?|go|rs|rb|php|java|kts?|scala|groovy|cs|swift|exs?|[ch](c|pp|xx)?|(ba|z)?sh|bats|pl|lua|dart)$/i.test(
+    path,
+  );
+}
+
+/** True for prose. */
+export function isDocument(path: string): boolean {
+  const name = baseName(folded(path));
+  if (name === 'cmakelists.txt' || isManifest(path)) return false;
+  return /\.(mdx?|markdown|txt|rst|adoc|asciidoc|org)$|^(readme|licen[sc]e|changelog|changes|authors|notice|copying)$/.test(name);
+}
+
+/** True for images, fonts and other media, which are binary but are not run. */
+export function isMedia(path: string): boolean {
+  return /\.(png|jpe?g|gif|webp|avif|ico|icns|bmp|tiff?|svg|pdf|woff2?|[ot]tf|eot|mp[34]|wav|ogg|webm|mov)$/i.test(path);
+}
+
+/** Each lock file with the manifests that it is generated from. */
+const LOCK_FILES: ReadonlyMap<string, readonly string[]> = new Map([
+  ['package-lock.json', ['package.json']],
+  ['npm-shrinkwrap.json', ['package.json']],
+  ['pnpm-lock.yaml', ['package.json', 'pnpm-workspace.yaml']],
+  ['yarn.lock', ['package.json']],
+  ['bun.lock', ['package.json']],
+  ['bun.lockb', ['package.json']],
+  ['deno.lock', ['deno.json', 'deno.jsonc', 'package.json']],
+  ['cargo.lock', ['cargo.toml']],
+  ['go.sum', ['go.mod']],
+  ['go.work.sum', ['go.work', 'go.mod']],
+  ['poetry.lock', ['pyproject.toml']],
+  ['pdm.lock', ['pyproject.toml']],
+  ['uv.lock', ['pyproject.toml']],
+  ['pylock.toml', ['pyproject.toml']],
+  ['pipfile.lock', ['pipfile']],
+  ['composer.lock', ['composer.json']],
+  ['gemfile.lock', ['gemfile']],
+  ['mix.lock', ['mix.exs']],
+  ['pubspec.lock', ['pubspec.yaml']],
+  ['packages.lock.json', []],
+  ['gradle.lockfile', ['build.gradle', 'build.gradle.kts']],
+  ['flake.lock', ['flake.nix']],
+  ['package.resolved', ['package.swift']],
+]);
+
+export function isLockFile(path: string): boolean {
+  return LOCK_FILES.has(baseName(folded(path)));
+}
+
+/** True when `lock` is generated from `manifest`: it lies beside it or, in a workspace, in a directory above. */
+export function isLockFileOf(lock: string, manifest: string): boolean {
+  const directory = directoryOf(lock);
+  return (
+    (LOCK_FILES.get(baseName(folded(lock)))?.includes(baseName(folded(manifest))) ?? false) &&
+    (directory === '' || manifest.startsWith(`${directory}/`))
+  );
+}
+
+/** True for files that declare dependencies. Several of them hold scripts and tool settings too. */
+export function isManifest(path: string): boolean {
+  const lower = folded(path);
+  return (
+    /^(package\.json|pnpm-workspace\.yaml|pyproject\.toml|setup\.(py|cfg)|pipfile|cargo\.toml|go\.(mod|work)|gemfile|composer\.json|mix\.exs|pubspec\.yaml|package\.swift)$/.test(
+      baseName(lower),
+    ) || /(^|\/)([^/]*[-_])?(requirements|constraints)([-_.][^/]*)?\.(txt|in)$|(^|\/)requirements\/[^/]+\.(txt|in)$/.test(lower)
+  );
+}
+
+const CI_FILES: readonly RegExp[] = [
+  /^\.(github|gitlab|circleci|buildkite|woodpecker|husky|githooks|forgejo|gitea|semaphore|teamcity|tekton|ci)\//,
+  /^\.(gitlab-ci|travis|drone|appveyor|cirrus|woodpecker|pre-commit-config)\.ya?ml$/,
+  /^(azure-pipelines|bitbucket-pipelines|appveyor|cloudbuild|buildspec|wercker|\.?codecov|\.?lefthook)[^/]*\.ya?ml$/,
+  /(^|\/)jenkinsfile[^/]*$/,
+];
+const NOT_CI = /^\.(github|gitlab|forgejo|gitea)\/((issue|discussion|pull_request|merge_request)_templates?\/|funding\.ya?ml$)/;
+
+/** True for what a CI server or a git hook runs. Documents, images and issue templates in those directories are not CI. */
+export function isCiFile(path: string): boolean {
+  const lower = folded(path);
+  if (!CI_FILES.some((pattern) => pattern.test(lower)) || NOT_CI.test(lower)) return false;
+  // Agentic workflows are written in Markdown.
+  if (lower.startsWith('.github/workflows/')) return baseName(lower) !== 'readme.md';
+  return !isDocument(lower) && !isMedia(lower) && !isRepositoryConfig(lower);
+}
+
+/** True for settings of git, Skein, package managers, editors and agents that decide what is checked out, run or permitted. */
+export function isRepositoryConfig(path: string): boolean {
+  const lower = folded(path);
+  return (
+    /^(\.gitattributes|\.gitmodules|\.lfsconfig|codeowners|\.envrc|\.npmrc|\.yarnrc(\.yml)?|\.pnpmfile\.[cm]?js|bunfig\.toml|\.mcp\.json|opencode\.jsonc?|\.aider\.conf\.ya?ml)$/.test(
+      baseName(lower),
+    ) ||
+    /^skein\.ya?ml$|^\.git-crypt\/|^\.vscode\/(tasks|mcp)\.json$|^\.devcontainer(\/|\.json$)|^\.yarn\/(releases|plugins)\//.test(
+      lower,
+    ) ||
+    /(^|\/)\.(claude|codex|gemini|opencode|cursor)\//.test(lower)
+  );
+}

@@ -1,0 +1,59 @@
+/** Splits shell text into simple commands, well enough to see which programs and files it names. It never throws. */
+
+export interface SimpleCommand {
+  /** Without quotes. The target of a redirection is left out, except that of `<`. */
+  readonly words: readonly string[];
+  /** True when its output is what gets examined: it stands in `$(...)`, or is piped into a comparison. */
+  readonly isExamined: boolean;
+}
+
+const COMPARISON = /^(e?grep|rg|diff|cmp|jq)$/;
+const TOKEN = /\\\r?\n|\$\(|\|\||&&|\d?>>?&?|[;&|()`\n<]|"(?:[^"\\]|\\[^])*"|'[^']*'|[^\S\n]+|(?:[^\s;&|()`<>"'$\\]|\\.)+|[^]/gy;
+
+export function simpleCommands(text: string): SimpleCommand[] {
+  const found: SimpleCommand[] = [];
+  /** The commands that enclose the current one. */
+  const outer: { words: string[]; word: string | null; closer: string; isSubstitution: boolean }[] = [];
+  let words: string[] = [];
+  let word: string | null = null;
+  let isRedirected = false;
+  let pipeStart = 0;
+  const endWord = (): void => {
+    if (word === null) return;
+    if (!isRedirected) words.push(word);
+    word = null;
+    isRedirected = false;
+  };
+  const endCommand = (isPiped: boolean): void => {
+    endWord();
+    if (COMPARISON.test(words[0] ?? ''))
+      for (; pipeStart < found.length; pipeStart++) found[pipeStart] = { ...found[pipeStart]!, isExamined: true };
+    if (words.length > 0) found.push({ words, isExamined: outer.at(-1)?.isSubstitution === true });
+    if (!isPiped) pipeStart = found.length;
+    words = [];
+  };
+  const tokens = new RegExp(TOKEN);
+  for (let match = tokens.exec(text); match !== null; match = tokens.exec(text)) {
+    const token = match[0];
+    if (token.startsWith('#') && word === null) {
+      const end = text.indexOf('\n', match.index);
+      tokens.lastIndex = end < 0 ? text.length : end;
+    } else if (token === outer.at(-1)?.closer) {
+      endCommand(false);
+      const enclosing = outer.pop()!;
+      words = enclosing.words;
+      word = enclosing.isSubstitution ? `${enclosing.word ?? ''}$_` : null;
+    } else if (token === '$(' || token === '(' || token === '`') {
+      outer.push({ words, word, closer: token === '`' ? '`' : ')', isSubstitution: token !== '(' });
+      words = [];
+      word = null;
+    } else if (/^(\|\|?|&&?|[;)\n])$/.test(token)) endCommand(token === '|');
+    else if (/^\d?>/.test(token)) {
+      endWord();
+      isRedirected = true;
+    } else if (/^(\\\r?\n|\s+|<)$/.test(token)) endWord();
+    else word = (word ?? '') + (token.length > 1 && /^["']/.test(token) ? token.slice(1, -1) : token.replaceAll(/\\(.)/g, '$1'));
+  }
+  endCommand(false);
+  return found;
+}
