@@ -22,7 +22,8 @@ const MARKS = {
   open: 'open',
   failed: 'open',
   blocked: 'blocked',
-} as const satisfies Record<work.TaskState, string>;
+  held: 'conflict',
+} as const satisfies Record<work.TaskState | 'held', string>;
 
 const TASKS_SHOWN = 200; // all of it was asked for, unless it is thousands; the JSON has every one
 
