@@ -1,10 +1,10 @@
-/** Runs before `npm pack`: builds what is published anew, and takes out the types of files that no door of the package leads to. */
+/** Runs before `npm pack` and for an install from git: builds what is published anew, and takes out the types of files that no door of the package leads to. */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 
 rmSync('dist', { recursive: true, force: true });
-execFileSync('node_modules/.bin/tsc', ['-b'], { stdio: 'inherit' });
+execFileSync('node_modules/.bin/tsc', ['-b', 'src/surfaces/cli', 'apps/delegation'], { stdio: 'inherit' });
 
 const { exports } = JSON.parse(readFileSync('package.json', 'utf8')) as {
   readonly exports: Readonly<Record<string, string | { readonly types?: string }>>;
