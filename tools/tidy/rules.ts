@@ -623,11 +623,12 @@ const published: Rule = {
   }),
 };
 
-const INSTALL_SCRIPTS = ['preinstall', 'install', 'postinstall', 'prepare'];
+// Not `prepare`: npm runs it only for an install from git or a folder, where it is the only way to build.
+const INSTALL_SCRIPTS = ['preinstall', 'install', 'postinstall'];
 
 const quiet: Rule = {
   name: 'install-scripts',
-  why: "Installing Skein runs nothing of ours on the user's machine.",
+  why: "Installing the packed Skein runs nothing of ours on the user's machine.",
   check: (files) => {
     const file = byPath(files, 'package.json');
     const scripts = Object.keys(manifestOf(files).scripts ?? {}).filter((name) => INSTALL_SCRIPTS.includes(name));
