@@ -11,7 +11,7 @@ import {
   type ContractDocument,
   contractDocument,
   createGate,
-  decide,
+  entityTypeErrors,
   type Evidence,
   type GuardrailPack,
   guardrailPolicies,
@@ -22,15 +22,10 @@ import {
   type PolicySet,
   policySetHash,
   type PolicySetInput,
-  randomRequests,
-  readEntities,
-  readEntityRef,
   readContract,
   readPack,
-  readRecord,
   readReviewers,
   replayActivations,
-  requestEntities,
   reviewDue,
   type Reviewer,
   type ReviewSignature,
@@ -39,12 +34,10 @@ import {
   unreviewedContracts,
   validReviews,
 } from '../governance/index.ts';
-import { seededRandom } from '../kernel/index.ts';
 import type { Action, Decision, Gate, Observed } from '../ports/index.ts';
 import type { Contract } from '../protocol/index.ts';
 import {
   type CedarPolicy,
-  type CedarRequest,
   cedarEngine,
   PolicyFiles,
   readPolicySources,
@@ -53,9 +46,12 @@ import {
 } from '../runtime/embedded/index.ts';
 import { acceptedCapabilities } from './capabilities.ts';
 import { type PolicyCase, readCases } from './policy-cases.ts';
+import { compareWithEngine } from './policy-comparison.ts';
 import { appendPolicy, type PolicyEntry, policyVersion, readPolicyLedger } from './policy-ledger.ts';
 import { refuse } from './problem.ts';
 import type { Outcome } from './run.ts';
+
+export { compareWithEngine };
 
 const COMPARED = 10_000; // random requests put to both evaluators before activation; some seconds
 const REPLAYED_MAX = 10_000; // recorded decisions of a shadow run
@@ -162,9 +158,12 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   const { policies } = parsed;
   const made = makePolicySet({ policies, schema: schemaRead.json, packs, entities, reviewers: reviewerList, contracts });
   if (!made.ok) problems.push(...made.problems.map(({ policy, problem }) => `${policy}: ${problem}`));
+  else problems.push(...entityTypeErrors(made.set).map((error) => `entities.json: ${error}`));
   problems.push(...packs.flatMap((pack) => reviewProblem(pack, now)));
   if (problems.length > 0 || !made.ok) return broken(folder, problems);
   const notes = reviewerList.length === 0 ? [`no reviewers.json: this set cannot be activated`] : [];
+  for (const { message } of engine.checkEntities(entities, schemaRead.json))
+    notes.push(`entities.json does not match the schema: ${message}`);
   const stored = {
     policies: parsed.policies,
     schema: schemaRead.json,
@@ -421,63 +420,6 @@ const UNTRUSTED: Gate = {
 };
 
 const isOwn = ({ type, hash }: Contract): boolean => CATALOGUE.some(([, own]) => own.type === type && own.hash === hash);
-
-/** Random requests of the schema to the compiled set and to the Cedar engine; the first difference in words, or null. */
-export function compareWithEngine({ set, cedar, schema, entities }: LoadedPolicy, requests: number): string | null {
-  const draw = randomRequests(
-    schema,
-    cedar.map((each) => each.json),
-    entities as readonly unknown[],
-    seededRandom(set.hash),
-  );
-  if (draw === null) return 'the schema has no action that applies to anything';
-  // Permits and forbids apart: together the engine names no permit that a forbid outweighs, and would hide what differs there.
-  const ids = (effect: string): Set<string> =>
-    new Set(set.index.policies.filter((each) => each.effect === effect).map(({ id }) => id));
-  const references = [ids('permit'), ids('forbid')].map((side) =>
-    cedarEngine().reference(cedar.filter(({ id }) => side.has(id))),
-  );
-  const actions = set.index.actions
-    .list()
-    .map(({ ref, parents }) => ({ uid: named(ref), attrs: {}, parents: parents.map(named) }));
-  const listed = readEntities(entities);
-  const known = (entities as readonly unknown[]).map((json, i) => ({ json, key: listed.ok ? listed.value[i]!.ref.key : '' }));
-  for (let i = 0; i < requests; i++) {
-    const request = draw();
-    const own = readEntities(request.entities);
-    const context = readRecord(request.context);
-    const [principal, action, resource] = [request.principal, request.action, request.resource].map(readEntityRef);
-    if (!own.ok || !context.ok || !principal?.ok || !action?.ok || !resource?.ok)
-      return `a request of the schema cannot be read: ${JSON.stringify(request)}`;
-    const ours = decide(set.index, {
-      principal: principal.value,
-      action: action.value,
-      resource: resource.value,
-      context: context.value,
-      entities: requestEntities(set, own.value),
-    });
-    const replaced = new Set(own.value.map(({ ref }) => ref.key));
-    const all = [...request.entities, ...known.filter(({ key }) => !replaced.has(key)).map(({ json }) => json), ...actions];
-    const answers = references.map((reference) => reference({ ...request, entities: all } satisfies CedarRequest));
-    const refused = answers.find((each) => !each.ok);
-    if (refused?.ok === false) return `the engine refuses a request of the schema: ${refused.message}`;
-    const theirs = answers.flatMap((each) => (each.ok ? [each] : []));
-    const text = (held: readonly string[], errors: readonly { readonly policy: string }[]): string =>
-      `${held.toSorted().join(', ')} failed: ${errors
-        .map((each) => each.policy)
-        .toSorted()
-        .join(', ')}`;
-    const left = text(ours.held, ours.errors);
-    const right = text(
-      theirs.flatMap((each) => each.reasons),
-      theirs.flatMap((each) => each.errors),
-    );
-    if (left !== right) return `compiled: held ${left}; Cedar: held ${right}; ${JSON.stringify(request)}`;
-  }
-  return null;
-}
-
-const named = ({ type, id }: { readonly type: string; readonly id: string }): { type: string; id: string } => ({ type, id });
 
 export interface ActivateOptions {
   /** Private key of the reviewer, PEM. */

@@ -31,8 +31,12 @@ export class EntityStore {
   readonly #base: EntityStore | null;
   readonly #inputs: readonly EntityInput[];
 
-  /** Throws an EvaluationError for doubles and cycles. */
-  constructor(entities: readonly EntityInput[] = [], base: EntityStore | null = null) {
+  /** Throws an EvaluationError for doubles and cycles. `typed` converts the values of each entity before they are stored. */
+  constructor(
+    entities: readonly EntityInput[] = [],
+    base: EntityStore | null = null,
+    typed?: (entity: EntityInput) => EntityInput,
+  ) {
     if (entities.length > ENTITIES_MAX) fail(`${entities.length} entities, at most ${ENTITIES_MAX}: pass those of the request`);
     this.#base = base;
     this.#inputs = entities;
@@ -42,7 +46,8 @@ export class EntityStore {
       if (before !== undefined && !sameEntity(before, each)) fail(`${each.ref.type}::"${each.ref.id}" is there twice`);
       inputs.set(each.ref.key, each);
     }
-    for (const [key, { attributes, tags, parents }] of inputs) {
+    for (const [key, input] of inputs) {
+      const { attributes, tags, parents } = typed?.(input) ?? input;
       const ancestors = new Set<string>();
       const open = parents.map((each) => each.key);
       for (let next = open.pop(); next !== undefined; next = open.pop()) {

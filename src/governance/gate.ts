@@ -1,16 +1,17 @@
 /**
  * The compiled policy set as the port `Gate`. Owns how a deed becomes a Cedar request and how a denial by limits becomes a trim;
  * never starts anything and never reads a clock. The action is `Action::"<contract type>"` for a message and
- * `Action::"do <activity>"` for an effect; the deed's input is `context.input`, where text and integers are read as decimals
- * if the schema says so. A float anywhere denies.
+ * `Action::"do <activity>"` for an effect; the deed's input is `context.input`, read with the types that the schema
+ * declares. A float anywhere denies.
  */
 import type { Action, Decision, Gate } from '../ports/index.ts';
 import { type Capability, covers } from './capability.ts';
 import { type Answer, decide, type PolicyFailure } from './decide.ts';
 import { EntityStore, readRecord } from './entities.ts';
-import { decimal } from './extensions.ts';
 import { guardedBy, type PackLimit, reviewDue } from './guardrails.ts';
 import type { PolicySet } from './policy-set.ts';
+import { inputType } from './schema-types.ts';
+import { toDecimal, typedEntity, typedRecord } from './typed-values.ts';
 import { Datetime, Decimal, decimalText, EntityRef, type RecordValue, type Value } from './values.ts';
 
 /** One field made smaller: asked for, allowed, and the limit that was the strictest. */
@@ -129,14 +130,11 @@ function inputOf(input: unknown): Input {
 function ask({ set, capabilities }: PolicyGateOptions, action: Action, input: Input): Answer | null {
   const read = readRecord(input, 'left out'); // a field that is null is a field that is not there
   if (!read.ok) return null;
+  const record = typedRecord(read.value, inputType(set.types, actionOf(action).key));
   const decimals = set.decimals.get(actionOf(action).key);
   const fields = new Map<string, bigint>();
-  const record = new Map<string, Value>();
-  for (const [name, value] of read.value) {
-    const exact = decimals?.has(name) === true ? asDecimal(value) : null;
-    if (exact !== null) fields.set(name, exact.value);
-    record.set(name, exact ?? value); // what is no decimal fails where it is compared as one, and that denies
-  }
+  for (const [name, value] of record.entries())
+    if (value instanceof Decimal && decimals?.has(name) === true) fields.set(name, value.value);
   const deed = { action: actionOf(action).id, resource: action.resource, at: action.at, fields };
   const context: RecordValue = new Map<string, Value>([
     ['input', record],
@@ -153,13 +151,6 @@ function ask({ set, capabilities }: PolicyGateOptions, action: Action, input: In
   });
 }
 
-function asDecimal(value: Value): Decimal | null {
-  if (typeof value !== 'string' && typeof value !== 'number') return null;
-  const text = String(value);
-  if (!/^-?[0-9]{1,14}(\.[0-9]{1,4})?$/.test(text)) return null;
-  return decimal(text.includes('.') ? text : `${text}.0`);
-}
-
 function isIn(set: PolicySet, group: PackLimit['group'], action: EntityRef): boolean {
   return set.index.actions.get(action.key)?.ancestors.has(new EntityRef('Action', group).key) ?? false;
 }
@@ -170,7 +161,7 @@ function trim(set: PolicySet, action: Action, input: Input): { input: Input; tri
   const limits = set.limits.filter(
     (each) => isIn(set, each.group, ref) && (each.symbol === null || each.symbol === input['symbol']),
   );
-  const of = (field: string): bigint | null => asDecimal(input[field] as Value)?.value ?? null;
+  const of = (field: string): bigint | null => toDecimal(input[field] as Value)?.value ?? null;
   const down = new Map<string, { before: bigint; after: bigint; limit: string }>();
   const lower = (field: string, before: bigint, after: bigint, limit: string): void => {
     const known = down.get(field);
@@ -206,5 +197,5 @@ function trim(set: PolicySet, action: Action, input: Input): { input: Input; tri
 
 /** The store of a set, for those who ask it about entities of their own. */
 export function requestEntities(set: PolicySet, entities: ConstructorParameters<typeof EntityStore>[0]): EntityStore {
-  return new EntityStore(entities, set.entities);
+  return new EntityStore(entities, set.entities, (each) => typedEntity(each, set.types));
 }

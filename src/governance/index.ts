@@ -33,7 +33,9 @@ export {
 export { type Answer, decide, type PolicyFailure, type PolicyRequest, withActions } from './decide.ts';
 export { actionsOf } from './schema.ts';
 export { type GuardrailPack, type PackLimit, packPolicies, type PackResult, readPack, reviewDue } from './guardrails.ts';
+export { typedRecord } from './typed-values.ts';
 export {
+  entityTypeErrors,
   guardrailPolicies,
   makePolicySet,
   type PolicySet,

@@ -9,7 +9,9 @@ import { compilePolicies, type CompileProblem, type PolicyIndex, type PolicySour
 import { EntityStore, readEntities } from './entities.ts';
 import { canonicalPack, type GuardrailPack, packPolicies, type PackLimit } from './guardrails.ts';
 import { actionsOf, decimalInputs } from './schema.ts';
-import { EvaluationError } from './values.ts';
+import { type SchemaTypes, schemaTypes } from './schema-types.ts';
+import { typedEntity, typeErrors } from './typed-values.ts';
+import { EvaluationError, showValue } from './values.ts';
 
 const PACKS_MAX = 100;
 
@@ -36,6 +38,7 @@ export interface PolicySet {
   readonly contracts: readonly Contract[];
   readonly limits: readonly PackLimit[];
   readonly entities: EntityStore;
+  readonly types: SchemaTypes;
   /** By the key of an action: fields of its input that are decimals. */
   readonly decimals: ReadonlyMap<string, ReadonlySet<string>>;
 }
@@ -57,17 +60,33 @@ export function makePolicySet(input: PolicySetInput): PolicySetResult {
   if (!compiled.ok) return compiled;
   const read = readEntities(entities);
   if (!read.ok) return { ok: false, problems: [{ policy: 'entities', problem: read.problem }] };
+  const types = schemaTypes(schema);
   let store: EntityStore;
   try {
-    store = new EntityStore(read.value, compiled.index.actions);
+    store = new EntityStore(read.value, compiled.index.actions, (each) => typedEntity(each, types));
   } catch (error) {
     if (!(error instanceof EvaluationError)) throw error;
     return { ok: false, problems: [{ policy: 'entities', problem: error.message }] };
   }
   const hash = policySetHash(input);
   const limits = packs.flatMap((each) => each.limits);
-  const decimals = decimalInputs(schema);
-  return { ok: true, set: { hash, index: compiled.index, packs, reviewers, contracts, limits, entities: store, decimals } };
+  const decimals = decimalInputs(types);
+  return {
+    ok: true,
+    set: { hash, index: compiled.index, packs, reviewers, contracts, limits, entities: store, types, decimals },
+  };
+}
+
+/**
+ * Attributes and tags of the set's entities that contradict the schema. They do not fail `makePolicySet`, because a stored set
+ * must still open; a policy that reads one denies.
+ */
+export function entityTypeErrors({ entities }: PolicySet): string[] {
+  return entities.list().flatMap(({ ref }) => {
+    const { attributes, tags } = entities.get(ref.key)!;
+    const errors = [...typeErrors(attributes), ...typeErrors(tags).map((error) => `tag ${error}`)];
+    return errors.map((error) => `${showValue(ref)}: ${error}`);
+  });
 }
 
 /** What a set is called: the hash of its meaning. Compiles nothing. */

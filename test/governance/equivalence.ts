@@ -2,8 +2,12 @@
 import fc from 'fast-check';
 import { compilePolicies, decide, readEntities, readEntityRef, readRecord, withActions } from '../../src/governance/index.ts';
 import { cedarEngine } from '../../src/runtime/embedded/index.ts';
-import { must } from './corpus.ts';
 import { policyText, requestJson } from './random-policies.ts';
+
+export const must = <T>(read: { readonly ok: true; readonly value: T } | { readonly ok: false; readonly problem: string }): T => {
+  if (!read.ok) throw new Error(read.problem);
+  return read.value;
+};
 
 const ACTIONS = must(
   readEntities([

@@ -55,8 +55,13 @@ export interface CedarEngine {
   schemaJson(
     schema: string,
   ): { readonly ok: true; readonly json: unknown } | { readonly ok: false; readonly problems: readonly CedarProblem[] };
-  /** Prepares a set once; the answer to many requests is then some 100 us each. */
-  reference(policies: readonly CedarPolicy[]): (request: CedarRequest) => CedarAnswer;
+  /** Why Cedar would refuse these entities under a schema in its JSON form; empty if it accepts them. */
+  checkEntities(entities: unknown, schema: unknown): readonly CedarProblem[];
+  /**
+   * Prepares a set once; the answer to many requests is then some 100 us each. With a schema (in Cedar's JSON form) the engine
+   * reads entities and context by their declared types, and takes the actions from it.
+   */
+  reference(policies: readonly CedarPolicy[], schema?: unknown): (request: CedarRequest) => CedarAnswer;
 }
 
 let engine: CedarEngine | null = null;
@@ -82,11 +87,22 @@ function create(cedar: typeof Cedar): CedarEngine {
         ? { ok: true, json: answer.json }
         : { ok: false, problems: problemsOf(answer.errors, schema) };
     },
-    reference: (policies) => {
+    checkEntities: (entities, schema) => {
+      try {
+        const answer = cedar.checkParseEntities({ entities: entities as Cedar.Entities, schema: schema as Cedar.Schema });
+        return answer.type === 'failure' ? problemsOf(answer.errors) : [];
+      } catch (error) {
+        return [{ policy: '*', message: error instanceof Error ? error.message : String(error), help: null, line: null }];
+      }
+    },
+    reference: (policies, schema) => {
       const id = `set-${prepared++}`;
       const answer = cedar.preparsePolicySet(id, named(policies));
       if (answer.type === 'failure') throw new Error(`policies that parsed before do not any more: ${answer.errors[0]?.message}`);
-      return (request) => ask(cedar, id, request);
+      if (schema === undefined) return (request) => ask(cedar, { preparsedPolicySetId: id }, request);
+      const parsed = cedar.preparseSchema(id, schema as Cedar.Schema);
+      if (parsed.type === 'failure') throw new Error(`the schema cannot be prepared: ${parsed.errors[0]?.message}`);
+      return (request) => ask(cedar, { preparsedPolicySetId: id, preparsedSchemaName: id, validateRequest: false }, request);
     },
   };
 }
@@ -130,7 +146,9 @@ function named(policies: readonly CedarPolicy[]): Cedar.PolicySet {
   return { staticPolicies: Object.fromEntries(policies.map(({ id, text }) => [id, text])) };
 }
 
-function ask(cedar: typeof Cedar, preparsedPolicySetId: string, request: CedarRequest): CedarAnswer {
+type Prepared = Pick<Cedar.StatefulAuthorizationCall, 'preparsedPolicySetId' | 'preparsedSchemaName' | 'validateRequest'>;
+
+function ask(cedar: typeof Cedar, names: Prepared, request: CedarRequest): CedarAnswer {
   const { principal, action, resource, context, entities } = request;
   let answer: Cedar.AuthorizationAnswer;
   try {
@@ -140,7 +158,7 @@ function ask(cedar: typeof Cedar, preparsedPolicySetId: string, request: CedarRe
       resource,
       context: context as Cedar.Context,
       entities: entities as Cedar.Entities,
-      preparsedPolicySetId,
+      ...names,
     });
   } catch (error) {
     return { ok: false, message: error instanceof Error ? error.message : String(error) };

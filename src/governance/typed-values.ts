@@ -1,0 +1,129 @@
+/**
+ * Reads values as the schema declares them, as Cedar does: `{type, id}` is an entity, and text or `{fn, arg}` is an extension
+ * value, at any depth. A value of another type than declared would make `==` and `contains` silently false and so switch a
+ * `forbid` off. Reading such an attribute is therefore an evaluation error, which denies.
+ */
+import { type EntityInput, readEntityRef } from './entities.ts';
+import { decimal, EXTENSION_FUNCTIONS } from './extensions.ts';
+import type { DeclaredType, RecordType, SchemaTypes } from './schema-types.ts';
+import {
+  type Decimal,
+  EntityRef,
+  EvaluationError,
+  fail,
+  type RecordValue,
+  SetValue,
+  showValue,
+  typeName,
+  type Value,
+} from './values.ts';
+
+/** Attributes that the schema does not declare stay as they are. */
+export function typedRecord(record: RecordValue, type: RecordType | null): RecordValue {
+  return type === null ? record : mapRecord(record, (name) => type.attributes.get(name) ?? null);
+}
+
+export function typedEntity(entity: EntityInput, types: SchemaTypes): EntityInput {
+  const declared = types.entities.get(entity.ref.type);
+  if (declared === undefined) return entity;
+  const attributes = typedRecord(entity.attributes, declared.shape);
+  return { ...entity, attributes, tags: mapRecord(entity.tags, () => declared.tags) };
+}
+
+/** One message for each attribute, at any depth, whose value contradicts its declared type. */
+export function typeErrors(record: RecordValue): string[] {
+  const own = record instanceof IllTypedRecord ? [...record.errors.values()] : [];
+  const nested = [...record.entries()].flatMap(([name, value]) =>
+    value instanceof Map ? typeErrors(value as RecordValue).map((error) => `${name}.${error}`) : [],
+  );
+  return [...own, ...nested];
+}
+
+/** Decimal text or an integer as a decimal; null for anything else. */
+export function toDecimal(value: Value): Decimal | null {
+  if (typeof value !== 'string' && typeof value !== 'number') return null;
+  const text = String(value);
+  if (!/^-?[0-9]{1,14}(\.[0-9]{1,4})?$/.test(text)) return null;
+  return decimal(text.includes('.') ? text : `${text}.0`);
+}
+
+/** Fails when an ill-typed attribute is read, or when the record is compared as a whole. */
+class IllTypedRecord extends Map<string, Value> {
+  readonly errors: ReadonlyMap<string, string>;
+  constructor(values: RecordValue, errors: ReadonlyMap<string, string>) {
+    super(values);
+    this.errors = errors;
+  }
+
+  override get(name: string): Value | undefined {
+    const error = this.errors.get(name);
+    return error === undefined ? super.get(name) : fail(error);
+  }
+
+  override [Symbol.iterator](): never {
+    return fail([...this.errors.values()].join('; '));
+  }
+}
+
+function mapRecord(record: RecordValue, typeOf: (name: string) => DeclaredType | null): RecordValue {
+  if (record.size === 0) return record;
+  const values = new Map<string, Value>();
+  let errors: Map<string, string> | null = null;
+  for (const [name, value] of record) {
+    try {
+      values.set(name, typedValue(value, typeOf(name)));
+    } catch (error) {
+      if (!(error instanceof EvaluationError)) throw error;
+      values.set(name, value);
+      (errors ??= new Map()).set(name, `${name}: ${error.message}`);
+    }
+  }
+  return errors === null ? values : new IllTypedRecord(values, errors);
+}
+
+function typedValue(value: Value, type: DeclaredType | null): Value {
+  if (type === null) return value;
+  switch (type.kind) {
+    case 'record':
+      return value instanceof Map ? typedRecord(value as RecordValue, type) : mismatch('record', value);
+    case 'set':
+      return value instanceof SetValue
+        ? new SetValue(Array.from(value, (each) => typedValue(each, type.element)))
+        : mismatch('set', value);
+    case 'entity': {
+      const ref = entityOf(value);
+      if (ref?.type !== type.type) return mismatch(`entity of type ${type.type}`, ref ?? value);
+      return type.ids === null || type.ids.includes(ref.id) ? ref : fail(`${showValue(ref)} is not in the schema's enumeration`);
+    }
+    case 'bool':
+    case 'long':
+    case 'string':
+      return typeName(value) === type.kind ? value : mismatch(type.kind, value);
+    default: {
+      const made = extensionOf(value, type.kind);
+      return typeName(made) === type.kind ? made : mismatch(type.kind, made);
+    }
+  }
+}
+
+function entityOf(value: Value): EntityRef | null {
+  if (value instanceof EntityRef) return value;
+  if (!(value instanceof Map)) return null;
+  const fields = value as RecordValue;
+  const read = readEntityRef({ type: fields.get('type'), id: fields.get('id') });
+  return read.ok ? read.value : null;
+}
+
+function extensionOf(value: Value, kind: string): Value {
+  const exact = kind === 'decimal' ? toDecimal(value) : null;
+  if (exact !== null) return exact;
+  if (typeof value === 'string') return EXTENSION_FUNCTIONS.get(kind === 'ipaddr' ? 'ip' : kind)!.call(value, false);
+  if (!(value instanceof Map)) return value;
+  const [name, argument] = [(value as RecordValue).get('fn'), (value as RecordValue).get('arg')];
+  const called = typeof name === 'string' ? EXTENSION_FUNCTIONS.get(name) : undefined;
+  return called?.arity === 1 && argument !== undefined ? called.call(argument, false) : value;
+}
+
+function mismatch(expected: string, value: Value): never {
+  return fail(`the schema declares ${expected}, but the value is ${typeName(value)}`);
+}

@@ -1,0 +1,10 @@
+/** How much of a seeded or repeated test runs. */
+
+/** Set by `npm run test:chaos` without `short`. */
+export const SOAK = process.env['SKEIN_SOAK'] === '1';
+
+/** `quick` in `npm test` and CI, `soak` in the full `npm run test:chaos`. */
+export const scaled = <T>(quick: T, soak: T): T => (SOAK ? soak : quick);
+
+/** The seed of a randomised test: fixed except in a soak. SKEIN_CHAOS_SEED repeats a run. */
+export const SEED = process.env['SKEIN_CHAOS_SEED'] ?? scaled('1', String(Date.now()));
