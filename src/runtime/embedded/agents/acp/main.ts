@@ -1,0 +1,71 @@
+/**
+ * The ACP client program. It runs in the attempt's workspace and sandbox, starts the command in its arguments, reads its job from
+ * stdin and prints `acp-jsonl`. It exits 0 when the agent ended its turn, and otherwise 1.
+ */
+import { spawn } from 'node:child_process';
+import { createInterface } from 'node:readline';
+import { Writable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { setTimeout as wait } from 'node:timers/promises';
+import { ndJsonStream } from '@agentclientprotocol/sdk';
+import type { AcpJob } from './agent.ts';
+import { knownAgent } from './known-agents.ts';
+import { AcpSession, type Ending } from './session.ts';
+import type { AcpLine } from './updates.ts';
+
+const CANCEL_MS = 1_000; // for the agent's answer with its usage; the runtime kills both soon after
+const EXIT_MS = 2_000; // for the agent to save its session
+
+const job = JSON.parse(await text(process.stdin)) as AcpJob;
+const [program = '', ...args] = process.argv.slice(2);
+const known = knownAgent([program, ...args]);
+const isSandboxed = job.sandbox === 'full';
+const print = (line: AcpLine): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
+const warn = (line: string): void => void process.stderr.write(`${line}\n`);
+
+const env = { ...known?.env?.(isSandboxed), ...process.env };
+const child = spawn(program, args, { env, stdio: ['pipe', 'pipe', 'inherit'] });
+const exited = new Promise<string>((resolve) => {
+  child.on('error', (error) => resolve(`could not be started: ${error.message}`));
+  child.on('exit', (code, signal) =>
+    resolve(`${signal === null ? `exited with code ${code}` : `got ${signal}`} before its turn ended`),
+  );
+});
+
+/** The protocol's lines. Anything else on the agent's stdout is for a person, such as a usage message. */
+async function* messages(): AsyncGenerator<Uint8Array> {
+  for await (const line of createInterface({ input: child.stdout, crlfDelay: Infinity })) {
+    if (line.trimStart().startsWith('{')) yield Buffer.from(`${line}\n`);
+    else if (line.trim() !== '') warn(line);
+  }
+}
+
+const confines = { workspace: process.cwd(), temp: process.env.TMPDIR, isSandboxed };
+const stream = ndJsonStream(Writable.toWeb(child.stdin), ReadableStream.from(messages()));
+const session = new AcpSession(stream, job, { confines, known, env, print, warn });
+const failed = (why: string): Ending => ({ ok: false, why });
+
+const cancelled = new Promise<Ending>((resolve) => {
+  for (const signal of ['SIGTERM', 'SIGINT'])
+    process.on(signal, () => {
+      session.cancel();
+      resolve(wait(CANCEL_MS, failed('cancelled')));
+    });
+});
+const ending = await Promise.race([
+  session.run().catch(async (error: unknown) => {
+    const lost = `broke the connection: ${error instanceof Error ? error.message : String(error)}`;
+    return failed(`${program} ${await Promise.race([exited, wait(EXIT_MS, lost)])}`);
+  }),
+  // A process that the agent left behind can keep the connection open.
+  exited.then((how) => wait(EXIT_MS, failed(`${program} ${how}`))),
+  cancelled,
+]);
+print({ type: 'end', ...ending });
+
+child.stdin.end();
+await Promise.race([exited, wait(EXIT_MS / 2)]);
+child.kill('SIGTERM');
+await Promise.race([exited, wait(EXIT_MS / 2)]);
+child.kill('SIGKILL');
+process.stdout.write('', () => process.exit(ending.ok ? 0 : 1));

@@ -1,0 +1,84 @@
+/**
+ * Answers an ACP agent's permission requests on the user's behalf. Files may be edited inside the workspace. Shell commands and
+ * everything else with unknown effects need the full sandbox, which is what confines them.
+ */
+import { lstatSync, realpathSync } from 'node:fs';
+import { basename, dirname, isAbsolute, join, relative, sep } from 'node:path';
+import type { PermissionOption, RequestPermissionOutcome, ToolCallUpdate } from '@agentclientprotocol/sdk';
+
+export interface Confines {
+  readonly workspace: string;
+  /** The attempt's own temporary directory. */
+  readonly temp: string | undefined;
+  readonly isSandboxed: boolean;
+}
+
+export interface Decision {
+  readonly outcome: RequestPermissionOutcome;
+  /** Why the request was denied; null when it was allowed. */
+  readonly denial: string | null;
+}
+
+/** Never chooses an option that the agent would remember, except in the full sandbox when it offers no other. */
+export function decide(call: ToolCallUpdate, options: readonly PermissionOption[], confines: Confines): Decision {
+  const option = (kind: PermissionOption['kind']): PermissionOption | undefined => options.find((each) => each.kind === kind);
+  const objection = objectionTo(call, confines);
+  const allow = option('allow_once') ?? (confines.isSandboxed ? option('allow_always') : undefined);
+  if (objection === null && allow !== undefined)
+    return { outcome: { outcome: 'selected', optionId: allow.optionId }, denial: null };
+  const reject = option('reject_once');
+  return {
+    outcome: reject === undefined ? { outcome: 'cancelled' } : { outcome: 'selected', optionId: reject.optionId },
+    denial: objection ?? 'the agent offered no way to allow this once',
+  };
+}
+
+function objectionTo(call: ToolCallUpdate, { workspace, temp, isSandboxed }: Confines): string | null {
+  const { kind } = call;
+  if (kind === 'think') return null;
+  const writes = kind === 'edit' || kind === 'delete' || kind === 'move';
+  if (isSandboxed && !writes) return null;
+  if (kind === 'execute') return 'shell commands need the full sandbox';
+  if (!writes && kind !== 'read' && kind !== 'search') return 'this tool needs the full sandbox';
+  const paths = pathsOf(call);
+  if (paths.length === 0 && !isSandboxed) return 'the request names no file, so it needs the full sandbox';
+  for (const path of paths) {
+    // Not normalised: `link/..` is the parent of the link's target.
+    const real = realPath(isAbsolute(path) ? path : `${workspace}${sep}${path}`);
+    const inside = partsBelow(workspace, real);
+    if (inside === null && (temp === undefined || partsBelow(temp, real) === null)) return `${path} is outside the workspace`;
+    // Git runs what its configuration and hooks name.
+    if (writes && inside?.some((part) => part.toLowerCase() === '.git') === true) return `${path} belongs to git`;
+  }
+  return null;
+}
+
+const PATH_ARGUMENTS = new Set(['path', 'file_path', 'filePath', 'filepath', 'source', 'destination']);
+
+function pathsOf({ locations, content, rawInput }: ToolCallUpdate): string[] {
+  const named = Object.entries(rawInput ?? {}).filter(([name]) => PATH_ARGUMENTS.has(name));
+  return [
+    ...(locations ?? []).map(({ path }) => path),
+    ...(content ?? []).flatMap((part) => (part.type === 'diff' ? [part.path] : [])),
+    ...named.flatMap(([, value]) => (typeof value === 'string' ? [value] : [])),
+  ];
+}
+
+/** Resolves the links of a path that need not exist yet. Returns null when it cannot be resolved, as with a dangling link. */
+function realPath(path: string): string | null {
+  try {
+    if (lstatSync(path, { throwIfNoEntry: false }) !== undefined) return realpathSync.native(path);
+  } catch {
+    return null;
+  }
+  const parent = realPath(dirname(path));
+  if (parent === null) return null;
+  const joined = join(parent, basename(path));
+  return joined === path ? joined : realPath(joined);
+}
+
+function partsBelow(folder: string, real: string | null): string[] | null {
+  const top = realPath(folder);
+  const parts = top === null || real === null ? null : relative(top, real).split(sep);
+  return parts?.[0] === '..' ? null : parts;
+}

@@ -1,0 +1,199 @@
+/** One attempt as an ACP client: initialize, open or load a session, authenticate if the agent demands it, and send the prompt. */
+import { setTimeout as wait } from 'node:timers/promises';
+import * as acp from '@agentclientprotocol/sdk';
+import type { AcpJob } from './agent.ts';
+import type { KnownAgent } from './known-agents.ts';
+import { type Confines, decide } from './permissions.ts';
+import { type AcpLine, UpdatePrinter } from './updates.ts';
+
+export type Ending = Omit<Extract<AcpLine, { type: 'end' }>, 'type'>;
+
+export interface Surroundings {
+  readonly confines: Confines;
+  readonly known: KnownAgent | undefined;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly print: (line: AcpLine) => void;
+  /** For the user; it goes to the transcript. */
+  readonly warn: (text: string) => void;
+}
+
+const AUTH_REQUIRED = -32_000;
+const INITIALIZE_MS = 120_000; // `npx` may download the agent first
+const REPLAY_QUIET_MS = 250; // some agents go on replaying a session's history after they have answered `session/load`
+const REPLAY_WAITS_MAX = 40;
+const STOP_REASONS: Readonly<Record<string, string>> = {
+  end_turn: 'the agent ended its turn',
+  max_tokens: 'the agent reached its token limit',
+  max_turn_requests: 'the agent reached its limit of model requests',
+  refusal: 'the model refused to continue',
+  cancelled: 'the agent cancelled its turn',
+};
+
+export class AcpSession {
+  readonly #job: AcpJob;
+  readonly #around: Surroundings;
+  readonly #printer: UpdatePrinter;
+  readonly #agent: acp.ClientContext;
+  #id: string | null = null;
+  #isPrompted = false;
+  #isCancelled = false;
+  #replayed = 0;
+  /** Micro-USD that the session had cost before this attempt, and has cost by now. */
+  #costBefore = 0;
+  #cost: number | null = null;
+  #tokens: number | null = null;
+
+  constructor(stream: acp.Stream, job: AcpJob, around: Surroundings) {
+    this.#job = job;
+    this.#around = around;
+    this.#printer = new UpdatePrinter(around.print);
+    this.#agent = acp
+      .client({ name: 'skein' })
+      .onNotification('session/update', ({ params }) => this.#update(params.update))
+      .onRequest('session/request_permission', ({ params }) => ({ outcome: this.#permit(params) }))
+      .connect(stream).agent;
+  }
+
+  /** Resolves with the agent's own errors too. Rejects when the connection is lost. */
+  async run(): Promise<Ending> {
+    try {
+      const initialized = await this.#initialize();
+      if (typeof initialized === 'string') return { ok: false, why: initialized };
+      const modes = await this.#open(initialized).catch(async (error: unknown) => {
+        const method = isAuthRequired(error) ? this.#keyMethod(initialized.authMethods ?? []) : undefined;
+        if (method === undefined) throw error;
+        await this.#agent.request('authenticate', { methodId: method.id });
+        return this.#open(initialized);
+      });
+      this.#printSession();
+      await this.#chooseMode(modes);
+      return await this.#prompt();
+    } catch (error) {
+      if (error instanceof acp.RequestError) return endingOf(error);
+      throw error;
+    } finally {
+      this.#printer.flush();
+    }
+  }
+
+  /** Asks the agent to stop; `run` then ends with its answer. */
+  cancel(): void {
+    this.#isCancelled = true;
+    this.#printer.flush();
+    if (this.#id !== null) this.#agent.notify('session/cancel', { sessionId: this.#id }).catch(() => {}); // it is already gone
+  }
+
+  /** Returns a string that says why the agent cannot be used. */
+  async #initialize(): Promise<acp.InitializeResponse | string> {
+    const limitMs = Math.min(INITIALIZE_MS, this.#job.timeoutMs / 2);
+    // The agent shares this file system and sandbox, so it uses its own tools for files and commands.
+    const request = this.#agent.request('initialize', { protocolVersion: acp.PROTOCOL_VERSION, clientCapabilities: {} });
+    const response = await Promise.race([request, wait(limitMs, null, { ref: false })]);
+    if (response === null)
+      return `the command did not answer ACP's initialize request within ${Math.ceil(limitMs / 1000)} s; it may need a flag such as --acp`;
+    if (response.protocolVersion === acp.PROTOCOL_VERSION) return response;
+    return `the agent speaks ACP version ${response.protocolVersion}, and Skein speaks version ${acp.PROTOCOL_VERSION}`;
+  }
+
+  async #open({ agentCapabilities }: acp.InitializeResponse): Promise<acp.SessionModeState | null> {
+    const place = { cwd: this.#around.confines.workspace, mcpServers: [] };
+    const [, sessionId, cost] = /^(.+)@(\d+)$/s.exec(this.#job.session ?? '') ?? [];
+    const resumes = (agentCapabilities?.sessionCapabilities?.resume ?? null) !== null;
+    const method = agentCapabilities?.loadSession === true ? 'session/load' : resumes ? 'session/resume' : null;
+    if (sessionId !== undefined && method === null) this.#around.warn('the agent cannot load sessions; starting a new one');
+    if (sessionId !== undefined && method !== null) {
+      try {
+        const loaded = await this.#agent.request<acp.LoadSessionResponse | null>(method, { ...place, sessionId });
+        this.#id = sessionId;
+        if (this.#around.known?.hasCostPerProcess !== true) this.#costBefore = Number(cost);
+        await this.#awaitReplay();
+        return loaded?.modes ?? null;
+      } catch (error) {
+        if (!(error instanceof acp.RequestError) || isAuthRequired(error)) throw error;
+        this.#around.warn(`the previous session could not be loaded (${endingOf(error).why}); starting a new one`);
+      }
+    }
+    const created = await this.#agent.request<acp.NewSessionResponse>('session/new', place);
+    this.#id = created.sessionId;
+    return created.modes ?? null;
+  }
+
+  async #awaitReplay(): Promise<void> {
+    for (let waits = 0, seen = -1; seen !== this.#replayed && waits < REPLAY_WAITS_MAX; waits++) {
+      seen = this.#replayed;
+      // oxlint-disable-next-line no-await-in-loop -- until it is quiet
+      await wait(REPLAY_QUIET_MS);
+    }
+  }
+
+  /** A method that needs no person: one named after a key that the environment has, as `openai-api-key` is. */
+  #keyMethod(methods: readonly acp.AuthMethod[]): acp.AuthMethod | undefined {
+    if (this.#around.known?.skipsAuthenticate === true) return undefined;
+    return methods.find((method) => {
+      const variable = method.id.toUpperCase().replaceAll('-', '_');
+      const isInteractive = 'type' in method && method.type === 'terminal';
+      return !isInteractive && /_(?:KEY|TOKEN)$/.test(variable) && (this.#around.env[variable] ?? '') !== '';
+    });
+  }
+
+  async #chooseMode(modes: acp.SessionModeState | null): Promise<void> {
+    const modeId = this.#around.confines.isSandboxed ? this.#around.known?.sandboxedMode : undefined;
+    if (modeId !== undefined && modes?.availableModes.some(({ id }) => id === modeId) === true)
+      await this.#agent.request('session/set_mode', { sessionId: this.#id!, modeId });
+  }
+
+  async #prompt(): Promise<Ending> {
+    if (this.#isCancelled) return { ok: false, why: 'cancelled before the prompt was sent' };
+    this.#isPrompted = true;
+    const prompt = [{ type: 'text' as const, text: this.#job.prompt }];
+    const response = await this.#agent.request<acp.PromptResponse>('session/prompt', { sessionId: this.#id!, prompt });
+    await wait(0); // updates that came just before the response are still being handled
+    // Token usage is not yet a stable part of the protocol.
+    const tokens = (response as { usage?: { totalTokens?: unknown } | null }).usage?.totalTokens;
+    if (typeof tokens === 'number' && this.#around.known?.hasPartialTokens !== true) this.#tokens = tokens;
+    this.#printUsage();
+    const { stopReason } = response;
+    return { ok: stopReason === 'end_turn', why: STOP_REASONS[stopReason] ?? `the agent stopped: ${stopReason}` };
+  }
+
+  #update(update: acp.SessionUpdate): void {
+    if (!this.#isPrompted) return void (this.#replayed += 1);
+    if (update.sessionUpdate !== 'usage_update') return this.#printer.update(update);
+    if (update.cost?.currency.toUpperCase() !== 'USD') return;
+    const cost = Math.round(update.cost.amount * 1e6);
+    if (!Number.isSafeInteger(cost) || cost < 0) return;
+    if (cost < this.#costBefore) this.#costBefore = 0; // the agent counts from zero again
+    this.#cost = cost;
+    this.#printSession();
+    this.#printUsage();
+  }
+
+  #permit({ toolCall, options }: acp.RequestPermissionRequest): acp.RequestPermissionOutcome {
+    if (this.#isCancelled) return { outcome: 'cancelled' };
+    const { outcome, denial } = decide(this.#printer.requested(toolCall), options, this.#around.confines);
+    if (denial !== null) this.#printer.denied(toolCall, denial);
+    return outcome;
+  }
+
+  /** The protocol reports the cost of the whole session, so the next attempt must know what has already been charged. */
+  #printSession(): void {
+    this.#around.print({ type: 'session', session: `${this.#id}@${this.#cost ?? this.#costBefore}` });
+  }
+
+  #printUsage(): void {
+    const costMicros = this.#cost === null ? null : this.#cost - this.#costBefore;
+    this.#around.print({ type: 'usage', tokens: this.#tokens, costMicros });
+  }
+}
+
+function isAuthRequired(error: unknown): boolean {
+  return error instanceof acp.RequestError && error.code === AUTH_REQUIRED;
+}
+
+function endingOf({ code, message, data }: acp.RequestError): Ending {
+  const fields = (data ?? {}) as { details?: unknown; message?: unknown };
+  const detail = [data, fields.details, fields.message].find((each) => typeof each === 'string') ?? '';
+  const why = message.includes(detail) ? message : `${message}: ${detail}`;
+  if (code === AUTH_REQUIRED) return { ok: false, why, provider: { kind: 'login', message: why.slice(0, 400) } };
+  return { ok: false, why, ...(code >= 400 && code < 600 ? { status: code } : {}) };
+}
