@@ -213,6 +213,8 @@ const COUNTED: ReadonlySet<string> = new Set(['config', 'cost', 'effect', 'decis
 
 interface Cost extends Pick<work.AgentResult, 'cost' | 'tokens'> {
   readonly task?: string;
+  /** Instead of `task` when a reviewer was paid: its cost belongs to no attempt. */
+  readonly reviewed?: string;
   readonly fence: number;
   readonly agent: string;
   readonly declared: number | null;
@@ -266,11 +268,11 @@ function toldBy(entries: readonly LedgerEntry[]): Told {
 }
 
 /** Older entries name no task; then nobody counted either who used how much. */
-function withCost(sums: Sums, { task, agent, cost, declared, tokens }: Cost): Sums {
+function withCost(sums: Sums, { task, reviewed, agent, cost, declared, tokens }: Cost): Sums {
   const paid = cost ?? declared;
   const before = sums.used[agent] ?? { cost: 0, tokens: 0 };
   const own = { cost: before.cost + (paid ?? 0), tokens: before.tokens + (tokens ?? 0) };
   const unknownCosts = sums.unknownCosts + (paid === null ? 1 : 0);
-  const used = task === undefined ? sums.used : { ...sums.used, [agent]: own };
+  const used = task === undefined && reviewed === undefined ? sums.used : { ...sums.used, [agent]: own };
   return { ...sums, spent: sums.spent + (paid ?? 0), unknownCosts, used };
 }

@@ -333,7 +333,7 @@ it('crash after any process it starts, locks left behind: taking, composing and 
   const [landed, landSteps] = await everyStep((on) => on.land(composed.commit, b.base));
   expect(landed).toMatchObject({ ok: true, commit: composed.commit, already: true });
   expect(sh(b.top, 'rev-list', '--count', `${b.base}..skein/${b.run}`)).toBe('1');
-  expect([takeSteps, composeSteps, landSteps].every((steps) => steps >= 1)).toBe(true);
+  expect([takeSteps, composeSteps, landSteps]).toEqual([4, 0, 1]); // also what a task costs in git processes
 });
 
 it('lands on the checked-out branch by fast-forward, with its working tree, and only once', async () => {

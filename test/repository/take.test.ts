@@ -1,4 +1,5 @@
-import { existsSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, readFileSync, renameSync, rmSync, statSync, symlinkSync, truncateSync, utimesSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
 import { execFileSync } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -160,14 +161,11 @@ it('leaves out and names links that lead out, repositories within, names that ar
     'odd/f': 'odd',
   });
   sh(join(path, 'nested'), 'init', '-q');
-  write(path, { '.gitmodules': '[submodule "x"]\n' });
   execFileSync('mkfifo', [join(path, 'pipe')]);
   const taken = await b.take(path);
   expect(paths(taken)).toEqual(['dir/f.txt', 'odd/f', 'src/fine', 'src/fine-up']);
   expect(rules(taken)).toEqual(
-    ['.GIT/config', '.gitmodules', 'absolute', 'con.txt', 'dir', 'docs/y.md', 'nested/', 'src/up', 'x/git~1'].map(
-      (one) => `unsafe-path ${one}`,
-    ),
+    ['.GIT/config', 'absolute', 'con.txt', 'dir', 'docs/y.md', 'nested/', 'src/up', 'x/git~1'].map((one) => `unsafe-path ${one}`),
   );
 });
 
@@ -188,21 +186,57 @@ it('takes a file that became a directory, a directory that became a file, and le
   expect(taken.violations).toEqual([{ rule: 'unsafe-path', detail: 'pipe: neither a file nor a link' }]);
 });
 
-it('names a gitlink that the agent added or moved', async () => {
+it('takes a submodule that was checked out or staged at another commit, and names a repository that is none', async () => {
   const top = makeRepository();
-  sh(top, 'update-index', '--add', '--cacheinfo', `160000,${sh(top, 'rev-parse', 'HEAD')},sub`);
-  sh(top, 'commit', '-qm', 'submodule');
+  const first = sh(top, 'rev-parse', 'HEAD');
+  for (const name of ['moved', 'staged', 'tidied']) sh(top, 'update-index', '--add', '--cacheinfo', `160000,${first},${name}`);
+  sh(top, 'commit', '-qm', 'submodules');
   const b = await bench(top);
   const { path } = await b.workspace();
-  sh(join(path, 'sub'), 'init', '-q');
-  commit(join(path, 'sub'), { x: 'x' });
-  write(path, { 'other/x': 'x' });
-  sh(join(path, 'other'), 'init', '-q');
+  for (const name of ['moved', 'other']) sh(path, 'init', '-q', name);
+  const moved = commit(join(path, 'moved'), { x: 'x' });
   commit(join(path, 'other'), { y: 'y' });
-  sh(path, 'add', '-A');
+  sh(path, 'add', 'other');
+  sh(path, 'update-index', '--cacheinfo', `160000,${b.base},staged`);
+  rmSync(join(path, 'tidied'), { recursive: true });
   const taken = await b.take(path);
-  expect(taken.files).toEqual([]);
-  expect(rules(taken)).toEqual(['unsafe-path sub', 'unsafe-path other/', 'empty-change no file differs from the base']);
+  expect([paths(taken), rules(taken)]).toEqual([['moved', 'staged'], ['unsafe-path other/']]);
+  expect(sh(top, 'rev-parse', `${taken.tree}:moved`, `${taken.tree}:staged`)).toBe(`${moved}\n${b.base}`);
+  await b.workspace('t', { fence: 2, from: taken.commit });
+  expect((await b.take(path, 't', { fence: 2 })).tree).toBe(taken.tree);
+});
+
+it('takes ignored files that are tracked, added by force or no longer ignored, also in the next attempt', async () => {
+  const top = makeRepository({ '.gitignore': 'dist/\n*.log\n' });
+  write(top, { 'dist/tracked.js': 'old' });
+  sh(top, 'add', '-f', 'dist');
+  sh(top, 'commit', '-qm', 'built');
+  const b = await bench(top);
+  const { path } = await b.workspace();
+  write(path, {
+    'dist/tracked.js': 'new',
+    'dist/forced.js': 'f',
+    'dist/left.js': 'l',
+    'a.log': 'a',
+    '.gitignore': 'dist/\nout/\n',
+    'out/built.js': 'newly ignored',
+    '__pycache__/m.pyc': '',
+  });
+  sh(path, 'add', '-f', 'dist/forced.js');
+  const taken = await b.take(path);
+  expect(paths(taken)).toEqual(['.gitignore', 'a.log', 'dist/forced.js', 'dist/tracked.js']);
+  await b.workspace('t', { fence: 2, from: taken.commit });
+  sh(path, 'add', '-A');
+  expect((await b.take(path, 't', { fence: 2 })).tree).toBe(taken.tree);
+});
+
+it('sees an edit that keeps the size and the time of a file', async () => {
+  const b = await bench(makeRepository());
+  const { path } = await b.workspace();
+  const { atime, mtime } = statSync(join(path, 'a.txt'));
+  write(path, { 'a.txt': FILES['a.txt'].toUpperCase() });
+  utimesSync(join(path, 'a.txt'), atime, mtime);
+  expect(paths(await b.take(path))).toEqual(['a.txt']);
 });
 
 it('tells a workspace that is gone from one that its agent emptied', async () => {
@@ -224,23 +258,23 @@ it('refuses to follow a workspace that was replaced by a link to the user reposi
   expect(taken.violations[0]).toMatchObject({ rule: 'unsafe-path' });
 });
 
-it('bounds what it takes: size of a file, of the patch, number of files', async ({ annotate }) => {
-  await annotate('slow because it writes 2,001 files and 23 MB');
+it('takes a large binary file, keeps it out of the patch, and names a file over the limit', async () => {
   const b = await bench(makeRepository());
-  const one = await b.workspace('one');
-  write(one.path, { 'huge.bin': Buffer.alloc(17 * 1024 * 1024), 'ok.txt': 'ok' });
-  const first = await b.take(one.path, 'one');
-  expect([paths(first), rules(first)]).toEqual([['ok.txt'], ['too-large huge.bin']]);
-  const two = await b.workspace('two');
-  write(two.path, { 'long.txt': 'a line of text that is a little longer\n'.repeat(150_000) });
-  const second = await b.take(two.path, 'two');
-  expect(second.violations).toMatchObject([{ rule: 'too-large' }]);
-  expect(second.files).toMatchObject([{ path: 'long.txt', added: 150_000 }]);
-  expect((await b.io.blobs.get(second.patch)).toString()).toContain('150000\t0\tlong.txt');
-  const three = await b.workspace('three');
-  write(three.path, Object.fromEntries(Array.from({ length: 2_001 }, (_, n) => [`many/${n}`, ''])));
-  const third = await b.take(three.path, 'three');
-  expect(third.violations).toMatchObject([{ rule: 'too-large', detail: '2001 files changed, at most 2000 are taken' }]);
+  const { path } = await b.workspace();
+  write(path, { 'huge.bin': '', 'large.bin': randomBytes(4 * 1024 * 1024), 'ok.txt': 'ok\n' });
+  truncateSync(join(path, 'huge.bin'), 101 * 1024 * 1024);
+  const taken = await b.take(path);
+  expect([paths(taken), rules(taken)]).toEqual([['large.bin', 'ok.txt'], ['too-large huge.bin']]);
+  expect((await b.io.blobs.get(taken.patch)).toString()).toMatch(/^diff --git .*large\.bin differ\n.*\n\+ok\n$/s);
+});
+
+it('keeps a summary of a patch whose text is over the limit', async () => {
+  const b = await bench(makeRepository());
+  const { path } = await b.workspace();
+  write(path, { 'long.txt': `${'x'.repeat(1024 * 1024)}\n`.repeat(33) });
+  const taken = await b.take(path);
+  expect(taken).toMatchObject({ violations: [], files: [{ path: 'long.txt', added: 33 }] });
+  expect((await b.io.blobs.get(taken.patch)).toString()).toContain('33\t0\tlong.txt');
 });
 
 it('conflict markers left: they are taken as they are, for the check that refuses them', async () => {

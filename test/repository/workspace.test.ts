@@ -13,7 +13,6 @@ it('gives a clean private repository, detached at the base, without remote, bran
   expect(sh(path, 'for-each-ref')).toBe('');
   expect(sh(path, 'remote')).toBe('');
   expect(existsSync(join(path, '.git', 'hooks'))).toBe(false);
-  expect(existsSync(join(path, '..', 'tmp'))).toBe(true);
   expect(readFileSync(join(path, 'a.txt'), 'utf8')).toBe(FILES['a.txt']);
 });
 
@@ -119,29 +118,13 @@ it('holds unicode names, spaces, link loops, an empty submodule and the full tre
   expect(opened).toMatchObject({ ok: true, sparse: true, submodules: ['sub'] });
 });
 
-it('checks out a file of 100 MB', async ({ annotate }) => {
-  await annotate('slow because 100 MB are added, checked out and hashed');
-  const top = makeRepository({ 'big.bin': Buffer.alloc(100 * 1024 * 1024) });
-  const b = await bench(top);
-  const { path } = await b.workspace();
-  write(path, { 'small.txt': 's' });
-  expect(await b.take(path)).toMatchObject({ files: [{ path: 'small.txt' }], violations: [] });
-});
-
-it('leaves git-lfs files as pointers and runs no filter, hook or template of the user', async () => {
-  const pointer = 'version https://git-lfs.github.com/spec/v1\noid sha256:00\nsize 1\n';
-  const top = makeRepository({ '.gitattributes': '*.bin filter=lfs diff=lfs merge=lfs -text\n', 'x.bin': pointer });
+it('runs no hook or file monitor of the user', async () => {
+  const top = makeRepository();
   const witness = join(temporary(), 'witness');
-  for (const side of ['smudge', 'clean']) sh(top, 'config', `filter.lfs.${side}`, `touch "${witness}"; cat`);
   executable(join(top, '.git', 'hooks', 'post-checkout'), `#!/bin/sh\ntouch "${witness}"\n`);
   sh(top, 'config', 'core.fsmonitor', `touch "${witness}"; false`);
-  const b = await bench(top);
-  const { path } = await b.workspace();
-  expect(readFileSync(join(path, 'x.bin'), 'utf8')).toBe(pointer);
-  write(path, { 'y.bin': 'not a pointer' });
-  expect((await b.take(path)).files.map((file) => file.path)).toEqual(['y.bin']);
+  await (await bench(top)).attempt('t', { 'n.txt': 'n' });
   expect(exists(witness)).toBe(false);
-  expect(await repository.openRepository(b.io, top)).toMatchObject({ ok: true, lfs: true });
 });
 
 it('does not take what preparation put there, and does take what an earlier attempt added', async () => {

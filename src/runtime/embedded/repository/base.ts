@@ -1,79 +1,64 @@
 /**
- * What a base holds, as whoever compares files with it needs it: its entries, the ignore rules in them, and an index that knows
- * nothing of files on disk, so that every file is looked at. An attempt asks twice, before its agent and after it, and attempts
- * share bases: the newest few are remembered here, in memory, where no agent can change them.
+ * What a base holds, as whoever compares files with it needs it: its entries and the ignore rules and attributes in them. These are
+ * read from git's objects, where no agent can change them.
  */
-import { readFile, rm, writeFile } from 'node:fs/promises';
+import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ActivityError } from '../activity.ts';
-import { git, type GitIo, gitOk, type GitOptions, type Repository } from './git.ts';
-
-export interface Entry {
-  readonly mode: string;
-  readonly sha: string;
-  readonly path: string;
-}
+import { namesFilter } from './filters.ts';
+import { git, type GitIo, type GitOptions, type Repository } from './git.ts';
+import { type Entry, isNamed } from './index-file.ts';
 
 export interface Base {
   readonly entries: readonly Entry[];
   /** Of the base itself, in the order of precedence, without what git and we add. */
   readonly rules: readonly string[];
+  readonly hasAttributes: boolean;
+  /** Whether one of its `.gitattributes` files assigns a filter. */
+  readonly assignsFilters: boolean;
 }
 
-interface Known extends Base {
-  readonly index: Buffer;
-}
-
-const BASES_MAX = 8; // as many as agents on a usual machine
-const INDEX_BYTES_MAX = 2 * 1024 * 1024; // some 20,000 files; beyond it a base is read each time rather than held
-const known = new Map<string, Known>();
+const TEXTS_MAX = 4096; // rule files of a large monorepo; they rarely change within a run
+const texts = new Map<string, string>();
 
 export const nul = (text: string): readonly string[] => text.split('\0').filter((part) => part !== '');
 
-/** Fills `options.index` with the base, a commit or a tree, and says what is in it. */
-export async function readBase(io: GitIo, options: GitOptions, base: string): Promise<Base> {
-  const index = options.index!;
-  // The lock too: a git that was killed leaves it, and nobody else uses this index.
-  await Promise.all([rm(index, { force: true }), rm(`${index}.lock`, { force: true })]);
-  const name = `${options.objects ?? ''}\0${base}`;
-  const before = known.get(name);
-  if (before !== undefined) {
-    await writeFile(index, before.index);
-    return before;
-  }
-  const [listing] = await Promise.all([
-    gitOk(io, ['ls-tree', '-r', '-z', base], options),
-    gitOk(io, ['read-tree', base], options),
-  ]);
-  const entries = nul(listing).map((line) => {
-    const [mode = '', , sha = ''] = line.slice(0, line.indexOf('\t')).split(' ');
-    return { mode, sha, path: line.slice(line.indexOf('\t') + 1) };
-  });
-  const found: Known = { entries, rules: await rulesOf(io, options, entries), index: await readFile(index) };
-  if (found.index.length <= INDEX_BYTES_MAX) {
-    known.set(name, found);
-    if (known.size > BASES_MAX) known.delete(known.keys().next().value!);
-  }
-  return found;
+export async function baseOf(io: GitIo, options: GitOptions, entries: readonly Entry[]): Promise<Base> {
+  const named = (name: string): readonly Entry[] =>
+    entries.filter(({ mode, path }) => isNamed(path, name) && mode.startsWith('100'));
+  const ignores = named('.gitignore').toSorted((a, b) => a.path.split('/').length - b.path.split('/').length);
+  const attributes = named('.gitattributes');
+  const found = await textsOf(io, options, [...ignores, ...attributes]);
+  return {
+    entries,
+    rules: ignores.map(({ sha, path }) => rooted(found.get(sha)!, path === '.gitignore' ? '' : dirname(path))),
+    hasAttributes: attributes.length > 0,
+    assignsFilters: attributes.some(({ sha }) => namesFilter(found.get(sha)!)),
+  };
 }
 
-async function rulesOf(io: GitIo, options: GitOptions, entries: readonly Entry[]): Promise<readonly string[]> {
-  const files = entries
-    .filter((entry) => entry.mode.startsWith('100') && (entry.path === '.gitignore' || entry.path.endsWith('/.gitignore')))
-    .toSorted((a, b) => a.path.split('/').length - b.path.split('/').length);
-  const rules: string[] = [];
-  if (files.length === 0) return rules;
-  const done = await git(io, ['cat-file', '--batch'], { ...options, stdin: files.map((file) => `${file.sha}\n`).join('') });
+/** By blob id. */
+async function textsOf(
+  io: GitIo,
+  options: GitOptions,
+  files: readonly Pick<Entry, 'sha' | 'path'>[],
+): Promise<ReadonlyMap<string, string>> {
+  const found = new Map(files.flatMap(({ sha }) => (texts.has(sha) ? [[sha, texts.get(sha)!] as const] : [])));
+  const missing = files.filter(({ sha }) => !found.has(sha));
+  if (missing.length === 0) return found;
+  const done = await git(io, ['cat-file', '--batch'], { ...options, stdin: missing.map((file) => `${file.sha}\n`).join('') });
   let at = 0;
-  for (const file of files) {
+  for (const file of missing) {
     const end = done.bytes.indexOf(10, at);
     const size = Number(done.bytes.toString('utf8', at, end).split(' ')[2]);
     if (!Number.isInteger(size)) throw new ActivityError(`cannot read ${file.path} of the base`, { retryable: false });
     const text = done.bytes.toString('utf8', end + 1, end + 1 + size);
-    rules.push(rooted(text, file.path === '.gitignore' ? '' : dirname(file.path)));
+    found.set(file.sha, text);
+    if (texts.size >= TEXTS_MAX) texts.clear();
+    texts.set(file.sha, text);
     at = end + 1 + size + 1;
   }
-  return rules;
+  return found;
 }
 
 /** Litter that tools leave behind and that a repository without ignore rules would otherwise be given. Tracked files are not affected. */
@@ -90,10 +75,10 @@ const LITTER: readonly string[] = [
   '.claude/settings.local.json',
 ];
 
-/** The ignore rules of the base, of the user's own `.git/info/exclude` and ours, as one list in the order of precedence. */
-export async function ignoreRules(repository: Repository, base: Base): Promise<string> {
-  const own = await readFile(join(repository.commonDir, 'info', 'exclude'), 'utf8').catch(() => '');
-  return `${[LITTER.join('\n'), own, ...base.rules].join('\n')}\n`;
+/** The ignore rules that hold whatever the tree says: ours and those of the user's own `.git/info/exclude`. */
+export function excludes(repository: Repository): string {
+  const own = join(repository.commonDir, 'info', 'exclude');
+  return `${LITTER.join('\n')}\n${existsSync(own) ? readFileSync(own, 'utf8') : ''}\n`;
 }
 
 /** Rules of a `.gitignore` in a directory, rewritten so that they mean the same at the top. */
@@ -112,13 +97,4 @@ export function rooted(text: string, directory: string): string {
       return `${not}/${at}/${anchored ? '' : '**/'}${pattern.replace(/^\//, '')}`;
     })
     .join('\n');
-}
-
-/** Files under `options.workTree` that are not in `options.index` and not ignored; whole directories end in `/`. Uses the index up. */
-export async function untracked(io: GitIo, options: GitOptions, ignored: string): Promise<readonly string[]> {
-  const rules = `${options.index!}.rules`;
-  await writeFile(rules, ignored);
-  const found = nul(await gitOk(io, ['ls-files', '-o', '-z', '--directory', '-X', rules], options));
-  await Promise.all([rm(options.index!, { force: true }), rm(rules, { force: true })]);
-  return found;
 }

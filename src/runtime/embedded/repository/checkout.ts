@@ -1,23 +1,85 @@
 /**
- * One tree in a directory of its own, for checks: a private git directory with one commit, so that tools which ask git for files or
- * HEAD work, and nothing in it can reach the user's refs, config or stash.
+ * One tree in a directory of its own: a private git directory, so that tools which ask git for files or HEAD work, and nothing in it
+ * can reach the user's refs, config or stash. Files have the content that the user's own checkout would give them.
  */
-import { mkdir, writeFile } from 'node:fs/promises';
+import { appendFileSync, readFileSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { commitOf, writeCommit } from './commits.ts';
-import { gitOk, type GitIo, makeGitDirectory, repositoryAt } from './git.ts';
+import { ActivityError } from '../activity.ts';
+import { commitId, commitOf, writeCommit } from './commits.ts';
+import { conversionsOf, filterSections, filtersOf, lacksLfsContent, namesFilter, quoted, withFilters } from './filters.ts';
+import { git, type GitIo, type GitOptions, makeGitDirectory, type Repository, repositoryAt } from './git.ts';
+import { isNamed, parseIndex } from './index-file.ts';
 
 export type CheckOut = (repository: string, tree: string, into: string, io: GitIo) => Promise<void>;
 
+/** For checks: HEAD is one commit without history. */
 export const checkOutTree: CheckOut = async (top, tree, into, io) => {
-  const repository = await repositoryAt(io, top);
-  const gitDir = join(into, '.git');
-  await mkdir(into, { recursive: true });
-  await makeGitDirectory(gitDir, repository, { head: 'ref: refs/heads/checked', bare: false });
-  const inTree = { cwd: into, gitDir, workTree: into };
-  const parts = { tree, parent: null, message: 'the tree under check\n', author: 'checks', time: 0 };
-  // Neither has to outlive a power cut: both are made again.
-  const commit = await writeCommit(join(gitDir, 'objects'), commitOf(parts), false);
-  await gitOk(io, ['read-tree', '-m', '-u', tree], { ...inTree, config: ['core.fsync=none'] });
-  await writeFile(join(gitDir, 'HEAD'), `${commit}\n`);
+  const commit = commitOf({ tree, parent: null, message: 'the tree under check\n', author: 'checks', time: 0 });
+  await checkOut(io, await repositoryAt(io, top), { into, tree, head: commitId(commit) });
+  await writeCommit(join(into, '.git', 'objects'), commit, false);
 };
+
+export interface CheckedOut {
+  /** For further git commands in the checkout, as long as nobody else has had it. */
+  readonly inTree: GitOptions;
+  readonly index: Buffer;
+  /** Whether a file may differ from its object, by a filter or by line endings. */
+  readonly converts: boolean;
+}
+
+/** Nothing here is flushed to disk: after a power cut a checkout is made again. */
+export async function checkOut(
+  io: GitIo,
+  repository: Repository,
+  {
+    into,
+    tree,
+    head,
+    config = [],
+  }: { readonly into: string; readonly tree: string; readonly head: string; readonly config?: readonly string[] },
+): Promise<CheckedOut> {
+  const conversions = await conversionsOf(io, repository);
+  const gitDir = join(into, '.git');
+  const settings = conversions.settings.map((one) =>
+    one.replace(/^core\.(\w+)=(.*)$/s, (_, key: string, value: string) => `\t${key} = ${quoted(value)}`),
+  );
+  makeGitDirectory(gitDir, repository, { head, bare: false, config: ['[core]', ...settings, ...config] });
+  if (conversions.attributes !== '') writeFileSync(join(gitDir, 'info', 'attributes'), conversions.attributes);
+  const inTree = { cwd: into, gitDir, workTree: into, config: ['core.fsync=none', ...conversions.settings] };
+  const done = await git(io, ['read-tree', '-m', '-u', tree], inTree);
+  if (done.code !== 0) {
+    const missing = /unable to read|missing|not a valid object|bad object|not a tree|not unpack/i.test(done.err);
+    const todo = missing ? '; if this is a partial clone, fetch what is missing with `git fetch --refetch`' : '';
+    throw new ActivityError(`cannot check out ${tree}: ${done.err.trim()}${todo}`, { retryable: false });
+  }
+  const index = readFileSync(join(gitDir, 'index'));
+  const converts = index.includes('.gitattributes') || conversions.attributes !== '' || conversions.settings.length > 0;
+  if (!converts) return { inTree, index, converts };
+
+  // Filters run in a second pass over their own files, so that a repository without any pays nothing for them.
+  const entries = parseIndex(index, repository.objectFormat)!;
+  const files = entries.flatMap(({ mode, path }) => (mode.startsWith('100') && !path.includes('\uFFFD') ? [path] : []));
+  const assigns = (path: string): boolean =>
+    isNamed(path, '.gitattributes') && namesFilter(readFileSync(join(into, path), 'utf8'));
+  if (!conversions.assignsFilters && !files.some(assigns)) return { inTree, index, converts };
+  const filters = [...(await filtersOf(io, inTree, files))].filter(([, name]) => conversions.drivers.has(name));
+  const names = filters.map(([, name]) => name);
+  const paths = filters.flatMap(([path, name]) => (lacksLfsContent(conversions, name, join(into, path)) ? [] : [path]));
+  if (paths.length > 0) {
+    for (const path of paths) unlinkSync(join(into, path));
+    const options = { ...withFilters(inTree, repository, conversions, names, 'smudge'), stdin: `${paths.join('\0')}\0` };
+    const smudged = await git(io, ['checkout-index', '-u', '-f', '-z', '--stdin'], options);
+    if (smudged.code !== 0) {
+      const todo = `make \`git checkout\` of that file work in ${repository.top}`;
+      throw new ActivityError(`a git filter failed: ${filterFailure(smudged.err)}; ${todo}`, { retryable: false });
+    }
+  }
+  appendFileSync(join(gitDir, 'config'), filterSections(repository, conversions, names));
+  return { inTree, index: readFileSync(join(gitDir, 'index')), converts };
+}
+
+/** What git and the filter said, without git's repetition of the wrapped command. */
+export function filterFailure(stderr: string): string {
+  const lines = stderr.split('\n').filter((line) => line.trim() !== '' && !line.includes('|| exit; unset GIT_DIR'));
+  return lines.slice(-5).join('; ').slice(0, 1000);
+}

@@ -8,7 +8,7 @@ import type { Places } from '../places.ts';
 import { commitOf, knownCommit, readCommit, trailers, writeCommit } from './commits.ts';
 import { DURABLE, failure, git, type GitIo, type GitOptions, repositoryAt, runtimeDirectory } from './git.ts';
 import { composedRef, runtimeGitOf } from './names.ts';
-import { moveRef } from './refs.ts';
+import { keepRef } from './refs.ts';
 
 export type Merged = { readonly ok: true; readonly tree: string } | { readonly ok: false; readonly conflicts: readonly string[] };
 
@@ -49,7 +49,7 @@ function descendsFrom(commit: string, ancestor: string): boolean {
 export function composeActivity(options: { readonly places: Places }): ActivityFunction<work.ComposePayload, work.ComposeResult> {
   return async (payload, io) => {
     const repository = await repositoryAt(io, payload.repository);
-    const runtime = await runtimeDirectory(runtimeGitOf(options.places, payload.run), repository);
+    const runtime = runtimeDirectory(runtimeGitOf(options.places, payload.run), repository);
     const through = { cwd: runtime, gitDir: runtime, objects: repository.objects };
     const [merged, onto] = await Promise.all([mergeTrees(io, through, payload), readCommit(io, payload.onto, through)]);
     if (!merged.ok) return merged;
@@ -66,7 +66,7 @@ export function composeActivity(options: { readonly places: Places }): ActivityF
       }),
     );
     // Until it lands only this keeps it from a `git gc --prune=now` of the user's.
-    await moveRef(io, repository, composedRef(payload.run, payload.task, payload.fence), commit, undefined, 'composed');
+    await keepRef(io, repository, composedRef(payload.run, payload.task, payload.fence), commit);
     return { ok: true, commit, tree: merged.tree };
   };
 }

@@ -3,9 +3,9 @@
  * no fsmonitor, no filters from a global file, no signing, no prompt, no network, no automatic gc, no replaced objects.
  * Whatever is written is flushed before git returns, because a ref that survives a power cut must not outlive its objects.
  */
-import { lstat, mkdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { randomUUID } from 'node:crypto';
-import { dirname, isAbsolute, join, resolve } from 'node:path';
+import { isAbsolute, join, resolve } from 'node:path';
 import { ActivityError } from '../activity.ts';
 import type { Exec } from '../exec.ts';
 
@@ -28,6 +28,8 @@ export interface GitOptions {
   readonly config?: readonly string[];
   /** Read the user's global file too: their trust in directories, ignore rules and filters. Only for what the user calls. */
   readonly asUser?: boolean;
+  /** Pass the user's environment, which their filters may need for keys. Implied by `asUser`. */
+  readonly userEnvironment?: boolean;
   /** Output over this kills git; the caller asks for `outputLimit` in the result. Default 256 MiB: a list of a million paths. */
   readonly outputBytesMax?: number;
 }
@@ -60,8 +62,15 @@ const SAFE: readonly string[] = [
 ];
 const NOT_AS_USER: readonly string[] = ['core.attributesFile=/dev/null', 'core.excludesFile=/dev/null'];
 
+function withoutGit(env: NodeJS.ProcessEnv): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(env).filter((entry): entry is [string, string] => entry[1] !== undefined && !entry[0].startsWith('GIT_')),
+  );
+}
+
 function environment(options: GitOptions): Record<string, string> {
   const env: Record<string, string> = {
+    ...(options.asUser === true || options.userEnvironment === true ? withoutGit(process.env) : {}),
     PATH: process.env.PATH ?? '/usr/bin:/bin',
     HOME: process.env.HOME ?? '/',
     LC_ALL: 'C',
@@ -76,8 +85,10 @@ function environment(options: GitOptions): Record<string, string> {
     GIT_COMMITTER_EMAIL: GIT_EMAIL,
   };
   if (options.asUser === true) {
-    if (process.env.XDG_CONFIG_HOME !== undefined) env.XDG_CONFIG_HOME = process.env.XDG_CONFIG_HOME;
-    if (process.env.GIT_CONFIG_GLOBAL !== undefined) env.GIT_CONFIG_GLOBAL = process.env.GIT_CONFIG_GLOBAL;
+    for (const name of ['GIT_CONFIG_GLOBAL', 'GIT_CONFIG_SYSTEM', 'GIT_CONFIG_NOSYSTEM']) {
+      const value = process.env[name];
+      if (value !== undefined) env[name] = value;
+    }
   } else {
     env.GIT_CONFIG_GLOBAL = '/dev/null';
     env.GIT_CONFIG_SYSTEM = '/dev/null';
@@ -143,6 +154,8 @@ export interface Repository {
   readonly objectFormat: 'sha1' | 'sha256';
   /** What git found out about this file system when the repository was made. */
   readonly traits: readonly string[];
+  /** Refs are files with ordinary permissions: no reftable and no `core.sharedRepository`. */
+  readonly plainRefs: boolean;
   /** As its own configuration says it: from `top`, or absolute. */
   readonly hooksPath: string | null;
 }
@@ -150,22 +163,22 @@ export interface Repository {
 /** By top, with the `config` file that it was found with: a repository is asked for a dozen times in a run and stays where it is. */
 const known = new Map<string, { readonly repository: Repository; readonly config: string }>();
 
-const configOf = (commonDir: string): Promise<string> =>
-  stat(join(commonDir, 'config')).then(
-    ({ ino, size, ctimeMs }) => `${ino} ${size} ${ctimeMs}`,
-    () => '',
-  );
+function configOf(commonDir: string): string {
+  const file = statSync(join(commonDir, 'config'), { throwIfNoEntry: false });
+  return file === undefined ? '' : `${file.ino} ${file.size} ${file.ctimeMs}`;
+}
 
 /** Finds the parts of the repository that `cwd` lies in, or says in git's words why there is none. */
 export async function findRepository(io: GitIo, cwd: string): Promise<Repository | { readonly error: string }> {
   const before = known.get(cwd);
-  if (before !== undefined && before.config === (await configOf(before.repository.commonDir))) return before.repository;
+  if (before !== undefined && before.config === configOf(before.repository.commonDir)) return before.repository;
   const flags = ['--show-toplevel', '--absolute-git-dir', '--git-common-dir', '--show-object-format'];
   const found = await git(io, ['rev-parse', '--path-format=absolute', ...flags, '--git-path', 'objects'], { cwd, asUser: true });
   if (found.code !== 0) return { error: found.err.trim() };
   const [top = '', gitDir = '', commonDir = '', format, objects = ''] = found.out.split('\n');
-  const config = await configOf(commonDir);
-  const pattern = '^core\\.(ignorecase|precomposeunicode|filemode|symlinks|hookspath)$';
+  const config = configOf(commonDir);
+  const pattern =
+    '^core\\.(ignorecase|precomposeunicode|filemode|symlinks|hookspath|sharedrepository)$|^extensions\\.refstorage$';
   const settings = (await git(io, ['config', '--local', '--get-regexp', pattern], { cwd, gitDir })).out.split('\n');
   const hooks = 'core.hookspath ';
   const repository: Repository = {
@@ -174,7 +187,8 @@ export async function findRepository(io: GitIo, cwd: string): Promise<Repository
     commonDir,
     objects,
     objectFormat: format === 'sha256' ? 'sha256' : 'sha1',
-    traits: settings.filter((line) => line !== '' && !line.startsWith(hooks)),
+    traits: settings.filter((line) => /^core\.(?!hookspath|shared)/.test(line)),
+    plainRefs: !settings.some((line) => /^(core\.shared|extensions\.)/.test(line)),
     hooksPath: settings.findLast((line) => line.startsWith(hooks))?.slice(hooks.length) || null,
   };
   if (config !== '') known.set(top, { repository, config });
@@ -189,18 +203,18 @@ export async function repositoryAt(io: GitIo, top: string): Promise<Repository> 
 }
 
 /** The object directory and every alternate it leans on, however deep: a clone of a clone of a clone still finds its objects. */
-export async function objectDirectories(objects: string): Promise<readonly string[]> {
+export function objectDirectories(objects: string): readonly string[] {
   const seen: string[] = [];
-  const visit = async (directory: string): Promise<void> => {
+  const visit = (directory: string): void => {
     if (seen.includes(directory)) return;
     seen.push(directory);
-    const text = await readFile(join(directory, 'info', 'alternates'), 'utf8').catch(() => '');
-    for (const line of text.split('\n')) {
+    const file = join(directory, 'info', 'alternates');
+    for (const line of existsSync(file) ? readFileSync(file, 'utf8').split('\n') : []) {
       if (line === '' || line.startsWith('#')) continue;
-      await visit(isAbsolute(line) ? line : resolve(directory, line));
+      visit(isAbsolute(line) ? line : resolve(directory, line));
     }
   };
-  await visit(objects);
+  visit(objects);
   return seen;
 }
 
@@ -208,11 +222,11 @@ export async function objectDirectories(objects: string): Promise<readonly strin
  * Writes a git directory by hand: `git init` would copy the user's templates, hooks among them, and costs a process.
  * It has no remote and no hooks, reads the user's objects as alternates and writes its own.
  */
-export async function makeGitDirectory(
+export function makeGitDirectory(
   path: string,
   repository: Repository,
   options: { readonly head: string; readonly bare: boolean; readonly config?: readonly string[] },
-): Promise<void> {
+): void {
   const config = [
     '[core]',
     `\trepositoryformatversion = ${repository.objectFormat === 'sha256' ? 1 : 0}`,
@@ -221,30 +235,26 @@ export async function makeGitDirectory(
     ...(repository.objectFormat === 'sha256' ? ['[extensions]', '\tobjectformat = sha256'] : []),
     ...(options.config ?? []),
   ];
-  const [alternates, shallow] = await Promise.all([
-    objectDirectories(repository.objects),
-    readFile(join(repository.commonDir, 'shallow')).catch(() => null),
-    mkdir(join(path, 'objects', 'info'), { recursive: true }),
-    mkdir(join(path, 'refs', 'heads'), { recursive: true }),
-    mkdir(join(path, 'info'), { recursive: true }),
-  ]);
-  await Promise.all([
-    writeFile(join(path, 'HEAD'), `${options.head}\n`),
-    writeFile(join(path, 'config'), `${config.join('\n')}\n`),
-    writeFile(join(path, 'objects', 'info', 'alternates'), `${alternates.join('\n')}\n`),
-    ...(shallow === null ? [] : [writeFile(join(path, 'shallow'), shallow)]),
-  ]);
+  for (const folder of ['objects/info', 'refs/heads', 'info']) mkdirSync(join(path, folder), { recursive: true });
+  writeFileSync(join(path, 'HEAD'), `${options.head}\n`);
+  writeFileSync(join(path, 'config'), `${config.join('\n')}\n`);
+  writeFileSync(join(path, 'objects', 'info', 'alternates'), `${objectDirectories(repository.objects).join('\n')}\n`);
+  const shallow = join(repository.commonDir, 'shallow');
+  if (existsSync(shallow)) copyFileSync(shallow, join(path, 'shallow'));
 }
 
 /**
  * The runtime's own git directory for a run. Merges, diffs and taking go through it, so that neither the user's working tree
  * (its attributes), their configuration, nor an agent's can change what comes out.
  */
-export async function runtimeDirectory(path: string, repository: Repository): Promise<string> {
-  if (await lstat(join(path, 'HEAD')).catch(() => null)) return path;
+export function runtimeDirectory(path: string, repository: Repository): string {
+  if (existsSync(join(path, 'HEAD'))) return path;
   const beside = `${path}.${randomUUID()}`;
-  await mkdir(dirname(path), { recursive: true });
-  await makeGitDirectory(beside, repository, { head: 'ref: refs/heads/none', bare: true });
-  await rename(beside, path).catch(async () => rm(beside, { recursive: true, force: true })); // another activity was first
+  makeGitDirectory(beside, repository, { head: 'ref: refs/heads/none', bare: true });
+  try {
+    renameSync(beside, path);
+  } catch {
+    rmSync(beside, { recursive: true, force: true }); // another process was first
+  }
   return path;
 }

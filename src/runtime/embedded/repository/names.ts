@@ -15,7 +15,7 @@ export function taskSlug(task: string): string {
 }
 
 /**
- * Everything of a task's current attempt: `tree/` (what the agent gets), `tmp/`, and what the runtime keeps beside them. The path is
+ * Everything of a task's current attempt: `tree/` (what the agent gets) and what the runtime keeps beside it. The path is
  * the same for every attempt, because agents find their sessions by working directory.
  */
 export function taskDirectory(places: Places, run: string, task: string): string {

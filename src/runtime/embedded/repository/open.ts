@@ -6,6 +6,7 @@ import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ActivityError } from '../activity.ts';
 import { makeHome } from '../home.ts';
+import { conversionsOf, notConfigured } from './filters.ts';
 import { findRepository, git, type GitIo, repositoryAt, type Repository } from './git.ts';
 import { baseRef, branchOf } from './names.ts';
 import { moveRef, readRef } from './refs.ts';
@@ -97,10 +98,7 @@ export async function openRepository(io: GitIo, cwd: string): Promise<OpenReposi
   const listing = await git(io, ['ls-tree', '-r', '-z', sha], { cwd: top, gitDir });
   const entries = listing.out.split('\0');
   const submodules = entries.filter((entry) => entry.startsWith('160000 ')).map((entry) => entry.slice(entry.indexOf('\t') + 1));
-  const attributes = entries.filter((entry) => entry.endsWith('.gitattributes')).map((entry) => `${entry.split(/[ \t]/)[2]}\n`);
-  const lfs =
-    attributes.length > 0 &&
-    (await git(io, ['cat-file', '--batch'], { cwd: top, gitDir, stdin: attributes.join('') })).out.includes('filter=lfs');
+  const filters = await filterNotes(io, found, entries);
   const sparse = /^core\.sparsecheckout true$/im.test(config.out);
   const partial = /^(extensions\.partialclone|remote\..*\.promisor) /im.test(config.out);
   const notes: string[] = [];
@@ -111,7 +109,7 @@ export async function openRepository(io: GitIo, cwd: string): Promise<OpenReposi
     );
   if (submodules.length > 0)
     notes.push(`submodules are left empty in workspaces: ${submodules.slice(0, DIRTY_SAMPLE).join(', ')}${FETCHED}`);
-  if (lfs) notes.push(`git-lfs files are left as pointers in workspaces${FETCHED}`);
+  notes.push(...filters.notes);
   if (sparse) notes.push('this checkout is sparse; workspaces hold the full tree');
   if (partial) notes.push('this is a partial clone: an object that was not fetched yet fails the attempt that needs it');
   if (shallow) notes.push('this clone is shallow: agents see the same shortened history');
@@ -125,10 +123,32 @@ export async function openRepository(io: GitIo, cwd: string): Promise<OpenReposi
     shallow,
     sparse,
     submodules,
-    lfs,
+    lfs: filters.lfs,
     objectFormat,
     notes,
   };
+}
+
+/** What agents will find differently from the user's tree because of a git filter. `entries`: lines of `ls-tree`. */
+async function filterNotes(
+  io: GitIo,
+  repository: Repository,
+  entries: readonly string[],
+): Promise<{ readonly lfs: boolean; readonly notes: readonly string[] }> {
+  const { top, gitDir } = repository;
+  const blobs = entries.filter((entry) => /[\t/]\.gitattributes$/.test(entry)).map((entry) => `${entry.split(/[ \t]/)[2]}\n`);
+  if (blobs.length === 0) return { lfs: false, notes: [] };
+  const { out } = await git(io, ['cat-file', '--batch'], { cwd: top, gitDir, stdin: blobs.join('') });
+  const names = new Set([...out.matchAll(/^[^#\n].*\sfilter=(\S+)/gm)].map(([, name]) => name!));
+  if (names.size === 0) return { lfs: false, notes: [] };
+  const { drivers } = await conversionsOf(io, repository);
+  const notes = [...names].flatMap((name) => {
+    if (!drivers.has(name)) return [`changes to files with a git filter are refused: ${notConfigured(name)}`];
+    return name === 'lfs'
+      ? ['git-lfs files come from the local store; those that `git lfs pull` has not fetched stay pointers']
+      : [];
+  });
+  return { lfs: names.has('lfs'), notes };
 }
 
 /** `1 .M N... 100644 100644 100644 <sha> <sha> path`, `u <10 fields> path`, `? path`. */
@@ -172,7 +192,7 @@ export async function allocateRun(io: GitIo, top: string, base: string): Promise
   for (let next = Math.max(0, ...taken) + 1; ; next++) {
     const run = String(next);
     if (!(await moveRef(io, repository, baseRef(run), base, null, `run ${run}`))) continue; // another run was first
-    await mkdir(join(home, 'runs', run), { recursive: true });
+    await mkdir(join(home, 'runs', run), { recursive: true, mode: 0o700 }); // prompts, diffs and outputs are private
     return run;
   }
 }

@@ -25,7 +25,8 @@ export function linkProblem(path: string, target: string): string | null {
   const leading = up === -1 ? parts.length : up;
   if (leading > path.split('/').length - 1 || parts.slice(leading).includes('..'))
     return `a link out of the repository, to ${target}`;
-  if (/^\.git/i.test(path.split('/').at(-1)!)) return 'git does not follow links of this name';
+  if (/^\.(git(ignore|attributes|modules)|mailmap)$/i.test(path.split('/').at(-1)!))
+    return 'git does not follow links of this name';
   return parts.some((part) => part.toLowerCase() === '.git') ? `a link into .git, to ${target}` : null;
 }
 

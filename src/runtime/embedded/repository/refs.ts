@@ -1,8 +1,20 @@
 /** Reading and moving the runtime's own refs in the user's repository. It never moves a ref that is not the runtime's. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fsync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { rm, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { assert } from '../../../kernel/index.ts';
 import { DURABLE, failure, git, type GitIo, type GitOptions, type Repository } from './git.ts';
 
@@ -31,6 +43,33 @@ export async function readRef(io: GitIo, repository: Repository, ref: string): P
   if (/^[0-9a-f]{40,64}$/.test(loose)) return loose;
   const done = await git(io, ['rev-parse', '--verify', '--quiet', `${ref}^{commit}`], inside(repository));
   return done.code === 0 ? done.out.trim() : null;
+}
+
+/**
+ * Points a ref that only keeps a commit from garbage collection. It is written as git writes a loose ref (lock, flush, rename), which
+ * saves two processes a task; whatever is unusual about the repository or the lock is left to git.
+ */
+export async function keepRef(io: GitIo, repository: Repository, ref: string, to: string): Promise<void> {
+  assert(ref.startsWith('refs/skein/'), `${ref} does not just keep a commit`);
+  if (repository.plainRefs && (await writeLoose(join(repository.commonDir, ref), to))) return;
+  await moveRef(io, repository, ref, to, undefined, 'kept');
+}
+
+async function writeLoose(path: string, to: string): Promise<boolean> {
+  let file: number | null = null;
+  try {
+    mkdirSync(dirname(path), { recursive: true });
+    file = openSync(`${path}.lock`, 'wx');
+    writeFileSync(file, `${to}\n`);
+    await promisify(fsync)(file);
+    renameSync(`${path}.lock`, path);
+    return true;
+  } catch {
+    if (file !== null) rmSync(`${path}.lock`, { force: true });
+    return false;
+  } finally {
+    if (file !== null) closeSync(file);
+  }
 }
 
 /** Compare-and-swap; `expected` null = must not exist, undefined = whatever it is. Durable when it returns true. */

@@ -3,17 +3,20 @@
  * branch, remote, hook, stash or configuration, and what is done to any of these in it reaches nobody. The user's objects are
  * read through alternates and never written. It never decides what a task may change; `take.ts` looks at what was done.
  */
-import { readFileSync } from 'node:fs';
-import { lstat, mkdir, rm, writeFile } from 'node:fs/promises';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import type { work } from '../../../contracts/index.ts';
-import { ActivityError, type ActivityFunction, type ActivityIo } from '../activity.ts';
+import type { ActivityFunction, ActivityIo } from '../activity.ts';
 import type { Places } from '../places.ts';
-import { mergeTrees } from './compose.ts';
-import { ignoreRules, readBase, untracked } from './base.ts';
+import { excludes } from './base.ts';
+import { checkOut } from './checkout.ts';
 import { readCommit } from './commits.ts';
-import { git, gitOk, makeGitDirectory, repositoryAt, runtimeDirectory } from './git.ts';
+import { mergeTrees } from './compose.ts';
+import { gitOk, repositoryAt, runtimeDirectory } from './git.ts';
+import { type Entry, parseIndex } from './index-file.ts';
 import { attemptDirectory, runtimeGitOf, taskDirectory } from './names.ts';
+import { removeTree } from './remove-tree.ts';
 
 export interface WorkspaceOptions {
   readonly places: Places;
@@ -22,6 +25,13 @@ export interface WorkspaceOptions {
 }
 
 const OWNER = 'fence';
+/** File times advance in steps of up to this. After it, no write leaves a file with the time that the checkout gave it. */
+const CLOCK_TICK_MS = 10;
+
+/** The index as the checkout left it, kept where the agent cannot write: `take` reads only the files that were touched since. */
+export const baseIndexOf = (attempt: string, base: string): string => join(attempt, `${base}.index`);
+/** The entries of the earlier attempt's change, if the workspace began with one. */
+export const earlierIndexOf = (attempt: string): string => join(attempt, 'earlier.index');
 
 /** What the clone's own git says and does: agents' commits work without `user.name`, sign nothing and start nothing. */
 const CLONE_CONFIG: readonly string[] = [
@@ -29,6 +39,8 @@ const CLONE_CONFIG: readonly string[] = [
   '\tlogAllRefUpdates = true',
   '\thooksPath = /dev/null',
   '\tfsmonitor = false',
+  '[index]',
+  '\tversion = 2',
   '[user]',
   '\tname = Agent',
   '\temail = agent@localhost',
@@ -51,33 +63,24 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
     const repository = await repositoryAt(io, payload.repository);
     const tree = join(attempt, 'tree');
     // A crash left half of it: the same payload gives the same clean workspace, so nothing of the first try is kept.
-    await removeTree(io, attempt);
-    await mkdir(join(attempt, 'tmp'), { recursive: true });
-    await writeFile(join(attempt, OWNER), String(payload.fence));
-    await makeGitDirectory(join(tree, '.git'), repository, { head: payload.base, bare: false, config: CLONE_CONFIG });
-    // Nothing here has to outlive a power cut: it is made again.
-    const inTree = { cwd: tree, gitDir: join(tree, '.git'), workTree: tree, config: ['core.fsync=none'] };
+    await removeTree(attempt);
+    mkdirSync(attempt, { recursive: true });
+    writeFileSync(join(attempt, OWNER), String(payload.fence));
     const earlier = payload.from === null ? null : await earlierChange(payload, payload.from, io, options.places);
-    // While the files are written: what will be compared with them.
-    const runtime = await runtimeDirectory(runtimeGitOf(options.places, payload.run), repository);
-    const index = join(attempt, 'prepared.index');
-    const looking = { cwd: tree, gitDir: runtime, workTree: tree, index, objects: repository.objects };
-    const base = options.prepare === undefined ? null : readBase(io, looking, earlier ?? payload.base);
-    base?.catch(() => undefined); // a failed checkout says more
-    const checkout = await git(io, ['read-tree', '-m', '-u', earlier ?? payload.base], inTree);
-    if (checkout.code !== 0) {
-      const missing = /unable to read|missing|not a valid object|bad object|not a tree|not unpack/i.test(checkout.err);
-      const todo = missing ? '; if this is a partial clone, fetch what is missing with `git fetch --refetch`' : '';
-      throw new ActivityError(`cannot check out ${payload.base} for ${payload.task}: ${checkout.err.trim()}${todo}`, {
-        retryable: false,
-      });
+    const wanted = { into: tree, tree: earlier ?? payload.base, head: payload.base, config: CLONE_CONFIG };
+    const { inTree, index, converts } = await checkOut(io, repository, wanted);
+    writeFileSync(join(tree, '.git', 'info', 'exclude'), excludes(repository));
+    if (earlier !== null) {
+      // The earlier change stays in the files, as edits on top of the base: HEAD and index are the base's.
+      await gitOk(io, ['read-tree', '--reset', payload.base], inTree);
+      writeFileSync(earlierIndexOf(attempt), index);
     }
-    // The earlier change stays in the files, as edits on top of the base: HEAD and index are the base's.
-    if (earlier !== null) await gitOk(io, ['read-tree', '-m', payload.base], inTree);
-    if (base !== null) {
-      await options.prepare?.(payload, tree, io);
-      const prepared = await untracked(io, looking, await ignoreRules(repository, await base));
-      await writeFile(join(attempt, 'prepared'), prepared.join('\0'));
+    writeFileSync(baseIndexOf(attempt, payload.base), earlier === null ? index : readFileSync(join(tree, '.git', 'index')));
+    if (converts) await setTimeout(CLOCK_TICK_MS);
+    if (options.prepare !== undefined) {
+      await options.prepare(payload, tree, io);
+      const prepared = untracked(tree, parseIndex(index, repository.objectFormat)!);
+      if (prepared.length > 0) writeFileSync(join(attempt, 'prepared'), prepared.join('\0'));
     }
     return { path: tree, applied: earlier !== null, ms: Math.round(performance.now() - started) };
   }
@@ -90,7 +93,7 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
     places: Places,
   ): Promise<string | null> {
     const repository = await repositoryAt(io, payload.repository);
-    const runtime = await runtimeDirectory(runtimeGitOf(places, payload.run), repository);
+    const runtime = runtimeDirectory(runtimeGitOf(places, payload.run), repository);
     const through = { cwd: runtime, gitDir: runtime, objects: repository.objects };
     const change = await readCommit(io, from, through);
     const stoodOn = change.parents[0];
@@ -101,12 +104,12 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
 }
 
 export function discardActivity(options: { readonly places: Places }): ActivityFunction<work.DiscardPayload, null> {
-  return async (payload, io) => {
+  return async (payload) => {
     const attempt = taskDirectory(options.places, payload.run, payload.task);
     await inTurn(attempt, async () => {
-      if (ownerOf(attempt) <= payload.fence) await removeTree(io, attempt);
+      if (ownerOf(attempt) <= payload.fence) await removeTree(attempt);
     });
-    await removeTree(io, attemptDirectory(options.places, payload.run, payload.task, payload.fence));
+    await removeTree(attemptDirectory(options.places, payload.run, payload.task, payload.fence));
     return null;
   };
 }
@@ -133,19 +136,22 @@ async function inTurn<T>(directory: string, step: () => Promise<T>): Promise<T> 
   }
 }
 
-/** Removes a directory that an agent had in its hands: it may have taken away its own write permission. */
-async function removeTree(io: ActivityIo, path: string): Promise<void> {
-  if ((await lstat(path).catch(() => null)) === null) return;
-  try {
-    await rm(path, { recursive: true, force: true });
-  } catch {
-    await io.exec(['chmod', '-R', 'u+rwX', path], {
-      cwd: '/',
-      env: { PATH: process.env.PATH ?? '/usr/bin:/bin' },
-      timeoutMs: 60_000,
-      keepBytes: 4096,
-      outputBytesMax: 16 * 1024 * 1024,
-    });
-    await rm(path, { recursive: true, force: true, maxRetries: 3 });
-  }
+/** What is in the tree and not among the entries, ignored or not. A whole folder ends in `/`. */
+function untracked(tree: string, entries: readonly Entry[]): readonly string[] {
+  const known = new Set(['.git', ...entries.map(({ path }) => path)]);
+  const folders = new Set(['']);
+  for (const { path } of entries)
+    for (let end = path.indexOf('/'); end > 0; end = path.indexOf('/', end + 1)) folders.add(path.slice(0, end + 1));
+  const found: string[] = [];
+  const visit = (folder: string): void => {
+    for (const entry of readdirSync(join(tree, folder), { withFileTypes: true })) {
+      const path = `${folder}${entry.name}`;
+      if (known.has(path) || path.includes('\uFFFD')) continue;
+      if (!entry.isDirectory()) found.push(path);
+      else if (folders.has(`${path}/`)) visit(`${path}/`);
+      else found.push(`${path}/`);
+    }
+  };
+  visit('');
+  return found;
 }

@@ -1,0 +1,43 @@
+/** The entries of a git index, versions 2 and 3 (gitformat-index). Reading the file saves a git process for every checkout. */
+
+export interface Entry {
+  readonly mode: string;
+  readonly sha: string;
+  readonly path: string;
+  /** Change time and inode of the file when git wrote it, as `stampOf` gives them. */
+  readonly stamp: string;
+}
+
+export const GITLINK = '160000';
+
+const STAT_BYTES = 40;
+const EXTENDED = 0x4000;
+
+/** Null when the bytes are not an index of a known version. */
+export function parseIndex(bytes: Buffer, objectFormat: 'sha1' | 'sha256'): readonly Entry[] | null {
+  if (bytes.length < 12 || bytes.toString('latin1', 0, 4) !== 'DIRC' || ![2, 3].includes(bytes.readUInt32BE(4))) return null;
+  const flagsAt = STAT_BYTES + (objectFormat === 'sha256' ? 32 : 20);
+  const entries: Entry[] = [];
+  for (let at = 12, left = bytes.readUInt32BE(8); left > 0; left--) {
+    if (at + flagsAt + 2 > bytes.length) return null;
+    const name = at + flagsAt + ((bytes.readUInt16BE(at + flagsAt) & EXTENDED) === 0 ? 2 : 4);
+    const end = bytes.indexOf(0, name);
+    if (end < 0) return null;
+    entries.push({
+      mode: bytes.readUInt32BE(at + 24).toString(8),
+      sha: bytes.toString('hex', at + STAT_BYTES, at + flagsAt),
+      path: bytes.toString('utf8', name, end),
+      stamp: `${bytes.readUInt32BE(at)} ${bytes.readUInt32BE(at + 4)} ${bytes.readUInt32BE(at + 20)}`,
+    });
+    at += (end - at + 8) & ~7;
+  }
+  return entries;
+}
+
+/** Null on a file system that keeps whole seconds: there an equal stamp does not show that a file is untouched. */
+export function stampOf({ ctimeNs, ino }: { readonly ctimeNs: bigint; readonly ino: bigint }): string | null {
+  const nanoseconds = ctimeNs % 1_000_000_000n;
+  return nanoseconds === 0n ? null : `${ctimeNs / 1_000_000_000n} ${nanoseconds} ${BigInt.asUintN(32, ino)}`;
+}
+
+export const isNamed = (path: string, name: string): boolean => path === name || path.endsWith(`/${name}`);
