@@ -10,8 +10,10 @@ export interface Sandbox {
   readonly mode: 'full' | 'network only' | 'none';
   /** Absolute directories that stay writable under `full`. */
   readonly writable: readonly string[];
-  /** Absolute directories that must be seen though they lie in /tmp, which `full` replaces; all others are seen anyway. */
+  /** Absolute paths that must be seen though they lie in /tmp, in /run or below a `hidden` path; all others are seen anyway. */
   readonly readable?: readonly string[];
+  /** Absolute paths that appear as an empty file or directory under `full`. Those that do not exist are ignored. */
+  readonly hidden?: readonly string[];
   /** The program's home: under `full` it may write there where the kernel has layers, and all of it is gone when the program ends. */
   readonly home?: string;
   /** Existing directories that the program can write to under `full`, with every write discarded when it ends. */
@@ -21,7 +23,24 @@ export interface Sandbox {
    * not exist is not left behind either.
    */
   readonly preserved?: readonly string[];
+  /** Build caches whose writes go to disk instead of memory. Needs `layersOnDisk` (warden/sandbox.ts). */
+  readonly caches?: readonly CacheLayer[];
+  /** True when the program runs the user's own commit, so that what it adds to build caches may be shared with later programs. */
+  readonly seedsCaches?: boolean;
   readonly network: boolean;
+  /** Loopback TCP ports of the machine that the program can reach without `network`. */
+  readonly ports?: readonly number[];
+  /** Unix sockets of the machine that the program can connect to under `full`. */
+  readonly sockets?: readonly string[];
+}
+
+/** A directory that the program sees merged with `seed` and can write to, without changing either. */
+export interface CacheLayer {
+  readonly path: string;
+  /** Its files take precedence over those of `path`. */
+  readonly seed?: string;
+  /** An empty directory of this program alone, outside `writable`. The program's writes are left in its subdirectory `upper`. */
+  readonly scratch: string;
 }
 
 /** Who answers for what a program uses while it runs. Everything that names the same one counts together. */
@@ -53,6 +72,8 @@ export interface ExecOptions {
   readonly plumbing?: boolean;
   /** Sees every chunk as it comes, for streams that are read while they run. */
   readonly onStdout?: (chunk: Buffer) => void;
+  /** The same for stderr. */
+  readonly onStderr?: (chunk: Buffer) => void;
 }
 
 export interface ExecResult {
@@ -150,7 +171,7 @@ export const direct: Exec = (argv, options) =>
         if (stdout.total + stderr.total > options.outputBytesMax) kill('output-limit');
       };
     child.stdout!.on('data', take(stdout, options.onStdout));
-    child.stderr!.on('data', take(stderr));
+    child.stderr!.on('data', take(stderr, options.onStderr));
     child.stdin?.on('error', () => kill('exit')); // it closed its input early: what it printed still counts
     if (options.stdin !== undefined) child.stdin?.end(options.stdin);
     const finish = (exitCode: number | null, signalName: string | null, error: string): void => {

@@ -28,6 +28,7 @@ const ALLOWED = new Set([
   // where installed language tools are found; none of them holds a credential
   'NVM_DIR', 'NVM_BIN', 'VOLTA_HOME', 'FNM_DIR', 'FNM_MULTISHELL_PATH', 'ASDF_DIR', 'ASDF_DATA_DIR', 'MISE_DATA_DIR', 'PNPM_HOME', 'BUN_INSTALL',
   'PYENV_ROOT', 'PYENV_VERSION', 'RBENV_ROOT', 'RUSTUP_HOME', 'RUSTUP_TOOLCHAIN', 'CARGO_HOME', 'GOROOT', 'GOPATH', 'GOMODCACHE', 'JAVA_HOME',
+  'GRADLE_USER_HOME',
   // certificates and libraries of systems that keep them elsewhere
   'SSL_CERT_FILE', 'SSL_CERT_DIR', 'NODE_EXTRA_CA_CERTS', 'LD_LIBRARY_PATH', 'DYLD_FALLBACK_LIBRARY_PATH', 'NIX_PATH', 'NIX_SSL_CERT_FILE', 'LOCALE_ARCHIVE',
 ]); // prettier-ignore
@@ -57,6 +58,9 @@ export function childEnv(options: ChildEnv): Record<string, string> {
   }
   env.HOME ??= homedir();
   env.LANG ??= 'C.UTF-8';
+  // npm's cache is keyed by registry address. One with a login in it stays out.
+  const registry = from.npm_config_registry ?? from.NPM_CONFIG_REGISTRY ?? '';
+  if (/^https?:\/\/[^@?]+$/.test(registry)) env.npm_config_registry = registry;
   const cache = join(temp, 'cache');
   Object.assign(env, {
     PATH: [...(options.bins ?? []), userPath(from)].join(delimiter),
@@ -71,7 +75,7 @@ export function childEnv(options: ChildEnv): Record<string, string> {
     npm_config_cache: join(cache, 'npm'),
     npm_config_update_notifier: 'false',
     PYTHONDONTWRITEBYTECODE: '1', // the user's installed packages are read where they are
-    GOCACHE: join(cache, 'go-build'),
+    GOCACHE: env.GOCACHE ?? join(cache, 'go-build'), // build-caches.ts replaces this default with a warm cache
     GIT_TERMINAL_PROMPT: '0',
     ...installedBelowCache(from),
     ...options.extra,

@@ -1,9 +1,9 @@
 /**
  * Files that are in the user's tree and in no fresh clone because git ignores them: the usual reason why a check is green for
- * the user and red in a clone. They are named, never copied.
+ * the user and red in a clone. They are copied only when the user names them (granted-files.ts).
  */
 import { basename } from 'node:path';
-import type { Exec } from '../exec.ts';
+import { direct, type Exec } from '../exec.ts';
 
 export interface IgnoredFile {
   /** Relative to the top; directories end in `/`. */
@@ -45,5 +45,27 @@ export function aboutMissing(ignored: readonly IgnoredFile[]): string {
   if (ignored.length === 0) return '';
   const shown = ignored.slice(0, 8).map((file) => file.path);
   const more = ignored.length > shown.length ? ` and ${ignored.length - shown.length} more` : '';
-  return `a fresh clone has no ignored files; your tree has ${shown.join(', ')}${more}. If a check needs one, say how to make it with \`setup:\` in skein.yaml (for example \`setup: npm run build\`)`;
+  return `a fresh clone has no ignored files; your tree has ${shown.join(', ')}${more}. If a check needs one, name it under \`sandbox.files\` or say how to make it with \`setup:\` in skein.yaml (for example \`setup: npm run build\`)`;
+}
+
+const LIST_BYTES_MAX = 512 * 1024 * 1024; // five million paths
+
+/** `git ls-files` in the user's working tree, with the user's own ignore rules. Rejects when git fails. */
+export async function listFiles(top: string, options: readonly string[]): Promise<string[]> {
+  const inherited = Object.entries(process.env).filter(
+    (pair): pair is [string, string] => pair[1] !== undefined && !/^GIT_(?!CONFIG)/.test(pair[0]),
+  );
+  const listed = await direct(['git', '-c', 'core.fsmonitor=false', 'ls-files', '-z', ...options], {
+    cwd: top,
+    env: Object.fromEntries(inherited),
+    timeoutMs: 120_000,
+    keepBytes: LIST_BYTES_MAX,
+    outputBytesMax: LIST_BYTES_MAX,
+  });
+  if (listed.exitCode !== 0)
+    throw new Error(`git ls-files failed in ${top}: ${listed.stderr.toString('utf8').trim() || listed.error || listed.ended}`);
+  return listed.stdout
+    .toString('utf8')
+    .split('\0')
+    .filter((path) => path !== '');
 }

@@ -84,7 +84,9 @@ const RESTARTS_MAX = 5; // within the window; a warden that dies at once each ti
 const RESTARTS_WINDOW_MS = 60_000;
 const PATIENCE_MS = 30_000; // past an execution's own time-out and grace: a warden that is silent then is stopped or stuck
 const LAUNCH_MS_MAX = 15_000; // a start takes 0.1 s; this is a machine in trouble
-const INHERITED: ReadonlySet<string> = new Set('PATH HOME TMPDIR XDG_RUNTIME_DIR XDG_CACHE_HOME SKEIN_CACHE'.split(' ')); // no NODE_OPTIONS
+const INHERITED: ReadonlySet<string> = new Set(
+  'PATH HOME TMPDIR XDG_RUNTIME_DIR XDG_CACHE_HOME SKEIN_CACHE SKEIN_SANDBOX_BACKEND'.split(' '),
+); // no NODE_OPTIONS
 const LAST_WORDS_BYTES_MAX = 4_096;
 
 // The entry has this file's own extension: `.ts` in source, `.js` published.
@@ -161,8 +163,8 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
 
   const onBytes = (kind: number, id: number, bytes: Buffer): void => {
     const one = pending.get(id);
-    if (kind === FRAME.live) {
-      one?.options.onStdout?.(bytes);
+    if (kind === FRAME.live || kind === FRAME.liveErrors) {
+      (kind === FRAME.live ? one?.options.onStdout : one?.options.onStderr)?.(bytes);
       // Small chunks are acknowledged together: a message for each would cost the loop more than the chunk.
       if (one === undefined || (one.owed += bytes.length) < CREDIT_BYTES / 4) return;
       say({ verb: 'credit', id, bytes: one.owed });
@@ -277,10 +279,18 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
     await ready;
     if (closing || broken !== '') return failure('not-started', closing ? 'the warden is closed' : broken);
     if (given.signal?.aborted === true) return { ...failure('cancelled', ''), retryable: false };
-    const { signal, onStdout, label = argv[0] ?? '', ...rest } = given;
+    const { signal, onStdout, onStderr, label = argv[0] ?? '', ...rest } = given;
     next += 1;
     const id = next;
-    const frame = jsonFrame({ verb: 'start', id, argv, label, live: onStdout !== undefined, ...rest });
+    const frame = jsonFrame({
+      verb: 'start',
+      id,
+      argv,
+      label,
+      live: onStdout !== undefined,
+      liveErrors: onStderr !== undefined,
+      ...rest,
+    });
     if (frame.length > FRAME_BYTES_MAX) {
       return {
         ...failure('not-started', `${label}: arguments, environment and input exceed ${FRAME_BYTES_MAX} bytes`),

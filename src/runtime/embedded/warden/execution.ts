@@ -15,7 +15,7 @@ import { killMarked, MARKER, marking, signalGroup, startOf } from './process-tab
 import { closeWriters, outputPipes } from './pipes.ts';
 import type { Record } from './record.ts';
 import { sandboxed } from './sandbox.ts';
-import { CREDIT_BYTES, type Ending, type StartRequest } from './wire.ts';
+import { CREDIT_BYTES, type Ending, FRAME, type StartRequest } from './wire.ts';
 
 export interface Surroundings {
   readonly run: string;
@@ -27,7 +27,7 @@ export interface Surroundings {
   readonly allowances: AllowanceWatch;
   /** Tells the host that the program is about to run; resolves when the kernel has the message, whatever becomes of this process. */
   readonly started: () => Promise<void>;
-  readonly live: (chunk: Buffer) => void;
+  readonly live: (kind: number, chunk: Buffer) => void;
   readonly ended: (ending: Ending, stdout: Buffer, stderr: Buffer) => void;
 }
 
@@ -100,13 +100,21 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
   let credit = CREDIT_BYTES;
   let ran = !inNamespace(request); // a sandbox says so itself
   let finished = false;
+  /** Undoes what the sandbox keeps outside of its namespaces, and returns what went wrong in doing so. */
+  let release: (() => string) | undefined;
+  let note = '';
   const timers = new Set<NodeJS.Timeout>();
   const after = (ms: number, run: () => void): void => void timers.add(setTimeout(run, ms));
+
+  const resume = (): void => output.forEach((stream) => stream.resume());
 
   const finish = (exitCode: number | null, signalName: string | null): void => {
     if (finished) return;
     for (const timer of timers) clearTimeout(timer);
     if (watched !== null) around.allowances.remove(watched);
+    const problems = [note, release?.() ?? ''].filter((text) => text !== '');
+    release = undefined;
+    if (ran) for (const text of problems) stderr.add(Buffer.from(`skein: ${text}\n`));
     const [out, err] = [stdout.take(), stderr.take()];
     if (why === null && !ran) {
       if (tries < SET_UPS_MAX) return again();
@@ -152,7 +160,7 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
     },
     credit(bytes) {
       credit += bytes;
-      if (credit > 0) output[0]?.resume();
+      if (credit > 0) resume();
     },
     stop(reason) {
       why ??= reason;
@@ -167,22 +175,25 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
   };
 
   const take =
-    (kept: Kept, live: boolean) =>
+    (kept: Kept, stream: Readable, live: number | null) =>
     (chunk: Buffer): void => {
       kept.add(chunk);
       if (stdout.total + stderr.total > request.outputBytesMax && why === null) self.kill('output-limit');
-      if (!live) return;
-      around.live(chunk);
+      if (live === null) return;
+      around.live(live, chunk);
       credit -= chunk.length;
-      if (credit <= 0 && child?.exitCode === null && child.signalCode === null) output[0]!.pause();
+      if (credit <= 0 && child?.exitCode === null && child.signalCode === null) stream.pause();
     };
 
   const launch = async (): Promise<void> => {
     tries += 1;
     const command = commandOf(request);
     if (!command.ok) return notStarted(command.why);
-    const wrapped = await sandboxed([command.path, ...request.argv.slice(1)], request.cwd, request.sandbox);
+    // Some file systems cannot be part of an overlay: the last try goes without.
+    const argv = [command.path, ...request.argv.slice(1)];
+    const wrapped = await sandboxed(argv, request.cwd, request.sandbox, tries < SET_UPS_MAX);
     if (!wrapped.ok) return notStarted(wrapped.why);
+    ({ release } = wrapped);
     if (why !== null) return finish(null, null); // stopped before there was a process
     const pipes = request.plumbing === true ? null : await outputPipes(around.pipes);
     output = pipes?.map((pipe) => pipe.reader) ?? [];
@@ -208,8 +219,8 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
     const gate = child.stdio[3] as Duplex;
     output = [...(pipes === null ? [child.stdout!, child.stderr!] : output), gate];
     gate.on('data', () => (ran = true));
-    output[0]!.on('data', take(stdout, request.live));
-    output[1]!.on('data', take(stderr, false));
+    output[0]!.on('data', take(stdout, output[0]!, request.live ? FRAME.live : null));
+    output[1]!.on('data', take(stderr, output[1]!, request.liveErrors ? FRAME.liveErrors : null));
     const drained = Promise.all(
       output.map((stream) => new Promise<void>((resolve) => void stream.once('close', () => resolve()))),
     );
@@ -259,7 +270,7 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
   /** The leader is gone: so is everyone it left behind. Inside a pid namespace the kernel sees to it. */
   const afterwards = async (drained: Promise<unknown>): Promise<void> => {
     group('SIGKILL');
-    output[0]!.resume();
+    resume();
     after(DRAIN_MS_MAX, () => output.forEach((stream) => stream.destroy()));
     if (!inNamespace(request) && request.plumbing !== true) await killMarked(new Set([around.execution]));
     await drained;
@@ -275,6 +286,10 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
   const again = (): void => {
     around.record.end(around.execution);
     start = '';
+    if (tries === SET_UPS_MAX - 1) {
+      const cause = stderr.take().toString('utf8', 0, COMMAND_CHARACTERS_MAX).trim().split('\n')[0];
+      note = `the sandbox has no writable layers, so dependencies, caches and HOME were read-only: ${cause}`;
+    }
     stdout = new Kept(request.keepBytes);
     stderr = new Kept(request.keepBytes);
     attempt();

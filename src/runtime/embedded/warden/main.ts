@@ -165,8 +165,8 @@ function onRequest(message: ToWarden): void {
               (resolve, reject) =>
                 void host.write(jsonFrame({ verb: 'started', id }), (error) => (error ? reject(error) : resolve())),
             ),
-          live: (chunk) => {
-            for (const part of bytesFrames(FRAME.live, id, chunk)) host.write(part);
+          live: (kind, chunk) => {
+            for (const part of bytesFrames(kind, id, chunk)) host.write(part);
           },
           ended: (ending, stdout, stderr) => {
             executions.delete(id);

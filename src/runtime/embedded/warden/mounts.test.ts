@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { mountsOf } from './sandbox.ts';
+import { mountsOf } from './mount-table.ts';
 
 const line = (id: number, parent: number, path: string, flags = 'rw,relatime'): string =>
   `${id} ${parent} 8:1 / ${path} ${flags} shared:1 - ext4 /dev/sda rw`;

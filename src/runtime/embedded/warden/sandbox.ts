@@ -1,22 +1,30 @@
 /**
- * What a sandboxed program may reach, and the words that start it so. Linux namespaces through util-linux, or bwrap; nothing elsewhere.
- *
- *   setpriv (dies with the warden) ─▶ unshare: mounts, pids, network ─▶ sh: everything read-only but the writable directories,
- *   /tmp and /dev of its own ─▶ all capabilities dropped ─▶ sh as pid 1, which reaps ─▶ the program
- *
- * `full` keeps a program from changing files and from outliving its end. It hides nothing that the user may read: their home stays
- * readable, secrets in it too. With `network` it is on the user's network, abstract sockets included; listening sockets with a path
- * are covered, since a write through one (docker, systemd) is a write all the same. A `home` takes writes into a layer in memory that
- * ends with the program, for tools that keep state there; the real one is only read. Mounts made on the machine between the reading of
- * the mount table and the start, some milliseconds, stay as they are. /tmp, /dev/shm and that layer hold at most 1 GiB, in memory.
+ * Finds out which sandbox this machine can give and wraps a program's command line in it: Linux namespaces through util-linux or
+ * bubblewrap, nothing elsewhere. What the program sees is decided in mount-plan.ts; docs/guides/sandbox.md lists the limits.
  * A program that a signal ended is reported by its shell as exit code 128 + signal.
  */
 import { execFile } from 'node:child_process';
-import { accessSync, constants, existsSync, lstatSync, mkdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import {
+  accessSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  statfsSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { release as kernelRelease, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Sandbox } from '../exec.ts';
+import { entryAt, removeAbandoned, removeAll, within } from '../paths.ts';
 import { cacheHome, socketHome } from '../places.ts';
+import { type Backend, DEVICE_LINKS, DEVICES, launcher } from './backends.ts';
+import { mountPlan } from './mount-plan.ts';
+import { mountsOf } from './mount-table.ts';
+import type { PortRelay } from './port-relay.ts';
+import type { Preservation } from './preserved.ts';
 
 export interface SandboxFound {
   readonly mode: Sandbox['mode'];
@@ -24,44 +32,113 @@ export interface SandboxFound {
   readonly why: string;
 }
 
-export type Wrapped = { readonly ok: true; readonly argv: readonly string[] } | { readonly ok: false; readonly why: string };
-
-/** A way into a sandbox that was tried on this machine and held. */
-interface Way {
-  readonly kind: 'plain' | 'user' | 'bwrap';
-  readonly tools: Readonly<Record<string, string>>;
-  /** Brings loopback up inside a new network; empty when no tool here can. */
-  readonly loopback: string;
-  /** Whether this kernel lets a `home` take writes; without it homes are read-only. */
-  readonly layers: boolean;
-}
+export type Wrapped =
+  /** `release` is called once the program has ended, and returns a problem to report or ''. */
+  | { readonly ok: true; readonly argv: readonly string[]; readonly release?: () => string }
+  | { readonly ok: false; readonly why: string };
 
 const PROBE_MS_MAX = 5_000;
-const COVERED_MAX = 500; // listening sockets with a path; a desktop has about a hundred
-const DEVICES = ['null', 'zero', 'full', 'random', 'urandom', 'tty'];
-const KEPT: ReadonlySet<string> = new Set('nosuid nodev noexec noatime nodiratime relatime'.split(' '));
-const RESOLVERS = ['/run/systemd/resolve/', '/run/nscd/', '/var/run/nscd/', '/run/avahi-daemon/']; // names must resolve
-const STAGE = '/dev/shm'; // out of sight once /dev is replaced
+const RANK = { none: 0, 'network only': 1, full: 2 } as const;
+/** File systems that can hold the writable half of an overlay, as statfs names them: ext4, XFS, Btrfs, tmpfs, F2FS. */
+const UPPER_FILE_SYSTEMS: ReadonlySet<number> = new Set([0xef53, 0x5846_5342, 0x9123_683e, 0x0102_1994, 0xf2f5_2010]);
 
-const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
-/** Paths in mountinfo and fstab are written the same way. */
-const escaped = (path: string): string =>
-  path.replaceAll(/[ \t\n\\]/g, (character) => `\\${character.charCodeAt(0).toString(8).padStart(3, '0')}`);
-const unescaped = (path: string): string =>
-  path.replaceAll(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
-const within = (path: string, directory: string): boolean =>
-  path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`);
+/** What this machine lets an unprivileged program be kept from; tried once in each process, about 30 ms. */
+export async function detectSandbox(): Promise<SandboxFound> {
+  const { mode, why } = await probed();
+  return { mode, why };
+}
 
-const isDirectory = (path: string): boolean => statSync(path).isDirectory();
-/** Within this user's reach. */
-function visible(path: string): boolean {
+/** Whether `Sandbox.layers` and `Sandbox.home` take writes on this machine. */
+export async function hasLayers(): Promise<boolean> {
+  return (await probed()).backend?.layers === true;
+}
+
+/** Whether `Sandbox.caches` work with a `scratch` below this existing directory. */
+export async function layersOnDisk(directory: string): Promise<boolean> {
+  const [major = 0, minor = 0] = kernelRelease().split('.').map(Number);
+  const hasVolatile = major > 5 || (major === 5 && minor >= 10);
+  return hasVolatile && (await hasLayers()) && UPPER_FILE_SYSTEMS.has(statfsSync(directory).type);
+}
+
+/** The same program, started inside what `sandbox` asks for; refused when this machine cannot give that much. */
+export async function sandboxed(
+  argv: readonly string[],
+  cwd: string,
+  sandbox: Sandbox | undefined,
+  layers = true,
+): Promise<Wrapped> {
+  if (sandbox === undefined || sandbox.mode === 'none') return { ok: true, argv };
+  const { mode, why, backend } = await probed();
+  if (backend === undefined || RANK[mode] < RANK[sandbox.mode])
+    return { ok: false, why: `sandbox '${sandbox.mode}' is not to be had here (${mode}): ${why}` };
+  let relay: PortRelay | undefined;
+  let preservation: Preservation | undefined;
+  const release = (): string => {
+    relay?.close();
+    return preservation?.close() ?? '';
+  };
   try {
-    return lstatSync(path) !== undefined;
-  } catch {
-    return false;
+    const { ports = [], preserved = [], caches = [] } = sandbox;
+    if (!sandbox.network && ports.length > 0) relay = await (await import('./port-relay.ts')).relayPorts(ports, socketHome());
+    if (sandbox.mode === 'full' && preserved.length > 0)
+      preservation = (await import('./preserved.ts')).preserve(sandbox, join(fixtures(), 'views'));
+    for (const path of caches.flatMap(({ scratch }) => [join(scratch, 'upper'), join(scratch, 'work')])) {
+      removeAll(path); // an overlay refuses what an earlier try left
+      mkdirSync(path);
+    }
+    // A program that lies in /tmp is shown with what lies beside it.
+    const program = within(argv[0]!, '/tmp') && dirname(argv[0]!) !== '/tmp' ? dirname(argv[0]!) : argv[0]!;
+    const readable = [...(sandbox.readable ?? []), program, ...(relay?.readable ?? [])];
+    const chosen = { ...backend, layers: backend.layers && layers };
+    return {
+      ok: true,
+      argv: [...wrap(chosen, realpathSync(cwd), { ...sandbox, readable }, preservation, relay), ...argv],
+      release,
+    };
+  } catch (cause) {
+    release();
+    return { ok: false, why: `sandbox: ${(cause as Error).message}` }; // a writable directory that is not there
   }
 }
-const inTemp = (path: string): boolean => within(path, '/tmp');
+
+function wrap(backend: Backend, cwd: string, sandbox: Sandbox, preservation?: Preservation, relay?: PortRelay): string[] {
+  const full = sandbox.mode === 'full';
+  const own = fixtures();
+  const mounts = full ? mountsOf(readFileSync('/proc/self/mountinfo', 'utf8')) : [];
+  const hidden = [...(sandbox.hidden ?? []), join(own, 'views'), socketHome(), process.env.XDG_RUNTIME_DIR ?? ''];
+  const plan = full ? mountPlan({ ...sandbox, hidden }, preservation?.mounts ?? [], mounts, backend.layers) : [];
+  return launcher(backend, { cwd, sandbox, plan, mounts, fixtures: own, prelude: relay?.prelude ?? '' });
+}
+
+let made = '';
+
+/** A directory that stays and that all processes of this user share: what every sandbox mounts, and where the probe writes. */
+function fixtures(): string {
+  if (made !== '' && existsSync(join(made, 'empty'))) return made;
+  for (const home of [cacheHome(), join(tmpdir(), `skein-probe-${process.getuid!()}`)]) {
+    const directory = join(home, 'sandbox');
+    try {
+      for (const name of ['in', 'out', 'home', 'views', 'dev/pts', 'dev/shm'])
+        mkdirSync(join(directory, name), { recursive: true, mode: 0o700 });
+      for (const [name, target] of Object.entries(DEVICE_LINKS)) link(target, join(directory, 'dev', name));
+      for (const name of [...DEVICES.map((device) => `dev/${device}`), 'empty'])
+        writeFileSync(join(directory, name), '', { flag: 'a' });
+      removeAbandoned(join(directory, 'views'));
+      return (made = realpathSync(directory));
+    } catch {
+      // a home that cannot be written to
+    }
+  }
+  throw new Error(`cannot write to ${cacheHome()} or ${tmpdir()}`);
+}
+
+function link(target: string, path: string): void {
+  try {
+    if (entryAt(path) === null) symlinkSync(target, path);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error; // else another process was faster
+  }
+}
 
 function tool(name: string): string | null {
   for (const directory of ['/usr/bin', '/bin', '/usr/sbin', '/sbin', '/usr/local/bin', ...(process.env.PATH ?? '').split(':')]) {
@@ -76,236 +153,6 @@ function tool(name: string): string | null {
   return null;
 }
 
-interface Mount {
-  readonly id: string;
-  readonly parent: string;
-  readonly path: string;
-  readonly flags: string;
-  /** False under another mount: no path leads there. */
-  readonly reachable: boolean;
-}
-
-/** The lines of /proc/self/mountinfo. */
-export function mountsOf(mountinfo: string): Mount[] {
-  const all = mountinfo
-    .split('\n')
-    .filter((line) => line !== '')
-    .map((line): Mount => {
-      const [id, parent, , , path, flags] = line.split(' ') as [string, string, string, string, string, string];
-      return { id, parent, path: unescaped(path), flags, reachable: false };
-    });
-  const ids = new Set(all.map((mount) => mount.id));
-  const root = all.find((mount) => mount.path === '/' && !ids.has(mount.parent));
-  const children = new Map<string, Mount[]>();
-  for (const mount of all) children.set(mount.parent, [...(children.get(mount.parent) ?? []), mount]);
-  const reachable = (mount: Mount): boolean => {
-    let at = root;
-    while (at !== undefined) {
-      const over = children.get(at.id)?.filter((child) => child !== root && within(mount.path, child.path)) ?? [];
-      if (over.length === 0) return at === mount;
-      at = over.reduce((first, child) => (child.path.length < first.path.length ? child : first));
-    }
-    return false;
-  };
-  return all.map((mount) => ({ ...mount, reachable: reachable(mount) }));
-}
-
-/** As a remount takes them: those it would clear are locked in a user namespace, those it does not know it refuses. */
-const readOnlyFlags = (flags: string): string => ['ro', ...flags.split(',').filter((flag) => KEPT.has(flag))].join(',');
-
-/** Listening sockets with a path that a program must not speak to. */
-function covered(): { directories: string[]; sockets: string[] } {
-  const directories = new Set<string>();
-  for (const directory of ['/run/user', process.env.XDG_RUNTIME_DIR, socketHome()]) {
-    try {
-      if (directory === undefined || directory === '') continue;
-      directories.add(realpathSync(directory));
-    } catch {
-      // not on this machine
-    }
-  }
-  const sockets = new Set<string>();
-  for (const line of readFileSync('/proc/net/unix', 'utf8').split('\n').slice(1)) {
-    const at = line.indexOf('/');
-    if (at < 0 || line.split(/\s+/)[3] !== '00010000' || sockets.size >= COVERED_MAX) continue;
-    try {
-      const path = realpathSync(line.slice(at));
-      if (lstatSync(path).isSocket() && !RESOLVERS.some((resolver) => path.startsWith(resolver))) sockets.add(path);
-    } catch {
-      // gone, or out of this user's reach
-    }
-  }
-  return { directories: [...directories], sockets: [...sockets] };
-}
-
-// Runs as pid 1 without any capability. A line on fd 3 says that the sandbox stands and the program is next: whoever ends without it
-// was never run. The shell's own words about a killed child are not the program's output.
-const INIT = 'exec 9>&2 2>/dev/null; echo >&3; exec 3>&-; (exec "$@" 2>&9 9>&-); exit $?';
-
-// `mount -a` passes over in silence what it takes for mounted already, and a mount may have come since the table was read: look.
-// OPEN holds what may be writable: what is replaced, and what no path leads to.
-const CLOSED = `while read -r _ _ _ _ path flags _; do
-  case $flags in ro*) continue ;; esac
-  case "$path/" in /dev/* | /proc/* | /tmp/* WRITABLE) continue ;; esac
-  case OPEN in *" $path "*) ;; *) echo "$path stays writable" >&2; exit 1 ;; esac
-done </proc/self/mountinfo`;
-
-/** Drops everything for good: without it a namespace's root could remount read-write. */
-function dropped(way: Way): string {
-  const uid = process.getuid!();
-  const drop = `${way.tools.setpriv} --no-new-privs --inh-caps=-all --ambient-caps=-all`;
-  const inner = `/bin/sh -c ${quote(INIT)} skein-init "$@"`;
-  if (way.kind === 'plain') return `exec ${drop} --bounding-set=-all -- ${inner}`;
-  // A second user namespace gives the user their own id back (some agents refuse to run as root) and locks every mount of the first.
-  const again = `exec ${way.tools.unshare} --user --map-user=${uid} --map-group=${process.getgid!()} --`;
-  return `${again} ${drop} ${uid === 0 ? '--bounding-set=-all ' : ''}-- ${inner}`;
-}
-
-/** Without those inside another: a parent's mount brings its children. */
-const outermost = (paths: readonly string[]): string[] =>
-  [...new Set(paths)].filter((path, _, all) => !all.some((other) => other !== path && within(path, other)));
-
-function fullScript(way: Way, cwd: string, sandbox: Sandbox): string {
-  const writable = outermost(sandbox.writable.map((directory) => realpathSync(directory)));
-  const writes = (path: string): boolean => writable.some((directory) => within(path, directory));
-  const readable = outermost(
-    (sandbox.readable ?? []).filter((path) => inTemp(path) && path !== '/tmp' && !writes(path) && existsSync(path)),
-  );
-  const replaced = (path: string): boolean => within(path, '/dev') || within(path, '/proc') || inTemp(path);
-  const cover = covered();
-  const masks = outermost(cover.directories).filter(
-    (path) => !replaced(path) && !writes(path) && !writable.some((directory) => within(directory, path)),
-  );
-  const masked = (path: string): boolean => masks.some((mask) => within(path, mask));
-  const home = way.layers && sandbox.home !== undefined && existsSync(sandbox.home) ? realpathSync(sandbox.home) : null;
-  const layered = home !== null && home !== '/' && !replaced(home) && !writes(home) && !masked(home) ? home : null;
-  const fstab: string[] = [];
-  const bind = (from: string, to: string, how = 'rbind'): void =>
-    void fstab.push(`${escaped(from)} ${escaped(to)} none ${how} 0 0`);
-  const readOnly = (path: string, flags: string): void =>
-    void fstab.push(`read-only ${escaped(path)} none remount,bind,${readOnlyFlags(flags)} 0 0`);
-  const staged = (path: string): string => (inTemp(path) ? STAGE + path : path);
-
-  const mounts = mountsOf(readFileSync('/proc/self/mountinfo', 'utf8'));
-  const mountAt = (path: string): Mount | undefined =>
-    mounts.filter((mount) => mount.reachable && within(path, mount.path)).toSorted((a, b) => b.path.length - a.path.length)[0];
-  for (const directory of readable) {
-    bind(directory, staged(directory), 'bind');
-    readOnly(staged(directory), mountAt(directory)?.flags ?? '');
-  }
-  // What is mounted or writable below the home is put aside while the layer is laid over it. Recursively: in a user namespace a
-  // mount that others lie on cannot be bound without them.
-  const belowHome = (path: string): boolean => layered !== null && path !== layered && within(path, layered);
-  const mounted = mounts.filter(
-    ({ path, reachable }) => belowHome(path) && reachable && !writes(path) && !masked(path) && visible(path),
-  );
-  const below = [...mounted.map(({ path }) => path), ...writable.filter(belowHome)];
-  const aside = new Map(outermost(below).map((path, index) => [path, `${STAGE}/aside/${index}`]));
-  if (layered !== null) {
-    for (const { path, flags } of mounted) readOnly(path, flags); // before: under the layer it could not be done
-    for (const [path, at] of aside) bind(path, at);
-    bind(layered, `${STAGE}/layer/lower`);
-    const directories = ['lower', 'upper', 'work'].map((name) => `${name}dir=${STAGE}/layer/${name}`).join(',');
-    const marks = way.kind === 'user' ? ',userxattr' : ''; // the others are for the machine's own root
-    fstab.push(`skein-home ${escaped(layered)} overlay ${directories}${marks},nosuid,nodev 0 0`);
-    for (const [path, at] of aside) bind(at, path);
-  }
-  for (const directory of writable) if (!aside.has(directory)) bind(directory, staged(directory));
-  for (const device of DEVICES) bind(`/dev/${device}`, `${STAGE}/dev/${device}`, 'bind');
-  fstab.push(`devpts ${STAGE}/dev/pts devpts newinstance,ptmxmode=0666,mode=620 0 0`);
-  bind(`${STAGE}/dev/pts/ptmx`, `${STAGE}/dev/ptmx`, 'bind');
-  for (const path of masks) bind(`${STAGE}/empty`, path, 'bind');
-  for (const path of cover.sockets) {
-    if (!replaced(path) && !writes(path) && !masked(path)) bind('/dev/null', path, 'bind');
-  }
-  const open = [...masks, ...cover.sockets, ...(layered === null ? [] : [layered])];
-  for (const { path, flags, reachable } of mounts) {
-    const [twin] = mounts.filter((other) => other.path === path && !other.reachable);
-    if (!reachable || twin !== undefined) open.push(path);
-    if (!reachable || path === '/' || path === layered || replaced(path) || writable.includes(path) || masked(path)) continue;
-    if (visible(path)) readOnly(path, flags);
-    else open.push(path); // inside as well as here
-  }
-  // Root of the machine owns /proc/sys even without capabilities; root of a user namespace still needs its id map writable below.
-  if (way.kind === 'user') bind('/proc/sys', '/proc/sys');
-  readOnly(way.kind === 'user' ? '/proc/sys' : '/proc', 'rw,nosuid,nodev,noexec,relatime');
-  bind(`${STAGE}/tmp`, '/tmp');
-  bind(`${STAGE}/dev`, '/dev');
-
-  const asideFiles = [...aside].flatMap(([path, at]) => (isDirectory(path) ? [] : [at.slice(STAGE.length)]));
-  const asides = [...aside.values()].map((at) => at.slice(STAGE.length)).filter((at) => !asideFiles.includes(at));
-  const files = [...readable.filter((path) => !isDirectory(path)), ...asideFiles];
-  const layer = layered === null ? [] : ['/layer/lower', '/layer/work', '/aside', ...asides];
-  const named = [...readable, ...writable].filter(inTemp).map((path) => (files.includes(path) ? dirname(path) : path));
-  const directories = ['/tmp', '/empty', '/dev/pts', '/dev/shm', ...layer, ...named];
-  const { mount, mkdir, cp } = way.tools;
-  return [
-    'set -e',
-    `${mount} -t tmpfs -o mode=755,size=1g,nosuid,nodev skein ${STAGE}`,
-    `${mkdir} -p -m 1777 ${directories.map((path) => quote(STAGE + path)).join(' ')}`,
-    ...(layered === null ? [] : [`${mkdir} -m ${(statSync(layered).mode & 0o777).toString(8)} ${STAGE}/layer/upper`]),
-    ...[...[...DEVICES, 'ptmx'].map((device) => `/dev/${device}`), ...files].map((path) => `true >${quote(STAGE + path)}`),
-    `${cp} -P /dev/fd /dev/stdin /dev/stdout /dev/stderr ${STAGE}/dev/`,
-    `printf '%s\\n' ${fstab.map(quote).join(' ')} >${STAGE}/fstab`,
-    `${mount} -a -T ${STAGE}/fstab`, // one process for all of them: one each would cost 2 ms each
-    `${mount} -o remount,bind,${readOnlyFlags(mountAt('/')?.flags ?? '')} /`, // `-a` passes the root over
-    CLOSED.replace('OPEN', () => quote(` ${open.map(escaped).join(' ')} `)).replace('WRITABLE', () =>
-      writable.map((directory) => `| ${quote(`${escaped(directory)}/`)}*`).join(' '),
-    ),
-    ...(sandbox.network || way.loopback === '' ? [] : [way.loopback]),
-    `cd ${quote(cwd)}`, // from under the old mounts to the same path on the new ones
-    dropped(way),
-  ].join('\n');
-}
-
-function bwrapArgv(way: Way, cwd: string, sandbox: Sandbox): string[] {
-  const cover = covered();
-  const writable = sandbox.writable.map((directory) => realpathSync(directory));
-  const outside = (path: string): boolean =>
-    !inTemp(path) && !writable.some((directory) => within(path, directory) || within(directory, path));
-  return [
-    way.tools.bwrap!,
-    ...'--die-with-parent --unshare-pid --ro-bind / / --dev /dev --proc /proc --remount-ro /proc --tmpfs /tmp'.split(' '),
-    ...(sandbox.network ? [] : ['--unshare-net']),
-    ...cover.directories.filter(outside).flatMap((path) => ['--tmpfs', path]),
-    ...cover.sockets
-      .filter((path) => outside(path) && !cover.directories.some((directory) => within(path, directory)))
-      .flatMap((path) => ['--ro-bind', '/dev/null', path]),
-    ...(sandbox.readable ?? []).filter(inTemp).flatMap((path) => ['--ro-bind', path, path]),
-    ...writable.flatMap((path) => ['--bind', path, path]),
-    '--chdir',
-    cwd,
-    '--cap-drop',
-    'ALL',
-    '--',
-    '/bin/sh',
-    '-c',
-    INIT,
-    'skein-init',
-  ];
-}
-
-function wrap(way: Way, argv: readonly string[], cwd: string, sandbox: Sandbox): string[] {
-  if (way.kind === 'bwrap') return [...bwrapArgv(way, cwd, sandbox), ...argv];
-  const full = sandbox.mode === 'full';
-  const script = full
-    ? fullScript(way, cwd, sandbox)
-    : `set -e\n${sandbox.network ? '' : way.loopback}\ncd ${quote(cwd)}\n${dropped(way)}`;
-  return [
-    way.tools.setpriv!,
-    ...`--pdeathsig KILL -- ${way.tools.unshare} --pid --ipc --fork --kill-child`.split(' '),
-    ...(way.kind === 'user' ? ['--user', '--map-root-user'] : []),
-    ...(full ? ['--mount', '--propagation', 'private', '--mount-proc'] : []),
-    ...(sandbox.network ? [] : ['--net']),
-    '--',
-    '/bin/sh',
-    '-c',
-    script,
-    'skein-sandbox',
-    ...argv,
-  ];
-}
-
 /** What the probe must see inside before a way counts. `$1` is writable, `$2` is not, `$3` is a home or empty. */
 const FULL_PROBE = `
 true >"$1/in" || { echo "cannot write where it should"; exit 1; }
@@ -317,23 +164,10 @@ while read -r key value; do case $key in CapEff:|CapPrm:) [ "$value" = 000000000
 echo x >/dev/null || { echo "no /dev/null"; exit 1; }
 echo held`;
 
-/** Three directories that stay: probes of several processes at once share them, and one that is killed leaves nothing else behind. */
-function probeDirectories(): [string, string, string] {
-  for (const home of [cacheHome(), join(tmpdir(), `skein-probe-${process.getuid!()}`)]) {
-    try {
-      const made: [string, string, string] = [join(home, 'probe', 'in'), join(home, 'probe', 'out'), join(home, 'probe', 'home')];
-      for (const directory of made) mkdirSync(directory, { recursive: true, mode: 0o700 });
-      return made;
-    } catch {
-      // a home that cannot be written to
-    }
-  }
-  throw new Error('no directory to try it in');
-}
-
-async function tryWay(way: Way, mode: 'full' | 'network only'): Promise<string> {
+/** Returns why the back end does not hold, or ''. */
+async function tryBackend(backend: Backend, mode: 'full' | 'network only'): Promise<string> {
   try {
-    const [inside, outside, home] = probeDirectories();
+    const [inside, outside, home] = ['in', 'out', 'home'].map((name) => join(fixtures(), name)) as [string, string, string];
     const script = [
       '/bin/sh',
       '-c',
@@ -341,9 +175,9 @@ async function tryWay(way: Way, mode: 'full' | 'network only'): Promise<string> 
       'probe',
       inside,
       outside,
-      way.layers ? home : '',
+      backend.layers ? home : '',
     ];
-    const argv = wrap(way, script, inside, { mode, writable: [inside], network: false, home });
+    const argv = [...wrap(backend, inside, { mode, writable: [inside], readable: [outside], network: false, home }), ...script];
     const failure = await new Promise<string>((resolve) => {
       execFile(
         argv[0]!,
@@ -363,11 +197,16 @@ async function tryWay(way: Way, mode: 'full' | 'network only'): Promise<string> 
   }
 }
 
-async function look(): Promise<SandboxFound & { readonly way?: Way }> {
+const NO_LOOPBACK = 'no `ip`, `ifconfig` or `busybox` here: without network, local servers cannot be reached either';
+const NO_LAYERS =
+  'no overlay mounts here (they need Linux 5.11, and version 0.11 of bubblewrap): checks cannot write to HOME or to installed dependencies, and your own build caches are not used';
+
+async function look(): Promise<SandboxFound & { readonly backend?: Backend }> {
   if (process.platform !== 'linux') return { mode: 'none', why: `no namespaces on ${process.platform}` };
-  const names = ['setpriv', 'unshare', 'mount', 'mkdir', 'cp', 'bwrap'];
+  const only = process.env.SKEIN_SANDBOX_BACKEND ?? '';
+  const needed = ['setpriv', 'unshare', 'mount', 'mkdir', 'grep'];
   const tools = Object.fromEntries(
-    names.flatMap((name) => [[name, tool(name)]].filter((pair): pair is [string, string] => pair[1] !== null)),
+    [...needed, 'bwrap'].flatMap((name) => [[name, tool(name)]].filter((pair): pair is [string, string] => pair[1] !== null)),
   );
   const lo = [
     [tool('ip'), 'link set lo up'],
@@ -375,54 +214,26 @@ async function look(): Promise<SandboxFound & { readonly way?: Way }> {
     [tool('busybox'), 'ip link set lo up'],
   ].find(([path]) => path !== null);
   const loopback = lo === undefined ? '' : lo.join(' ');
-  const short =
-    loopback === '' ? 'no `ip`, `ifconfig` or `busybox` here: without network, local servers cannot be reached either' : '';
-  const missing = names.slice(0, 5).filter((name) => tools[name] === undefined);
-  const unshares = missing.length > 0 ? [] : process.getuid!() === 0 ? (['plain', 'user'] as const) : (['user'] as const);
-  const failures: string[] = missing.map((name) => `${name}: not found`);
-  // A home in /tmp is replaced with it, so that nothing could be seen of a layer.
-  const layers = inTemp(probeDirectories()[2]) ? [false] : [true, false];
-  const ways: Way[] = unshares.flatMap((kind) => layers.map((layer) => ({ kind, tools, loopback, layers: layer })));
-  if (tools.bwrap !== undefined) ways.push({ kind: 'bwrap', tools, loopback, layers: false });
-  for (const way of ways) {
+  const missing = (only === 'bwrap' ? ['bwrap'] : needed).filter((name) => tools[name] === undefined);
+  const failures = missing.map((name) => `${name}: not found`);
+  const unshares: Backend['kind'][] =
+    missing.length > 0 || only === 'bwrap' ? [] : process.getuid!() === 0 ? ['plain', 'user'] : ['user'];
+  const kinds = tools.bwrap === undefined || only === 'unshare' ? unshares : [...unshares, 'bwrap' as const];
+  const ignored = ['', 'bwrap', 'unshare'].includes(only) ? '' : `SKEIN_SANDBOX_BACKEND=${only} is ignored: use unshare or bwrap`;
+  for (const backend of kinds.flatMap((kind) => [true, false].map((layers): Backend => ({ kind, tools, loopback, layers })))) {
     // oxlint-disable-next-line no-await-in-loop -- the first that holds is taken
-    const failure = await tryWay(way, 'full');
-    if (failure === '') return { mode: 'full', why: way.kind === 'bwrap' ? '' : short, way };
-    if (way.layers) continue; // the same way without is tried next
-    const { kind } = way;
-    failures.push(`${kind === 'bwrap' ? 'bwrap' : 'unshare'}: ${failure}`);
+    const failure = await tryBackend(backend, 'full');
+    const lacks = [backend.kind === 'bwrap' || loopback !== '' ? '' : NO_LOOPBACK, backend.layers ? '' : NO_LAYERS, ignored];
+    if (failure === '') return { mode: 'full', why: lacks.filter((text) => text !== '').join('; '), backend };
+    if (!backend.layers) failures.push(`${backend.kind === 'bwrap' ? 'bwrap' : 'unshare'}: ${failure}`);
   }
   for (const kind of unshares) {
-    const way: Way = { kind, tools, loopback, layers: false };
+    const backend: Backend = { kind, tools, loopback, layers: false };
     // oxlint-disable-next-line no-await-in-loop -- as above
-    if ((await tryWay(way, 'network only')) === '') return { mode: 'network only', why: failures.join('; '), way };
+    if ((await tryBackend(backend, 'network only')) === '') return { mode: 'network only', why: failures.join('; '), backend };
   }
   return { mode: 'none', why: failures.join('; ') };
 }
 
 let found: ReturnType<typeof look> | null = null;
 const probed = (): ReturnType<typeof look> => (found ??= look());
-
-/** What this machine lets an unprivileged program be kept from; tried once in each process, about 30 ms. */
-export async function detectSandbox(): Promise<SandboxFound> {
-  const { mode, why } = await probed();
-  return { mode, why };
-}
-
-const RANK = { none: 0, 'network only': 1, full: 2 } as const;
-
-/** The same program, started inside what `sandbox` asks for; refused when this machine cannot give that much. */
-export async function sandboxed(argv: readonly string[], cwd: string, sandbox: Sandbox | undefined): Promise<Wrapped> {
-  if (sandbox === undefined || sandbox.mode === 'none') return { ok: true, argv };
-  const { mode, why, way } = await probed();
-  if (way === undefined || RANK[mode] < RANK[sandbox.mode])
-    return { ok: false, why: `sandbox '${sandbox.mode}' is not to be had here (${mode}): ${why}` };
-  try {
-    // A program that lies in /tmp, with what lies beside it.
-    const program = dirname(argv[0]!) === '/tmp' ? argv[0]! : dirname(argv[0]!);
-    const readable = [...(sandbox.readable ?? []), program];
-    return { ok: true, argv: wrap(way, argv, realpathSync(cwd), { ...sandbox, readable }) };
-  } catch (cause) {
-    return { ok: false, why: `sandbox: ${(cause as Error).message}` }; // a writable directory that is not there
-  }
-}

@@ -5,7 +5,7 @@
  */
 import type { Account, ExecResult, Sandbox } from '../exec.ts';
 
-export const FRAME = { json: 0, live: 1, stdout: 2, stderr: 3 } as const;
+export const FRAME = { json: 0, live: 1, stdout: 2, stderr: 3, liveErrors: 4 } as const;
 
 /** A start request holds the environment and stdin; nothing of ours comes near this. */
 export const FRAME_BYTES_MAX: number = 32 * 1024 * 1024;
@@ -28,6 +28,7 @@ export interface StartRequest {
   readonly keepBytes: number;
   readonly outputBytesMax: number;
   readonly live: boolean;
+  readonly liveErrors: boolean;
   readonly sandbox?: Sandbox;
   readonly stdin?: string;
   readonly plumbing?: boolean;

@@ -1,0 +1,65 @@
+/** Small file system helpers for code that handles directories which a sandboxed program may have changed. */
+import { chmodSync, lstatSync, readdirSync, realpathSync, rmSync, type Stats } from 'node:fs';
+import { join } from 'node:path';
+
+/** True when `path` is `directory` or lies below it. Both must be absolute and normalised. */
+export function within(path: string, directory: string): boolean {
+  return path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`);
+}
+
+/** The entry itself, not a link's target; null when it is missing or out of this user's reach. */
+export function entryAt(path: string): Stats | null {
+  try {
+    return lstatSync(path, { throwIfNoEntry: false }) ?? null;
+  } catch {
+    return null;
+  }
+}
+
+/** The path without symbolic links; null when it leads nowhere. */
+export function realPath(path: string): string | null {
+  if (entryAt(path) === null) return null; // most paths asked about are missing, and an exception costs ten times as much
+  try {
+    return realpathSync.native(path);
+  } catch {
+    return null;
+  }
+}
+
+/** The names in a directory; none when it cannot be read. */
+export function namesIn(directory: string): string[] {
+  try {
+    return readdirSync(directory);
+  } catch {
+    return [];
+  }
+}
+
+/** Removes a tree that no program uses any more, including directories without permissions. */
+export function removeAll(path: string): void {
+  try {
+    rmSync(path, { recursive: true, force: true });
+  } catch {
+    unlock(path);
+    rmSync(path, { recursive: true, force: true });
+  }
+}
+
+function unlock(path: string): void {
+  if (entryAt(path)?.isDirectory() !== true) return;
+  chmodSync(path, 0o700);
+  for (const name of namesIn(path)) unlock(join(path, name));
+}
+
+/** Removes the entries of `directory` that are named `<pid>-…` after a process that has ended. */
+export function removeAbandoned(directory: string): void {
+  for (const name of namesIn(directory)) {
+    const pid = /^(\d+)-/.exec(name)?.[1];
+    if (pid === undefined || entryAt(`/proc/${pid}`) !== null) continue;
+    try {
+      removeAll(join(directory, name));
+    } catch {
+      // Another process is removing it too, or the next one will.
+    }
+  }
+}

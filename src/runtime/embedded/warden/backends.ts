@@ -1,0 +1,215 @@
+/**
+ * Turns a mount plan into the command line that starts a program inside it, with util-linux or with bubblewrap.
+ *
+ *   setpriv (dies with the warden) ─▶ unshare: mounts, pids, network ─▶ sh: the plan, /dev of its own
+ *   ─▶ all capabilities dropped ─▶ sh as pid 1, which reaps ─▶ the program
+ */
+import { dirname, join } from 'node:path';
+import type { Sandbox } from '../exec.ts';
+import { entryAt, within } from '../paths.ts';
+import type { Planned } from './mount-plan.ts';
+import { escaped, type Mount } from './mount-table.ts';
+
+export interface Backend {
+  /** plain: util-linux as root; user: util-linux in a user namespace. */
+  readonly kind: 'plain' | 'user' | 'bwrap';
+  readonly tools: Readonly<Record<string, string>>;
+  /** Brings loopback up inside a new network; empty when no tool here can. */
+  readonly loopback: string;
+  /** Whether overlays can be mounted. */
+  readonly layers: boolean;
+}
+
+export interface Launch {
+  readonly cwd: string;
+  readonly sandbox: Sandbox;
+  /** Empty unless the mode is `full`. */
+  readonly plan: readonly Planned[];
+  readonly mounts: readonly Mount[];
+  /** Holds the file `empty` and the directory `dev`: see `DEVICES` and `DEVICE_LINKS`. */
+  readonly fixtures: string;
+  /** Shell text that runs inside the sandbox before the program and exits when it fails. */
+  readonly prelude: string;
+}
+
+export const DEVICES: readonly string[] = ['null', 'zero', 'full', 'random', 'urandom', 'tty'];
+export const DEVICE_LINKS: Readonly<Record<string, string>> = {
+  fd: '/proc/self/fd',
+  stdin: '/proc/self/fd/0',
+  stdout: '/proc/self/fd/1',
+  stderr: '/proc/self/fd/2',
+  ptmx: 'pts/ptmx',
+};
+const KEPT_FLAGS: ReadonlySet<string> = new Set('nosuid nodev noexec noatime nodiratime relatime'.split(' '));
+const STAGE = '/dev/shm'; // out of sight once /dev is replaced
+
+export const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
+
+// Runs as pid 1 without any capability. A line on fd 3 says that the sandbox stands and the program is next: whoever ends without it
+// was never run. The shell's own words about a killed child are not the program's output.
+const INIT = 'exec 9>&2 2>/dev/null; echo >&3; exec 3>&-; (exec "$@" 2>&9 9>&-); exit $?';
+
+/** The words to put before a program's own. */
+export function launcher(backend: Backend, launch: Launch): string[] {
+  if (backend.kind === 'bwrap') return bwrapArguments(backend, launch);
+  const { mode, network, ports = [] } = launch.sandbox;
+  const script = [
+    'set -e',
+    ...(mode === 'full' ? mountCommands(backend, launch) : []),
+    ...(network ? [] : [backend.loopback]),
+    ...(network || ports.every((port) => port >= 1024) ? [] : ['echo 0 >/proc/sys/net/ipv4/ip_unprivileged_port_start']),
+    ...(mode === 'full' ? closingCommands(backend, launch) : []),
+    `cd ${quote(launch.cwd)}`, // from under the old mounts to the same path on the new ones
+    dropPrivileges(backend, launch.prelude + INIT),
+  ];
+  return [
+    backend.tools.setpriv!,
+    ...`--pdeathsig KILL -- ${backend.tools.unshare} --pid --ipc --fork --kill-child`.split(' '),
+    ...(backend.kind === 'user' ? ['--user', '--map-root-user'] : []),
+    ...(mode === 'full' ? ['--mount', '--propagation', 'private', '--mount-proc'] : []),
+    ...(network ? [] : ['--net']),
+    '--',
+    '/bin/sh',
+    '-c',
+    script.join('\n'),
+    'skein-sandbox',
+  ];
+}
+
+/** Drops everything for good: without it a namespace's root could remount read-write. */
+function dropPrivileges({ kind, tools }: Backend, init: string): string {
+  const uid = process.getuid!();
+  const drop = `${tools.setpriv} --no-new-privs --inh-caps=-all --ambient-caps=-all`;
+  const inner = `/bin/sh -c ${quote(init)} skein-init "$@"`;
+  if (kind === 'plain') return `exec ${drop} --bounding-set=-all -- ${inner}`;
+  // A second user namespace gives the user their own id back (some agents refuse to run as root) and locks every mount of the first.
+  const again = `exec ${tools.unshare} --user --map-user=${uid} --map-group=${process.getgid!()} --`;
+  return `${again} ${drop} ${uid === 0 ? '--bounding-set=-all ' : ''}-- ${inner}`;
+}
+
+const bind = (from: string, to: string, how = 'rbind'): string => `${escaped(from)} ${escaped(to)} none ${how} 0 0`;
+
+/** The flags that a remount would clear are locked in a user namespace, and those it does not know it refuses. */
+function readOnly(path: string, flags: string): string {
+  const kept = flags.split(',').filter((flag) => KEPT_FLAGS.has(flag));
+  // `mount -a` passes over an entry for `/`.
+  return `read-only ${path === '/' ? '/.' : escaped(path)} none ${['remount', 'bind', 'ro', ...kept].join(',')} 0 0`;
+}
+
+/**
+ * Prepares the stage and writes the mounts to a table, in three phases: writable sources are set aside, the machine's mounts become
+ * read-only, and the plan is mounted. One `mount` process does all of it; one each would cost 2 ms each.
+ */
+function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): string[] {
+  const [before, closing, after, placed]: [string[], string[], string[], string[]] = [[], [], [], []];
+  const directories = [`${STAGE}/tmp`, `${STAGE}/shm`, `${STAGE}/dev`];
+  const files: string[] = [];
+  const create = (path: string, isDirectory: boolean): string => {
+    directories.push(isDirectory ? `${path}/.` : `${dirname(path)}/.`); // with `/.` it gets the default mode, not that of /tmp
+    if (!isDirectory) files.push(path);
+    return path;
+  };
+  const setAside = (phase: string[], source: string, isDirectory = true): string => {
+    const at = create(`${STAGE}/${before.length + after.length}`, isDirectory);
+    phase.push(bind(source, at));
+    return at;
+  };
+  const backing = new Map<Planned | undefined, string>();
+  const parents = new Set(plan.map((entry) => entry.parent));
+  // A writable directory with no other entry above or below it is simply bound onto itself.
+  const isInPlace = (entry: Planned): boolean =>
+    entry.kind === 'writable' && entry.source === entry.path && entry.parent === undefined && !parents.has(entry);
+  const hidden = create(`${STAGE}/hidden`, true);
+  const blank = { directory: create(`${hidden}/directory`, true), file: create(`${hidden}/file`, false) };
+  closing.push(bind(hidden, hidden, 'bind'), readOnly(hidden, 'nosuid,nodev,relatime'));
+
+  for (const [index, entry] of plan.entries()) {
+    const { path, parent, isDirectory } = entry;
+    if (backing.has(parent)) create(backing.get(parent)! + path.slice(parent!.path.length), isDirectory);
+    if (entry.kind === 'writable') {
+      if (isInPlace(entry)) before.push(bind(path, path));
+      else placed.push(bind(setAside(before, entry.source, isDirectory), path));
+    } else if (entry.kind === 'read-only') {
+      placed.push(bind(setAside(after, entry.source, isDirectory), path));
+    } else if (entry.kind === 'layer') {
+      const { cache } = entry;
+      const lower = [...(cache?.seed === undefined ? [] : [cache.seed]), path].map((source) => setAside(after, source));
+      const scratch = cache === undefined ? `${STAGE}/layer${index}` : setAside(before, cache.scratch);
+      if (cache === undefined) for (const name of ['upper', 'work']) create(`${scratch}/${name}`, true);
+      const options = [
+        `lowerdir=${lower.join(':')},upperdir=${scratch}/upper,workdir=${scratch}/work,nosuid,nodev`,
+        ...(cache === undefined ? [] : ['volatile']), // else unmounting syncs the whole disk
+        ...(backend.kind === 'user' ? ['userxattr'] : []), // the other attributes are for the machine's own root
+      ];
+      placed.push(`skein-layer ${escaped(path)} overlay ${options.join(',')} 0 0`);
+    } else if (entry.kind === 'temp' || parents.has(entry)) {
+      backing.set(entry, entry.kind === 'temp' ? `${STAGE}/tmp` : create(`${hidden}/${index}`, true));
+      placed.push(bind(backing.get(entry)!, path, 'bind'));
+    } else placed.push(bind(isDirectory ? blank.directory : blank.file, path, 'bind'));
+  }
+  for (const { path, flags, reachable } of mounts) {
+    if (!reachable || flags.startsWith('ro') || within(path, '/dev') || within(path, '/proc') || entryAt(path) === null) continue;
+    if (!plan.some((entry) => isInPlace(entry) && within(path, entry.path))) closing.push(readOnly(path, flags));
+  }
+  const dev = `${STAGE}/dev`;
+  after.push(
+    bind(join(fixtures, 'dev'), dev, 'bind'),
+    ...DEVICES.map((device) => bind(`/dev/${device}`, `${dev}/${device}`, 'bind')),
+    `devpts ${dev}/pts devpts newinstance,ptmxmode=0666,mode=620 0 0`,
+    bind(`${STAGE}/shm`, `${dev}/shm`, 'bind'),
+  );
+  // Root of the machine owns /proc/sys even without capabilities; root of a user namespace still needs its id map writable below.
+  if (backend.kind === 'user') placed.push(bind('/proc/sys', '/proc/sys'));
+  placed.push(readOnly(backend.kind === 'user' ? '/proc/sys' : '/proc', 'nosuid,nodev,noexec,relatime'), bind(dev, '/dev'));
+  const { mount, mkdir } = backend.tools;
+  return [
+    `${mount} -n -c -t tmpfs -o mode=755,size=1g,nosuid,nodev skein ${STAGE}`,
+    `${mkdir} -p -m 1777 ${[...new Set(directories)].map(quote).join(' ')}`,
+    ...files.map((path) => `true >${quote(path)}`),
+    `printf '%s\\n' ${[...before, ...closing, ...after, ...placed].map(quote).join(' ')} >${STAGE}/fstab`,
+  ];
+}
+
+/**
+ * Mounts the table and checks the result: `mount -a` silently passes over what it takes for mounted already, and a mount may have come
+ * since the machine's table was read. A mount may be writable when the plan says so or no path leads to it.
+ */
+function closingCommands({ tools }: Backend, { plan, mounts }: Launch): string[] {
+  const pattern = (path: string): string => escaped(path).replaceAll(/[\\.*+?^$()[{|]/g, '\\$&');
+  const trees = ['/dev', '/proc', ...plan.filter(({ kind }) => kind === 'writable').map(({ path }) => path)];
+  const points = [
+    ...plan.filter(({ kind }) => kind === 'layer' || kind === 'temp'),
+    ...mounts.filter(({ path, reachable }) => !reachable || entryAt(path) === null),
+  ];
+  const allowed = [...trees.map((path) => `${pattern(path)}(/[^ ]*)?`), ...points.map(({ path }) => pattern(path))];
+  const expression = quote(`^[^ ]+ [^ ]+ [^ ]+ [^ ]+ ([^ ]+ ro|(${allowed.join('|')}) )`);
+  return [
+    `${tools.mount} -n -c -a -T ${STAGE}/fstab`,
+    `LC_ALL=C ${tools.grep} -avE ${expression} /proc/self/mountinfo >&2 && { echo 'these mounts stay writable' >&2; exit 1; } || [ $? = 1 ]`,
+  ];
+}
+
+function bwrapArguments({ tools }: Backend, { cwd, sandbox, plan, fixtures, prelude }: Launch): string[] {
+  const mount = (entry: Planned): string[] => {
+    const { path } = entry;
+    if (entry.kind === 'writable') return ['--bind', entry.source, path];
+    if (entry.kind === 'read-only') return ['--ro-bind', entry.source, path];
+    if (entry.kind !== 'layer') return entry.isDirectory ? ['--tmpfs', path] : ['--ro-bind', join(fixtures, 'empty'), path];
+    const { cache } = entry;
+    if (cache === undefined) return ['--overlay-src', path, '--tmp-overlay', path];
+    const sources = [path, ...(cache.seed === undefined ? [] : [cache.seed])].flatMap((source) => ['--overlay-src', source]);
+    return [...sources, '--overlay', join(cache.scratch, 'upper'), join(cache.scratch, 'work'), path];
+  };
+  return [
+    tools.bwrap!,
+    ...'--die-with-parent --unshare-pid --unshare-ipc --ro-bind / / --dev /dev --proc /proc --remount-ro /proc'.split(' '),
+    ...(sandbox.network ? [] : ['--unshare-net']),
+    ...plan.flatMap(mount),
+    ...plan.filter(({ kind, isDirectory }) => kind === 'hidden' && isDirectory).flatMap(({ path }) => ['--remount-ro', path]),
+    '--chdir',
+    cwd,
+    ...'--cap-drop ALL -- /bin/sh -c'.split(' '),
+    prelude + INIT,
+    'skein-init',
+  ];
+}

@@ -1,0 +1,108 @@
+/**
+ * Decides what a program sees at each path of the full sandbox. The plan is a list of mounts on top of a read-only root, parents
+ * before children, so that the most specific entry decides. Both back ends carry out the same plan.
+ */
+import { realpathSync, statSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import type { CacheLayer, Sandbox } from '../exec.ts';
+import { entryAt, realPath, within } from '../paths.ts';
+import { listeningSockets } from './host-sockets.ts';
+import type { Mount } from './mount-table.ts';
+
+export type Wanted =
+  /** `source` appears at `path`. */
+  | { readonly kind: 'writable' | 'read-only'; readonly path: string; readonly source: string }
+  /** Takes writes and discards them. */
+  | { readonly kind: 'layer'; readonly path: string; readonly cache?: CacheLayer }
+  /** hidden: empty and read-only; temp: empty and writable. */
+  | { readonly kind: 'hidden' | 'temp'; readonly path: string };
+
+export type Planned = Wanted & {
+  readonly isDirectory: boolean;
+  /** The entry that this one is mounted inside of. */
+  readonly parent: Planned | undefined;
+};
+
+/** Services put their sockets in /run, also after a program has started, so all of it is hidden but these. */
+const KEPT_IN_RUN = [
+  // name resolution and user lookup
+  'systemd/resolve', 'systemd/userdb', 'nscd', 'avahi-daemon', 'resolvconf',
+  // programs and libraries of NixOS, Guix and container hosts; removable disks; the mark of a container
+  'current-system', 'booted-system', 'opengl-driver', 'wrappers', 'host/usr', 'media', '.containerenv',
+].map((name) => `/run/${name}`); // prettier-ignore
+const RESOLVERS = KEPT_IN_RUN.slice(0, 4);
+
+/** `extra` takes precedence over what `sandbox` says about the same path. Without `layers` a layer is read-only. */
+export function mountPlan(sandbox: Sandbox, extra: readonly Wanted[], mounts: readonly Mount[], layers: boolean): Planned[] {
+  const existing = (paths: readonly string[] = []): string[] => paths.flatMap((path) => realPath(path) ?? []);
+  const writable = sandbox.writable.map((path) => realpathSync.native(path));
+  const home = existing(sandbox.home === undefined ? [] : [sandbox.home]).filter(
+    (path) => !writable.some((directory) => within(path, directory)),
+  );
+  const granted = (sandbox.sockets ?? []).flatMap(spellings);
+  const readable = [...(sandbox.readable ?? []), ...KEPT_IN_RUN, '/etc/resolv.conf'].flatMap(spellings);
+  const wanted: Wanted[] = [
+    ...extra,
+    ...writable.map((path): Wanted => ({ kind: 'writable', path, source: path })),
+    { kind: 'temp', path: '/tmp' },
+    ...existing(['/run', ...(sandbox.hidden ?? [])]).map((path): Wanted => ({ kind: 'hidden', path })),
+    ...(sandbox.caches ?? []).map((cache): Wanted => ({ kind: 'layer', path: realpathSync.native(cache.path), cache })),
+    ...[...home, ...existing(sandbox.layers)].map((path): Wanted => ({ kind: 'layer', path })),
+  ];
+  // These are mounted only where the entry above them calls for it.
+  const conditional = new Map<Wanted, (parent: Planned | undefined) => boolean>();
+  const add = (entry: Wanted, when: (parent: Planned | undefined) => boolean): void => {
+    wanted.push(entry);
+    conditional.set(entry, when);
+  };
+  const shown = (path: string): Wanted => ({ kind: 'read-only', path, source: realPath(path) ?? path });
+  // A socket cannot be reached through an overlay, and an overlay does not show the mounts below its directory.
+  for (const path of granted) add(shown(path), (parent) => isEmpty(parent) || parent?.kind === 'layer');
+  for (const { path } of mounts.filter((mount) => mount.reachable))
+    add(shown(path), (parent) => parent?.kind === 'layer' && entryAt(path) !== null);
+  for (const path of new Set(readable)) add(shown(path), isEmpty);
+  for (const path of listeningSockets()) {
+    if (granted.includes(path) || within(path, '/tmp') || RESOLVERS.some((resolver) => within(path, resolver))) continue;
+    add({ kind: 'hidden', path }, (parent) => parent === undefined || parent.kind === 'read-only');
+  }
+
+  const plan = new Map<string, Planned>();
+  const above = (path: string): Planned | undefined =>
+    path === '/' ? undefined : (plan.get(dirname(path)) ?? above(dirname(path)));
+  for (const asked of wanted.toSorted((a, b) => a.path.length - b.path.length)) {
+    const { path } = asked;
+    if (plan.has(path) || path === '/' || within(path, '/dev') || within(path, '/proc')) continue;
+    const parent = above(path);
+    const entry = asked.kind === 'layer' && !layers ? shown(path) : asked;
+    if (!(conditional.get(asked) ?? ((at) => changes(entry, at)))(parent)) continue;
+    const isDirectory = statSync('source' in entry ? entry.source : path, { throwIfNoEntry: false })?.isDirectory();
+    if (isDirectory !== undefined) plan.set(path, { ...entry, isDirectory, parent });
+  }
+  return [...plan.values()];
+}
+
+const isEmpty = (entry: Planned | undefined): boolean => entry?.kind === 'hidden' || entry?.kind === 'temp';
+
+/** False when the entry above already gives the same view. */
+function changes(entry: Wanted, parent: Planned | undefined): boolean {
+  switch (entry.kind) {
+    case 'writable':
+      return parent?.kind !== 'writable' || parent.source !== parent.path || entry.source !== entry.path;
+    case 'read-only':
+      return parent !== undefined && parent.kind !== 'read-only';
+    case 'layer':
+      return parent?.kind !== 'layer' || entry.cache !== undefined;
+    case 'hidden':
+      return !isEmpty(parent);
+    case 'temp':
+      return true;
+  }
+}
+
+/** A path as it was named and as it really is: a symbolic link in a replaced directory does not exist in the sandbox. */
+function spellings(path: string): string[] {
+  const real = path.startsWith('/') ? realPath(path) : null;
+  if (real === null) return [];
+  const named = resolve(path).replace(/^\/var\/run\//, '/run/');
+  return named !== real && (within(named, '/tmp') || within(named, '/run')) ? [real, named] : [real];
+}

@@ -1,0 +1,42 @@
+/** Reads the kernel's mount table and tells which mounts a path still leads to. */
+import { within } from '../paths.ts';
+
+/** Paths in mountinfo and fstab are written the same way. */
+export const escaped = (path: string): string =>
+  path.replaceAll(/[ \t\n\\]/g, (character) => `\\${character.charCodeAt(0).toString(8).padStart(3, '0')}`);
+const unescaped = (path: string): string =>
+  path.replaceAll(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
+
+export interface Mount {
+  readonly id: string;
+  readonly parent: string;
+  readonly path: string;
+  readonly flags: string;
+  /** False under another mount: no path leads there. */
+  readonly reachable: boolean;
+}
+
+/** The lines of /proc/self/mountinfo. */
+export function mountsOf(mountinfo: string): Mount[] {
+  const all = mountinfo
+    .split('\n')
+    .filter((line) => line !== '')
+    .map((line): Mount => {
+      const [id, parent, , , path, flags] = line.split(' ') as [string, string, string, string, string, string];
+      return { id, parent, path: unescaped(path), flags, reachable: false };
+    });
+  const ids = new Set(all.map((mount) => mount.id));
+  const root = all.find((mount) => mount.path === '/' && !ids.has(mount.parent));
+  const children = new Map<string, Mount[]>();
+  for (const mount of all) children.set(mount.parent, [...(children.get(mount.parent) ?? []), mount]);
+  const reachable = (mount: Mount): boolean => {
+    let at = root;
+    while (at !== undefined) {
+      const over = children.get(at.id)?.filter((child) => child !== root && within(mount.path, child.path)) ?? [];
+      if (over.length === 0) return at === mount;
+      at = over.reduce((first, child) => (child.path.length < first.path.length ? child : first));
+    }
+    return false;
+  };
+  return all.map((mount) => ({ ...mount, reachable: reachable(mount) }));
+}

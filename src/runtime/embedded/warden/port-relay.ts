@@ -1,0 +1,71 @@
+/**
+ * Lets a program without network reach chosen loopback ports of the machine. A small relay inside the sandbox listens on each port and
+ * forwards to a Unix socket; the warden listens on that socket and connects to the real port. The sandbox sees no other socket of it.
+ */
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { connect, createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { quote } from './backends.ts';
+
+export interface PortRelay {
+  /** What the sandbox must show for the relay to work. */
+  readonly readable: readonly string[];
+  /** Shell text that starts the inner half and waits until it listens. */
+  readonly prelude: string;
+  close(): void;
+}
+
+// Passed as text, so that it needs no file of this package inside the sandbox. A machine without IPv6 has no ::1.
+const INNER = `
+const net = require('net'), fs = require('fs'), [directory, ...ports] = process.argv.slice(1);
+const listen = (port, host) => new Promise((resolve, reject) => net.createServer({ allowHalfOpen: true, noDelay: true }, (near) => {
+  const far = net.connect({ path: directory + '/' + port, allowHalfOpen: true });
+  near.on('error', () => far.destroy()).pipe(far).on('error', () => near.destroy()).pipe(near);
+}).on('error', host === '::1' ? resolve : reject).listen(Number(port), host, resolve));
+Promise.all(ports.flatMap((port) => [listen(port, '127.0.0.1'), listen(port, '::1')])).then(
+  () => { fs.writeSync(1, 'ready'); fs.closeSync(1); fs.openSync('/dev/null', 'w'); },
+  (error) => { fs.writeSync(1, error.message); process.exit(1); });`;
+
+export async function relayPorts(ports: readonly number[], parent: string): Promise<PortRelay> {
+  mkdirSync(parent, { recursive: true, mode: 0o700 });
+  const directory = mkdtempSync(join(parent, `${process.pid}-`));
+  const open = new Set<Socket>();
+  const servers = ports.map((port) =>
+    createServer({ allowHalfOpen: true }, (near) => {
+      open.add(near);
+      const far = connect({
+        port,
+        host: 'localhost',
+        autoSelectFamily: true,
+        lookup: (_host, _options, answer) => answer(null, LOOPBACK),
+        allowHalfOpen: true,
+        noDelay: true,
+      });
+      near.on('close', () => open.delete(near) && far.end());
+      open.add(far.on('close', () => open.delete(far)));
+      near.on('error', () => far.destroy()).pipe(far);
+      far.on('error', () => near.destroy()).pipe(near);
+    }).listen(join(directory, String(port))),
+  );
+  const close = (): void => {
+    for (const server of servers) server.close();
+    for (const socket of open) socket.destroy();
+    rmSync(directory, { recursive: true, force: true });
+  };
+  await Promise.all(servers.map((server) => once(server, 'listening'))).catch((error: unknown) => {
+    close();
+    throw error;
+  });
+  const command = [process.execPath, '-e', INNER, directory, ...ports.map(String)].map(quote).join(' ');
+  return {
+    readable: [directory, process.execPath],
+    prelude: `skein_relay=$(exec ${command} 3>&- 2>/dev/null </dev/null &); [ "$skein_relay" = ready ] || { echo "cannot forward the ports of sandbox.services: $skein_relay" >&2; exit 1; }; `,
+    close,
+  };
+}
+
+const LOOPBACK = [
+  { address: '127.0.0.1', family: 4 },
+  { address: '::1', family: 6 },
+];
