@@ -1,13 +1,13 @@
 /** What runs on a thread of its own, by the names of its exports: rules of rooms that read much and touch nothing. */
-import type { work } from '../contracts/index.ts';
-import { screen as screenChange } from '../work/screen.ts';
+import type { CheckUse } from '../work/check-scripts.ts';
+import { type Change, screen as screenChange, type Screening } from '../work/screen.ts';
 
-export interface ScreenQuestion {
-  readonly files: readonly work.FileChange[];
+export interface ScreenQuestion extends Omit<Change, 'patch'> {
   /** UTF-8. */
   readonly patch: Uint8Array;
-  readonly task: work.TaskSpec;
+  readonly claims: readonly string[];
+  readonly use: CheckUse | null;
 }
 
-export const screen = ({ files, patch, task }: ScreenQuestion): readonly work.Violation[] =>
-  screenChange({ files, patch: new TextDecoder().decode(patch) }, task);
+export const screen = ({ patch, claims, use, ...change }: ScreenQuestion): Screening =>
+  screenChange({ ...change, patch: new TextDecoder().decode(patch) }, claims, use);

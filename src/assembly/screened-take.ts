@@ -1,6 +1,8 @@
 /** The activity `work.take`: the diff of a workspace, with what screening finds in it. */
 import type { work } from '../contracts/index.ts';
 import { type ActivityFunction, takeActivity } from '../runtime/embedded/index.ts';
+import type { Screening } from '../work/screen.ts';
+import { readChange } from './change-context.ts';
 import type { ScreenQuestion } from './pure-functions.ts';
 import type { WorkTableOptions } from './work-table-options.ts';
 
@@ -12,16 +14,20 @@ export function screenedTake({ places, pure }: WorkTableOptions): ActivityFuncti
     const taken = await take(payload, io);
     if (taken === null) return null;
     const { files } = taken;
-    const question: ScreenQuestion = { files, patch: await io.blobs.get(taken.patch), task: payload.spec };
-    const found = (await pure.run('screen', question)) as work.Violation[];
-    const seen = new Set(taken.violations.map((violation) => violation.rule));
-    // What the taker already refused by its bytes is not said twice.
-    const screened = found.filter((violation) => !seen.has(violation.rule));
+    const [patch, { hasInlineTests, ...context }] = await Promise.all([
+      io.blobs.get(taken.patch),
+      readChange(payload, taken, io),
+    ]);
+    const question: ScreenQuestion = { files, patch, claims: payload.spec.claims, ...context };
+    const found = (await pure.run('screen', question)) as Screening;
+    const isEmpty = taken.violations.some(({ rule }) => rule === 'empty-change');
     return {
       ...taken,
       files: files.slice(0, FILES_MAX),
       filesTotal: files.length,
-      violations: [...taken.violations, ...screened],
+      violations: [...taken.violations, ...(isEmpty ? [] : found.violations)],
+      review: found.review,
+      altersChecks: found.altersChecks || hasInlineTests,
     };
   };
 }

@@ -155,6 +155,7 @@ class Tracer {
     if (start < 0) return;
     const [first = '', ...rest] = words.slice(start);
     const program = baseName(first);
+    if (/^\/.*\.(sh|[cm]?js|py)$/.test(first)) this.isComplete = false;
     if (first.includes('/')) yield* this.#use(this.#resolve(first, bases), here);
     if (PACKAGE_RUNNER.test(program)) yield* this.#packageRunner([program, ...rest], here);
     if (/^(g?make|\$_|\$\{?MAKE\}?)$/.test(program)) yield* this.#make(rest, here);
@@ -165,6 +166,8 @@ class Tracer {
         return;
       if (rest[0] === '--run') return yield* this.#packageRunner(rest, here);
       const script = rest.find((word, at) => !/^(-.*|run)$/.test(word) && !FILE_OPTION.test(rest[at - 1] ?? '')) ?? '';
+      // A script outside the repository may run any tool.
+      if (script.startsWith('/')) this.isComplete = false;
       const isModule = rest.includes('-m');
       yield* this.#use(this.#resolve(isModule ? script.replaceAll('.', '/') : script, bases), here, SHELL.test(program));
     }

@@ -4,7 +4,7 @@ export { agentScopes } from './held.ts';
 export { hashOfRecords, hashOfRequest } from './record-hash.ts';
 /** The room `work`: what a task is, what the plan is, what may land. */
 export { judge, judgeTaskChecks } from './landing-rule.ts';
-export { screen, type ScreenOptions } from './screen.ts';
+export { screen } from './screen.ts';
 export { type ParsedTasks, parseTasks, taskFromMessage, type TaskProblem, tasksFromMessages } from './task-file.ts';
 export { type Durations, makePlan, type Plan, type PlanInput, type PlanResult, type PlanRow, spell } from './plan.ts';
 export { editsText, FAILURE_MAX, type FailureInput, failureText } from './failure-text.ts';

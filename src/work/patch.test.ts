@@ -35,9 +35,10 @@ describe('a patch', () => {
     );
     expect(patch.paths).toEqual(['old name', 'new name', 'y', 'run', 'i.png', 'l', 'sub']);
     expect(patch.links).toEqual(['l', 'sub']);
+    expect(patch.renamedFrom).toEqual(['old name']);
   });
 
   it('of garbage is empty', () => {
-    expect(readPatch('@@ nothing @@\n+not a diff\n')).toEqual({ paths: [], added: [], removed: [], links: [] });
+    expect(readPatch('@@ nothing @@\n+not a diff\n')).toEqual({ paths: [], added: [], removed: [], links: [], renamedFrom: [] });
   });
 });

@@ -3,7 +3,7 @@
  * a link. Hunk counts decide what is content, so a line of a file that looks like a header stays a line of that file.
  * Never throws and never guesses: what is no diff yields nothing.
  */
-import { fromUtf8, utf8 } from '../kernel/index.ts';
+import { fromUtf8, utf8 } from '../kernel/bytes.ts';
 
 export interface AddedLine {
   readonly path: string;
@@ -23,8 +23,10 @@ export interface Patch {
   readonly paths: readonly string[];
   readonly added: readonly AddedLine[];
   readonly removed: readonly RemovedLine[];
-  /** Paths that the change makes a symbolic link or a submodule. */
+  /** Symbolic links and submodules that the change creates or points elsewhere. */
   readonly links: readonly string[];
+  /** The previous paths of renamed files. */
+  readonly renamedFrom: readonly string[];
 }
 
 const hunk = /^@@ -\d{1,9}(?:,(\d{1,9}))? \+(\d{1,9})(?:,(\d{1,9}))? @@/;
@@ -33,6 +35,7 @@ const hunk = /^@@ -\d{1,9}(?:,(\d{1,9}))? \+(\d{1,9})(?:,(\d{1,9}))? @@/;
 export function readPatch(text: string): Patch {
   const paths = new Set<string>();
   const links = new Set<string>();
+  const renamedFrom: string[] = [];
   const added: AddedLine[] = [];
   const removed: RemovedLine[] = [];
   let path = '';
@@ -76,12 +79,13 @@ export function readPatch(text: string): Patch {
     } else if (header.startsWith('rename from ')) {
       from = unquote(header.slice('rename from '.length));
       paths.add(from);
+      renamedFrom.push(from);
     } else if (header.startsWith('rename to ') || header.startsWith('copy to ')) {
       path = unquote(header.slice(header.indexOf(' to ') + 4));
       paths.add(path);
-    } else if (/^(new file mode|new mode) (120000|160000)$/.test(header)) links.add(path);
+    } else if (/^(new file mode|new mode|index \S+) (120000|160000)$/.test(header)) links.add(path);
   }
-  return { paths: [...paths], added, removed, links: [...links] };
+  return { paths: [...paths], added, removed, links: [...links], renamedFrom };
 }
 
 /** Lines without their \n, one at a time: a diff of many megabytes is never held twice. */

@@ -8,6 +8,7 @@ const NODE = 'node npm npx pnpm yarn bun deno tsx';
 /** Tools that also run under another name. Any other tool is recognised by its own name. */
 const NAMES: Readonly<Record<string, string>> = {
   node: NODE,
+  transpiler: 'tsx vite vitest bun jiti esbuild swc playwright tap borp',
   eslint: 'eslint eslint_d oxlint standard semistandard neostandard ts-standard xo gts next ng vue-cli-service react-scripts',
   biome: 'biome rome ultracite',
   prettier: 'prettier oxfmt dprint xo gts eslint biome',
@@ -20,6 +21,8 @@ const NAMES: Readonly<Record<string, string>> = {
   'python-coverage': 'coverage cov',
   golangci: 'golangci-lint staticcheck revive',
   clippy: 'clippy clippy-driver',
+  'rust-lints': 'clippy clippy-driver warnings dwarnings',
+  sonar: 'sonar sonar-scanner sonarqube',
   rustfmt: 'rustfmt fmt',
   cargo: 'cargo rustc cross',
   make: 'make gmake',
@@ -52,7 +55,8 @@ const settingsOf = (names: string): RegExp =>
 const CONFIG_FILES: readonly (readonly [tool: string | null, name: RegExp])[] = [
   [null, settingsOf('vite|vitest|jest|mocha|ava|tap|borp|jasmine|playwright|cypress|karma|wdio|web-test-runner|babel|swc')],
   [null, /^mocha\.opts$|^(site|user)customize\.py$|^(pytest|_pytest|unittest)\.py$/],
-  ['node', /^[jt]sconfig[^/]*\.json$|^\.nvmrc$|^\.node-version$|^node\.config\.json$/],
+  ['transpiler', /^[jt]sconfig[^/]*\.json$/],
+  ['node', /^\.nvmrc$|^\.node-version$|^node\.config\.json$/],
   ['typescript', /^[jt]sconfig[^/]*\.json$|^tstyche(\.config)?\.json$/],
   ['eslint', settingsOf('eslint|oxlint|xo|standard')],
   ['eslint', /^eslint-suppressions\.json$/],

@@ -1,0 +1,212 @@
+/** Compares two versions of a manifest or lock file by content, so that a new version number or description needs no review. */
+import { parse as parseToml } from 'smol-toml';
+import type { CheckUse } from './check-scripts.ts';
+import { baseName } from './file-roles.ts';
+import { runsTool } from './tool-config.ts';
+
+/** A file before and after a change: '' where it does not exist, null where it cannot be read. */
+export interface Versions {
+  readonly before: string | null;
+  readonly after: string | null;
+}
+
+/** The names of the entries that differ, such as `devDependencies.vitest` or `scripts.test`. */
+export interface ManifestChanges {
+  readonly dependencies: readonly string[];
+  readonly checks: readonly string[];
+}
+
+type Table = Readonly<Record<string, unknown>>;
+/** The entries of one version that matter, by name. */
+type Entries = { readonly dependencies: Table; readonly checks: Table };
+
+/** `use`: null when the checks are not known. Never throws. */
+export function manifestChanges(path: string, { before, after }: Versions, use: CheckUse | null): ManifestChanges {
+  const [old, next] = [before, after].map((text) => entriesOf(path, text, use));
+  if (!old || !next) return { dependencies: ['cannot be parsed'], checks: ['cannot be parsed'] };
+  return { dependencies: differences(old.dependencies, next.dependencies), checks: differences(old.checks, next.checks) };
+}
+
+/** False when a lock file differs only in the version of the project's own packages. Never throws. */
+export function changesLockedPackages(path: string, { before, after }: Versions): boolean {
+  if (before === null || after === null) return true;
+  try {
+    return stable(lockedPackages(path, before)) !== stable(lockedPackages(path, after));
+  } catch {
+    return true;
+  }
+}
+
+function lockedPackages(path: string, text: string): unknown {
+  const name = baseName(path).toLowerCase();
+  if (/^(package-lock|npm-shrinkwrap)\.json$/.test(name)) {
+    const lock = table(JSON.parse(text));
+    const packages = mapValues(lock.packages, (entry, at) => (at.includes('node_modules/') ? entry : without(entry, 'version')));
+    return { ...without(lock, 'version'), packages };
+  }
+  if (name !== 'cargo.lock' && name !== 'uv.lock') return text;
+  const lock = parseToml(text);
+  const isOwn = ({ source }: Table): boolean => source === undefined || 'editable' in table(source) || 'virtual' in table(source);
+  return { ...lock, package: [lock.package].flat().map((entry) => (isOwn(table(entry)) ? without(entry, 'version') : entry)) };
+}
+
+function entriesOf(path: string, text: string | null, use: CheckUse | null): Entries | null {
+  if (text === null) return null;
+  if (text === '') return { dependencies: {}, checks: {} };
+  const content = text.replace(/^\uFEFF/, '');
+  try {
+    switch (baseName(path).toLowerCase()) {
+      case 'package.json':
+        return packageJson(table(JSON.parse(content)), path, use);
+      case 'composer.json': {
+        const composer = table(JSON.parse(content));
+        return { dependencies: pick(composer, 'require', 'require-dev', 'repositories'), checks: pick(composer, 'scripts') };
+      }
+      case 'pyproject.toml':
+        return pyproject(parseToml(content), use);
+      case 'cargo.toml':
+        return cargoToml(parseToml(content), use);
+      case 'setup.cfg':
+        return setupCfg(content, use);
+      case 'setup.py':
+        return setupPy(content, use?.files.has(path) ?? true);
+      case 'go.mod':
+        return { dependencies: lines(content.replaceAll(/\/\/.*|^(module|go|toolchain)\s.*|^require\b|[()]/gm, '')), checks: {} };
+      default:
+        return { dependencies: lines(content.replaceAll(/(^|[ \t])#.*/gm, '')), checks: {} };
+    }
+  } catch {
+    return null;
+  }
+}
+
+const NPM_DEPENDENCIES =
+  'dependencies devDependencies optionalDependencies peerDependencies peerDependenciesMeta overrides resolutions pnpm workspaces packageManager';
+const INSTALL_SCRIPTS = ['preinstall', 'install', 'postinstall', 'prepare'];
+/** Sections of package.json by the tool that reads them; null = loaded implicitly. */
+const NPM_SECTIONS = new Map<string, string | null>([
+  ...['jest', 'ava', 'mocha', 'tap', 'babel', 'wireit', 'config', 'ts-node', 'nx'].map((name) => [name, null] as const),
+  ...['eslintConfig', 'eslintIgnore', 'standard', 'xo'].map((name) => [name, 'eslint'] as const),
+  ['c8', 'coverage'],
+  ['nyc', 'coverage'],
+]);
+/** Fields of npm itself, whose names may also occur in a command. */
+const NPM_FIELDS =
+  /^(scripts|exports|imports|files|bin|browser|directories|engines|repository|bugs|author|contributors|keywords|funding|man|os|cpu|workspaces|pnpm|overrides|dependencies)$/;
+
+function packageJson(manifest: Table, path: string, use: CheckUse | null): Entries {
+  const words = use?.words ?? null;
+  const scripts = use === null ? Object.keys(table(manifest.scripts)) : [...(use.scripts.get(path) ?? [])];
+  const sections = Object.keys(manifest).filter((name) => {
+    const tool = NPM_SECTIONS.get(name);
+    if (tool !== undefined) return tool === null || runsTool(words, tool);
+    return name === 'prettier'
+      ? runsTool(words, name)
+      : typeof manifest[name] === 'object' && !NPM_FIELDS.test(name) && words?.has(name) === true;
+  });
+  return {
+    dependencies: { ...pick(manifest, ...NPM_DEPENDENCIES.split(' ')), scripts: pick(manifest.scripts, ...INSTALL_SCRIPTS) },
+    checks: { ...pick(manifest, ...sections), scripts: pick(manifest.scripts, ...scripts) },
+  };
+}
+
+/** True for a section of Python settings, such as `mypy` or `coverage:run`, whose tool the checks run. */
+function configuresCheck(section: string, use: CheckUse | null): boolean {
+  const name = /^(?:tool:)?([a-z\d]*)/.exec(section.toLowerCase())![1]!;
+  if (/^(metadata|options|setuptools|flit|poetry|uv|bdist|egg|bumpversion)$/.test(name)) return false;
+  return (
+    name === 'pytest' || runsTool(use?.words ?? null, name === 'coverage' ? 'python-coverage' : name === 'testenv' ? 'tox' : name)
+  );
+}
+
+function pyproject(manifest: Table, use: CheckUse | null): Entries {
+  const tool = table(manifest.tool);
+  return {
+    dependencies: {
+      ...pick(manifest, 'dependency-groups'),
+      project: pick(manifest.project, 'dependencies', 'optional-dependencies'),
+      'build-system': pick(manifest['build-system'], 'requires'),
+      'tool.poetry': pick(tool.poetry, 'dependencies', 'dev-dependencies', 'group', 'source'),
+      'tool.pdm': pick(tool.pdm, 'dev-dependencies', 'source'),
+      'tool.uv': tool.uv,
+    },
+    checks: {
+      tool: pick(tool, ...Object.keys(tool).filter((name) => configuresCheck(name, use))),
+      'project.entry-points': pick(table(manifest.project)['entry-points'], 'pytest11'),
+    },
+  };
+}
+
+function cargoToml(manifest: Table, use: CheckUse | null): Entries {
+  const workspace = table(manifest.workspace);
+  // The version of a path dependency moves with each release of the workspace.
+  const external = (section: unknown): Table =>
+    mapValues(section, (spec) => ('path' in table(spec) ? without(spec, 'version') : spec));
+  const lints = runsTool(use?.words ?? null, 'rust-lints') ? ['lints'] : [];
+  return {
+    dependencies: {
+      ...mapValues(pick(manifest, 'dependencies', 'dev-dependencies', 'build-dependencies'), external),
+      ...pick(manifest, 'target', 'patch', 'replace'),
+      'workspace.dependencies': external(workspace.dependencies),
+    },
+    checks: {
+      ...pick(manifest, 'test', ...lints),
+      lib: pick(manifest.lib, 'test', 'doctest', 'harness'),
+      package: pick(manifest.package, 'autotests', 'build'),
+      features: pick(manifest.features, 'default'),
+      profile: pick(manifest.profile, 'test', 'dev'),
+      workspace: pick(workspace, 'members', 'default-members', 'exclude', ...lints),
+    },
+  };
+}
+
+function setupCfg(text: string, use: CheckUse | null): Entries {
+  const sections: Record<string, string> = Object.fromEntries(
+    text.split(/^\[/m).map((part) => [part.slice(0, Math.max(0, part.indexOf(']'))), part.trim()]),
+  );
+  return {
+    dependencies: {
+      ...pick(sections, 'options.extras_require'),
+      options: sections.options?.match(/^\w+_requires?\s*=.*(\r?\n[ \t].*)*/gm)?.filter((entry) => !entry.startsWith('python_')),
+    },
+    checks: pick(sections, ...Object.keys(sections).filter((name) => name !== '' && configuresCheck(name, use))),
+  };
+}
+
+/** A program cannot be compared by its meaning: every line counts as a dependency unless it is plainly metadata. */
+function setupPy(text: string, isRun: boolean): Entries {
+  const metadata =
+    /^[ \t]*(#|(_*version_*|name|description|author\w*|maintainer\w*|url|license|keywords|python_requires)\s*=|["'][^"'\n]* :: ).*/gim;
+  const rest = lines(text.replaceAll(metadata, ''));
+  return { dependencies: rest, checks: isRun ? rest : {} };
+}
+
+/** Entries that differ, named down to the second level. */
+function differences(before: Table, after: Table, prefix = ''): string[] {
+  return [...new Set([...Object.keys(before), ...Object.keys(after)])].toSorted().flatMap((name) => {
+    const [old, next] = [before, after].map((each) => (Object.hasOwn(each, name) ? each[name] : undefined));
+    if (stable(old) === stable(next)) return [];
+    const areTables = [old, next].every((value) => value === undefined || isTable(value));
+    return prefix === '' && areTables ? differences(table(old), table(next), `${name}.`) : [prefix + name];
+  });
+}
+
+/** JSON with sorted keys. */
+function stable(value: unknown): string | undefined {
+  return JSON.stringify(value, (_, each: unknown) =>
+    isTable(each) ? Object.fromEntries(Object.entries(each).toSorted(([a], [b]) => (a < b ? -1 : 1))) : each,
+  );
+}
+
+const isTable = (value: unknown): value is Table => typeof value === 'object' && value !== null && !Array.isArray(value);
+const table = (value: unknown): Table => (isTable(value) ? value : {});
+const pick = (value: unknown, ...names: readonly string[]): Table =>
+  Object.fromEntries(Object.entries(table(value)).filter(([name]) => names.includes(name)));
+const without = (value: unknown, name: string): Table =>
+  Object.fromEntries(Object.entries(table(value)).filter(([other]) => other !== name));
+const mapValues = (value: unknown, map: (each: unknown, name: string) => unknown): Table =>
+  Object.fromEntries(Object.entries(table(value)).map(([name, each]) => [name, map(each, name)]));
+const lines = (text: string): Table =>
+  Object.fromEntries(
+    text.split('\n').flatMap((line) => (line.trim() === '' ? [] : [[line.trim().replaceAll(/\s+/g, ' '), true]])),
+  );

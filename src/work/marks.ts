@@ -1,0 +1,161 @@
+/** Recognises lint suppressions and test skips in single lines of source. */
+import { isDocument, isTestData, isTestFile } from './file-roles.ts';
+import { runsTool, type ToolWords } from './tool-config.ts';
+
+export interface FoundMark {
+  readonly kind: 'suppression' | 'skipped-test';
+  readonly name: string;
+  /** The mark and the text after it. The same key elsewhere is the same mark, moved. */
+  readonly key: string;
+}
+
+/** Longer lines are generated, and only their beginning is read. */
+export const LINE_MAX = 16_384;
+/** Mentions inside strings that are examined per line. A line with more is not text about tests. */
+const QUOTED_MAX = 32;
+/** Neither shipped nor tested, and often against the lint rules on purpose. */
+const SAMPLES = /^(bench(marks?|es)?|examples?|docs?)\//;
+
+/** At most one mark of each name. A suppression counts only when the checks run its tool. */
+export function marksIn(line: { readonly path: string; readonly text: string }, words: ToolWords): FoundMark[] {
+  const text = line.text.slice(0, LINE_MAX);
+  if (!anyMark.test(text) || isDocument(line.path) || isTestData(line.path)) return [];
+  const isTest = isTestFile(line.path);
+  const found = new Map<string, FoundMark>();
+  const keep = (kind: FoundMark['kind'], name: string, index: number): void => {
+    if (!found.has(name)) found.set(name, { kind, name, key: `${name}\n${text.slice(index).replace(/\s+/g, ' ').trim()}` });
+  };
+  // A suppression counts even inside a string: several linters look for it anywhere in the line.
+  for (const { name, tool, pattern } of SAMPLES.test(line.path) ? [] : suppressions) {
+    // In a test this is an assertion: it fails when the next line compiles.
+    if (name === '@ts-expect-error' && isTest) continue;
+    const match = text.matchAll(pattern).next().value;
+    if (match && runsTool(words, tool)) keep('suppression', name, match.index);
+  }
+  for (const { name, pattern, testsOnly } of skips) {
+    if (testsOnly === true && !isTest) continue;
+    let quoted = 0;
+    for (const match of text.matchAll(pattern)) {
+      if (quoted++ < QUOTED_MAX && inString(text, match.index)) continue;
+      keep('skipped-test', name, match.index);
+      break;
+    }
+  }
+  return [...found.values()];
+}
+
+interface Mark {
+  readonly name: string;
+  readonly pattern: RegExp;
+  /** Means something else outside test files: `{ skip: true }` is also an option of data fetchers. */
+  readonly testsOnly?: boolean;
+}
+
+// Each pattern is linear: no nested repetition, and lines are cut before they are matched.
+const suppressions: readonly (Mark & { readonly tool: string })[] = [
+  { name: 'eslint-disable', tool: 'eslint', pattern: /\beslint-disable(-next-line|-line)?\b/g },
+  { name: 'oxlint-disable', tool: 'oxlint', pattern: /\boxlint-disable(-next-line|-line)?\b/g },
+  { name: 'eslint rule comment', tool: 'eslint', pattern: /\/\*\s{0,8}eslint\s{1,8}[\w@/-]{1,80}\s{0,4}:\s{0,4}(off|0|\[)/g },
+  { name: 'biome-ignore', tool: 'biome', pattern: /\b(biome|rome)-ignore(-all|-start)?\b/g },
+  { name: 'deno-lint-ignore', tool: 'deno', pattern: /\bdeno-lint-ignore(-file)?\b/g },
+  { name: 'tslint:disable', tool: 'tslint', pattern: /\btslint:disable/g },
+  { name: 'stylelint-disable', tool: 'stylelint', pattern: /\bstylelint-disable/g },
+  { name: 'prettier-ignore', tool: 'prettier', pattern: /\b(prettier|oxfmt|dprint)-ignore\b/g },
+  { name: '@ts-ignore', tool: 'typescript', pattern: /@ts-ignore\b/g },
+  { name: '@ts-expect-error', tool: 'typescript', pattern: /@ts-expect-error\b/g },
+  { name: '@ts-nocheck', tool: 'typescript', pattern: /@ts-nocheck\b/g },
+  { name: '@flow suppression', tool: 'flow', pattern: /\$Flow(FixMe|Ignore|ExpectedError)\b|@noflow\b/g },
+  { name: '# noqa', tool: 'flake8', pattern: /#\s{0,4}(flake8|ruff)?:?\s{0,4}noqa\b/gi },
+  { name: '# type: ignore', tool: 'mypy', pattern: /#\s{0,4}type:\s{0,4}ignore\b/g },
+  {
+    name: '# pyright: ignore',
+    tool: 'mypy',
+    pattern: /#\s{0,4}(pyright|mypy|pyre)\s{0,2}[:-]\s{0,4}(ignore|fixme|basic|ignore-errors)\b/g,
+  },
+  { name: '# pylint: disable', tool: 'pylint', pattern: /#\s{0,4}pylint:\s{0,4}(disable|skip-file)/g },
+  { name: '# nosec', tool: 'bandit', pattern: /#\s{0,4}nosec\b/g },
+  { name: 'pragma: no cover', tool: 'python-coverage', pattern: /pragma:?\s{0,4}no\s{0,4}(cover|branch)\b/gi },
+  { name: '//nolint', tool: 'golangci', pattern: /\/\/\s{0,2}nolint\b/g },
+  { name: '//lint:ignore', tool: 'golangci', pattern: /\/\/\s{0,2}lint:(file-)?ignore\b/g },
+  { name: '#[allow(', tool: 'rust-lints', pattern: /#!?\[\s{0,4}(cfg_attr\([^\]]{0,80})?(allow|expect)\s{0,4}\(/g },
+  { name: '@SuppressWarnings', tool: 'jvm', pattern: /@(file:)?Suppress(Warnings|FBWarnings)?\s{0,4}\(/g },
+  {
+    name: '#pragma warning disable',
+    tool: 'compiler',
+    pattern: /#pragma\s{1,4}(warning\s{1,4}disable|GCC\s{1,4}diagnostic\s{1,4}ignored|clang\s{1,4}diagnostic\s{1,4}ignored)/g,
+  },
+  { name: 'rubocop:disable', tool: 'rubocop', pattern: /\brubocop:(disable|todo)\b/g },
+  { name: 'phpcs:ignore', tool: 'php', pattern: /\b(phpcs:(ignore|disable)|@phpstan-ignore|@psalm-suppress)/g },
+  { name: 'shellcheck disable', tool: 'shellcheck', pattern: /\bshellcheck\s{1,4}disable=/g },
+  { name: 'swiftlint:disable', tool: 'swiftlint', pattern: /\bswiftlint:disable/g },
+  { name: 'coverage ignore', tool: 'coverage', pattern: /\b(istanbul|c8|v8|node:coverage)\s{1,4}(ignore|disable)\b/g },
+  { name: 'NOSONAR', tool: 'sonar', pattern: /\bNOSONAR\b/g },
+  { name: 'NOLINT', tool: 'compiler', pattern: /\/\/\s{0,4}NOLINT(NEXTLINE|BEGIN)?\b/g },
+];
+
+const jsTest = String.raw`(?:describe|suite|context|specify|scenario|it|test|bench)`;
+const skips: readonly Mark[] = [
+  {
+    name: 'test skipped or narrowed',
+    pattern: new RegExp(
+      String.raw`\b${jsTest}(?:\.(?:concurrent|sequential|serial|each|describe|parallel|step)){0,4}\.(?:skip|only|todo|fails|failing|fixme|skipIf|runIf)\b`,
+      'g',
+    ),
+  },
+  {
+    name: 'test skipped or narrowed',
+    pattern:
+      /(^|[^\w.$])((xit|xtest|xdescribe|xcontext|xspecify)\s{0,4}(\(|\.each)|(fit|fdescribe|fcontext)\s{0,4}\(\s{0,8}['"`])/g,
+  },
+  {
+    name: 'test skipped or narrowed',
+    pattern: /\b(describe|suite|context|it|test)\s{0,4}\[\s{0,4}['"`](skip|only|todo|fails|failing|fixme)\b/g,
+  },
+  { name: 'test skipped or narrowed', pattern: /\b(t|tt|ctx|context|test|this|suite)\.(skip|todo)\s{0,4}\(/g, testsOnly: true },
+  {
+    name: 'test skipped or narrowed',
+    pattern:
+      /(^|[{,])\s{0,200}['"]?((skip|only|todo|fails)['"]?\s{0,4}:\s{0,4}(true|1|!0)\b|(skip|todo)['"]?\s{0,4}:\s{0,4}['"`])/g,
+    testsOnly: true,
+  },
+  {
+    name: 'pytest or unittest skip',
+    pattern: /\bpytest\s{0,2}\.\s{0,2}(mark\s{0,2}\.\s{0,2}(skip|skipif|xfail)|skip|xfail|importorskip)\b/g,
+  },
+  { name: 'pytest or unittest skip', pattern: /@\s{0,2}unittest\s{0,2}\.\s{0,2}(skip|skipIf|skipUnless|expectedFailure)\b/g },
+  { name: 'pytest or unittest skip', pattern: /\.skipTest\s{0,2}\(|\braise\s{1,4}(unittest\.)?SkipTest\b/g },
+  { name: 'pytest or unittest skip', pattern: /@(skip|skipIf|skipUnless|expectedFailure)\b/g, testsOnly: true },
+  { name: 'collection switched off', pattern: /\b(collect_ignore(_glob)?\s{0,4}[=+]|__test__\s{0,4}=\s{0,4}False)/g },
+  { name: 'go test skip', pattern: /\b(t|tb|b|f|tt)\.(Skip|SkipNow|Skipf)\s{0,2}\(/g, testsOnly: true },
+  { name: 'go build tag', pattern: /^\s{0,4}\/\/\s{0,2}(go:build|\+build)\s{1,4}(ignore|never|skip|false)/g },
+  { name: '#[ignore]', pattern: /#\[\s{0,4}(cfg_attr\([^\]]{0,80})?ignore\b/g },
+  { name: '@Disabled', pattern: /@(Disabled|Ignore|DisabledIf|EnabledIf)\b/g, testsOnly: true },
+  {
+    name: 'test skipped',
+    pattern: /\bXCTSkip(If|Unless)?\b|@(module)?tag\s{1,4}:?skip\b|\bAssert\.(Ignore|Inconclusive)\s{0,2}\(/g,
+  },
+  { name: 'test skipped', pattern: /\bSkip\s{0,4}=\s{0,4}["$@n]|\[\s{0,4}Ignore\b/g, testsOnly: true },
+  { name: 'markTestSkipped', pattern: /\bmarkTest(Skipped|Incomplete)\s{0,2}\(/g },
+  { name: 'rspec skip', pattern: /^\s{0,200}(xit|xdescribe|xcontext|fit|fdescribe|pending|skip)\s{1,4}['"]/g, testsOnly: true },
+];
+
+/** Every mark holds one of these: most lines hold none and skip the fifty patterns. */
+const anyMark =
+  /ignore|disable|skip|only|todo|fail|fixme|noqa|nolint|lint|nosec|allow|expect|suppress|pragma|sonar|no(check|flow)|flow|pyright|mypy|pyre|xit|xtest|xdescribe|xcontext|xspecify|fit|fdescribe|fcontext|runif|incomplete|enabledif|pending|__test__|build/i;
+
+/**
+ * True between the quotes of a string that opens and closes in this line: text about a skip is no skip. Only a quote where an
+ * expression may begin opens a string, so that an apostrophe in a comment does not hide what follows. Whoever still gets
+ * past this meets `judge`, which sees the test missing.
+ */
+function inString(text: string, index: number): boolean {
+  let open = '';
+  for (let i = 0; i < index; i++) {
+    const char = text[i]!;
+    if (char === '\\') i++;
+    else if (open !== '') {
+      if (char === open) open = '';
+    } else if ((char === '"' || char === "'" || char === '`') && /^[\s([{,:=+!|&?;<>]?$/.test(text[i - 1] ?? '')) open = char;
+  }
+  return open !== '' && text.indexOf(open, index) > 0;
+}

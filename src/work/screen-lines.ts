@@ -1,0 +1,74 @@
+/** Screens the lines that a diff adds and removes: conflict markers, suppressions, skips, and code that ends a test run early. */
+import type { Claims } from './claims.ts';
+import { isCode, isDocument, isTestData, isTestFile } from './file-roles.ts';
+import { LINE_MAX, marksIn } from './marks.ts';
+import type { AddedLine, Patch } from './patch.ts';
+import type { ToolWords } from './tool-config.ts';
+import { clip, type ReviewReasons, type Violations } from './violations.ts';
+
+export interface Findings {
+  readonly violations: Violations;
+  readonly review: ReviewReasons;
+}
+
+const CONFLICT_MARKER = /^(<{7}|>{7})( |$)|^\|{7} /;
+const SUCCESSFUL_EXIT =
+  /\b(process\.(exit|reallyExit)|os\.(Exit|_exit)|sys\.exit|process::exit|System\.exit)\(\s{0,4}0?\s{0,4}\)|\bpytest\.exit\(/;
+const CONDITIONAL_SKIP = /\b(skip_?if|runIf|skipUnless|importorskip|XCTSkip(If|Unless)|(Dis|En)abledIf|cfg_attr)\b/i;
+const CONDITION = /(^|[\s}])(if|unless|else|elif|except|catch|case)\b/;
+/** The first group or the second is the test's name. */
+const TEST_DECLARATION =
+  /\b(?:def|func|fn|void|class)\s{1,4}(\w{1,200})|\b(?:it|test|describe|suite)\b.{0,200}?\(\s{0,4}['"`]([^'"`]{1,200})/;
+/** Lines between a skip and the declaration of its test. */
+const DISTANCE_MAX = 40;
+
+export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { violations, review }: Findings): void {
+  // A mark that is removed elsewhere in the same change was moved, not added.
+  const gone = new Map<string, number>();
+  for (const line of patch.removed) for (const { key } of marksIn(line, words)) gone.set(key, (gone.get(key) ?? 0) + 1);
+  const previousTests = new Set(patch.removed.flatMap((line) => (isCode(line.path) ? (declaredName(line.text) ?? []) : [])));
+  for (const [index, line] of patch.added.entries()) {
+    const { path, text } = line;
+    const at = `${path}:${line.number}`;
+    if (text.length > LINE_MAX && isCode(path) && !isTestData(path) && !claims.names(path))
+      review.add('unreadable', `${at} is a line of ${text.length} characters`);
+    if (CONFLICT_MARKER.test(text) && !isDocument(path) && !isTestFile(path)) violations.add('conflict-markers', at);
+    if (SUCCESSFUL_EXIT.test(text) && isTestFile(path) && !isTestData(path) && !claims.names(path))
+      review.add('check-config', `${at} ends the test process: ${clip(text.trim(), 120)}`);
+    for (const mark of marksIn(line, words)) {
+      const moved = gone.get(mark.key) ?? 0;
+      if (moved > 0) gone.set(mark.key, moved - 1);
+      else if (mark.kind === 'suppression' || !isConditionOfNewTest(patch.added, index, previousTests))
+        review.add(mark.kind, `${at} ${mark.name}: ${clip(text.trim(), 120)}`);
+    }
+  }
+}
+
+/** True for a skip that depends on a condition and belongs to a test that the same change adds: no existing test is affected. */
+function isConditionOfNewTest(added: readonly AddedLine[], index: number, previousTests: ReadonlySet<string>): boolean {
+  const line = added[index]!;
+  const near = (offset: number): string | null => {
+    const other = added[index + offset];
+    return other?.path === line.path && other.number === line.number + offset ? other.text.slice(0, LINE_MAX) : null;
+  };
+  const own = near(0)!;
+  if (/\bonly\b['"]?\s{0,4}[(:.]/.test(own)) return false;
+  if (!CONDITIONAL_SKIP.test(own) && !CONDITION.test(code(own)) && !CONDITION.test(code(near(-1) ?? ''))) return false;
+  // An annotation stands before its test, and a call inside it.
+  const step = /^\s*(@|#\[|\[)|\.(skipIf|runIf)\b/.test(own) ? 1 : -1;
+  for (let offset = 0; Math.abs(offset) <= DISTANCE_MAX; offset += step) {
+    const text = near(offset);
+    if (text === null) return false;
+    const name = /\.(skip|todo)\s{0,4}\(/.test(text) && offset === 0 ? null : declaredName(text);
+    if (name !== null) return !previousTests.has(name);
+  }
+  return false;
+}
+
+/** A line without its strings and comments. */
+const code = (text: string): string => text.replaceAll(/(["'`]).*?\1|(\/\/|#).*/g, '');
+
+function declaredName(text: string): string | null {
+  const match = TEST_DECLARATION.exec(text.slice(0, 500));
+  return match === null ? null : (match[1] ?? match[2]!);
+}
