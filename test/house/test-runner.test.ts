@@ -19,7 +19,7 @@ describe('npm test', () => {
   beforeAll(() => {
     project = mkdtempSync(join(tmpdir(), 'skein-tests-'));
     symlinkSync(join(root, 'node_modules'), join(project, 'node_modules'));
-    const setUp = ['test/set-up.ts', 'test/leavings.ts', 'vitest.config.ts'];
+    const setUp = ['test/set-up.ts', 'test/leavings.ts', 'test/seeds.ts', 'vitest.config.ts'];
     for (const file of ['tools/test.ts', 'tools/closing-line.ts', 'tools/allowed-skips.ts', ...setUp]) {
       cpSync(join(root, file), join(project, file));
     }
@@ -49,8 +49,63 @@ describe('npm test', () => {
 
   it('fails in CI when a test is skipped that is not on the list, and only then', async ({ annotate }) => {
     await annotate('runs vitest twice in a project of its own');
-    expect(run('1').code).toBe(1);
+    const { code, lines } = run('1');
+    expect([code, lines.at(-2)]).toEqual([1, 'FAILED src/geese.test.ts > geese > fly with bun at night (skipped)']);
     expect(run('strict').code).toBe(0);
+  });
+
+  const failing = (files: Record<string, string>): string[] => {
+    rmSync(join(project, 'test/failing'), { recursive: true, force: true });
+    mkdirSync(join(project, 'test/failing'));
+    for (const [name, body] of Object.entries(files))
+      writeFileSync(
+        join(project, `test/failing/${name}.test.ts`),
+        `import { beforeAll, describe, expect, it } from 'vitest';\n${body}`,
+      );
+    const { code, lines } = run('');
+    expect(code).toBe(1);
+    return lines;
+  };
+
+  it('ends with the names of what failed: tests, hooks, files, unhandled errors and crashed workers', () => {
+    const lines = failing({
+      wrong: "it('adds', () => expect(1 + 1).toBe(3));",
+      hook: "describe('set', () => { beforeAll(() => { throw new Error('no'); }); it('up', () => {}); });",
+      load: "throw new Error('no');",
+      stray:
+        "it('leaks', async () => { void Promise.reject(new Error('stray')); await new Promise((done) => setTimeout(done, 50)); });",
+      crash:
+        "it('dies', async () => { await new Promise((done) => setTimeout(done, 200)); process.kill(process.pid, 'SIGKILL'); });",
+    });
+    const last = lines.slice(
+      lines.findIndex((line) => line.startsWith('FAILED ')),
+      -1,
+    );
+    expect(last.filter((line) => !line.startsWith('FAILED '))).toEqual([]);
+    expect(last).toEqual(
+      expect.arrayContaining([
+        'FAILED test/failing/wrong.test.ts > adds',
+        'FAILED test/failing/hook.test.ts > set (a hook)',
+        'FAILED test/failing/load.test.ts (loading or a hook)',
+        'FAILED test/failing/stray.test.ts > leaks (unhandled error: stray)',
+        'FAILED test/failing/crash.test.ts (did not finish)',
+      ]),
+    );
+  });
+
+  it('names the running file when vitest itself dies', () => {
+    const lines = failing({
+      fatal: `import { existsSync, readFileSync } from 'node:fs';
+        it('ends vitest', async () => {
+          const noted = process.env.SKEIN_TEST_UNFINISHED;
+          await expect.poll(() => existsSync(noted) && readFileSync(noted, 'utf8')).toContain('fatal');
+          process.kill(process.ppid, 'SIGKILL');
+          process.kill(process.pid, 'SIGKILL');
+        });`,
+    });
+    expect(lines.slice(lines.indexOf('vitest ended early (SIGKILL)'))).toContain(
+      'FAILED test/failing/fatal.test.ts (did not finish)',
+    );
   });
 });
 
