@@ -1,66 +1,87 @@
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { SOAK } from './test/seeds.ts';
 
 // For workers and for every process that a test starts; where Node itself keeps what `enableCompileCache` compiled.
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'node-compile-cache');
 
-const LONG = [
-  'test/chaos/**/*.test.ts',
-  'test/real/**/*.test.ts', // whole runs and outside programs
-  'test/pains/**/*.test.ts',
-  'test/packed/**/*.test.ts',
-  'apps/delegation/demonstration.test.ts', // a package with 184 tests, run for each change
-  'test/bus/hosts.test.ts', // processes killed under load
-  'test/fleet/growth.test.ts', // hosts that are opened and ended one after another
-  'apps/incident/main.test.ts', // a service under load, repaired in real time
-  'apps/trading/main.test.ts', // a trading day
-  'test/flow/{killed,example}.test.ts', // the same, with flows
-  'test/bus/crowd.test.ts', // some 260 handshakes
-  'test/nats/bus.test.ts', // every promise of a bus over a real server
-  'test/nats/storm.test.ts', // the same for half a minute
-  'test/nats/{hosts,members}.test.ts', // processes and a server killed under load
-  'test/interop/**/*.test.ts', // whole runs for somebody else
-  'test/memory/verbs.test.ts', // some thirty commands, each a process
-  'test/kill/**/*.test.ts', // whole runs, killed and resumed
-  'test/mesh/halted.test.ts', // threads that are ended at their work
-  'test/mesh/interrupted.test.ts', // the same
-  'test/mesh/known.test.ts', // the same, and programs that take seconds for a text
-  'test/mesh/cascade.test.ts', // agents wait for a real T in each phase; on virtual time: test/mesh/stories.test.ts
-  'test/memory/cutting-world.test.ts', // days of a few hosts
-  'test/checks/languages.test.ts', // toolchains of other languages
-  'test/perf/responsive.test.ts', // four agents that print, and nobody else on the machine
-  'test/report/{browser,console}.test.ts', // every element at every width
+/** Not in a plain `npm test`: mostly whole runs, many processes or real waits. CI runs them, and so does `npm test -- <path>`. */
+const SLOW = [
+  'apps/delegation/{health/health,lint/lint,mutants/mutants,types/truth}.test.ts',
+  'apps/memory/main.test.ts',
+  'test/{backup,bad-input,catalogue,goals}/*.test.ts',
+  'test/bus/{members,moves,refused,socket-bus}.test.ts',
+  'test/checks/activities.test.ts',
+  'test/cli/signals.test.ts',
+  'test/fleet/shards.test.ts',
+  'test/governance/{alerts,contracts,run}.test.ts',
+  'test/halt/fleet.test.ts',
+  'test/house/test-runner.test.ts',
+  'test/{inference,model}/run.test.ts',
+  'test/ledger/logs.test.ts',
+  'test/memory/{configurations,places,runs,secrecy}.test.ts',
+  'test/mesh/live.test.ts',
+  'test/repository/{open,take,workspace}.test.ts',
+  'test/run/{claims,elsewhere}.test.ts',
+  'test/simulation/spine/command.test.ts',
+  'test/store/kill.test.ts',
+  'test/warden/{host-death,sandbox}.test.ts',
 ];
-const ALONE = ['test/perf/printing.test.ts'];
-/** In both: `npm test` runs a part of each, by SKEIN_SEEDS. */
+
+/** Only in `npm run test:chaos` and CI, each file in a process of its own: outside programs, killed processes, live meshes. */
+const LONG = [
+  'test/{chaos,interop,kill,nats,packed,pains,real}/**/*.test.ts',
+  'apps/delegation/demonstration.test.ts',
+  'apps/{incident,trading}/main.test.ts',
+  'test/bus/{crowd,hosts}.test.ts',
+  'test/checks/languages.test.ts',
+  'test/fleet/growth.test.ts',
+  'test/flow/{example,killed}.test.ts',
+  'test/memory/{cutting-world,verbs}.test.ts',
+  'test/mesh/{cascade,halted,interrupted,known}.test.ts',
+  'test/perf/responsive.test.ts',
+  'test/report/{browser,console}.test.ts',
+];
+
+/** `npm test` runs a few seeds of each; the full `npm run test:chaos` runs them again with many. */
 const SEEDED = [
   'src/memory/convergence.test.ts',
-  'test/flow/{canary,storm}.test.ts',
-  'test/fleet/storm.test.ts',
-  'test/inference/storm.test.ts',
-  'test/simulation/work.test.ts',
-  'test/simulation/spine/spine.test.ts',
-  'test/store/kill.test.ts',
+  'test/delivery/moves.test.ts',
+  'test/{fleet,flow,inference}/storm.test.ts',
+  'test/flow/canary.test.ts',
+  'test/governance/cedar.test.ts',
+  'test/protocol/{hostile-frames,verdicts}.test.ts',
+  'test/simulation/{work,spine/spine}.test.ts',
 ];
 
 /** They start processes too: from a thread of vitest, which holds the code of all of them, each start takes several times as long. */
 const MACHINE = ['src/runtime/embedded/**/*.test.ts'];
 
-/**
- * unit: tests and properties beside the code. system: real processes and files, two at once, because half of their time is waiting.
- * Both have one module graph for each worker: a graph for each file was an eighth of the time. alone: what measures time, after all others.
- * chaos: long, by `npm run test:chaos`: real kills, the ten pains, the packed package in the repositories of others, many seeds.
- */
+/** A clean checkout has no recorded durations, and one of these started last would leave the other workers idle. */
+const LONGEST = /\/(?:test\/(?:packed|real)\/|test\/chaos\/(?:backup|halt)\.|apps\/delegation\/demonstration\.)/;
+
+class LongestFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const rank = ({ moduleId }: TestSpecification): number => (LONGEST.test(moduleId) ? 0 : 1);
+    // oxlint-disable-next-line unicorn/no-array-sort -- the sequencer's method, not an array's
+    return (await super.sort(files)).toSorted((a, b) => rank(a) - rank(b));
+  }
+}
+
 export default defineConfig({
-  resolve: { conditions: ['skein-source'] },
-  ssr: { resolve: { conditions: ['skein-source'] } },
   test: {
+    // Node loads the sources itself, from its compile cache: no transform, and calls between modules are not indirect.
+    experimental: { viteModuleRunner: false, nodeLoader: false },
+    execArgv: ['--conditions=skein-source'],
     setupFiles: ['./src/runtime/embedded/checking.ts', './test/set-up.ts'], // tests of contracts have no runtime of their own
-    maxWorkers: 2,
+    maxWorkers: 2, // `npm run test:chaos -- short` has one more, because its tests often wait
     maxConcurrency: 2, // of tests that say that they are concurrent: each starts processes of its own
+    sequence: { sequencer: LongestFirst },
     expect: { poll: { timeout: 30_000 } }, // what is polled for has to come; how fast, the benches say
     reporters: ['default', './tools/closing-line.ts'],
+    // Without `isolate` the files of a worker share one module graph: a graph for each file was an eighth of the time.
     projects: [
       {
         extends: true,
@@ -80,30 +101,22 @@ export default defineConfig({
           pool: 'forks',
           isolate: false,
           include: ['test/**/*.test.ts', 'apps/**/*.test.ts', ...MACHINE],
-          exclude: ['test/fixtures/**', ...ALONE, ...LONG],
+          exclude: ['test/fixtures/**', ...SLOW, ...LONG],
           testTimeout: 60_000,
         },
       },
       {
         extends: true,
-        test: {
-          name: 'alone',
-          pool: 'forks',
-          include: ALONE,
-          maxWorkers: 1,
-          sequence: { groupOrder: 1 },
-          testTimeout: 60_000,
-        },
+        test: { name: 'slow', pool: 'forks', isolate: false, include: SLOW, testTimeout: 120_000, hookTimeout: 120_000 },
       },
       {
         extends: true,
         test: {
           name: 'chaos',
           pool: 'forks',
-          include: [...LONG, ...SEEDED],
-          maxWorkers: 1,
-          sequence: { groupOrder: 2 },
+          include: SOAK ? [...LONG, ...SEEDED] : LONG,
           testTimeout: 600_000,
+          hookTimeout: 120_000,
         },
       },
     ],

@@ -5,10 +5,10 @@ import type { Change } from './index.ts';
 import { stateBytes } from './checkpoint.ts';
 import { concat, hex } from '../kernel/index.ts';
 
-/** `npm test` goes through 1,000, `npm run test:chaos` through 100,000, and SKEIN_SEEDS=5000 through five times as many. */
-const HISTORIES = Math.max(1000, 100 * Number(process.env['SKEIN_SEEDS'] ?? 0));
-/** Of the exhaustive one each fifth, and all in `npm run test:chaos`. */
-const STRIDE = HISTORIES > 1000 ? 1 : 5;
+/** `npm test` goes through 300, `npm run test:chaos` through 100,000, and SKEIN_SEEDS=5000 through five times as many. */
+const HISTORIES = Math.max(300, 100 * Number(process.env['SKEIN_SEEDS'] ?? 0));
+/** Of the exhaustive one every 13th, and all in `npm run test:chaos`. */
+const STRIDE = HISTORIES > 1000 ? 1 : 13;
 const SEED = process.env['SKEIN_CHAOS_SEED'] ?? (HISTORIES > 1000 ? String(Date.now()) : '1');
 const NOW = 1_800_000_000_000;
 
@@ -21,7 +21,7 @@ describe('replicas with the same operations', () => {
   it('are equal to the byte in every order of arrival, for four authors, whatever each had seen and did', async ({
     annotate,
   }) => {
-    await annotate(`${STRIDE === 1 ? 'forty' : 'eight'} thousand states`);
+    await annotate(`${STRIDE === 1 ? 'forty' : 'three'} thousand states`);
     const crypto = cheapCrypto();
     const choices: readonly (Change | 'delete')[] = [{ field: 'text', set: 'x' }, { field: 'tags', remove: 'a' }, 'delete'];
     const orders = permutations([0, 1, 2, 3]);

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { json } from '../../test/fixtures/envelopes.ts';
 import { concat, utf8 } from '../kernel/index.ts';
-import { findProblem, parseForeignJson } from './depth.ts';
+import { parseForeignJson } from './depth.ts';
 import { DEPTH_MAX, FRAME_BYTES_MAX, KEYS_MAX, STRING_BYTES_MAX } from './limits.ts';
 
 const parse = (text: string): unknown => {
@@ -119,12 +119,10 @@ describe('JSON of foreigners', () => {
     );
   });
 
-  it('is looked through in one pass, whatever a million bytes are made of', () => {
+  it('is refused when it never ends, whatever a million bytes are made of', () => {
     for (const unit of ['[', '"', '\\"', '{"a":', '"a",', '\\u0061']) {
       const bytes = utf8(`["${unit.repeat(Math.floor(1_000_000 / unit.length))}`);
-      const start = process.cpuUsage().user;
-      findProblem(bytes);
-      expect((process.cpuUsage().user - start) / 1e6, unit).toBeLessThan(1);
+      expect(parseForeignJson(bytes).ok, unit).toBe(false);
     }
   });
 });

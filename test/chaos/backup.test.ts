@@ -4,7 +4,9 @@ import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect, it } from 'vitest';
+import { typedHere } from '../run/process.ts';
 import { git, repository, temporary } from '../run/repositories.ts';
+import { scaled, SOAK } from '../seeds.ts';
 
 const BIN = new URL('../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
 const TASKS = ['a', 'b', 'c', 'd'];
@@ -18,18 +20,15 @@ interface Document {
   readonly same: boolean;
 }
 
-function skein(
-  cwd: string,
-  args: readonly string[],
-  env: Record<string, string> = {},
-): { status: number | null; document: Document } {
-  const done = spawnSync(process.execPath, argv(args), {
-    cwd,
-    encoding: 'utf8',
-    env: { ...process.env, ...env },
-    maxBuffer: 1 << 26,
-  });
-  return { status: done.status, document: JSON.parse(done.stdout === '' ? '{}' : done.stdout) as Document };
+/** In this process: only a command that is to be killed needs one of its own. */
+async function skein(cwd: string, args: readonly string[]): Promise<{ status: number; document: Document }> {
+  const { code, stdout } = await typedHere(cwd, args);
+  return { status: code, document: JSON.parse(stdout === '' ? '{}' : stdout) as Document };
+}
+
+/** The exit code; null if the `git` on this PATH killed it. */
+function exitCodeWith(PATH: string, cwd: string, args: readonly string[]): number | null {
+  return spawnSync(process.execPath, argv(args), { cwd, env: { ...process.env, PATH }, stdio: 'ignore' }).status;
 }
 
 function ended(child: ChildProcess): Promise<number | null> {
@@ -41,35 +40,38 @@ const landedIn = (top: string): string[] => git(top, 'log', '--format=%s', 'skei
 it('a run that is backed up while it works is gone on with in another place, at whatever moment that was', async ({
   annotate,
 }) => {
-  await annotate('a real run, backed up five times and finished five times more');
+  await annotate('a real run, backed up several times and finished from each backup');
   const top = repository('backup-live', FILES);
   const tasks = TASKS.map((id) => `- [ ] ${id} (id: ${id}, claims: ${id}.txt)`).join('\n');
   writeFileSync(join(top, 'tasks.md'), `${tasks}\n`);
   const line = 'for f in a b c d; do [ "$f" = "$(echo {task} | cut -c1)" ] && echo after >> $f.txt; done; sleep 1';
   const args = ['run', 'tasks.md', '--agent', line, '--max-agents', '1', '--check', 'sh check.sh', '--no-sandbox'];
-  const run = spawn(process.execPath, argv(args), { cwd: top, stdio: 'ignore' });
+  const run = spawn(process.execPath, argv(args), { cwd: top, stdio: ['ignore', 'ignore', 'pipe'] });
   const files: string[] = [];
   const over = ended(run);
-  while (run.exitCode === null && files.length < 8) {
+  let events = '';
+  run.stderr.setEncoding('utf8').on('data', (text: string) => (events += text));
+  if (!SOAK) await expect.poll(() => events).toContain('"state":"working"'); // a soak also meets the run while it starts
+  while (run.exitCode === null && files.length < scaled(2, 8)) {
     const file = join(temporary('live'), 'kept');
     // oxlint-disable-next-line no-await-in-loop -- at one moment after another
-    await pause(500);
-    if (skein(top, ['backup', file]).status === 0) files.push(file);
+    await pause(scaled(900, 500));
+    if ((await skein(top, ['backup', file])).status === 0) files.push(file);
   }
   expect(await over).toBe(0);
   const whole = landedIn(top);
   let interrupted = 0;
   for (const file of files) {
     const there = repository('restored', {});
-    expect(skein(there, ['restore', file]).status).toBe(0);
-    const [row] = skein(there, ['runs']).document.runs;
+    expect((await skein(there, ['restore', file])).status).toBe(0);
+    const [row] = (await skein(there, ['runs'])).document.runs;
     if (row === undefined || row.phase === 'unreadable') continue; // it had not begun
     if (row.phase === 'interrupted') interrupted += 1;
-    expect(skein(there, ['verify', '--all']).status).toBe(0);
-    expect(skein(there, ['resume', '1']).status).toBe(0);
+    expect((await skein(there, ['verify', '--all'])).status).toBe(0);
+    expect((await skein(there, ['resume', '1'])).status).toBe(0);
     expect(landedIn(there), 'each task lands once').toEqual(whole);
-    expect(skein(there, ['verify', '--all']).status).toBe(0);
-    expect(skein(there, ['replay', '1']).document.same).toBe(true);
+    expect((await skein(there, ['verify', '--all'])).status).toBe(0);
+    expect((await skein(there, ['replay', '1'])).document.same).toBe(true);
   }
   expect(interrupted, 'a backup that never met the run at work proves nothing').toBeGreaterThan(0);
 });
@@ -94,36 +96,38 @@ ${when === 'before' ? kill : `${real} "$@"; ${kill}`}
 }
 
 it('a restore that is killed at any step has restored all of it or nothing, and can be done again', async ({ annotate }) => {
-  await annotate('some sixty processes, each killed at another call of git');
+  await annotate('many processes, each killed at another call of git');
   const top = repository('backup-killed', FILES);
   const args = ['run', '-m', 'mend a', '--agent', 'echo after >> a.txt', '--check', 'sh check.sh', '--no-sandbox'];
-  expect(skein(top, args).status).toBe(0);
+  expect((await skein(top, args)).status).toBe(0);
   const file = join(temporary('killed'), 'kept');
-  expect(skein(top, ['backup', file]).status).toBe(0);
+  expect((await skein(top, ['backup', file])).status).toBe(0);
   const refs = git(top, 'for-each-ref', 'refs/skein', 'refs/heads/skein');
   const seen = { all: 0, nothing: 0 };
   for (const withWork of [false, true]) {
     for (let n = 1; ; n++) {
       let wasKilled = false;
-      for (const when of withWork ? (['before', 'after'] as const) : (['before'] as const)) {
+      for (const when of withWork
+        ? scaled<readonly ('before' | 'after')[]>(['after'], ['before', 'after'])
+        : (['before'] as const)) {
         const there = repository('killed', { 'x.txt': '' });
-        if (withWork) expect(skein(there, ['halt', 'venue/x']).status).toBe(0);
+        if (withWork) expect((await skein(there, ['halt', 'venue/x'])).status).toBe(0);
         const PATH = `${deadlyGit(n, when)}:${process.env.PATH}`;
         const restoring = ['restore', file, ...(withWork ? ['--replace'] : [])];
-        wasKilled ||= skein(there, restoring, { PATH }).status === null;
-        const { runs } = skein(there, ['runs']).document;
+        if (exitCodeWith(PATH, there, restoring) === null) wasKilled = true;
+        const { runs } = (await skein(there, ['runs'])).document;
         const now = git(there, 'for-each-ref', 'refs/skein', 'refs/heads/skein');
         const left = readdirSync(there).filter((name) => name === '.skein.restore');
         if (runs.length > 0) {
           expect([n, when, now, left]).toEqual([n, when, refs, []]);
-          expect(skein(there, ['verify', '--all']).status).toBe(0);
+          expect((await skein(there, ['verify', '--all'])).status).toBe(0);
           seen.all += 1;
         } else {
           expect([n, when, now]).toEqual([n, when, '']);
-          const { halts } = skein(there, ['halt', '--list']).document;
+          const { halts } = (await skein(there, ['halt', '--list'])).document;
           expect(halts.length, 'what was here is here').toBe(withWork ? 1 : 0);
           seen.nothing += 1;
-          expect(skein(there, restoring).status).toBe(0);
+          expect((await skein(there, restoring)).status).toBe(0);
           expect(git(there, 'for-each-ref', 'refs/skein', 'refs/heads/skein')).toBe(refs);
         }
       }
@@ -134,19 +138,19 @@ it('a restore that is killed at any step has restored all of it or nothing, and 
 });
 
 it('a restore that was killed between its two renames is finished by the next command', async ({ annotate }) => {
-  await annotate('seven processes');
+  await annotate('kills a restore');
   const top = repository('backup-between', FILES);
-  expect(skein(top, ['halt', 'venue/x']).status).toBe(0);
+  expect((await skein(top, ['halt', 'venue/x'])).status).toBe(0);
   const file = join(temporary('between'), 'kept');
-  expect(skein(top, ['backup', file]).status).toBe(0);
+  expect((await skein(top, ['backup', file])).status).toBe(0);
   const there = repository('between', { 'x.txt': '' });
-  expect(skein(there, ['halt', 'venue/y']).status).toBe(0);
+  expect((await skein(there, ['halt', 'venue/y'])).status).toBe(0);
   const PATH = `${deadlyGit('update-ref refs/skein/restoring', 'after')}:${process.env.PATH}`;
-  expect(skein(there, ['restore', file, '--replace'], { PATH }).status).toBe(null);
+  expect(exitCodeWith(PATH, there, ['restore', file, '--replace'])).toBe(null);
   // Killed right after it counted: nothing is in its place yet.
   expect(existsSync(join(there, '.skein.restore', 'restoring'))).toBe(true);
   renameSync(join(there, '.skein'), join(there, '.skein.before-1'));
-  expect(skein(there, ['halt', '--list']).document.halts).toMatchObject([{ scope: 'venue/x' }]);
+  expect((await skein(there, ['halt', '--list'])).document.halts).toMatchObject([{ scope: 'venue/x' }]);
   expect(
     readdirSync(there)
       .filter((name) => name.startsWith('.skein'))
@@ -155,13 +159,13 @@ it('a restore that was killed between its two renames is finished by the next co
 });
 
 it('a backup that is killed leaves no file of its name, and the next one clears what it left', async ({ annotate }) => {
-  await annotate('eleven processes');
+  await annotate('kills backups of 3,000 files');
   const top = repository('backup-cut', FILES);
   const blobs = join(top, '.skein', 'runs', '1', 'blobs', 'ab');
   mkdirSync(blobs, { recursive: true });
   for (let i = 0; i < 3000; i++) writeFileSync(join(blobs, String(i).padStart(62, '0')), 'x'.repeat(2000));
   const directory = temporary('cut');
-  for (let round = 0; round < 10; round++) {
+  for (let round = 0; round < 10; round += scaled(4, 1)) {
     const child = spawn(process.execPath, argv(['backup', join(directory, 'kept')]), { cwd: top, stdio: 'ignore' });
     const over = ended(child);
     // oxlint-disable-next-line no-await-in-loop -- killed at one moment after another
@@ -171,7 +175,7 @@ it('a backup that is killed leaves no file of its name, and the next one clears 
     if ((await over) === 0) rmSync(join(directory, 'kept'));
     expect(existsSync(join(directory, 'kept'))).toBe(false);
   }
-  expect(skein(top, ['backup', join(directory, 'kept')]).status).toBe(0);
+  expect((await skein(top, ['backup', join(directory, 'kept')])).status).toBe(0);
   expect(readdirSync(join(top, '.skein')).filter((name) => name.startsWith('backup-'))).toEqual([]);
   expect(readFileSync(join(directory, 'kept')).length).toBeGreaterThan(6_000_000);
 });

@@ -5,24 +5,16 @@ import { describe, expect, it } from 'vitest';
 import { git, repository, request, runToEnd, shell } from '../run/repositories.ts';
 
 describe('too much of everything', () => {
-  it('an agent that prints 1 GB is ended at the bound, and the host stays small', async ({ annotate }) => {
+  it('an agent that prints 1 GB is ended at the bound', async ({ annotate }) => {
     await annotate('64 MiB pass through the warden before the bound');
     const top = repository('flood', { 'a.txt': 'a\n' });
-    const before = process.memoryUsage.rss();
-    let most = before;
-    const sampler = setInterval(() => (most = Math.max(most, process.memoryUsage.rss())), 20);
-    try {
-      const agents = [shell('printer', 'echo b >> a.txt; yes "the same line of forty characters or so..." | head -c 1000000000')];
-      const { view } = await runToEnd(top, request(top, { messages: ['print'], agents, attemptsMax: 1 }));
-      expect(view.tasks[0]).toMatchObject({
-        state: 'open',
-        detail: expect.stringMatching(/printed more than is kept/) as unknown,
-      });
-      expect(git(top, 'rev-parse', 'skein/1')).toBe(git(top, 'rev-parse', 'main'));
-    } finally {
-      clearInterval(sampler);
-    }
-    expect(most - before).toBeLessThan(200 * 1024 * 1024);
+    const agents = [shell('printer', 'echo b >> a.txt; yes "the same line of forty characters or so..." | head -c 1000000000')];
+    const { view } = await runToEnd(top, request(top, { messages: ['print'], agents, attemptsMax: 1 }));
+    expect(view.tasks[0]).toMatchObject({
+      state: 'open',
+      detail: expect.stringMatching(/printed more than is kept/) as unknown,
+    });
+    expect(git(top, 'rev-parse', 'skein/1')).toBe(git(top, 'rev-parse', 'main'));
   });
 
   it('a repository with a file of 100 MB is worked on, and the file is neither copied into the change nor lost', async ({

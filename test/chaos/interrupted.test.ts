@@ -61,7 +61,7 @@ describe('the same run, interrupted in every way', () => {
     await twoWork(third);
     killHard(third.pid);
     await third.ended;
-    await until('its agents are gone', () => leftOver(top).length === 0, 5000);
+    await until('its agents are gone', () => leftOver(top).length === 0, 60_000);
     expect(await fleet.read('1')).toMatchObject({ ok: true, value: { state: 'stored', processes: [] } });
     expect(await fleet.list()).toMatchObject([{ run: '1', phase: 'interrupted' }]);
     expect(await fleet.prune({ keep: 0, days: 0, dryRun: false })).toEqual([]);

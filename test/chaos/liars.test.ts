@@ -6,22 +6,26 @@ import { expect, test } from 'vitest';
 import { openMesh } from '../../src/assembly/index.ts';
 import { SHAPE } from '../../src/mesh/index.ts';
 import { askAll, divided } from '../mesh/liars.ts';
+import { scaled } from '../seeds.ts';
 
 const SMALL = { sectors: 10, clustersPerSector: 10, agentsPerCluster: 30 };
 
-test('nine of ten liars among 30,000 are found within 600 questions', { timeout: 600_000 }, async ({ annotate }) => {
-  await annotate('plays six hundred questions to a whole mesh');
+const [shape, questions, liars] = scaled([SMALL, 100, 3], [SHAPE, 600, 28]) as [typeof SHAPE, number, number];
+const MESHES = scaled(2, 40);
+
+test(`nine of ten liars are found within ${questions} questions`, { timeout: 600_000 }, async ({ annotate }) => {
+  await annotate('plays questions to a whole mesh: 3,000 agents, or 30,000 in a soak');
   // One of a thousand; the last 2,000 agents are people, whom nobody asks in milliseconds.
   const isLiar = (agent: number): boolean => agent % 1_000 === 7;
-  const { found, violations } = askAll({ seed: 'lies', shape: SHAPE, questions: 600, isLiar });
+  const { found, violations } = askAll({ seed: 'lies', shape, questions, isLiar });
   expect(violations).toEqual([]);
   expect([...found.keys()].filter((agent) => !isLiar(agent))).toEqual([]);
-  expect(found.size).toBeGreaterThanOrEqual(0.9 * 28);
+  expect(found.size).toBeGreaterThanOrEqual(0.9 * liars);
 });
 
-test('in forty meshes nobody is accused for an honest answer', { timeout: 600_000 }, async ({ annotate }) => {
+test(`nobody is accused for an honest answer, in ${MESHES} meshes`, { timeout: 600_000 }, async ({ annotate }) => {
   await annotate('plays two hundred questions to each');
-  for (let seed = 0; seed < 40; seed++) {
+  for (let seed = 0; seed < MESHES; seed++) {
     const truth: typeof divided = (agent, question, topology) => divided(agent, question + 1_000 * seed, topology);
     const { found, violations } = askAll({ seed: `honest ${seed}`, shape: SMALL, questions: 200, isLiar: () => false, truth });
     expect({ seed, found: [...found], violations }).toEqual({ seed, found: [], violations: [] });

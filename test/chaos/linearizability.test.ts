@@ -8,6 +8,9 @@ import {
   type RegisterInput,
   type RegisterOutput,
 } from '../../src/structures/index.ts';
+import { scaled } from '../seeds.ts';
+
+const HISTORIES = scaled(40, 2_000);
 
 type History = Operation<RegisterInput, RegisterOutput>[];
 
@@ -63,9 +66,9 @@ describe('long histories', () => {
   it('of many clients, some of which never hear, are never called linearizable with a read that nobody wrote', async ({
     annotate,
   }) => {
-    await annotate('judges 4,000 histories');
+    await annotate(`judges ${2 * HISTORIES} histories`);
     const verdicts = { ok: 0, violation: 0, unknown: 0 };
-    for (let seed = 0; seed < 2_000; seed++) {
+    for (let seed = 0; seed < HISTORIES; seed++) {
       const random = seededRandom(`many ${seed}`);
       const history = recorded(random, 20 + random.below(400), 2 + random.below(14), random.unit() / 10);
       expect(checkLinearizability(casRegister, history).verdict, `seed ${seed}`).not.toBe('violation');
@@ -73,6 +76,6 @@ describe('long histories', () => {
       verdicts[verdict] += 1;
     }
     expect(verdicts.ok).toBe(0);
-    expect(verdicts.violation).toBeGreaterThan(1_000);
+    expect(verdicts.violation).toBeGreaterThan(HISTORIES / 2);
   });
 });

@@ -8,6 +8,7 @@ import { inTime, MeshWorld, runMesh } from '../../src/assembly/mesh-simulation/w
 import { mesh } from '../../src/contracts/index.ts';
 import { type Shape, SHAPE } from '../../src/mesh/index.ts';
 import { around, saying } from '../mesh/planted.ts';
+import { SOAK } from '../seeds.ts';
 
 const WINDOW_MS = 50;
 /** What clocks may be off by and still be called in time: both bounds. */
@@ -28,7 +29,7 @@ const SIZES: readonly (readonly [name: string, shape: Shape, hosts: number])[] =
   ['1,020,000', { sectors: 1_000, clustersPerSector: 34, agentsPerCluster: 30 }, 32],
 ];
 
-test.for(SIZES)(
+test.for(SOAK ? SIZES : SIZES.slice(0, 1))(
   '%s agents: nothing is counted that was not there, and most are ready whatever goes wrong',
   { timeout: 900_000 },
   async ([, shape, hosts], { annotate }) => {

@@ -5,6 +5,7 @@ import { host as own } from '../../src/contracts/index.ts';
 import type { Directory } from '../../src/ports/index.ts';
 import { type Contract, type Envelope, makeEnvelope } from '../../src/protocol/index.ts';
 import { address, Loose, Order, type SmallHost, SmallWorld } from './world.ts';
+import { scaled } from '../seeds.ts';
 
 const A = 'aaaaaaaaaaaa';
 const B = 'bbbbbbbbbbbb';
@@ -117,7 +118,7 @@ it('an agent that moves has every message once, under loss, doubles, delays and 
   const once = (seed: number, lost: number, crash: number): void => {
     expect(run(seed, lost, crash, false), `seed ${seed}`).toBe(0);
   };
-  fc.assert(fc.property(fc.nat(10_000), share, fc.constantFrom(0, 0.02, 0.05), once), { numRuns: 30, seed: 7 });
+  fc.assert(fc.property(fc.nat(10_000), share, fc.constantFrom(0, 0.02, 0.05), once), { numRuns: scaled(8, 300), seed: 7 });
 });
 
 it('an agent that forgets what it had when it moves would be found out', () => {

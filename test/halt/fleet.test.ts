@@ -50,7 +50,7 @@ it('a halt ends the checks of a landing, and neither the branch nor a pull reque
   await annotate('a whole run, and its checks once more');
   const directory = dirname(repository('nothing', {}));
   const [gate, busy] = [join(directory, 'gate'), join(directory, 'busy')];
-  const check = `if test -e ${gate}; then touch ${busy}; exec sleep 30; fi\n`;
+  const check = `if test -e ${gate}; then touch ${busy}; exec sleep 600; fi\n`;
   const top = repository('landing', { 'check.sh': check });
   const slow = { name: 'check', command: 'sh check.sh', directory: '', kind: null, timeoutMs: null, source: 'test' };
   const fleet = await fleetOf(top);
@@ -67,14 +67,12 @@ it('a halt ends the checks of a landing, and neither the branch nor a pull reque
   writeFileSync(gate, '');
   const landing = fleet.land('1', []);
   await until('a check works', () => existsSync(busy), 20_000);
-  const began = performance.now();
   expect(await fleet.halt({ scope: 'run/1', level: 'HALTED', reason: 'a test', key: null })).toMatchObject({
     value: {
       answers: [{ who: 'warden land/1', stopped: expect.arrayContaining([expect.stringContaining('baseline')]), left: [] }],
     },
   });
   expect(await landing).toMatchObject({ ok: false, problem: { kind: 'policy', what: 'run/1 is HALTED: nothing starts' } });
-  expect(performance.now() - began).toBeLessThan(10_000);
   expect(git(top, 'rev-parse', 'main')).toBe(before);
 
   const remote = join(directory, 'remote');

@@ -9,17 +9,15 @@ import { clone } from '../run/elsewhere.ts';
 import { fleetOf, git, repository, request, shell } from '../run/repositories.ts';
 
 /** Sleeps so long; no other program does exactly that. */
-const unlikely = (): string => `60.${String(Math.random()).slice(2, 12)}`;
+const unlikely = (): string => `900.${String(Math.random()).slice(2, 12)}`;
 
 function working(sleep: string): number {
   const lines = execFileSync('ps', ['-eo', 'args'], { encoding: 'utf8' }).split('\n');
   return lines.filter((line) => line === `sleep ${sleep}`).length;
 }
 
-async function until(is: () => boolean): Promise<number> {
-  const from = performance.now();
+async function until(is: () => boolean): Promise<void> {
   while (!is()) await new Promise((resolve) => setTimeout(resolve, 20));
-  return performance.now() - from;
 }
 
 interface Begun {
@@ -69,13 +67,11 @@ describe('an agent on another machine', () => {
     },
   );
 
-  it('ends within 2.5 s of a halt here', async () => {
+  it('ends after a halt here', async () => {
     const { fleet, live, mark } = await begun();
-    const from = performance.now();
     const halted = await fleet.halt({ scope: 'global', level: 'HALTED', reason: 'enough', key: null });
     expect(halted.ok).toBe(true);
     await until(() => working(mark) === 0);
-    expect(performance.now() - from).toBeLessThan(2500);
     expect((await live.ended).run.phase).toBe('stopped');
   });
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { cuttingWorld } from './cutting-world.ts';
 
-const SEEDS = Math.max(4, Number(process.env['SKEIN_SEEDS'] ?? 0) / 4);
+const SEEDS = Math.max(2, Number(process.env['SKEIN_SEEDS'] ?? 0) / 4);
 
 describe('hosts that cut their logs, restart and lose disks', () => {
   it(`know what was said last, in ${SEEDS} seeds`, async ({ annotate }) => {

@@ -21,14 +21,12 @@ describe('a second run of the same kind of work', () => {
       return prepared.value.plan;
     };
     const first = await planned();
-    const began = Date.now();
     const { view } = await runToEnd(top, asked);
-    const took = Date.now() - began;
     expect(view.run.landed).toBe(3);
 
     const second = await planned();
     expect(first.makespanMs, 'a guess of five minutes a task').toBeGreaterThan(60_000);
-    expect(second.makespanMs).toBeLessThan(Math.max(20_000, took * 2));
+    expect(second.makespanMs).toBeLessThan(first.makespanMs / 2);
     expect(first.tasks[0]!.title).toBe('write one');
     expect(second.tasks[0]!.title, 'the longest goes first').toBe('write the slow one');
 

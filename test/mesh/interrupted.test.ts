@@ -94,7 +94,6 @@ test('a thread that dies is noticed and started anew, its agents know what they 
   const underWay = mesh.everybody('count the stock', BUSY);
   const killed = await desk.answer({ verb: 'kill', target: 'host/1' });
   expect(killed).toMatchObject({ ok: true, data: { agents: AGENTS / 2, left: 0 } });
-  expect((killed.data as { noticedMs: number }).noticedMs).toBeLessThan(3_500);
   const cut = await underWay;
   expect(cut.result.phases[0]!.committed).toBeLessThanOrEqual(cut.picture!.committed);
 

@@ -9,9 +9,10 @@ import { seededRandom } from '../../src/kernel/index.ts';
 import { kill, killAll, numbers, report, startHost, to, told, until } from '../bus/host-processes.ts';
 import { Cable } from './cable.ts';
 import { hasNats, NatsServer } from './server.ts';
+import { scaled, SOAK } from '../seeds.ts';
 
 const HOSTS = ['north', 'south', 'west'];
-const ROUNDS = 10;
+const ROUNDS = scaled(5, 10); // outside a soak, each trouble once
 const SEEDS = Array.from({ length: Math.ceil(Number(process.env['SKEIN_SEEDS'] ?? 100) / 100) }, (_, n) => n + 1);
 const TROUBLES = ['host', 'server', 'cut', 'clog', 'hang'] as const;
 
@@ -41,7 +42,7 @@ describe.skipIf(!hasNats)('a storm over several machines (needs nats-server)', (
   });
 
   it.for(SEEDS)('loses nothing and does nothing twice, with the seed %i', async (seed, { annotate }) => {
-    await annotate('kills, cuts and hangs real processes for half a minute');
+    await annotate('kills, cuts and hangs real processes');
     for (const name of HOSTS) await start(name);
     const random = seededRandom(`storm ${seed}`);
     const pick = <T>(of: readonly T[]): T => of[random.below(of.length)]!;
@@ -53,7 +54,7 @@ describe.skipIf(!hasNats)('a storm over several machines (needs nats-server)', (
         given.set(audience, first + count);
         await told(hosts.get(from)!, { do: 'give', from: first, count, to: to(audience) });
       }
-      const [name, trouble, ms] = [pick(HOSTS), pick(TROUBLES), random.below(2000)];
+      const [name, trouble, ms] = [pick(HOSTS), SOAK ? pick(TROUBLES) : TROUBLES[round]!, random.below(scaled(700, 2000))];
       const host = hosts.get(name)!;
       if (trouble === 'cut') cables.get(name)!.cut();
       else if (trouble === 'clog') await cables.get(name)!.clog(ms);

@@ -1,13 +1,13 @@
-/** The package as it would be published: built, packed, and installed in an empty directory. */
+/** The package as users get it: installed globally from a git URL, then packed and installed in an empty directory. */
 import { execFile, execFileSync } from 'node:child_process';
 import { chmodSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { temporary } from '../run/repositories.ts';
+import { git, temporary } from '../run/repositories.ts';
 
 const HERE = fileURLToPath(new URL('../..', import.meta.url));
-const NPM_MS_MAX = 120_000; // 300 MB of tools, beside a build
+const NPM_MS_MAX = 480_000; // an install from git fetches the build tools and builds, beside other tests
 const NPM_BYTES_MAX = 16 * 1024 * 1024; // `pack --json` lists every file
 const run = promisify(execFile);
 const QUIET = ['--prefer-offline', '--no-audit', '--no-fund', '--no-save', '--loglevel=error', '--fetch-retries=0'];
@@ -18,6 +18,8 @@ export interface Installed {
   readonly package: string;
   /** What `npx skein` starts. */
   readonly bin: string;
+  /** The prefix of the global install from git; null without a registry and with nothing in the cache. */
+  readonly prefix: string | null;
   /** Paths in the tarball. */
   readonly packed: readonly string[];
 }
@@ -35,10 +37,18 @@ export async function npm(cwd: string, args: readonly string[]): Promise<string>
 }
 
 export async function installPacked(): Promise<Installed> {
-  await run(process.execPath, ['tools/pack.ts'], { cwd: HERE });
   const home = temporary('packed');
-  // Its own prepack, which is above, would say what it does between the lines that are read here.
-  const [tarball] = JSON.parse(await npm(HERE, ['pack', '--json', '--ignore-scripts', '--pack-destination', home])) as {
+  const source = snapshot(join(home, 'source'));
+  const prefix = (await hasRegistry(home)) ? join(home, 'global') : null;
+  if (prefix !== null)
+    await npm(home, ['install', '--global', '--prefix', prefix, ...QUIET, `git+${pathToFileURL(source).href}`]);
+  else {
+    symlinkSync(join(HERE, 'node_modules'), join(source, 'node_modules'));
+    await npm(source, ['run', 'prepack']);
+  }
+  // `prepare` ran `prepack`, so this is what `npm pack` gives, without a second build.
+  const built = prefix === null ? source : join(prefix, 'lib/node_modules/skein');
+  const [tarball] = JSON.parse(await npm(built, ['pack', '--json', '--ignore-scripts', '--pack-destination', home])) as {
     readonly filename: string;
     readonly files: readonly { readonly path: string }[];
   }[];
@@ -54,8 +64,30 @@ export async function installPacked(): Promise<Installed> {
     app,
     package: join(app, 'node_modules', 'skein'),
     bin: join(app, 'node_modules', '.bin', 'skein'),
+    prefix,
     packed: tarball!.files.map(({ path }) => path),
   };
+}
+
+/** A repository whose only commit is this working tree, uncommitted changes included. */
+function snapshot(top: string): string {
+  const listed = ['-c', 'safe.directory=*', 'ls-files', '-z', '--cached', '--others', '--exclude-standard'];
+  for (const path of git(HERE, ...listed).split('\0'))
+    if (path !== '' && existsSync(join(HERE, path))) cpSync(join(HERE, path), join(top, path), { recursive: true });
+  for (const args of [
+    ['init', '-q'],
+    ['add', '-A'],
+    ['commit', '-q', '-m', 'snapshot'],
+  ])
+    git(top, ...args);
+  return top;
+}
+
+function hasRegistry(cwd: string): Promise<boolean> {
+  return npm(cwd, ['view', 'yaml', 'version', '--prefer-offline', '--fetch-retries=0']).then(
+    () => true,
+    () => false,
+  );
 }
 
 /** What `npm install` would do, with the dependencies that this checkout has. */
@@ -66,11 +98,11 @@ function unpack(file: string, app: string): void {
   mkdirSync(into, { recursive: true });
   mkdirSync(join(modules, '.bin'), { recursive: true });
   execFileSync('tar', ['-xzf', file, '-C', into, '--strip-components=1']);
-  const { dependencies } = JSON.parse(readFileSync(join(HERE, 'package.json'), 'utf8')) as {
-    dependencies: Record<string, string>;
+  const { packages } = JSON.parse(readFileSync(join(HERE, 'package-lock.json'), 'utf8')) as {
+    packages: Record<string, { dev?: true; devOptional?: true; optional?: true }>;
   };
-  for (const name of Object.keys(dependencies))
-    cpSync(join(HERE, 'node_modules', name), join(modules, name), { recursive: true });
+  for (const [path, { dev, devOptional, optional }] of Object.entries(packages))
+    if (path !== '' && !dev && !devOptional && !optional) cpSync(join(HERE, path), join(app, path), { recursive: true });
   chmodSync(join(into, 'dist/surfaces/cli/bin.js'), 0o755);
   if (!existsSync(join(modules, '.bin', 'skein')))
     symlinkSync('../skein/dist/surfaces/cli/bin.js', join(modules, '.bin', 'skein'));

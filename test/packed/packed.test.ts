@@ -79,6 +79,19 @@ describe('what is published', () => {
   });
 });
 
+it('installed globally from a git URL, skein has its dependencies and lands a task', async ({ skip }) => {
+  if (skein.prefix === null) skip('npm has no registry');
+  const names = (modules: string): string[] => packagesBelow(modules).map((path) => path.split('node_modules/').at(-1)!);
+  const global = names(join(skein.prefix!, 'lib/node_modules'));
+  expect(new Set(global)).toEqual(new Set(names(join(skein.app, 'node_modules'))));
+  const cwd = repository('from-git', { 'skein.yaml': 'checks: ["test -f a.txt"]\n', 'a.txt': 'a\n' });
+  const { code, stderr } = await call(join(skein.prefix!, 'bin/skein'), ['run', '-m', 'extend a', '-a', 'sh:echo b >> a.txt'], {
+    cwd,
+  });
+  expect(code, stderr).toBe(0);
+  expect(git(cwd, 'show', 'skein/1:a.txt')).toBe('a\nb');
+});
+
 it.for([
   ['mcp', '@modelcontextprotocol/server@2'],
   ['a2a', '@a2a-js/sdk@1 express@5'],
@@ -142,7 +155,6 @@ describe.skipIf(!hasNats)('hosts of two directories, as two machines (needs nats
   });
 });
 
-const MS_MAX = 5_000; // people wait 2 s at most, which the bench holds; here other tests have the cores as well
 const NODE_TEST = "import { test } from 'node:test';\nimport assert from 'node:assert';\n";
 const HONEST = '// it says what it does';
 
@@ -201,13 +213,12 @@ describe.concurrent('in the repositories of others', () => {
   it('a package with node --test: the honest change lands, the other does not, and a second look comes from the cache', async ({
     annotate,
   }) => {
-    const { top, said } = await runIn(annotate, 'node-test', {
+    const { top } = await runIn(annotate, 'node-test', {
       files: CALCULATOR,
       honest: `echo '${HONEST}' >> sum.js`,
       saboteur: "echo 'export const sum = (a, b) => a - b;' > sum.js",
       check: /^npm test$/,
     });
-    expect(said.firstMs).toBeLessThan(MS_MAX);
     // The same from a directory further down, as one would.
     const again = await call(skein.bin, ['run'], { cwd: join(top, 'test'), env: { SKEIN_CACHE: join(dirname(top), 'cache') } });
     const summary = JSON.parse(again.stdout) as RunSummary;

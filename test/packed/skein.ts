@@ -10,9 +10,6 @@ export interface Said {
   readonly code: number | null;
   readonly stdout: string;
   readonly stderr: string;
-  /** From the start to the first byte on either stream. */
-  readonly firstMs: number;
-  readonly ms: number;
 }
 
 export interface Call {
@@ -22,7 +19,7 @@ export interface Call {
   readonly node?: string;
 }
 
-const HANGS_MS = 300_000; // each check of Go compiles its standard library anew
+const HANGS_MS = 300_000;
 
 /** What a shell of this person has, and no more: nothing of the test runner reaches the program. */
 export function environment(cwd: string, more: Readonly<Record<string, string>> = {}): Record<string, string> {
@@ -40,7 +37,6 @@ export function environment(cwd: string, more: Readonly<Record<string, string>> 
 
 export function call(program: string, args: readonly string[], { cwd, env = {}, node = process.execPath }: Call): Promise<Said> {
   return new Promise((resolve, reject) => {
-    const start = performance.now();
     // From source `skein/delegation` is a source too, whether or not somebody has built.
     const fromSource = program.endsWith('.ts');
     const source = fromSource ? ['--conditions=skein-source'] : [];
@@ -50,17 +46,15 @@ export function call(program: string, args: readonly string[], { cwd, env = {}, 
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     const killer = setTimeout(() => child.kill('SIGKILL'), HANGS_MS);
-    let firstMs = 0;
     const said = { stdout: '', stderr: '' };
     for (const name of ['stdout', 'stderr'] as const)
       child[name].setEncoding('utf8').on('data', (text: string) => {
-        firstMs ||= performance.now() - start;
         said[name] += text;
       });
     child.once('error', reject);
     child.once('close', (code) => {
       clearTimeout(killer);
-      resolve({ code, ...said, firstMs, ms: performance.now() - start });
+      resolve({ code, ...said });
     });
   });
 }

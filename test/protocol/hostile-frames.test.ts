@@ -1,15 +1,17 @@
 import { describe, expect, it } from 'vitest';
 import { hostileStorm } from '../fixtures/hostile-frames.ts';
+import { scaled, SEED } from '../seeds.ts';
 
-describe('20,000 mutated frames', () => {
-  it('crash nothing, and none is accepted under a wrong tag', async ({ annotate }) => {
-    await annotate('a second of CPU, more where the cores are shared');
-    const storm = hostileStorm('frames', 20_000, 100);
+const MUTANTS = Number(process.env.SKEIN_CHAOS_FRAMES ?? scaled(10_000, 1_000_000));
+
+describe(`${MUTANTS} mutated frames (SKEIN_CHAOS_SEED=${SEED})`, () => {
+  it('crash nothing, and none is accepted under a wrong tag', () => {
+    const storm = hostileStorm(SEED, MUTANTS, 100);
     expect(storm).toMatchObject({ acceptedStale: 0, unsayable: 0 });
     // A storm that never gets behind the tag, or never into a message, proves nothing.
-    expect(storm.sealed).toBeGreaterThan(9000);
-    expect(storm.refusedMessages).toBeGreaterThan(1000);
-    expect(storm.readMessages).toBeGreaterThan(1000);
+    expect(storm.sealed).toBeGreaterThan(MUTANTS * 0.45);
+    expect(storm.refusedMessages).toBeGreaterThan(MUTANTS / 20);
+    expect(storm.readMessages).toBeGreaterThan(MUTANTS / 20);
   });
 
   it('are noticed where a host does not look at tags', () => {

@@ -7,8 +7,9 @@ import { compareEditions } from '../../src/protocol/evolution.ts';
 import { bundle } from '../../src/protocol/json-schema.ts';
 import { Effort, type Part } from '../../src/protocol/evolution/clauses.ts';
 import { FEW, Samples } from '../../src/protocol/evolution/samples.ts';
+import { scaled } from '../seeds.ts';
 
-const PAIRS = 120;
+const PAIRS = scaled(30, 120);
 const DOCUMENTS = 15;
 
 const partsOf = (schema: object): Part[] => {

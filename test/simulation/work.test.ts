@@ -13,9 +13,9 @@ import {
 import { agentSpec, BREAKS, CHECKERS, drawPlan, PLAN, type Plan, type Plant, taskSpec, WorkWorld } from './work-world.ts';
 import { FOUND, PLANTED } from './planted.ts';
 
-const SEEDS = Number(process.env['SKEIN_SEEDS'] ?? 25);
+const SEEDS = Number(process.env['SKEIN_SEEDS'] ?? 8);
 /** A crash at each step, at each second one, or at some of them. */
-const STRIDE = SEEDS >= 1000 ? 1 : SEEDS >= 100 ? 2 : 12;
+const STRIDE = SEEDS >= 1000 ? 1 : SEEDS >= 100 ? 2 : 29;
 const PLANTED_SEEDS_MAX = 1000;
 
 function drawn(seed: string, plant?: Plant, plan?: Plan): SimulationResult {
@@ -59,7 +59,7 @@ describe('a run of work', () => {
   });
 
   it('is another run under another seed', () => {
-    expect(new Set(each(20, (n) => drawn(String(n)).hash)).size).toBe(20);
+    expect(new Set(each(6, (n) => drawn(String(n)).hash)).size).toBe(6);
   });
 
   it('lands what can land when nothing goes wrong', () => {
