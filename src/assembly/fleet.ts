@@ -34,6 +34,7 @@ import { POLICY_LEDGER, policyStore } from './policy-ledger.ts';
 import { refuse } from './problem.ts';
 import { viewOf } from './projection.ts';
 import { isRestoring } from './restoring.ts';
+import type { ReviewSite } from './review-run.ts';
 import { roomOnDisk, sizeOf } from './room-on-disk.ts';
 import { verifyRun } from './receipts.ts';
 import type {
@@ -64,6 +65,7 @@ import type {
   ResumeLimits,
   ResumeOptions,
   ResumeReport,
+  ReviewDecision,
   RunEvidence,
   RunReading,
   RunRequest,
@@ -198,7 +200,7 @@ class EmbeddedFleet implements Fleet {
     const limits = changedLimits(before, changed);
     const refused = raisedLimits(before, limits).length > 0 ? await this.#halts.refusalToRaise(run, key) : null;
     if (refused !== null) return { ok: false, problem: refused };
-    const within = await this.#withinDay(run, { agents: view.run.spec.agents, limits }, view.run.spent, changed.costDayMax);
+    const within = await this.#withinDay(run, { ...view.run.spec, limits }, view.run.spent, changed.costDayMax);
     if (!within.ok) return within;
     const others = await openMachines(machines, view.run.spec.sandbox);
     if (!others.ok) return others;
@@ -208,7 +210,7 @@ class EmbeddedFleet implements Fleet {
     return this.#live({
       repository: this.repository,
       run,
-      beginning: { kind: 'resume', limits: now, ...(policy === null ? {} : { policy }) },
+      beginning: { kind: 'resume', limits: now, ...(policy === null ? {} : { policy }), ...(await this.#missingTree(view.run)) },
       passEnv,
       access: view.run.spec.access,
       agents: agentsOf(view.run.spec),
@@ -220,13 +222,47 @@ class EmbeddedFleet implements Fleet {
     });
   }
 
+  /** A run of an older version did not record the tree of its tip, which the checks must run on before it goes on. */
+  async #missingTree({ tip, tipTree, spec }: work.RunRecord): Promise<Pick<work.Resume, 'tipTree'>> {
+    if (tipTree !== undefined || tip === spec.base) return {};
+    const found = await asUser(this.repository, ['git', 'rev-parse', '--verify', '--quiet', `${tip}^{tree}`]);
+    return found.exitCode === 0 ? { tipTree: found.stdout.toString().trim() } : {};
+  }
+
+  async review(run: string, decision: ReviewDecision): Promise<Outcome<RunView>> {
+    const { reviewRun } = await import('./review-run.ts');
+    const { repository } = this;
+    const read: ReviewSite['read'] = async () => {
+      const stored = await this.#stored(run);
+      return stored.ok ? { ok: true, value: { view: stored.value.view, live: stored.value.reading.owner !== null } } : stored;
+    };
+    const open: ReviewSite['open'] = async ({ run: { spec, used = {} } }, review) => {
+      const { passEnv, access, limits, scopes = [] } = spec;
+      const problem = (await this.#halts.refusal([`run/${run}`, ...scopes])) ?? (await roomOnDisk(repository));
+      if (problem !== null) return { ok: false, problem };
+      return this.#live({
+        repository,
+        run,
+        beginning: { kind: 'review', review },
+        passEnv,
+        access,
+        agents: agentsOf(spec),
+        limits,
+        used,
+        scopes,
+      });
+    };
+    return reviewRun({ repository, places: this.#places, read, open }, run, decision);
+  }
+
   /** With what is left of the money of the day, where somebody set it. */
   async #withinDay(
     run: string,
-    { agents, limits }: Pick<work.RunSpec, 'agents' | 'limits'>,
+    { limits, ...spec }: Pick<work.RunSpec, 'agents' | 'reviewer' | 'limits'>,
     spent: number,
     max: number | null | undefined,
   ): Promise<Outcome<work.Limits>> {
+    const agents = agentsOf(spec);
     if (max === null || max === undefined || isFree(agents)) return { ok: true, value: limits };
     const runs = async (): Promise<Awaited<ReturnType<MoneyOfDay['runs']>>> => {
       const stored = await Promise.all(
@@ -550,6 +586,11 @@ class EmbeddedFleet implements Fleet {
     if (!(await this.#known(run))) return unknownRun(run);
     const stored = await this.#stored(run);
     if (stored.ok && stored.value.reading.owner !== null) return liveProblem(run, stored.value.reading.owner);
+    const held = stored.ok ? stored.value.view.tasks.filter(({ state }) => state === 'held').length : 0;
+    if (held > 0 && !options.force) {
+      const what = `run ${run} has ${held} ${held === 1 ? 'change that needs' : 'changes that need'} review`;
+      return refuse('refused', what, [], `skein review ${run}, or skein runs drop ${run} --force`);
+    }
     const unmerged = await this.#unmerged(run);
     if (unmerged > 0 && !options.force) {
       return refuse(

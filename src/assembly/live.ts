@@ -39,16 +39,19 @@ import { openHome } from './halts.ts';
 import { agentScopes } from '../work/held.ts';
 import { elsewhere, type Machines } from './machines.ts';
 import { CannotStart } from './open-host.ts';
+import { isProven } from './review-run.ts';
+import { reviewerActivity } from './reviewer.ts';
 import { WorkHost } from './work-host.ts';
 import { RunWatch } from './watch.ts';
 
 /** The loop's delay is how much later than this its timer fires. Every millisecond would take 2 % of a core for days, this a third. */
 const LAG_SAMPLE_MS = 5;
 
-/** What begins this sitting: a run that is new, or limits for one that stopped. */
+/** What begins this sitting: a run that is new, limits for one that stopped, or a decision about a held change. */
 export type Beginning =
   | { readonly kind: 'start'; readonly spec: work.RunSpec }
-  | { readonly kind: 'resume'; readonly limits: work.Limits; readonly policy?: work.PolicyInForce };
+  | ({ readonly kind: 'resume' } & Omit<work.Resume, 'run'>)
+  | { readonly kind: 'review'; readonly review: work.Review };
 
 export interface LiveOptions {
   readonly repository: string;
@@ -132,6 +135,23 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       }
       return started;
     };
+    const onUsage = ({ task, fence, role }: work.AgentPayload, usage: work.AgentUsage): Promise<void> => {
+      const { cost, tokens, session } = usage;
+      const reported = { run, task: task.id, fence, reviewer: role === 'reviewer', cost, tokens, session };
+      // A report that is lost leaves the previous one in force, and the agent's result has the final figures.
+      return host.say(work.UsageIntent, reported).catch(() => undefined);
+    };
+    const local = workTable({
+      places,
+      passEnv: options.passEnv,
+      pure,
+      services: running,
+      say,
+      meter,
+      access: options.access,
+      agents: options.agents,
+      onUsage,
+    });
     const host: WorkHost = new WorkHost({
       places,
       repository,
@@ -139,21 +159,10 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       table: after(
         connected.promise,
         repository,
-        elsewhere(
-          workTable({
-            places,
-            passEnv: options.passEnv,
-            pure,
-            services: running,
-            say,
-            meter,
-            access: options.access,
-            agents: options.agents,
-          }),
-          machines,
-          { halts, scopes, limits: options.limits },
-          (table) => watched(table, staged, (wait) => host.say(work.WaitIntent, wait)),
+        elsewhere(local, machines, { halts, scopes, limits: options.limits }, (table) =>
+          watched(table, staged, (wait) => host.say(work.WaitIntent, wait)),
         ),
+        reviewerActivity(local),
       ),
       atOnce: { 'work.check': options.limits.checksMax, 'work.agent': agentsMax + (options.limits.agentsElsewhere ?? 0) },
       halts,
@@ -224,14 +233,22 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
         case 'kill':
           await host.say(work.KillIntent, { run });
           return { ok: true };
+        case 'review': {
+          const review = { ...(request['review'] as work.Review), run };
+          if (!(await isProven(places, review, request['proof'])))
+            return { ok: false, detail: "the decision was not made with this run's key" };
+          await host.say(work.ReviewIntent, review);
+          return { ok: true };
+        }
         default:
-          return { ok: false, detail: `this host knows ping, status, metrics, drain and kill, not ${request.verb}` };
+          return { ok: false, detail: `this host knows ping, status, metrics, drain, kill and review, not ${request.verb}` };
       }
     });
     const control = await orCannotStart(serving);
     opened.push(() => control.close());
     const { beginning } = options;
     if (beginning.kind === 'start') await host.say(work.RunIntent, beginning.spec);
+    else if (beginning.kind === 'review') await host.say(work.ReviewIntent, beginning.review);
     else {
       const { kind: _kind, ...resume } = beginning;
       await host.say(work.ResumeIntent, { run, ...resume });
@@ -270,8 +287,8 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
 
 /** Activities that a crash cut off are run again at once; they may touch no file before the warden has ended what was left of them. */
 /** Where the repository is, this process knows: it may have been moved, or restored elsewhere, since a record named it. */
-function after(ready: Promise<unknown>, repository: string, table: WorkTable): ActivityTable {
-  const gated = Object.entries(table).map(([name, run]) => {
+function after(ready: Promise<unknown>, repository: string, table: WorkTable, review: ActivityTable[string]): ActivityTable {
+  const gated = Object.entries({ ...table, 'work.review': review }).map(([name, run]) => {
     const perform = run as ActivityFunction<unknown, unknown>;
     return [name, (payload: unknown, io: ActivityIo) => ready.then(() => perform({ ...(payload as object), repository }, io))];
   });

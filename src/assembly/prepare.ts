@@ -20,6 +20,7 @@ import {
   resolveAgent,
   userPath,
 } from '../runtime/embedded/index.ts';
+import { templateProblem } from '../work/commit-message.ts';
 import { makePlan } from '../work/plan.ts';
 import { checkedAccess } from './access.ts';
 import { changedAllowances, NOTHING_SAID, usualAllowances } from './allowances.ts';
@@ -46,6 +47,9 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
   if (!agents.ok) return agents;
   const reviewers = resolveAgents(request.reviewer === undefined ? [] : [request.reviewer], request, path);
   if (!reviewers.ok) return reviewers;
+  const template = request.commitMessage === undefined ? null : templateProblem(request.commitMessage);
+  if (template !== null)
+    return refuse('missing', `commit-message in skein.yaml: ${template}`, [], 'correct skein.yaml; nothing was started');
   const access = request.access === undefined ? null : await checkedAccess(request.access, opened.top);
   if (access?.ok === false) return access;
   const priceless = pricelessAgent([...agents.value, ...reviewers.value], request);
@@ -93,6 +97,16 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
     sandbox: sandbox.mode,
   });
   const checks = [...detected.checks, ...goals.checks];
+  const repairer = tasks.value.list.find(
+    ({ mends }) => mends !== null && !checks.some(({ name, command }) => name === mends || command === mends),
+  );
+  if (repairer !== undefined)
+    return refuse(
+      'missing',
+      `task ${repairer.id} repairs "${repairer.mends}", which is not a check of this run`,
+      checks.map(({ name }) => `check: ${name}`),
+      'name one of these checks after repairs:',
+    );
   const limits: work.Limits = {
     agentsMax: request.agentsMax ?? Math.max(1, Math.min(availableParallelism(), Math.floor(freemem() / AGENT_MEMORY_BYTES))),
     ...(request.agentsMax === null ? { agentsShared: true } : {}),
@@ -325,13 +339,13 @@ function commandsOf(spec: Prepared['spec'], machines: readonly string[]): Planne
     });
   for (const service of spec.services)
     commands.push({ what: 'service', name: service.name, command: service.argv.map(quoted).join(' '), source: 'for these' });
-  for (const agent of spec.agents) {
+  for (const agent of [...spec.agents, ...(spec.reviewer === undefined ? [] : [spec.reviewer])]) {
     if (spec.tasks.length + spec.probes.length === 0) break; // nothing for them to do
     commands.push({
       what: 'agent',
       name: agent.name,
       command: agent.argv[0] === 'sh' ? agent.argv.at(-1)! : agent.argv.map(quoted).join(' '),
-      source: agent.only === null ? '--agent' : `goal ${agent.only}`,
+      source: agent === spec.reviewer ? '--reviewer' : agent.only === null ? '--agent' : `goal ${agent.only}`,
     });
   }
   for (const task of spec.tasks)

@@ -230,6 +230,16 @@ export interface Prepared {
   readonly unavailable: readonly { readonly check: string; readonly cause: string; readonly todo: string }[];
 }
 
+/** A decision about a task whose change needs review. */
+export interface ReviewDecision {
+  readonly task: string;
+  readonly decision: 'approve' | 'reject';
+  /** Required for a rejection: the next attempt receives it. */
+  readonly comment?: string;
+  /** The commit that was reviewed, or at least its first 7 digits. The decision is refused if the task holds another one. */
+  readonly change?: string;
+}
+
 export interface LandOptions {
   /** False skips the repository's commit hooks, like `git commit --no-verify`. Default: true. */
   readonly hooks?: boolean;
@@ -390,7 +400,7 @@ export type PullRequest =
 
 /**
  * The runs of one repository, as a surface holds them. Expected failures are outcomes; a rejected promise is a defect.
- * Only `start`, `resume` and `land` start programs; only `publish` may use the network.
+ * Only `start`, `resume`, `review` and `land` start programs; only `publish` may use the network.
  */
 export interface DrillReport {
   readonly sound: boolean;
@@ -546,6 +556,11 @@ export interface Fleet {
   reportOf(run: string): Promise<string | null>;
   /** Newest first. */
   list(): Promise<readonly RunRow[]>;
+  /**
+   * Approves or rejects a held change, while the run is live or after it has ended. An approved change is checked again on the run's
+   * current tip. Resolves with the state after that; no agent is started.
+   */
+  review(run: string, decision: ReviewDecision): Promise<Outcome<RunView>>;
   /** Lands the run, or only some of its tasks, on the branch that is checked out. */
   land(run: string, tasks: readonly string[], options?: LandOptions): Promise<Outcome<LandReport>>;
   publish(

@@ -103,10 +103,9 @@ export class WorkHost {
   async say<T>(contract: Contract<T>, data: T): Promise<void> {
     const { realm } = this.#name;
     // Which halts hold is read from their record, also sixty at once, and agents wait by themselves: no person says that.
-    const spoken =
-      contract.type === work.HoldIntent.type || contract.type === work.WaitIntent.type
-        ? {}
-        : { source: `agent:${realm}/operator` };
+    const spoken = [work.HoldIntent.type, work.WaitIntent.type, work.UsageIntent.type].includes(contract.type)
+      ? {}
+      : { source: `agent:${realm}/operator` };
     await this.#host!.say(contract, data, { ...spoken, subject: work.WORK_ROOM, priority: 0 });
   }
 

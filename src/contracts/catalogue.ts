@@ -43,6 +43,8 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [103, work.ResumeIntent],
   [104, work.TaskFound],
   [105, work.WaitIntent],
+  [106, work.UsageIntent],
+  [107, work.ReviewIntent],
 
   [200, fleet.OfferEvent],
   [201, fleet.NeedIntent],

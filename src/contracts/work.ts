@@ -291,7 +291,11 @@ export type RunSpec = Static<typeof RunSpec>;
 
 /** `why`: what a person reads as the run's reason to stop. */
 const Control = Type.Object({ run: Name, why: Type.Optional(Type.String({ maxLength: 500 })) }, closed);
-const Resume = Type.Object({ run: Name, limits: Limits, policy: Type.Optional(PolicyInForce) }, closed);
+/** `tipTree`: for a run of an older version, whose records do not have it. */
+const Resume = Type.Object(
+  { run: Name, limits: Limits, policy: Type.Optional(PolicyInForce), tipTree: Type.Optional(Sha) },
+  closed,
+);
 export type Resume = Static<typeof Resume>;
 
 export const RunIntent: Contract<RunSpec> = defineContract('work.intent.run.v1', RunSpec, {
@@ -316,6 +320,42 @@ const Wait = Type.Object(
 export type Wait = Static<typeof Wait>;
 /** The program of an attempt waits for its turn, or begins now: then `why` is ''. Until then it is not at work and costs nothing. */
 export const WaitIntent: Contract<Wait> = defineContract('work.intent.wait.v1', Wait);
+
+const Unknown = Type.Union([Count, Type.Null()]);
+const Usage = Type.Object(
+  {
+    run: Name,
+    task: Name,
+    fence: Type.Integer({ minimum: 1 }),
+    reviewer: Type.Boolean(),
+    cost: Unknown,
+    tokens: Unknown,
+    session: Type.Union([Type.String({ maxLength: 4096 }), Type.Null()]),
+  },
+  closed,
+);
+export type Usage = Static<typeof Usage>;
+/** What the running agent of an attempt, or its reviewer, has used so far. It is charged if the program is interrupted. */
+export const UsageIntent: Contract<Usage> = defineContract('work.intent.usage.v1', Usage);
+
+const Review = Type.Object(
+  {
+    run: Name,
+    task: Name,
+    /** The commit that holds the reviewed diff. The decision is ignored if the task holds another one. */
+    change: Sha,
+    decision: Type.Union([Type.Literal('approve'), Type.Literal('reject')]),
+    /** For a rejection, what the next attempt is told. */
+    comment: Type.String({ maxLength: 8000 }),
+    by: Name,
+    /** True when the sender opened the run for this decision and stays until the change has landed. */
+    reopen: Type.Boolean(),
+  },
+  closed,
+);
+export type Review = Static<typeof Review>;
+/** A person's decision about a held change. On a run that has ended it lands the change and starts no agent. */
+export const ReviewIntent: Contract<Review> = defineContract('work.intent.review.v1', Review);
 
 /** What a probe found to do; checked before it reaches the room, because a probe may be anybody's program. */
 export const TaskFound: Contract<TaskSpec> = defineContract('work.event.task-found.v1', TaskSpec);
@@ -498,6 +538,21 @@ export interface AgentResult {
   readonly said?: string;
   /** One line that says why a failed agent failed, where its output tells more than its last line does. */
   readonly cause?: string;
+}
+
+/** `work.review`, once: the run's reviewer reads a change in a workspace of its own, so nothing that it edits can land. */
+export interface ReviewerPayload extends Pick<
+  AgentPayload,
+  'run' | 'repository' | 'task' | 'fence' | 'agent' | 'budget' | 'sandbox'
+> {
+  readonly base: string;
+  readonly change: string;
+  readonly patch: BlobRef;
+  readonly setup: string | null;
+}
+export interface ReviewerResult extends AgentResult {
+  /** Why the change is held; null only when the reviewer clearly passed it. */
+  readonly hold: string | null;
 }
 
 export interface FileChange {
@@ -833,6 +888,13 @@ export interface Used {
   readonly tokens: number;
 }
 
+export interface TipBaseline {
+  readonly blob: BlobRef;
+  /** Checks that are not green. */
+  readonly failing: readonly string[];
+  readonly unusable: readonly UnusableCheck[];
+}
+
 export interface RunRecord {
   /** The tasks have records of their own. */
   readonly spec: Omit<RunSpec, 'tasks'>;
@@ -847,6 +909,9 @@ export interface RunRecord {
     | 'drained'
     | 'killed'
     | 'agent-failing'
+    | 'quota'
+    | 'login'
+    | 'review'
     | 'baseline-failed'
     | 'landing-refused';
   /** More about the reason, for people. */
@@ -867,6 +932,12 @@ export interface RunRecord {
   /** By agent: micro-units and tokens as reported, over all sittings. */
   readonly used?: Readonly<Record<string, Used>>;
   readonly baseline: BaselineResult | null;
+  /** What the checks say about the tip, once that differs from `baseline`. Changes are compared with it. */
+  readonly tipBaseline?: TipBaseline;
+  /** The tree of the tip, once it has moved. */
+  readonly tipTree?: string;
+  /** The checks must run on the tip before anything lands, because it was moved from outside or a check was unusable. */
+  readonly remeasure?: { readonly state: 'due' | 'running' | 'done'; readonly fence: number };
   /** Scopes of halts that hold a part of it. */
   readonly held?: readonly string[];
   /** Times the branch was found moved by somebody else. */
@@ -877,7 +948,7 @@ export interface RunRecord {
 
 /**
  * waiting (for needs) -> ready -> preparing -> working -> taking -> vetting -> queued (composing and checking) -> landing -> landed;
- * or open (the circuit opened: a senior agent or a person), blocked (a task it needs is open), failed (corrupt input).
+ * or held (its change needs review), open (the circuit opened: a senior agent or a person), blocked (a task it needs is open), failed (corrupt input).
  */
 export type TaskState =
   | 'waiting'
@@ -889,6 +960,7 @@ export type TaskState =
   | 'queued'
   | 'landing'
   | 'landed'
+  | 'held'
   | 'open'
   | 'blocked'
   | 'failed';
@@ -908,6 +980,7 @@ export interface AttemptRecord {
     | 'running'
     | 'candidate'
     | 'landed'
+    | 'held'
     | 'outscored'
     | 'nothing'
     | 'refused'
@@ -928,6 +1001,17 @@ export interface AttemptRecord {
   /** The first 50. */
   readonly files: readonly FileChange[];
   readonly filesTotal: number;
+  /** The agent's last message. */
+  readonly said?: string;
+  /** It was interrupted, and the next attempt continues its edits and its session. */
+  readonly resumable?: boolean;
+  /** The verdicts of `base`, where they are not those of the run's baseline. */
+  readonly baseline?: BlobRef;
+  /** Reasons for review that the diff or the reviewer gave, whether or not they are allowed. */
+  readonly review?: readonly ReviewReason[];
+  readonly altersChecks?: boolean;
+  /** A person approved exactly this change, for these reasons. */
+  readonly approval?: { readonly by: string; readonly reasons: readonly ReviewReason[] };
 }
 
 /** Rivals try one task one after the other, from one base; the best candidate goes into the queue when all had their turn. */
@@ -975,6 +1059,10 @@ export interface LandingEntry {
   readonly violations: readonly Violation[];
   readonly failure: string;
   readonly conflicts: readonly string[];
+  /** Hash of the baseline that its check compares with. The verdict is void once the tip has another baseline. */
+  readonly against?: string;
+  /** What its check found besides violations. */
+  readonly found?: Pick<CheckResult, 'review' | 'untested' | 'verifiedBy' | 'flaky' | 'next'>;
 }
 
 export interface TaskRecord {
@@ -1004,6 +1092,20 @@ export interface TaskRecord {
   readonly verdicts: readonly VerdictSummary[];
   /** Commit whose tree the verdicts are about: its own, or the last one of the batch that it landed with. */
   readonly checkedAs?: string | null;
+  /** Why the last attempt's change is held; empty or missing in every other state. */
+  readonly needsReview?: readonly ReviewReason[];
+  /** Of a landed task: the reasons for review that `allow:` or an approval covered. */
+  readonly accepted?: readonly ReviewReason[];
+  /** Of a landed task: tests or checks that failed before its change and pass with it. */
+  readonly verifiedBy?: readonly string[];
+  /** Tests that failed and then passed while its changes were checked. */
+  readonly flaky?: readonly string[];
+  /** It landed with permission to install its dependencies from the network. */
+  readonly installOnline?: boolean;
+  /** What its running agent or reviewer has reported so far. */
+  readonly metered?: AgentUsage | null;
+  /** The reviewer has yet to finish with the last attempt's change; `budget` is reserved for it while it runs. */
+  readonly reviewer?: { readonly budget: number | null } | null;
 }
 
 /** Tables of the room `work`: `run` has one row under the run's number, `task` one per task id, `probe` one per probe. */

@@ -7,11 +7,12 @@ import type { work } from '../contracts/index.ts';
 
 /** What is read of whoever spends: a run, or the programs of a mesh. */
 export interface Spender extends Pick<work.RunRecord, 'used' | 'spent'> {
-  readonly spec: Pick<work.RunRecord['spec'], 'run' | 'limits' | 'agents'>;
+  readonly spec: Pick<work.RunRecord['spec'], 'run' | 'limits' | 'agents' | 'reviewer'>;
 }
 /** What is read of a task. */
 export interface Attempted {
   readonly state: work.TaskState;
+  readonly reviewer?: work.TaskRecord['reviewer'];
   readonly attempts: readonly Pick<work.AttemptRecord, 'agent' | 'budget' | 'cost' | 'endedAt' | 'durationMs'>[];
 }
 
@@ -51,10 +52,11 @@ export function allot(run: Spender, tasks: readonly Attempted[], agent: string, 
   const lacking = lackOfTokens(run, tasks, agent);
   if (lacking !== null) return lacking;
   const { agents = [], costMax, each } = run.spec.limits;
-  const { attemptPrice = null, usage = 'none' } = run.spec.agents.find(({ name }) => name === agent) ?? {};
+  const { attemptPrice = null, usage = 'none' } = agentNamed(run.spec, agent) ?? {};
   const price = usage === 'none' ? attemptPrice : null;
   let [heldByAgent, heldByAll, dearest, cheapest] = [0, 0, attemptPrice ?? 0, Infinity];
-  for (const { state, attempts } of tasks) {
+  for (const { state, attempts, reviewer } of tasks) {
+    heldByAll += reviewer?.budget ?? 0;
     for (const { agent: by, cost } of attempts) {
       if (by !== agent || cost === null || cost === 0) continue;
       dearest = Math.max(dearest, cost);
@@ -107,6 +109,10 @@ function lackOfTokens(run: Spender, tasks: readonly Attempted[], agent: string):
   return null;
 }
 
+export function agentNamed(spec: Spender['spec'], name: string): work.AgentSpec | undefined {
+  return spec.reviewer?.name === name ? spec.reviewer : spec.agents.find((agent) => agent.name === name);
+}
+
 const NOTHING: work.Used = { cost: 0, tokens: 0 };
 
 export function sum(a: work.Used, b: work.Used): work.Used {
@@ -134,9 +140,11 @@ export function wordsOfOver(
   const key = { attempt: 'each', agent: who, run: 'run' }[scope];
   const flag = scope === 'run' && what === 'cost' ? '--max-cost ' : `--limit ${key}.${what === 'wallTime' ? 'minutes' : what}=`;
   const limit = what === 'cost' || what === 'wallTime' ? amount(max, what) : `${short(max)}${what === 'memory' ? 'B' : ''}`;
+  // Raising a limit asks for confirmation, and a command that is copied from a log has no terminal to ask on.
+  const raised = `${flag}${twice(max, what)}${all === 'the run' ? ' --yes' : ''}`;
   if (used < max)
-    return `${whom} has ${amount(max - used, what)} left of ${limit}, too little for one more attempt: ${again} ${flag}${twice(max, what)} goes on`;
-  return `${whom} used ${amount(used, what)}, and ${limit} is the limit ${allowed}: ${again} ${flag}${twice(max, what)} goes on`;
+    return `${whom} has ${amount(max - used, what)} left of ${limit}, too little for one more attempt: ${again} ${raised} goes on`;
+  return `${whom} used ${amount(used, what)}, and ${limit} is the limit ${allowed}: ${again} ${raised} goes on`;
 }
 
 const UNITS = { cost: 'USD', tokens: 'tokens', memory: 'B of memory', processes: 'processes', files: 'open files' } as const;

@@ -55,8 +55,27 @@ export function riskOf(tasks: Iterable<work.TaskRecord>): (agent: string) => num
   };
 }
 
-/** Index of the entry whose tree is to be checked while those at `checking` are under way; null = nothing more at present. */
+/**
+ * Index of the entry whose tree is to be checked while those at `checking` are under way; null = nothing more at present.
+ * An entry that is `alone` divides the chain into parts that land one after the other but can be checked at the same time.
+ */
 export function nextCheck(chain: readonly Link[]): number | null {
+  for (let start = 0; start < chain.length;) {
+    const next = chain.findIndex((link, i) => i > start && (link.alone || chain[start]!.alone));
+    const end = next < 0 ? chain.length : next;
+    const part = chain.slice(start, end);
+    const passed = part.findLastIndex((link) => link.stage === 'checked' && !link.red) + 1;
+    const open = part.slice(passed);
+    const at = nextInPart(open);
+    if (at !== null) return start + passed + at;
+    // What stands on a change that leaves the queue is composed again.
+    if (open.some((link) => link.red || link.stage === 'conflicted')) return null;
+    start = end;
+  }
+  return null;
+}
+
+function nextInPart(chain: readonly Link[]): number | null {
   const red = chain.findIndex((link) => link.red);
   if (red >= 0) return bisect(chain, 0, red);
   let start = 0;
@@ -90,11 +109,10 @@ function batchEnd(chain: readonly Link[], start: number): number | null {
   let good = 1;
   let end: number | null = null;
   for (let i = start; i < chain.length && i < start + BATCH_MAX; i++) {
-    const { stage, risk, alone } = chain[i]!;
+    const { stage, risk } = chain[i]!;
     good *= 1 - risk;
-    if (stage === 'conflicted' || (end !== null && (alone || good < GOOD_TOGETHER))) break;
+    if (stage === 'conflicted' || (end !== null && good < GOOD_TOGETHER)) break;
     end = i;
-    if (alone) break;
   }
   return end;
 }

@@ -5,6 +5,7 @@ export { hashOfRecords, hashOfRequest } from './record-hash.ts';
 /** The room `work`: what a task is, what the plan is, what may land. */
 export { judge, judgeTaskChecks } from './landing-rule.ts';
 export { screen } from './screen.ts';
+export { templateProblem, verdictText } from './commit-message.ts';
 export { type ParsedTasks, parseTasks, taskFromMessage, type TaskProblem, tasksFromMessages } from './task-file.ts';
 export { type Durations, makePlan, type Plan, type PlanInput, type PlanResult, type PlanRow, spell } from './plan.ts';
 export { editsText, FAILURE_MAX, type FailureInput, failureText } from './failure-text.ts';

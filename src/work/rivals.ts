@@ -104,7 +104,8 @@ export function slim(task: work.TaskRecord): work.AttemptRecord[] {
       return attempt;
     const vet =
       attempt.vet === null || attempt.outcome === 'candidate' ? attempt.vet : { ...attempt.vet, closed: [], failure: '' };
-    return { ...attempt, vet, failure: '', files: [], violations: attempt.violations.slice(0, 3) };
+    const brief = attempt.outcome === 'candidate' ? {} : { review: [], said: '' };
+    return { ...attempt, vet, failure: '', files: [], violations: attempt.violations.slice(0, 3), ...brief };
   });
 }
 

@@ -14,6 +14,8 @@
  * green, they land together by one move of the branch; red, prefixes are checked until the first bad one stands alone on the tip.
  * Only the head is refused, by its own check; when it goes, all that stood on it is composed again.
  *
+ * A change that passes but alters what judges it is held until a person approves or rejects it (review.ts).
+ *
  * An agent whose program keeps failing is left alone for a while, then tried once, and when that fails too the run stops: nobody is
  * called a hundred times to say the same.
  *
@@ -25,14 +27,50 @@ import { assert, unreachable } from '../kernel/index.ts';
 import { system, work } from '../contracts/index.ts';
 import type { Context, Effects, Outcome, Room, RoomInput, StoredRecord } from '../ports/index.ts';
 import type { Contract, Envelope } from '../protocol/index.ts';
-import { allot, type Allotment, sum, timeUsedUp, usedUp, wordsOfOver } from './allowance.ts';
-import { type Link, nextCheck, riskOf } from './batches.ts';
+import { agentNamed, allot, type Allotment, sum, timeUsedUp, usedUp, wordsOfOver } from './allowance.ts';
+import { nextCheck, riskOf } from './batches.ts';
 import { commitMessage } from './commit-message.ts';
 import { FailingAgents } from './failing-agents.ts';
 import { failureText } from './failure-text.ts';
 import { admitted, guestsOf, recordedResult, redTasks, TASKS_MAX } from './found-tasks.ts';
 import { agentScopes, freeFor, isHeld } from './held.ts';
+import {
+  acceptedOf,
+  chainOf,
+  checkPayload,
+  guardsOf,
+  isRed,
+  isStale,
+  lastGreen,
+  linkOf,
+  pendingOf,
+  tipInstallsOnline,
+} from './landing-queue.ts';
+import { interruptedSpending, isFinal, type Spending, spendingOf, wordsOf, wordsOfEnding } from './outcomes.ts';
+import { RateLimits } from './rate-limits.ts';
 import { hashOfRecords, hashOfRequest } from './record-hash.ts';
+import {
+  attemptOf,
+  count,
+  idOf,
+  isActive,
+  isBusy,
+  isOver,
+  isRemeasuring,
+  isReviewing,
+  hasSecret,
+  isTaken,
+  isWaitingForTurn,
+  lastAttempt,
+  mayHaveNothing,
+  newEntry,
+  newProbe,
+  newTask,
+  onlyEmpty,
+  outOfOrder,
+  withAttempt,
+} from './records.ts';
+import { asViolations, boundedReasons, isAllowed, mayInstallOnline } from './review.ts';
 import {
   bestCandidate,
   closes,
@@ -46,6 +84,7 @@ import {
   slim,
   vetOf,
 } from './rivals.ts';
+import { advanced, describeUnusable, gatedTasks, measured, tipBaselineOf } from './tip-baseline.ts';
 
 const ERRORS_MAX = 3; // operating failures in a row before a task is given up for this run
 const CONFLICTS_MAX = 5; // times a change may lose the race for its files
@@ -56,6 +95,8 @@ const ALERTS_MAX = 50;
 const FILES_IN_RECORD = 50;
 const VIOLATIONS_MAX = 50; // a person reads the first ones; the blob has all
 const FAILURE_MAX = 16_384;
+const SAID_MAX = 2000;
+const FLAKY_MAX = 20;
 const BASELINE_FENCES = 16; // of one sitting: its tries, and one more for each cancel that a resume overtook
 const RESUME_GRACE: Millis = 5000; // a new sitting says so within this time, else an expired time box stops the run
 
@@ -64,7 +105,7 @@ type TaskRecord = work.TaskRecord;
 type AttemptRecord = work.AttemptRecord;
 type ProbeRecord = work.ProbeRecord;
 type LandingEntry = work.LandingEntry;
-type Step = 'workspace' | 'agent' | 'take' | 'vet' | 'compose' | 'check' | 'land';
+type Step = 'workspace' | 'agent' | 'take' | 'vet' | 'review' | 'compose' | 'check' | 'land';
 
 export type WorkQuestion = { readonly kind: 'view' };
 export interface WorkView {
@@ -84,6 +125,8 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     system.AlertEvent,
     work.HoldIntent,
     work.WaitIntent,
+    work.UsageIntent,
+    work.ReviewIntent,
   ];
   #run: RunRecord | null = null;
   /** In scheduling order. */
@@ -93,6 +136,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   /** Ids in the landing queue, by position. */
   #queue: string[] = [];
   readonly #failing: FailingAgents = new FailingAgents();
+  #rateLimits: RateLimits = new RateLimits();
   #context: Context | null = null;
   #out: Effects | null = null;
 
@@ -153,6 +197,10 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
         return this.#hold((envelope.data as { scopes: readonly string[] }).scopes);
       case work.WaitIntent.type:
         return this.#wait(envelope.data as work.Wait);
+      case work.UsageIntent.type:
+        return this.#meter(envelope.data as work.Usage);
+      case work.ReviewIntent.type:
+        return this.#review(envelope.data as work.Review);
       case work.ResumeIntent.type:
         return this.#resume(envelope.data as work.Resume);
       case system.AlertEvent.type:
@@ -207,22 +255,31 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     this.#effects.audit({ kind: 'decision', body: { run: run.spec.run, alert: alert.rule, ...alert } });
   }
 
-  #startBaseline(fence: number): void {
-    const { spec } = this.#active;
+  #startBaseline(fence: number, key: 'baseline' | 'remeasure' = 'baseline'): void {
+    const { spec, tip, tipTree = spec.baseTree } = this.#active;
     const payload: work.BaselinePayload = {
       run: spec.run,
       repository: spec.repository,
-      commit: spec.base,
-      tree: spec.baseTree,
+      commit: tip,
+      tree: tipTree,
       checks: spec.checks,
       setup: spec.setup,
       budget: Math.max(0, this.#active.deadline - this.#now),
       sandbox: spec.sandbox,
     };
-    this.#effects.perform('baseline', { name: 'work.baseline', kind: 'idempotent', payload, fence, attempt: 1, deadline: null });
+    const terms = key === 'baseline' ? {} : ({ reduces: true } as const); // landings wait for it
+    this.#effects.perform(key, {
+      name: 'work.baseline',
+      kind: 'idempotent',
+      payload,
+      fence,
+      attempt: 1,
+      deadline: null,
+      ...terms,
+    });
   }
 
-  #resume({ limits, policy }: work.Resume): void {
+  #resume({ limits, policy, tipTree }: work.Resume): void {
     const run = this.#run;
     if (run === null) return;
     const deadline = this.#now + limits.wallTime;
@@ -244,7 +301,10 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     });
     this.#effects.timer('deadline', deadline);
     this.#effects.audit({ kind: 'config', body: { run: run.spec.run, resumed: sittings, limits, policy: policy ?? null } });
+    this.#rateLimits = new RateLimits();
     if (run.baseline === null && settled) this.#startBaseline((sittings - 1) * BASELINE_FENCES + 1);
+    // The user may have applied the remedy since. A run of an older version has landed changes without advancing its baseline.
+    if (run.baseline !== null && (tipTree !== undefined || tipBaselineOf(run).unusable.length > 0)) this.#remeasure(tipTree);
     for (const task of this.#tasks.values()) {
       // A person who resumes gives what was given up another chance, with its failures known.
       if (task.state === 'open')
@@ -278,17 +338,62 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     if (this.#run?.phase === 'draining') this.#recallWaiting(() => true); // it was let go before the stop, and says so after it
   }
 
+  #meter({ task: id, fence, reviewer, cost, tokens, session }: work.Usage): void {
+    const task = this.#tasks.get(id);
+    const running = task?.fence === fence && (reviewer ? isReviewing(task) : task.state === 'working');
+    if (running) this.#putTask({ ...task, metered: { cost, tokens, session } });
+  }
+
+  /** A person's decision about a held change. A run that had ended becomes active only to land it: no agent starts. */
+  #review({ task: id, change, decision, comment, by, reopen }: work.Review): void {
+    const held = this.#tasks.get(id);
+    if (held?.state !== 'held' || lastAttempt(held).change !== change) return;
+    const run = this.#active;
+    if (!isActive(run)) {
+      if (!reopen) return;
+      const sittings = run.sittings + 1;
+      const deadline = this.#now + run.spec.limits.wallTime;
+      this.#putRun({ ...run, phase: 'draining', reason: 'review', detail: '', held: [], endedAt: null, deadline, sittings });
+      this.#effects.audit({
+        kind: 'config',
+        body: { run: run.spec.run, resumed: sittings, limits: run.spec.limits, policy: null },
+      });
+    }
+    const attempt = lastAttempt(held);
+    const reasons = held.needsReview ?? [];
+    const task = { ...held, needsReview: [] };
+    const { fence, agent, patch } = attempt;
+    const body = { run: run.spec.run, task: id, fence, agent, change, diff: patch?.sha256 ?? null, by, comment };
+    if (decision === 'approve') {
+      this.#effects.audit({ kind: 'decision', body: { ...body, approved: asJson(reasons) } });
+      const approval = { by, reasons: [...(attempt.approval?.reasons ?? []), ...reasons] };
+      const approved = { ...attempt, outcome: 'running' as const, endedAt: null, approval };
+      return this.#enqueue(withAttempt(task, approved), approved);
+    }
+    this.#effects.audit({ kind: 'decision', body: { ...body, refused: ['rejected-in-review'] } });
+    const violations: work.Violation[] = [{ rule: 'rejected-in-review', detail: comment }];
+    const failure = `A person reviewed your change and rejected it:\n\n${comment}`;
+    const rejected = withAttempt(task, { ...attempt, outcome: 'refused', violations, failure });
+    // Counted as a first failure, so that the same agent continues from its diff whatever the limit on attempts is.
+    this.#putTask({ ...rejected, state: 'ready', failures: 1, detail: `rejected in review: ${comment}`.slice(0, 500) });
+  }
+
   /** Nothing new starts any more. With `cancel`, agents and checks are ended too; taking a diff or landing one is left to finish. */
   #stop(reason: RunRecord['reason'], detail: string, cancel: boolean): void {
     const run = this.#run;
     if (run === null || !isActive(run)) return;
-    if (run.phase === 'draining' && (run.cancelling || !cancel)) return;
+    const draining = run.phase === 'draining';
+    // A draining run waits for its queue to land, so it has to learn that nothing can.
+    const blocks = reason === 'landing-refused' && run.reason !== reason;
+    if (draining && !blocks && (run.cancelling || !cancel)) return;
+    const stays = draining && !blocks && run.reason !== 'review';
+    const explains = stays && EXPLAINED.has(run.reason);
     this.#putRun({
       ...run,
       phase: 'draining',
-      reason: run.phase === 'draining' ? run.reason : reason,
-      detail,
-      cancelling: cancel,
+      reason: stays ? run.reason : reason,
+      detail: explains ? run.detail : detail,
+      cancelling: cancel || run.cancelling,
     });
     this.#effects.audit({ kind: 'decision', body: { run: run.spec.run, stop: reason, detail } });
     // What a probe may still find would not be worked on any more; it looks again in the next sitting.
@@ -308,11 +413,11 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
 
   /** Keys of what may be in flight and ends when everything is to end; taking a diff, composing and landing are short and finish. */
   #cancellable(run: RunRecord): string[] {
-    const keys = run.baseline === null ? ['baseline'] : [];
+    const keys = run.baseline === null ? ['baseline'] : run.remeasure?.state === 'running' ? ['remeasure'] : [];
     for (const task of this.#tasks.values()) {
       if (task.state === 'preparing') keys.push(keyOf(task, isWaitingForTurn(task) ? 'agent' : 'workspace'));
       else if (task.state === 'working') keys.push(keyOf(task, 'agent'));
-      else if (task.state === 'vetting') keys.push(keyOf(task, 'vet'));
+      else if (task.state === 'vetting') keys.push(keyOf(task, isReviewing(task) ? 'review' : 'vet'));
       else if (task.landing?.stage === 'checking') keys.push(keyOf(task, 'check'));
     }
     return keys;
@@ -329,12 +434,13 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       const task = this.#tasks.get(id)!;
       this.#hold([...new Set([...(this.#active.held ?? []), `agent/${lastAttempt(task).agent}`])]);
       this.#putTask({ ...task, state: 'preparing' }); // no program began
-    } else this.#stop('killed', detail, step !== 'baseline' && step !== 'probe'); // new work is refused while REDUCING too
+    } else this.#stop('killed', detail, step !== 'baseline' && step !== 'probe' && step !== 'review'); // new work is refused while REDUCING too
     return { status: 'cancelled', detail };
   }
 
   #onOutcome(key: string, fence: number, outcome: Outcome): void {
     if (key === 'baseline') return this.#onBaseline(fence, outcome as Outcome<work.BaselineResult>);
+    if (key === 'remeasure') return this.#onRemeasured(outcome as Outcome<work.BaselineResult>);
     const slash = key.indexOf('/');
     const step = key.slice(0, slash);
     if (step === 'discard') return;
@@ -351,6 +457,8 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
         return this.#onTake(task, outcome as Outcome<work.TakeResult | null>);
       case 'vet':
         return this.#onVet(task, outcome as Outcome<work.VetResult>);
+      case 'review':
+        return this.#onReviewer(task, outcome as Outcome<work.ReviewerResult>);
       case 'compose':
         return this.#onCompose(task, outcome as Outcome<work.ComposeResult>);
       case 'check':
@@ -392,6 +500,32 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     }
   }
 
+  /** Nothing is checked or landed until the checks have run on the tip. */
+  #remeasure(tipTree: string | undefined): void {
+    const run = this.#active;
+    if (run.remeasure?.state === 'running') return;
+    this.#putRun({
+      ...run,
+      ...(tipTree === undefined ? {} : { tipTree }),
+      remeasure: { state: 'due', fence: run.remeasure?.fence ?? 0 },
+    });
+  }
+
+  #onRemeasured(outcome: Outcome<work.BaselineResult>): void {
+    const run = this.#active;
+    const { fence } = run.remeasure!;
+    if (outcome.status === 'done') {
+      this.#putRun({ ...run, tipBaseline: measured(outcome.value), remeasure: { state: 'done', fence } });
+      return this.#effects.audit({
+        kind: 'decision',
+        body: { run: run.spec.run, tip: run.tip, baseline: outcome.value.blob.sha256 },
+      });
+    }
+    this.#putRun({ ...run, remeasure: { state: 'due', fence } });
+    if (outcome.status !== 'cancelled')
+      this.#stop('landing-refused', `the checks could not run on ${run.tip}: ${wordsOf(outcome)}`, false);
+  }
+
   #onWorkspace(task: TaskRecord, outcome: Outcome<work.WorkspaceResult>): void {
     if (outcome.status !== 'done') return this.#attemptNotMade(task, outcome);
     // While draining, an attempt that has not begun yet does not begin.
@@ -415,9 +549,10 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       session: task.session,
       budget: attempt.budget ?? null,
       sandbox: spec.sandbox,
+      continues: task.attempts.at(-2)?.resumable === true && (outcome.value.applied || task.session !== null),
     };
     this.#perform(
-      { ...task, state: 'working', workspace: outcome.value.path, errors: 0 },
+      { ...task, state: 'working', workspace: outcome.value.path, errors: 0, metered: null },
       'agent',
       'work.agent',
       'once',
@@ -429,12 +564,20 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     if (outcome.status !== 'done') return this.#attemptNotMade(task, outcome);
     const { value } = outcome;
     const attempt = lastAttempt(task);
-    const cost = this.#charge(task, value);
+    const cost = this.#charge(task, spendingOf(value));
+    const said =
+      value.said === undefined ? {} : { said: value.said.slice(-share(task.spec, SAID_MAX)).replace(/^[\uDC00-\uDFFF]/, '') };
+    const cut = { ...withAttempt(task, { ...attempt, ...said }), session: value.session ?? task.session };
+    if (value.provider !== undefined && value.touched.length === 0)
+      return this.#interrupt(cut, cost, this.#providerRefused(attempt.agent, value.provider));
+    this.#rateLimits.served(attempt.agent, this.#now);
     if (value.over !== undefined && value.over.scope !== 'attempt') {
       // Others used it up with this one: it is cut short, which is no failure of its own.
       const detail = wordsOfOver(value.over, this.#active.spec.run);
       this.#stop('limit', detail, false);
-      return this.#attemptNotMade(task, { status: 'cancelled', detail }, cost);
+      return value.touched.length === 0
+        ? this.#interrupt(cut, cost, detail)
+        : this.#attemptNotMade(task, { status: 'cancelled', detail }, cost);
     }
     const touched: work.Violation[] = value.touched.map((detail) => ({ rule: 'repository-touched', detail }));
     const violations = [...touched, ...(value.violations ?? [])];
@@ -442,8 +585,44 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const over = value.over === undefined ? {} : { over: value.over };
     const where = value.machine === undefined ? {} : { machine: value.machine };
     const known = { cost, durationMs: value.durationMs, violations, failure };
-    const next = withAttempt(task, { ...attempt, ...known, ...where, ...over });
-    this.#take({ ...next, session: value.session });
+    const next = withAttempt(task, { ...attempt, ...known, ...where, ...over, ...said });
+    this.#take({ ...next, session: value.session, metered: null });
+  }
+
+  /** Waits out a short rate limit, and stops the run for anything else. Returns what the task shows meanwhile. */
+  #providerRefused(agent: string, { kind, message, retryAfterMs }: work.ProviderRefusal): string {
+    const until = kind === 'rate-limit' ? this.#rateLimits.refused(agent, retryAfterMs, this.#now) : null;
+    if (until !== null) {
+      this.#effects.timer(`rate-limit/${agent}`, until);
+      return `rate limit, retrying in ${Math.ceil((until - this.#now) / 1000)} s: ${message}`;
+    }
+    const what = { login: 'could not log in', quota: 'has no quota left', 'rate-limit': 'is rate-limited for too long' }[kind];
+    const detail = `agent ${agent} ${what}: ${message}`;
+    this.#stop(kind === 'login' ? 'login' : 'quota', detail, false);
+    return detail;
+  }
+
+  /** The agent was cut short through no fault of its own. Its edits and its session are kept for the next attempt. */
+  #interrupt(task: TaskRecord, cost: number | null, detail: string): void {
+    const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#now, failure: '', cost };
+    // Rivals all start from one base, and a recording is played from its beginning.
+    const resumable = !this.#rivalled(task) && agentNamed(this.#active.spec, attempt.agent)?.kind !== 'recorded';
+    const next = { ...withAttempt(task, { ...attempt, resumable }), detail: detail.slice(0, 500), metered: null };
+    if (resumable) return this.#take(next);
+    this.#discard(next);
+    this.#putTask({ ...next, state: 'ready', workspace: null });
+  }
+
+  /** The edits of an interrupted attempt were taken, or are lost: then its session no longer matches the files. */
+  #onKept(task: TaskRecord, taken: work.TakeResult | null): void {
+    const usable = taken !== null && !hasSecret(taken.violations);
+    const edits =
+      usable && taken.filesTotal > 0
+        ? { change: taken.commit, patch: taken.patch, files: taken.files.slice(0, FILES_IN_RECORD), filesTotal: taken.filesTotal }
+        : {};
+    const next = withAttempt(task, { ...lastAttempt(task), ...edits, resumable: usable });
+    this.#discard(next);
+    this.#putTask({ ...next, state: 'ready', errors: 0, workspace: null, session: usable ? task.session : null });
   }
 
   #take(task: TaskRecord): void {
@@ -457,39 +636,31 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       workspace: task.workspace!,
       base: attempt.base,
       spec: task.spec,
+      checks: spec.checks,
+      guards: guardsOf([...this.#tasks.values()].filter((other) => other.state === 'landed' || other.landing !== null)).map(
+        ({ command }) => command,
+      ),
     };
     this.#perform({ ...task, state: 'taking' }, 'take', 'work.take', 'idempotent', payload);
   }
 
   /** What nobody reported counts at the declared price, or as unknown; never as nothing. Answers what was counted. */
-  #charge(
-    task: TaskRecord,
-    {
-      cost: reported,
-      tokens,
-      durationMs,
-      over,
-      machine,
-    }: Pick<work.AgentResult, 'cost' | 'tokens' | 'durationMs' | 'over' | 'machine'>,
-  ): number | null {
-    const attempt = lastAttempt(task);
+  #charge(task: TaskRecord, { cost: reported, tokens, durationMs, over, machine }: Spending, reviewer?: string): number | null {
+    const { fence, agent: author } = lastAttempt(task);
+    const agent = reviewer ?? author;
     const run = this.#active;
-    const declared = priceOf(run, attempt.agent);
+    const declared = agentNamed(run.spec, agent)?.attemptPrice ?? null;
     const cost = reported ?? declared;
-    const before = run.used?.[attempt.agent] ?? { cost: 0, tokens: 0 };
-    const used = { ...run.used, [attempt.agent]: sum(before, { cost: cost ?? 0, tokens: tokens ?? 0 }) };
+    const before = run.used?.[agent] ?? { cost: 0, tokens: 0 };
+    const used = { ...run.used, [agent]: sum(before, { cost: cost ?? 0, tokens: tokens ?? 0 }) };
     this.#putRun({ ...run, spent: run.spent + (cost ?? 0), unknownCosts: run.unknownCosts + (cost === null ? 1 : 0), used });
-    const { agent, fence } = attempt;
-    const known = { run: run.spec.run, task: task.spec.id, agent, fence, cost: reported, declared, tokens, durationMs };
+    const subject = reviewer === undefined ? { task: task.spec.id } : { reviewed: task.spec.id };
+    const known = { run: run.spec.run, ...subject, agent, fence, cost: reported, declared, tokens, durationMs };
     const where = machine === undefined ? {} : { machine };
     this.#effects.audit({ kind: 'cost', body: { ...known, ...where, ...(over === undefined ? {} : { over: { ...over } }) } });
     const { costMax } = run.spec.limits;
     if (costMax !== null && cost === null)
-      this.#stop(
-        'budget',
-        `agent ${attempt.agent} reported no cost and no price is declared for it, but the run has a money cap`,
-        false,
-      );
+      this.#stop('budget', `agent ${agent} reported no cost and no price is declared for it, but the run has a money cap`, false);
     else if (costMax !== null && run.spent + cost! > costMax) this.#stop('budget', 'the money cap was passed', false);
     return cost;
   }
@@ -500,20 +671,26 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       if (this.#active.cancelling) return this.#putTask({ ...task, state: 'ready' });
       const errors = task.errors + 1;
       const again = outcome.status === 'cancelled' || (outcome.status === 'failed' && outcome.retryable);
-      return again && errors < ERRORS_MAX ? this.#take({ ...task, errors }) : this.#attemptNotMade(task, outcome);
+      if (again && errors < ERRORS_MAX) return this.#take({ ...task, errors });
+      return lastAttempt(task).resumable === true ? this.#onKept(task, null) : this.#attemptNotMade(task, outcome);
     }
+    if (lastAttempt(task).resumable === true) return this.#onKept(task, outcome.value);
     if (outcome.value === null)
       return this.#attemptNotMade(task, { status: 'unknown', detail: 'what its agent did is gone with its workspace' });
     const attempt = lastAttempt(task);
     if (attempt.failure === '') this.#failing.worked(attempt.agent);
-    const { commit, files, filesTotal, folders, patch } = outcome.value;
+    const { commit, files, filesTotal, folders, patch, altersChecks = false } = outcome.value;
+    const review = boundedReasons(outcome.value.review ?? []);
+    const unattended = this.#competes(task) ? review.filter(({ kind }) => !isAllowed(this.#active, task.spec, kind)) : [];
+    const screened = [...outcome.value.violations, ...asViolations(unattended)];
     // An agent that could not work changed nothing: how it ended says more than that.
-    const found =
-      attempt.failure === '' ? outcome.value.violations : outcome.value.violations.filter((one) => one.rule !== 'empty-change');
+    const found = attempt.failure === '' ? screened : screened.filter((one) => one.rule !== 'empty-change');
     const violations = [...attempt.violations, ...found].slice(0, VIOLATIONS_MAX);
     const taken: AttemptRecord = {
       ...attempt,
-      change: commit,
+      change: hasSecret(found) ? null : commit, // no report shows it and no retry starts from it
+      review,
+      altersChecks,
       patch,
       files: files.slice(0, share(task.spec, FILES_IN_RECORD)),
       filesTotal,
@@ -544,7 +721,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       agent: attempt.agent,
       checks: spec.checks,
       setup: spec.setup,
-      baseline: baseline!.blob,
+      baseline: attempt.baseline ?? baseline!.blob,
       unstable: baseline!.unstable,
       serial: baseline!.serial,
       sandbox: spec.sandbox,
@@ -576,9 +753,82 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     }
     if (task.spec.judge.length > 0 && closes(vetted) === 0) return this.#nothing(next, vetted);
     this.#discard(next);
+    if (this.#active.spec.reviewer !== undefined && !this.#competes(task) && !isAllowed(this.#active, task.spec, 'reviewer'))
+      return this.#putTask({
+        ...next,
+        state: 'ready',
+        detail: 'waiting for the reviewer',
+        workspace: null,
+        reviewer: { budget: null },
+      });
     if (!this.#rivalled(task)) return this.#enqueue(next, vetted);
     const candidate = { ...vetted, outcome: 'candidate' as const, endedAt: this.#now };
     this.#turnOver(withAttempt(next, candidate));
+  }
+
+  #startReviewer(task: TaskRecord, budget: number | null): void {
+    const { run, repository, reviewer, setup, sandbox } = this.#active.spec;
+    const { fence, base, change, patch } = lastAttempt(task);
+    const payload: work.ReviewerPayload = {
+      run,
+      repository,
+      task: task.spec,
+      fence,
+      agent: reviewer!,
+      budget,
+      sandbox,
+      base,
+      change: change!,
+      patch: patch!,
+      setup,
+    };
+    const next: TaskRecord = {
+      ...task,
+      step: task.step + 1,
+      state: 'vetting',
+      detail: `${reviewer!.name} is reviewing it`,
+      reviewer: { budget },
+      metered: null,
+    };
+    this.#putTask(next);
+    const scopes = agentScopes(reviewer!);
+    this.#effects.perform(keyOf(next, 'review'), {
+      name: 'work.review',
+      kind: 'once',
+      payload,
+      fence: next.step,
+      attempt: 1,
+      deadline: null,
+      scopes,
+    });
+  }
+
+  /** A reviewer can only hold a change. One that gives no clear answer holds it too. */
+  #onReviewer(task: TaskRecord, outcome: Outcome<work.ReviewerResult>): void {
+    const reviewer = this.#active.spec.reviewer!;
+    const later: TaskRecord = { ...task, state: 'ready', reviewer: { budget: null }, metered: null };
+    if (outcome.status === 'done') {
+      this.#charge(task, spendingOf(outcome.value), reviewer.name);
+      const { provider } = outcome.value;
+      if (provider !== undefined) return this.#putTask({ ...later, detail: this.#providerRefused(reviewer.name, provider) });
+      this.#rateLimits.served(reviewer.name, this.#now);
+    } else {
+      if (task.metered != null)
+        this.#charge(task, interruptedSpending(reviewer, task.metered, task.reviewer!.budget), reviewer.name);
+      const interruptions = task.interruptions + 1;
+      if ((outcome.status === 'cancelled' || outcome.status === 'unknown') && interruptions < INTERRUPTIONS_MAX)
+        return this.#putTask({ ...later, interruptions, detail: wordsOf(outcome) });
+    }
+    const hold = outcome.status === 'done' ? outcome.value.hold : `it could not run: ${wordsOf(outcome)}`;
+    const before = lastAttempt(task);
+    const own = boundedReasons(hold === null ? [] : [{ kind: 'reviewer', detail: `${reviewer.name}: ${hold}` }]);
+    const attempt = { ...before, review: [...(before.review ?? []), ...own] };
+    const { fence, change } = attempt;
+    this.#effects.audit({
+      kind: 'decision',
+      body: { run: this.#active.spec.run, task: task.spec.id, fence, change, reviewer: reviewer.name, hold },
+    });
+    this.#enqueue({ ...withAttempt(task, attempt), reviewer: null, metered: null }, attempt);
   }
 
   #enqueue(task: TaskRecord, attempt: AttemptRecord): void {
@@ -600,14 +850,18 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   #onCheck(task: TaskRecord, outcome: Outcome<work.CheckResult>): void {
     const entry = task.landing!;
     if (outcome.status !== 'done') return this.#landingNotMade(task, outcome);
-    const { violations, failure, verdicts } = outcome.value;
+    if (isStale(this.#active, entry)) return this.#putTask({ ...task, errors: 0, landing: { ...entry, stage: 'composed' } });
+    const { violations, failure, verdicts, blob: _blob, review = [], ...rest } = outcome.value;
+    const found = { ...rest, review: boundedReasons(review) };
     this.#putTask({
       ...task,
       errors: 0,
       verdicts,
       checkedAs: entry.commit,
+      flaky: [...new Set([...(task.flaky ?? []), ...(rest.flaky ?? [])])].slice(0, FLAKY_MAX),
       landing: {
         ...entry,
+        found,
         stage: 'checked',
         violations: violations.slice(0, VIOLATIONS_MAX),
         failure: failure.slice(0, FAILURE_MAX),
@@ -623,12 +877,22 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const { value } = outcome;
     const landed = value.ok ? batch : batch.slice(0, value.landed);
     if (value.ok || landed.length > 0) {
-      for (const one of landed) this.#landed(one, landed.at(-1)!);
+      this.#batchLanded(landed, value.commits ?? landed.map(({ landing }) => landing!.commit));
       // The first of them had landed alone; the others still stand on them.
       if (landed.length < batch.length) this.#notLanded(task, 0);
       return;
     }
-    const { found } = value;
+    const { found, removed = [] } = value;
+    if (found !== null && removed.length > 0) {
+      const name = run.spec.branch.replace('refs/heads/', '');
+      const ids = `${removed.slice(0, 5).join(', ')}${removed.length > 5 ? ` and ${removed.length - 5} more` : ''}`;
+      this.#notLanded(task, 0);
+      return this.#stop(
+        'landing-refused',
+        `the branch ${name} was moved and no longer contains ${ids}; git branch -f ${name} ${run.tip} restores it`,
+        false,
+      );
+    }
     const moved = run.moved + 1;
     if (found === null || moved > MOVED_MAX) {
       const detail =
@@ -639,6 +903,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       return this.#stop('landing-refused', detail, false);
     }
     this.#putRun({ ...run, tip: found, moved });
+    if (value.tree !== undefined) this.#remeasure(value.tree);
     this.#recompose(0);
   }
 
@@ -647,26 +912,62 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     return this.#queue.slice(0, this.#queue.indexOf(task.spec.id) + 1).map((id) => this.#tasks.get(id)!);
   }
 
-  #landed(task: TaskRecord, { verdicts, checkedAs }: TaskRecord): void {
+  /** `commits` are the copies with final messages that are on the branch now. */
+  #batchLanded(batch: readonly TaskRecord[], commits: readonly string[]): void {
+    const last = batch.at(-1)!;
+    const { commit: draft, tree, found } = last.landing!;
+    const tip = commits[batch.length - 1]!;
+    for (const [at, one] of batch.entries()) this.#landed(one, commits[at]!, { verdicts: last.verdicts, checkedAs: tip });
+    const run = this.#active;
+    const next = found?.next === undefined ? {} : { tipBaseline: advanced(tipBaselineOf(run), found.next, last.verdicts) };
+    this.#putRun({ ...run, tipTree: tree, ...next });
+    const behind = this.#queued()[0];
+    if (behind?.landing!.onto === draft) this.#putTask({ ...behind, landing: { ...behind.landing, onto: tip } });
+  }
+
+  /** They are judged again against the new baseline. The verdicts of their trees are cached, so no check runs twice. */
+  #dropStaleVerdicts(): void {
+    for (const task of this.#queued())
+      if (task.landing!.stage === 'checked' && isStale(this.#active, task.landing!))
+        this.#putTask({ ...task, landing: { ...task.landing!, stage: 'composed' } });
+  }
+
+  #landed(task: TaskRecord, commit: string, { verdicts, checkedAs }: Pick<TaskRecord, 'verdicts' | 'checkedAs'>): void {
     const entry = task.landing!;
     const run = this.#active;
     this.#dequeue(task.spec.id);
     const attempt = { ...attemptOf(task, entry), outcome: 'landed' as const, endedAt: this.#now };
+    const own = commit === checkedAs;
+    const accepted = own ? acceptedOf(task) : [];
+    const verifiedBy = own ? (entry.found?.verifiedBy ?? []) : [];
+    const installOnline = attempt.altersChecks === true && mayInstallOnline(run, task.spec, attempt);
     const follow = followUp(task, attempt, (id) => this.#tasks.has(id));
     const attempts = withAttempt(task, attempt).attempts.map((each) =>
       each.outcome === 'candidate' ? { ...each, outcome: 'outscored' as const } : each,
     );
-    const over = { state: 'landed' as const, detail: '', landing: null, round: null, commit: entry.commit };
+    const over = {
+      state: 'landed' as const,
+      detail: '',
+      landing: null,
+      round: null,
+      commit,
+      accepted,
+      verifiedBy,
+      installOnline,
+    };
     this.#putTask({ ...task, attempts, verdicts, checkedAs: checkedAs ?? null, ...over });
     const joined = follow === null ? {} : this.#join([follow]);
-    this.#putRun({ ...run, tip: entry.commit, landed: run.landed + 1 });
+    this.#putRun({ ...run, tip: commit, landed: run.landed + 1 });
     const { agent, fence } = attempt;
     const body = {
       run: run.spec.run,
       task: task.spec.id,
       fence,
       agent,
-      landed: entry.commit,
+      landed: commit,
+      verifiedBy,
+      accepted: asJson(accepted),
+      approvedBy: attempt.approval?.by ?? null,
       tree: entry.tree,
       checkedAs: checkedAs ?? null,
       ...joined,
@@ -689,14 +990,24 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const last = lastAttempt(task);
     const began = task.state === 'working' && outcome.status !== 'refused';
     const ended = last.durationMs !== null; // before, and what failed came after it
-    const cost = charged !== undefined ? charged : began ? this.#charge(task, UNREPORTED) : ended ? last.cost : 0;
+    const { spec, reason } = this.#active;
+    const spending = interruptedSpending(agentNamed(spec, last.agent), task.metered, last.budget ?? null);
+    const cost = charged !== undefined ? charged : began ? this.#charge(task, spending) : ended ? last.cost : 0;
+    const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
+    const session = task.metered?.session ?? null;
+    if (began && stopped && charged === undefined) {
+      // A script that is stopped by surprise starts again from a clean tree: it may not expect its own half-done edits.
+      if (LIMIT_REACHED.has(reason))
+        return this.#interrupt({ ...task, session: session ?? task.session }, cost, wordsOf(outcome));
+      if (session !== null && task.interruptions + 1 < INTERRUPTIONS_MAX)
+        return this.#interrupt({ ...task, session, interruptions: task.interruptions + 1 }, cost, wordsOf(outcome));
+    }
     const attempt = { ...last, outcome: 'interrupted' as const, endedAt: this.#now, failure: '', cost };
     this.#discard(task);
     // Where no program began nobody tried; of rivals it still says that they had their turn.
     const next =
       began || ended || this.#rivalled(task) ? withAttempt(task, attempt) : { ...task, attempts: task.attempts.slice(0, -1) };
     const words = wordsOf(outcome);
-    const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
     const interruptions = task.interruptions + (stopped ? 1 : 0);
     const errors = task.errors + (stopped ? 0 : 1);
     if (isFinal(outcome) || errors >= ERRORS_MAX || interruptions >= INTERRUPTIONS_MAX) {
@@ -758,6 +1069,11 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     return rivalsOf(this.#active.spec.agents, task.spec).length > 0;
   }
 
+  /** Its candidates are ranked by a program, with no person at hand. */
+  #competes(task: TaskRecord): boolean {
+    return this.#rivalled(task) || task.spec.judge.length > 0;
+  }
+
   /** The one whose turn it was has ended, in whatever way. */
   #turnOver(task: TaskRecord): void {
     const round = roundOf(this.#active.spec.agents, task);
@@ -810,6 +1126,10 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       return this.#recompose(at);
     }
     this.#putTask({ ...task, errors, state: 'queued', landing: back });
+  }
+
+  #queued(): TaskRecord[] {
+    return this.#queue.map((id) => this.#tasks.get(id)!);
   }
 
   #dequeue(id: string): void {
@@ -921,8 +1241,16 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   #advance(): void {
     const run = this.#run;
     if (run === null || !isActive(run) || run.baseline === null) return; // the baseline's outcome comes first, also for a stop
-    this.#decideHead();
-    this.#pumpQueue();
+    if (run.remeasure?.state === 'due' && !run.cancelling && run.reason !== 'landing-refused') {
+      const fence = run.remeasure.fence + 1;
+      this.#putRun({ ...run, remeasure: { state: 'running', fence } });
+      this.#startBaseline(fence, 'remeasure');
+    }
+    if (!isRemeasuring(run)) {
+      this.#dropStaleVerdicts();
+      this.#decideHead();
+      this.#pumpQueue();
+    }
     this.#startAttempts();
     this.#startProbe();
     this.#finishIfOver();
@@ -954,7 +1282,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       else this.#putTask({ ...next, state: 'ready', detail });
       return this.#decideHead();
     }
-    const green = this.#lastGreen();
+    const green = lastGreen(run, this.#queued());
     if (green !== null) {
       if (run.phase !== 'draining' || run.reason !== 'landing-refused') this.#land(green);
       return;
@@ -962,39 +1290,44 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     if (entry.stage === 'checked') {
       this.#dequeue(id);
       this.#recompose(0);
-      const failure = entry.failure === '' ? failureText({ violations: entry.violations }) : entry.failure;
-      this.#attemptFailed(task, attemptOf(task, entry), 'refused', entry.violations, failure);
+      const pending = pendingOf(run, task);
+      const violations = entry.violations.length > 0 || !this.#competes(task) ? entry.violations : asViolations(pending);
+      if (violations.length === 0) this.#holdForReview(task, pending);
+      else
+        this.#attemptFailed(
+          task,
+          attemptOf(task, entry),
+          'refused',
+          violations,
+          entry.failure === '' ? failureText({ violations }) : entry.failure,
+        );
       return this.#decideHead();
     }
     // What stands on a red commit will be composed again: its check only takes the place of one that finds the bad change.
-    const red = this.#queue.findIndex((one) => this.#tasks.get(one)!.landing!.stage === 'checked');
+    const red = this.#queued().findIndex((one) => isRed(run, one));
     if (red >= 0) this.#cancelChecks(red + 1, this.#queue.length);
   }
 
-  /** Everything up to it may land: its tree was checked and it stands, over those before it, on the tip. */
-  #lastGreen(): TaskRecord | null {
-    let green: TaskRecord | null = null;
-    let onto = this.#active.tip;
-    for (const id of this.#queue) {
-      const task = this.#tasks.get(id)!;
-      const { stage, violations, onto: stands, commit } = task.landing!;
-      if (commit === '' || stands !== onto || stage === 'landing') break;
-      if (stage === 'checked' && violations.length === 0) green = task;
-      onto = commit;
-    }
-    return green;
+  /** The change keeps its ref and waits for a person; the task takes no agent meanwhile. */
+  #holdForReview(task: TaskRecord, reasons: readonly work.ReviewReason[]): void {
+    const attempt = { ...attemptOf(task, task.landing!), outcome: 'held' as const, endedAt: this.#now };
+    const { fence, agent, change } = attempt;
+    const detail = `${reasons[0]!.kind}: ${reasons[0]!.detail}`.slice(0, 500);
+    this.#putTask({ ...withAttempt(task, attempt), state: 'held', detail, needsReview: reasons, landing: null });
+    this.#effects.audit({
+      kind: 'decision',
+      body: { run: this.#active.spec.run, task: task.spec.id, fence, agent, change, held: asJson(reasons) },
+    });
   }
 
   #land(last: TaskRecord): void {
     const { spec, tip } = this.#active;
     const entry = last.landing!;
-    const chain: work.LandPayload['chain'][number][] = [];
+    const chain = chainOf(this.#active, this.#batchOf(last));
     const batch = this.#batchOf(last).map(({ spec: { id } }) => id);
     this.#cancelChecks(0, batch.length);
     for (const id of batch) {
       const task = this.#tasks.get(id)!;
-      const { fence, commit } = task.landing!;
-      chain.push({ task: id, fence, commit });
       this.#putTask({ ...task, state: 'landing', landing: { ...task.landing!, stage: 'landing' } });
     }
     const { repository, branch, run } = spec;
@@ -1049,10 +1382,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       change: entry.change,
       base: entry.base,
       onto,
-      message: commitMessage(spec.run, task.spec, attempt.fence, attempt.agent, [
-        ...spec.checks.map((check) => check.name),
-        ...task.spec.checks,
-      ]),
+      message: commitMessage({ run: spec, task: task.spec, attempt }),
       time: Math.floor(this.#now / 1000),
     };
     const composing = { ...task, landing: { ...entry, stage: 'composing' as const, onto } };
@@ -1060,41 +1390,27 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   }
 
   #startChecks(): void {
-    const { spec, baseline } = this.#active;
-    let places = spec.limits.checksMax - this.#checking();
+    const run = this.#active;
+    let places = run.spec.limits.checksMax - this.#checking();
     for (const probe of this.#probes.values()) if (probe.state === 'running') places -= 1;
     if (places <= 0 || this.#queue.length === 0) return;
     const risk = riskOf(this.#tasks.values());
     for (; places > 0; places--) {
       // What is landing is decided; the batch after it stands on it.
-      const batch = this.#queue.map((id) => this.#tasks.get(id)!).filter(({ landing }) => landing!.stage !== 'landing');
-      const at = nextCheck(batch.map((task) => linkOf(task, risk)));
+      const queue = this.#queued();
+      const batch = queue.filter(({ landing }) => landing!.stage !== 'landing');
+      const at = nextCheck(batch.map((task) => linkOf(run, task, risk)));
       if (at === null) return;
       const task = batch[at]!;
-      const { fence, commit, tree } = task.landing!;
-      const together = batch.slice(0, at + 1);
-      const payload: work.CheckPayload = {
-        run: spec.run,
-        repository: spec.repository,
-        task: task.spec.id,
-        fence,
-        commit,
-        tree,
-        checks: spec.checks,
-        taskChecks: [...new Set(together.flatMap((one) => one.spec.checks))],
-        mends: [...new Set(together.flatMap((one) => one.spec.mends ?? []))],
-        setup: spec.setup,
-        baseline: baseline!.blob,
-        unstable: baseline!.unstable,
-        serial: baseline!.serial,
-        sandbox: spec.sandbox,
-      };
-      this.#perform({ ...task, landing: { ...task.landing!, stage: 'checking' } }, 'check', 'work.check', 'idempotent', payload);
+      const payload = checkPayload(run, [...this.#tasks.values()], queue, task);
+      const landing = { ...task.landing!, stage: 'checking' as const, against: payload.baseline.sha256 };
+      this.#perform({ ...task, landing }, 'check', 'work.check', 'idempotent', payload);
     }
   }
 
   #startAttempts(): void {
     const run = this.#active;
+    const gated = gatedTasks(run, this.#tasks.values());
     for (const task of this.#tasks.values()) {
       if (task.state !== 'waiting' && task.state !== 'ready') continue;
       if (nextTry(this.#agentsFor(task), task) === null) {
@@ -1106,7 +1422,8 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       const lost = needs.find((need) => need.state === 'open' || need.state === 'failed' || need.state === 'blocked');
       if (lost !== undefined)
         this.#putTask({ ...task, state: 'blocked', detail: `needs ${lost.spec.id}, which is ${lost.state}` });
-      else if (needs.every((need) => need.state === 'landed')) this.#putTask({ ...task, state: 'ready' });
+      else if (!gated.has(task.spec.id) && needs.every((need) => need.state === 'landed'))
+        this.#putTask({ ...task, state: 'ready' });
     }
     if (run.phase !== 'working' || this.#now >= run.deadline) return;
     const agentsMax = run.spec.limits.agentsMax + (run.spec.limits.agentsElsewhere ?? 0);
@@ -1128,8 +1445,10 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
         busy += 1;
         continue;
       }
-      if (this.#waits(task)) continue;
-      const { agent } = nextTry(this.#agentsFor(task), task)!;
+      const reviews = task.reviewer != null;
+      if (!reviews && this.#waits(task)) continue;
+      const agent = reviews ? run.spec.reviewer!.name : nextTry(this.#agentsFor(task), task)!.agent;
+      if (this.#rateLimits.isWaiting(agent, this.#now)) continue;
       const placesMax = run.spec.limits.agents?.find(({ name }) => name === agent)?.atOnce ?? busy + 1;
       if ((atWork.get(agent) ?? 0) >= placesMax) continue;
       const places = Math.min(ready, agentsMax - busy);
@@ -1146,7 +1465,9 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
         this.#effects.timer('again', failing);
         continue;
       }
-      this.#startAttempt(task, allotted.kind === 'go' ? allotted.budget : null);
+      const budget = allotted.kind === 'go' ? allotted.budget : null;
+      if (reviews) this.#startReviewer(task, budget);
+      else this.#startAttempt(task, budget);
       money.clear();
       ready -= 1;
       busy += 1;
@@ -1175,12 +1496,17 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   }
 
   #startAttempt(task: TaskRecord, budget: number | null): void {
-    const { spec, tip } = this.#active;
+    const run = this.#active;
+    const { spec, tip, tipBaseline } = run;
     const fence = task.fence + 1;
     const { agent, tier, again } = nextTry(this.#agentsFor(task), task)!;
     const rivalled = this.#rivalled(task);
     const round = rivalled ? roundOf(spec.agents, task) : null;
     const base = round?.base ?? tip;
+    const before = task.attempts.at(-1);
+    const resumed = before?.resumable === true ? before : null;
+    const from = (resumed ?? again)?.change ?? null;
+    const baseline = base === tip ? tipBaseline?.blob : before?.baseline;
     const attempt: AttemptRecord = {
       fence,
       agent,
@@ -1199,6 +1525,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       files: [],
       filesTotal: 0,
       vet: null,
+      ...(baseline === undefined ? {} : { baseline }),
     };
     const payload: work.WorkspacePayload = {
       run: spec.run,
@@ -1206,11 +1533,13 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       task: task.spec.id,
       fence,
       base,
-      from: again?.change ?? null,
+      from,
       setup: spec.setup,
+      sandbox: spec.sandbox,
+      installOnline: mayInstallOnline(run, task.spec) || (from === null && tipInstallsOnline([...this.#tasks.values()])),
     };
     const attempts = [...slim(task), attempt];
-    const session = tier === 2 && !rivalled ? task.session : null;
+    const session = (resumed === null ? tier === 2 && !rivalled : resumed.agent === agent) ? task.session : null;
     this.#perform(
       { ...task, fence, attempts, session, round: round === null ? null : { ...round, base }, state: 'preparing', detail: '' },
       'workspace',
@@ -1224,7 +1553,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const run = this.#active;
     const tasks = [...this.#tasks.values()];
     const probes = [...this.#probes.values()];
-    const probing = probes.some(({ state }) => state === 'running');
+    const probing = probes.some(({ state }) => state === 'running') || run.remeasure?.state === 'running';
     const moving =
       probing ||
       tasks.some((task) => isBusy(task) || (task.landing !== null && (IN_FLIGHT.has(task.landing.stage) || !run.cancelling)));
@@ -1233,12 +1562,23 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
         run.reason === 'landing-refused' &&
         !probing &&
         !tasks.some((task) => isBusy(task) || (task.landing !== null && IN_FLIGHT.has(task.landing.stage)));
-      if (!moving || stuck) this.#settle('stopped');
+      if (moving && !stuck) return;
+      const done =
+        run.reason === 'review' && tasks.every(({ state }) => isOver(state)) && probes.every(({ state }) => state !== 'waiting');
+      if (done) this.#putRun({ ...run, reason: 'done' });
+      this.#settle(done ? 'finished' : 'stopped');
       return;
     }
     if (moving) return;
     const open = tasks.filter((task) => task.state === 'waiting' || task.state === 'ready');
-    if (open.length === 0) {
+    const idle = open.every(({ state }) => state === 'waiting');
+    if (idle && tasks.some(({ state }) => state === 'held')) {
+      this.#putRun({ ...run, reason: 'review' });
+      this.#settle('stopped');
+    } else if (idle && gatedTasks(run, open).size > 0) {
+      this.#putRun({ ...run, reason: 'baseline-failed', detail: describeUnusable(run) });
+      this.#settle('finished');
+    } else if (open.length === 0) {
       if (probes.some(({ state }) => state === 'waiting')) return;
       this.#putRun({ ...run, reason: 'done' });
       this.#settle('finished');
@@ -1314,179 +1654,17 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   }
 }
 
-const UNREPORTED = { cost: null, tokens: null, durationMs: 0 };
+/** Stops that the user planned for, after which `resume` continues what was cut short. */
+const LIMIT_REACHED: ReadonlySet<RunRecord['reason']> = new Set(['time', 'limit', 'budget', 'quota', 'login']);
+/** Stops whose detail says what the user has to do; a later stop does not replace it. */
+const EXPLAINED: ReadonlySet<RunRecord['reason']> = new Set(['landing-refused', 'quota', 'login']);
 const NOTHING_FOUND = 'no agent found a change that closes anything';
 const IN_FLIGHT: ReadonlySet<LandingEntry['stage']> = new Set(['composing', 'checking', 'landing']);
 
-function isActive(run: RunRecord): boolean {
-  return run.phase !== 'stopped' && run.phase !== 'finished';
-}
-
-function isBusy(task: TaskRecord): boolean {
-  return task.state === 'preparing' || task.state === 'working' || task.state === 'taking' || task.state === 'vetting';
-}
-
-/** As its runtime said, after a resume that lets agents go in stages. */
-function isWaitingForTurn({ state, workspace }: TaskRecord): boolean {
-  return state === 'preparing' && workspace !== null;
-}
-
-function isOver(state: work.TaskState): boolean {
-  return state === 'landed' || state === 'open' || state === 'blocked' || state === 'failed';
-}
-
-/** The agent's work is done and lies in its workspace; what stopped was the vetting. */
-function isTaken(task: TaskRecord): boolean {
-  return task.workspace !== null && task.attempts.at(-1)?.outcome === 'running';
-}
-
-/** Where something says what a change is worth, or others compete, an agent may find that there is nothing to do. */
-function mayHaveNothing(spec: work.TaskSpec): boolean {
-  return spec.judge.length > 0 || spec.rivals.length > 0;
-}
-
-function onlyEmpty(violations: readonly work.Violation[]): boolean {
-  return violations.every(({ rule }) => rule === 'empty-change');
-}
-
-function count(counts: Map<string, number>, name: string): void {
-  counts.set(name, (counts.get(name) ?? 0) + 1);
+function asJson(reasons: readonly work.ReviewReason[]): Json {
+  return reasons.map(({ kind, detail }) => ({ kind, detail }));
 }
 
 function keyOf(task: TaskRecord, step: Step): string {
   return `${step}/${task.spec.id}`;
-}
-
-function linkOf(task: TaskRecord, risk: (agent: string) => number): Link {
-  const entry = task.landing!;
-  return {
-    stage: entry.stage,
-    red: entry.stage === 'checked' && entry.violations.length > 0,
-    risk: risk(attemptOf(task, entry).agent),
-    // Where no judge saw that it closes something, its check alone can say whether it mends what it should.
-    alone: task.spec.mends !== null && task.spec.judge.length === 0,
-  };
-}
-
-function newProbe(spec: work.ProbeSpec, order: number, sandbox: work.RunSpec['sandbox']): ProbeRecord {
-  const passed = spec.sandboxed && sandbox !== 'full';
-  return {
-    spec,
-    order,
-    state: passed ? 'passed-over' : 'waiting',
-    detail: passed ? `it runs changed copies of the code, for which the sandbox has to be full: here it is ${sandbox}` : '',
-    fence: 0,
-    startedAt: null,
-    endedAt: null,
-    result: null,
-    tasks: [],
-  };
-}
-
-function newTask(spec: work.TaskSpec, order: number): TaskRecord {
-  return {
-    spec,
-    order,
-    state: 'waiting',
-    landing: null,
-    detail: '',
-    fence: 0,
-    step: 0,
-    failures: 0,
-    conflicts: 0,
-    interruptions: 0,
-    errors: 0,
-    session: null,
-    workspace: null,
-    round: null,
-    attempts: [],
-    commit: null,
-    verdicts: [],
-  };
-}
-
-function newEntry(position: number, fence: number, change: string, base: string): LandingEntry {
-  const nothing = { onto: '', commit: '', tree: '', violations: [], failure: '', conflicts: [] };
-  return { position, fence, stage: 'waiting', change, base, ...nothing };
-}
-
-function lastAttempt(task: TaskRecord): AttemptRecord {
-  const attempt = task.attempts.at(-1);
-  assert(attempt, `task ${task.spec.id} has no attempt`);
-  return attempt;
-}
-
-/** The attempt whose change is in the queue: of rivals not always the last one. */
-function attemptOf(task: TaskRecord, { fence }: LandingEntry): AttemptRecord {
-  const attempt = task.attempts.find((each) => each.fence === fence);
-  assert(attempt, `task ${task.spec.id} has no attempt ${fence}`);
-  return attempt;
-}
-
-function withAttempt(task: TaskRecord, attempt: AttemptRecord): TaskRecord {
-  return { ...task, attempts: task.attempts.map((each) => (each.fence === attempt.fence ? attempt : each)) };
-}
-
-function priceOf(run: RunRecord, agent: string): number | null {
-  return run.spec.agents.find((each) => each.name === agent)?.attemptPrice ?? null;
-}
-
-/** Tasks come in scheduling order: what a task needs stands before it. */
-function outOfOrder(tasks: readonly work.TaskSpec[]): string | null {
-  const seen = new Set<string>();
-  for (const task of tasks) {
-    if (seen.has(task.id)) return `the task id ${task.id} is used twice`;
-    const missing = task.needs.find((id) => !seen.has(id));
-    if (missing !== undefined) return `task ${task.id} needs ${missing}, which does not stand before it`;
-    seen.add(task.id);
-  }
-  return null;
-}
-
-/** Another try would end the same: a policy that denied it once denies it again, and so does a chunk that is not what it was. */
-function isFinal(outcome: Outcome): boolean {
-  if (outcome.status === 'refused') return outcome.refusal.reason === 'corrupt' || outcome.refusal.reason === 'denied';
-  return outcome.status === 'failed' && !outcome.retryable;
-}
-
-function wordsOf(outcome: Outcome): string {
-  switch (outcome.status) {
-    case 'done':
-      return '';
-    case 'refused':
-      return `${outcome.refusal.reason}: ${outcome.refusal.detail}`.slice(0, 500);
-    default:
-      return outcome.detail.slice(0, 500);
-  }
-}
-
-/** What a program said last is mostly why it ended. */
-function lastLine(text: string): string {
-  const line = text.trimEnd().split('\n').at(-1)!.trim().slice(0, 200);
-  return line === '' ? '' : `: ${line}`;
-}
-
-function wordsOfEnding(value: work.AgentResult, run: string): string {
-  switch (value.ended) {
-    case 'exit':
-      return value.exitCode === 0
-        ? ''
-        : `the agent's command exited with ${value.exitCode}${lastLine(value.tail)}\n${value.tail}`;
-    case 'timed-out':
-      return `the agent was ended after ${Math.round(value.durationMs / 1000)} s without finishing`;
-    case 'output-limit':
-      return 'the agent was ended because it printed more than is kept';
-    case 'over-limit':
-      return wordsOfOver(value.over!, run);
-    case 'loop':
-      return 'the agent was ended because it kept repeating the same steps';
-    case 'signal':
-      return `the agent's process was ended by a signal\n${value.tail}`;
-    default:
-      return unreachable(value.ended);
-  }
-}
-
-function idOf({ id }: { readonly id: string }): string {
-  return id;
 }

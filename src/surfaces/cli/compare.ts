@@ -13,7 +13,7 @@ const NAMED_MAX = 8; // of what only one of them has; the rest is counted
 const SIDES_ACROSS = 4; // more sides than this do not fit beside a task
 
 /** Its program ended by itself and left a change: it called that done. */
-const SAID_DONE: ReadonlySet<Attempt['outcome']> = new Set(['landed', 'outscored', 'candidate', 'refused', 'conflict']);
+const SAID_DONE: ReadonlySet<Attempt['outcome']> = new Set(['landed', 'outscored', 'candidate', 'refused', 'conflict', 'held']);
 
 export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
   const inB = new Map(b.tasks.map((task) => [task.id, task]));
@@ -91,7 +91,9 @@ function figures(tasks: readonly Task[], mine: (attempt: Attempt) => boolean): F
     attempts: attempts.length,
     refused: count((attempt) => attempt.outcome === 'refused' || attempt.outcome === 'agent-failed'),
     saidDone: count((attempt) => SAID_DONE.has(attempt.outcome) && attempt.filesTotal > 0),
-    verified: landed,
+    verified: tasks.filter(
+      (task) => task.verified === true && task.attempts.some((each) => each.outcome === 'landed' && mine(each)),
+    ).length,
     outscored: count((attempt) => attempt.outcome === 'outscored'),
     workMs: attempts.reduce((total, attempt) => total + (attempt.durationMs ?? 0), 0),
     cost: known.length === attempts.length ? known.reduce((total, each) => total + each, 0) : 'unknown',
@@ -148,7 +150,7 @@ export function compareText(comparison: Comparison, style: Style): string[] {
   const head = ['', 'landed', 'refused', 'attempts', 'said done', 'verified', some ? 'outscored' : '', 'work', 'cost'].map(dim);
   const rows = sides.map(({ label }, i): Cell[] => {
     const { landed, refused, attempts, saidDone, verified, outscored, workMs, cost } = totals[i]!;
-    const believed: Cell['tone'] = verified + outscored < saidDone ? 'alarm' : 'plain';
+    const believed: Cell['tone'] = landed + outscored < saidDone ? 'alarm' : 'plain';
     return [
       { text: clean(label), tone: 'strong' },
       { text: String(landed) },

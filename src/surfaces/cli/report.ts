@@ -11,6 +11,7 @@ const WITHOUT_RULE: Record<Attempt['outcome'], string> = {
   running: 'still at work',
   candidate: 'waits for its rivals',
   landed: 'landed',
+  held: 'needs review',
   outscored: 'a rival did more',
   nothing: 'had nothing to propose',
   refused: 'no rule was named',
@@ -20,6 +21,7 @@ const WITHOUT_RULE: Record<Attempt['outcome'], string> = {
 };
 const VIOLATIONS_SHOWN = 3; // per attempt; the rest is in the JSON
 const FINDINGS_SHOWN = 5; // of one kind; the page and the JSON have all
+const LISTED_MAX = 50; // in a pull request
 const NOTES_SHOWN = 3;
 const DETAIL_LINES = 3; // a failing assertion can be pages long
 
@@ -30,10 +32,15 @@ export function report(summary: RunSummary, style: Style): string[] {
   else {
     const tried = tasks.filter((task) => !isOffer(task));
     if (tried.length > 0) lines.push(...landedPart(tried, style));
-    lines.push(...refusedPart(tasks, style), ...openPart(summary, style), ...offeredPart(summary, style));
+    lines.push(
+      ...refusedPart(tasks, style),
+      ...heldPart(summary, style),
+      ...openPart(summary, style),
+      ...offeredPart(summary, style),
+    );
     lines.push(...findingsPart(summary, style));
     if (summary.swarm !== null) lines.push('', ...wrap(style, summary.swarm.why, 0));
-    lines.push('', ...checksLine(summary, style));
+    lines.push('', ...checksLine(summary, style), ...cautionLines(summary, style));
   }
   lines.push(...footer(summary, style));
   if (summary.phase === 'interrupted' || summary.phase === 'stopped') lines.push('', ...goesOn(summary));
@@ -42,11 +49,13 @@ export function report(summary: RunSummary, style: Style): string[] {
 }
 
 /** What to type, in this order, so that a run goes on; what was killed never does. */
-export function goesOn({ run, halts, exit }: RunSummary): string[] {
+export function goesOn({ run, halts, exit, reason, tasks }: RunSummary): string[] {
   if (halts.some(({ ends }) => ends === '')) return [];
   // Who met a limit would meet it again: its words hold the command with a higher one.
-  const [higher = `skein resume ${run}`] = /skein resume \d+(?: --[a-z-]+[ =][\w.=]+)+/.exec(exit.why) ?? [];
-  return [...halts.map(({ ends }) => ends), higher];
+  const [higher = `skein resume ${run}`] = /skein resume \d+(?: --(?!yes)[a-z-]+[ =][\w.=]+)+(?: --yes)?/.exec(exit.why) ?? [];
+  const review = tasks.some(({ state }) => state === 'held') ? [`skein review ${run}`] : [];
+  const onlyReview = reason === 'review' && tasks.every(({ state }) => state !== 'ready' && state !== 'waiting');
+  return [...halts.map(({ ends }) => ends), ...review, ...(onlyReview ? [] : [higher])];
 }
 
 /** Of a task that nobody gave up. */
@@ -92,7 +101,55 @@ function landedPart(tasks: readonly Task[], style: Style): string[] {
       { text: (task.commit ?? '').slice(0, 9), tone: 'dim' },
     ];
   });
-  return ['', title(style, 'landed', `${landed.length} of ${plural(tasks.length, 'task')}`), ...table(style, rows, [2, 1])];
+  const lines = table(style, rows, [2, 1]).flatMap((line, i) => [line, ...quiet(style, standingOf(landed[i]!))]);
+  return ['', title(style, 'landed', `${landed.length} of ${plural(tasks.length, 'task')}`), ...lines];
+}
+
+/** What is known about a landed task: whether it is verified, and what was accepted to land it. */
+export function standingOf({ completion = '', accepted = [], approvedBy }: Task): string {
+  const kinds = [...new Set(accepted.map(({ kind }) => kind))].join(', ');
+  if (approvedBy !== undefined) return `${completion}; approved by ${approvedBy}${kinds === '' ? '' : ` (${kinds})`}`;
+  return kinds === '' ? completion : `${completion}; allowed in advance (${kinds})`;
+}
+
+function quiet(style: Style, text: string): string[] {
+  return text === '' ? [] : wrap(style, clean(text), 6).map((line) => style.paint('dim', line));
+}
+
+function heldPart({ tasks }: RunSummary, style: Style): string[] {
+  const held = tasks.filter(({ state }) => state === 'held');
+  if (held.length === 0) return [];
+  const lines = held.flatMap((task) => [...heldLines(task, style, VIOLATIONS_SHOWN), ...nextLine(task, style)]);
+  return ['', title(style, 'needs review', plural(held.length, 'change')), ...lines];
+}
+
+/** A held task with at most `max` of its reasons. */
+export function heldLines({ id, title: name, needsReview = [] }: Task, style: Style, max = Infinity): string[] {
+  const more = needsReview.length - max;
+  return [
+    `  ${style.paint('conflict', symbol(style, 'conflict'))} ${clip(style, `${clean(id)}  ${titleBeside(id, name)}`.trimEnd(), style.width - 4)}`,
+    ...needsReview
+      .slice(0, max)
+      .flatMap(({ kind, detail }) =>
+        beside(style, `      ${style.paint('conflict', kind)}  `, 8 + kind.length, clean(detail), Math.min(max, 20)),
+      ),
+    ...(more > 0 ? quiet(style, `and ${more} more`) : []),
+  ];
+}
+
+/** Never wrapped: it is there to be copied. */
+function nextLine({ next }: Task, style: Style): string[] {
+  return next === undefined ? [] : [`      ${style.paint('dim', 'next:')} ${clean(next)}`];
+}
+
+/** Flaky tests, and why checks are red in a clone or cannot judge a change. */
+function cautionLines({ tasks, baseline }: RunSummary, style: Style): string[] {
+  const flaky = [...new Set(tasks.flatMap((task) => task.flaky ?? []))];
+  return [
+    ...(baseline?.unusable ?? []).map(({ check, cause, remedy }) => `unusable at the start: ${check}: ${cause} ${remedy}`),
+    ...(baseline?.notes ?? []).slice(0, NOTES_SHOWN),
+    ...(flaky.length === 0 ? [] : [`flaky (failed, then passed on a retry): ${flaky.join(', ')}`]),
+  ].flatMap((text) => wrap(style, clean(text), 8));
 }
 
 function refusedPart(tasks: readonly Task[], style: Style): string[] {
@@ -109,6 +166,8 @@ function refusedPart(tasks: readonly Task[], style: Style): string[] {
     const who = `${clean(task.id)}  attempt ${number} by ${clean(attempt.agent)}`;
     lines.push(`  ${style.paint('alarm', symbol(style, 'refused'))} ${who}${later}`);
     lines.push(...reasons(attempt, style));
+    if (attempt.said !== undefined && attempt.filesTotal === 0)
+      lines.push(...beside(style, `      ${style.paint('dim', 'said')}  `, 12, clean(attempt.said), DETAIL_LINES));
   }
   return lines;
 }
@@ -145,7 +204,7 @@ function offeredPart({ tasks, agentsFound }: RunSummary, style: Style): string[]
 }
 
 function openPart(summary: RunSummary, style: Style): string[] {
-  const left = summary.tasks.filter((task) => task.state !== 'landed' && !isOffer(task));
+  const left = summary.tasks.filter((task) => task.state !== 'landed' && task.state !== 'held' && !isOffer(task));
   if (left.length === 0) return [];
   const someOpen = left.some((task) => task.state === 'open' && task.goal === null);
   const rows = left.map((task): Cell[] => [
@@ -161,7 +220,11 @@ function openPart(summary: RunSummary, style: Style): string[] {
   return [
     '',
     title(style, 'open', `${plural(left.length, 'task')}${someOpen ? ', for a senior agent or a person' : ''}`),
-    ...table(style, rows, [2, 1]).flatMap((line, i) => [line, ...(isUntried(left[i]!) ? whyUntried(left[i]!, style) : [])]),
+    ...table(style, rows, [2, 1]).flatMap((line, i) => [
+      line,
+      ...(isUntried(left[i]!) ? whyUntried(left[i]!, style) : []),
+      ...nextLine(left[i]!, style),
+    ]),
   ];
 }
 
@@ -185,6 +248,9 @@ function forWhom(task: Task, summary: RunSummary): string {
     case 'failed':
       return clean(task.detail);
     default:
+      if (summary.reason === 'baseline-failed') return 'not started';
+      if (summary.reason === 'review' && task.state === 'waiting' && task.needs.length > 0)
+        return `waits for ${task.needs.filter((need) => state.get(need) !== 'landed').join(', ')}`;
       return summary.phase === 'stopped' || summary.phase === 'interrupted' ? whenLeft(summary) : task.state;
   }
 }
@@ -313,7 +379,7 @@ function checksLine(summary: RunSummary, style: Style): string[] {
     green.length === 0
       ? []
       : [
-          `${style.paint('strong', 'checks')}  ${style.paint('dim', clip(style, `${tipVerdicts(summary) === null ? 'green at baseline' : 'verified'}: ${names(green)}`, style.width - 8))}`,
+          `${style.paint('strong', 'checks')}  ${style.paint('dim', clip(style, `${tipVerdicts(summary) === null ? 'green at baseline' : 'green'}: ${names(green)}`, style.width - 8))}`,
         ];
   if (green.length > 0) lines.push(...wrap(style, `detection power: ${detectionPower(summary)}`, 8));
   for (const { status, check, cause } of bad) {
@@ -362,6 +428,7 @@ export function openTasks(summary: RunSummary, style: Style): string[] {
         ...reasons(attempt, style),
       );
     }
+    lines.push(...nextLine(task, style));
     const last = task.attempts.findLast((attempt) => attempt.change !== null);
     if (last?.change != null) {
       const change = last.change.slice(0, 12);
@@ -383,14 +450,14 @@ export function pullRequestText(summary: RunSummary): { title: string; body: str
     landed.length === 1
       ? clean(landed[0]!.title)
       : `${landed.length} tasks: ${landed.map((task) => clean(task.title)).join('; ')}`;
-  const body = ['## What changed', '', '| task | agent | files | lines | commit |', '|---|---|---|---|---|'];
+  const body = ['## What changed', '', '| task | agent | files | lines | commit | result |', '|---|---|---|---|---|---|'];
   for (const task of landed) {
     const winner = task.attempts.findLast((attempt) => attempt.outcome === 'landed');
     const files = winner?.files ?? [];
     const added = files.reduce((sum, file) => sum + file.added, 0);
     const removed = files.reduce((sum, file) => sum + file.removed, 0);
     body.push(
-      `| ${cell([task.id, titleBeside(task.id, task.title)].filter((text) => text !== '').join(': '))} | ${cell(winner?.agent ?? '')} | ${winner?.filesTotal ?? 0} | +${added} -${removed} | ${(task.commit ?? '').slice(0, 9)} |`,
+      `| ${cell([task.id, titleBeside(task.id, task.title)].filter((text) => text !== '').join(': '))} | ${cell(winner?.agent ?? '')} | ${winner?.filesTotal ?? 0} | +${added} -${removed} | ${(task.commit ?? '').slice(0, 9)} | ${cell(standingOf(task))} |`,
     );
   }
   const verdicts = tipVerdicts(summary) ?? [];
@@ -398,6 +465,12 @@ export function pullRequestText(summary: RunSummary): { title: string; body: str
   for (const verdict of verdicts)
     body.push(`- ${cell(verdict.check)}: ${verdict.status}${verdict.passed > 0 ? `, ${verdict.passed} passed` : ''}`);
   if (verdicts.length === 0) body.push('- none ran');
+  const accepted = landed.flatMap(({ id, accepted: own = [] }) => own.map((reason) => ({ id, ...reason })));
+  if (accepted.length > 0) body.push('', '## Changes that needed review', '');
+  for (const { id, kind, detail } of accepted.slice(0, LISTED_MAX)) body.push(`- ${cell(id)}: ${kind}: ${cell(detail)}`);
+  if (accepted.length > LISTED_MAX) body.push(`- and ${accepted.length - LISTED_MAX} more`);
+  const flaky = [...new Set(summary.tasks.flatMap((task) => task.flaky ?? []))];
+  if (flaky.length > 0) body.push('', `Flaky (failed, then passed on a retry): ${flaky.map(cell).join(', ')}`);
   const refused = summary.tasks.flatMap((task) =>
     task.attempts.flatMap((attempt) =>
       attempt.violations.slice(0, VIOLATIONS_SHOWN).map((violation, i) => {
@@ -407,15 +480,20 @@ export function pullRequestText(summary: RunSummary): { title: string; body: str
     ),
   );
   if (refused.length > 0) body.push('', '## Refused on the way', '');
-  for (const { task, attempt, violation, more } of refused.slice(0, 50))
-    body.push(`- ${cell(task.id)} by ${cell(attempt.agent)}: ${violation.rule}: ${cell(violation.detail).slice(0, 300)}${more}`);
+  for (const { task, attempt, violation, more } of refused.slice(0, LISTED_MAX))
+    body.push(`- ${cell(task.id)} by ${cell(attempt.agent)}: ${violation.rule}: ${cell(violation.detail.slice(0, 300))}${more}`);
   const open = summary.tasks.filter((task) => task.state !== 'landed');
   if (open.length > 0) body.push('', `Left open: ${open.map((task) => cell(task.id)).join(', ')}`);
   body.push('', `Cost: ${costText(summary.cost)}. Sandbox: ${summary.sandbox}. Green means that these checks passed, no more.`);
   return { title: heading.length > 100 ? `${heading.slice(0, 97)}...` : heading, body: `${body.join('\n')}\n` };
 }
 
-/** Text inside a Markdown table or list. */
+/** User text inside a Markdown table or list: it forms no markup, HTML or link, and mentions nobody. */
 function cell(text: string): string {
-  return clean(text).replaceAll('|', '\\|');
+  return clean(text)
+    .replaceAll('&', '&amp;')
+    .replaceAll('<', '&lt;')
+    .replaceAll('>', '&gt;')
+    .replaceAll(/[\\|`*[\]~]/g, '\\$&')
+    .replaceAll(/(?<![\w.+-])@(?=\w)/g, '@&#8203;');
 }

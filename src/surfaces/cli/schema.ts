@@ -43,6 +43,7 @@ const Attempt = Type.Object(
       'running',
       'candidate',
       'landed',
+      'held',
       'outscored',
       'nothing',
       'refused',
@@ -57,6 +58,8 @@ const Attempt = Type.Object(
     violations: Type.Array(Violation),
     /** How its program failed, in its own words; '' when it did not. */
     failure: Text,
+    /** The agent's last message. */
+    said: Type.Optional(Text),
     /** The commit that holds what the agent left, kept under refs/skein/. */
     change: orNull(Text),
     /** What its vetting said: items that it closes, and test files that ran because they import what it changed. */
@@ -66,6 +69,8 @@ const Attempt = Type.Object(
   },
   closed,
 );
+
+const Reasons = Type.Array(Type.Object({ kind: Text, detail: Text }, closed));
 
 const Task = Type.Object(
   {
@@ -85,6 +90,7 @@ const Task = Type.Object(
       'queued',
       'landing',
       'landed',
+      'held',
       'open',
       'blocked',
       'failed',
@@ -98,6 +104,22 @@ const Task = Type.Object(
     conflicts: Count,
     attempts: Type.Array(Attempt),
     verdicts: Type.Array(Verdict),
+    /** Of a landed task: the commit whose tree the verdicts are about. It is a later one if they landed as a batch. */
+    checkedAs: Type.Optional(Text),
+    /** Of a landed task: true only when a test or its own check fails before the change and passes after it. */
+    verified: Type.Optional(Type.Boolean()),
+    verifiedBy: Type.Optional(Type.Array(Text)),
+    /** Of a landed task: `verified by ...`, or `no regression; completion not verified`. */
+    completion: Type.Optional(Text),
+    /** Of a held task: why its change needs review. */
+    needsReview: Type.Optional(Reasons),
+    /** Of a landed task: the reasons for review that `allow:` or an approval covered. */
+    accepted: Type.Optional(Reasons),
+    approvedBy: Type.Optional(Text),
+    /** Tests that failed and then passed on the same tree. */
+    flaky: Type.Optional(Type.Array(Text)),
+    /** Of a task that is not done: what to do about it. */
+    next: Type.Optional(Text),
   },
   closed,
 );
@@ -200,6 +222,8 @@ export const RunSummary = Type.Object(
           unstable: Type.Array(Text),
           serial: Type.Boolean(),
           notes: Type.Array(Text),
+          /** Checks that cannot judge a change. */
+          unusable: Type.Optional(Type.Array(Type.Object({ check: Text, cause: Text, remedy: Text }, closed))),
         },
         closed,
       ),
@@ -281,6 +305,7 @@ export const RunEvent = Type.Union(
       cost: Money,
       violations: Type.Array(Violation),
     }),
+    event('agent', { task: Text, fence: Count, role: Text, kind: Text, tool: orNull(Text), text: Text }),
     event('landed', { task: Text, agent: Text, commit: Text, files: Count, added: Count, removed: Count }),
   ],
   { $id: 'urn:skein:schema:run-event.v1', title: 'One line on stderr while a run goes on' },

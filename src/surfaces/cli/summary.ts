@@ -1,6 +1,8 @@
 /** From the committed records of a run to the document about it, and to the exit code. Pure; nothing is rounded or guessed. */
 import type { HaltRow, Prepared, RunView, SwarmView } from '../../assembly/index.ts';
 import type { work } from '../../contracts/index.ts';
+import { completionText } from '../../protocol/completion.ts';
+import { nextStep } from './next-steps.ts';
 import { duration } from './terminal.ts';
 import type { PlanDocument, RunSummary } from './schema.ts';
 
@@ -57,6 +59,7 @@ export function summarise(view: RunView, context: Context): RunSummary {
             unstable: [...run.baseline.unstable],
             serial: run.baseline.serial,
             notes: [...run.baseline.notes],
+            ...listed('unusable', run.baseline.unusable),
           },
     cost: {
       currency: 'USD',
@@ -69,7 +72,7 @@ export function summarise(view: RunView, context: Context): RunSummary {
     alerts: (run.alerts ?? []).map(({ labels: _labels, at, ...alert }) => ({ ...alert, at: iso(at) })),
     halts,
     landed: run.landed,
-    tasks: view.tasks.map(taskOf),
+    tasks: view.tasks.map((task) => taskOf(spec.run, task)),
     swarm: swarmDocument(context.swarm ?? null),
     probes: view.probes.map(probeOf),
     notes: [...context.notes],
@@ -82,6 +85,13 @@ export function summarise(view: RunView, context: Context): RunSummary {
 export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'interrupted'>): RunSummary['exit'] {
   const { run, tasks } = view;
   const missing = tasks.filter((task) => task.spec.given && task.state !== 'landed');
+  if (run.reason === 'baseline-failed' && run.baseline !== null) {
+    const paid = tasks.some(({ attempts }) => attempts.length > 0);
+    const what = paid ? 'the checks are still unusable' : 'no agent was started, because the checks cannot judge a change';
+    const ways =
+      'If a task is meant to repair a check, add (repairs: CHECK) to it; --allow unusable-check runs without that check.';
+    return { code: paid ? 1 : 4, why: `${what}. ${run.detail} ${ways}` };
+  }
   if (run.reason === 'baseline-failed')
     return { code: 4, why: because(run, 'the checks could not be run on the commit as it is') };
   if (context.interrupted) return { code: 1, why: `its process died; skein resume ${run.spec.run} goes on` };
@@ -90,6 +100,10 @@ export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'int
   if (run.phase === 'stopped' && run.reason === 'limit') return { code: 3, why: because(run, 'stopped by a limit') };
   if (run.phase === 'stopped' && run.reason === 'agent-failing')
     return { code: 4, why: `${because(run, 'stopped')}; once it works, skein resume ${run.spec.run} goes on` };
+  if (run.phase === 'stopped' && run.reason === 'quota')
+    return { code: 3, why: `${run.detail}; when the quota is back, run skein resume ${run.spec.run}` };
+  if (run.phase === 'stopped' && run.reason === 'login')
+    return { code: 4, why: `${run.detail}; log in or set the key, then run skein resume ${run.spec.run}` };
   if (run.phase !== 'finished' && run.phase !== 'stopped') return { code: 1, why: 'still going on' };
   // Not by whoever watches it: a halt that is over by now, or a halt record that nobody could read.
   if (run.phase === 'stopped' && run.reason === 'killed' && !['', 'asked to stop at once'].includes(run.detail))
@@ -99,6 +113,9 @@ export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'int
       code: 1,
       why: `${because(run, 'nothing more could land')}; when that is settled, skein resume ${run.spec.run} goes on`,
     };
+  const held = tasks.filter(({ state }) => state === 'held').map(({ spec }) => spec.id);
+  if (held.length > 0)
+    return { code: 1, why: `${held.join(', ')} ${held.length === 1 ? 'needs' : 'need'} review: skein review ${run.spec.run}` };
   const limited = missing.filter((task) => task.state === 'open' && task.attempts.at(-1)?.over !== undefined);
   if (limited.length > 0 && missing.every((task) => limited.includes(task) || task.state === 'blocked'))
     return { code: 3, why: `stopped by a limit: ${limited[0]!.detail}` };
@@ -127,13 +144,15 @@ export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'int
 function moneyEnded(run: work.RunRecord): string {
   const { costMax } = run.spec.limits;
   const more =
-    costMax === null ? '' : `; skein resume ${run.spec.run} --max-cost ${Math.max(1, Math.ceil((2 * costMax) / 1e6))} goes on`;
+    costMax === null
+      ? ''
+      : `; skein resume ${run.spec.run} --max-cost ${Math.max(1, Math.ceil((2 * costMax) / 1e6))} --yes goes on`;
   return `${because(run, 'stopped by the money cap')}${more}`;
 }
 
 function timeEnded(run: work.RunRecord): string {
   const minutes = Math.max(1, Math.ceil((2 * run.spec.limits.wallTime) / 60_000));
-  return `stopped by the time box of ${duration(run.spec.limits.wallTime)}; skein resume ${run.spec.run} --max-minutes ${minutes} goes on`;
+  return `stopped by the time box of ${duration(run.spec.limits.wallTime)}; skein resume ${run.spec.run} --max-minutes ${minutes} --yes goes on`;
 }
 
 function because(run: work.RunRecord, otherwise: string): string {
@@ -229,10 +248,13 @@ export function endOf({ id, scope, level, there }: Pick<HaltRow, 'id' | 'scope' 
 /** Who used how much. One attempt that nobody knows the cost of makes the sum unknown; so do tokens that nobody reported. */
 function usedBy({ run, tasks }: RunView): RunSummary['used'] {
   const attempts = tasks.flatMap((task) => task.attempts).filter(({ endedAt }) => endedAt !== null);
-  return [...new Set(attempts.map(({ agent }) => agent))].map((agent) => {
+  const reviewer = run.spec.reviewer?.name;
+  const reviewers = reviewer !== undefined && run.used?.[reviewer] !== undefined ? [reviewer] : [];
+  return [...new Set([...attempts.map(({ agent }) => agent), ...reviewers])].map((agent) => {
     const own = attempts.filter((attempt) => attempt.agent === agent);
     const { cost, tokens } = run.used?.[agent] ?? { cost: 0, tokens: 0 };
-    const known = own.every((attempt) => attempt.cost !== null);
+    const known =
+      agent === reviewer ? cost > 0 || run.spec.reviewer?.attemptPrice !== null : own.every((attempt) => attempt.cost !== null);
     return { agent, attempts: own.length, cost: known ? cost : 'unknown', tokens: tokens === 0 ? 'unknown' : tokens };
   });
 }
@@ -291,8 +313,9 @@ export function costOf({ state }: work.TaskRecord, { cost, endedAt }: work.Attem
   return state === 'preparing' && endedAt === null ? 0 : cost;
 }
 
-function taskOf(task: work.TaskRecord): RunSummary['tasks'][number] {
+export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][number] {
   const { spec } = task;
+  const next = nextStep(run, task);
   return {
     id: spec.id,
     title: spec.title,
@@ -319,6 +342,7 @@ function taskOf(task: work.TaskRecord): RunSummary['tasks'][number] {
       cost: costOf(task, attempt) ?? 'unknown',
       violations: attempt.violations.map(({ rule, detail }) => ({ rule, detail })),
       failure: attempt.outcome === 'agent-failed' ? attempt.failure.trim().slice(0, FAILURE_MAX) : '',
+      ...((attempt.said ?? '') === '' ? {} : { said: attempt.said! }),
       change: attempt.change,
       vet:
         attempt.vet === null
@@ -328,7 +352,34 @@ function taskOf(task: work.TaskRecord): RunSummary['tasks'][number] {
       files: attempt.files.map(({ path, status, added, removed, binary }) => ({ path, status, added, removed, binary })),
     })),
     verdicts: task.verdicts.map(verdictOf),
+    ...(task.state === 'landed' ? landingOf(task) : {}),
+    ...listed('needsReview', task.needsReview),
+    ...listed('flaky', task.flaky),
+    ...(next === '' ? {} : { next }),
   };
+}
+
+function landingOf({
+  verdicts,
+  verifiedBy = [],
+  accepted,
+  attempts,
+  checkedAs,
+}: work.TaskRecord): Partial<RunSummary['tasks'][number]> {
+  const approvedBy = attempts.findLast(({ outcome }) => outcome === 'landed')?.approval?.by;
+  return {
+    ...(checkedAs == null ? {} : { checkedAs }),
+    verified: verifiedBy.length > 0,
+    verifiedBy: [...verifiedBy],
+    completion: completionText(verdicts, verifiedBy),
+    ...listed('accepted', accepted),
+    ...(approvedBy === undefined ? {} : { approvedBy }),
+  };
+}
+
+/** The field, unless its list is empty. */
+function listed<K extends string, T>(key: K, items: readonly T[] = []): Partial<Record<K, T[]>> {
+  return items.length === 0 ? {} : ({ [key]: [...items] } as Record<K, T[]>);
 }
 
 export function iso(ms: number): string {

@@ -1,5 +1,6 @@
 /** The verbs: what each takes, in words and flags, and where its code is. Loaded for every call, so it imports no verb. */
 import type { FaultClass } from '../../assembly/index.ts';
+import { REVIEW_KINDS } from '../../protocol/review-kinds.ts';
 import { ELSEWHERE, FAIL_ON, type Flag, type Flags, LIMITS, LISTEN, type Parsed, RUN, YES } from './flags.ts';
 import type { ExitCode, Surface } from './surface.ts';
 
@@ -59,6 +60,12 @@ const FAULTS: Readonly<Record<FaultClass, true>> = {
 const AT: Flag = { type: 'string', value: '[HOST:]PORT', help: 'where (127.0.0.1, any port)' };
 const DRY_RUN: Flag = { type: 'boolean', help: 'only say what it would do' };
 
+const DECISION: Flags = {
+  change: { type: 'string', value: 'COMMIT', help: 'the change that you reviewed; refuse if the task holds another one' },
+  all: { type: 'boolean', help: 'every change of the run that needs review' },
+  yes: { type: 'boolean', help: 'accepted for scripts; this command never asks for confirmation' },
+};
+
 export const VERBS: Readonly<Record<string, Verb>> = {
   run: {
     words: '[tasks-file | -]',
@@ -97,6 +104,16 @@ export const VERBS: Readonly<Record<string, Verb>> = {
     flags: {},
     load: () => import('./verbs/status.ts'),
   },
+  logs: {
+    words: '[run] [task]',
+    wordsMax: 2,
+    does: 'show what agents said and did: messages, tool calls, denials and retries',
+    flags: {
+      follow: { type: 'boolean', short: 'f', help: 'keep printing until the run ends (NDJSON when piped)' },
+      full: { type: 'boolean', help: 'show tool input and output in full' },
+    },
+    load: () => import('./verbs/logs.ts'),
+  },
   metrics: {
     words: '[run]',
     wordsMax: 1,
@@ -110,6 +127,34 @@ export const VERBS: Readonly<Record<string, Verb>> = {
     does: 'go on with a run that stopped or was interrupted; or end a halt, by its id',
     flags: { ...LIMITS, ...ELSEWHERE, ...LISTEN, ...FAIL_ON, ...ORDER, ...YES },
     load: () => import('./verbs/resume.ts'),
+  },
+  review: {
+    words: '[run] [task...]',
+    wordsMax: 1000,
+    does: 'show the changes that need review, with their reasons and diffs',
+    flags: {},
+    more: [
+      'A change needs review when its checks pass but it alters what judges it. Decide with skein approve or skein reject.',
+      `To approve a kind of change in advance, use --allow, or allow: in skein.yaml or on a task. The kinds are ${REVIEW_KINDS.join(', ')}.`,
+    ],
+    load: () => import('./verbs/review.ts'),
+  },
+  approve: {
+    words: '[run] [task...]',
+    wordsMax: 1000,
+    does: "approve a held change: check it again on the run's branch and land it there; starts no agent",
+    flags: { message: { type: 'string', short: 'm', value: 'TEXT', help: 'a comment for the ledger' }, ...DECISION },
+    load: () => import('./verbs/approve.ts'),
+  },
+  reject: {
+    words: '[run] [task...]',
+    wordsMax: 1000,
+    does: 'reject a held change; the next attempt receives its diff and your reason',
+    flags: {
+      message: { type: 'string', short: 'm', value: 'REASON', help: 'what the agent should change (required)' },
+      ...DECISION,
+    },
+    load: () => import('./verbs/reject.ts'),
   },
   halt: {
     words: WHAT,

@@ -1,5 +1,7 @@
 /** The changes that landed, side by side with what they replaced, and the attempts that were refused with what gave them away. Pure. */
 import type { RunView } from '../../../assembly/index.ts';
+import { taskWord } from '../next-steps.ts';
+import { standingOf } from '../report.ts';
 import { duration, plural } from '../terminal.ts';
 import { titleBeside } from '../titles.ts';
 import { type Attempt, DIFF_LINES_MAX, linesOf, type ReportData, type Task, type Verdict, wasRefused, winnerOf } from './data.ts';
@@ -42,6 +44,7 @@ function change(task: Task, data: ReportData, room: Room): Markup {
   const added = files.reduce((sum, file) => sum + file.added, 0);
   const removed = files.reduce((sum, file) => sum + file.removed, 0);
   const tries = task.attempts.length > 1 ? `, ${plural(task.attempts.length, 'attempt')}` : '';
+  const batched = task.checkedAs !== undefined && task.checkedAs !== task.commit;
   const closed = recordOf(data.view, task.id, winner)?.vet?.closed ?? [];
   const rivals = task.attempts.filter((attempt) => attempt.outcome === 'outscored').map((attempt) => attempt.agent);
   return markup`<article id="${anchor(data, task)}" data-kind="change" tabindex="-1">
@@ -50,7 +53,8 @@ function change(task: Task, data: ReportData, room: Room): Markup {
       by <b>${short(winner?.agent ?? 'nobody', 80)}</b>${winner?.machine !== undefined && ` on ${short(winner.machine, 80)}`}${tries}, ${plural(winner?.filesTotal ?? 0, 'file')}, +${added}
       −${removed}${winner?.durationMs != null && `, ${duration(winner.durationMs)}`}${rivals.length > 0 && `, did more than ${short([...new Set(rivals)].join(', '), 120)}`}
     </p>
-    ${verdicts(task.verdicts)}${
+    ${verdicts(task.verdicts)}${batched && markup`<p class="meta">Not checked on its own: these verdicts are those of commit ${task.checkedAs!.slice(0, 9)}, which landed with it.</p>`}
+    <p class="meta">${short(standingOf(task), 600)}</p>${reasonsOf(task.accepted)}${flakyOf(task)}${activityOf(task, winner, data)}${
       closed.length > 0 &&
       markup`<details>
         <summary>closes ${plural(closed.length, 'item')}</summary>
@@ -60,6 +64,38 @@ function change(task: Task, data: ReportData, room: Room): Markup {
       </details>`
     }${diffOf(task.commit, winner, data, room)}
   </article>`;
+}
+
+/** Changes that wait for a person, each with its reasons, its diff and the commands that decide it. */
+export function heldChanges(data: ReportData, room: Room): Markup | null {
+  const { run, tasks } = data.summary;
+  const held = tasks.filter(({ state }) => state === 'held');
+  if (held.length === 0) return null;
+  const articles = held.slice(0, CHANGES_MAX).map((task) => {
+    const attempt = task.attempts.at(-1)!;
+    const which = `${run} ${taskWord(task.id)} --change ${attempt.change!.slice(0, 12)}`;
+    return markup`<article data-kind="change" tabindex="-1">
+<div class="ahead">${title(task)}<span class="open">needs review</span></div>
+${reasonsOf(task.needsReview)}${verdicts(task.verdicts)}${flakyOf(task)}${activityOf(task, attempt, data)}${diffOf(attempt.change, attempt, data, room)}
+${command(`skein approve ${which}`)}${command(`skein reject ${which} -m REASON`)}</article>`;
+  });
+  return markup`<section id="review"><h2>Needs review <small>${plural(held.length, 'change')}</small></h2>${articles}</section>`;
+}
+
+function reasonsOf(reasons: Task['needsReview'] = []): Markup {
+  return markup`${reasons.map(({ kind, detail }) => markup`<p class="meta"><span class="rule">${kind}</span> <b>${short(detail, 500)}</b></p>`)}`;
+}
+
+function flakyOf({ flaky }: Task): Markup | null {
+  return flaky === undefined
+    ? null
+    : markup`<p class="meta">Flaky (failed, then passed on a retry): ${short(flaky.join(', '), 1000)}</p>`;
+}
+
+/** The agent's last message, and where the whole transcript is. */
+function activityOf(task: Task, attempt: Attempt | null, { summary }: ReportData): Markup | null {
+  if (attempt?.said === undefined) return null;
+  return markup`<details><summary>what the agent said last</summary><pre class="diag plain">${short(attempt.said, 2000)}</pre>${command(`skein logs ${summary.run} ${taskWord(task.id)}`)}</details>`;
 }
 
 function diffOf(
@@ -153,7 +189,7 @@ function refusal({ task, attempts }: Refusal, data: ReportData, room: Room): Mar
   return markup`<article data-kind="refusal" tabindex="-1">
 <div class="ahead">${title(task)}<span class="open">refused</span></div>
 <p class="meta">${whose.map((each, i) => markup`${i > 0 && ', '}${each}`)}; ${later}</p>
-${first.length > 0 ? reasons : markup`<p class="meta">${none}</p>${excerpt !== '' && markup`<pre class="diag">${excerpt}</pre>`}`}${more > 0 && markup`<p class="meta">and ${more} more</p>`}${printed !== null && evidence(printed)}
+${first.length > 0 ? reasons : markup`<p class="meta">${none}</p>${excerpt !== '' && markup`<pre class="diag">${excerpt}</pre>`}`}${more > 0 && markup`<p class="meta">and ${more} more</p>`}${printed !== null && evidence(printed)}${activityOf(task, attempt, data)}${attempt === task.attempts.at(-1) && task.next !== undefined && markup`<p class="meta">Next: ${short(task.next, 500)}</p>`}
 ${seen.size === 0 && first.length > 0 ? diffOf(attempt.change, attempt, data, room, 'what it wanted to change') : attempt.change !== null && markup`<details><summary>what it wanted to change</summary>${command(`git show ${attempt.change.slice(0, 12)}`)}</details>`}</article>`;
 }
 

@@ -25,7 +25,9 @@ export function commitsToShow(summary: RunSummary): string[] {
   });
   const refused = summary.tasks.flatMap((task) =>
     task.attempts.flatMap((attempt) =>
-      attempt.change !== null && wasRefused(attempt) && linesOf(attempt) <= DIFF_LINES_MAX ? [attempt.change] : [],
+      attempt.change !== null && (wasRefused(attempt) || attempt.outcome === 'held') && linesOf(attempt) <= DIFF_LINES_MAX
+        ? [attempt.change]
+        : [],
     ),
   );
   return [...landed, ...refused].slice(0, COMMITS_MAX);

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { tipVerdicts } from '../report.ts';
 import { duration, money, plural } from '../terminal.ts';
 import { comfort } from './browser.ts';
-import { anchor, changes, command, fullRoom, refusals } from './changes.ts';
+import { anchor, changes, command, fullRoom, heldChanges, refusals } from './changes.ts';
 import { type ReportData, wasRefused } from './data.ts';
 import { graph, type GraphNode } from './graph.ts';
 import { type Markup, markup, short } from './markup.ts';
@@ -29,6 +29,7 @@ export function reportPage(data: ReportData): string {
   const end = view.run.endedAt ?? Date.parse(summary.startedAt) + summary.durationMs;
   const times = timeline(view, end);
   const room = fullRoom();
+  const held = heldChanges(data, room);
   const landed = changes(data, room);
   room.open = REFUSED_OPEN;
   const gone = refusals(data, room);
@@ -38,6 +39,7 @@ export function reportPage(data: ReportData): string {
   const refused = summary.tasks.flatMap((task) => task.attempts).filter(wasRefused).length;
   const worked = summary.tasks.length > 0;
   const sections: readonly (readonly [id: string, name: string, there: boolean])[] = [
+    ['review', 'Review', held !== null],
     ['changes', 'Changes', worked],
     ['refused', 'Refused', worked],
     ['left', 'Left', open !== null],
@@ -77,14 +79,14 @@ export function reportPage(data: ReportData): string {
         ${summary.base.commit.slice(0, 9)}${summary.landed > 0 && markup` to <span class="mono">${summary.branch.replace('refs/heads/', '')}</span> at ${summary.tip.commit.slice(0, 9)}`}
       </p>
       ${summary.landed > 0 && markup`<div class="commands">${command(`git diff HEAD...${summary.branch.replace('refs/heads/', '')}`)}${command(`skein land ${summary.run}`)}</div>`}
-      ${facts(data, refused)} ${worked && pictures(data, times)}
+      ${facts(data, refused)} ${worked && pictures(data, times)}${held}
       ${
         worked &&
         markup`<section id="changes">
           <h2>
             Changes
             <small
-              >${summary.landed === 0 ? 'none landed' : `${plural(summary.landed, 'change')} landed, each with what the checks said of exactly that commit`}</small
+              >${summary.landed === 0 ? 'none landed' : `${plural(summary.landed, 'change')} landed, each with what the checks said`}</small
             >
           </h2>
           ${landed}
@@ -150,7 +152,7 @@ function pictures(data: ReportData, times: Timeline | null): Markup {
   const { summary } = data;
   const stateOf = (state: string): GraphNode['state'] => {
     if (state === 'landed') return 'landed';
-    if (state === 'open' || state === 'failed') return 'left';
+    if (state === 'open' || state === 'failed' || state === 'held') return 'left';
     return ['preparing', 'working', 'taking', 'vetting', 'queued', 'landing'].includes(state) && summary.phase !== 'stopped'
       ? 'running'
       : 'waiting';

@@ -143,9 +143,10 @@ export function left(data: ReportData): Markup | null {
     if (task.state === 'open') return `open after ${plural(task.attempts.length, 'attempt')}: for a senior agent or a person`;
     if (task.state === 'blocked') return `waits for ${task.needs.filter((need) => states.get(need) !== 'landed').join(', ')}`;
     if (task.state === 'failed') return task.detail;
+    if (task.state === 'held') return 'needs review';
     return summary.phase === 'finished' ? task.state : whenLeft(summary);
   };
-  const resume = tasks.some((task) => !['open', 'blocked', 'failed'].includes(task.state));
+  const resume = tasks.some((task) => !['open', 'blocked', 'failed', 'held'].includes(task.state));
   return markup`<section id="left">
     <h2>${onlyOffers(summary) ? 'Offered' : 'Left'} <small>${plural(tasks.length, 'task')}</small></h2>
     <div class="scroll" tabindex="0" role="region" aria-label="Tasks that are left">

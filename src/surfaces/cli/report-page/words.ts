@@ -24,7 +24,12 @@ function headline(summary: RunSummary, view: RunView): string {
   const left = tasks.length - landed;
   if (summary.reason === 'baseline-failed') return 'The checks could not be run on the commit as it is';
   if (onlyOffers(summary)) return withoutTasks(summary, view);
-  const early = summary.phase === 'interrupted' ? 'Interrupted: ' : summary.phase === 'stopped' ? 'Stopped early: ' : '';
+  const early =
+    summary.phase === 'interrupted'
+      ? 'Interrupted: '
+      : summary.phase === 'stopped' && summary.reason !== 'review'
+        ? 'Stopped early: '
+        : '';
   const text =
     left === 0
       ? tasks.length === 1
@@ -75,6 +80,9 @@ function lede(summary: RunSummary, view: RunView): string[] {
         ? `${capital(plural(open, 'task'))} can be given to any agent.`
         : `${capital(plural(open, 'task'))} ${open === 1 ? 'needs' : 'need'} a person.`,
     );
+  const held = summary.tasks.filter((task) => task.state === 'held').length;
+  if (held > 0) sentences.push(`${capital(plural(held, 'change'))} ${held === 1 ? 'needs' : 'need'} review.`);
+  if (summary.reason === 'baseline-failed') sentences.push(summary.detail);
   if (summary.landed > 0) sentences.push(verifiedBy(summary));
   else if (offers) {
     const verdicts = summary.baseline?.verdicts ?? [];
@@ -100,10 +108,12 @@ function lede(summary: RunSummary, view: RunView): string[] {
 
 function verifiedBy(summary: RunSummary): string {
   const green = (tipVerdicts(summary) ?? []).filter((verdict) => verdict.status === 'green');
+  const failing = (tipVerdicts(summary) ?? []).filter((verdict) => verdict.status !== 'green').map((verdict) => verdict.check);
+  const rest = failing.length === 0 ? '' : ` ${listed(failing)} ${failing.length === 1 ? 'is' : 'are'} not green.`;
   if (green.length === 0) return 'No check guarded what landed: read it before you use it.';
   const tests = green.reduce((sum, verdict) => sum + verdict.passed, 0);
   const counted = tests === 0 ? '' : ` (${plural(tests, 'test')})`;
-  return `What landed passes ${listed(green.map((verdict) => verdict.check))}${counted}, run on exactly that commit.`;
+  return `What landed passes ${listed(green.map((verdict) => verdict.check))}${counted}, run on exactly that commit.${rest}`;
 }
 
 /** Agents all of whose attempts were refused. */

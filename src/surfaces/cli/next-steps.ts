@@ -1,0 +1,36 @@
+/** What a user can do about a task that is not done. Pure. */
+import { quote } from 'shell-quote';
+import type { work } from '../../contracts/index.ts';
+
+/** A task id as one shell word. */
+export function taskWord(id: string): string {
+  return quote([id]);
+}
+
+/** A command or an instruction; '' for a task that is done, under way or only waiting for others. */
+export function nextStep(run: string, { spec, state, attempts }: work.TaskRecord): string {
+  if (state === 'held') return `skein review ${run} ${taskWord(spec.id)}`;
+  const last = attempts.at(-1);
+  if ((state !== 'open' && state !== 'failed') || last === undefined) return '';
+  const logs = `skein logs ${run} ${taskWord(spec.id)}`;
+  const retry = `skein resume ${run} tries again`;
+  if (last.outcome === 'agent-failed') return `${logs} shows why the agent failed; ${retry}`;
+  const [first] = last.violations;
+  const change = last.change === null ? '' : `git show ${last.change.slice(0, 12)} shows the change; `;
+  switch (first?.rule ?? 'none') {
+    case 'outside-claim':
+      return `add the file to the task's claims: and run it again, or ${retry} within them`;
+    case 'empty-change':
+      return `${logs} shows what the agent said; reword the task, or ${retry}`;
+    case 'secret':
+      return `withhold the variable from agents (--pass-env), or ${retry}`;
+    case 'check-could-not-run':
+      return `${change}skein doctor finds missing tools; ${retry}`;
+    case 'repository-touched':
+      return `inspect your repository with git reflog and git config --list --local; ${retry}`;
+    case 'forbidden':
+      return `${change}skein policy shows the policy in force; ${retry}`;
+    default:
+      return `${change}${retry} with the error`;
+  }
+}
