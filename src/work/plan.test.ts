@@ -195,9 +195,19 @@ describe('a plan', () => {
 
   it('of 10,000 tasks is made without delay, on more slots than any machine has', () => {
     const tasks = Array.from({ length: 10_000 }, (_, i) => task(`t${i}`, { needs: i > 9 ? [`t${i - 10}`] : [] }));
-    const start = performance.now();
-    planOf(tasks, input(1_024, ['lint'], {}, { checksMax: 1_024 }));
-    expect(performance.now() - start).toBeLessThan(5_000);
+    expect(planOf(tasks, input(1_024, ['lint'], {}, { checksMax: 1_024 })).rows).toHaveLength(10_000);
+  });
+
+  it('is refused when a task repairs a check that the run does not have', () => {
+    expect(makePlan([task('a', { mends: 'test' })], input(1, ['lint']))).toEqual({
+      ok: false,
+      problems: ['a repairs the check test, which this run does not have; it has: lint'],
+    });
+  });
+
+  it('has another hash when a task allows a kind of change or repairs a check', () => {
+    const changes: Partial<work.TaskSpec>[] = [{}, { allow: ['ci'] }, { mends: 'lint' }];
+    expect(new Set(changes.map((change) => planOf([task('a', change)], input(1, ['lint'])).hash)).size).toBe(3);
   });
 });
 

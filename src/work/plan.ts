@@ -96,6 +96,10 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   for (const task of tasks) {
     if (task.agent !== null && !known.has(task.agent))
       problems.push(`${task.id} asks for the agent ${task.agent}, which this run does not have`);
+    if (task.given && task.mends !== null && !checks.some((check) => check.name === task.mends)) {
+      const names = checks.length === 0 ? 'it has none' : `it has: ${checks.map((check) => check.name).join(', ')}`;
+      problems.push(`${task.id} repairs the check ${task.mends}, which this run does not have; ${names}`);
+    }
   }
   if (!graph.ok || problems.length > 0) return { ok: false, problems };
 
@@ -171,7 +175,11 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
 
 /** Rows in a fixed order need no sorted keys: several times faster than canonical JSON, which the few other parts get. */
 function hashOf(tasks: readonly work.TaskSpec[], { agents, checks, limits }: PlanInput, rows: readonly PlanRow[]): string {
-  const given = tasks.map((t) => [t.id, t.title, t.text, t.needs, t.claims, t.checks, t.agent, t.estimate, t.given]);
+  const given = tasks.map((t) => {
+    const row = [t.id, t.title, t.text, t.needs, t.claims, t.checks, t.agent, t.estimate, t.given];
+    // A task with neither keeps the hash that it had before they existed.
+    return t.allow === undefined && t.mends === null ? row : [...row, t.allow ?? [], t.mends];
+  });
   const planned = rows.map((row) => [row.id, row.worker, row.start, row.finish, row.landed]);
   return sha256Hex(`${canonicalJson({ agents, checks, limits })}\n${JSON.stringify(given)}\n${JSON.stringify(planned)}`);
 }

@@ -1,0 +1,146 @@
+import { describe, expect, it } from 'vitest';
+import { parseTaskFile } from './read-tasks.ts';
+
+async function read(content: unknown, name: string) {
+  const bytes = Buffer.isBuffer(content) ? content : Buffer.from(typeof content === 'string' ? content : JSON.stringify(content));
+  const parsed = await parseTaskFile(bytes, name);
+  if (!parsed.ok) throw new Error(parsed.problems.map((p) => `${p.line}: ${p.what}; ${p.todo}`).join('\n'));
+  return { ...parsed, needs: Object.fromEntries(parsed.tasks.map((task) => [task.id, task.needs])) };
+}
+
+describe('encodings', () => {
+  const text = '- [ ] Prüfe es (claims: src/**)\r\n- [ ] b\r\n';
+  it.each([
+    ['UTF-8 with a mark', Buffer.from(`\uFEFF${text}`)],
+    ['UTF-16 LE', Buffer.from(`\uFEFF${text}`, 'utf16le')],
+    ['UTF-16 LE without a mark', Buffer.from(text, 'utf16le')],
+    ['UTF-16 BE', Buffer.from(`\uFEFF${text}`, 'utf16le').swap16()],
+    ['Windows-1252', Buffer.from(text, 'latin1')],
+  ])('%s is read', async (_name, bytes) => {
+    expect((await read(bytes, 'tasks.md')).tasks).toMatchObject([{ title: 'Prüfe es', claims: ['src/**'] }, { title: 'b' }]);
+  });
+
+  it('a binary file is refused', async () => {
+    await expect(read(Buffer.from([0x50, 0x4b, 3, 4, 0x14, 0, 0xff]), 'tasks.xlsx')).rejects.toThrow('not text');
+  });
+});
+
+describe('GitHub issues', () => {
+  it('keep their numbers, links and states', async () => {
+    const issues = [
+      { id: 'I_kwDOa', number: 12, title: 'Crash', body: 'Steps\r\n- [ ] run it', state: 'OPEN', labels: [{ name: 'bug' }] },
+      { number: 13, title: 'Docs', body: 'Depends on #12 and #14.' },
+      { number: 14, title: 'Old', state: 'CLOSED' },
+      {
+        number: 15,
+        title: 'API',
+        blockedBy: {
+          nodes: [
+            { number: 13, state: 'OPEN' },
+            { number: 2, state: 'CLOSED' },
+          ],
+        },
+      },
+      { number: 16, title: 'Later', blockedBy: { nodes: [{ number: 99, state: 'OPEN' }] } },
+    ];
+    const { tasks, needs, notes } = await read(issues, 'what was piped in');
+    expect(needs).toEqual({ 12: [], 13: ['12'], 15: ['13'] });
+    expect(tasks[0]).toMatchObject({ title: 'Crash', text: 'Steps\n- [ ] run it' });
+    expect(notes).toEqual(expect.arrayContaining(['fields not used: labels', expect.stringContaining('waits for `99`')]));
+  });
+
+  it('cannot add a command or waive a review through their text', async () => {
+    const { tasks, notes } = await read([{ number: 1, title: 'x (checks: false, allow: ci)' }], 'issues.json');
+    expect([tasks[0].checks, tasks[0].allow]).toEqual([[], undefined]);
+    expect(notes[0]).toContain('line 1: attributes within a title or description are not applied');
+  });
+});
+
+it('reads a Task Master file with tags and sub-tasks', async () => {
+  const subtasks = [
+    { id: 1, title: 'Model', status: 'pending', dependencies: [] },
+    { id: 2, title: 'Service', status: 'in-progress', dependencies: [1] },
+  ];
+  const tasks = [
+    { id: 1, title: 'Set up', description: 'Start', details: 'Use npm', testStrategy: 'Run it', status: 'pending' },
+    { id: 2, title: 'Core', description: 'The core', status: 'pending', dependencies: [1], subtasks },
+    { id: 3, title: 'UI', status: 'pending', dependencies: [2, 4] },
+    { id: 4, title: 'Old', status: 'done' },
+    { id: 5, title: 'Later', status: 'deferred' },
+  ];
+  const parsed = await read(JSON.stringify({ other: { tasks: ['x'] }, master: { tasks, metadata: {} } }, null, 1), 'tasks.json');
+  expect(parsed.needs).toEqual({ 1: [], 2.1: ['1'], 2.2: ['2.1', '1'], 3: ['2.1', '2.2'] });
+  expect(parsed.tasks[0].text).toBe('Start\n\nDetails:\nUse npm\n\nTest strategy:\nRun it');
+  expect(parsed.tasks[1].text).toBe('Part of: Core\n\nThe core');
+  expect(parsed.notes.join('\n')).toMatch(/only the tag `master` is read, not other[^]*line 56: status `deferred`/);
+});
+
+it('reads a Beads export, where only some links set an order', async () => {
+  const link = (id: string, type: string) => ({ depends_on_id: id, type });
+  const issues = [
+    { id: 'bd-1', title: 'Epic', issue_type: 'epic', status: 'open', dependencies: [link('bd-2', 'blocks')] },
+    { id: 'bd-1.1', title: 'Child', status: 'open', dependencies: [link('bd-1', 'parent-child'), link('bd-3', 'related')] },
+    { id: 'bd-2', title: 'First', status: 'in_progress', dependencies: [link('bd-4', 'blocks')] },
+    { id: 'bd-3', title: 'Free', status: 'open' },
+    { id: 'bd-4', title: 'Closed', status: 'closed' },
+    { id: 'bd-5', title: 'Deleted', status: 'tombstone' },
+  ];
+  const { needs } = await read(issues.map((issue) => JSON.stringify(issue)).join('\n'), 'issues.jsonl');
+  expect(needs).toEqual({ 'bd-1.1': ['bd-2'], 'bd-2': [], 'bd-3': [] });
+});
+
+describe('CSV', () => {
+  it('from Jira keeps descriptions, repeated link columns and parents', async () => {
+    const csv = `Summary,Issue key,Issue id,Status,Status Category,Description,Inward issue link (Blocks),Inward issue link (Blocks),Outward issue link (Blocks),Parent
+Fix it,K-1,101,To Do,To Do,"Steps:
+- [ ] reproduce
+- [ ] ship",,,K-5,
+Story,K-2,102,QA,In Progress,,K-1,K-4,,
+Part,K-3,103,To Do,To Do,,,,,102
+Old,K-4,104,Live,Done,,,,,
+Last,K-5,105,To Do,To Do,,,,,`;
+    const { tasks, needs, notes } = await read(csv, 'export.csv');
+    expect(needs).toEqual({ 'K-1': [], 'K-3': ['K-1'], 'K-5': ['K-1'] });
+    expect(tasks[0].text).toBe('Steps:\n- [ ] reproduce\n- [ ] ship');
+    expect(notes).toContain('line 5: has sub-tasks, which run in its place');
+  });
+
+  it('from Linear takes no story points for a time, also when piped', async () => {
+    const csv = 'ID,Title,Status,Estimate,Blocked by,Roadmaps\nE-1,a,Todo,3,\nE-2,b,Backlog,,"E-1, E-9"\nE-3,c,Canceled,,';
+    const { tasks, needs, notes } = await read(csv, 'what was piped in');
+    expect([needs, tasks[0].estimate]).toEqual([{ 'E-1': [], 'E-2': ['E-1'] }, 0]);
+    expect(notes.join('\n')).toContain('line 3: depends on `E-9`');
+  });
+
+  it.each([';', '\t'])('may be separated by %j, have a title above it and hold every attribute', async (separator) => {
+    const rows = [
+      ['Sprint 4'],
+      [],
+      ['Title', 'Claims', 'Checks', 'Allow', 'Repairs'],
+      ['a', 'x/**, y', 'cut -d, -f1', 'ci', 'make'],
+    ];
+    const { tasks } = await read(rows.map((row) => row.join(separator)).join('\r\n'), 'tasks.csv');
+    expect(tasks).toMatchObject([{ claims: ['x/**', 'y'], checks: ['cut -d, -f1'], allow: ['ci'], mends: 'make' }]);
+  });
+
+  it.each([
+    ['a,b\n1,2', '1: no column holds the title'],
+    ['Title,Status\na,open\nb, or c,open', '3: the row has 3 cells and the header 2'],
+    ['Title,Status\na,open\n"b,open\nc,open', '3: not valid CSV'],
+    ['Title,Claim\na,src/**', 'did you mean `claims`?'],
+  ])('is refused as %j', async (csv, expected) => {
+    await expect(read(csv, 'tasks.csv')).rejects.toThrow(expected);
+  });
+});
+
+describe('YAML', () => {
+  it('gives `allow` and `repairs`, and names a title that a comment cuts', async () => {
+    const { tasks, notes } = await read('- title: Fix #12 in the parser\n  allow: [ci]\n  repairs: npm test # red', 'tasks.yaml');
+    expect(tasks).toMatchObject([{ title: 'Fix', allow: ['ci'], mends: 'npm test' }]);
+    expect(notes).toEqual(['line 1: YAML reads `#12 in the parser` as a comment; put the value in quotes to keep it']);
+  });
+
+  it('refuses an attribute beside the list, where it would apply to no task', async () => {
+    await expect(read('checks: make\ntasks:\n  - a', 'tasks.yaml')).rejects.toThrow('unknown key `checks`');
+  });
+});

@@ -1,0 +1,182 @@
+/**
+ * Attributes in parentheses: `fix the parser (claims: src/parser/**, checks: npm test)`. Tells them from prose and from function
+ * signatures, and reports text that looks like an attribute but is not read as one.
+ */
+import { type Attribute, ATTRIBUTES, clip, type Diagnostics, type Fields } from './draft.ts';
+import { resembles, suggestion } from './spelling.ts';
+
+const LISTS: ReadonlySet<string> = new Set(['needs', 'claims', 'checks', 'allow']);
+/** Losing one of these changes what may land. */
+const LIMITS: readonly string[] = ['needs', 'claims', 'checks', 'allow', 'repairs'];
+const TYPE =
+  /^(?:string|number|boolean|bigint|object|any|unknown|int|integer|str|bool|float|list|dict|&?[A-Z][a-z]{2,}[A-Za-z]*)(?:<.*>|\[.*\])?(?: ?\| ?\w+)*$/;
+const PRIMITIVE = /^(?:string|number|boolean|bigint|int|str|bool)$/;
+const COMMAND =
+  /^(?:\.{0,2}\/|(?:npm|npx|pnpm|yarn|bun|deno|node|tsc|eslint|make|just|go|cargo|pytest|python3?|ruff|mypy|tox|mvn|gradle|dotnet|sh|bash|true|false)(?:\s|$))/;
+const DEPENDS = /^\s*(?:(?:depends(?:[ _-]on)?|blocked[ _-]by|after)\s*:|depends on\s|blocked by\s)/i;
+
+/** Moves the attributes of a line into `fields` and returns the rest of it. */
+export function takeAttributes(text: string, fields: Fields, line: number, diagnostics: Diagnostics): string {
+  const { groups, unclosed } = parentheses(text);
+  if (unclosed >= 0 && LIMITS.includes(keyOf(text.slice(unclosed + 1)) ?? ''))
+    diagnostics.problem(line, `\`${clip(text.slice(unclosed))}\` has no closing parenthesis`, 'add `)` after the last value');
+  let rest = '';
+  let from = 0;
+  for (const [open, close] of groups) {
+    const isLast = /^[\s.,;:!*_]*$/.test(text.slice(close + 1, close + 12));
+    const parts = partsOf(text.slice(open + 1, close));
+    if (!areAttributes(parts, isLast, /[\w>$]/.test(text[open - 1] ?? ''), line, diagnostics)) continue;
+    readParts(parts, fields, line, diagnostics);
+    rest += text.slice(from, open).trimEnd();
+    from = close + 1;
+  }
+  if (from === 0) return text;
+  const tail = text.slice(from);
+  return `${rest}${/^[\s.,;:!]*$/.test(tail) ? '' : tail}`.trim();
+}
+
+/** Whether attributes begin in this text and continue on the next line. */
+export function hasOpenAttributes(text: string): boolean {
+  const { unclosed } = parentheses(text);
+  if (unclosed < 0) return false;
+  const inner = text.slice(unclosed + 1);
+  return inner.trim() === '' || isAttribute(keyOf(inner)) || resembles(keyOf(inner) ?? '', ATTRIBUTES);
+}
+
+/** Whether text that is not read for attributes seems to hold one, in whatever spelling or punctuation. */
+export function mentionsAttribute(text: string): boolean {
+  const prose = text.replace(/`[^`]*`/g, '').replace(/[*_]{1,2}(?=[A-Za-z])|(?<=[A-Za-z])[*_]{1,2}/g, '');
+  if (/\b(?:claims|checks|allow|repairs) ?[:=：]|[([{（] ?(?:claims|checks) /i.test(prose)) return true;
+  const keyed = prose.matchAll(/(?:^[\s>*+-]{0,40}|[([{（,;—] ?)([A-Za-z]{4,9}) ?[:=：]/g);
+  return [...keyed].some(([, key]) => resembles(key!.toLowerCase(), LIMITS, /^c/i.test(key!) ? 2 : 1));
+}
+
+export const UNREAD_ATTRIBUTE =
+  'looks like an attribute but is read as text; to apply it, write it in parentheses after the title: (claims: src/**, checks: npm test)';
+
+/** Splits at commas outside quotes, braces, brackets and parentheses. */
+export function splitAtCommas(text: string): string[] {
+  return splitOutside(text, (at) => text[at] === ',');
+}
+
+export function unquote(text: string): string {
+  const value = text.trim();
+  const first = value[0];
+  const quoted = value.length >= 2 && (first === '`' || first === '"' || first === "'") && value.endsWith(first);
+  return quoted && !value.slice(1, -1).includes(first) ? value.slice(1, -1) : value;
+}
+
+/** The outermost pairs outside code spans, and the first parenthesis that is never closed. */
+function parentheses(text: string): { groups: [number, number][]; unclosed: number } {
+  const groups: [number, number][] = [];
+  const open: number[] = [];
+  for (let i = 0; i < text.length; i++) {
+    const char = text[i];
+    if (char === '`' || (char === '"' && open.length > 0)) i = Math.max(i, text.indexOf(char, i + 1));
+    else if (char === '(') open.push(i);
+    else if (char === ')' && open.length > 0) {
+      const from = open.pop()!;
+      while ((groups.at(-1)?.[0] ?? -1) > from) groups.pop();
+      groups.push([from, i]);
+    }
+  }
+  return { groups, unclosed: open[0] ?? -1 };
+}
+
+function splitOutside(text: string, isSeparator: (at: number, from: number) => boolean): string[] {
+  const parts: string[] = [];
+  let depth = 0;
+  let from = 0;
+  for (let i = 0; i < text.length; i++) {
+    const char = text[i]!;
+    if ('`"\''.includes(char)) i = Math.max(i, text.indexOf(char, i + 1));
+    else if ('{[('.includes(char)) depth++;
+    else if ('}])'.includes(char)) depth--;
+    else if (depth <= 0 && isSeparator(i, from)) {
+      parts.push(text.slice(from, i));
+      from = i + 1;
+    }
+  }
+  parts.push(text.slice(from));
+  return parts;
+}
+
+/** Before a key, a semicolon or a blank separates as a comma does. */
+function partsOf(text: string): string[] {
+  return splitOutside(text, (at, from) => {
+    if (text[at] === ',') return true;
+    if (text[at] !== ';' && text[at] !== ' ') return false;
+    const next = text.slice(at + 1, at + 16);
+    const key = keyOf(next) ?? '';
+    if (text[at] === ';') return isAttribute(key) || resembles(key, LIMITS);
+    const before = text.slice(from, Math.min(at, from + 60));
+    if (!/^[a-z]+:(?:\s|$)/i.test(next) || /^\s*(?:\w+\s*:\s*)?$/.test(before)) return false;
+    // Other words with a colon may be part of a command.
+    return keyOf(before) === 'checks' ? LIMITS.includes(key) : isAttribute(key) || resembles(key, LIMITS);
+  });
+}
+
+function isAttribute(key: string | null): key is Attribute {
+  return (ATTRIBUTES as readonly (string | null)[]).includes(key);
+}
+
+/** Without a blank after the colon, only a known key or a typo of one counts: `test:unit` is a value. */
+function keyOf(part: string): string | null {
+  const found = /^\s*([A-Za-z_][\w-]{0,40})\s*[:：](\s|$)?/.exec(part);
+  if (found === null) return null;
+  const key = found[1]!.toLowerCase();
+  return found[2] !== undefined || part.length === found[0].length || isAttribute(key) || resembles(key, LIMITS) ? key : null;
+}
+
+const valueOf = (part: string): string => part.slice(part.search(/[:：]/) + 1);
+
+/** A typo such as `(need: a)` counts, so that it is refused and not read as prose. */
+function areAttributes(parts: readonly string[], isLast: boolean, isAttached: boolean, line: number, out: Diagnostics): boolean {
+  const keys = parts.map(keyOf);
+  const first = keys[0] ?? '';
+  if (!keys.some(isAttribute) && !(isLast && resembles(first, ATTRIBUTES))) return false;
+  const values = parts.map((part) => valueOf(part).trim());
+  const hasLimit = keys.some((key) => LIMITS.includes(key ?? '') || resembles(key ?? '', LIMITS));
+  if (isAttached && values.every((value) => TYPE.test(value))) return false;
+  const isProse = hasLimit
+    ? !isLast && !isAttribute(first) && !resembles(first, LIMITS)
+    : isAttached || (!isLast && !keys.every(isAttribute)) || values.every((value) => PRIMITIVE.test(value));
+  if (isProse) out.note(line, `\`(${clip(parts.join(','))})\` is read as part of the title, not as attributes`);
+  return !isProse;
+}
+
+function readParts(parts: readonly string[], fields: Fields, line: number, diagnostics: Diagnostics): void {
+  const found = new Map<Attribute, string[]>();
+  let key: string | null = null;
+  let values: string[] = [];
+  for (const given of parts) {
+    const part = given.replace(DEPENDS, 'needs: ');
+    const next = keyOf(part);
+    if (next !== null) {
+      key = next;
+      values = [valueOf(part)];
+      if (!isAttribute(key)) diagnostics.problem(line, `unknown key \`${key}\``, suggestion(key, ATTRIBUTES));
+      else if (found.has(key) || key in fields) diagnostics.problem(line, `\`${key}\` is given twice`, 'keep one of them');
+      else found.set(key, values);
+    } else if (key === null || /^\s*(?:claims|checks|needs|allow|repairs)(?:\s+\S|=)/i.test(part)) {
+      diagnostics.problem(line, `\`${clip(part.trim())}\` has no key`, 'write `key: value` pairs with commas between');
+    } else if (key === 'checks' && continuesCommand(values.at(-1)!, part)) {
+      values.push(`${values.pop()!},${part}`);
+      diagnostics.note(line, 'a comma is read as part of a check command; put each command in backticks to say otherwise');
+    } else values.push(part);
+  }
+  for (const [name, raw] of found) {
+    const given = raw.map(unquote).filter((value) => value !== '');
+    if (!LISTS.has(name) && given.length > 1) diagnostics.problem(line, `\`${name}\` has ${given.length} values`, 'give it one');
+    if (given.length === 0 && LIMITS.includes(name)) diagnostics.note(line, `\`${name}\` has no value`);
+    fields[name] = LISTS.has(name) ? given : (given[0] ?? '');
+  }
+}
+
+/** `eslint --ext .js,.ts src` and `cut -d, -f1` are one command each; `npm test,npm run lint` is two. */
+function continuesCommand(before: string, after: string): boolean {
+  const command = before.trim();
+  if (unquote(command) !== command || after.trim() === '') return false;
+  if (/^\s*(?:-|\.\w+(?:\s|$))/.test(after)) return true;
+  return /^[^\s`]/.test(after) && /\s/.test(command) && !COMMAND.test(after);
+}

@@ -1,0 +1,69 @@
+/** Task ids: validates those that were given and derives the others from titles. */
+import { clip, type Diagnostics, type Draft } from './draft.ts';
+
+/** `reserved`: ids of tasks that the run already has. */
+export function assignIds(drafts: readonly Draft[], reserved: readonly string[], diagnostics: Diagnostics): Map<Draft, string> {
+  // Given ids first, so that a derived one never takes a name that somebody chose. Some file systems ignore case in ref names.
+  const taken = new Map<string, number>();
+  const ids = new Map<Draft, string>();
+  const isListed = (draft: Draft): boolean => draft.state !== 'postponed';
+  const ordered = [...drafts.filter(isListed), ...drafts.filter((draft) => !isListed(draft))];
+  for (const draft of ordered) {
+    const id = givenId(draft, taken, diagnostics);
+    if (id !== null) ids.set(draft, id);
+  }
+  const others = new Set(reserved.map((id) => id.toLowerCase()));
+  const next = new Map<string, number>();
+  ordered.forEach((draft, i) => {
+    const given = ids.get(draft);
+    if (given !== undefined && !others.has(given.toLowerCase())) return;
+    const slug = given ?? (slugOf(draft) || `task-${i + 1}`);
+    let id = slug;
+    for (let n = next.get(slug) ?? 2; taken.has(id.toLowerCase()) || others.has(id.toLowerCase()); n++) {
+      id = `${slug}-${n}`;
+      next.set(slug, n + 1);
+    }
+    if (given !== undefined) diagnostics.note(draft.line, `the id \`${given}\` is taken by the task file, so it is \`${id}\``);
+    taken.set(id.toLowerCase(), draft.line);
+    ids.set(draft, id);
+  });
+  return ids;
+}
+
+/** The first words of the title; '' when none of its letters can stand in a ref. */
+export function slugOf(draft: Draft): string {
+  const title = draft.slugSource ?? (typeof draft.fields.title === 'string' ? draft.fields.title : '');
+  const words = title
+    .slice(0, 200)
+    .normalize('NFKD')
+    .replace(/\p{M}+/gu, '')
+    .toLowerCase()
+    .split(/[^a-z0-9]+/)
+    .filter((word) => word !== '');
+  let slug = '';
+  for (const word of words.slice(0, 6)) {
+    if (slug !== '' && slug.length + word.length >= 32) break;
+    slug = slug === '' ? word.slice(0, 32) : `${slug}-${word}`;
+  }
+  return slug;
+}
+
+function givenId(draft: Draft, taken: Map<string, number>, diagnostics: Diagnostics): string | null {
+  const value = draft.fields.id;
+  if (value === undefined || value === null || value === '') return null;
+  const id = typeof value === 'number' ? String(value) : value;
+  // Ids become parts of refs and of directory names.
+  if (typeof id !== 'string' || !/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(id) || /\.\.|\.$|\.lock$/i.test(id)) {
+    diagnostics.problem(
+      draft.line,
+      `\`${clip(JSON.stringify(value) ?? '')}\` is no id`,
+      'use up to 64 letters, digits, `-`, `_` and single dots',
+    );
+    return 'unreadable';
+  }
+  const first = taken.get(id.toLowerCase());
+  if (first !== undefined)
+    diagnostics.problem(draft.line, `the id \`${id}\` is used twice, first on line ${first}`, 'give one another id');
+  else taken.set(id.toLowerCase(), draft.line);
+  return id;
+}

@@ -1,0 +1,225 @@
+/**
+ * Markdown and plain text. Decides what the tasks of a document are: its checklist items if it has any, otherwise the rows of a
+ * table, its headings, its list items or its lines. Surrounding prose becomes context, and whatever is left is named in a note.
+ */
+import { mentionsAttribute, UNREAD_ATTRIBUTE } from './attributes.ts';
+import { type Diagnostics, type Draft, EXAMPLE } from './draft.ts';
+import { hasAttributes, type Line, readEntry } from './entry.ts';
+import { marksOf, sectionKind } from './markers.ts';
+import { applyNumbering, isSubNumber, type Placed } from './numbering.ts';
+import { type Block, outdent, type Outline, outlineOf } from './outline.ts';
+import { headingTasks, lineTasks } from './plain-forms.ts';
+import { markdownTable, readTable } from './table.ts';
+
+/** Of introductory prose, which is repeated in every task below it. */
+const CONTEXT_MAX = 8_000;
+const CONTEXT_TOTAL_MAX = 4_000_000;
+
+interface Section {
+  readonly heading: Block | null;
+  intro: readonly Block[];
+}
+
+/** What stands above a task. */
+interface Surroundings {
+  readonly heading: Block | null;
+  readonly path: readonly string[];
+  readonly prose: readonly Block[];
+  readonly isDone: boolean;
+}
+
+export function readMarkdown(text: string, isMarkdownFile: boolean, diagnostics: Diagnostics): Draft[] {
+  const outline = outlineOf(text, diagnostics);
+  const isChecklist = outline.blocks.some(holdsCheckbox);
+  let { blocks } = outline;
+  if (!isChecklist) {
+    const table = markdownTable(outline, diagnostics);
+    if (table !== null) return readTable(table, diagnostics);
+    const headings = headingTasks(outline, diagnostics);
+    if (headings !== null) blocks = headings;
+    else if (!blocks.some((block) => block.kind === 'item')) blocks = lineTasks(outline, isMarkdownFile, diagnostics);
+    else if (blocks.some((block) => block.kind === 'heading' && block.level > 1))
+      diagnostics.note(0, 'list items are read as tasks and headings as their sections; write `## Task 1: ...` for the reverse');
+  }
+  const placed = new ListReader(outline, isChecklist, diagnostics).read(blocks);
+  if (placed.length === 0 && diagnostics.problems.length === 0)
+    diagnostics.problem(1, 'the file has no task outside comments, code blocks and notes', EXAMPLE);
+  return applyNumbering(placed, isChecklist, diagnostics);
+}
+
+function holdsCheckbox(block: Block): boolean {
+  return block.kind === 'item' && (/^[ xX]?$/.test(marksOf(block.title).box ?? '?') || block.children.some(holdsCheckbox));
+}
+
+class ListReader {
+  readonly #outline: Outline;
+  readonly #isChecklist: boolean;
+  readonly #diagnostics: Diagnostics;
+  readonly #placed: Placed[] = [];
+  /** Prose that reached a task, with its text. */
+  readonly #used = new Map<Block, string>();
+  #contextMax = CONTEXT_MAX;
+
+  constructor(outline: Outline, isChecklist: boolean, diagnostics: Diagnostics) {
+    this.#outline = outline;
+    this.#isChecklist = isChecklist;
+    this.#diagnostics = diagnostics;
+  }
+
+  read(blocks: readonly Block[]): Placed[] {
+    this.#contextMax = Math.min(CONTEXT_MAX, CONTEXT_TOTAL_MAX / Math.max(1, blocks.length));
+    const sections: Section[] = [{ heading: null, intro: [] }];
+    const unread: Block[] = [];
+    let pending: Block[] = []; // prose since the last heading or task
+    let lead: readonly Block[] = []; // prose that introduces the current list only
+    let hasTasks = false;
+    for (const block of blocks) {
+      const section = sections.at(-1)!;
+      if (block.kind === 'heading') {
+        if (!hasTasks) section.intro = pending;
+        while ((sections.at(-1)!.heading?.level ?? 0) >= block.level) sections.pop();
+        sections.push({ heading: block, intro: [] });
+        if (mentionsAttribute(block.title)) this.#diagnostics.note(block.line, UNREAD_ATTRIBUTE);
+        [pending, lead, hasTasks] = [[], [], false];
+        continue;
+      }
+      const label = pending.findLast((one) => one.kind !== 'item') ?? lead.at(-1);
+      const labelKind = label !== undefined && this.#isLabel(label) ? sectionKind(this.#lineAt(label.end)) : null;
+      const kind = this.#isChecklist ? null : (labelKind ?? sectionKind(section.heading?.title ?? ''));
+      const isTask = block.kind === 'item' && (this.#isChecklist ? this.#holdsBox(block) : kind !== 'prose' || block.level > 0);
+      if (!isTask) {
+        if (block.kind === 'item' && this.#isChecklist) this.#noteBoxless(block);
+        else unread.push(block);
+        if (block.kind !== 'item' || (pending.length > 0 && !hasTasks)) pending.push(block);
+        continue;
+      }
+      if (!hasTasks) {
+        lead = pending.length > 0 && this.#isLabel(pending.at(-1)!) ? pending.splice(-1) : [];
+        section.intro = pending;
+      } else if (pending.length > 0) lead = pending;
+      [pending, hasTasks] = [[], true];
+      const path = sections.flatMap(({ heading }) =>
+        heading === null || heading.title === '' ? [] : heading.title.slice(0, 500),
+      );
+      const prose = [...sections.flatMap(({ intro }) => intro.slice(0, 200)), ...lead.slice(-200)];
+      this.#item(block, { heading: section.heading, path, prose, isDone: kind === 'done' }, null);
+    }
+    for (const block of unread) this.#noteUnread(block);
+    return this.#placed;
+  }
+
+  #item(block: Block, above: Surroundings, parent: Draft | null): void {
+    const marks = marksOf(block.title);
+    const nested = block.children.filter((child) => child.kind === 'item');
+    const isLabel = this.#isChecklist ? marks.box === null : block.level === 0 && nested.length > 0 && /:\**$/.test(marks.title);
+    if (isLabel) {
+      const prose = block.children.filter((child) => child.kind !== 'item');
+      const isDone = above.isDone || (!this.#isChecklist && sectionKind(marks.title) === 'done');
+      const inner = { ...above, path: [...above.path, marks.title.slice(0, 500)], prose: [...above.prose, ...prose], isDone };
+      if (mentionsAttribute(marks.title)) this.#diagnostics.note(block.line, UNREAD_ATTRIBUTE);
+      for (const child of nested) {
+        if (!this.#isChecklist || this.#holdsBox(child)) this.#item(child, inner, parent);
+        else this.#noteBoxless(child);
+      }
+      for (const one of prose) this.#noteUnread(one);
+      return;
+    }
+    if (marks.box === '')
+      return this.#diagnostics.problem(
+        block.line,
+        '`[]` is no checkbox',
+        'write `- [ ]` for an open task, `- [x]` for a done one',
+      );
+    const state = above.isDone && marks.box === null ? 'done' : marks.state;
+    if (marks.title === '' && state === 'open') {
+      if (marks.box === null) return this.#noteUnread(block);
+      return this.#diagnostics.problem(block.line, 'a task without a title', 'write behind the box what is to be done');
+    }
+    if (state === 'postponed') this.#diagnostics.note(block.line, `[${marks.box}] is neither open nor done; left out`);
+
+    const candidates = nested.filter((child) => !this.#isChecklist || this.#holdsBox(child));
+    let subtasks: Block[] = [];
+    if (candidates.some((child) => this.#standsAlone(child, marks.title))) subtasks = candidates;
+    else if (state !== 'open' && this.#isChecklist) subtasks = candidates.filter(holdsOpenBox);
+    const head = { number: block.line, text: marks.title, isCode: false };
+    const draft = readEntry(head, this.#body(block, subtasks), state, this.#diagnostics, block.level === 0);
+    draft.parent = parent;
+    draft.hasOwnWork ||= draft.fields.text !== '';
+    if (state === 'open') draft.context = this.#context(above);
+    if (block.number !== null && parent === null) draft.aliases.push(block.number);
+    if (marks.isOptional) draft.fields.given = false;
+    this.#placed.push({ draft, section: above.heading?.line ?? 0, isNumbered: block.number !== null });
+    const inner = { ...above, path: [...above.path, String(draft.fields.title).slice(0, 500)] };
+    const isDone = above.isDone || (state !== 'open' && !this.#isChecklist);
+    for (const child of subtasks) this.#item(child, { ...inner, isDone }, state === 'open' ? draft : null);
+  }
+
+  /** A nested item is a step in the text of its parent, unless it has attributes or a task number of its own. */
+  #standsAlone(block: Block, parentTitle: string): boolean {
+    if (block.kind !== 'item') return false;
+    const { box, title } = marksOf(block.title);
+    const below = block.children[0]?.kind === 'text' ? this.#lineAt(block.children[0].line) : '';
+    const isOwn = (hasAttributes(title) && !title.startsWith('(')) || hasAttributes(below) || isSubNumber(title, parentTitle);
+    return (isOwn && (box !== null || !this.#isChecklist)) || block.children.some((child) => this.#standsAlone(child, title));
+  }
+
+  #holdsBox(block: Block): boolean {
+    return block.kind === 'item' && (marksOf(block.title).box !== null || block.children.some((child) => this.#holdsBox(child)));
+  }
+
+  /** The lines below the first one of `block`, without those of `subtasks`. */
+  #body(block: Block, subtasks: readonly Block[]): Line[] {
+    const lines: Line[] = [];
+    let next = 0;
+    for (let number = block.line + 1; number <= block.end; number++) {
+      while ((subtasks[next]?.end ?? Infinity) < number) next++;
+      if ((subtasks[next]?.line ?? Infinity) <= number) continue;
+      const text = this.#lineAt(number);
+      const isUnderline = block.level > 0 && number === block.line + 1 && /^(?:=+|-+)\s*$/.test(text);
+      if (!isUnderline) lines.push({ number, text, isCode: this.#outline.code.has(number) });
+    }
+    return lines;
+  }
+
+  #context({ path, prose }: Surroundings): string {
+    let context = path.length === 0 ? '' : `Part of: ${path.join(' > ')}`;
+    for (const block of prose) {
+      if (block.end - block.line > this.#contextMax) continue;
+      const text = this.#used.get(block) ?? outdent(this.#outline.lines.slice(block.line - 1, block.end));
+      if (context.length + text.length > this.#contextMax) {
+        if (!this.#used.has(block)) this.#diagnostics.note(block.line, 'too long to repeat in every task; left out', block.end);
+        this.#used.set(block, text);
+        continue;
+      }
+      this.#used.set(block, text);
+      context += context === '' ? text : `${block.kind === 'item' ? '\n' : '\n\n'}${text}`;
+    }
+    return context;
+  }
+
+  #lineAt(number: number): string {
+    return this.#outline.lines[number - 1] ?? '';
+  }
+
+  /** `Backend:` or `**Backend**`. */
+  #isLabel(block: Block): boolean {
+    return block.kind === 'text' && block.line === block.end && /:[*_]*$|^\*\*[^*]+\*\*$/.test(this.#lineAt(block.end).trim());
+  }
+
+  #noteBoxless(block: Block): void {
+    this.#diagnostics.note(block.line, 'list items without a checkbox are not tasks', block.end);
+  }
+
+  #noteUnread(block: Block): void {
+    if (!this.#used.has(block)) return this.#diagnostics.note(block.line, 'not part of any open task; left out', block.end);
+    for (let line = block.line; line <= block.end; line++) {
+      const text = this.#lineAt(line);
+      if (/\[ \]/.test(text)) this.#diagnostics.note(line, 'a checkbox in a quote, table or code block is not a task');
+      else if (block.kind !== 'code' && mentionsAttribute(text)) this.#diagnostics.note(line, UNREAD_ATTRIBUTE);
+    }
+  }
+}
+
+function holdsOpenBox(block: Block): boolean {
+  return block.kind === 'item' && (marksOf(block.title).box === ' ' || block.children.some(holdsOpenBox));
+}

@@ -1,0 +1,109 @@
+/** The order that task numbers imply: Spec Kit (`T001 [P] ...`, in phases) and Kiro (`2.1 ...`, one after another). */
+import type { Diagnostics, Draft } from './draft.ts';
+
+/** A draft with its place in a Markdown document. */
+export interface Placed {
+  readonly draft: Draft;
+  /** Line of the heading above it. */
+  readonly section: number;
+  /** Whether it is an item of a numbered list. */
+  readonly isNumbered: boolean;
+}
+
+const SPEC_KIT = /^[*[]{0,2}(T\d{3,4}[a-z]?)\b/;
+const KIRO = /^\*{0,2}(\d{1,3}(?:\.\d{1,3})+|\d{1,3}(?=\.))\.?\*{0,2}\s/;
+const LABEL = /^\W{0,4}(?:(?:task|step|issue|ticket) #?(\d+(?:\.\d+)*)|(T-?\d+|[A-Z][A-Z0-9]+-\d+)\b|(\d+(?:\.\d+)*)[.):]\s)/i;
+
+const titleOf = (draft: Draft): string => String(draft.fields.title);
+const numberOf = (title: string): string | null => KIRO.exec(title)?.[1]!.replace(/\.0$/, '') ?? null;
+
+/** Whether a nested item is numbered as a task of its own: `2.1` below `2.`, or `T005`. */
+export function isSubNumber(title: string, parentTitle: string): boolean {
+  return SPEC_KIT.test(title) || (numberOf(title)?.startsWith(`${numberOf(parentTitle)}.`) ?? false);
+}
+
+export function applyNumbering(placed: readonly Placed[], isChecklist: boolean, diagnostics: Diagnostics): Draft[] {
+  const drafts = placed.map(({ draft }) => draft);
+  for (const draft of drafts) {
+    const label = numberOf(titleOf(draft)) ?? LABEL.exec(titleOf(draft))?.slice(1).find(Boolean);
+    if (label !== undefined) draft.aliases.push(label);
+    if (draft.fields.given === false && draft.state === 'open')
+      diagnostics.note(draft.line, 'optional (`[ ]*`): it runs, but no task waits for it and it does not affect the exit code');
+  }
+  const share = (pattern: RegExp): number => drafts.filter((draft) => pattern.test(titleOf(draft))).length / drafts.length;
+  const statesOrder = drafts.some((draft) => draft.fields.needs !== undefined);
+  if (share(SPEC_KIT) >= 0.5) orderSpecKit(placed, diagnostics);
+  else if (isChecklist && drafts.length > 1 && share(KIRO) > 0.5) orderKiro(drafts, statesOrder, diagnostics);
+  else if (!statesOrder && drafts.every(({ dependsOn }) => dependsOn.length === 0)) {
+    if (placed.filter(({ draft, isNumbered }) => isNumbered && draft.state === 'open').length > 1)
+      diagnostics.note(0, 'numbered items run in parallel; to make one wait for item 1, add `(needs: 1)`');
+  }
+  return drafts;
+}
+
+/** Each task waits for those before it. Neighbours under one heading that are marked `[P]` do not wait for each other. */
+function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): void {
+  const phases = new Set(placed.filter(({ draft }) => SPEC_KIT.test(titleOf(draft))).map(({ section }) => section));
+  const parents = new Set(placed.map(({ draft }) => draft.parent));
+  let previous: Draft[] = [];
+  let current: Draft[] = [];
+  let parallelIn: number | null = null;
+  for (const { draft, section } of placed) {
+    const id = SPEC_KIT.exec(titleOf(draft))?.[1];
+    if (id !== undefined) draft.fields.id ??= id;
+    if (draft.state !== 'open' || parents.has(draft)) continue;
+    if (!phases.has(section)) {
+      draft.state = 'postponed';
+      diagnostics.note(draft.line, 'in a section without Spec Kit task numbers; left out');
+      continue;
+    }
+    const isParallel = titleOf(draft).includes('[P]');
+    if (!isParallel || parallelIn !== section) [previous, current] = [current, []];
+    parallelIn = isParallel ? section : null;
+    draft.after = previous;
+    current.push(draft);
+  }
+  diagnostics.note(0, 'read as a Spec Kit list: tasks run in the order written, and neighbours marked [P] in parallel');
+}
+
+function orderKiro(drafts: readonly Draft[], statesOrder: boolean, diagnostics: Diagnostics): void {
+  // Sub-tasks are nested in some files and follow their parent at the same level in others.
+  const byNumber = new Map<string, Draft>();
+  const children = new Map<Draft, Draft[]>();
+  for (const draft of drafts) {
+    const number = numberOf(titleOf(draft));
+    const parent = draft.parent ?? byNumber.get(number?.replace(/\.?\d+$/, '') ?? '');
+    if (number !== null) byNumber.set(number, draft);
+    if (parent?.state !== 'open') continue;
+    if (draft.parent === null) draft.context = `${draft.context}\n\nSub-task of: ${titleOf(parent)}`.trim();
+    draft.parent = parent;
+    if (!children.has(parent)) children.set(parent, []);
+    children.get(parent)!.push(draft);
+  }
+  for (const [parent, own] of children) {
+    const hasSteps =
+      String(parent.fields.text)
+        .replace(/^.*Requirements:.*$/gm, '')
+        .trim() !== '';
+    if (parent.fields.checks !== undefined || parent.fields.repairs !== undefined) continue; // stays a task, after its sub-tasks
+    parent.hasOwnWork = false;
+    if (!hasSteps && own.some((child) => child.fields.given !== false)) continue;
+    // Its own steps come first: the sub-tasks, mostly tests, build on them.
+    for (const child of own) child.parent = parent.parent;
+    parent.fields.text = `${String(parent.fields.text)}\n\nSeparate tasks follow for: ${own.map(titleOf).join('; ')}`.trim();
+    children.delete(parent);
+  }
+  if (statesOrder) return diagnostics.note(0, 'the file uses `needs`, so task numbers do not set the order');
+  let previous: Draft[] = [];
+  for (const draft of drafts) {
+    if (draft.state !== 'open' || children.has(draft)) continue;
+    if (/^[\d.\s*]+(?:final )?checkpoint\s*(?:$|[-–—:])/i.test(titleOf(draft)) && draft.fields.checks === undefined) {
+      draft.state = 'done';
+      diagnostics.note(draft.line, 'a checkpoint changes no file and the checks run after every task; counted as done');
+      continue;
+    }
+    draft.after = previous;
+    if (draft.fields.given !== false) previous = [draft];
+  }
+  diagnostics.note(0, 'read as a Kiro list: numbered tasks run one after another; use `needs` to set another order');
+}

@@ -1,0 +1,169 @@
+/**
+ * The block structure of a Markdown text, from the CommonMark reference parser. Blocks point at source lines, so task text stays
+ * as it was written. Where CommonMark would hide a checklist (indented too far, directly below an HTML tag), it is recovered.
+ */
+import { type Node, Parser } from 'commonmark';
+import { DEPTH_MAX, type Diagnostics } from './draft.ts';
+
+export interface Block {
+  readonly kind: 'heading' | 'item' | 'text' | 'code';
+  /** First and last line, from 1. */
+  readonly line: number;
+  end: number;
+  /** Of a heading or an item: its first line without the marker. */
+  readonly title: string;
+  /** Of a heading. */
+  readonly level: number;
+  /** Of an item in a numbered list, as written. */
+  readonly number: string | null;
+  /** Of an item: what follows its first line. */
+  readonly children: Block[];
+}
+
+export interface Outline {
+  /** Without front matter and comments; line numbers are those of the file. */
+  readonly lines: readonly string[];
+  readonly blocks: readonly Block[];
+  /** Numbers of the lines in fenced code. */
+  readonly code: ReadonlySet<number>;
+}
+
+const CHECKLIST_LINE = /^[ \t]*(?:[-*+]|\d{1,9}[.)])[ \t]+\[.?\]/;
+/** The parser's time grows with the square of the nesting depth. */
+const TOO_DEEP = /^(?:[ \t]{0,8}(?:>|[-*+][ \t]|\d{1,9}[.)][ \t])){100}/;
+
+export function outlineOf(text: string, diagnostics: Diagnostics): Outline {
+  const source = withoutFrontMatter(text, diagnostics).split('\n');
+  const deep = source.findIndex((line) => TOO_DEEP.test(line));
+  if (deep >= 0) {
+    diagnostics.problem(deep + 1, 'lists or quotes are nested 100 levels deep', 'flatten them');
+    return { lines: [], blocks: [], code: new Set() };
+  }
+  const code = /```|~~~/.test(text) ? fencedLines(source) : new Set<number>();
+  const lines = withoutComments(source, code, diagnostics).map((line, i) => (code.has(i + 1) ? line : withStandardMarker(line)));
+  return { lines, blocks: parse(lines, 0, 0), code };
+}
+
+export function indentOf(line: string): number {
+  return /^[ \t]*/.exec(line)![0].replaceAll('\t', '    ').length;
+}
+
+/** The lines as one text, without the indentation that they share. */
+export function outdent(lines: readonly string[]): string {
+  const depth = lines.reduce((least, line) => (line.trim() === '' ? least : Math.min(least, line.search(/\S/))), Infinity);
+  return lines
+    .map((line) => (line.trim() === '' ? '' : line.slice(depth)))
+    .join('\n')
+    .trim();
+}
+
+function withoutFrontMatter(text: string, diagnostics: Diagnostics): string {
+  const end = /^---[ \t]*\n[\w-]+:/.test(text) ? text.indexOf('\n---', 3) : -1;
+  const lines = text.slice(0, end + 4).split('\n');
+  if (end < 0 || lines.some((line) => CHECKLIST_LINE.test(line))) return text;
+  diagnostics.note(1, 'front matter is not read', lines.length);
+  return '\n'.repeat(lines.length - 1) + text.slice(end + 4);
+}
+
+function documentOf(lines: readonly string[]): Node {
+  // Only blocks are needed. Inline parsing takes most of the time, and quadratic time on some texts.
+  return Object.assign(new Parser(), { processInlines: () => {} }).parse(lines.join('\n'));
+}
+
+function fencedLines(lines: readonly string[]): Set<number> {
+  const found = new Set<number>();
+  const walker = documentOf(lines).walker();
+  for (let step = walker.next(); step !== null; step = walker.next()) {
+    const { node } = step;
+    if (node.type !== 'code_block' || node.info === null) continue;
+    for (let line = node.sourcepos[0][0]; line <= node.sourcepos[1][0]; line++) found.add(line);
+  }
+  return found;
+}
+
+/** Also removes a comment that starts after text and spans list items, which CommonMark does not take for one. */
+function withoutComments(lines: readonly string[], code: ReadonlySet<number>, diagnostics: Diagnostics): string[] {
+  const lastClose = lines.findLastIndex((line) => line.includes('-->'));
+  let isOpen = false;
+  return lines.map((line, i) => {
+    if (!isOpen && (code.has(i + 1) || !line.includes('<!--'))) return line;
+    let kept = '';
+    for (const piece of line.split(/(`[^`]*`|<!--|-->)/)) {
+      if (isOpen) isOpen = !piece.includes('-->');
+      else if (piece === '<!--' && (kept.trim() === '' || i <= lastClose)) isOpen = true;
+      else kept += piece;
+    }
+    if (kept !== line || isOpen) diagnostics.note(i + 1, 'comments are not read');
+    return kept.trimEnd();
+  });
+}
+
+/** Bullets from word processors, `-[ ]`, a box without a bullet, and no-break spaces. */
+function withStandardMarker(line: string): string {
+  return line
+    .replace(/^([ \t]*)[•◦▪‣●–—][ \t\u00a0]+/, '$1- ')
+    .replace(/^[\s*+[\]\d.)-]+/, (start) => start.replace(/[\u00a0\u2000-\u200a\u202f\u3000]/g, ' '))
+    .replace(/^([ \t]*)(?:[-*+][ \t]+)?([☐☑☒])[ \t]*/, (_, indent: string, box) => `${indent}- [${box === '☐' ? ' ' : 'x'}] `)
+    .replace(/^([ \t]*)[-*+]?(?=\[[ xX]\][ \t])/, '$1- ');
+}
+
+/** `offset`: how many lines of the file come before `lines`. */
+function parse(lines: readonly string[], offset: number, startDepth: number): Block[] {
+  const block = (kind: Block['kind'], from: number, to: number, more: Partial<Block> = {}): Block => {
+    let end = to;
+    while (end > from && (lines[end - 1] ?? '').trim() === '') end--;
+    return { kind, line: from + offset, end: end + offset, title: '', level: 0, number: null, children: [], ...more };
+  };
+
+  const text = (from: number, to: number, depth: number): Block[] => {
+    if (from > to) return [];
+    const own = lines.slice(from - 1, to);
+    const hidden = depth < DEPTH_MAX ? own.findIndex((line) => CHECKLIST_LINE.test(line)) : -1;
+    if (hidden < 0) return [block('text', from, to)];
+    const indent = indentOf(own[hidden]!);
+    const rest = own.slice(hidden).map((line) => ' '.repeat(Math.max(0, indentOf(line) - indent)) + line.trimStart());
+    return [...text(from, from + hidden - 1, depth), ...parse(rest, offset + from + hidden - 1, depth + 1)];
+  };
+
+  const convert = (node: Node, depth: number): Block[] => {
+    const [[from, column], [to]] = node.sourcepos;
+    if (node.type === 'list') return childrenOf(node).flatMap((item) => convert(item, depth));
+    if (node.type === 'thematic_break') return [];
+    if (node.type === 'block_quote' || depth >= DEPTH_MAX) return [block('text', from, to)];
+    if (node.type === 'code_block' && node.info !== null) return [block('code', from, to)];
+    const first = lines[from - 1]!.slice(column - 1);
+    if (node.type === 'heading') {
+      // Of several lines above `---`, only the last is taken for the heading.
+      const title = from === to ? first.replace(/^#+/, '').replace(/ #+ ?$/, '') : lines[to - 2]!;
+      const start = Math.max(from, to - 1);
+      return [...text(from, start - 1, depth), block('heading', start, to, { title: title.trim(), level: node.level })];
+    }
+    if (node.type !== 'item') return text(from, to, depth);
+    const children = childrenOf(node).flatMap((child) =>
+      child.sourcepos[0][0] === from && child.type !== 'list'
+        ? text(from + 1, child.sourcepos[1][0], depth + 1)
+        : convert(child, depth + 1),
+    );
+    const title = first.replace(/^\s*(?:[-*+]|\d+[.)])/, '').trim();
+    return [block('item', from, to, { title, number: /^\s*(\d+)/.exec(first)?.[1] ?? null, children })];
+  };
+
+  // People indent by two blanks below `1.`, where CommonMark wants three.
+  const blocks: Block[] = [];
+  for (const next of childrenOf(documentOf(lines)).flatMap((node) => convert(node, startDepth))) {
+    const last = blocks.at(-1);
+    const deeper =
+      last?.kind === 'item' ? indentOf(lines[next.line - offset - 1]!) - indentOf(lines[last.line - offset - 1]!) : 0;
+    if (last !== undefined && deeper >= (next.kind === 'item' ? 2 : 1)) {
+      last.children.push(next);
+      last.end = next.end;
+    } else blocks.push(next);
+  }
+  return blocks;
+}
+
+function childrenOf(node: Node): Node[] {
+  const children: Node[] = [];
+  for (let child = node.firstChild; child !== null; child = child.next) children.push(child);
+  return children;
+}

@@ -1,0 +1,36 @@
+/** What the fields of Skein's own format and of trackers (GitHub, Jira, Linear, GitLab, Beads, Task Master) are called. */
+
+/** By meaning, in order of precedence, as `normalised` spells them. */
+const NAMES = {
+  id: 'issuekey workitemkey key identifier number iid id issueid taskid workitemid issuenumber uuid',
+  title: 'title summary name subject task taskname tasktitle issuetitle cardname content',
+  text: 'text body description carddescription prompt details design acceptancecriteria customfieldacceptancecriteria teststrategy notes',
+  url: 'htmlurl weburl url',
+  dependsOn: 'dependencies dependson deps blockedby blockedbydependencies inwardissuelinkblocks after predecessors',
+  blocks: 'blocks blocking blockingdependencies outwardissuelinkblocks',
+  parent: 'parentkey parent parentid parentissue parenttask customfieldepiclink epiclink',
+  subtasks: 'subtasks children',
+  subIssues: 'subissues',
+  status: 'statuscategory status state',
+  doneFlag: 'closed done completed checked resolved closedat closedatutc completedat resolution',
+  cancelledFlag: 'canceled cancelled canceledat archived deletedat',
+  type: 'issuetype workitemtype type',
+  own: 'needs claims checks agent estimate allow repairs given',
+} as const;
+
+export type Meaning = keyof typeof NAMES;
+
+const MEANINGS = new Map(
+  Object.entries(NAMES).flatMap(([meaning, names]) =>
+    names.split(' ').map((name, rank) => [name, { meaning: meaning as Meaning, rank }] as const),
+  ),
+);
+
+/** `Issue key`, `issue_key` and `issueKey` are one name. */
+export function normalised(name: string): string {
+  return name.trim() === '#' ? 'number' : name.toLowerCase().replace(/[^\p{L}\d]+/gu, '');
+}
+
+export function meaningOf(name: string): { readonly meaning: Meaning; readonly rank: number } | undefined {
+  return MEANINGS.get(normalised(name));
+}

@@ -1,0 +1,273 @@
+/** Tasks given as records with named fields: objects in YAML and JSON, and the rows of a table. */
+import { mentionsAttribute } from './attributes.ts';
+import {
+  ATTRIBUTES,
+  clip,
+  DEPTH_MAX,
+  type Diagnostics,
+  type Draft,
+  type Fields,
+  isRecord,
+  type Key,
+  newDraft,
+  type Reference,
+  type State,
+} from './draft.ts';
+import { readMessage } from './entry.ts';
+import { type Meaning, meaningOf, normalised } from './record-fields.ts';
+import { referencesIn } from './references.ts';
+import { resembles, suggestion } from './spelling.ts';
+import { stateNamed } from './status.ts';
+
+/** A name may repeat: Jira writes one column for each link. */
+export type Field = readonly [name: string, value: unknown];
+
+const KEYS: readonly string[] = [...ATTRIBUTES, 'title', 'text', 'given'];
+/** A misspelling of one of these is refused, where another unknown field only gets a note. */
+const GUARDED: readonly string[] = ['title', 'needs', 'claims', 'checks', 'agent', 'estimate', 'allow', 'repairs'];
+const UNUSED_SHOWN = 30;
+const PARENT_TEXT_MAX = 8_000;
+
+/** Collects the records of one list. Parents are linked at the end, because they may come after their sub-tasks. */
+export class RecordReader {
+  readonly #diagnostics: Diagnostics;
+  readonly #drafts: Draft[] = [];
+  readonly #unused = new Set<string>();
+  /** Sub-task and parent; one of the two is still a name. */
+  readonly #links: (readonly [Draft | string, Draft | string])[] = [];
+  readonly #epics = new Set<Draft>();
+
+  constructor(diagnostics: Diagnostics) {
+    this.#diagnostics = diagnostics;
+  }
+
+  addValue(value: unknown, line: number): void {
+    if (typeof value === 'string') this.#drafts.push(readMessage(value.trim(), line, this.#diagnostics));
+    else if (isRecord(value)) this.addFields(fieldsOf(value), line);
+    else {
+      const shown = Array.isArray(value) ? 'a list' : String(value);
+      this.#diagnostics.problem(line, `a task is ${shown}`, 'write text, or keys such as `title:`');
+    }
+  }
+
+  addFields(given: readonly Field[], line: number, parent: Draft | null = null, depth = 0): Draft {
+    const all = this.#byMeaning(given, line);
+    const of = (meaning: Meaning): Field[] => all.get(meaning) ?? [];
+    const fields: Fields = {};
+    for (const [name, value] of of('own')) {
+      const key = normalised(name) as Key;
+      if (key in fields) this.#diagnostics.problem(line, `\`${key}\` is given twice`, 'keep one of them');
+      fields[key] = value;
+    }
+    const [title, ...subtitles] = of('title');
+    const url = of('url').find(([, value]) => typeof value === 'string')?.[1] as string | undefined;
+    const texts = [...subtitles, ...of('text')];
+    fields.text = textOf(texts, url);
+    fields.title = title?.[1] ?? (texts[0]?.[0] === 'text' ? undefined : firstLine(texts[0]?.[1]));
+    const ids = of('id').map(([, value]) => value);
+    fields.id = ids[0] ?? /\/(?:issues|pull)\/(\d+)$/.exec(url ?? '')?.[1];
+    if (typeof fields.id === 'string') fields.id = fields.id.trim().replace(/^#(?=\d)/, '');
+    // Task Master numbers sub-tasks from 1 within each task.
+    const prefix = parent !== null && isScalar(parent.fields.id) ? `${parent.fields.id}.` : null;
+    if (prefix !== null && /^\d+$/.test(scalarText(fields.id))) fields.id = `${prefix}${scalarText(fields.id)}`;
+
+    const draft = newDraft(line, fields);
+    this.#drafts.push(draft);
+    for (const id of ids.slice(1)) draft.aliases.push(scalarText(id));
+    for (const [, value] of of('dependsOn')) this.#addDependencies(draft, value);
+    for (const [, value] of of('blocks')) for (const one of referencesOf(value)) draft.blocks.push(one);
+    for (const [, value] of of('parent').slice(0, 1)) this.#links.push([draft, nameOf(value)]);
+    for (const [, value] of of('subIssues')) for (const { name } of referencesOf(value)) this.#links.push([name, draft]);
+    if (of('type').some(([, value]) => nameOf(value).toLowerCase() === 'epic')) this.#epics.add(draft);
+    draft.state = parent === null || parent.state === 'open' ? this.#stateOf(of, draft) : parent.state;
+    if (parent !== null) this.#links.push([draft, parent]);
+
+    const prose = [fields.title, fields.text].filter((value) => typeof value === 'string').join('\n');
+    // Anyone can open an issue, so its text must not be able to add a command or waive a review.
+    if (draft.state === 'open' && prose.split('\n').some((one) => one.includes('(') && mentionsAttribute(one)))
+      this.#diagnostics.note(line, 'attributes within a title or description are not applied; give them as fields or columns');
+    if (texts.some(([name]) => name !== 'text') || of('id').some(([name]) => name !== 'id'))
+      for (const reference of referencesIn(prose)) draft.dependsOn.push(reference);
+    for (const [name, value] of of('subtasks')) this.#addSubtasks(draft, name, value, depth);
+    return draft;
+  }
+
+  /** Names a field or column that is not used. */
+  skip(name: string): void {
+    this.#unused.add(clip(name));
+  }
+
+  finish(): Draft[] {
+    const byName = new Map<string, Draft>();
+    for (const draft of this.#drafts)
+      for (const name of [scalarText(draft.fields.title), ...draft.aliases]) byName.set(name.toLowerCase(), draft);
+    for (const draft of this.#drafts) byName.set(scalarText(draft.fields.id).toLowerCase(), draft);
+    byName.delete('');
+    const find = (end: Draft | string): Draft | undefined => (typeof end === 'string' ? byName.get(end.toLowerCase()) : end);
+    for (const [from, to] of this.#links) {
+      const [child, parent] = [find(from), find(to)];
+      if (child === undefined || parent === undefined || child.parent !== null) continue;
+      let depth = 0;
+      for (let above: Draft | null = parent; above !== null && depth < DEPTH_MAX; above = above.parent)
+        depth = above === child ? DEPTH_MAX : depth + 1;
+      if (depth >= DEPTH_MAX)
+        this.#diagnostics.problem(child.line, 'parents form a cycle or too long a chain', 'remove one of them');
+      else this.#adopt(child, parent);
+    }
+    const parents = new Set(this.#drafts.map((draft) => draft.parent));
+    for (const epic of this.#epics) {
+      if (epic.state !== 'open' || parents.has(epic)) continue;
+      this.#diagnostics.note(epic.line, 'an epic without sub-tasks in this list is run as one task');
+    }
+    const unused = [...this.#unused];
+    const more = unused.length > UNUSED_SHOWN ? ` and ${unused.length - UNUSED_SHOWN} more` : '';
+    if (unused.length > 0) this.#diagnostics.note(0, `fields not used: ${unused.slice(0, UNUSED_SHOWN).join(', ')}${more}`);
+    return this.#drafts;
+  }
+
+  #adopt(child: Draft, parent: Draft): void {
+    const text = scalarText(parent.fields.text).trim();
+    const fits = text.length <= PARENT_TEXT_MAX;
+    if (!fits) this.#diagnostics.note(parent.line, 'the description is too long to repeat in every sub-task; they get the title');
+    child.context = `Part of: ${scalarText(parent.fields.title)}\n\n${fits ? text : ''}`.trim();
+    if (parent.state === 'open') child.parent = parent;
+  }
+
+  /** Fields that have a value, by meaning and in order of precedence. */
+  #byMeaning(given: readonly Field[], line: number): Map<Meaning, Field[]> {
+    const all = new Map<Meaning, Field[]>();
+    for (const field of given.toSorted(([a], [b]) => (meaningOf(a)?.rank ?? 0) - (meaningOf(b)?.rank ?? 0))) {
+      const [name, value] = field;
+      const meaning = meaningOf(name)?.meaning;
+      if (meaning === undefined && (name === '__proto__' || resembles(normalised(name), GUARDED)))
+        this.#diagnostics.problem(line, `unknown key \`${clip(name)}\``, suggestion(name, KEYS));
+      else if (value === null || value === '' || (Array.isArray(value) && value.length === 0)) continue;
+      else if (meaning === undefined) this.skip(name);
+      else if (all.has(meaning)) all.get(meaning)!.push(field);
+      else all.set(meaning, [field]);
+    }
+    return all;
+  }
+
+  /** Beads gives every relation in `dependencies`, with a type. */
+  #addDependencies(draft: Draft, value: unknown): void {
+    for (const one of listOf(value)) {
+      const type = isRecord(one) ? (one['dependency_type'] ?? ('depends_on_id' in one ? one['type'] : null)) : null;
+      if (type === 'parent-child') this.#links.push([draft, nameOf(one)]);
+      else if (type === null || type === undefined || type === 'blocks' || type === 'waits-for')
+        draft.dependsOn.push(referenceOf(one));
+      else if (type === 'conditional-blocks') draft.dependsOn.push({ name: `a failure of ${nameOf(one)}`, state: 'postponed' });
+      else this.#diagnostics.note(draft.line, `a \`${clip(scalarText(type))}\` link does not set an order`);
+    }
+  }
+
+  #addSubtasks(parent: Draft, name: string, value: unknown, depth: number): void {
+    if (depth >= DEPTH_MAX) return this.#diagnostics.problem(parent.line, 'sub-tasks are nested too deeply', 'flatten them');
+    // In a table the column only repeats what the sub-tasks' own rows say.
+    if (!Array.isArray(value)) return this.skip(name);
+    const siblings: Draft[] = [];
+    for (const one of value as unknown[]) {
+      if (isRecord(one)) siblings.push(this.addFields(fieldsOf(one), parent.line, parent, depth + 1));
+      else {
+        const step = readMessage(scalarText(one).trim(), parent.line, this.#diagnostics);
+        step.state = parent.state;
+        this.#drafts.push(step);
+        this.#links.push([step, parent]);
+      }
+    }
+    const ids = new Set(siblings.map((draft) => draft.fields.id));
+    for (const { dependsOn } of siblings)
+      dependsOn.forEach((reference, i) => {
+        const sibling = `${scalarText(parent.fields.id)}.${reference.name}`;
+        if (ids.has(sibling)) dependsOn[i] = { ...reference, name: sibling };
+      });
+  }
+
+  #stateOf(of: (meaning: Meaning) => Field[], draft: Draft): State {
+    const words = of('status').map(([, value]) => nameOf(value));
+    const named = words.map(stateNamed);
+    const isSet = ([, value]: Field): boolean => stateNamed(nameOf(value)) !== 'open' && nameOf(value) !== '0';
+    if (named.includes('cancelled')) return 'cancelled';
+    if (named.includes('done')) return 'done';
+    if (of('cancelledFlag').some(isSet)) return 'cancelled';
+    // A reopened issue may keep the date on which it was closed.
+    if (!named.includes('open') && of('doneFlag').some(isSet)) return 'done';
+    const hasBlockers = draft.dependsOn.length > 0 || draft.fields.needs !== undefined;
+    const waiting = named.findIndex((state) => state === 'postponed' || (state === 'blocked' && !hasBlockers));
+    if (waiting >= 0) {
+      this.#diagnostics.note(draft.line, `status \`${clip(words[waiting]!)}\`; left out`);
+      return 'postponed';
+    }
+    if (words.length > 0 && named.every((state) => state === null))
+      this.#diagnostics.note(draft.line, `unknown status \`${clip(words[0]!)}\` is read as open`);
+    return 'open';
+  }
+}
+
+/** Jira's API keeps everything but the key in `fields`. */
+function fieldsOf(record: Record<string, unknown>): Field[] {
+  return Object.entries(record).flatMap(([name, value]): Field[] =>
+    name === 'fields' && isRecord(value) ? Object.entries(value) : [[name, value]],
+  );
+}
+
+/** One field is the text as it is. Further ones follow under their names. */
+function textOf(texts: readonly Field[], url: string | undefined): unknown {
+  if (url === undefined && texts.length === 1 && texts[0]![0] === 'text') return texts[0]![1];
+  const sections = texts.map(([name, value], i) => {
+    const items = Array.isArray(value) && value.every(isScalar) ? value.map((one) => `- ${one}`).join('\n') : null;
+    const text = (isScalar(value) ? String(value) : (items ?? JSON.stringify(value))).replace(/\r\n?/g, '\n').trim();
+    const label = name
+      .replace(/([a-z])([A-Z])/g, '$1 $2')
+      .replaceAll('_', ' ')
+      .toLowerCase();
+    return i === 0 ? text : `${label.charAt(0).toUpperCase()}${label.slice(1)}:\n${text}`;
+  });
+  return [...sections, ...(url === undefined ? [] : [url])].join('\n\n');
+}
+
+function firstLine(value: unknown): string | undefined {
+  return typeof value === 'string' ? value.trim().split('\n', 1)[0] : undefined;
+}
+
+function isScalar(value: unknown): value is string | number | boolean {
+  return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean';
+}
+
+function scalarText(value: unknown): string {
+  return isScalar(value) ? String(value) : '';
+}
+
+/** A value, or what identifies the object that a tracker gives in its place. */
+function nameOf(value: unknown): string {
+  if (!isRecord(value))
+    return scalarText(value)
+      .trim()
+      .replace(/^#(?=\d)/, '');
+  const found = ['depends_on_id', 'number', 'identifier', 'key', 'name', 'id', 'title'].find((key) => isScalar(value[key]));
+  return found === undefined ? '' : scalarText(value[found]);
+}
+
+function listOf(value: unknown): unknown[] {
+  if (typeof value === 'string') {
+    const names = value.split(/[,;\n]/).flatMap((one) => splitIds(one));
+    return names.filter((one) => !/^\s*(?:none|n\/a|[-–—])?\s*$/i.test(one));
+  }
+  const list = isRecord(value) && 'nodes' in value ? value['nodes'] : value;
+  return Array.isArray(list) ? list : [list];
+}
+
+function referenceOf(value: unknown): Reference {
+  const state = isRecord(value) ? stateNamed(nameOf(value['state'] ?? value['status'])) : null;
+  return { name: nameOf(value), ...(state === null ? {} : { state: state === 'blocked' ? 'open' : state }) };
+}
+
+function referencesOf(value: unknown): Reference[] {
+  return listOf(value).map(referenceOf);
+}
+
+/** `ENG-1 ENG-2` is two ids, `Set up CI` one title. */
+function splitIds(text: string): string[] {
+  const words = text.trim().split(/\s+/);
+  return words.every((word) => /\d$/.test(word)) ? words : [text];
+}
