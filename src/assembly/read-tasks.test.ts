@@ -51,7 +51,7 @@ describe('GitHub issues', () => {
 
   it('cannot add a command or waive a review through their text', async () => {
     const { tasks, notes } = await read([{ number: 1, title: 'x (checks: false, allow: ci)' }], 'issues.json');
-    expect([tasks[0].checks, tasks[0].allow]).toEqual([[], undefined]);
+    expect([tasks[0]!.checks, tasks[0]!.allow]).toEqual([[], undefined]);
     expect(notes[0]).toContain('line 1: attributes within a title or description are not applied');
   });
 });
@@ -70,8 +70,8 @@ it('reads a Task Master file with tags and sub-tasks', async () => {
   ];
   const parsed = await read(JSON.stringify({ other: { tasks: ['x'] }, master: { tasks, metadata: {} } }, null, 1), 'tasks.json');
   expect(parsed.needs).toEqual({ 1: [], 2.1: ['1'], 2.2: ['2.1', '1'], 3: ['2.1', '2.2'] });
-  expect(parsed.tasks[0].text).toBe('Start\n\nDetails:\nUse npm\n\nTest strategy:\nRun it');
-  expect(parsed.tasks[1].text).toBe('Part of: Core\n\nThe core');
+  expect(parsed.tasks[0]!.text).toBe('Start\n\nDetails:\nUse npm\n\nTest strategy:\nRun it');
+  expect(parsed.tasks[1]!.text).toBe('Part of: Core\n\nThe core');
   expect(parsed.notes.join('\n')).toMatch(/only the tag `master` is read, not other[^]*line 56: status `deferred`/);
 });
 
@@ -101,14 +101,14 @@ Old,K-4,104,Live,Done,,,,,
 Last,K-5,105,To Do,To Do,,,,,`;
     const { tasks, needs, notes } = await read(csv, 'export.csv');
     expect(needs).toEqual({ 'K-1': [], 'K-3': ['K-1'], 'K-5': ['K-1'] });
-    expect(tasks[0].text).toBe('Steps:\n- [ ] reproduce\n- [ ] ship');
+    expect(tasks[0]!.text).toBe('Steps:\n- [ ] reproduce\n- [ ] ship');
     expect(notes).toContain('line 5: has sub-tasks, which run in its place');
   });
 
   it('from Linear takes no story points for a time, also when piped', async () => {
     const csv = 'ID,Title,Status,Estimate,Blocked by,Roadmaps\nE-1,a,Todo,3,\nE-2,b,Backlog,,"E-1, E-9"\nE-3,c,Canceled,,';
     const { tasks, needs, notes } = await read(csv, 'what was piped in');
-    expect([needs, tasks[0].estimate]).toEqual([{ 'E-1': [], 'E-2': ['E-1'] }, 0]);
+    expect([needs, tasks[0]!.estimate]).toEqual([{ 'E-1': [], 'E-2': ['E-1'] }, 0]);
     expect(notes.join('\n')).toContain('line 3: depends on `E-9`');
   });
 

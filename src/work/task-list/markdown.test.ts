@@ -74,7 +74,7 @@ describe('attributes', () => {
     ['npm run checks:all, test:unit', ['npm run checks:all', 'test:unit']],
     ['grep id: file', ['grep id: file']],
   ])('split the checks %j', (given, checks) => {
-    expect(read(`- [ ] a (checks: ${given})`).tasks[0].checks).toEqual(checks);
+    expect(read(`- [ ] a (checks: ${given})`).tasks[0]!.checks).toEqual(checks);
   });
 
   it('give `allow` and `repairs`, also in a message', () => {
@@ -217,7 +217,7 @@ ${indent}- [x] 2.3 Album
 - [ ] 4. API`;
     expect(needs(text)).toEqual({ '1-setup': [], '2-1-user': ['1-setup'], '2-2-test': ['2-1-user'], '4-api': ['2-1-user'] });
     expect(read(text).tasks.map((task) => task.given)).toEqual([true, true, false, true]);
-    expect(read(text).tasks[1].text).toMatch(/2\. Models\n\n- Validate the email$/);
+    expect(read(text).tasks[1]!.text).toMatch(/2\. Models\n\n- Validate the email$/);
   });
 
   it('runs a parent with steps of its own before its sub-tasks', () => {
