@@ -274,7 +274,7 @@ describe('in a sandbox (full)', () => {
   it.skipIf(!full)('nothing outlives the program: not a daemon with no ties to it', async () => {
     const result = await run('(setsid sh -c "sleep 50; echo late >late" </dev/null >/dev/null 2>&1 &); echo done');
     expect(result.stdout.toString()).toBe('done\n');
-    expect(result.durationMs).toBeLessThan(5_000);
+    expect(result.ended).toBe('exit'); // before the time limit, which is shorter than the daemon's sleep
     expect(readFileSync(place.record, 'utf8')).not.toContain('late >late"}');
   });
 

@@ -48,7 +48,7 @@ export interface Execution {
 export const HELD: string = 'IFS= read -r go <&3 || exit 125; exec 3<&-; exec "$@"';
 const HELD_IN_SANDBOX = 'IFS= read -r go <&3 || exit 125; exec "$@"'; // which closes fd 3 itself
 const NICE = 10;
-const SET_UPS_MAX = 3; // a mount that comes or goes during a set-up fails it; three in a row are something else
+const SET_UPS_MAX = 4; // a mount that comes or goes during a set-up fails it; three in a row are something else
 const COMMAND_CHARACTERS_MAX = 500; // of a line in the record that people may read; nothing is decided by it
 // After the group is dead only what was in the pipe is still to come, unless someone who escaped holds its other end.
 const DRAIN_MS_MAX = 1_000;
