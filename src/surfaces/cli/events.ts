@@ -1,5 +1,6 @@
 /** What changed between two committed views of a run, as the lines that go to stderr when nobody watches. Pure. */
 import type { Prepared, RunNews, RunView, work } from '../../assembly/index.ts';
+import type { AgentStep } from './agent-activity.ts';
 import type { RunEvent } from './schema.ts';
 import { attemptsMost, findingOf, iso, verdictOf } from './summary.ts';
 
@@ -33,6 +34,17 @@ export function newsEvent(news: Exclude<RunNews, { kind: 'progress' }>): EventBo
   return news.kind === 'verdict'
     ? { type: 'verdict', verdict: verdictOf(news.verdict) }
     : { type: 'finding', probe: news.probe, finding: findingOf(news.finding) };
+}
+
+/** Places each step after the start of its attempt and before anything else that `events` say about it. */
+export function withSteps(events: readonly EventBody[], steps: readonly AgentStep[]): EventBody[] {
+  const keyOf = ({ task, fence }: { task: string; fence: number }): string => `${fence}/${task}`;
+  const after = new Map(events.flatMap((event) => (event.type === 'attempt-started' ? [[keyOf(event), [] as EventBody[]]] : [])));
+  const first: EventBody[] = [];
+  for (const step of steps) (after.get(keyOf(step)) ?? first).push({ type: 'agent', ...step });
+  return first.concat(
+    events.flatMap((event) => (event.type === 'attempt-started' ? [event, ...after.get(keyOf(event))!] : [event])),
+  );
 }
 
 /** What was said since, oldest first. */

@@ -4,14 +4,24 @@
  */
 import type { RunNews, RunView } from '../../assembly/index.ts';
 import type { work } from '../../contracts/index.ts';
+import { type Activity, activityText } from './agent-activity.ts';
 import { type Cell, clean, clip, clock, duration, money, plural, type Style, symbol, table } from './terminal.ts';
 import { newAlerts } from './events.ts';
 import { titleBeside } from './titles.ts';
 
 export const ROWS_MAX = 12; // below the fold nobody looks; the rest is counted
 
+const PAUSED_MAX = 3; // they usually wait for the same reason
+
 /** By probe: `12 of 30`. */
 export type Progress = Map<string, string>;
+
+/** What the agents are doing, shown on a line below their tasks. */
+export interface Details {
+  readonly of: (task: work.TaskRecord) => Activity | null;
+  /** Lines for tasks and details together; a frame taller than the terminal could not be erased. */
+  readonly linesMax: number;
+}
 
 export function frame(
   view: RunView,
@@ -19,6 +29,7 @@ export function frame(
   style: Style,
   rowsMax: number = ROWS_MAX,
   progress: Progress = new Map(),
+  details: Details = { of: () => null, linesMax: 2 * rowsMax },
 ): string[] {
   const { run, tasks, probes } = view;
   const active = tasks.filter((task) => ['preparing', 'working', 'taking', 'vetting', 'queued', 'landing'].includes(task.state));
@@ -36,12 +47,32 @@ export function frame(
     const text = `  ${symbol(style, 'working')} looking for ${clean(probe.spec.says)}  ${since}${far === undefined ? '' : `, ${far}`}`;
     lines.push(style.paint('dim', clip(style, text, style.width)));
   }
-  lines.push(...table(style, shown, [2, 1, 4]));
+  let room = details.linesMax - shown.length - (lines.length - 1);
+  const addDetail = (text: string): void => {
+    if (room-- > 0) lines.push(style.paint('dim', clip(style, text, style.width)));
+  };
+  for (const [index, line] of table(style, shown, [2, 1, 4]).entries()) {
+    const activity = details.of(active[index]!);
+    lines.push(line);
+    if (activity !== null) addDetail(`     ${activityText(activity, style)}`);
+  }
+  for (const task of tasks.filter(isPaused).slice(0, PAUSED_MAX))
+    addDetail(`  ${symbol(style, 'waiting')}  ${clean(task.spec.id)}  ${clean(task.detail)}`);
   const more = rows.length - shown.length;
   const waiting = tasks.filter((task) => task.state === 'waiting' || task.state === 'ready').length;
   const counts = [more > 0 ? `${more} more at work` : '', waiting > 0 ? `${waiting} waiting` : ''].filter((text) => text !== '');
   if (counts.length > 0) lines.push(style.paint('dim', `  ${symbol(style, 'waiting')} ${counts.join(', ')}`));
   return lines;
+}
+
+/** It waits to continue, as after a rate limit, and its detail says why. */
+function isPaused({ state, detail, attempts }: work.TaskRecord): boolean {
+  return state === 'ready' && detail !== '' && attempts.at(-1)?.outcome === 'interrupted';
+}
+
+/** A task's state as people read it. */
+export function stateText({ state, reviewer = null }: work.TaskRecord): string {
+  return state === 'held' ? 'needs review' : state === 'vetting' && reviewer !== null ? 'reviewing' : state;
 }
 
 /** Where the run stands, in one line. */
@@ -53,6 +84,8 @@ export function headLine(view: RunView, now: number, style: Style, label: string
   const open = tasks.filter((task) => task.state === 'open').length;
   const parts = [`run ${run.spec.run}`, label];
   if (tasks.length > 0) parts.push(`${run.landed}/${tasks.length} landed`);
+  const held = tasks.filter((task) => task.state === 'held').length;
+  if (held > 0) parts.push(`${held} to review`);
   if (open > 0) parts.push(`${open} open`);
   parts.push(time);
   if (tasks.length > 0) parts.push(cost);
@@ -74,7 +107,7 @@ function activeRow(task: work.TaskRecord, now: number, style: Style): Cell[] {
       : { text: symbol(style, queued ? 'queued' : 'working'), tone: 'dim' },
     { text: clean(task.spec.id) },
     { text: titleBeside(task.spec.id, task.spec.title), tone: 'dim' },
-    { text: style.width < 60 ? '' : task.state === 'queued' ? 'checking' : task.state, tone: 'dim' },
+    { text: style.width < 60 ? '' : task.state === 'queued' ? 'checking' : stateText(task), tone: 'dim' },
     { text: wide ? clean(attempt?.agent ?? '') : '', tone: 'dim' },
     { text: again, tone: again === '' ? 'dim' : 'plain' },
     { text: attempt === undefined ? '' : clock(now - attempt.startedAt), tone: 'dim' },
@@ -145,6 +178,8 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
             ),
           ),
         );
+      if ((attempt.outcome === 'refused' || attempt.outcome === 'agent-failed') && (attempt.said ?? '') !== '')
+        news.push(style.paint('dim', clip(style, `  it said: ${clean(attempt.said!)}`, style.width)));
       if (attempt.outcome === 'conflict')
         news.push(
           style.paint(
@@ -159,6 +194,10 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
     }
     if (task.state === 'landed' && old?.state !== 'landed')
       news.push(style.paint('dim', clip(style, `${symbol(style, 'landed')} ${name} landed`, style.width)));
+    if (task.state === 'held' && old?.state !== 'held') {
+      const text = `${symbol(style, 'conflict')} ${clean(task.spec.id)} needs review: ${clean(task.detail)}`;
+      news.push(style.paint('conflict', clip(style, text, style.width)));
+    }
     if (task.state === 'open' && old?.state !== 'open') {
       const why = task.attempts.length === 0 ? `: ${clean(task.detail)}` : ` after ${plural(task.attempts.length, 'attempt')}`;
       news.push(style.paint('alarm', clip(style, `${symbol(style, 'open')} ${name} is open${why}`, style.width)));

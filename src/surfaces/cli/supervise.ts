@@ -3,9 +3,10 @@
  * twice stops at once; SIGTERM and a hang-up stop at once and leave a run that can be resumed.
  */
 import type { Fleet, LiveRun, Prepared, RunView } from '../../assembly/index.ts';
-import { eventsBetween, eventWriter, newsEvent, planEvent } from './events.ts';
+import { ActivityWatch } from './agent-activity.ts';
+import { eventsBetween, eventWriter, newsEvent, planEvent, withSteps } from './events.ts';
 import { preamble } from './plan-text.ts';
-import { frame, type Progress, newsBetween, newsLines, Painter, ROWS_MAX } from './progress.ts';
+import { type Details, frame, type Progress, newsBetween, newsLines, Painter, ROWS_MAX } from './progress.ts';
 import { report } from './report.ts';
 import { keepReport } from './report-page/write.ts';
 import { summarise, swarmIn } from './summary.ts';
@@ -14,12 +15,12 @@ import { emit, type ExitCode, fail, styleOf, type Surface } from './surface.ts';
 export interface Watch {
   /** Said before anything that costs money is started. */
   plan(prepared: Prepared): void;
-  follow(live: LiveRun): Promise<RunView>;
+  follow(live: LiveRun, activity: ActivityWatch): Promise<RunView>;
 }
 
 const FINDINGS_SHOWN = 3; // of one kind while it goes on; the report has all
 const AWAKE_MS = 60_000;
-const CLOCK_MS = 250; // the seconds on screen; changes of the run come on their own
+const CLOCK_MS = 250; // the seconds on screen and the agents' steps; changes of the run come on their own
 
 export function watchOn(surface: Surface): Watch {
   return surface.stderr.isTTY ? terminalWatch(surface) : eventWatch(surface);
@@ -35,16 +36,22 @@ function eventWatch(surface: Surface): Watch {
       if (prepared.spec.tasks.length > 0) write(null, planEvent(prepared));
       for (const text of prepared.notes) write(null, { type: 'note', text });
     },
-    follow: (live) => {
+    follow: (live, activity) => {
       let before: RunView | null = null;
       const show = (view: RunView): void => {
-        for (const event of eventsBetween(before, view)) write(live.run, event);
+        for (const event of withSteps(eventsBetween(before, view), activity.poll(view))) write(live.run, event);
         before = view;
       };
       const forget = live.onNews((news) => {
         if (news.kind !== 'progress') write(live.run, newsEvent(news));
       });
-      return until(live, surface, show, (text) => write(live.run, { type: 'note', text })).finally(forget);
+      const stop = surface.every(CLOCK_MS, () => {
+        if (before !== null) for (const event of withSteps([], activity.poll(before))) write(live.run, event);
+      });
+      return until(live, surface, show, (text) => write(live.run, { type: 'note', text })).finally(() => {
+        stop();
+        forget();
+      });
     },
   };
 }
@@ -55,16 +62,19 @@ function terminalWatch(surface: Surface): Watch {
     plan: (prepared) => {
       for (const line of preamble(prepared, style)) surface.stderr.write(`${line}\n`);
     },
-    follow: async (live) => {
+    follow: async (live, activity) => {
       const painter = new Painter((text) => surface.stderr.write(text));
       let before: RunView | null = null;
       const progress: Progress = new Map();
       // The width is asked for each time: people resize.
       const show = (view: RunView, said: readonly string[] = []): void => {
         const now = styleOf(surface, surface.stderr);
-        const rows = Math.min(ROWS_MAX, surface.stderr.rows - 4);
+        const linesMax = surface.stderr.rows - 4;
+        const rows = Math.min(ROWS_MAX, linesMax);
+        activity.poll(view);
+        const details: Details = { of: (task) => activity.of(task), linesMax };
         // Under 40 columns every line would wrap: then only what stays is said.
-        const lines = surface.stderr.columns < 40 ? [] : frame(view, surface.now(), now, rows, progress);
+        const lines = surface.stderr.columns < 40 ? [] : frame(view, surface.now(), now, rows, progress, details);
         painter.paint([...newsBetween(before, view, now), ...said], lines);
         before = view;
       };
@@ -134,7 +144,7 @@ export async function superviseRun(
 ): Promise<ExitCode> {
   let view: RunView;
   try {
-    view = await watch.follow(live);
+    view = await watch.follow(live, new ActivityWatch(options.fleet.repository, live.run));
   } catch (error) {
     const what = `run ${live.run} lost its host: ${(error as Error).message}`;
     const next = `what had landed stays landed; skein resume ${live.run}`;

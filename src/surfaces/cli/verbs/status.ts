@@ -1,7 +1,8 @@
 /** `skein status`: tasks, processes, memory, disk and cost by lease, from any terminal; changes nothing. */
 import type { work } from '../../../contracts/index.ts';
+import { type Activity, activityText, ActivityWatch } from '../agent-activity.ts';
 import type { Parsed } from '../flags.ts';
-import { headLine } from '../progress.ts';
+import { headLine, stateText } from '../progress.ts';
 import { readRun, type Read } from '../reading.ts';
 import { costText, goesOn } from '../report.ts';
 import { costOf, endOf, haltWords, iso } from '../summary.ts';
@@ -23,8 +24,9 @@ const MARKS = {
   failed: 'open',
   blocked: 'blocked',
   held: 'conflict',
-} as const satisfies Record<work.TaskState | 'held', string>;
+} as const satisfies Record<work.TaskState, string>;
 
+const AGENTS_SHOWN = 50;
 const TASKS_SHOWN = 200; // all of it was asked for, unless it is thousands; the JSON has every one
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -57,15 +59,29 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   // A run that is over is held by nothing, and yet the next one would not start.
   const halts = read.value.halts.map((halt) => ({ ...halt, at: iso(halt.at) }));
   const next = halts.filter(({ id }) => !summary.halts.some((halt) => halt.id === id));
-  const document = { schema: 'skein.status.v1', state: reading.state, asOf: iso(reading.asOf), halts, processes, disk, summary };
+  const agents = agentsOf(here.value.repository, read.value);
+  const { state } = reading;
+  const document = { schema: 'skein.status.v1', state, asOf: iso(reading.asOf), halts, processes, agents, disk, summary };
   emit(surface, json, document, (style) => [
     ...next.flatMap((halt) => [
       style.paint('alarm', clean(haltWords(halt))),
       ...(endOf(halt) === '' ? [] : [`  ends with  ${endOf(halt)}`]),
     ]),
-    ...statusText(read.value, surface.now(), style),
+    ...statusText(read.value, surface.now(), style, agents),
   ]);
   return 0;
+}
+
+/** For each task that has not landed: what its agent is doing now, or else what it said last. */
+function agentsOf(repository: string, { reading: { view, state } }: Read): Activity[] {
+  const watch = new ActivityWatch(repository, view.run.spec.run);
+  watch.poll(view);
+  return view.tasks.flatMap((task): Activity[] => {
+    const activity = watch.of(task);
+    if (activity !== null) return [state === 'live' ? activity : { ...activity, doing: null }];
+    const { fence = 0, said = '' } = task.attempts.at(-1) ?? {};
+    return task.state === 'landed' || said === '' ? [] : [{ task: task.spec.id, fence, role: 'agent', doing: null, said }];
+  });
 }
 
 /** What runs has its money reserved, where a cap was set. */
@@ -76,7 +92,7 @@ function leaseCost(task: work.TaskRecord, attempt: work.AttemptRecord): string {
   return outcome === 'running' && budget !== null ? `up to ${money(budget)}` : 'unknown';
 }
 
-export function statusText({ reading, summary }: Read, now: number, style: Style): string[] {
+export function statusText({ reading, summary }: Read, now: number, style: Style, agents: readonly Activity[] = []): string[] {
   const { view } = reading;
   const at = reading.state === 'live' ? now : reading.asOf;
   const lines = [headLine(view, at, style, summary.phase)];
@@ -88,17 +104,27 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
   }
   for (const halt of summary.halts) lines.push(style.paint('alarm', `  ${symbol(style, 'open')} ${clean(haltWords(halt))}`));
   if (reading.state === 'stored' && summary.phase !== 'finished') lines.push('', ...goesOn(summary));
-  const tasks = view.tasks
-    .slice(0, TASKS_SHOWN)
-    .map((task): Cell[] => [
-      { text: symbol(style, MARKS[task.state]), tone: MARKS[task.state] === 'open' ? 'alarm' : 'dim' },
-      { text: clean(task.spec.id) },
-      { text: titleBeside(task.spec.id, task.spec.title), tone: 'dim' },
-      { text: task.state, tone: task.state === 'open' || task.state === 'failed' ? 'plain' : 'dim' },
-      { text: clean(task.detail), tone: 'dim' },
-    ]);
+  const tasks = view.tasks.slice(0, TASKS_SHOWN).map((task): Cell[] => [
+    {
+      text: symbol(style, MARKS[task.state]),
+      tone: task.state === 'held' ? 'conflict' : MARKS[task.state] === 'open' ? 'alarm' : 'dim',
+    },
+    { text: clean(task.spec.id) },
+    { text: titleBeside(task.spec.id, task.spec.title), tone: 'dim' },
+    { text: stateText(task), tone: ['open', 'failed', 'held'].includes(task.state) ? 'plain' : 'dim' },
+    { text: clean(task.detail), tone: 'dim' },
+  ]);
   lines.push('', title('tasks', `${summary.landed} of ${view.tasks.length} landed`), ...table(style, tasks, [4, 2, 1]));
   if (view.tasks.length > TASKS_SHOWN) lines.push(style.paint('dim', `  and ${view.tasks.length - TASKS_SHOWN} more: --json`));
+  const { run } = view.run.spec;
+  if (view.tasks.some(({ state }) => state === 'held')) lines.push(`  to approve or reject: skein review ${run}`);
+  const activities = agents
+    .toSorted((a, b) => Number(b.doing !== null) - Number(a.doing !== null))
+    .slice(0, AGENTS_SHOWN)
+    .map((activity): Cell[] => [{ text: `${clean(activity.task)}#${activity.fence}` }, { text: activityText(activity, style) }]);
+  if (agents.length > 0)
+    lines.push('', title('agents', `skein logs ${run} shows everything`), ...table(style, activities, [1, 0]));
+  if (agents.length > AGENTS_SHOWN) lines.push(style.paint('dim', `  and ${agents.length - AGENTS_SHOWN} more: --json`));
   lines.push('', title('processes', reading.processes.length === 0 ? 'none' : String(reading.processes.length)));
   const rows = reading.processes.map((process): Cell[] => [
     { text: clean(process.task) },
@@ -119,7 +145,7 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
       { text: clean(attempt.agent), tone: 'dim' },
       // What waits for its turn or its check is no agent at work.
       {
-        text: attempt.outcome === 'running' && task.state !== 'working' ? task.state : attempt.outcome,
+        text: attempt.outcome === 'running' && task.state !== 'working' ? stateText(task) : attempt.outcome,
         tone: ['refused', 'agent-failed'].includes(attempt.outcome) ? 'alarm' : 'dim',
       },
       { text: leaseCost(task, attempt) },

@@ -81,7 +81,7 @@ async function converse(
 const chunk = (text: string): acp.SessionUpdate => ({ sessionUpdate: 'agent_message_chunk', content: { type: 'text', text } });
 const costs = (amount: number): acp.SessionUpdate => ({
   sessionUpdate: 'usage_update',
-  used: 1,
+  used: null as never, // as behind a gateway that omits cache counts
   size: 9,
   cost: { amount, currency: 'USD' },
 });

@@ -51,7 +51,7 @@ export class AcpSession {
       .client({ name: 'skein' })
       .onNotification('session/update', ({ params }) => this.#update(params.update))
       .onRequest('session/request_permission', ({ params }) => ({ outcome: this.#permit(params) }))
-      .connect(stream).agent;
+      .connect({ ...stream, readable: stream.readable.pipeThrough(keepingCost()) }).agent;
   }
 
   /** Resolves with the agent's own errors too. Rejects when the connection is lost. */
@@ -72,14 +72,14 @@ export class AcpSession {
       if (error instanceof acp.RequestError) return endingOf(error);
       throw error;
     } finally {
-      this.#printer.flush();
+      this.#printer.end();
     }
   }
 
   /** Asks the agent to stop; `run` then ends with its answer. */
   cancel(): void {
     this.#isCancelled = true;
-    this.#printer.flush();
+    this.#printer.end();
     if (this.#id !== null) this.#agent.notify('session/cancel', { sessionId: this.#id }).catch(() => {}); // it is already gone
   }
 
@@ -184,6 +184,17 @@ export class AcpSession {
     const costMicros = this.#cost === null ? null : this.#cost - this.#costBefore;
     this.#around.print({ type: 'usage', tokens: this.#tokens, costMicros });
   }
+}
+
+/** The SDK drops a usage update whose context size is null, as it is behind some gateways, and the cost would go with it. */
+function keepingCost(): TransformStream<acp.AnyMessage, acp.AnyMessage> {
+  return new TransformStream({
+    transform(message, controller) {
+      const { update } = ('params' in message ? (message.params ?? {}) : {}) as { update?: Record<string, unknown> | null };
+      if (update?.sessionUpdate === 'usage_update') Object.assign(update, { used: 0, size: 0 });
+      controller.enqueue(message);
+    },
+  });
 }
 
 function isAuthRequired(error: unknown): boolean {

@@ -52,8 +52,9 @@ export class UpdatePrinter {
     if (update.sessionUpdate !== 'tool_call' && update.sessionUpdate !== 'tool_call_update') return;
     const call = this.#merge(update);
     const { status, rawInput, toolCallId } = call.fields;
-    // A pending call often comes before its arguments.
-    if ((status ?? 'pending') !== 'pending' || hasFields(rawInput)) this.#printCall(call);
+    // The first notice of a pending call often lacks its arguments.
+    const hasArguments = update.sessionUpdate === 'tool_call_update' && hasFields(rawInput);
+    if ((status ?? 'pending') !== 'pending' || hasArguments) this.#printCall(call);
     if (status !== 'completed' && status !== 'failed') return;
     this.#calls.delete(toolCallId);
     if (call.isDenied) return;
@@ -71,6 +72,12 @@ export class UpdatePrinter {
     const call = this.#merge(update);
     call.isDenied = true;
     this.#print({ type: 'denial', tool: toolName(call.fields), text: `${call.fields.title ?? 'request'}: ${reason}` });
+  }
+
+  /** Prints all that is still held back. */
+  end(): void {
+    for (const call of this.#calls.values()) this.#printCall(call);
+    this.flush();
   }
 
   /** Prints the message that has arrived so far. */
@@ -110,7 +117,8 @@ function resultText({ content, rawOutput }: ToolCallUpdate): string {
     return part.type === 'content' && part.content.type === 'text' ? [part.content.text] : [];
   });
   if (parts.length > 0) return parts.join('\n');
-  return typeof rawOutput === 'string' ? rawOutput : (JSON.stringify(rawOutput) ?? '');
+  const { output, aggregated_output: aggregated } = (rawOutput ?? {}) as Record<string, unknown>;
+  return [rawOutput, output, aggregated].find((each) => typeof each === 'string') ?? JSON.stringify(rawOutput) ?? '';
 }
 
 function hasFields(value: unknown): value is object {

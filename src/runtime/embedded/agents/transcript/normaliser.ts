@@ -29,7 +29,7 @@ export class Normaliser {
     });
   }
 
-  /** True when `flush` would return something. */
+  /** True when `flush` may return something. */
   get hasPending(): boolean {
     return this.#message !== '' || this.#isText('stdout') || this.#isText('stderr');
   }
@@ -58,10 +58,10 @@ export class Normaliser {
     return this.#take();
   }
 
-  /** Returns an unfinished message and unfinished lines of text. Half a JSON line waits for its end, unless `isEnd`. */
+  /** Returns an unfinished message and unfinished lines of text. Half a JSON line or half a word waits for more, unless `isEnd`. */
   flush(isEnd: boolean): TranscriptEntry[] {
     for (const name of ['stdout', 'stderr'] as const) if (isEnd || this.#isText(name)) this.#endLine(name);
-    this.#endMessage();
+    if (isEnd || /[\s.!?]$/.test(this.#message)) this.#endMessage(); // a secret is masked only in one piece
     return this.#take();
   }
 

@@ -26,7 +26,7 @@ const recording = (name: string) => readFileSync(join(import.meta.dirname, '../r
 /** Runs a shell line as the agent's process. */
 function attempt(
   line: string,
-  { usage = 'none' as Kind, role = undefined as 'reviewer' | undefined, mask = (text: string) => text } = {},
+  { usage = 'none', role, mask }: { usage?: Kind; role?: 'reviewer'; mask?: (text: string) => string } = {},
 ) {
   const top = mkdtempSync(join(tmpdir(), 'skein-transcript-'));
   onTestFinished(() => rmSync(top, { recursive: true, force: true }));

@@ -1,7 +1,7 @@
 /** Records a transcript of each attempt by wrapping the agent's activity. The activity's result is never changed. */
 import type { work } from '../../../../contracts/index.ts';
 import type { ActivityFunction } from '../../activity.ts';
-import type { Exec, ExecResult } from '../../exec.ts';
+import type { Exec } from '../../exec.ts';
 import type { Places } from '../../places.ts';
 import { type TranscriptEntry, transcriptPath } from './events.ts';
 import { Normaliser, type StreamName } from './normaliser.ts';
@@ -34,11 +34,10 @@ export function transcribed(activity: AgentActivity, places: Places, mask?: (tex
         },
         onStderr: (chunk: Buffer): void => recording.push('stderr', chunk),
       };
-      let result: ExecResult | undefined;
       try {
-        return (result = await io.exec(argv, { ...options, ...listeners }));
+        return await io.exec(argv, { ...options, ...listeners });
       } finally {
-        recording.end(result);
+        recording.end();
       }
     };
     try {
@@ -75,7 +74,6 @@ class Recording {
   readonly #normaliser: Normaliser;
   #tails: Record<StreamName, Tail> | null = null;
   #idle: NodeJS.Timeout | undefined;
-  #hasStderr = false;
 
   constructor(kind: work.AgentSpec['usage'], writer: TranscriptWriter) {
     this.#kind = kind;
@@ -84,7 +82,6 @@ class Recording {
   }
 
   push(name: StreamName, chunk: Buffer): void {
-    this.#hasStderr ||= name === 'stderr';
     if (this.#tails !== null) return this.#tails[name].add(chunk);
     this.#writer.write(this.#normaliser.push(name, chunk));
     const isFull = this.#writer.bytes > TRANSCRIPT_BYTES_MAX;
@@ -99,8 +96,7 @@ class Recording {
     }
   }
 
-  end(result: ExecResult | undefined): void {
-    if (!this.#hasStderr && result !== undefined) this.push('stderr', result.stderr);
+  end(): void {
     clearTimeout(this.#idle);
     if (this.#tails === null) return this.#writer.write(this.#normaliser.flush(true));
     const normaliser = new Normaliser(this.#kind);
