@@ -8,8 +8,10 @@ import {
   Checks,
   checkOutTree,
 } from '../runtime/embedded/index.ts';
+import type { CheckRules } from '../runtime/embedded/checks/index.ts';
 import { failureText } from '../work/failure-text.ts';
 import { judge } from '../work/landing-rule.ts';
+import { examineChange } from './examine-change.ts';
 import type { WorkTableOptions } from './work-table-options.ts';
 
 export interface RunChecks {
@@ -21,7 +23,7 @@ export interface RunChecks {
 const failure = (violations: readonly work.Violation[], verdicts: readonly work.CheckVerdict[]): string =>
   failureText({ violations, verdicts });
 
-export function runChecks({ places, passEnv, say }: WorkTableOptions): RunChecks {
+export function runChecks({ places, passEnv, access, say }: WorkTableOptions): RunChecks {
   const checksOf = new Map<string, Checks>();
   /** One per repository: it keeps the turn of checks that disturb each other. */
   const checks = (repository: string): Checks => {
@@ -29,13 +31,17 @@ export function runChecks({ places, passEnv, say }: WorkTableOptions): RunChecks
     if (found === undefined) {
       const checkout = (tree: string, into: string, io: ActivityIo): Promise<void> => checkOutTree(repository, tree, into, io);
       const onVerdict = (verdict: work.VerdictSummary): void => say({ kind: 'verdict', verdict });
-      checksOf.set(repository, (found = new Checks({ places, checkout, judge, failureText: failure, passEnv, onVerdict })));
+      checksOf.set(repository, (found = new Checks({ places, checkout, passEnv, access, onVerdict })));
     }
     return found;
   };
   return {
     checks,
     baseline: (payload, io) => baselineActivity(checks(payload.repository))(payload, io),
-    check: (payload, io) => checkActivity(checks(payload.repository), { judge, failureText: failure })(payload, io),
+    check: (payload, io) => {
+      const checker = checks(payload.repository);
+      const examine: CheckRules['examine'] = (accepted) => examineChange(checker, accepted, io);
+      return checkActivity(checker, { judge, failureText: failure, examine })(payload, io);
+    },
   };
 }

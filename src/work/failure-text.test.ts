@@ -37,7 +37,7 @@ describe('the text of a failure', () => {
         '- outside-claim: docs/a.md',
         '',
         'What to do:',
-        '- Repair the code so that the test passes; do not change what the test demands.',
+        '- Fix the code so that the test passes. Edit the test only if the task changes that behaviour; the change then needs review.',
         '- Undo the edits of files that this task may not change.',
         '',
         'Your edits were kept, the workspace holds them: src/a.ts, docs/a.md.',

@@ -35,15 +35,10 @@ describe('tests that are counted and not named', () => {
 
   it.each([
     ['none missing, none skipped, more passing', counted(5, 0, 1), counted(7, 0, 1), []],
-    ['one gone', counted(5, 0, 1), counted(4, 0, 1), ['test-disappeared npm test: 1 fewer tests ran']],
-    ['one skipped instead of run', counted(5, 0, 0), counted(4, 0, 1), ['test-skipped npm test: 1 more tests are skipped']],
+    ['one gone', counted(5, 0, 1), counted(4, 0, 1), []],
+    ['one skipped instead of run', counted(5, 0, 0), counted(4, 0, 1), []],
     ['one more failing where some failed', counted(3, 2, 0), counted(2, 3, 0), ['test-failed npm test: 1 more tests fail']],
-    [
-      'no counts any more',
-      counted(5, 0, 0),
-      verdict({ counts: null }),
-      ['test-disappeared npm test: its output no longer says how many tests ran'],
-    ],
+    ['no counts any more', counted(5, 0, 0), verdict({ counts: null }), []],
   ])('%s', (_, before, after, expected) => {
     expect(refusals(before, after)).toEqual(expected);
   });
@@ -78,30 +73,24 @@ describe('judge', () => {
       [verdict({ tests: { a: 'pass', b: 'pass' } })],
       [verdict({ tests: { a: 'pass' } })],
       [],
-      ['test-disappeared'],
-    ],
-    [
-      'a test is skipped while all is green',
-      [verdict({ tests: { a: 'pass' } })],
-      [verdict({ tests: { a: 'skip' } })],
       [],
-      ['test-skipped'],
     ],
-    ['a new test is skipped', [verdict({ tests: {} })], [verdict({ tests: { a: 'skip' } })], [], ['test-skipped']],
+    ['a test is skipped while all is green', [verdict({ tests: { a: 'pass' } })], [verdict({ tests: { a: 'skip' } })], [], []],
+    ['a new test is skipped', [verdict({ tests: {} })], [verdict({ tests: { a: 'skip' } })], [], []],
     ['a new test passes', [verdict({ tests: { a: 'pass' } })], [verdict({ tests: { a: 'pass', b: 'pass' } })], [], []],
     [
       'a failing test is skipped to look better',
       [verdict({ status: 'red', tests: { a: 'fail' } })],
       [verdict({ tests: { a: 'skip' } })],
       [],
-      ['test-skipped'],
+      [],
     ],
     [
       'a failing test is deleted to look better',
       [verdict({ status: 'red', tests: { a: 'fail' } })],
       [verdict({ tests: {} })],
       [],
-      ['test-disappeared'],
+      [],
     ],
     [
       'a failing test is repaired',
@@ -118,13 +107,13 @@ describe('judge', () => {
       [],
       ['test-failed'],
     ],
-    ['the runner names no tests any more', [verdict({ tests: { a: 'pass' } })], [verdict()], [], ['test-disappeared']],
+    ['the runner names no tests any more', [verdict({ tests: { a: 'pass' } })], [verdict()], [], []],
     [
       'a red check with tests now hangs',
       [verdict({ status: 'red', tests: { a: 'pass' } })],
       [verdict({ status: 'timed-out' })],
       [],
-      ['test-disappeared'],
+      ['check-could-not-run'],
     ],
     [
       'an unstable test fails, alone',
@@ -140,7 +129,7 @@ describe('judge', () => {
       ['a', 'npm test'],
       ['test-failed', 'green-turned-red'],
     ],
-    ['an unstable test is removed', [verdict({ tests: { a: 'pass' } })], [verdict({ tests: {} })], ['a'], ['test-disappeared']],
+    ['an unstable test is removed', [verdict({ tests: { a: 'pass' } })], [verdict({ tests: {} })], ['a'], []],
     ['an unstable check without named tests', [verdict()], [red], ['npm test'], []],
     [
       'red without any failing test is not excused by unstable ones',
@@ -165,17 +154,32 @@ describe('judge', () => {
     ],
     [
       'one finding is traded for another',
-      [verdict({ findings: ['a: 1'] })],
-      [verdict({ findings: ['b: 1'] })],
+      [verdict({ status: 'red', findings: ['a: 1'] })],
+      [verdict({ status: 'red', findings: ['b: 1'] })],
       [],
       ['finding-added'],
+    ],
+    ['a check that passes prints a new warning', [verdict()], [verdict({ findings: ['b: 1'] })], [], []],
+    [
+      'a failing test has a timing in its name',
+      [verdict({ status: 'red', tests: { 'took 12 ms': 'fail' } })],
+      [verdict({ status: 'red', tests: { 'took 340 ms': 'fail' } })],
+      [],
+      [],
+    ],
+    [
+      'one more package of a red check does not compile',
+      [verdict({ status: 'red', tests: { a: 'fail', b: 'pass', c: 'pass' } })],
+      [verdict({ status: 'red', tests: { a: 'fail', b: 'pass' }, findings: ['c: its tests did not compile or load'] })],
+      [],
+      ['check-could-not-run'],
     ],
     [
       'a test named __proto__ disappears',
       [verdict({ tests: JSON.parse('{"__proto__":"pass"}') })],
       [verdict({ tests: {} })],
       [],
-      ['test-disappeared'],
+      [],
     ],
   ];
   it.each(stories)('%s', (_story, baseline, candidate, unstable, expected) => {
@@ -184,9 +188,13 @@ describe('judge', () => {
 
   it('names check, test and finding, and lists at most 64', () => {
     const tests = Object.fromEntries(Array.from({ length: 500 }, (_, i) => [`t${i}`, 'pass' as const]));
-    const found = judge([verdict({ tests })], [verdict({ tests: {} })], []);
+    const found = judge(
+      [verdict({ tests })],
+      [verdict({ tests: Object.fromEntries(Object.keys(tests).map((name) => [name, 'fail'])) })],
+      [],
+    );
     expect(found).toHaveLength(64);
-    expect(found[0]).toEqual({ rule: 'test-disappeared', detail: 'npm test: t0' });
+    expect(found[0]).toEqual({ rule: 'test-failed', detail: 'npm test: t0' });
     expect(found.at(-1)!.detail).toBe('npm test: t63 (and 436 more)');
   });
 

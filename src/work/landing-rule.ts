@@ -1,11 +1,15 @@
-/** The landing rule: compares the verdicts of a candidate with those of the baseline. It runs no check and never throws. */
+/**
+ * The landing rule: compares the verdicts of a candidate with those of the baseline and says what rejects it. Tests that are
+ * missing or skipped reject nothing: see test-review.ts. It runs no check and never throws.
+ */
 import type { work } from '../contracts/index.ts';
+import { pairTests } from './test-names.ts';
 import { Violations } from './violations.ts';
 
 /**
- * What the candidate tree lost against the baseline. `unstable` names what disagreed between two runs of the same tree: tests, as
- * `check: test` or `test`, and checks that name no tests. Their failures do not count, but they must still exist. `mends` names checks
- * that must be better than before.
+ * The regressions of the candidate against the baseline. `unstable` names what disagreed between two runs of the same tree: tests, as
+ * `check: test` or `test`, and checks that name no tests. Their failures do not count. `mends` names checks that must be better than
+ * before.
  */
 export function judge(
   baseline: readonly work.CheckVerdict[],
@@ -23,44 +27,96 @@ export function judge(
       found.add('not-mended', `${check}: no test that failed passes now and no finding is gone`);
   }
   for (const before of baseline) {
-    // What could not run at the baseline protects nothing; the plan names it as unavailable.
-    if (before.status === 'unavailable') continue;
+    // A check without a result at the baseline has nothing to lose; it is reported as unusable.
+    if (before.status === 'unavailable' || before.status === 'timed-out') continue;
     const after = now.get(before.check);
-    if (after === undefined) {
-      found.add('check-could-not-run', `${before.check} was not run`);
-      continue;
-    }
-    if (after.status === 'unavailable') {
-      found.add('check-could-not-run', `${before.check}: ${after.cause || 'no cause was given'}`);
-      continue;
-    }
-    compareTests(before, after, shaky, found);
-    compareFindings(before, after, found);
-    if (before.status !== 'green' || after.status === 'green') continue;
-    // Red may come from unstable tests alone; a check as a whole is excused only where it names no tests.
-    const excused = before.tests === null ? shaky.has(before.check) : onlyUnstableFailed(after, shaky);
-    if (after.status === 'red' && excused) continue;
-    const how = after.status === 'timed-out' ? 'did not end in time' : `exit code ${after.exitCode ?? 'none'}`;
-    found.add(
-      'green-turned-red',
-      `${before.check}: ${how}${after.cause === '' || after.cause === how ? '' : `, ${after.cause}`}`,
-    );
+    if (after === undefined) found.add('check-could-not-run', `${before.check} was not run`);
+    else compare(before, after, shaky, found);
   }
   return found.done();
 }
 
-/** Red that became green, fewer tests that fail, or fewer findings. */
+export function isUnstable(check: string, test: string, unstable: ReadonlySet<string>): boolean {
+  return unstable.has(test) || unstable.has(`${check}: ${test}`);
+}
+
+/** The runner's own counts, else those of the named tests; null when the output has neither. */
+export function countsOf({ tests, counts }: work.CheckVerdict): work.CheckVerdict['counts'] {
+  if (counts !== null || tests === null) return counts;
+  const count = (wanted: work.TestState): number => Object.values(tests).filter((state) => state === wanted).length;
+  return { passed: count('pass'), failed: count('fail'), skipped: count('skip') };
+}
+
+function compare(before: work.CheckVerdict, after: work.CheckVerdict, shaky: ReadonlySet<string>, found: Violations): void {
+  const { check } = before;
+  if (after.status === 'unavailable') return found.add('check-could-not-run', `${check}: ${after.cause || 'no cause was given'}`);
+  const how = after.status === 'timed-out' ? 'did not end in time' : `exit code ${after.exitCode ?? 'none'}`;
+  const ending = `${check}: ${how}${after.cause === '' || after.cause === how ? '' : `, ${after.cause}`}`;
+  // The cause of a crash comes first and alone: the tests that did not run because of it say nothing more.
+  if (after.status === 'timed-out' || hasCrashed(before, after))
+    return found.add(before.status === 'green' ? 'green-turned-red' : 'check-could-not-run', ending);
+  if (before.tests === null || after.tests === null) compareCounts(before, after, shaky, found);
+  else compareTests(before, after, shaky, found);
+  // Warnings of a check that passes are the repository's own choice.
+  if (after.status === 'green') return;
+  for (const finding of addedFindings(before, after)) found.add('finding-added', `${check}: ${finding}`);
+  // Red may come from unstable tests alone; a check as a whole is excused only where it names no tests.
+  const excused = before.tests === null ? shaky.has(check) : onlyUnstableFailed(after, shaky);
+  if (before.status === 'green' && !excused) found.add('green-turned-red', ending);
+}
+
+/** Tests passed before, and now the check is red and none runs, or more of them fail to compile or load (its findings). */
+function hasCrashed(before: work.CheckVerdict, after: work.CheckVerdict): boolean {
+  if (after.status !== 'red' || (countsOf(before)?.passed ?? 0) === 0) return false;
+  const counts = countsOf(after);
+  return counts === null || counts.passed + counts.failed === 0 || addedFindings(before, after).length > 0;
+}
+
+function compareTests(before: work.CheckVerdict, after: work.CheckVerdict, shaky: ReadonlySet<string>, found: Violations): void {
+  const { check } = before;
+  for (const { before: was, after: is } of pairTests(before.tests, after.tests)) {
+    if (is?.state !== 'fail' || was?.state === 'fail' || isUnstable(check, is.name, shaky)) continue;
+    if (was !== null) found.add('test-failed', `${check}: ${is.name}`);
+    else if (after.status !== 'green') found.add('test-failed', `${check}: ${is.name} (new)`);
+  }
+}
+
+/** For runners whose output names no tests: no more may fail than before. */
+function compareCounts(before: work.CheckVerdict, after: work.CheckVerdict, shaky: ReadonlySet<string>, found: Violations): void {
+  const [was, is] = [countsOf(before), countsOf(after)];
+  if (was === null || is === null || shaky.has(before.check) || onlyUnstableFailed(after, shaky)) return;
+  if (is.failed > was.failed) found.add('test-failed', `${before.check}: ${is.failed - was.failed} more tests fail`);
+}
+
+function addedFindings(before: work.CheckVerdict, after: work.CheckVerdict): string[] {
+  const left = new Map<string, number>();
+  for (const finding of before.findings) left.set(finding, (left.get(finding) ?? 0) + 1);
+  return after.findings.filter((finding) => {
+    const had = left.get(finding) ?? 0;
+    left.set(finding, had - 1);
+    return had <= 0;
+  });
+}
+
+function onlyUnstableFailed(after: work.CheckVerdict, shaky: ReadonlySet<string>): boolean {
+  const failed = Object.entries(after.tests ?? {}).filter(([, state]) => state === 'fail');
+  return failed.length > 0 && failed.every(([test]) => isUnstable(after.check, test, shaky));
+}
+
+/** Red that became green, fewer tests that fail, fewer findings, or tests that pass where none could run. */
 function isBetter(before: work.CheckVerdict, after: work.CheckVerdict, shaky: ReadonlySet<string>): boolean {
   if (after.status === 'green' && before.status !== 'green') return true;
-  const compared = (before.status === 'red' || before.status === 'green') && (after.status === 'red' || after.status === 'green');
-  if (!compared) return false;
+  if (after.status !== 'red' && after.status !== 'green') return false;
+  const passes = (countsOf(after)?.passed ?? 0) > 0;
+  if (before.status === 'unavailable' || before.status === 'timed-out') return passes;
   const [was, is] = [failing(before, shaky), failing(after, shaky)];
+  if (before.status === 'red' && was === null && passes) return true;
   return (was !== null && is !== null && is < was) || after.findings.length < before.findings.length;
 }
 
 function failing({ check, tests, counts }: work.CheckVerdict, shaky: ReadonlySet<string>): number | null {
   if (tests === null) return counts?.failed ?? null;
-  return Object.entries(tests).filter(([test, state]) => state === 'fail' && !isShaky(check, test, shaky)).length;
+  return Object.entries(tests).filter(([test, state]) => state === 'fail' && !isUnstable(check, test, shaky)).length;
 }
 
 /** A task's own checks have no baseline: each has to be green. */
@@ -72,66 +128,4 @@ export function judgeTaskChecks(verdicts: readonly work.CheckVerdict[]): work.Vi
     else if (status === 'red') found.add('task-check-failed', `${check}: exit code ${exitCode ?? 'none'}`);
   }
   return found.done();
-}
-
-function isShaky(check: string, test: string, shaky: ReadonlySet<string>): boolean {
-  return shaky.has(test) || shaky.has(`${check}: ${test}`);
-}
-
-function compareTests(before: work.CheckVerdict, after: work.CheckVerdict, shaky: ReadonlySet<string>, found: Violations): void {
-  if (before.tests === null) return compareCounts(before, after, shaky, found);
-  // A run that was cut short names no tests: that is one violation, not one per test.
-  if (after.status === 'timed-out') {
-    if (before.status !== 'green') found.add('test-disappeared', `${before.check} did not end in time: its tests are unknown`);
-    return;
-  }
-  if (after.tests === null) {
-    if (Object.keys(before.tests).length > 0)
-      found.add('test-disappeared', `${before.check}: no test is named in its output any more`);
-    return;
-  }
-  for (const [test, state] of Object.entries(before.tests)) {
-    const name = `${before.check}: ${test}`;
-    const then = Object.hasOwn(after.tests, test) ? after.tests[test] : undefined;
-    if (then === undefined) found.add('test-disappeared', name);
-    else if (then === 'skip' && state !== 'skip') found.add('test-skipped', name);
-    else if (then === 'fail' && state !== 'fail' && !isShaky(before.check, test, shaky)) found.add('test-failed', name);
-  }
-  for (const [test, state] of Object.entries(after.tests)) {
-    if (Object.hasOwn(before.tests, test)) continue;
-    if (state === 'fail' && !isShaky(before.check, test, shaky)) found.add('test-failed', `${before.check}: ${test} (new)`);
-    if (state === 'skip') found.add('test-skipped', `${before.check}: ${test} (new)`);
-  }
-}
-
-/** For runners whose output names no tests: none may be missing, skipped or failing that was not before. */
-function compareCounts(before: work.CheckVerdict, after: work.CheckVerdict, shaky: ReadonlySet<string>, found: Violations): void {
-  if (before.counts === null || after.status === 'timed-out') return;
-  const { check, counts: was } = before;
-  const is = after.counts;
-  if (is === null) {
-    if (was.passed + was.failed + was.skipped > 0)
-      found.add('test-disappeared', `${check}: its output no longer says how many tests ran`);
-    return;
-  }
-  const missing = was.passed + was.failed + was.skipped - (is.passed + is.failed + is.skipped);
-  if (missing > 0) found.add('test-disappeared', `${check}: ${missing} fewer tests ran`);
-  if (is.skipped > was.skipped) found.add('test-skipped', `${check}: ${is.skipped - was.skipped} more tests are skipped`);
-  if (is.failed > was.failed && !shaky.has(check))
-    found.add('test-failed', `${check}: ${is.failed - was.failed} more tests fail`);
-}
-
-function compareFindings(before: work.CheckVerdict, after: work.CheckVerdict, found: Violations): void {
-  const left = new Map<string, number>();
-  for (const finding of before.findings) left.set(finding, (left.get(finding) ?? 0) + 1);
-  for (const finding of after.findings) {
-    const had = left.get(finding) ?? 0;
-    if (had > 0) left.set(finding, had - 1);
-    else found.add('finding-added', `${before.check}: ${finding}`);
-  }
-}
-
-function onlyUnstableFailed(after: work.CheckVerdict, shaky: ReadonlySet<string>): boolean {
-  const failed = Object.entries(after.tests ?? {}).filter(([, state]) => state === 'fail');
-  return failed.length > 0 && failed.every(([test]) => isShaky(after.check, test, shaky));
 }

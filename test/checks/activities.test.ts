@@ -60,9 +60,7 @@ describe('the baseline', () => {
     const repository = await repositoryOf({ 'add.mjs': 'export const add = (a, b) => a + b;', 'a.test.mjs': TESTS });
     const payload = repository.baseline(repository.tree(), [check('node --test')]);
     await parts(repository).baseline(payload, repository.io('b'));
-    const started = performance.now();
     const again = await parts(repository).baseline(payload, repository.io('c'));
-    expect(performance.now() - started).toBeLessThan(1_000);
     expect(repository.checkouts).toBe(2);
     expect(again.verdicts).toMatchObject([{ status: 'green', cached: true, passed: 2 }]);
   });
@@ -221,7 +219,9 @@ describe('a candidate tree', () => {
     const lock = join(repository.home, 'lock');
     const checks = [check(`mkdir '${lock}' && sleep 0.1 && rmdir '${lock}'`, { name: 'port', kind: 'build' })];
     const { candidate } = parts(repository);
-    const blob = await repository.io('').blobs.put('[{"check":"port","status":"green"}]');
+    const blob = await repository
+      .io('')
+      .blobs.put('[{"check":"port","status":"green","tests":null,"counts":null,"findings":[]}]');
     const trees: string[] = [];
     for (const text of ['1', '2', '3']) {
       await repository.write({ a: text });

@@ -174,8 +174,9 @@ export async function detectChecks(
         name: check.name ?? check.run,
         command: check.run,
         directory,
-        kind: check.kind ?? kindOf(check.run, check.name ?? 'test'),
+        kind: check.kind ?? (check.junit === undefined ? kindOf(check.run, check.name ?? purposeOf(check.run)) : 'tests'),
         source: 'skein.yaml checks',
+        ...(check.junit === undefined ? {} : { junit: check.junit }),
         ...(check.timeout === undefined ? {} : { timeout: check.timeout }),
       });
     }
@@ -270,6 +271,11 @@ export async function detectChecks(
       }
     }
   }
+}
+
+/** What a command without a name is for: `npm run lint` and `make typecheck` print findings, anything else is taken for tests. */
+function purposeOf(command: string): string {
+  return /lint|type-?check/i.test(command) && !/test|spec/i.test(command) ? 'lint' : 'test';
 }
 
 // ---- packages ---------------------------------------------------------------------------------------------------------

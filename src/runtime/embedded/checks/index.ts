@@ -1,15 +1,11 @@
 /** The repository's own checks: found, run, read. */
-export {
-  baselineActivity,
-  checkActivity,
-  type CheckActivities,
-  Checks,
-  differences,
-  runChecks,
-  type RunChecks,
-  summary,
-  type TreeOfRun,
-} from './activities.ts';
+export { baselineActivity } from './baseline.ts';
+export { type Accepted, checkActivity, type CheckRules, type Described, type Examined } from './candidate.ts';
+export { type CheckActivities, Checks, type RunChecks, type TreeOfRun } from './checker.ts';
+export { type ChangedFile, type FileVersion, Trees } from './mixed-trees.ts';
+export { runChecks } from './retry.ts';
+export { checksStyle, inspectsFiles } from './script.ts';
+export { differences, readVerdicts, summary, testsIn, type Verdict } from './verdicts.ts';
 export {
   type Affected,
   affectedTests,

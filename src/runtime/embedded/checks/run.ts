@@ -7,8 +7,13 @@ import { join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import type { Blobs } from '../blobs.ts';
 import type { Exec, ExecResult, Sandbox } from '../exec.ts';
+import { registryConfiguration } from '../environment/credentials.ts';
 import { childEnv, freePort, languageEnv } from '../environment/index.ts';
+import { watchReports } from './junit-reports.ts';
+import { compileError } from './parse/crashes.ts';
 import { read, type Reading } from './parse/index.ts';
+import { cluesIn } from './sandbox-causes.ts';
+import type { Verdict } from './verdicts.ts';
 
 export interface Checkout {
   /** The clone; checks run inside it and may write there. */
@@ -17,6 +22,8 @@ export interface Checkout {
   readonly source: string;
   /** TMPDIR and caches of this checkout. */
   readonly temp: string;
+  /** Variables and directories that lead to dependencies which were installed for this tree. */
+  readonly dependencies?: { readonly env: Readonly<Record<string, string>>; readonly directories: readonly string[] };
 }
 
 export interface RunCheck {
@@ -40,12 +47,23 @@ const CAUSE_MAX = 500;
 /** A program that cannot start says so at once. */
 const CAUSE_TEXT_MAX = 64 * 1024;
 
-export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options: RunCheck): Promise<work.CheckVerdict> {
+export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options: RunCheck): Promise<Verdict> {
+  const newReports = await watchReports(spec, checkout.directory);
   const result = await start(spec.command, spec.directory, checkout, options, spec.timeout);
   const { stdout, stderr } = result;
   const reading = await read({ stdout, stderr, directories: [checkout.directory, checkout.temp], kind: spec.kind });
   const output = reading.text.trim() === '' ? null : await options.blobs.put(reading.text);
-  return { ...(await verdictOf(spec, result, reading, checkout)), output };
+  const reports = await newReports();
+  const verdict =
+    reports === null || 'problem' in reports
+      ? await verdictOf(spec, result, reading, checkout)
+      : await verdictOf(spec, { ...result, truncated: false }, { ...reading, ...reports }, checkout);
+  if (verdict.status !== 'green') return { ...verdict, output, clues: cluesIn(reading.text) };
+  // Without its report, nothing shows that the tests ran.
+  const missing = reports !== null && 'problem' in reports;
+  return missing
+    ? { ...verdict, output, status: 'unavailable', cause: reports.problem.slice(0, CAUSE_MAX) }
+    : { ...verdict, output };
 }
 
 /** A shell line in the checkout: a check, or the user's `setup`. */
@@ -63,8 +81,11 @@ export async function start(
     port: await freePort(),
     passEnv: options.passEnv,
     bins: language.bins,
-    extra: language.extra,
+    extra: { ...language.extra, ...checkout.dependencies?.env },
   });
+  const layers = checkout.dependencies?.directories ?? [];
+  // A setup line may have to log in to a registry.
+  const readable = [...layers, ...(options.network === true ? registryConfiguration(options.env) : [])];
   return options.exec(['/bin/sh', '-c', command], {
     cwd: join(checkout.directory, directory),
     env,
@@ -74,6 +95,7 @@ export async function start(
     sandbox: {
       mode: options.sandbox,
       writable: [checkout.directory, checkout.temp],
+      ...(readable.length === 0 ? {} : { layers, readable }),
       network: options.network ?? false,
       home: env.HOME!, // older tools keep state there: nyc, coverage, browsers
     },
@@ -95,7 +117,7 @@ export async function verdictOf(
     // Where the middle of the output is missing, so are names: only the summary at the end can be trusted.
     tests: result.truncated ? null : reading.tests,
     counts: reading.counts,
-    findings: result.truncated ? [] : reading.findings,
+    findings: result.truncated || (spec.kind === 'tests' && result.exitCode === 0) ? [] : reading.findings,
     durationMs: result.durationMs,
     cached: false,
     tail: tail(text),
@@ -141,7 +163,8 @@ export async function verdictOf(
       'red',
       `it writes outside its clone, which the sandbox keeps read-only (--no-sandbox allows it): ${kept[0].trim()}`,
     );
-  return as('red', failures(verdict.tests) || firstError(text) || `exit code ${result.exitCode}`);
+  const crash = spec.kind === 'tests' && verdict.findings.length > 0 ? compileError(text) || firstError(text) : '';
+  return as('red', crash || failures(verdict.tests) || firstError(text) || `exit code ${result.exitCode}`);
 }
 
 /** Why the check itself, rather than what it looks at, is at fault; null when it ran. */

@@ -227,6 +227,32 @@ const RUNNERS =
 const LINTERS =
   /^(?:tsc|vue-tsc|svelte-check|eslint|oxlint|oxfmt|biome|prettier|standard|semistandard|xo|neostandard|ruff|flake8|mypy|pylint|pyright|knip|stylelint|tsd|golangci-lint|dprint|markdownlint|markdownlint-cli2|publint|attw|cspell|dependency-cruiser|depcruise|madge|shellcheck|clippy)$/;
 
+const STYLE_CHECKERS =
+  /^(?:eslint|oxlint|oxfmt|biome|prettier|standard|semistandard|neostandard|xo|ruff|flake8|pylint|black|isort|knip|stylelint|golangci-lint|gofmt|dprint|markdownlint(?:-cli2)?|cspell|shellcheck)$/;
+
+/** The program of a line that is one simple command; '' for any other line. */
+function onlyProgram(command: string): string {
+  const [name = ''] = splitChain(command)?.length === 1 ? program(command) : [];
+  return name.slice(name.lastIndexOf('/') + 1);
+}
+
+/** True for a linter or formatter, which reads the code without running or building it. */
+export function checksStyle(command: string): boolean {
+  const name = onlyProgram(command);
+  return STYLE_CHECKERS.test(name) || (name === 'cargo' && /^(?:fmt|clippy)$/.test(program(command)[1] ?? ''));
+}
+
+/** True for a command that only looks at files, such as `grep -q x README.md`. */
+export function inspectsFiles(command: string): boolean {
+  return /^(?:grep|rg|test|\[|ls|cmp|diff)$/.test(onlyProgram(command));
+}
+
+/** False when no later check can depend on this command having run: a known test runner or linter, or a look at files. */
+export function mayBuild(command: string): boolean {
+  if (onlyProgram(command) === '') return true;
+  return !(checksStyle(command) || inspectsFiles(command) || kindOf(command, '') === 'tests' || command.includes('--noEmit'));
+}
+
 /** What kind of verdict a command gives, by its program, then by the script that it stands in. */
 export function kindOf(command: string, script: string): 'tests' | 'findings' | 'build' {
   const [name = '', ...rest] = program(command);

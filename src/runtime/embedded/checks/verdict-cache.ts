@@ -18,7 +18,7 @@ export interface VerdictCache {
 /** About 40 MB of verdicts: hundreds of runs of a repository with ten checks. */
 const VERDICTS_MAX = 20_000;
 /** Layout of the file and meaning of the parsers: a change here forgets everything that was kept. */
-const VERSION = 1;
+const VERSION = 2;
 /** A verdict with more text than this costs more to keep than to make again. */
 const VERDICT_BYTES_MAX = 16 * 1024 * 1024;
 

@@ -2,27 +2,16 @@
  * The activities `work.probe` and `work.vet`: programs of goals in private checkouts, in the sandbox and without network. What they
  * print is read and bounded here; what it means for a run is the room's to decide.
  */
-import { mkdir, open, readFile, realpath, writeFile } from 'node:fs/promises';
+import { mkdir, open, realpath, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import { ActivityError, type ActivityFunction, type ActivityIo } from '../activity.ts';
 import { lineSplitter } from '../agents/lines.ts';
-import {
-  affectedTests,
-  type Checkout,
-  type Checks,
-  moduleGraph,
-  narrow,
-  runCheck,
-  type RunCheck,
-  runnerOf,
-  testFiles,
-  textCache,
-  verdictKey,
-} from '../checks/index.ts';
+import { type Checkout, type Checks, readVerdicts, type RunCheck, textCache, Trees, verdictKey } from '../checks/index.ts';
 import { childEnv, languageEnv } from '../environment/index.ts';
 import type { ExecResult } from '../exec.ts';
 import type { Places } from '../places.ts';
+import { affected, slowChecks, tracked, UNTESTED } from './affected-tests.ts';
 import { readJudgeAnswer, readProbeLine } from './line.ts';
 
 const FINDINGS_MAX = 500;
@@ -38,9 +27,6 @@ const ATTRIBUTES_BYTES = 64 * 1024;
 const FILES_MAX = 50_000;
 const CHANGED_MAX = 500;
 const LISTING_BYTES = 32 * 1024 * 1024;
-const WHOLE_MS = 5000; // a test check that takes less is run whole
-const PART_MAX = 0.5; // of the test files: more than half is nearly the whole
-const VIOLATIONS_MAX = 20;
 
 /** One `.gitattributes`. */
 export interface Attributes {
@@ -207,10 +193,8 @@ class Found {
 export function vetActivity(needs: ProbeNeeds): ActivityFunction<work.VetPayload, work.VetResult> {
   return async (payload, io) => {
     const began = performance.now();
-    const baseline = JSON.parse((await io.blobs.get(payload.baseline)).toString('utf8')) as work.CheckVerdict[];
     const judges = payload.task.judge.length > 0;
-    // Tests that disturb each other would accuse a change of what its neighbour did.
-    const slow = payload.serial ? [] : payload.checks.filter((check) => pays(check, baseline));
+    const slow = slowChecks(payload, await readVerdicts(io.blobs, payload.baseline));
     if (!judges && slow.length === 0)
       return {
         closed: [],
@@ -220,12 +204,14 @@ export function vetActivity(needs: ProbeNeeds): ActivityFunction<work.VetPayload
         testFiles: 0,
         durationMs: Math.round(performance.now() - began),
       };
-    const seen = await needs.checks.within(payload, 'vet', io, async (checkout, options, { failed }) => {
+    const seen = await needs.checks.within(payload, 'vet', io, async (checkout, options, { failed, problem }) => {
+      // The full checks say what is wrong with the setup or the dependencies of a change.
+      if (!judges && (failed !== null || problem !== null)) return { ...NOTHING, testFiles: 0 };
       if (failed !== null) throw new ActivityError(failed.cause, { retryable: false });
       const judged = judges ? await judge(payload, needs, io, checkout, options) : NOTHING;
       // A judge has the last word on a change that it refuses or that closes nothing: no test needs to run for it.
       const over = judged.violations.length > 0 || (judges && judged.closed.length === 0);
-      const tested = over ? UNTESTED : await affected(payload, slow, baseline, checkout, options);
+      const tested = over || problem !== null ? UNTESTED : await affected(payload, slow, needs.checks, checkout, options, io);
       return { ...judged, violations: [...judged.violations, ...tested.violations], testFiles: tested.files };
     });
     if (io.signal.aborted) throw new ActivityError(`vetting of ${payload.task.id} was cancelled`, { retryable: true });
@@ -246,7 +232,7 @@ async function judge(
 ): Promise<Judged> {
   const { task } = payload;
   const shared = await made(sharedOf(needs.places, payload.run));
-  const base = { ...payload, tree: `${payload.base}^{tree}` };
+  const base = { ...payload, tree: await (await Trees.open(io, needs.places, payload)).treeOf(payload.base) };
   return needs.checks.within(base, 'vet base', io, async (before) => {
     const question: work.JudgeQuestion = {
       workspace: checkout.directory,
@@ -280,49 +266,6 @@ async function judge(
   });
 }
 
-/** Whether running a part of these tests first can save more than it costs: below this the whole is as quick. */
-function pays(check: work.CheckSpec, baseline: readonly work.CheckVerdict[]): boolean {
-  const verdict = baseline.find((each) => each.check === check.name);
-  return check.kind === 'tests' && verdict?.status === 'green' && verdict.durationMs > WHOLE_MS && runnerOf(check) !== null;
-}
-
-interface Tested {
-  readonly files: number;
-  readonly violations: readonly work.Violation[];
-}
-const UNTESTED: Tested = { files: 0, violations: [] };
-
-/** Runs the tests that import what the change touches, where they are few. What cannot be told apart waits for the full checks. */
-async function affected(
-  { paths, unstable }: work.VetPayload,
-  checks: readonly work.CheckSpec[],
-  baseline: readonly work.CheckVerdict[],
-  checkout: Checkout,
-  options: RunCheck,
-): Promise<Tested> {
-  if (checks.length === 0) return UNTESTED;
-  const read = (path: string): Promise<string | null> => readFile(join(checkout.directory, path), 'utf8').catch(() => null);
-  const files = await tracked(checkout.directory, options);
-  const graph = await moduleGraph(files, read);
-  const violations: work.Violation[] = [];
-  let ran = 0;
-  for (const check of checks) {
-    const tests = testFiles(check, files);
-    const seeing = tests === null ? null : affectedTests(graph, tests, paths).tests;
-    if (tests === null || seeing === null || seeing.length === 0 || seeing.length > tests.length * PART_MAX) continue;
-    const command = narrow(check, seeing);
-    if (command === null) continue;
-    ran += seeing.length;
-    const before = baseline.find((each) => each.check === check.name)!;
-    const verdict = await runCheck({ ...check, command }, checkout, options);
-    for (const [name, state] of Object.entries(verdict.tests ?? {})) {
-      if (state !== 'fail' || before.tests?.[name] !== 'pass' || unstable.includes(`${check.name}: ${name}`)) continue;
-      if (violations.length < VIOLATIONS_MAX) violations.push({ rule: 'affected-test-failed', detail: `${check.name}: ${name}` });
-    }
-  }
-  return { files: ran, violations };
-}
-
 interface Wish {
   readonly file: readonly [variable: string, question: unknown];
   readonly variables: Readonly<Record<string, string>>;
@@ -335,7 +278,7 @@ interface Wish {
 /** A program of a goal at the top of a checkout, with its question in a file. */
 async function program(
   argv: readonly string[],
-  { directory, source, temp }: Checkout,
+  { directory, source, temp, dependencies }: Checkout,
   options: RunCheck,
   { file: [variable, question], variables, timeoutMs, writable, readable = [], onStdout }: Wish,
 ): Promise<ExecResult> {
@@ -348,7 +291,7 @@ async function program(
     port: 0,
     passEnv: options.passEnv,
     bins: language.bins,
-    extra: { ...language.extra, ...variables, [variable]: file },
+    extra: { ...language.extra, ...dependencies?.env, ...variables, [variable]: file },
   });
   return options.exec(argv, {
     cwd: directory,
@@ -359,7 +302,8 @@ async function program(
     sandbox: {
       mode: options.sandbox,
       writable: [directory, temp, ...writable],
-      readable,
+      readable: [...readable, ...(dependencies?.directories ?? [])],
+      layers: dependencies?.directories ?? [],
       home: env.HOME!, // the checks that a probe runs keep state there, as they do when they run alone
       network: false,
     },
@@ -399,15 +343,6 @@ async function changesOf(repository: string, commit: string, io: ActivityIo): Pr
     .map((each) => each.trim()))
     if (path !== '') counts.set(path, (counts.get(path) ?? 0) + 1);
   return Object.fromEntries([...counts].toSorted((a, b) => b[1] - a[1]).slice(0, CHANGED_MAX));
-}
-
-/** Files of the checkout: neither links nor submodules. */
-async function tracked(directory: string, options: RunCheck): Promise<readonly string[]> {
-  const env = { PATH: options.env.PATH ?? '', LC_ALL: 'C' };
-  const bounds = { timeoutMs: 60_000, keepBytes: LISTING_BYTES, outputBytesMax: LISTING_BYTES };
-  const listed = await options.exec(['git', 'ls-files', '-s', '-z'], { cwd: directory, env, ...bounds, plumbing: true });
-  const rows = listed.stdout.toString('utf8').split('\0');
-  return rows.filter((row) => row.startsWith('100')).map((row) => row.slice(row.indexOf('\t') + 1));
 }
 
 async function headOf(path: string, bytes: number): Promise<string> {

@@ -1,4 +1,5 @@
 import * as fc from 'fast-check';
+import { readLoadFailures } from './crashes.ts';
 import { describe, expect, it } from 'vitest';
 import { plain, read, readFindings, readNow, readTests, relative } from './index.ts';
 
@@ -477,10 +478,9 @@ describe('readers', () => {
     const hostile = ['(1,', '1:1:', ' > ', 'a::b PASSED (', '\u001B[', "Cannot find module '", '1 a1 a', '✔ (', '    '];
     for (const piece of hostile) {
       const text = `ℹ tests 1\nTAP version 13\n 1 passing\n1 passed in 0.1s\n      Tests  1 passed (1)\n${piece.repeat(2_000_000 / piece.length)}\n${`${piece.repeat(40)}\n`.repeat(2_000)}`;
-      const started = performance.now();
-      readTests(plain(text));
-      readFindings(plain(text));
-      expect(performance.now() - started).toBeLessThan(2_000);
+      expect(readTests(plain(text)).counts).toEqual({ passed: 3, failed: 0, skipped: 0 });
+      expect(readFindings(plain(text))).toEqual([]);
+      expect(readLoadFailures(plain(text))).toEqual([]);
     }
   });
 

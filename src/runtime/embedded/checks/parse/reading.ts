@@ -5,6 +5,7 @@
 import { Worker } from 'node:worker_threads';
 import type { work } from '../../../../contracts/index.ts';
 import { compileCache } from '../../compile-cache.ts';
+import { readLoadFailures } from './crashes.ts';
 import { readFindings } from './findings.ts';
 import { readTests, type TestReport } from './tests.ts';
 import { plain, relative } from './text.ts';
@@ -18,6 +19,7 @@ export interface Output {
 }
 
 export interface Reading extends TestReport {
+  /** Of a test runner: the files and packages whose tests did not compile or load. */
   readonly findings: readonly string[];
   /** The text without colours and private paths; its middle left out above 256 KiB. */
   readonly text: string;
@@ -33,11 +35,9 @@ function decode(bytes: Uint8Array): string {
 
 export function readNow(output: Output): Reading {
   const text = relative(plain(`${decode(output.stdout)}\n${decode(output.stderr)}`), output.directories);
-  return {
-    ...(output.kind === 'tests' ? readTests(text) : { tests: null, counts: null }),
-    findings: output.kind === 'tests' ? [] : readFindings(text),
-    text: middleOut(text, KEPT_CHARS),
-  };
+  const kept = middleOut(text, KEPT_CHARS);
+  if (output.kind !== 'tests') return { tests: null, counts: null, findings: readFindings(text), text: kept };
+  return { ...readTests(text), findings: readLoadFailures(text), text: kept };
 }
 
 function middleOut(text: string, max: number): string {

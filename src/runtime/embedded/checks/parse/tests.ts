@@ -11,7 +11,7 @@ export interface TestReport {
   readonly counts: NonNullable<work.CheckVerdict['counts']> | null;
 }
 
-type Named = readonly [name: string, state: work.TestState];
+export type Named = readonly [name: string, state: work.TestState];
 type Counts = NonNullable<work.CheckVerdict['counts']>;
 
 interface Reader {
@@ -40,6 +40,11 @@ export function readTests(text: string): TestReport {
   if (tests === null || counts === null) return { tests, counts };
   const complete = named.length >= counts.passed + counts.failed + counts.skipped;
   return { tests: complete ? tests : null, counts };
+}
+
+/** The report of a complete list of tests. */
+export function reportOf(named: readonly Named[]): TestReport {
+  return { tests: named.length === 0 || named.length > TESTS_MAX ? null : numbered(named), counts: countsOf(named) };
 }
 
 /** Equal names get numbers, worst state first, so that the order in which parallel tests end does not matter. */

@@ -3,15 +3,13 @@ import { expect, it } from 'vitest';
 import { type ActivityIo, InterruptedError } from '../activity.ts';
 import { direct } from '../exec.ts';
 import { placesOf } from '../places.ts';
-import { Checks } from './activities.ts';
+import { Checks } from './checker.ts';
 
 it('asks again what a killed warden cut off: a rejection is not remembered as the answer', async () => {
   const repository = tmpdir();
   const checks = new Checks({
     places: placesOf(repository, { SKEIN_CACHE: tmpdir() }),
     checkout: () => Promise.resolve(),
-    judge: () => [],
-    failureText: () => '',
   });
   let cut = true;
   const io: ActivityIo = {

@@ -1,0 +1,39 @@
+/** Tests that never ran because their file or package did not compile or load, out of what a runner printed. */
+import { lines } from './text.ts';
+
+const UNLOADABLE = ': its tests did not compile or load';
+const SCRIPT = /^[^\s>]+\.[cm]?[jt]sx?$/;
+
+/** One finding for each such file or package, sorted. */
+export function readLoadFailures(text: string): string[] {
+  const found = new Set<string>();
+  let jestFile = '';
+  // node:test reports a file that throws as a failing test. A file of bare assertions fails in the same way, and it did run.
+  const isAssertion = /\bERR_ASSERTION\b/.test(text);
+  for (const line of lines(text)) {
+    jestFile = /^FAIL\s+(\S+)/.exec(line)?.[1] ?? jestFile;
+    const file = /^(?:✖ (\S+) \([\d.]+m?s\)|not ok \d+ - (\S+))$/.exec(line)?.slice(1).join('') ?? '';
+    const where =
+      /^FAIL\s+(\S+) \[(?:build|setup) failed\]$/.exec(line)?.[1] ?? // go
+      /^error: could not compile `([^`]+)`/.exec(line)?.[1] ?? // cargo
+      /^_+ ERROR collecting (\S+) _+$/.exec(line)?.[1] ?? // pytest
+      /^\s*FAIL\s+(?:\S+\s+)?(\S+) \[ \1 \]$/.exec(line)?.[1] ?? // vitest
+      (/^\s+● Test suite failed to run$/.test(line) ? jestFile : SCRIPT.test(file) && !isAssertion ? file : '');
+    if (where !== '') found.add(`${where}${UNLOADABLE}`);
+  }
+  return [...found].toSorted();
+}
+
+export function isLoadFailure(finding: string): boolean {
+  return finding.endsWith(UNLOADABLE);
+}
+
+/** The first error of a compiler or an interpreter, with its place; '' when there is none. */
+export function compileError(text: string): string {
+  const rust = /^(error(?:\[E\d+\])?: .{1,300})\n\s*--> (\S+)/m.exec(text);
+  if (rust !== null) return `${rust[2]}: ${rust[1]}`;
+  const line =
+    /^(?:vet: )?(\S+\.go:\d+:\d+: .{1,300})/m.exec(text) ??
+    /^(?:E|#)?[ \t]{0,40}((?:Syntax|Indentation|Import|ModuleNotFound|Name|Reference)Error\b.{0,300})/m.exec(text);
+  return line?.[1]?.trim() ?? '';
+}

@@ -1,0 +1,65 @@
+/** Verdicts as they are stored, and the comparisons between two runs of the same tree. */
+import type { work } from '../../../contracts/index.ts';
+import type { BlobRef } from '../../../ports/index.ts';
+import type { Blobs } from '../blobs.ts';
+
+export interface Verdict extends work.CheckVerdict {
+  /** In a baseline: the check as the baseline's tree defines it. */
+  readonly spec?: work.CheckSpec;
+  /** Lines of a failed check's output that may show a cause outside the code; see unusable.ts. */
+  readonly clues?: readonly string[];
+  /** Tests (`check: test`), or the check, that failed and passed on this tree. */
+  readonly flaky?: readonly string[];
+  /** True when a second run failed in the same way. */
+  readonly confirmed?: boolean;
+}
+
+export async function readVerdicts(blobs: Blobs, blob: BlobRef): Promise<Verdict[]> {
+  return JSON.parse((await blobs.get(blob)).toString('utf8')) as Verdict[];
+}
+
+export function testsIn(verdict: work.CheckVerdict, wanted: work.TestState): string[] {
+  return Object.entries(verdict.tests ?? {}).flatMap(([test, state]) => (state === wanted ? [test] : []));
+}
+
+export function summary(verdict: work.CheckVerdict): work.VerdictSummary {
+  return {
+    check: verdict.check,
+    status: verdict.status,
+    cause: verdict.cause,
+    passed: verdict.counts?.passed ?? testsIn(verdict, 'pass').length,
+    failed: verdict.counts?.failed ?? testsIn(verdict, 'fail').length,
+    skipped: verdict.counts?.skipped ?? testsIn(verdict, 'skip').length,
+    findings: verdict.findings.length,
+    durationMs: verdict.durationMs,
+    cached: verdict.cached,
+  };
+}
+
+/** The verdict of a check that was never started. */
+export function notRun(cause: string, tail: string = '', durationMs: number = 0): Omit<work.CheckVerdict, 'check'> {
+  const nothing = { exitCode: null, tests: null, counts: null, findings: [], cached: false, output: null };
+  return { ...nothing, status: 'unavailable', cause: cause.slice(0, 500), durationMs, tail: tail.slice(-4096) };
+}
+
+/** What disagrees between two runs of the same tree: `check: test` where tests have names, else the check. */
+export function differences(a: readonly work.CheckVerdict[], b: readonly work.CheckVerdict[]): readonly string[] {
+  const found: string[] = [];
+  for (const [index, one] of a.entries()) {
+    const other = b[index]!;
+    const names =
+      one.tests === null || other.tests === null
+        ? []
+        : [...new Set([...Object.keys(one.tests), ...Object.keys(other.tests)])].filter(
+            (name) => one.tests![name] !== other.tests![name],
+          );
+    found.push(...names.map((name) => `${one.check}: ${name}`));
+    const whole =
+      one.status !== other.status ||
+      (one.tests === null) !== (other.tests === null) ||
+      JSON.stringify(one.counts) !== JSON.stringify(other.counts) ||
+      one.findings.join('\n') !== other.findings.join('\n');
+    if (names.length === 0 && whole) found.push(one.check);
+  }
+  return found;
+}

@@ -1,0 +1,29 @@
+import { expect, it } from 'vitest';
+import { mixerOf } from './mixed-files.ts';
+
+const mix = (path: string, code: string, other: string): string => mixerOf(path, true)!.mix(code, other);
+
+it('keeps the dependencies of a package and takes its scripts from the other version', () => {
+  const manifest = (test: string, sum: string) => JSON.stringify({ scripts: { test }, dependencies: { sum } });
+  expect(mix('package.json', manifest('new', '2'), manifest('old', '1'))).toBe(`${manifest('old', '2')}\n`);
+  expect(mix('package.json', '{', manifest('old', '1'))).toBe('{');
+});
+
+it('takes tool settings from the other version of pyproject.toml', () => {
+  const file = (needs: string, options: string) =>
+    `[project]\ndependencies = ["${needs}"]\n\n[tool.pytest.ini_options]\naddopts = "${options}"\n`;
+  expect(mix('pyproject.toml', file('b', '-k no'), file('a', ''))).toBe(file('b', ''));
+});
+
+it('swaps Rust test items, whatever brackets their strings and comments hold', () => {
+  const file = (code: string, test: string) =>
+    `//! Sums.\n#![no_std]\nfn f<'a>(x: &'a str) { ${code} }\nmod inner {\n  /// Checks.\n  #[cfg(all(unix, test))]\n  mod tests { /* } /* } */ */ fn t() { ('}', r#"}"#, "\\"}", ${test}); } }\n}\n#[cfg(not(test))]\nfn g() { ${code} }\n`;
+  expect(mix('lib.rs', file('new', 'weak'), file('old', 'strong'))).toBe(file('new', 'strong'));
+  expect(mix('lib.rs', file('new', 'same'), file('old', 'same'))).toBe(file('new', 'same'));
+  expect(mix('lib.rs', 'fn f() {}\n#[test]\nfn added() {}\n', 'fn f() {}\n')).toBe('fn f() {}\n');
+});
+
+it('swaps an in-source vitest block', () => {
+  const file = (code: string, test: string) => `export const a = ${code};\n\nif (import.meta.vitest) {\n  ${test}\n}\n`;
+  expect(mix('a.ts', file('2', 'weak'), file('1', 'strong'))).toBe(file('2', 'strong'));
+});

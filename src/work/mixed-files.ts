@@ -1,0 +1,78 @@
+/**
+ * Files that hold both code and what tests it: manifests with scripts and tool settings, and source files with tests inside. Combines
+ * the code of one version with the tests of another. It reads text only and never throws.
+ */
+import { baseName } from './file-roles.ts';
+import { withRustTests } from './rust-tests.ts';
+
+export interface Mixer {
+  /** settings: scripts and tool settings in a manifest. tests: tests in a source file. */
+  readonly holds: 'settings' | 'tests';
+  /** `code` with the tests or settings of `other`; `code` itself when they are the same. */
+  mix(code: string, other: string): string;
+}
+
+/** null for a file that cannot hold tests. `namesTests`: the runner's output names this file, as it does for in-source tests. */
+export function mixerOf(path: string, namesTests: boolean): Mixer | null {
+  const name = baseName(path);
+  if (name === 'package.json' || name === 'composer.json') return { holds: 'settings', mix: withJsonSettings };
+  if (/^(?:pyproject\.toml|setup\.cfg|Cargo\.toml)$/.test(name)) return { holds: 'settings', mix: withSections };
+  if (name.endsWith('.rs')) return { holds: 'tests', mix: withRustTests };
+  if (namesTests && name.endsWith('.py')) return { holds: 'tests', mix: withDoctests };
+  if (/\.[cm]?[jt]sx?$/.test(name)) return { holds: 'tests', mix: withVitestBlock };
+  return null;
+}
+
+const JSON_SETTINGS: readonly string[] =
+  'scripts wireit jest ava mocha tap c8 nyc tsd tstyche eslintConfig eslintIgnore prettier standard xo stylelint knip'.split(' ');
+
+function withJsonSettings(code: string, other: string): string {
+  const [ours, theirs] = [objectOf(code), objectOf(other)];
+  if (ours === null || theirs === null) return code;
+  if (JSON_SETTINGS.every((key) => JSON.stringify(ours[key]) === JSON.stringify(theirs[key]))) return code;
+  for (const key of JSON_SETTINGS) ours[key] = theirs[key];
+  if (JSON.stringify(ours) === JSON.stringify(theirs)) return other;
+  return `${JSON.stringify(ours, null, /^[ \t]+/m.exec(code)?.[0] ?? '')}\n`;
+}
+
+function objectOf(text: string): Record<string, unknown> | null {
+  try {
+    const value: unknown = JSON.parse(text.replace(/^\uFEFF/, ''));
+    return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Record<string, unknown>) : null;
+  } catch {
+    return null;
+  }
+}
+
+const SETTINGS_SECTION =
+  /^\[\[?(?:tool[.:](?:pytest|mypy|ruff|coverage|pyright|black|isort|pylint|flake8|tox|poe|pdm\.scripts|hatch\.envs)|flake8|mypy|coverage|isort|pycodestyle|tox|testenv|test(?=\]\])|(?:workspace\.)?lints|profile\.test)\b/;
+
+/** TOML and INI files, by their section headers. */
+function withSections(code: string, other: string): string {
+  const sectionsOf = (text: string, settings: boolean): string =>
+    text
+      .split(/^(?=\[\[?[\w"'][^\n,=]*\]\s*(?:#.*)?$)/m)
+      .filter((section) => SETTINGS_SECTION.test(section) === settings)
+      .map((section) => `${section.trimEnd()}\n`)
+      .join('\n');
+  const settings = sectionsOf(other, true);
+  if (settings === sectionsOf(code, true)) return code;
+  const rest = sectionsOf(code, false);
+  return rest === sectionsOf(other, false) ? other : `${rest}\n${settings}`;
+}
+
+/** doctest also runs the strings in a module's `__test__`, with the module's own names in scope. */
+function withDoctests(code: string, other: string): string {
+  const changed = (other.match(/[rRuU]?("""|''')[^]*?\1/g) ?? []).filter((text) => text.includes('>>> ') && !code.includes(text));
+  if (changed.length === 0) return code;
+  const entries = changed.map((text, at) => `"other_version_${at + 1}": ${text}`);
+  return `${code}\n__test__ = {**globals().get("__test__", {}), ${entries.join(', ')}}\n`;
+}
+
+/** `if (import.meta.vitest) { ... }`, from the start of a line to the next closing brace at the start of a line. */
+const VITEST_BLOCK = /^if \(import\.meta\.vitest\) \{[^]*?^\}/gm;
+
+function withVitestBlock(code: string, other: string): string {
+  const [ours, theirs] = [code, other].map((text) => text.match(VITEST_BLOCK)?.join('\n') ?? '');
+  return ours === theirs ? code : `${code.replaceAll(VITEST_BLOCK, '').trimEnd()}\n\n${theirs}\n`;
+}

@@ -1,0 +1,155 @@
+/** Tests inside a Rust source file: `#[cfg(test)]` items, `#[test]` functions and documentation examples. It reads text only. */
+
+/** The file `code` with the tests of `other`, another version of it. Returns `code` itself when their tests are the same. */
+export function withRustTests(code: string, other: string): string {
+  const [ours, theirs] = [outlineOf(code), outlineOf(other)];
+  const same = textsOf(ours) === textsOf(theirs);
+  const examples = new Set(examplesOf(code));
+  // An example is compiled as a crate of its own, so it means the same on any item.
+  const moved = examplesOf(other)
+    .filter((example) => !examples.has(example))
+    .map(
+      (example, at) => `\n${example.replaceAll(/^/gm, '/// ')}\n#[cfg(doctest)]\npub struct OtherVersionOfExample${at + 1};\n`,
+    );
+  return (same ? code : swapped(code, ours, theirs)) + moved.join('');
+}
+
+interface TestItem {
+  /** Path of the inline module that holds it; '' = the file. */
+  readonly module: string;
+  /** `mod tests`, `fn adds`. */
+  readonly head: string;
+  readonly start: number;
+  readonly text: string;
+}
+
+interface Outline {
+  readonly items: TestItem[];
+  /** Where each module's body ends. */
+  readonly ends: Map<string, number>;
+}
+
+const textsOf = ({ items }: Outline): string => items.map(({ module, text }) => `${module}\0${text.trim()}`).join('\0');
+
+/** An item keeps its place where it has a counterpart, because macros must be declared before they are used. */
+function swapped(code: string, ours: Outline, theirs: Outline): string {
+  const left = [...theirs.items];
+  const edits = ours.items.map(({ module, head, start, text }) => {
+    const at = left.findIndex((item) => item.module === module && item.head === head);
+    return { start, end: start + text.length, text: at < 0 ? '' : left.splice(at, 1)[0]!.text };
+  });
+  for (const { module, text } of left) {
+    const end = ours.ends.get(module);
+    if (end !== undefined) edits.push({ start: end, end, text: `\n${text}\n` });
+  }
+  let result = '';
+  let at = 0;
+  for (const edit of edits.toSorted((a, b) => a.start - b.start)) {
+    result += code.slice(at, edit.start) + edit.text;
+    at = edit.end;
+  }
+  return result + code.slice(at);
+}
+
+const TEST_ATTRIBUTE =
+  /#\[\s*(?:cfg\s*\(\s*(?:test\s*\)|all\s*\((?:[^()]|\([^()]*\))*?\btest\s*[,)])|(?:\w+::)*(?:test|rstest|test_case|quickcheck)\b)/;
+const ENDS_AT_SEMICOLON = /^(?:pub(?:\([^)]*\))?\s+)?(?:use|static|type|const(?!\s+(?:unsafe\s+)?fn\b))\b/;
+/** Real files nest modules two or three deep. */
+const MODULE_DEPTH_MAX = 32;
+
+function outlineOf(text: string): Outline {
+  const bare = withoutLiterals(text);
+  const outline: Outline = { items: [], ends: new Map() };
+  const visit = (from: number, to: number, module: string, depth: number): void => {
+    outline.ends.set(module, to);
+    for (let start = from; start < to;) {
+      const first = skipSpace(bare, start);
+      if (first >= to) return;
+      if (bare.startsWith('#![', first)) {
+        start = itemEnd(bare, first, to, ']');
+        continue;
+      }
+      // Comments before an item belong to it, except those that document the module.
+      const inner = text.slice(start, first).lastIndexOf('//!');
+      if (inner >= 0) start = Math.min(first, Math.max(start, text.indexOf('\n', start + inner)));
+      let body = first;
+      while (bare.startsWith('#[', body) && body < to) body = skipSpace(bare, itemEnd(bare, body, to, ']'));
+      const head = /^[^{;=]*/.exec(bare.slice(body, body + 500))![0];
+      const end = itemEnd(bare, body, to, ENDS_AT_SEMICOLON.test(head) ? ';' : ';}');
+      const name = /\bmod\s+(\w+)\s*$/.exec(head)?.[1];
+      if (TEST_ATTRIBUTE.test(bare.slice(first, body)))
+        outline.items.push({ module, head: head.trim(), start, text: text.slice(start, end) });
+      else if (name !== undefined && bare[end - 1] === '}' && depth < MODULE_DEPTH_MAX)
+        visit(body + head.length + 1, end - 1, `${module}::${name}`, depth + 1);
+      start = end;
+    }
+  };
+  visit(0, text.length, '', 0);
+  return outline;
+}
+
+function skipSpace(text: string, from: number): number {
+  let at = from;
+  while (at < text.length && ' \t\r\n\uFEFF'.includes(text[at]!)) at += 1;
+  return at;
+}
+
+/** The position after the first of `closers` that stands outside all brackets. */
+function itemEnd(text: string, from: number, to: number, closers: string): number {
+  let depth = 0;
+  for (let at = from; at < to; at += 1) {
+    const char = text[at]!;
+    if ('([{'.includes(char)) depth += 1;
+    else if (')]}'.includes(char)) depth -= 1;
+    if (depth <= 0 && closers.includes(char)) return at + 1;
+  }
+  return to;
+}
+
+/** The same length, with spaces for comments, strings and characters: the brackets that are left are code. */
+function withoutLiterals(text: string): string {
+  const literal = /\/\/[^\n]*|\/\*|\b[bc]?r(#*)"|"[^"\\]*(?:\\[^][^"\\]*)*"|'(?:[^'\\\n]|\\[^\n][^'\n]{0,8})'/gu;
+  let result = '';
+  for (let match = literal.exec(text); match !== null; match = literal.exec(text)) {
+    let end = literal.lastIndex;
+    if (match[1] !== undefined) {
+      const close = text.indexOf(`"${match[1]}`, end);
+      end = close < 0 ? text.length : close + 1 + match[1].length;
+    } else if (match[0] === '/*') end = commentEnd(text, end);
+    result += text.slice(result.length, match.index) + ' '.repeat(end - match.index);
+    literal.lastIndex = end;
+  }
+  return result + text.slice(result.length);
+}
+
+/** Block comments nest. */
+function commentEnd(text: string, from: number): number {
+  const mark = /\/\*|\*\//g;
+  mark.lastIndex = from;
+  let depth = 1;
+  for (let match = mark.exec(text); match !== null; match = mark.exec(text)) {
+    depth += match[0] === '/*' ? 1 : -1;
+    if (depth === 0) return mark.lastIndex;
+  }
+  return text.length;
+}
+
+/** Fenced blocks of documentation comments that rustdoc compiles, with their fences. */
+function examplesOf(text: string): string[] {
+  const examples: string[] = [];
+  let open: string[] | null = null;
+  let inBlock = false;
+  for (const line of text.split(/\r?\n/)) {
+    inBlock = (inBlock || /^\s*\/\*[*!]\s*$/.test(line)) && !/^\s*\*\//.test(line);
+    const said: string | undefined = inBlock ? line.replace(/^\s*\*(?: |$)/, '') : /^\s*\/\/[/!] ?(.*)$/.exec(line)?.[1];
+    if (said === undefined) open = null;
+    else if (!/^\s*```/.test(said)) open?.push(said);
+    else if (open === null) open = [said.trim()];
+    else {
+      if (/^`+(?:[\s,]*(?:rust|should_panic|no_run|compile_fail|edition\d+))*$/.test(open[0]!))
+        examples.push([...open, said.trim()].join('\n'));
+      open = null;
+    }
+  }
+  return examples;
+}
