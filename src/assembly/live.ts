@@ -159,7 +159,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       table: after(
         connected.promise,
         repository,
-        elsewhere(local, machines, { halts, scopes, limits: options.limits }, (table) =>
+        elsewhere(local, machines, { halts, scopes, limits: options.limits, onUsage }, (table) =>
           watched(table, staged, (wait) => host.say(work.WaitIntent, wait)),
         ),
         reviewerActivity(local),

@@ -25,7 +25,9 @@ import { machineCommand } from './prepare.ts';
 import { refuse } from './problem.ts';
 import type { Outcome } from './run.ts';
 import type { FromWorker, ToWorker } from './worker.ts';
+import { keepTranscript } from './transcripts.ts';
 import type { WorkTable } from './work-table.ts';
+import type { OnUsage } from './work-table-options.ts';
 
 const CONNECT_MS = 60_000; // `npx` and a login over a slow line
 const CLOSE_MS = 15_000;
@@ -37,6 +39,7 @@ type Ended = FromWorker & { readonly do: 'done' | 'failed' };
 interface Trying {
   readonly resolve: (ended: Ended, body: Buffer) => void;
   readonly reject: (error: Error) => void;
+  readonly onUsage: (usage: work.AgentUsage) => void;
 }
 
 interface Connected {
@@ -82,6 +85,7 @@ class Machine {
       (message, body) => {
         if (message.do === 'hello') return hello.resolve(message);
         const trying = this.#trying.get(message.id);
+        if (message.do === 'usage') return trying?.onUsage(message.usage);
         this.#trying.delete(message.id);
         trying?.resolve(message, body);
       },
@@ -130,12 +134,13 @@ class Machine {
     { workspace, agent, limits }: Omit<ToWorker & { do: 'try' }, 'do' | 'id'>,
     io: ActivityIo,
     halted: () => string,
+    onUsage: Trying['onUsage'],
   ): Promise<{ readonly done: FromWorker & { do: 'done' }; readonly body: Buffer }> {
     const { line, tips } = this.#connected!;
     const id = this.#next++;
     const ended = Promise.withResolvers<readonly [Ended, Buffer]>();
     ended.promise.catch(() => {});
-    this.#trying.set(id, { resolve: (message, body) => ended.resolve([message, body]), reject: ended.reject }); // has its place
+    this.#trying.set(id, { resolve: (message, body) => ended.resolve([message, body]), reject: ended.reject, onUsage }); // has its place
     let why = '';
     const stop = (): void => line.say({ do: 'stop', id });
     const watching = setInterval(() => {
@@ -222,13 +227,14 @@ export interface Elsewhere {
   /** Of the run, besides `global`. */
   readonly scopes: readonly string[];
   readonly limits: work.Limits;
+  readonly onUsage: OnUsage;
 }
 
 /** Agents run where there is a place, on other machines first, because this one also checks. `here` is what holds for those of here. */
 export function elsewhere(
   table: WorkTable,
   machines: Machines | null,
-  { halts, scopes, limits }: Elsewhere,
+  { halts, scopes, limits, onUsage }: Elsewhere,
   here: (table: WorkTable) => WorkTable,
 ): WorkTable {
   const local = here(table);
@@ -248,9 +254,17 @@ export function elsewhere(
         ? ''
         : `${haltId(halt.order.epoch)} (${halt.level} ${halt.order.scope})`;
     };
-    const { done, body } = await machine.try({ workspace: workspace!, agent: payload, limits }, io, halted);
-    const { result, change, violations, printed } = done;
-    await takePack(io, payload.repository, body.subarray(printed));
+    const recording: Promise<void>[] = [];
+    // The edits of an interrupted attempt stay on that machine, so its session cannot be continued.
+    const used = (usage: work.AgentUsage): void => void recording.push(onUsage(payload, { ...usage, session: null }));
+    const trying = machine.try({ workspace: workspace!, agent: payload, limits }, io, halted, used);
+    const { done, body } = await trying.catch(async (error: unknown) => {
+      await Promise.all(recording);
+      throw error;
+    });
+    const { result, change, violations, printed, transcript = 0 } = done;
+    keepTranscript(payload, body.subarray(printed, printed + transcript));
+    await takePack(io, payload.repository, body.subarray(printed + transcript));
     await table['work.workspace']({ ...workspace!, from: change }, io);
     const output = result.output === null ? null : await io.blobs.put(body.subarray(0, printed));
     return { ...result, output, machine: machine.name, ...(violations.length === 0 ? {} : { violations }) };

@@ -3,6 +3,9 @@ import type { work } from '../contracts/index.ts';
 import type { Meter, Places, PureThread, Services } from '../runtime/embedded/index.ts';
 import type { RunNews } from './run.ts';
 
+/** Records what a running agent has used so far; resolves once that is durable. */
+export type OnUsage = (payload: work.AgentPayload, usage: work.AgentUsage) => Promise<void>;
+
 export interface WorkTableOptions {
   readonly places: Places;
   readonly passEnv: readonly string[];
@@ -15,6 +18,5 @@ export interface WorkTableOptions {
   readonly access?: work.Access | undefined;
   /** Every agent of the run, the reviewer included. */
   readonly agents?: readonly work.AgentSpec[];
-  /** Records what a running agent has used so far; resolves once that is durable. */
-  readonly onUsage?: (payload: work.AgentPayload, usage: work.AgentUsage) => Promise<void>;
+  readonly onUsage?: OnUsage;
 }

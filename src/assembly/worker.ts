@@ -32,7 +32,9 @@ import {
   type TwoWay,
 } from '../runtime/embedded/index.ts';
 import { AGENT_MEMORY_BYTES } from './prepare.ts';
+import { takeTranscript } from './transcripts.ts';
 import { pureThread, workTable } from './work-table.ts';
+import type { OnUsage } from './work-table-options.ts';
 
 /** What the machine of the run says. */
 export type ToWorker =
@@ -57,7 +59,9 @@ export type FromWorker =
       readonly sandbox: work.RunSpec['sandbox'];
       readonly tips: readonly string[];
     }
-  /** With what the agent printed (`printed` bytes) and the pack of its change. */
+  /** What a running agent has used so far. */
+  | { readonly do: 'usage'; readonly id: number; readonly usage: work.AgentUsage }
+  /** With what the agent printed (`printed` bytes), its transcript (`transcript` bytes) and the pack of its change. */
   | {
       readonly do: 'done';
       readonly id: number;
@@ -65,6 +69,7 @@ export type FromWorker =
       readonly change: string;
       readonly violations: readonly work.Violation[];
       readonly printed: number;
+      readonly transcript?: number;
     }
   | {
       readonly do: 'failed';
@@ -79,7 +84,7 @@ const PREFIX = 'for-'; // no run of this place is called so
 const OWNER = 'worker.json';
 
 /** What only this machine saw; everything else is found again in the change. */
-const SEEN_HERE: ReadonlySet<string> = new Set(['unsafe-path', 'too-large']);
+const SEEN_HERE: ReadonlySet<string> = new Set(['unsafe-path', 'too-large', 'secret']);
 
 /** Works for whoever is at the other end until that is gone. */
 export async function workFor(
@@ -116,6 +121,12 @@ export async function workFor(
     () => gone.resolve(),
   );
   const hosts = new Map<string, ReturnType<typeof openRun>>();
+  /** The id of each running attempt, by its workspace. */
+  const ids = new Map<string, number>();
+  const onUsage: OnUsage = async ({ workspace }, usage) => {
+    const id = ids.get(workspace);
+    if (id !== undefined) line.say({ do: 'usage', id, usage });
+  };
 
   const attempt = async (message: ToWorker & { do: 'try' }, bases: Promise<void>, signal: AbortSignal): Promise<void> => {
     const { id, workspace, agent, limits } = message;
@@ -125,7 +136,7 @@ export async function workFor(
     const here = { run, repository: top };
     try {
       let host = hosts.get(run);
-      if (host === undefined) hosts.set(run, (host = openRun(top, run, limits, passEnv)));
+      if (host === undefined) hosts.set(run, (host = openRun(top, run, limits, passEnv, onUsage)));
       const { table, io: always } = await host;
       const io: ActivityIo = { ...always, signal, idempotencyKey: `${run}/${id}` };
       await bases.catch((cause: Error) => {
@@ -133,7 +144,10 @@ export async function workFor(
       });
       const { path } = await table['work.workspace']({ ...workspace, ...here }, io);
       const argv = agent.agent.argv.map((word) => word.replaceAll(`${agent.repository}/`, `${top}/`));
-      const result = await table['work.agent']({ ...agent, ...here, agent: { ...agent.agent, argv }, workspace: path }, io);
+      ids.set(path, id);
+      const working = table['work.agent']({ ...agent, ...here, agent: { ...agent.agent, argv }, workspace: path }, io);
+      const result = await working.finally(() => ids.delete(path));
+      const transcript = takeTranscript({ ...agent, ...here });
       const { fence, base } = workspace;
       const taken = await table['work.take'](
         { ...here, task: agent.task.id, fence, workspace: path, base, spec: agent.task },
@@ -144,8 +158,8 @@ export async function workFor(
       const change = await packOf(io, top, taken.commit, [base]);
       const violations = taken.violations.filter(({ rule }) => SEEN_HERE.has(rule));
       line.say(
-        { do: 'done', id, result, change: taken.commit, violations, printed: printed.length },
-        Buffer.concat([printed, change]),
+        { do: 'done', id, result, change: taken.commit, violations, printed: printed.length, transcript: transcript.length },
+        Buffer.concat([printed, transcript, change]),
       );
       await table['work.discard']({ run, task: agent.task.id, fence }, io);
     } catch (error) {
@@ -190,7 +204,7 @@ function isOwned(owner: string): boolean {
 }
 
 /** Everything that one run starts here, under a warden that ends it with this process. */
-async function openRun(top: string, run: string, limits: work.Limits, passEnv: readonly string[]) {
+async function openRun(top: string, run: string, limits: work.Limits, passEnv: readonly string[], onUsage: OnUsage) {
   const places = placesOf(top);
   await mkdir(places.workspaces(run), { recursive: true });
   await mkdir(places.runDirectory(run), { recursive: true });
@@ -204,7 +218,7 @@ async function openRun(top: string, run: string, limits: work.Limits, passEnv: r
     warden.exec(argv, wish.plumbing === true ? wish : { ...wish, accounts: [...(wish.accounts ?? []), meter.account] });
   const none = services({ repository: top, run, specs: [], sandbox: 'none', exec, env: process.env });
   return {
-    table: workTable({ places, passEnv, pure, services: () => none, say: () => {}, meter }),
+    table: workTable({ places, passEnv, pure, services: () => none, say: () => {}, meter, onUsage }),
     io: { exec: blameless(exec), blobs: fileBlobs(places.blobs(run)) },
     close: async (): Promise<void> => {
       await warden.close();

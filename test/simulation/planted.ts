@@ -129,6 +129,34 @@ function acknowledgesEarly(ports: SimPorts, simulation: Simulation): SimPorts {
 }
 
 export const PLANTED: readonly PlantedBug[] = [
+  {
+    bug: 'every check of a commit is called green',
+    caughtBy: 'truthful',
+    plan: { ...RED, tasks: [taskSpec('one')] },
+    room: (room) =>
+      withPerform(room, (activity) => ({
+        ...activity,
+        payload: JSON.parse(JSON.stringify(activity.payload).replaceAll('red (', 'green (')),
+      })),
+  },
+  {
+    bug: 'an interrupted attempt is free',
+    caughtBy: 'charged',
+    plan: { ...PLAN, attended: true, tasks: ['a', 'b'].map((id) => taskSpec(id)), steps: [{ at: 15_000, act: 'kill' }] },
+    room: (room) =>
+      withPut(room, (table, value) => {
+        if (table !== 'task') return value;
+        const task = value as unknown as work.TaskRecord;
+        const attempts = task.attempts.map((each) => (each.outcome === 'interrupted' ? { ...each, cost: 0 } : each));
+        return { ...task, attempts } as unknown as Json;
+      }),
+  },
+  {
+    bug: 'a change that needs review lands without an approval',
+    caughtBy: 'screened',
+    plan: { ...PLAN, attended: true, agents: [agentSpec('stray')], tasks: [taskSpec('one')] },
+    room: (room) => withSpec(room, (spec) => ({ ...spec, allow: ['lock-file', 'ci'] })),
+  },
   { bug: 'effects leave before their commit is durable', caughtBy: 'durable', tamper: acknowledgesEarly },
   { bug: 'a message is acknowledged before its commit is durable', caughtBy: 'acknowledged', tamper: acknowledgesEarly },
   {

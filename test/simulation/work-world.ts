@@ -52,7 +52,7 @@ export const TEMPERS = [
 export type Temper = (typeof TEMPERS)[number];
 
 export const CHECKERS = {
-  green: 'what was green at baseline is green at every move of the branch',
+  green: 'what was green before a move of the branch is green after it',
   'fast-forward': 'the branch moves only from the tip its mover expected, by the commits of its batch',
   'landed-once': 'one commit for each task on the branch',
   screened: 'no change lands that was suspicious, outside its claim, or made while the repository was touched',
@@ -73,6 +73,8 @@ export const CHECKERS = {
   budget: 'no agent starts once the money cap is reached',
   held: 'what a halt of an agent did not let start is nobody’s failure: its task waits or goes to somebody else',
   secrets: "nothing of one task's agent reaches another task",
+  truthful: 'a commit says green only for checks that are green on the tree that it names',
+  charged: 'an interrupted attempt is charged what it reported',
   ended: 'at the end every task has an end and nothing runs',
 } as const;
 
@@ -103,6 +105,9 @@ export interface Plan {
   readonly mends: boolean;
   /** What a policy forbids. */
   readonly forbidden?: keyof work.WorkActivities;
+  /** Lock files and CI need review instead of being refused, a person decides, agents report usage and providers refuse them. */
+  readonly attended?: boolean;
+  readonly reviewer?: work.AgentSpec;
 }
 
 export function agentSpec(temper: Temper, attemptPrice: number | null = 0, only: string | null = null): work.AgentSpec {
@@ -242,7 +247,11 @@ export function drawPlan(random: Random): Plan {
     steps.push({ at, act: 'halt' });
     if (halts.chance(0.7)) steps.push({ at: at + halts.below(60_000), act: 'over' });
   }
+  const attending = random.stream('attended');
+  const attended = attending.chance(0.5);
   return {
+    attended,
+    ...(attended && attending.chance(0.3) ? { reviewer: { ...agentSpec('honest'), name: 'reviewer' } } : {}),
     tasks,
     probes,
     finds,
@@ -307,7 +316,10 @@ export class WorkWorld implements Scenario {
   readonly #sweeps: Random;
   readonly #waits: Random;
   readonly #base: string;
-  readonly #baseVerdicts: readonly work.CheckVerdict[];
+  readonly #attending: Random;
+  /** Attempts that the person approved, and those that the reviewer held. */
+  readonly #approved = new Set<string>();
+  readonly #doubted = new Set<string>();
   /** Composed commit -> the attempt it comes from. */
   readonly #origin = new Map<string, { readonly task: string; readonly fence: number }>();
   readonly #touched = new Set<string>();
@@ -338,7 +350,7 @@ export class WorkWorld implements Scenario {
     );
     this.#base = this.repository.commit(this.repository.tree(plan.files), null, 'base', 0);
     this.repository.refs.set(BRANCH, this.#base);
-    this.#baseVerdicts = verdicts(plan.files);
+    this.#attending = simulation.random.stream('attending');
     this.#stepsLeft = plan.steps.length;
     this.host = new SimHost({
       simulation,
@@ -444,7 +456,7 @@ export class WorkWorld implements Scenario {
     if (run.phase !== 'finished' && run.phase !== 'stopped') this.#violation('ended', `the run is ${run.phase}`);
     const over: readonly string[] = ['landed', 'open', 'blocked', 'failed'];
     const atRest: readonly string[] =
-      run.phase === 'finished' && run.reason !== 'baseline-failed' ? over : [...over, 'waiting', 'ready', 'queued'];
+      run.phase === 'finished' && run.reason !== 'baseline-failed' ? over : [...over, 'waiting', 'ready', 'queued', 'held'];
     const landedOnBranch = new Set([...this.repository.history(this.tip)].map(({ message }) => taskOf(message)));
     for (const { spec, state, commit, detail } of this.#tasks.values()) {
       if (detail.includes('a halt of this agent') && state !== 'ready' && state !== 'landed')
@@ -499,6 +511,7 @@ export class WorkWorld implements Scenario {
       sandbox: 'none',
       passEnv: [],
       planHash: sha256Hex('plan'),
+      ...(this.plan.reviewer === undefined ? {} : { reviewer: this.plan.reviewer }),
     };
   }
 
@@ -537,7 +550,17 @@ export class WorkWorld implements Scenario {
       const record = JSON.parse(value) as work.TaskRecord;
       const twin = record.spec.goal === null ? undefined : this.#twinOf(record);
       if (twin !== undefined) this.#violation('found-once', `${key} and ${twin} are the same find: ${record.spec.title}`);
+      const previous = seen.get(key);
       this.#tasks.set(key, record);
+      if (record.state === 'held' && previous?.state !== 'held') this.#decideLater(record);
+      const cut = record.attempts.find(({ fence, outcome }) => fence === previous?.fence && outcome === 'interrupted');
+      if (
+        previous?.state === 'working' &&
+        previous.metered?.cost != null &&
+        cut !== undefined &&
+        (cut.cost ?? 0) < previous.metered.cost
+      )
+        this.#violation('charged', `${key} reported ${previous.metered.cost} and is charged ${cut.cost}`);
       const { state, commit } = record;
       if (state === 'landed' && (commit === null || !this.repository.contains(this.tip, commit)))
         this.#violation('recorded', `task ${key} says landed as ${commit}, which is not on the branch`);
@@ -568,6 +591,32 @@ export class WorkWorld implements Scenario {
     this.simulation.timeline.after(STOP_GRACE * 2, () => {
       this.#stepsLeft -= 1;
       this.act('resume');
+    });
+  }
+
+  /** The person approves or rejects a held change after a while, or never; twice at most, so that the run comes to an end. */
+  #decideLater({ spec, attempts }: work.TaskRecord): void {
+    const { fence, change } = attempts.at(-1)!;
+    if (
+      attempts.filter(({ violations }) => violations[0]?.rule === 'rejected-in-review').length >= 2 ||
+      this.#attending.chance(0.2)
+    )
+      return;
+    const decision = this.#attending.chance(0.7) ? 'approve' : 'reject';
+    this.#stepsLeft += 1;
+    this.simulation.timeline.after(1 + this.#attending.below(120_000), () => {
+      this.#stepsLeft -= 1;
+      this.simulation.record(`person ${decision} ${spec.id}`);
+      if (decision === 'approve') this.#approved.add(`${spec.id}/${fence}`);
+      this.#send(work.ReviewIntent, {
+        run: '1',
+        task: spec.id,
+        change: change!,
+        decision,
+        comment: 'no',
+        by: 'person',
+        reopen: true,
+      });
     });
   }
 
@@ -696,6 +745,10 @@ export class WorkWorld implements Scenario {
     add('work.check', true, (payload, scene) => this.#check(payload, scene));
     add('work.land', true, (payload, scene) => this.#land(payload, scene));
     add('work.discard', true, (payload) => this.#discard(payload));
+    table.set('work.review', {
+      orphan: false,
+      run: (payload: work.ReviewerPayload, scene: ActivityScene) => this.#reviewer(payload, scene),
+    });
     return table;
   }
 
@@ -744,13 +797,14 @@ export class WorkWorld implements Scenario {
       .filter((line) => line !== undefined && !(line.startsWith('closes') && begun?.includes(line) === true))
       .join('\n');
     const done = (text: string): void => write(own, judged ? `${closing}${text === '' ? '' : `\n${text}`}` : text);
+    let reported = 0;
     const end = (more: Partial<work.AgentResult> = {}): Outcome<work.AgentResult> => ({
       status: 'done',
       value: {
         exitCode: 0,
         ended: 'exit',
         durationMs: 1,
-        cost: payload.agent.attemptPrice === null && random.chance(0.3) ? null : random.below(AGENT_COST_MAX),
+        cost: payload.agent.attemptPrice === null && random.chance(0.3) ? null : Math.max(reported, random.below(AGENT_COST_MAX)),
         tokens: null,
         session: said,
         tail: said,
@@ -772,6 +826,10 @@ export class WorkWorld implements Scenario {
     this.#agentsRunning.set(name, workspace);
     try {
       yield { at: 'started', wait: 100 + random.below(temper === 'slow' ? 600_000 : 20_000) };
+      if (this.plan.attended === true && this.#attending.chance(0.15)) {
+        const kind = this.#attending.chance(0.8) ? 'rate-limit' : this.#attending.chance(0.5) ? 'quota' : 'login';
+        return end({ exitCode: 1, cost: 0, provider: { kind, message: 'not now' } });
+      }
       if (temper === 'crasher' && !mends) return end({ exitCode: 1 });
       if (temper === 'flaky' && random.chance(0.5)) return end({ exitCode: null, ended: 'signal' });
       if (temper === 'looper' && !mends) {
@@ -783,6 +841,18 @@ export class WorkWorld implements Scenario {
       if (spec.mends !== null && random.chance(0.7))
         for (const [path, text] of space.files)
           write(path, text.replaceAll(spec.mends === 'lint' ? 'any' : 'BROKEN', 'repaired'));
+      if (this.plan.attended === true) {
+        reported = 1 + this.#attending.below(20);
+        this.#send(work.UsageIntent, {
+          run: '1',
+          task: spec.id,
+          fence,
+          reviewer: false,
+          cost: reported,
+          tokens: 100,
+          session: said,
+        });
+      }
       yield { at: 'half-done', wait: 1 + random.below(5000) };
       if (spec.text === BREAKS) done('BROKEN');
       switch (temper) {
@@ -819,6 +889,25 @@ export class WorkWorld implements Scenario {
     }
   }
 
+  *#reviewer({ task, fence }: work.ReviewerPayload, { random }: ActivityScene): Steps<work.ReviewerResult> {
+    yield { at: 'reading', wait: 100 + random.below(20_000) };
+    const name = `${task.id}/${fence}`;
+    // The same answer whenever it is asked about this attempt.
+    const hold = sha256Hex(name) < '5' ? 'it does not do the task' : null;
+    if (hold !== null) this.#doubted.add(name);
+    const ran = {
+      exitCode: 0,
+      ended: 'exit',
+      durationMs: 1,
+      cost: 0,
+      tokens: null,
+      session: null,
+      tail: '',
+      output: null,
+    } as const;
+    return { status: 'done', value: { ...ran, touched: [], hold } };
+  }
+
   *#take({ task: id, fence, workspace, base, spec }: work.TakePayload): Steps<work.TakeResult | null> {
     const space = this.#workspaces.get(workspace);
     if (space === undefined) return { status: 'done', value: null };
@@ -828,8 +917,12 @@ export class WorkWorld implements Scenario {
     this.repository.refs.set(`refs/skein/1/${id}/${fence}`, commit);
     yield { at: 'kept', wait: 5 };
     const before = this.repository.files(base);
-    const violations =
+    const found =
       this.#plant.screensNothing === true ? [] : [...suspicious(before, space.files), ...strays(spec, before, space.files)];
+    const violations = found.filter((violation) => this.plan.attended !== true || !isReviewed(violation));
+    const review = found
+      .filter((violation) => !violations.includes(violation))
+      .map(({ rule, detail }) => ({ kind: rule === 'lock-file' ? ('lock-file' as const) : ('ci' as const), detail }));
     const files = changedPaths(before, space.files).map((path) => ({
       path,
       status: 'modified' as const,
@@ -839,7 +932,16 @@ export class WorkWorld implements Scenario {
     }));
     return {
       status: 'done',
-      value: { commit, tree, files, filesTotal: files.length, folders: ['src'], patch: this.#blob({ id, fence }), violations },
+      value: {
+        commit,
+        tree,
+        files,
+        filesTotal: files.length,
+        folders: ['src'],
+        patch: this.#blob({ id, fence }),
+        violations,
+        review,
+      },
     };
   }
 
@@ -870,7 +972,6 @@ export class WorkWorld implements Scenario {
     const tree = this.repository.tree(merged.files);
     yield { at: 'tree-written', wait: 5 };
     const commit = this.repository.commit(tree, onto, message, time);
-    this.#origin.set(commit, { task: payload.task, fence: payload.fence });
     yield { at: 'commit-written', wait: 1 };
     return { status: 'done', value: { ok: true, commit, tree } };
   }
@@ -882,34 +983,57 @@ export class WorkWorld implements Scenario {
     const baseline = this.#blobs.get(payload.baseline.sha256) as unknown as work.CheckVerdict[];
     const mends = this.#plant.mendsNothing === true ? [] : payload.mends;
     const violations = this.#plant.checksNothing === true ? [] : compare(baseline, found, mends);
-    for (const line of payload.taskChecks) {
+    for (const line of [...payload.taskChecks, ...(payload.guards ?? []).map(({ command }) => command)]) {
       const [, word, path] = /^grep (\S+) (\S+)$/.exec(line)!;
       if (tree.get(path!)?.includes(word!) !== true) violations.push({ rule: 'task-check-failed', detail: line });
     }
     const blob = this.#blob(found as unknown as Json);
+    const next = blob.sha256 === payload.baseline.sha256 ? {} : { next: { blob, unusable: [] } };
     yield { at: 'verdicts-stored', wait: 5 };
     const failure =
       violations.length === 0 ? '' : `SECRET-${payload.task} did ${violations.map(({ detail }) => detail).join(', ')}`;
-    return { status: 'done', value: { verdicts: found.map(summary), violations, blob, failure } };
+    return { status: 'done', value: { verdicts: found.map(summary), violations, blob, failure, ...next } };
   }
 
-  *#land({ branch, expected, commit, chain }: work.LandPayload, { random }: ActivityScene): Steps<work.LandResult> {
-    const { refs } = this.repository;
-    const landed = (): boolean => this.repository.contains(refs.get(branch)!, commit);
-    const already: Outcome<work.LandResult> = { status: 'done', value: { ok: true, commit, already: true } };
+  *#land({ branch, expected, chain }: work.LandPayload, { random }: ActivityScene): Steps<work.LandResult> {
+    const { refs, commits } = this.repository;
+    /** The first of the chain as far as the branch has them: a lost try may have landed copies with other messages. */
+    const there = (): string[] => {
+      const history = [...this.repository.history(refs.get(branch)!)];
+      const found = chain.map(
+        ({ task, fence }) => history.find(({ message }) => message.includes(`\nSkein-Task: ${task} ${fence}\n`))?.sha,
+      );
+      return found.slice(0, found.includes(undefined) ? found.indexOf(undefined) : found.length) as string[];
+    };
+    const landed = (already: boolean): Outcome<work.LandResult> => ({
+      status: 'done',
+      value: { ok: true, commit: there().at(-1)!, commits: there(), already },
+    });
     yield { at: 'asked', wait: random.below(200) };
-    if (landed()) return already;
+    if (there().length === chain.length) return landed(true);
     yield { at: 'before-move', wait: random.below(50) };
     if (refs.get(branch) !== expected && this.#plant.landsBlindly !== true) {
       // Whoever lost the race may have lost it to an earlier run of this very activity.
-      if (landed()) return already;
+      if (there().length === chain.length) return landed(true);
       const found = refs.get(branch)!;
-      const there = chain.filter((one) => this.repository.contains(found, one.commit)).length;
-      return { status: 'done', value: { ok: false, found, landed: there } };
+      return {
+        status: 'done',
+        value: { ok: false, found, landed: there().length, commits: there(), tree: commits.get(found)!.tree },
+      };
     }
-    this.#move(branch, commit, chain);
+    const stoodOn = commits.get(commits.get(chain[0]!.commit)!.parent!)!;
+    if (stoodOn.tree !== commits.get(expected)!.tree)
+      this.#violation('fast-forward', `${chain[0]!.task} was not composed on the tip`);
+    let parent = expected;
+    const copies = chain.map((one) => {
+      parent = this.repository.commit(commits.get(one.commit)!.tree, parent, one.message!, 0);
+      this.#origin.set(parent, one);
+      return { ...one, commit: parent };
+    });
+    this.#move(branch, parent, copies);
+    const outcome = landed(false);
     yield { at: 'moved', wait: 1 + random.below(50) };
-    return { status: 'done', value: { ok: true, commit, already: false } };
+    return outcome;
   }
 
   *#discard({ task: id, fence }: work.DiscardPayload): Steps<null> {
@@ -926,8 +1050,20 @@ export class WorkWorld implements Scenario {
     this.repository.refs.set(branch, sha);
     this.simulation.record(`branch moved to ${sha.slice(0, 8)} for ${chain.map(({ task }) => task).join(', ')}`);
     for (const [i, one] of chain.entries()) this.#onLanded(one.commit, i === 0 ? tip : chain[i - 1]!.commit, one.task);
-    const mends = chain.flatMap(({ task }) => this.#specOf(task).mends ?? []);
-    for (const { rule, detail } of compare(this.#baseVerdicts, verdicts(this.repository.files(sha)), mends)) {
+    const before = verdicts(this.repository.files(tip));
+    const after = verdicts(this.repository.files(sha));
+    const isRed = (check: string): boolean => before.some((verdict) => verdict.check === check && verdict.status !== 'green');
+    const mends = chain.flatMap(({ task }) => this.#specOf(task).mends ?? []).filter(isRed);
+    if (chain.length > 1 && before.some(({ check }) => isRed(check)))
+      this.#violation('green', `${chain.map(({ task }) => task).join(', ')} landed together on a red tip: one may undo another`);
+    for (const [at, { task, message }] of chain.entries()) {
+      const said = /^Skein-Verdict: (.*)$/m.exec(message!)![1]!;
+      const green = /green \((.*?)\)/.exec(said)?.[1]?.split(', ') ?? [];
+      const really = after.filter(({ status }) => status === 'green').map(({ check }) => check);
+      if (green.join() !== really.join() || said.startsWith('not checked on its own') !== at < chain.length - 1)
+        this.#violation('truthful', `the commit of ${task} says ${said}`);
+    }
+    for (const { rule, detail } of compare(before, after, mends)) {
       const checker = rule === 'not-mended' ? 'mended' : 'green';
       this.#violation(checker, `${chain.map(({ task }) => task).join(', ')} left the branch with ${rule} ${detail}`);
     }
@@ -945,16 +1081,23 @@ export class WorkWorld implements Scenario {
     const spec = this.#specOf(id);
     if (spec.judge.length > 0 && closedItems(was, is).length === 0)
       this.#violation('worthwhile', `${id} landed and closes nothing`);
-    const odd = [...suspicious(was, is), ...strays(spec, was, is)];
+    const origin = this.#origin.get(sha)!;
+    const approved = this.#approved.has(`${origin.task}/${origin.fence}`);
+    if (this.#doubted.has(`${origin.task}/${origin.fence}`) && !approved)
+      this.#violation('screened', `${id} landed though its reviewer held it`);
+    const odd = [...suspicious(was, is), ...strays(spec, was, is)].filter((violation) => !approved || !isReviewed(violation));
     if (odd.length > 0) this.#violation('screened', `${id} landed with ${odd[0]!.rule} ${odd[0]!.detail}`);
-    const origin = this.#origin.get(sha);
-    if (origin !== undefined && this.#touched.has(`${origin.task}/${origin.fence}`))
+    if (this.#touched.has(`${origin.task}/${origin.fence}`))
       this.#violation('screened', `${id} landed from an attempt that touched the repository`);
   }
 
   #violation(checker: keyof typeof CHECKERS, detail: string): void {
     this.simulation.violation(checker, detail);
   }
+}
+
+function isReviewed({ rule }: work.Violation): boolean {
+  return rule === 'lock-file' || rule === 'ci-file';
 }
 
 function refuse(): never {
