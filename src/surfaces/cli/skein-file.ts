@@ -156,13 +156,6 @@ interface Finding {
   readonly message: string;
 }
 
-const KEYS: Readonly<Record<string, readonly string[]>> = {
-  '': ['checks', 'setup', 'agents', 'limits', 'scopes', 'policies'],
-  limits: ['minutes', 'agents', 'checks', 'attempts', 'cost', 'cost-day', 'run', 'each'],
-  policies: ['fail-on', 'sandbox'],
-  checks: Object.keys(CheckEntry.properties),
-};
-
 const KINDS = ['preset', 'command', 'model'] as const;
 
 function isMap(thing: unknown): thing is Record<string, unknown> {
@@ -187,10 +180,17 @@ function problemsOf(value: unknown): Finding[] {
     for (const key of Object.keys(thing))
       if (!known.includes(key)) add([...path, key], `unknown key "${key}"${hint(key, known)} (known: ${known.join(', ')})`);
   };
-  if (!isMap(value)) return [{ path: [], message: 'the file is a map of checks, setup, agents, limits, scopes and policies' }];
-  keys(value, [], KEYS['']!);
-  keys(value.limits, ['limits'], KEYS.limits!);
-  keys(value.policies, ['policies'], KEYS.policies!);
+  if (!isMap(value)) return [{ path: [], message: `the file is a map of ${Object.keys(SkeinFile.properties).join(', ')}` }];
+  keys(value, [], Object.keys(SkeinFile.properties));
+  for (const key of ['limits', 'policies', 'sandbox'] as const)
+    keys(value[key], [key], Object.keys(SkeinFile.properties[key].properties));
+  if (Array.isArray(value.allow))
+    for (const [i, kind] of value.allow.entries())
+      if (!REVIEW_KINDS.some((known) => known === kind))
+        add(
+          ['allow', String(i)],
+          `${JSON.stringify(kind)} is not a kind of change${hint(String(kind), REVIEW_KINDS)} (known: ${REVIEW_KINDS.join(', ')})`,
+        );
   if (isMap(value.limits)) {
     keys(value.limits.run, ['limits', 'run'], Object.keys(RunAmounts.properties));
     keys(value.limits.each, ['limits', 'each'], Object.keys(EachAmounts.properties));
@@ -213,7 +213,11 @@ function problemsOf(value: unknown): Finding[] {
     }
   }
   if (Array.isArray(value.checks))
-    for (const [i, check] of value.checks.entries()) keys(check, ['checks', String(i)], KEYS.checks!);
+    for (const [i, check] of value.checks.entries()) {
+      keys(check, ['checks', String(i)], Object.keys(CheckEntry.properties));
+      // By itself: a map with one wrong value would be told that it must be a string.
+      if (isMap(check)) for (const error of checking().Errors(CheckEntry, check)[1]) wrong(['checks', String(i)], error);
+    }
   for (const error of checking().Errors(SkeinFile, value)[1]) wrong([], error);
   return [...found.values()].slice(0, 20);
 }

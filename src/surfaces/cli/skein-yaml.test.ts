@@ -66,6 +66,9 @@ describe('the published schema and the parser', () => {
   const file = some({
     checks: fc.oneof(fc.array(check, { maxLength: 2 }), text),
     setup: text,
+    allow: fc.oneof(fc.array(fc.constantFrom('ci', 'dependency', 'all', 1), { maxLength: 2 }), text),
+    sandbox: some({ read: args, files: args, services: fc.array(fc.oneof(text, number), { maxLength: 2 }) }),
+    'commit-message': text,
     agents: fc.oneof(fc.dictionary(fc.constantFrom('fast', 'a-b', '1st', 'x y'), agent, { maxKeys: 2 }), text),
     limits: some({
       minutes: number,
@@ -213,4 +216,12 @@ describe('the file that skein init writes', () => {
       '-   minutes: 5',
     ]);
   });
+});
+
+test.for([
+  ['checks:\n  - command: npm test\n    minutes: "2.5"\n', 'skein.yaml:3: checks.0.minutes must be number'],
+  ['allow: [dependancy]\n', 'skein.yaml:1: "dependancy" is not a kind of change; did you mean dependency?'],
+  ['sandbox:\n  service: [5432]\n', 'skein.yaml:2: unknown key "service"; did you mean services?'],
+])('the one mistake in %j is named with its line', ([text, message]) => {
+  expect(parseSkeinFile(text!)).toMatchObject({ problem: { details: [expect.stringContaining(message!)] } });
 });

@@ -17,6 +17,8 @@ const OPEN_MAX = 4; // open ones; the rest is one key away
 const LINE_CHARS_MAX = 2000;
 const VIOLATIONS_SHOWN = 4;
 const CLOSED_SHOWN = 12;
+const STEPS_SHOWN = 8;
+const STEP_TYPES: ReadonlySet<string> = new Set(['tool-call', 'denial', 'retry', 'error']);
 const EXCERPT_LINES = 8;
 const EXCERPT_CHARS = 1500;
 
@@ -92,10 +94,17 @@ function flakyOf({ flaky }: Task): Markup | null {
     : markup`<p class="meta">Flaky (failed, then passed on a retry): ${short(flaky.join(', '), 1000)}</p>`;
 }
 
-/** The agent's last message, and where the whole transcript is. */
-function activityOf(task: Task, attempt: Attempt | null, { summary }: ReportData): Markup | null {
-  if (attempt?.said === undefined) return null;
-  return markup`<details><summary>what the agent said last</summary><pre class="diag plain">${short(attempt.said, 2000)}</pre>${command(`skein logs ${summary.run} ${taskWord(task.id)}`)}</details>`;
+/** The agent's last steps and last message, and where the whole transcript is. */
+function activityOf(task: Task, attempt: Attempt | null, { summary, activity }: ReportData): Markup | null {
+  if (attempt === null) return null;
+  const events = activity?.(task.id, attempt.fence) ?? [];
+  const steps = events.filter(({ type }) => STEP_TYPES.has(type)).slice(-STEPS_SHOWN);
+  if (steps.length === 0 && attempt.said === undefined) return null;
+  const denials = events.filter(({ type }) => type === 'denial').length;
+  const lines = steps.map(({ type, tool, text }) =>
+    short(`${type === 'tool-call' ? '' : `${type}: `}${tool ?? ''} ${text.replaceAll(/\s+/g, ' ')}`.trim(), 160),
+  );
+  return markup`<details><summary>what the agent did and said last${denials > 0 && ` (${plural(denials, 'denied tool call')})`}</summary><pre class="diag plain">${[...lines, short(attempt.said ?? '', 1000)].join('\n').trim()}</pre>${command(`skein logs ${summary.run} ${taskWord(task.id)}`)}</details>`;
 }
 
 function diffOf(

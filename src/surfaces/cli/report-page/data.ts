@@ -1,5 +1,6 @@
 /** What the page is made of, and which commits it would like to show. Data in, data out. */
 import type { RunEvidence, RunView } from '../../../assembly/index.ts';
+import type { TranscriptEvent } from '../../../assembly/transcripts.ts';
 import type { RunSummary } from '../schema.ts';
 
 export interface ReportData {
@@ -7,6 +8,8 @@ export interface ReportData {
   /** The records behind it: probes, what candidates close, why attempts failed. */
   readonly view: RunView;
   readonly evidence: RunEvidence;
+  /** The last events of an attempt's transcript. */
+  readonly activity?: (task: string, fence: number) => readonly TranscriptEvent[];
 }
 
 export type Task = RunSummary['tasks'][number];

@@ -288,7 +288,7 @@ export function checks(data: ReportData): Markup {
       </div>`
     }${list.length === 0 && markup`<p class="none">No check was found. Name them in skein.yaml under <code>checks:</code>, or give <code>--check "npm test"</code>.</p>`}${causes.map((verdict) => markup`<pre class="diag"><span class="at">${short(verdict.check, 120)}</span>${short(verdict.cause, 2000)}</pre>`)}${noted(baseline?.notes ?? [])}
     <p>
-      <b>Verified</b> means: these checks passed, on exactly the tree that landed. Detection power:
+      A task is <b>verified</b> only if a test or its own check failed before its change and passes after it. Detection power:
       ${measure === null ? markup`<b>not measured</b>` : markup`<b>${figure(measure.value)} ${measure.unit}</b> <span class="dim">(${short(measure.text, 300)})</span>`}.
       What no check notices lands.
     </p>
@@ -408,7 +408,7 @@ export function notShown(data: ReportData, named: number): Markup {
       : 'Green means that these checks passed. How much they notice was measured on a sample of small faults, not on all that can go wrong.',
     'The ledger shows that nothing was changed since it was written, not that its writer told the truth: whoever holds the key of its host can sign another history, and only a checkpoint kept elsewhere would show it.',
     'This page is a copy made when the run ended. The branch may have moved since, and your own branch is not on it.',
-    'What agents and checks printed is not here; it is kept with the run, until the run is dropped.',
+    'Whole transcripts are not here: skein logs shows them until the run is dropped.',
   ];
   if (named > 0)
     items.push(`${plural(named, 'diff')} too long for this page or gone: each is named with the command that prints it.`);
