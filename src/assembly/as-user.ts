@@ -9,9 +9,9 @@ export function asUser(repository: string, argv: readonly string[], stdin?: stri
   return direct(argv, {
     cwd: repository,
     env,
-    timeoutMs: 120_000,
+    timeoutMs: 30 * 60_000, // a push runs the pre-push hook and uploads Git LFS objects
     keepBytes: 65_536,
-    outputBytesMax: 1 << 20,
+    outputBytesMax: 256 * 1024 * 1024,
     ...(stdin === undefined ? {} : { stdin }),
   });
 }

@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs';
 import type { HaltAck, Operator, Places, Present } from '../runtime/embedded/index.ts';
 import { openOperator } from '../runtime/embedded/halt/operator.ts';
+import { isHaltPending } from '../runtime/embedded/halt/pending.ts';
 import { concerns, HaltRecordError, HaltRegister } from '../runtime/embedded/halt/register.ts';
 import { makeHome } from '../runtime/embedded/home.ts';
 import { isAlive } from '../runtime/embedded/process-identity.ts';
@@ -14,6 +15,7 @@ import type { HaltAuthority, HaltInForce, HaltLog, HaltOrder } from '../protocol
 import { authorityProblem, haltEpoch, haltId, HALTS_ONLY, RESUME_STAGES } from '../protocol/halt-order.ts';
 import { LEASE_LIFE } from '../protocol/lease-keeper.ts';
 import { KeysError } from '../ports/keys.ts';
+import { haltWithoutRecord, PENDING_ROW, recordPendingHalt } from './pending-halt.ts';
 import { refuse } from './problem.ts';
 import type {
   Explanation,
@@ -41,8 +43,17 @@ export class Halts {
 
   /** Writes a halt and waits until everybody whom it concerns has answered, 5 s at most. A key that does not open stops no halt. */
   async order(request: HaltRequest): Promise<Outcome<HaltReport>> {
-    const ordered = await this.#order(request);
-    return ordered.ok || request.key === null ? ordered : this.#order({ ...request, key: null });
+    const first = await this.#order(request);
+    const ordered = first.ok || request.key === null ? first : await this.#order({ ...request, key: null });
+    if (ordered.ok || ordered.problem.kind !== 'missing') return ordered;
+    const { problem } = ordered;
+    if (isStop(request.level)) return haltWithoutRecord(this.#places.haltRecord, problem);
+    return refuse(
+      'missing',
+      `nothing is ${request.level}: ${problem.what}`,
+      [],
+      '`skein halt` stops everything also without the record',
+    );
   }
 
   async #order({ key, reason, ...asked }: HaltRequest): Promise<Outcome<HaltReport>> {
@@ -77,7 +88,11 @@ export class Halts {
         const { groups, escaped } = record === null ? { groups: 0, escaped: 0 } : await cleanWardenRecord(record);
         fenced += groups + escaped;
       }
-      for (const { who, process } of gone) register.leave(who, process);
+      try {
+        for (const { who, process } of gone) register.leave(who, process);
+      } catch {
+        // The order is durable; tidying up needs room on the disk and can wait.
+      }
       const { resumeNeeds, signers } = register.read().authority;
       const roles = [...new Set(signers.map(({ role }) => role))].filter((role) => role !== HALTS_ONLY);
       const told = { id: haltId(epoch), scope, level, reason, by, durableMs: Math.round(durableMs) };
@@ -150,12 +165,14 @@ export class Halts {
 
   /** What is in force, most severe first. */
   async list(): Promise<Outcome<readonly HaltRow[]>> {
-    return this.#with(null, async (register) => ({ ok: true, value: rowsOf(register) }));
+    const listed = await this.#with<readonly HaltRow[]>(null, async (register) => ({ ok: true, value: rowsOf(register) }));
+    return listed.ok || !isHaltPending(this.#places.haltRecord) ? listed : { ok: true, value: [PENDING_ROW] };
   }
 
   /** The same, where nothing may be written: what is not there halts nobody. */
   look(): Outcome<readonly HaltRow[]> {
     const path = this.#places.haltRecord;
+    if (isHaltPending(path)) return { ok: true, value: [PENDING_ROW] };
     if (!existsSync(path)) return { ok: true, value: [] };
     let register: HaltRegister | null = null;
     try {
@@ -253,9 +270,11 @@ export class Halts {
       if (key !== null && !existsSync(key)) return refuse('missing', `there is no key ${key}`, [], `skein operators key ${key}`);
       const operator = key === null ? own : openOperator(key);
       register = new HaltRegister({ path: this.#places.haltRecord, authority: own.alone });
+      recordPendingHalt(this.#places.haltRecord, register, own);
       return await act(register, operator, own);
     } catch (error) {
-      if (!(error instanceof HaltRecordError || error instanceof KeysError)) throw error;
+      const isFull = error instanceof Error && 'code' in error && (error.code === 'ENOSPC' || error.code === 'EDQUOT');
+      if (!(isFull || error instanceof HaltRecordError || error instanceof KeysError)) throw error;
       const next = error instanceof KeysError ? 'skein operators says whose keys count' : mend(this.#places.haltRecord);
       return refuse('missing', error.message, [], next);
     } finally {
@@ -357,7 +376,7 @@ function unheard(): HaltRow {
 }
 
 function mend(path: string): string {
-  return `mend the disk or the permissions of ${path}; what runs here ends by itself within 2 s`;
+  return `free space on the disk or correct the permissions of ${path}, then: ${LIST}`;
 }
 
 /** What is in force, most severe first. */

@@ -5,7 +5,11 @@ import type { GitIo, Places, Services } from '../runtime/embedded/index.ts';
 import { blameless } from '../runtime/embedded/activity.ts';
 import { fileBlobs } from '../runtime/embedded/blobs.ts';
 import { ownIdentity } from '../runtime/embedded/process-identity.ts';
+import { applyCommitRules } from '../runtime/embedded/repository/commit-rules.ts';
+import { readCommit } from '../runtime/embedded/repository/commits.ts';
 import { applyLand, planLand } from '../runtime/embedded/repository/onto.ts';
+import { completionText } from '../protocol/completion.ts';
+import { verdictText } from '../work/commit-message.ts';
 import type { Halts } from './halts.ts';
 import { refuse } from './problem.ts';
 import type { LandOptions, LandReport, Outcome, RunView } from './run.ts';
@@ -21,7 +25,7 @@ export async function landRun(
   site: LandSite,
   view: RunView,
   tasks: readonly string[],
-  _options: LandOptions,
+  options: LandOptions,
 ): Promise<Outcome<LandReport>> {
   const { io, repository, halts } = site;
   const { run } = view.run.spec;
@@ -38,7 +42,8 @@ export async function landRun(
     to: plan.to,
     tasks: plan.commits.map((commit) => commit.task),
   };
-  if (plan.kind === 'nothing') return { ok: true, value: { ...report, how: 'already there', verdicts: [] } };
+  const foreign = plan.foreign === 0 ? [] : [`commits on skein/${run} that no task made were not landed: ${plan.foreign}`];
+  if (plan.kind === 'nothing') return { ok: true, value: { ...report, how: 'already there', verdicts: [], notes: foreign } };
   const checked = await recheck(site, view, plan, scopes).catch((error: unknown) => error as Error);
   const since = await halts.refusal(scopes); // it ended the checks, and the branch is not to move
   if (since !== null) return { ok: false, problem: since };
@@ -52,10 +57,31 @@ export async function landRun(
       `skein runs show ${run}`,
     );
   }
-  const done = await applyLand(io, repository, plan);
+  if (checked.untested !== undefined) {
+    const next = `install the changed dependencies with network access once, then: skein land ${run}`;
+    return refuse('refused', `the work of run ${run} could not be checked on today's ${report.branch}`, [checked.untested], next);
+  }
+  const { provide } = await import('../runtime/embedded/environment/dependencies.ts');
+  const final = await applyCommitRules(io, repository, plan, {
+    hooks: options.hooks ?? true,
+    scratch: join(site.places.workspaces(run), `hooks.${process.pid}`),
+    prepare: (tree) => provide(tree, repository),
+    rebased: (message, later) => withVerdict(message, checked.verdicts, later),
+  });
+  if (!final.ok) return refuse('refused', final.message, final.paths, final.todo);
+  const meanwhile = await halts.refusal(scopes); // hooks take their time
+  if (meanwhile !== null) return { ok: false, problem: meanwhile };
+  const done = await applyLand(io, repository, final);
   if (!done.ok) return refuse('refused', done.message, done.paths, done.todo);
-  const how = plan.kind === 'fastForward' ? 'fast-forward' : 'rebase';
-  return { ok: true, value: { ...report, how, verdicts: checked.verdicts } };
+  const how = final.kind === 'fastForward' ? 'fast-forward' : 'rebase';
+  return { ok: true, value: { ...report, to: final.to, how, verdicts: checked.verdicts, notes: [...final.notes, ...foreign] } };
+}
+
+/** The run's trailers speak of another tree. What was verified there was not verified again on this one. */
+function withVerdict(message: string, verdicts: readonly work.VerdictSummary[], later: number): string {
+  return message
+    .replace(/^Skein-Verdict: .*$/m, () => `Skein-Verdict: ${verdictText(verdicts, later)}`)
+    .replace(/^Skein-Completion: .*$/m, () => `Skein-Completion: ${completionText(verdicts, [])}`);
 }
 
 /** The run's checks on exactly the tree that would be landed, against a baseline of today's HEAD. Verdicts already known are used. */
@@ -108,14 +134,15 @@ async function recheck(
       idempotencyKey: `land/${plan.to}`,
     };
     const { run, checks, setup, sandbox } = spec;
-    const fromTree = await treeOf(gitIo, repository, plan.from);
+    const { tree: fromTree } = await readCommit(gitIo, plan.from, { cwd: repository, asUser: true });
     const baseline = await table['work.baseline'](
       { run, repository, commit: plan.from, tree: fromTree, checks, setup, budget: spec.limits.wallTime, sandbox },
       io,
     );
     const landed = new Set(plan.commits.map((commit) => commit.task));
-    const taskChecks = view.tasks.filter((task) => landed.has(task.spec.id)).flatMap((task) => task.spec.checks);
-    const { blob, unstable, serial } = baseline;
+    const tasks = view.tasks.filter((task) => landed.has(task.spec.id));
+    const taskChecks = [...new Set(tasks.flatMap((task) => task.spec.checks))];
+    const { blob, unstable, serial, unusable = [] } = baseline;
     return await table['work.check'](
       {
         run,
@@ -132,6 +159,8 @@ async function recheck(
         unstable,
         serial,
         sandbox,
+        unusable: unusable.map(({ check }) => check),
+        installOnline: setup !== null || tasks.some((task) => task.installOnline === true),
       },
       io,
     );
@@ -139,16 +168,4 @@ async function recheck(
     await pure.close();
     await warden.close();
   }
-}
-
-async function treeOf(io: GitIo, cwd: string, commit: string): Promise<string> {
-  const env = { PATH: process.env.PATH ?? '', LC_ALL: 'C', GIT_OPTIONAL_LOCKS: '0' };
-  const found = await io.exec(['git', 'rev-parse', `${commit}^{tree}`], {
-    cwd,
-    env,
-    timeoutMs: 30_000,
-    keepBytes: 4096,
-    outputBytesMax: 65_536,
-  });
-  return found.stdout.toString().trim();
 }

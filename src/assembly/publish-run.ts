@@ -3,19 +3,23 @@ import { findOnPath } from '../runtime/embedded/agents/presets.ts';
 import { asUser } from './as-user.ts';
 import type { Halts } from './halts.ts';
 import { refuse } from './problem.ts';
+import { pullRequestTarget } from './pull-request-target.ts';
 import type { Outcome, PublishOptions, PullRequest, RunView } from './run.ts';
 
 export async function publishRun(
   { repository, halts }: { readonly repository: string; readonly halts: Halts },
   view: RunView,
   text: { readonly title: string; readonly body: string },
-  _options: PublishOptions,
+  options: PublishOptions,
 ): Promise<Outcome<PullRequest>> {
   const { run } = view.run.spec;
   const branch = `skein/${run}`;
-  const remote = (await asUser(repository, ['git', 'remote'])).stdout.toString().split('\n')[0] ?? '';
-  const commands = [`git push ${remote === '' ? '<remote>' : remote} ${branch}`, `skein pr ${run}`];
-  if (remote === '') return { ok: true, value: { published: false, why: 'this repository has no remote', commands } };
+  const target = await pullRequestTarget(repository, view.run.spec, options);
+  if (!target.ok) return target;
+  const { remote, flags } = target.value;
+  const again = Object.entries(options).map(([name, value]) => ` --${name} ${value}`);
+  const commands = [`git push ${remote ?? '<remote>'} ${branch}`, `skein pr ${run}${again.join('')}`];
+  if (remote === null) return { ok: true, value: { published: false, why: 'this repository has no remote', commands } };
   if (findOnPath('gh', process.env.PATH ?? '') === null)
     return { ok: true, value: { published: false, why: 'gh is not on PATH', commands } };
   const halted = await halts.refusal([`run/${run}`]);
@@ -30,11 +34,7 @@ export async function publishRun(
     );
   const since = await halts.refusal([`run/${run}`]);
   if (since !== null) return { ok: false, problem: since };
-  const made = await asUser(
-    repository,
-    ['gh', 'pr', 'create', '--head', branch, '--title', text.title, '--body-file', '-'],
-    text.body,
-  );
+  const made = await asUser(repository, ['gh', 'pr', 'create', ...flags, '--title', text.title, '--body-file', '-'], text.body);
   if (made.exitCode !== 0)
     return refuse('missing', `gh pr create ended with ${made.exitCode}`, [made.stderr.toString().trim()], commands[1]!);
   return { ok: true, value: { published: true, url: made.stdout.toString().trim().split('\n').at(-1) ?? '' } };

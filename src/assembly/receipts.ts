@@ -2,6 +2,7 @@
  * Whether what people are shown of a run follows from its ledger. It stands in records, which whoever has the file can write; entries
  * of the ledger are proven. Without this, a changed record would be a receipt that lies beside a sound ledger.
  */
+import { dirname, join } from 'node:path';
 import { canonicalJson, InvariantError, type Json, sha256Hex } from '../kernel/index.ts';
 import type { JournaledLife, LedgerEntry, StoredWrite } from '../ports/index.ts';
 import { StoreError } from '../ports/store.ts';
@@ -15,6 +16,7 @@ import { hashOfRecords, hashOfRequest } from '../work/record-hash.ts';
 import { viewOf } from './projection.ts';
 import { bodyOf, changedOutcomes } from './records.ts';
 import type { LedgerReport, RunView } from './run.ts';
+import { damagedBlobs, type Referrer } from './stored-blobs.ts';
 
 /** What a run counts up; a fork begins with those of the run that it comes from. */
 interface Sums {
@@ -82,14 +84,26 @@ export function verifyRun(path: string, options: VerifyOptions = {}): LedgerRepo
   try {
     const lives = readJournal(path);
     for (const { entry, detail } of changedOutcomes({ entries, lives })) find(entry, detail);
-    const wrong = unfounded(viewOf(records), entries);
+    const view = viewOf(records);
+    const wrong = unfounded(view, entries);
     for (const detail of wrong) find(entries.length, detail);
     if (wrong.length > 0) for (const detail of changedSince(records, lives)) find(entries.length, detail);
+    for (const detail of damagedBlobs(join(dirname(path), 'blobs'), referrers(view, lives)))
+      findings.push({ index: entries.length, problem: 'blob', detail });
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     find(entries.length, error.message);
   }
   return { ...report, sound: findings.length === 0, findings };
+}
+
+/** Whatever names blobs: the records, and the outcomes of activities, which alone have the output of agents and later checks. */
+function* referrers(view: RunView | null, lives: readonly JournaledLife[]): Generator<Referrer> {
+  for (const task of view?.tasks ?? []) yield [`task ${task.spec.id}`, task];
+  yield ['the baseline', view?.run];
+  for (const { commits } of lives)
+    for (const { inputs } of commits)
+      for (const { input } of inputs) if (input.kind === 'activity') yield [input.key, input.outcome];
 }
 
 /** Where to look when the records are wrong: those that the journal has otherwise. */

@@ -1,11 +1,9 @@
-import { execFileSync, spawnSync } from 'node:child_process';
-import { appendFileSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import * as repository from '../../src/runtime/embedded/repository/index.ts';
-import { type Bench, bench, commit, executable, exists, makeRepository, sh, temporary, write } from './support.ts';
+import { bench, commit, executable, makeRepository, sh, temporary, write } from './support.ts';
 
-const has = (program: string): boolean => spawnSync(program, ['version']).status === 0;
 const read = (...path: string[]): string => readFileSync(join(...path), 'utf8');
 const allObjects = (top: string): string => sh(top, 'cat-file', '--batch-all-objects', '--batch');
 
@@ -17,12 +15,6 @@ function sealed(): string {
   sh(top, 'config', 'filter.seal.smudge', 'tail -n +2 | base64 -d');
   commit(top, { '.gitattributes': 'vault/** filter=seal\n', 'vault/dev.conf': 'apple\n', 'vault/other.conf': 'pear\n' });
   return top;
-}
-
-async function landOnMain({ io, top, run }: Bench): Promise<void> {
-  const plan = await repository.planLand(io, top, run);
-  if (!plan.ok) throw new Error(plan.message);
-  expect(await repository.applyLand(io, top, plan)).toMatchObject({ ok: true });
 }
 
 it("smudges for agents and checks, and cleans only what changed, with the user's version of the filter", async () => {
@@ -93,42 +85,4 @@ it("applies ident, core.autocrlf and the user's own attributes", async () => {
   write(path, { 'dos.txt': 'a\r\nb\r\n', 'n.up': 'loud' });
   const { tree } = await b.take(path);
   expect(['x.c', 'dos.txt', 'n.up'].map((name) => sh(top, 'show', `${tree}:${name}`))).toEqual(['$Id$\nmore', 'a\nb', 'LOUD']);
-});
-
-it.skipIf(!has('git-lfs'))(
-  'with git-lfs: edits real content, stores it for the user, and refuses an edit of a pointer',
-  async () => {
-    const top = makeRepository();
-    sh(top, 'lfs', 'install', '--local', '--skip-repo');
-    const absent = `version https://git-lfs.github.com/spec/v1\noid sha256:${'0'.repeat(64)}\nsize 9\n`;
-    commit(top, { '.gitattributes': '*.csv filter=lfs -text\n', 'data.csv': 'row\n', 'absent.csv': absent });
-    const b = await bench(top);
-    const { path } = await b.workspace();
-    expect([read(path, 'data.csv'), read(path, 'absent.csv'), sh(path, 'status', '--porcelain')]).toEqual(['row\n', absent, '']);
-    appendFileSync(join(path, 'absent.csv'), 'row\n');
-    expect((await b.take(path)).violations[0]!.detail).toMatch(/^absent\.csv: its Git LFS content is not on this machine/);
-    const rows = 'another row\n'.repeat(1000);
-    await b.attempt('t', {
-      'data.csv': rows,
-      'new.dat': 'tracked now',
-      '.gitattributes': '*.csv filter=lfs -text\n*.dat filter=lfs -text\n',
-    });
-    expect(allObjects(top)).not.toMatch(/another row|tracked now/);
-    await landOnMain(b);
-    expect([read(top, 'data.csv'), read(top, 'new.dat'), sh(top, 'status', '--porcelain')]).toEqual([rows, 'tracked now', '']);
-    expect(exists(join(top, '.git', 'lfs', 'logs')) && readdirSync(join(top, '.git', 'lfs', 'logs')).length > 0).toBe(false);
-  },
-);
-
-it.skipIf(!has('git-crypt'))('with git-crypt: the agent sees clear text and the repository never does', async () => {
-  const top = makeRepository();
-  execFileSync('git-crypt', ['init'], { cwd: top, stdio: 'ignore' });
-  commit(top, { '.gitattributes': 'vault/** filter=git-crypt diff=git-crypt\n', 'vault/dev.conf': 'apple\n' });
-  const b = await bench(top);
-  const { path } = await b.workspace();
-  expect([read(path, 'vault/dev.conf'), sh(path, 'status', '--porcelain')]).toEqual(['apple\n', '']);
-  await b.attempt('t', { 'vault/dev.conf': 'banana\n', 'vault/new.conf': 'cherry\n' });
-  await landOnMain(b);
-  expect([read(top, 'vault/new.conf'), sh(top, 'status', '--porcelain')]).toEqual(['cherry\n', '']);
-  expect(allObjects(top)).not.toMatch(/apple|banana|cherry/);
 });

@@ -1,6 +1,7 @@
 /** Blobs as files named by their SHA-256, written beside and renamed into place; the same bytes are stored once. */
 import { createHash, randomUUID } from 'node:crypto';
-import { mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
+import { mkdirSync, renameSync, statSync } from 'node:fs';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { BlobRef } from '../../ports/index.ts';
 
@@ -10,19 +11,21 @@ export interface Blobs {
   get(ref: BlobRef): Promise<Buffer>;
 }
 
+export const blobPath = (directory: string, sha256: string): string => join(directory, sha256.slice(0, 2), sha256.slice(2));
+
+/** Blobs hold diffs and program output, so only their owner may read them. */
 export function fileBlobs(directory: string): Blobs {
-  const path = (sha256: string): string => join(directory, sha256.slice(0, 2), sha256.slice(2));
+  const path = (sha256: string): string => blobPath(directory, sha256);
   return {
     async put(content) {
       const bytes = typeof content === 'string' ? Buffer.from(content, 'utf8') : content;
       const sha256 = createHash('sha256').update(bytes).digest('hex');
       const target = path(sha256);
-      const there = await stat(target).catch(() => null);
-      if (there?.size !== bytes.length) {
-        await mkdir(join(directory, sha256.slice(0, 2)), { recursive: true });
+      if (statSync(target, { throwIfNoEntry: false })?.size !== bytes.length) {
+        mkdirSync(join(directory, sha256.slice(0, 2)), { recursive: true, mode: 0o700 });
         const beside = `${target}.${randomUUID()}`;
-        await writeFile(beside, bytes, { flush: true });
-        await rename(beside, target);
+        await writeFile(beside, bytes, { flush: true, mode: 0o600 });
+        renameSync(beside, target);
       }
       return { sha256, bytes: bytes.length };
     },

@@ -90,6 +90,13 @@ export function rowText({ id, scope, level, by, reason, at, confirmed }: HaltRow
 
 function reportText(report: HaltReport, style: Style): string[] {
   const { id, scope, level, answers, acknowledgedMs, durableMs, fenced, resumeNeeds, roles, by, unknown } = report;
+  if (id === 'halt/pending') {
+    return [
+      `${style.paint('alarm', 'HALTED')} everything, although the order could not be recorded: ${clean(report.reason)}`,
+      `nothing runs and nothing starts${fenced === 0 ? '' : `; ${plural(fenced, 'process group')} ended from here`}`,
+      `${style.paint('dim', 'next:')}  free space or repair the disk; \`skein halt --list\` then records the halt and shows its number`,
+    ];
+  }
   const lines = [
     `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(wholeOf(scope))}  durable after ${durableMs} ms`,
   ];

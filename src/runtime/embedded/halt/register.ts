@@ -15,6 +15,7 @@ import { nodeCrypto } from '../crypto/node-crypto.ts';
 import { machineName } from '../machine-name.ts';
 import { ownIdentity, type ProcessIdentity } from '../process-identity.ts';
 import { shareDurably, transaction } from '../transaction.ts';
+import { isHaltPending } from './pending.ts';
 
 const APPLICATION_ID = 0x536b486c; // "SkHl"
 const LOCK_WAIT_MS = 5000; // the longest that another writer may sync, and a good deal more
@@ -142,6 +143,7 @@ export class HaltRegister {
   read(): HaltLog {
     try {
       if (!this.isInPlace) throw new Error('it was removed or replaced while this was running');
+      if (isHaltPending(this.#path)) throw new Error('`skein halt` was run while it could not be written');
       const version = Number(this.#version.get()!['data_version']);
       if (version !== this.#seen || this.#log === null) {
         this.#take();

@@ -7,6 +7,7 @@ import type { HaltInForce, HaltLevel } from '../../../protocol/index.ts';
 import { haltId } from '../../../protocol/halt-order.ts';
 import { LEASE_LIFE } from '../../../protocol/lease-keeper.ts';
 import type { ProcessIdentity } from '../process-identity.ts';
+import { isHaltPending } from './pending.ts';
 import { type Answers, concerns, HaltRegister } from './register.ts';
 
 export interface HaltWatchSettings {
@@ -118,8 +119,10 @@ export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): Ha
       why = `the halt record could not be read: ${error instanceof Error ? error.message : String(error)}`;
     }
     const wasBlind = blind;
-    blind = performance.now() - readAt >= LEASE_LIFE;
-    if (blind && !wasBlind) acts.blind(`for ${LEASE_LIFE} ms ${why}`);
+    const isPending = register === null && isHaltPending(path);
+    blind = isPending || performance.now() - readAt >= LEASE_LIFE;
+    if (blind && !wasBlind)
+      acts.blind(isPending ? 'halted by `skein halt` while the halt record could not be written' : `for ${LEASE_LIFE} ms ${why}`);
     if (wasBlind && !blind) acts.sees?.();
   };
 
@@ -131,7 +134,11 @@ export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): Ha
       // oxlint-disable-next-line no-await-in-loop -- one look after another, for a second at most
       while (owes()) await new Promise((resolve) => void setTimeout(resolve, LOOK_MS));
       clearInterval(timer);
-      if (register?.isInPlace === true) register.leave(who, settings.process);
+      try {
+        if (register?.isInPlace === true) register.leave(who, settings.process);
+      } catch {
+        // On a full disk the entry stays; the next halt sees that its process has ended and removes it.
+      }
       register?.close();
     },
   };

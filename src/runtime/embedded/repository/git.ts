@@ -62,15 +62,19 @@ const SAFE: readonly string[] = [
 ];
 const NOT_AS_USER: readonly string[] = ['core.attributesFile=/dev/null', 'core.excludesFile=/dev/null'];
 
-function withoutGit(env: NodeJS.ProcessEnv): Record<string, string> {
+/** Variables that point git at a repository, as they are set when Skein itself is started by a hook. */
+const LOCATING = /^GIT_(DIR|COMMON_DIR|WORK_TREE|INDEX_FILE|OBJECT_DIRECTORY|ALTERNATE_OBJECT_DIRECTORIES|PREFIX|NAMESPACE)$/;
+
+/** The environment of this process, without the variables that match. */
+export function userEnvironment(without: RegExp = LOCATING): Record<string, string> {
   return Object.fromEntries(
-    Object.entries(env).filter((entry): entry is [string, string] => entry[1] !== undefined && !entry[0].startsWith('GIT_')),
+    Object.entries(process.env).filter((entry): entry is [string, string] => entry[1] !== undefined && !without.test(entry[0])),
   );
 }
 
 function environment(options: GitOptions): Record<string, string> {
   const env: Record<string, string> = {
-    ...(options.asUser === true || options.userEnvironment === true ? withoutGit(process.env) : {}),
+    ...(options.asUser === true || options.userEnvironment === true ? userEnvironment(/^GIT_/) : {}),
     PATH: process.env.PATH ?? '/usr/bin:/bin',
     HOME: process.env.HOME ?? '/',
     LC_ALL: 'C',

@@ -17,6 +17,8 @@ export { compareFingerprints, type Fingerprint, fingerprint, ordinaryChanges } f
 export type { GitIo } from './git.ts';
 export { LAND_STEPS, landActivity, type Landing, type LandOptions, type LandStep, recoverLandings } from './landing.ts';
 export { attemptDirectory, baseRef, branchOf, changeRef, composedRef, taskSlug } from './names.ts';
+export { applyCommitRules } from './commit-rules.ts';
+export { unlandedCommits } from './landed.ts';
 export { applyLand, type LandPlan, type LandRefusal, planLand } from './onto.ts';
 export {
   allocateRun,

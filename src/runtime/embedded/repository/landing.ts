@@ -127,23 +127,15 @@ async function foundMoved(
 export async function recoverLandings(io: GitIo, top: string, run: string): Promise<readonly Landing[]> {
   const repository = await repositoryAt(io, top);
   const [tip, base] = await Promise.all([readRef(io, repository, branchOf(run)), readRef(io, repository, baseRef(run))]);
-  return tip === null ? [] : landingsBetween(io, repository, base, tip);
+  if (tip === null) return [];
+  return (await logOf(io, repository, ['--first-parent', tip, ...(base === null ? [] : [`^${base}`])])).flatMap(landingOf);
 }
 
 /** Without a base only the newest are read: more tasks than this a run does not have. */
 const LANDINGS_MAX = 10_000;
 
-export async function landingsBetween(
-  io: GitIo,
-  repository: Repository,
-  base: string | null,
-  tip: string,
-): Promise<readonly Landing[]> {
-  return (await logOf(io, repository, ['--first-parent', tip, ...(base === null ? [] : [`^${base}`])])).flatMap(landingOf);
-}
-
 /** Names a landing in every commit that was made from it, whatever its id. */
-export const keyOf = (one: Landing): string => `${one.run} ${one.task} ${one.fence}`;
+const keyOf = (one: Landing): string => `${one.run} ${one.task} ${one.fence}`;
 
 /** The keys of all landings that a message names: several after a squash, which indents the messages that it joins by four. */
 export function keysIn(message: string): readonly string[] {
@@ -158,21 +150,26 @@ export function keysIn(message: string): readonly string[] {
 
 export interface Logged {
   readonly commit: string;
+  /** The author date, which rebasing and signing keep. */
+  readonly authored: string;
   readonly message: string;
 }
 
 /** The commits of a range, oldest first. */
 export async function logOf(io: GitIo, repository: Repository, range: readonly string[]): Promise<readonly Logged[]> {
-  const format = ['-z', '--format=%H%n%B', '--encoding=UTF-8', `--max-count=${LANDINGS_MAX}`, '--no-show-signature'];
+  const format = ['-z', '--format=%H %at%n%B', '--encoding=UTF-8', `--max-count=${LANDINGS_MAX}`, '--no-show-signature'];
   const log = await gitOk(io, ['log', ...format, ...range, '--'], { cwd: repository.commonDir, gitDir: repository.commonDir });
   return log
     .split('\0')
     .filter((entry) => entry !== '')
-    .map((entry) => ({ commit: entry.slice(0, entry.indexOf('\n')), message: entry.slice(entry.indexOf('\n') + 1) }))
+    .map((entry) => {
+      const [commit = '', authored = ''] = entry.slice(0, entry.indexOf('\n')).split(' ');
+      return { commit, authored, message: entry.slice(entry.indexOf('\n') + 1) };
+    })
     .toReversed();
 }
 
-function landingOf({ commit, message }: Logged): readonly Landing[] {
+export function landingOf({ commit, message }: Logged): readonly Landing[] {
   const [, task, fence] = /^(.+) (\d+)$/.exec(trailers(message, 'Skein-Task').at(-1) ?? '') ?? [];
   return task === undefined ? [] : [{ task, fence: Number(fence), commit, run: trailers(message, 'Skein-Run').at(-1) ?? '' }];
 }

@@ -6,7 +6,8 @@
 import { readCommit, writeCommit } from './commits.ts';
 import { git, type GitIo, repositoryAt } from './git.ts';
 import { mergeTrees } from './compose.ts';
-import { type Landing, landingsBetween, recoverLandings } from './landing.ts';
+import { madeFrom } from './landed.ts';
+import { landingOf, logOf } from './landing.ts';
 import { baseRef, branchOf } from './names.ts';
 import { readRef } from './refs.ts';
 
@@ -19,13 +20,15 @@ export interface LandPlan {
   readonly to: string;
   readonly tree: string;
   readonly commits: readonly { readonly task: string; readonly was: string; readonly commit: string }[];
+  /** Commits on the run's branch that no task made. They are not landed. */
+  readonly foreign: number;
 }
 export interface LandRefusal {
   readonly ok: false;
-  readonly reason: 'no-run' | 'detached' | 'dirty' | 'unknown-task' | 'conflict' | 'moved';
+  readonly reason: 'no-run' | 'detached' | 'dirty' | 'unknown-task' | 'conflict' | 'moved' | 'hook' | 'signing';
   readonly message: string;
   readonly todo: string;
-  /** Paths: what is dirty or in conflict. */
+  /** Paths that are dirty or in conflict; lines that a hook or the signing program printed. */
   readonly paths: readonly string[];
 }
 
@@ -37,8 +40,6 @@ const no = (reason: LandRefusal['reason'], message: string, todo: string, paths:
   todo,
   paths: paths.slice(0, PATHS_MAX),
 });
-
-const keyOf = (one: Landing): string => `${one.run} ${one.task} ${one.fence}`;
 
 interface Place {
   readonly branch: string | null;
@@ -80,19 +81,23 @@ export async function planLand(io: GitIo, top: string, run: string, tasks?: read
       changed,
     );
   }
-  const landings = await recoverLandings(io, top, run);
+  const base = await readRef(io, repository, baseRef(run));
+  const since = base === null ? [] : [`^${base}`];
+  const logged = await logOf(io, repository, ['--first-parent', tip, ...since]);
+  const landings = logged.flatMap((commit) => landingOf(commit).map(({ task }) => ({ ...commit, task })));
   const missing = (tasks ?? []).filter((task) => !landings.some((one) => one.task === task));
   if (missing.length > 0)
     return no('unknown-task', `not landed in run ${run}: ${missing.join(', ')}`, `git log ${short} shows what has landed`);
   // What this branch already holds of the run, whether by fast-forward or committed anew by an earlier `land`.
-  const base = await readRef(io, repository, baseRef(run));
-  const held = base === null ? [] : await landingsBetween(io, repository, base, head);
-  const here = new Set(held.map(keyOf));
+  const here = await logOf(io, repository, [head, ...since]);
+  const isHere = madeFrom(here);
+  const ids = new Set([...landings, ...here].map(({ commit }) => commit));
+  const foreign = base === null ? 0 : logged.filter(({ commit }) => !ids.has(commit)).length;
   const inside = { cwd: repository.commonDir, gitDir: repository.commonDir, objects: repository.objects };
   let onto = head;
   const commits: { task: string; was: string; commit: string }[] = [];
   for (const one of landings) {
-    if ((tasks !== undefined && !tasks.includes(one.task)) || here.has(keyOf(one))) continue;
+    if ((tasks !== undefined && !tasks.includes(one.task)) || isHere(one)) continue;
     const was = await readCommit(io, one.commit, inside);
     let { commit } = one;
     if (was.parents[0] !== onto) {
@@ -106,6 +111,7 @@ export async function planLand(io: GitIo, top: string, run: string, tasks?: read
           paths,
         );
       }
+      if (merged.tree === (await readCommit(io, onto, inside)).tree) continue; // the branch has this change by another commit
       commit = await writeCommit(repository.objects, { ...was, tree: merged.tree, parents: [onto] });
     }
     commits.push({ task: one.task, was: one.commit, commit });
@@ -113,7 +119,7 @@ export async function planLand(io: GitIo, top: string, run: string, tasks?: read
   }
   const { tree } = await readCommit(io, onto, inside);
   const kind = commits.length === 0 ? 'nothing' : commits.every((one) => one.was === one.commit) ? 'fastForward' : 'rebase';
-  return { ok: true, kind, branch, from: head, to: onto, tree, commits };
+  return { ok: true, kind, branch, from: head, to: onto, tree, commits, foreign };
 }
 
 /** Moves the checked-out branch with its working tree. Refuses when anything changed since the plan was made. */

@@ -3,7 +3,7 @@ import type { Parsed } from '../flags.ts';
 import { verdictRow } from '../report.ts';
 import { verdictOf } from '../summary.ts';
 import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../surface.ts';
-import { plural, table } from '../terminal.ts';
+import { clean, plural, table } from '../terminal.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
@@ -12,10 +12,20 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const fleet = here.value;
   const run = await chosenRun(fleet, flags.words[0]);
   if (!run.ok) return fail(surface, json, run.problem);
-  const landed = await fleet.land(run.value, flags.words.slice(1));
+  const landed = await fleet.land(run.value, flags.words.slice(1), { hooks: !flags.on('no-verify') });
   if (!landed.ok) return fail(surface, json, landed.problem);
-  const { branch, how, from, to, tasks, verdicts } = landed.value;
-  const document = { schema: 'skein.land.v1', run: run.value, branch, how, from, to, tasks, verdicts: verdicts.map(verdictOf) };
+  const { branch, how, from, to, tasks, verdicts, notes = [] } = landed.value;
+  const document = {
+    schema: 'skein.land.v1',
+    run: run.value,
+    branch,
+    how,
+    from,
+    to,
+    tasks,
+    verdicts: verdicts.map(verdictOf),
+    notes,
+  };
   emit(surface, json, document, (style) => {
     const name = branch.replace('refs/heads/', '');
     const move =
@@ -29,6 +39,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
         verdicts.map((verdict) => verdictRow(verdictOf(verdict), '', style)),
         [2],
       ),
+      ...notes.map((note) => clean(note)),
       ...(how === 'already there' ? [] : ['', `git reset --keep ${from.slice(0, 12)}   undoes this`]),
     ];
   });

@@ -19,9 +19,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     return fail(surface, json, { kind: 'refused', what, details: [], next: `skein runs open ${run.value}` });
   }
   const text = pullRequestText(summary);
+  const [remote, base] = [flags.text('remote'), flags.text('base')];
   const published = flags.on('print')
     ? { ok: true as const, value: { published: false as const, why: '--print', commands: [] } }
-    : await fleet.publish(run.value, text);
+    : await fleet.publish(run.value, text, { ...(remote === null ? {} : { remote }), ...(base === null ? {} : { base }) });
   if (!published.ok) return fail(surface, json, published.problem);
   const result = published.value;
   const document = { schema: 'skein.pull-request.v1', run: run.value, ...text, ...result };

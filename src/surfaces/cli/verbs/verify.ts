@@ -25,7 +25,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const verified = await here.value.verify(run.value, { ...named('against', against.value), ...named('keys', keys.value) });
   if (!verified.ok) return fail(surface, json, verified.problem);
   const { sound, entries, erased, erasures, root, signed, witnessed, checkpoint, findings } = verified.value;
-  const proven = findings.every(({ problem }) => problem === 'record'); // the ledger itself is sound
+  const proven = findings.every(({ problem }) => problem === 'record' || problem === 'blob'); // the ledger itself is sound
+  const wrong = findings.some(({ problem }) => problem === 'record')
+    ? 'its records are not what its ledger says'
+    : 'stored files were changed or are missing';
   if (flags.on('checkpoint')) return printCheckpoint(run.value, { sound: proven, checkpoint }, json, surface);
   const document = {
     schema: 'skein.verify.v1',
@@ -45,7 +48,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   emit(surface, json, document, (style) => [
     sound
       ? `${style.paint('strong', name)}  ${plural(entries, 'ledger entry', 'ledger entries')}, none changed, dropped or reordered`
-      : style.paint('alarm', `${name}: ${proven ? 'its records are not what its ledger says' : 'the ledger was changed'}`),
+      : style.paint('alarm', `${name}: ${proven ? wrong : 'the ledger was changed'}`),
     ...findings.map(({ problem, detail }) => `  ${style.paint('alarm', problem)}  ${clean(detail)}`),
     `root  ${style.paint('dim', root)}`,
     signed === 0 ? 'nothing of it is signed' : `signed up to entry ${signed - 1}`,

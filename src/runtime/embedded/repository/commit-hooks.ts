@@ -1,0 +1,202 @@
+/**
+ * The repository's commit hooks, run for the commits that `skein land` is about to add. They run as the user in a private checkout
+ * where the commit is staged, so a refusal leaves the user's working tree as it was. The hooks, their configuration and the scripts
+ * they name are the user's versions, also when the commits change them.
+ */
+import {
+  accessSync,
+  appendFileSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { basename, dirname, join, relative } from 'node:path';
+import { nul } from './base.ts';
+import { checkOut } from './checkout.ts';
+import { conversionsOf, quoted, withFilters } from './filters.ts';
+import { git, type GitIo, gitOk, type GitOptions, type Repository, userEnvironment } from './git.ts';
+
+/** In the order in which `git commit` runs them. */
+const HOOKS = ['pre-commit', 'prepare-commit-msg', 'commit-msg'] as const;
+export type HookName = (typeof HOOKS)[number];
+
+export interface Hooks {
+  readonly directory: string;
+  readonly names: readonly HookName[];
+}
+
+export interface HookedCommit {
+  readonly task: string;
+  readonly parent: string;
+  readonly tree: string;
+  readonly message: string;
+}
+
+export type HookOutcome =
+  /** `kept`: changed files of which the hooks ran the user's version. */
+  | { readonly ok: true; readonly messages: readonly string[]; readonly kept: readonly string[] }
+  | {
+      readonly ok: false;
+      readonly task: string;
+      readonly hook: HookName;
+      readonly what: string;
+      readonly lines: readonly string[];
+    };
+
+export interface HookRun {
+  readonly hooks: Hooks;
+  /** `refs/heads/main` */
+  readonly branch: string;
+  /** Oldest first; the first one stands on the user's HEAD. */
+  readonly commits: readonly HookedCommit[];
+  /** An empty place for the checkout, which the caller removes. */
+  readonly into: string;
+  /** Puts the user's installed dependencies into the checkout. */
+  readonly prepare?: ((tree: string) => Promise<unknown>) | undefined;
+}
+
+const HOOK_MS_MAX = 30 * 60_000; // a hook may run a test suite
+const LINES_MAX = 40;
+const SCRIPT_BYTES_MAX = 1024 * 1024;
+/** What hook managers (husky, pre-commit, lefthook, lint-staged, commitlint, overcommit) read to know what to run. */
+const HOOK_CONFIGURATION =
+  /^\.(husky|lefthook)\/|(^|\/)(\.pre-commit-config\.ya?ml|\.?lefthook(-local)?\.\w+|\.overcommit\.yml|\.(husky|lintstaged|commitlint)rc(\.\w+)?|(lint-staged|commitlint)\.config\.\w+)$/;
+/** Settings that describe the user's own git directory, or would let the checkout reach a remote. */
+const NOT_COPIED = /^(core|extensions|filter|include|includeif|index|lfs|remote|branch|submodule)\./;
+
+export async function hooksOf(io: GitIo, { top }: Repository): Promise<Hooks> {
+  const found = await runAsUser(io, top, ['rev-parse', '--path-format=absolute', '--git-path', 'hooks']);
+  const directory = found.stdout.toString().replace(/\n$/, '');
+  return { directory, names: HOOKS.filter((name) => isExecutable(join(directory, name))) };
+}
+
+export async function runHooks(io: GitIo, repository: Repository, run: HookRun): Promise<HookOutcome> {
+  const { hooks, branch, commits, into } = run;
+  const from = commits[0]!.parent;
+  const inTree = await hookCheckout(io, repository, run, from);
+  const parts = await hookFiles(io, repository, hooks, from);
+  const kept = new Set<string>();
+  const messages: string[] = [];
+  const messageFile = join(into, '.git', 'COMMIT_EDITMSG');
+  const withPaths = (args: readonly string[], paths: readonly string[]): Promise<unknown> =>
+    paths.length === 0 ? Promise.resolve() : gitOk(io, args, { ...inTree, stdin: `${paths.join('\0')}\0` });
+  for (const { task, parent, tree, message } of commits) {
+    writeFileSync(join(into, '.git', branch), `${parent}\n`);
+    await gitOk(io, ['read-tree', '--reset', '-u', tree], inTree);
+    const changed = nul(await gitOk(io, ['diff-tree', '-r', '-z', '--name-status', '--no-renames', from, tree], inTree));
+    const own = changed.filter((path, i) => i % 2 === 1 && parts(path));
+    const staged = own.filter((path) => changed[changed.indexOf(path) - 1] !== 'D');
+    // The index keeps the commit's version, so that a hook which reads the staged diff sees all of it.
+    await withPaths(['restore', `--source=${from}`, '--worktree', '--pathspec-from-file=-', '--pathspec-file-nul'], own);
+    await withPaths(['update-index', '--assume-unchanged', '-z', '--stdin'], staged);
+    for (const path of own) kept.add(path);
+    writeFileSync(messageFile, message);
+    for (const hook of hooks.names) {
+      const args = { 'pre-commit': [], 'prepare-commit-msg': [messageFile, 'message'], 'commit-msg': [messageFile] }[hook];
+      const done = await runAsUser(io, into, ['hook', 'run', hook, '--', ...args], {
+        GIT_EDITOR: ':',
+        GIT_INDEX_FILE: join(into, '.git', 'index'),
+      });
+      if (done.exitCode === 0) continue;
+      const lines = `${done.stdout.toString()}${done.stderr.toString()}`.split('\n').filter((line) => line.trim() !== '');
+      const what = done.exitCode === null ? `did not finish (${done.ended}) on` : 'refused';
+      return { ok: false, task, hook, what, lines: lines.slice(-LINES_MAX) };
+    }
+    const after = await gitOk(io, ['write-tree'], inTree);
+    if (after !== tree) {
+      const lines = nul(await gitOk(io, ['diff-tree', '-r', '-z', '--name-only', tree, after], inTree)).slice(0, LINES_MAX);
+      return { ok: false, task, hook: hooks.names[0]!, what: 'staged unchecked changes to', lines };
+    }
+    messages.push(readFileSync(messageFile, 'utf8'));
+    await withPaths(['update-index', '--no-assume-unchanged', '-z', '--stdin'], staged);
+  }
+  return { ok: true, messages, kept: [...kept].toSorted() };
+}
+
+/** Git with all of the user's configuration and environment, for hooks and signing. */
+export function runAsUser(
+  io: GitIo,
+  cwd: string,
+  args: readonly string[],
+  env: Readonly<Record<string, string>> = {},
+  stdin?: string,
+): ReturnType<GitIo['exec']> {
+  return io.exec(['git', ...args], {
+    cwd,
+    env: { ...userEnvironment(), ...env },
+    timeoutMs: HOOK_MS_MAX,
+    keepBytes: 65_536,
+    outputBytesMax: 256 * 1024 * 1024,
+    ...(io.signal === undefined ? {} : { signal: io.signal }),
+    ...(stdin === undefined ? {} : { stdin }),
+  });
+}
+
+/** A checkout of `from` on a branch of the user's name, with their settings and hooks. */
+async function hookCheckout(
+  io: GitIo,
+  repository: Repository,
+  { hooks, branch, into, prepare }: HookRun,
+  from: string,
+): Promise<GitOptions> {
+  const { inTree } = await checkOut(io, repository, { into, tree: from, head: `ref: ${branch}` });
+  const { out } = await git(io, ['config', '-z', '--list'], { cwd: repository.top, asUser: true });
+  const settings = [...out.matchAll(/([^\0\n.]+)\.(?:([^\0\n]*)\.)?([^\0\n.]+)(?:\n([^\0]*))?\0/g)].flatMap(
+    ([whole, section, subsection, key, value = 'true']) =>
+      NOT_COPIED.test(whole)
+        ? []
+        : [`[${section}${subsection === undefined ? '' : ` ${quoted(subsection)}`}]\n\t${key} = ${quoted(value)}\n`],
+  );
+  appendFileSync(
+    join(into, '.git', 'config'),
+    `${settings.join('')}[core]\n\thooksPath = ${quoted(hooks.directory)}\n\tfsmonitor = false\n`,
+  );
+  symlinkSync(hooks.directory, join(into, '.git', 'hooks')); // where hooks look for their own helpers
+  mkdirSync(dirname(join(into, '.git', branch)), { recursive: true });
+  await prepare?.(into);
+  const conversions = await conversionsOf(io, repository);
+  return withFilters(inTree, repository, conversions, conversions.drivers.keys(), 'smudge');
+}
+
+/** Whether a path is part of the hooks: in their folder, their configuration, or a script that one of these names. */
+async function hookFiles(io: GitIo, { top }: Repository, hooks: Hooks, from: string): Promise<(path: string) => boolean> {
+  const folder = `${relative(top, hooks.directory)}/`;
+  const isOwn = (path: string): boolean => path.startsWith(folder) || HOOK_CONFIGURATION.test(path);
+  const tracked = nul(await gitOk(io, ['ls-tree', '-r', '-z', '--name-only', from], { cwd: top, asUser: true }));
+  const scripts = new Set<string>();
+  const unread = [
+    ...hooks.names.map((name) => join(hooks.directory, name)),
+    ...tracked.filter(isOwn).map((path) => join(top, path)),
+  ];
+  for (const file of unread) {
+    const text = textOf(file);
+    const words = new Set(text.split(/[\s"'`=;&|()<>,[\]]+/).map((word) => basename(word)));
+    for (const path of tracked) {
+      if (scripts.has(path) || !words.has(basename(path))) continue;
+      if (!/\.(sh|bash|zsh|py|rb|pl|[cm]?[jt]s)$/.test(path) && !isExecutable(join(top, path))) continue;
+      // A script that the hook runs is named by its path, or by its name from the folder it is in.
+      if (!text.includes(path) && dirname(join(top, path)) !== dirname(file)) continue;
+      scripts.add(path);
+      unread.push(join(top, path));
+    }
+  }
+  return (path) => isOwn(path) || scripts.has(path);
+}
+
+function textOf(path: string): string {
+  const file = existsSync(path) ? statSync(path) : null;
+  return file?.isFile() === true && file.size <= SCRIPT_BYTES_MAX ? readFileSync(path, 'utf8') : '';
+}
+
+function isExecutable(path: string): boolean {
+  try {
+    accessSync(path, constants.X_OK);
+    return statSync(path).isFile();
+  } catch {
+    return false;
+  }
+}

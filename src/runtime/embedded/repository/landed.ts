@@ -1,0 +1,30 @@
+/** Recognises a run's commits on the user's branches, also after they were rebased, signed, reworded or squashed. */
+import { type GitIo, repositoryAt } from './git.ts';
+import { keysIn, type Logged, logOf } from './landing.ts';
+import { baseRef, branchOf } from './names.ts';
+import { readRef } from './refs.ts';
+
+/** A test of whether one of these commits was made from a commit of a run. */
+export function madeFrom(commits: readonly Logged[]): (original: Logged) => boolean {
+  const byKey = new Map<string, Logged[]>();
+  for (const commit of commits) for (const key of keysIn(commit.message)) byKey.set(key, [...(byKey.get(key) ?? []), commit]);
+  // Run numbers and task ids repeat between clones, so the author date or the subject has to match as well.
+  return ({ message, authored }) =>
+    (byKey.get(keysIn(message).at(-1) ?? '') ?? []).some(
+      (commit) => commit.authored === authored || commit.message.includes(message.split('\n', 1)[0]!),
+    );
+}
+
+/** How many commits of the run's branch no other branch has, in any form. */
+export async function unlandedCommits(io: GitIo, top: string, run: string): Promise<number> {
+  const repository = await repositoryAt(io, top);
+  const tip = await readRef(io, repository, branchOf(run));
+  if (tip === null) return 0;
+  const own = await logOf(io, repository, [tip, '--not', `--exclude=skein/${run}`, '--branches', '--remotes']);
+  if (own.length === 0) return 0;
+  const base = (await readRef(io, repository, baseRef(run))) ?? tip;
+  const isHeld = madeFrom(
+    await logOf(io, repository, ['--grep=Skein-Task: ', '--exclude=skein/*', '--branches', '--remotes', `^${base}`]),
+  );
+  return own.filter((commit) => !isHeld(commit)).length;
+}
