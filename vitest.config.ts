@@ -13,7 +13,7 @@ const SLOW = [
   'apps/memory/main.test.ts',
   'test/{backup,bad-input,catalogue,goals}/*.test.ts',
   'test/bus/{members,moves,refused,socket-bus}.test.ts',
-  'test/checks/activities.test.ts',
+  'test/checks/{activities,changes}.test.ts',
   'test/cli/signals.test.ts',
   'test/fleet/shards.test.ts',
   'test/governance/{alerts,contracts,run}.test.ts',

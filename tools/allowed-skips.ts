@@ -4,11 +4,15 @@ export interface AllowedSkip {
   readonly reason: string;
 }
 
-/** Throws on a line without a reason. */
-export function allowedSkips(text: string): readonly AllowedSkip[] {
+const NOT_ROOT = '[not root] ';
+
+/** Throws on a line without a reason. A line that begins with `[not root] ` counts only for an ordinary user. */
+export function allowedSkips(text: string, isRoot: boolean = process.getuid?.() === 0): readonly AllowedSkip[] {
   return text
     .split('\n')
     .filter((line) => line.trim() !== '' && !line.startsWith('#'))
+    .filter((line) => !(isRoot && line.startsWith(NOT_ROOT)))
+    .map((line) => line.replace(NOT_ROOT, ''))
     .map((line) => {
       const at = line.lastIndexOf(' # ');
       if (at <= 0) throw new Error(`test/allowed-skips.txt: "${line}" has no reason: write it after " # "`);

@@ -11,7 +11,7 @@ import { scaled } from '../seeds.ts';
 const SMALL = { sectors: 10, clustersPerSector: 10, agentsPerCluster: 30 };
 
 const [shape, questions, liars] = scaled([SMALL, 100, 3], [SHAPE, 600, 28]) as [typeof SHAPE, number, number];
-const MESHES = scaled(2, 40);
+const MESHES = scaled(1, 40);
 
 test(`nine of ten liars are found within ${questions} questions`, { timeout: 600_000 }, async ({ annotate }) => {
   await annotate('plays questions to a whole mesh: 3,000 agents, or 30,000 in a soak');

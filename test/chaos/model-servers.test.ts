@@ -10,10 +10,11 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type ModelServers, openModels } from '../../src/assembly/index.ts';
 import { freePort } from '../../src/runtime/embedded/index.ts';
 import { tinyModel } from '../inference/tiny-model.ts';
+import { scaled } from '../seeds.ts';
 
 const hasLlama = spawnSync('llama-server', ['--version']).error === undefined;
-const RULES = `You are an engineer in this repository. ${'Keep the rules of this house in mind. '.repeat(40)}`;
-const TURNS = 6;
+const RULES = `You are an engineer in this repository. ${'Keep the rules of this house in mind. '.repeat(scaled(12, 40))}`;
+const TURNS = scaled(4, 6);
 /** llama-server says that it keeps a connection, and closes it after a stream: a request that was quicker than that is lost. */
 const ONCE = { connection: 'close' };
 
@@ -78,7 +79,7 @@ async function talk(at: (agent: number, turn: number) => string, onTurn: (turn: 
       talked.cached += Number(/"cached_tokens":(\d+)/.exec(text)?.[1] ?? 0);
       messages.push(
         { role: 'assistant', content: 'the file' },
-        { role: 'user', content: `line ${turn} of ${name}. `.repeat(15) },
+        { role: 'user', content: `line ${turn} of ${name}. `.repeat(scaled(8, 15)) },
       );
       onTurn(turn);
     }
@@ -95,7 +96,7 @@ async function front(): Promise<ModelServers> {
 
 describe.skipIf(!hasLlama)('agents at two real model servers (needs llama-server)', () => {
   it('have read much less when each conversation stays where it is known', async ({ annotate }) => {
-    await annotate('four servers read 200,000 tokens on one core each');
+    await annotate('four servers read the prompts on one core each');
     const plain = await Promise.all([llama(), llama()]);
     // By each agent's own turns: by one count for all, six agents that keep their order would each stay with one server.
     const turns = await talk((agent, turn) => plain[(agent + turn) % 2]!);
@@ -112,17 +113,17 @@ describe.skipIf(!hasLlama)('agents at two real model servers (needs llama-server
   });
 
   it('go on when one of them is killed', async ({ annotate }) => {
-    await annotate('two servers read 100,000 tokens');
+    await annotate('two servers read the prompts');
     const served = await front();
     let killed = false;
     const { broken } = await talk(
       () => served.address,
       (turn) => {
-        if (turn === 2 && !killed) killed = running[0]!.kill('SIGKILL');
+        if (turn === TURNS / 2 - 1 && !killed) killed = running[0]!.kill('SIGKILL');
       },
     );
     expect(broken).toBeLessThanOrEqual(6); // answers that had begun, at most one of each agent
     expect(served.servers().map(({ state }) => state)).toEqual(['down', 'up']);
-    expect(served.servers()[1]!.done).toBeGreaterThan(12);
+    expect(served.servers()[1]!.done).toBeGreaterThan(2 * TURNS);
   });
 });

@@ -116,6 +116,11 @@ describe('the list of allowed skips', () => {
     expect(reasonFor('environments > with cargo', allowed)).toBeNull();
   });
 
+  it('allows some skips only to an ordinary user', () => {
+    const reason = (isRoot: boolean) => reasonFor('agents > edit', allowedSkips('[not root] agents # needs root', isRoot));
+    expect([reason(false), reason(true)]).toEqual(['needs root', null]);
+  });
+
   it('refuses a line without a reason', () => {
     expect(() => allowedSkips('environments > with go')).toThrow('has no reason');
   });
