@@ -14,8 +14,10 @@ import {
   sharedOf,
   vetActivity,
 } from '../runtime/embedded/index.ts';
+import { transcribed } from '../runtime/embedded/agents/transcript/recorder.ts';
 import { agentNeeds } from './agent-needs.ts';
 import { confiner, OWN_CODE, VERSION } from './confinement.ts';
+import { PassedSecrets } from './passed-secrets.ts';
 import { preparedWorkspace } from './prepared-workspace.ts';
 import { runChecks } from './run-checks.ts';
 import { screenedTake } from './screened-take.ts';
@@ -38,7 +40,8 @@ export function workTable(options: WorkTableOptions): WorkTable {
   const { checks, baseline, check } = runChecks(options);
   const named = confiner(options);
   const workspace = preparedWorkspace(options);
-  const agent = agentActivity(agentNeeds(options));
+  const secrets = new PassedSecrets([...options.passEnv, ...(options.agents ?? []).flatMap((one) => one.passEnv)]);
+  const agent = transcribed(agentActivity(agentNeeds(options)), places, (text) => secrets.mask(text));
   const take = screenedTake(options);
   const lookers = (repository: string): ProbeNeeds => ({
     checks: checks(repository),
@@ -59,7 +62,7 @@ export function workTable(options: WorkTableOptions): WorkTable {
     const { directory } = services();
     return [...OWN_CODE, sharedOf(places, run), ...(directory === null ? [] : [directory])];
   };
-  return {
+  return secrets.guard({
     'work.baseline': (payload, io) => baseline(payload, named('baseline', payload.repository, io)),
     'work.workspace': (payload, io) => workspace(payload, named(payload.task, payload.repository, io)),
     'work.agent': (payload, io) => {
@@ -79,7 +82,7 @@ export function workTable(options: WorkTableOptions): WorkTable {
     'work.check': (payload, io) => check(payload, named(payload.task, payload.repository, io)),
     'work.land': landActivity(),
     'work.discard': discardActivity({ places }),
-  };
+  });
 }
 
 /** What it starts ends with a halt of one of these. */

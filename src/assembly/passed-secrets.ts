@@ -1,0 +1,52 @@
+/** Keeps the secrets that a run passes to its programs out of everything that its activities return and store. */
+import type { ActivityFunction } from '../runtime/embedded/index.ts';
+import { secretsIn } from '../runtime/embedded/secrets/classify.ts';
+import { masked, maskedValue } from '../runtime/embedded/secrets/masked-io.ts';
+import { Masker } from '../runtime/embedded/secrets/masker.ts';
+import { refusingSecrets } from '../runtime/embedded/secrets/secret-changes.ts';
+import type { WorkTable } from './work-table.ts';
+
+export class PassedSecrets {
+  readonly #names = new Set<string>();
+  readonly #env: Readonly<Record<string, string | undefined>>;
+  /** Null while there is no secret: activities then run undecorated. */
+  #masker: Masker | null = null;
+
+  constructor(names: readonly string[], env: Readonly<Record<string, string | undefined>> = process.env) {
+    this.#env = env;
+    this.#include(names);
+  }
+
+  mask(text: string): string {
+    return this.#masker?.text(text) ?? text;
+  }
+
+  guard(table: WorkTable): WorkTable {
+    const guarded =
+      <P, R>(activity: ActivityFunction<P, R>): ActivityFunction<P, R> =>
+      (payload, io) => {
+        const masker = this.#masker;
+        if (masker === null) return activity(payload, io);
+        return masked(activity, masker)(payload, io).then((result) => maskedValue(result, masker));
+      };
+    const all = Object.entries(table).map(([name, activity]) => [name, guarded(activity as ActivityFunction<unknown, unknown>)]);
+    const { 'work.workspace': workspace, 'work.take': take } = table;
+    return {
+      ...(Object.fromEntries(all) as WorkTable),
+      // Its result is a path that later activities open.
+      'work.workspace': (payload, io) => (this.#masker === null ? workspace : masked(workspace, this.#masker))(payload, io),
+      'work.agent': (payload, io) => {
+        this.#include(payload.agent.passEnv); // a remote worker learns of an agent only here
+        return guarded(table['work.agent'])(payload, io);
+      },
+      'work.take': guarded((payload, io) => (this.#masker === null ? take : refusingSecrets(take, this.#masker))(payload, io)),
+    };
+  }
+
+  #include(names: readonly string[]): void {
+    if (names.every((name) => this.#names.has(name))) return;
+    for (const name of names) this.#names.add(name);
+    const secrets = secretsIn(this.#names, this.#env);
+    this.#masker = secrets.length === 0 ? null : new Masker(secrets);
+  }
+}

@@ -1,0 +1,91 @@
+/** Masks what leaves an activity: the output of its programs, its blobs, its result and its error. */
+import type { ActivityFunction } from '../activity.ts';
+import type { Blobs } from '../blobs.ts';
+import type { Exec, ExecResult } from '../exec.ts';
+import type { Masker } from './masker.ts';
+
+/** Fields that identify something to a later activity. Their values are the user's own words, or hashes. */
+const IDENTIFIERS: ReadonlySet<string> = new Set([
+  'check',
+  'unstable',
+  'unusable',
+  'commit',
+  'commits',
+  'tree',
+  'found',
+  'sha256',
+]);
+
+export function masked<P, R>(activity: ActivityFunction<P, R>, masker: Masker): ActivityFunction<P, R> {
+  return async (payload, io) => {
+    try {
+      return await activity(payload, { ...io, exec: maskedExec(io.exec, masker), blobs: maskedBlobs(io.blobs, masker) });
+    } catch (error) {
+      if (!(error instanceof Error)) throw new Error(masker.text(String(error)), { cause: error });
+      // Changed in place, because its class tells the caller whether to retry.
+      Object.defineProperties(error, {
+        message: { value: masker.text(error.message), writable: true, configurable: true },
+        stack: { value: masker.text(error.stack ?? ''), writable: true, configurable: true },
+      });
+      throw error;
+    }
+  };
+}
+
+/** A copy of JSON data with every string masked. Keys are kept: verdicts are compared by the names of their tests. */
+export function maskedValue<T>(value: T, masker: Masker, key = ''): T {
+  if (typeof value === 'string') return IDENTIFIERS.has(key) ? value : (masker.text(value) as T);
+  if (Array.isArray(value)) return value.map((one: unknown) => maskedValue(one, masker, key)) as T;
+  if (typeof value !== 'object' || value === null) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, maskedValue(one, masker, name)])) as T;
+}
+
+/** Skein's own git commands are left alone: their output is data, such as the content of a file. */
+export function maskedExec(exec: Exec, masker: Masker): Exec {
+  return async (argv, options) => {
+    if (options.plumbing === true) return exec(argv, options);
+    const stdout = options.onStdout && masker.stream(options.onStdout);
+    const stderr = options.onStderr && masker.stream(options.onStderr);
+    const result = await exec(argv, {
+      ...options,
+      ...(stdout && { onStdout: (chunk: Buffer) => stdout.push(chunk) }),
+      ...(stderr && { onStderr: (chunk: Buffer) => stderr.push(chunk) }),
+    }).finally(() => {
+      stdout?.end();
+      stderr?.end();
+    });
+    const kept = (bytes: Buffer): Buffer => maskedOutput(bytes, result, options.keepBytes, masker);
+    return { ...result, stdout: kept(result.stdout), stderr: kept(result.stderr), error: masker.text(result.error) };
+  };
+}
+
+/** Of a long stream only the first and the last half are kept, and a program that was killed may have stopped mid-word. */
+function maskedOutput(bytes: Buffer, { truncated, ended }: ExecResult, keepBytes: number, masker: Masker): Buffer {
+  const atEnd = ended !== 'exit';
+  if (!truncated || bytes.length < keepBytes) return masker.part(bytes, { atStart: false, atEnd });
+  const half = Math.ceil(keepBytes / 2);
+  const head = masker.part(bytes.subarray(0, half), { atStart: false, atEnd: true });
+  return Buffer.concat([head, masker.part(bytes.subarray(half), { atStart: true, atEnd })]);
+}
+
+/** Covers what programs write to files, such as JUnit reports, and secrets that colour codes had split. */
+function maskedBlobs(blobs: Blobs, masker: Masker): Blobs {
+  return {
+    get: (ref) => blobs.get(ref),
+    put: (content) => {
+      if (typeof content !== 'string')
+        return blobs.put(masker.bytes(Buffer.from(content.buffer, content.byteOffset, content.length)));
+      const text = masker.text(content);
+      return blobs.put(text === content ? content : (maskedVerdicts(content, masker) ?? text));
+    },
+  };
+}
+
+/** Null for any other text. */
+function maskedVerdicts(text: string, masker: Masker): string | null {
+  try {
+    return text.startsWith('[{"') && text.includes('"check":') ? JSON.stringify(maskedValue(JSON.parse(text), masker)) : null;
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,149 @@
+/** Finds secrets in text and bytes, as they are and in the encodings that programs commonly print, and replaces them. */
+import type { Secret } from './classify.ts';
+
+/** Shorter than any secret, so that masked text stays within the bounds of its field. Valid inside a JSON string. */
+export const MASK = '***';
+/** A shorter piece of base64 would match unrelated data. */
+const ENCODED_MIN = 8;
+/** Of the start or end of a secret where output was cut off. Less reveals nothing. */
+const FRAGMENT_MIN = 4;
+const BASE64_LINE = 76;
+/** The engine refuses an expression with a much longer literal, so a longer form is matched in pieces. */
+const FORM_MAX = 8_192;
+
+export interface MaskedStream {
+  /** Passes the chunk on, except an end that could be the start of a secret. */
+  push(chunk: Buffer): void;
+  end(): void;
+}
+
+/** Bytes are handled as Latin-1 strings, one character a byte, so that one regular expression serves any content. */
+export class Masker {
+  /** The name of the variable, by each form of its secret as bytes. */
+  readonly #names = new Map<string, string>();
+  readonly #inBytes: RegExp;
+  readonly #inText: RegExp;
+
+  constructor(secrets: readonly Secret[]) {
+    const texts = new Set<string>();
+    for (const { name, value } of secrets) {
+      for (const form of formsOf(value).flatMap(inPieces)) {
+        texts.add(form);
+        this.#names.set(Buffer.from(form).toString('latin1'), name);
+      }
+      for (const piece of inPieces(value)) this.#names.set(Buffer.from(piece, 'utf16le').toString('latin1'), name);
+    }
+    this.#inBytes = anyOf([...this.#names.keys()]);
+    this.#inText = anyOf([...texts]);
+  }
+
+  text(text: string): string {
+    return text.replace(this.#inText, MASK);
+  }
+
+  /** Returns the same buffer when it holds no secret. */
+  bytes(bytes: Buffer): Buffer {
+    const text = bytes.toString('latin1');
+    const masked = text.replace(this.#inBytes, MASK);
+    return masked === text ? bytes : Buffer.from(masked, 'latin1');
+  }
+
+  /** The name of the variable, once for each occurrence of a secret. */
+  find(bytes: Buffer): string[] {
+    return Array.from(bytes.toString('latin1').matchAll(this.#inBytes), ([form]) => this.#names.get(form)!);
+  }
+
+  /** Masks a part of a stream, including what is left of a secret at an edge where the stream was cut. */
+  part(bytes: Buffer, cut: { readonly atStart: boolean; readonly atEnd: boolean }): Buffer {
+    let text = bytes.toString('latin1').replace(this.#inBytes, MASK);
+    const lead = cut.atStart ? this.#leadingFragment(text) : 0;
+    if (lead >= FRAGMENT_MIN) text = MASK + text.slice(lead);
+    const open = cut.atEnd ? this.#openFrom(text) : text.length;
+    if (text.length - open >= FRAGMENT_MIN) text = text.slice(0, open) + MASK;
+    return Buffer.from(text, 'latin1');
+  }
+
+  stream(sink: (chunk: Buffer) => void): MaskedStream {
+    let held = '';
+    return {
+      push: (chunk) => {
+        const text = held + chunk.toString('latin1');
+        let end = this.#openFrom(text);
+        for (const match of text.matchAll(this.#inBytes)) {
+          if (match.index < end) end = Math.max(end, match.index + match[0].length);
+        }
+        held = text.slice(end);
+        if (end > 0) sink(Buffer.from(text.slice(0, end).replace(this.#inBytes, MASK), 'latin1'));
+      },
+      end: () => {
+        const rest = Buffer.from(held, 'latin1');
+        held = '';
+        if (rest.length > 0) sink(this.part(rest, { atStart: false, atEnd: true }));
+      },
+    };
+  }
+
+  /** Where the longest end of `text` begins that more text could complete to a secret; its length if there is none. */
+  #openFrom(text: string): number {
+    let from = text.length;
+    for (const form of this.#names.keys()) {
+      const first = form[0]!;
+      for (let at = text.indexOf(first, text.length - form.length + 1); at >= 0 && at < from; at = text.indexOf(first, at + 1)) {
+        if (form.startsWith(text.slice(at))) from = at;
+      }
+    }
+    return from;
+  }
+
+  /** The length of the longest start of `text` that is the end of a secret. */
+  #leadingFragment(text: string): number {
+    let longest = 0;
+    for (const form of this.#names.keys()) {
+      for (let length = form.length - 1; length > longest; length--) if (text.startsWith(form.slice(-length))) longest = length;
+    }
+    return longest;
+  }
+}
+
+function formsOf(value: string): string[] {
+  const escaped = (text: string): string => JSON.stringify(text).slice(1, -1);
+  const unicode = (char: string): string => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  const json = escaped(value);
+  const url = encodeURIComponent(Buffer.from(value).toString());
+  return [
+    value,
+    json,
+    escaped(json), // JSON within JSON: a tool's result in an agent's event stream
+    json.replaceAll('/', '\\/'),
+    json.replace(/[\u0080-\uffff]/g, unicode), // Python
+    json.replace(/[<>&]/g, unicode), // Go
+    url,
+    url.replaceAll('%2F', '/'),
+    url.replace(/%[0-9A-F]{2}/g, (code) => code.toLowerCase()),
+    new URLSearchParams({ v: value }).toString().slice(2),
+    ...base64Forms(Buffer.from(value)),
+  ];
+}
+
+/** Base64 depends on the offset modulo 3. Each form holds the characters that the secret alone determines. */
+function base64Forms(bytes: Buffer): string[] {
+  const cores = [0, 1, 2].map((offset) =>
+    Buffer.concat([Buffer.alloc(offset), bytes])
+      .toString('base64')
+      .slice(Math.ceil((offset * 4) / 3), Math.floor(((offset + bytes.length) * 4) / 3)),
+  );
+  const wrapped = cores[0]!.match(new RegExp(`.{1,${BASE64_LINE}}`, 'g')) ?? []; // as base64(1) prints it
+  const urlSafe = cores.map((core) => core.replaceAll('+', '-').replaceAll('/', '_'));
+  return [...cores, ...wrapped, ...urlSafe].filter((form) => form.length >= ENCODED_MIN);
+}
+
+function inPieces(form: string): string[] {
+  const size = Math.ceil(form.length / Math.ceil(form.length / FORM_MAX));
+  return Array.from({ length: Math.ceil(form.length / size) }, (_, i) => form.slice(i * size, (i + 1) * size));
+}
+
+/** The longest alternative is tried first. */
+function anyOf(forms: readonly string[]): RegExp {
+  const sources = forms.toSorted((a, b) => b.length - a.length).map((form) => form.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'));
+  return new RegExp(sources.length === 0 ? '(?!)' : sources.join('|'), 'g');
+}

@@ -1,0 +1,34 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { skein } from '../run/process.ts';
+import { git, repository } from '../run/repositories.ts';
+
+const KEY = 'dummy-0000-1111-2222-3333';
+const AGENT = `case $1 in
+  plain) echo "$NODE_ENV" > note.txt; echo "using $SERVICE_API_KEY in $NODE_ENV";;
+  writes) echo "key = '$SERVICE_API_KEY'  # noqa" > config.py;;
+  prints) echo "401 for key $SERVICE_API_KEY" >&2; exit 1;;
+esac`;
+
+it('a passed secret is in no output, stored file or reachable commit of a run', async ({ annotate }) => {
+  await annotate('a whole run of three tasks');
+  const top = repository('secrets', { 'agent.sh': AGENT });
+  const tasks = ['plain', 'writes', 'prints'].flatMap((title) => ['-m', title]);
+  const passed = ['--pass-env', 'SERVICE_API_KEY', '--pass-env', 'NODE_ENV'];
+  const args = ['run', ...tasks, '--agent', 'sh agent.sh {task}', '--check', 'env', '--max-attempts', '1', ...passed];
+  const ended = await skein(top, args, { SERVICE_API_KEY: KEY, NODE_ENV: 'production' }).ended;
+
+  const shown = JSON.stringify(ended);
+  expect(shown).toContain('config.py: contains the value of SERVICE_API_KEY');
+  expect(shown).toContain('401 for key ***');
+  expect(shown).not.toContain(KEY);
+  expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('note.txt');
+  expect(git(top, 'log', '--all', '--reflog', '-p')).not.toContain(KEY);
+  const files = readdirSync(join(top, '.skein'), { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map((entry) => join(entry.parentPath, entry.name));
+  const holding = (text: string) => files.filter((path) => readFileSync(path).includes(text));
+  expect(holding('using *** in production')).not.toEqual([]);
+  expect(holding(KEY)).toEqual([]);
+});
