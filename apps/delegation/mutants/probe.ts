@@ -107,6 +107,7 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
       lines.add(`${mutant.path}:${mutant.line}`);
       tell(mutant, fate);
     }
+    const fromSample = told.all;
     const rest = wanted.filter(
       (mutant) => !lines.has(`${mutant.path}:${mutant.line}`) && (mutant.rank === 1 || trials.isUnreached(mutant)),
     );
@@ -120,6 +121,11 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
       },
       () => told.all >= FINDINGS_MAX,
     );
+    const survived = sample.filter((mutant) => ['survived', 'unreached'].includes(fates.get(mutant)?.fate ?? '')).length;
+    if (told.all !== survived || fromSample !== survived)
+      note(
+        `mutants: ${survived} of the random sample survived, ${fromSample} of them listed; ${counted(told.all - fromSample, 'other line')} listed from further mutants in the most changed files, which the percentage does not count`,
+      );
     if (told.all < FINDINGS_MAX && tried > 0 && tried < rest.length)
       note(`mutants beyond that sample: time for ${tried} of ${rest.length}, in ${busy.join(', ')}`);
     if (told.all === 0 && tried + lines.size >= SAMPLE_MIN)

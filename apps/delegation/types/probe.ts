@@ -16,6 +16,7 @@ import { calleesFirst } from './imports.ts';
 import { notIgnored } from '../programs/linted.ts';
 import { packagesOf, unitTestLines, type CheckLine, type Manifest, type Package } from './packages.ts';
 import { record, type Recording } from './record.ts';
+import { shellWord, showCommand } from './show-command.ts';
 
 /** What of a probe's question is asked for here. */
 interface ProbeQuestion {
@@ -79,8 +80,7 @@ for (const one of all.slice(0, PACKAGES_MAX)) {
 }
 
 async function look(one: Package): Promise<void> {
-  const configured = ['tsconfig.json', 'jsconfig.json'].some((name) => existsSync(join(question.workspace, one.directory, name)));
-  if (mode === 'own' && !configured) return;
+  if (mode === 'own' && configOf(one) === undefined) return;
   if (mode === 'own' && !areDependenciesThere(one)) {
     // Every import of a missing package would count as an error of the repository.
     say({ note: `${one.name}: errors under its own tsconfig.json are not counted while its dependencies are not installed` });
@@ -119,6 +119,10 @@ async function look(one: Package): Promise<void> {
   for (const path of calleesFirst(question.workspace, files)) await task(path, one, scope, diagnosis, stem, recording);
 }
 
+function configOf({ directory }: Package): string | undefined {
+  return ['tsconfig.json', 'jsconfig.json'].find((name) => existsSync(join(question.workspace, directory, name)));
+}
+
 /** Whether anything is installed for it, here or above; true where it declares nothing. */
 function areDependenciesThere({ directory }: Package): boolean {
   const at = directory === '' ? [] : directory.split('/');
@@ -134,7 +138,6 @@ function areDependenciesThere({ directory }: Package): boolean {
 function report(one: Package, files: readonly string[], { items, compiler, coverage }: DiagnoseAnswer, ms: number): void {
   const where = one.directory === '' ? '' : `${one.directory}: `;
   const what = mode === 'strict' ? 'errors under checkJs and strict' : "errors under the repository's own tsconfig.json";
-  const command = showLine(one, files);
   const per = new Map<string, number>();
   for (const { path } of items) per.set(path, (per.get(path) ?? 0) + 1);
   const worst = [...per]
@@ -146,11 +149,11 @@ function report(one: Package, files: readonly string[], { items, compiler, cover
     say({
       finding: {
         kind: 'type-error',
-        title: `${where}${items.length} ${what} in ${per.size} of ${files.length} hand-written files`,
-        detail: `${worst}; ${compiler}, ${ms} ms; generated files that they import are not counted`,
+        title: `${where}${items.length} ${what} in ${per.size} of ${files.length} hand-written ${mode === 'own' ? 'source ' : ''}files`,
+        detail: `${worst}; ${compiler}, ${ms} ms; errors in tests and generated files are not counted`,
         path: null,
         line: null,
-        show: command,
+        show: showCommand({ mode, directory: one.directory, files, failing: [...per.keys()], compiler, config: configOf(one) }),
       },
     });
   say({
@@ -158,7 +161,7 @@ function report(one: Package, files: readonly string[], { items, compiler, cover
       name: mode === 'strict' ? 'strict-errors' : 'type-errors',
       value: items.length,
       unit: 'errors',
-      text: `${where}${items.length} ${what}`,
+      text: `${where}${items.length} ${what}${mode === 'own' ? ', in source files (tests are not counted)' : ''}`,
     },
   });
   if (coverage !== null && coverage.identifiers > 0) {
@@ -172,20 +175,6 @@ function report(one: Package, files: readonly string[], { items, compiler, cover
       },
     });
   }
-}
-
-/** The same question for a person to ask. Counted are the files that people write; what they import is read too. */
-function showLine(one: Package, files: readonly string[]): string {
-  const inside = (path: string): string => (one.directory === '' ? path : path.slice(one.directory.length + 1));
-  const here = one.directory === '' ? '' : `cd ${one.directory} && `;
-  if (mode === 'own') return `${here}npx tsc --noEmit`;
-  const options =
-    '--noEmit --allowJs --checkJs --strict --skipLibCheck --esModuleInterop --resolveJsonModule --target es2023 --module nodenext';
-  return `${here}npx -p typescript@5.9.3 tsc ${options} ${files.map((path) => shellWord(inside(path))).join(' ')}`;
-}
-
-function shellWord(word: string): string {
-  return /^[\w./@-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }
 
 /** A line a person can run; a list of many files is not one. */
