@@ -47,7 +47,7 @@ const EXTENSIONS: ReadonlyMap<string, Format> = new Map([
 /** The format follows the extension of `fileName`; without a known one, what the text looks like. Never throws. */
 export function parseTasks(text: string, fileName: string, readCsv?: CsvReader): ParsedTasks {
   const diagnostics = new Diagnostics();
-  const clean = text.replace(/^\uFEFF+/, '').replace(/\r+\n|\r/g, '\n');
+  const clean = unfenced(text.replace(/^\uFEFF+/, '').replace(/\r{1,2}\n|\r/g, '\n'));
   const format = formatOf(clean, fileName);
   const max = format === 'json' || format === 'jsonl' || format === 'csv' ? EXPORT_MAX : FILE_MAX;
   if (text.length > max)
@@ -100,6 +100,15 @@ function read(text: string, format: Format, readCsv: CsvReader | undefined, diag
   const { line, what, todo } = rows ?? { line: 0, what: 'no CSV reader was given', todo: 'pass one to parseTasks' };
   diagnostics.problem(line, what, todo);
   return [];
+}
+
+/** A list copied from a chat is often one code block. Its fence lines become blank, so that line numbers stay. */
+function unfenced(text: string): string {
+  const whole = text.trim();
+  const start = whole.indexOf('\n');
+  const end = whole.length - 4;
+  if (!/^```\w*\n/.test(whole) || whole.indexOf('\n```', start) !== end) return text;
+  return text.slice(0, text.indexOf('```')) + whole.slice(start, end);
 }
 
 function formatOf(text: string, fileName: string): Format {

@@ -24,7 +24,7 @@ export function takeAttributes(text: string, fields: Fields, line: number, diagn
   let from = 0;
   for (const [open, close] of groups) {
     const isLast = /^[\s.,;:!*_]*$/.test(text.slice(close + 1, close + 12));
-    const parts = partsOf(text.slice(open + 1, close));
+    const parts = partsOf(text.slice(open + 1, close).replaceAll('\u00a0', ' '));
     if (!areAttributes(parts, isLast, /[\w>$]/.test(text[open - 1] ?? ''), line, diagnostics)) continue;
     readParts(parts, fields, line, diagnostics);
     rest += text.slice(from, open).trimEnd();

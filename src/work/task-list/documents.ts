@@ -83,6 +83,7 @@ export function readJson(text: string, diagnostics: Diagnostics): Draft[] {
 }
 
 export function readJsonLines(text: string, diagnostics: Diagnostics): Draft[] {
+  if (text.trimStart().startsWith('[')) return readJson(text, diagnostics);
   const reader = new RecordReader(diagnostics);
   bounded(text.split('\n'), diagnostics).forEach((line, i) => {
     const parsed = line.trim() === '' ? null : parseJson(line, i + 1, diagnostics);

@@ -72,6 +72,7 @@ describe('attributes', () => {
     ['ruff check --select E,F, pytest', ['ruff check --select E,F', 'pytest']],
     ['npm test,npm run lint', ['npm test', 'npm run lint']],
     ['npm run checks:all, test:unit', ['npm run checks:all', 'test:unit']],
+    ['npm\u00a0test', ['npm test']],
     ['grep id: file', ['grep id: file']],
   ])('split the checks %j', (given, checks) => {
     expect(read(`- [ ] a (checks: ${given})`).tasks[0]!.checks).toEqual(checks);
@@ -114,6 +115,7 @@ describe('a checklist', () => {
   it.each([
     '    - [ ] a\n    - [ ] b',
     '<details>\n- [ ] a\n- [ ] b\n\n</details>',
+    '```markdown\n- [ ] a\n- [ ] b\n```\n',
     'Prose\n2. [ ] a\n3. [ ] b',
     '-[ ] a\n[ ] b',
     '•\u00a0[\u00a0] a\n☐ b\n☑ c',

@@ -135,6 +135,7 @@ class ListReader {
       if (marks.box === null) return this.#noteUnread(block);
       return this.#diagnostics.problem(block.line, 'a task without a title', 'write behind the box what is to be done');
     }
+    if (marks.state === 'done' && marks.box === null) this.#diagnostics.note(block.line, 'marked as done; left out');
     if (state === 'postponed') this.#diagnostics.note(block.line, `[${marks.box}] is neither open nor done; left out`);
 
     const candidates = nested.filter((child) => !this.#isChecklist || this.#holdsBox(child));

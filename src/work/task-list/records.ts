@@ -64,6 +64,8 @@ export class RecordReader {
     const texts = [...subtitles, ...of('text')];
     fields.text = textOf(texts, url);
     fields.title = title?.[1] ?? (texts[0]?.[0] === 'text' ? undefined : firstLine(texts[0]?.[1]));
+    if (title === undefined && fields.title !== undefined)
+      this.#diagnostics.note(line, 'no title; the first line of its description is used');
     const ids = of('id').map(([, value]) => value);
     fields.id = ids[0] ?? /\/(?:issues|pull)\/(\d+)$/.exec(url ?? '')?.[1];
     if (typeof fields.id === 'string') fields.id = fields.id.trim().replace(/^#(?=\d)/, '');

@@ -71,7 +71,7 @@ export function listOf(value: unknown, key: keyof typeof LIST_BOUNDS, line: numb
       diagnostics.problem(line, `\`${key}\` holds something that is not text`, 'write a list of texts');
     else if (entry.length > lengthMax)
       diagnostics.problem(line, `an entry of \`${key}\` has ${entry.length} characters, at most ${lengthMax}`, 'shorten it');
-    else found.push(unquote(withoutControls(entry)));
+    else found.push(unquote(withoutControls(entry).replaceAll('\u00a0', ' ')));
   }
   return found.filter((entry) => entry !== '');
 }
