@@ -98,11 +98,13 @@ function agentsHere(): readonly Finding[] {
       less(
         'agents',
         'none on PATH: a run finds work and does what needs no model; tasks of yours need an agent',
-        "install claude, codex, gemini or aider, or use any command: --agent './fix.sh {task}'",
+        "install claude, codex, gemini, opencode or aider, or use any command: --agent './fix.sh {task}'",
       ),
     ];
   const ready = found.filter(({ seen }) => seen !== null);
-  return found.map(({ name, seen, next }) => {
+  return found.map(({ name, seen, next, hidden }) => {
+    if (hidden !== null)
+      return fit(name, `on PATH, login: ${seen}; if its credentials are in ${hidden}, runs need --sandbox-read ${hidden}`);
     if (seen !== null) return fit(name, `on PATH, login: ${seen}`);
     // A keychain shows its names to nobody, and who has one agent that works may keep another for later.
     const what = 'on PATH, and no login is to be seen';

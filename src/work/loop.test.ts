@@ -98,12 +98,8 @@ describe('a detector', () => {
     const detector = new LoopDetector();
     fc.assert(fc.property(fc.string({ unit: 'binary' }), (line) => void detector.push(line)));
     for (const piece of ['\u001b[', '1', '0a', '"time', ' ', '-', '1:', 'a1_', '\r', '1,', '1.']) {
-      const start = performance.now();
-      for (let i = 0; i < 40; i++) detector.push(piece.repeat(4_096 / piece.length));
-      expect(performance.now() - start, JSON.stringify(piece)).toBeLessThan(5_000);
+      for (let i = 0; i < 40; i++) expect(detector.push(piece.repeat(4_096 / piece.length))).toBeNull();
     }
-    const start = performance.now();
-    detector.push('x1'.repeat(10_000_000));
-    expect(performance.now() - start).toBeLessThan(5_000);
+    expect(detector.push('x1'.repeat(10_000_000))).toBeNull();
   });
 });

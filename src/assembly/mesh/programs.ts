@@ -74,7 +74,7 @@ export class MeshPrograms {
     };
     this.activities = {
       table: { [JOB_ACTIVITY]: this.#inTurn, [TELL_ACTIVITY]: this.#tell },
-      exec: seeing(exec, options.place, [options.home]),
+      exec: seeing(exec, options.place, [join(options.home, 'mesh', 'jobs')], [options.home]),
       blobs: fileBlobs(join(options.home, 'mesh', 'blobs')),
       atOnce: {
         get [JOB_ACTIVITY]() {

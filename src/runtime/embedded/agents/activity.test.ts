@@ -2,13 +2,13 @@ import { execFileSync } from 'node:child_process';
 import { chmod, mkdir, mkdtemp, readdir, readFile, realpath, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { work } from '../../../contracts/index.ts';
 import { fileBlobs } from '../blobs.ts';
 import { direct, type Exec, type ExecOptions } from '../exec.ts';
 import { agentActivity, type AgentNeeds } from './activity.ts';
 import { Meter } from './meter.ts';
-import { agentsOnPath, PRESETS, resolveAgent } from './presets.ts';
+import { agentsOnPath, resolveAgent } from './presets.ts';
 
 let home: string;
 let workspace: string;
@@ -24,8 +24,13 @@ beforeEach(async () => {
   await mkdir(join(home, 'bin'), { recursive: true });
   await mkdir(workspace);
   started.length = 0;
+  for (const name of Object.keys(process.env))
+    if (/^(?:ANTHROPIC|CLAUDE|CODEX|OPENAI|GEMINI|GOOGLE|AWS|XDG|OPENCODE)_/.test(name)) vi.stubEnv(name, undefined);
 });
-afterEach(() => rm(home, { recursive: true, force: true }));
+afterEach(() => {
+  vi.unstubAllEnvs();
+  return rm(home, { recursive: true, force: true });
+});
 
 const path = (): string => `${join(home, 'bin')}:${process.env.PATH}`;
 const agentFor = (spec: string, more: { args?: string[] } = {}): work.AgentSpec => {
@@ -34,18 +39,32 @@ const agentFor = (spec: string, more: { args?: string[] } = {}): work.AgentSpec 
     spec,
     args: more.args ?? [],
     passEnv: ['TOKEN'],
-    timeoutMs: 5000,
+    timeoutMs: 30_000,
     attemptPrice: null,
   };
-  const answer = resolveAgent(wish, { cwd: home, path: path() });
+  const answer = resolveAgent(wish, { cwd: home, path: path(), env: process.env });
   if (!answer.ok) throw new Error(answer.what);
   return answer.agent;
+};
+
+const TASK = {
+  id: 'T1',
+  title: 'fix',
+  text: '',
+  needs: [],
+  claims: ['src/**'],
+  checks: [],
+  agent: null,
+  estimate: 0,
+  given: true,
+  ...work.WITHOUT_GOAL,
 };
 
 async function run(
   agent: work.AgentSpec,
   over: Partial<work.AgentPayload> = {},
   more: Partial<AgentNeeds> = {},
+  signal = new AbortController().signal,
 ): Promise<work.AgentResult> {
   const watched: string[] = [];
   const activity = agentActivity({
@@ -53,28 +72,18 @@ async function run(
       PATH: path(),
       TMPDIR: temp,
       HOME: home,
-      ...Object.fromEntries(passEnv.map((name) => [name, `given ${name}`])),
+      ...Object.fromEntries(
+        passEnv.map((name) => [name, (name.startsWith('ANTHROPIC_API') ? undefined : process.env[name]) ?? `given ${name}`]),
+      ),
     }),
     loop: () => ({ feed: (line) => (watched.push(line), watched.filter((other) => other === line).length >= 5) }),
     watch: async () => async () => ['refs/heads/main moved'],
     ...more,
   });
-  const task = {
-    id: 'T1',
-    title: 'fix',
-    text: '',
-    needs: [],
-    claims: ['src/**'],
-    checks: [],
-    agent: null,
-    estimate: 0,
-    given: true,
-    ...work.WITHOUT_GOAL,
-  };
   const payload: work.AgentPayload = {
     run: '1',
-    repository: home,
-    task,
+    repository: join(home, 'repository'),
+    task: TASK,
     fence: 1,
     agent,
     workspace,
@@ -84,7 +93,7 @@ async function run(
     sandbox: 'none',
     ...over,
   };
-  const io = { idempotencyKey: 'k', signal: new AbortController().signal, exec, blobs: fileBlobs(join(home, 'blobs')) };
+  const io = { idempotencyKey: 'k', signal, exec, blobs: fileBlobs(join(home, 'blobs')) };
   return activity(payload, io);
 }
 
@@ -165,7 +174,7 @@ describe('an agent at work', () => {
     expect(result).toMatchObject({ exitCode: 0, cost: 42318, tokens: 2300, session: '5d1c9a52-0a53-4c66-9a2f-0d3a6c8f4b11' });
     expect(result.tail).toBe('Fixed the off-by-one in parse().');
     const args = (await readFile(join(workspace, 'args'), 'utf8')).split('\n');
-    expect(args.slice(0, 12)).toEqual([
+    expect(args.slice(0, 14)).toEqual([
       '-p',
       '--output-format',
       'stream-json',
@@ -178,8 +187,10 @@ describe('an agent at work', () => {
       '1.25',
       '--resume',
       's-1',
+      '--',
+      expect.stringMatching(/^Work in /),
     ]);
-    expect(args.slice(12).join('\n')).toMatch(/^Work in .*\n\nTask T1: fix\n/);
+    expect(args.slice(13).join('\n')).toMatch(/^Work in .*\n\nTask T1: fix\n/);
     expect(started[0]!.options.sandbox).toMatchObject({ network: true, mode: 'none' });
     expect(started[0]!.options.env).toMatchObject({ ANTHROPIC_API_KEY: 'given ANTHROPIC_API_KEY' });
   });
@@ -264,7 +275,7 @@ describe('choosing an agent', () => {
   test('flags after a preset are the preset with these flags; a placeholder makes it a command of its own', async () => {
     await program('codex', 'true');
     expect(ask('codex --model mini')).toMatchObject({
-      agent: { kind: 'preset', argv: expect.arrayContaining(['--skip-git-repo-check', '--model', 'mini', '{prompt}']) },
+      agent: { kind: 'preset', argv: expect.arrayContaining(['--skip-git-repo-check', '--model', 'mini', '--', '{prompt}']) },
     });
     expect(ask('codex exec {task}')).toMatchObject({ agent: { kind: 'shell', argv: ['sh', '-c', 'codex exec {task}'] } });
   });
@@ -272,11 +283,208 @@ describe('choosing an agent', () => {
   test('programs on PATH are named with the whole line that would start them', async () => {
     await program('gemini', 'true');
     expect(agentsOnPath(join(home, 'bin'))).toEqual([
-      { name: 'gemini', command: 'gemini --output-format stream-json --approval-mode auto_edit --prompt={prompt}' },
+      { name: 'gemini', command: 'gemini --output-format stream-json --skip-trust --prompt={prompt}' },
     ]);
   });
 
-  test('every row has its message in exactly one argument', () => {
-    for (const row of PRESETS) expect(row.command.filter((argument) => argument.includes('{prompt}'))).toHaveLength(1);
+  test('quoted flags stay one argument, and nothing in them is expanded', async () => {
+    await program('claude', 'true');
+    const answer = ask(
+      `claude --append-system-prompt "be \\"very\\" brief, $5 # max" --settings '{"a":1}' --allowedTools=Bash(git:*) a\\ b ''`,
+    );
+    expect(answer.ok && answer.agent.argv.slice(7)).toEqual([
+      '--append-system-prompt',
+      'be "very" brief, $5 # max',
+      '--settings',
+      '{"a":1}',
+      '--allowedTools=Bash(git:*)',
+      'a b',
+      '',
+      '--',
+      '{prompt}',
+    ]);
+  });
+
+  test.each([
+    ['claude --append-system-prompt "be brief', 'a quote is not closed'],
+    ['claude haiku', '"haiku" is not a flag'],
+    ['codex -m mini -- hello', '"--" is not a flag'],
+    [`python3 -c 'print("{task}")'`, '{task} stands inside code that python3 runs'],
+  ])('%s is a usage error', (spec, what) => {
+    expect(ask(spec)).toMatchObject({ ok: false, kind: 'unknown', what: expect.stringContaining(what) });
+  });
+});
+
+/** Starts a stand-in for the preset and gives back how it was started, without the prompt. */
+async function launched(agent: string | work.AgentSpec, over: Partial<work.AgentPayload> = {}) {
+  await program(typeof agent === 'string' ? agent.split(' ')[0]! : agent.argv[0]!, 'cat > /dev/null');
+  await run(typeof agent === 'string' ? agentFor(agent) : agent, over);
+  const { argv, options } = started.at(-1)!;
+  return { line: argv.filter((argument) => !argument.includes('Work in the')).join(' '), ...options };
+}
+
+describe('the command line of a preset', () => {
+  test.each([
+    ['claude', '--allowedTools=Bash'],
+    ['codex', '--sandbox danger-full-access'],
+    ['gemini', '--approval-mode yolo'],
+    ['opencode', '--auto'],
+  ])('%s gets %s only inside the full sandbox', async (name, grant) => {
+    expect((await launched(name, { sandbox: 'full' })).line).toContain(grant);
+    expect((await launched(name, { sandbox: 'network only' })).line).not.toContain(grant);
+  });
+
+  test.each([
+    ['codex --sandbox read-only', 'codex exec --json --skip-git-repo-check --sandbox read-only --'],
+    ['codex exec -sread-only --json', 'codex exec --skip-git-repo-check -sread-only --json --'],
+    ['codex --config=sandbox_mode=read-only', 'codex exec --json --skip-git-repo-check --config=sandbox_mode=read-only --'],
+    ['gemini --approval-mode=plan -o json', 'gemini --skip-trust --approval-mode=plan -o json'],
+    ['gemini -y', 'gemini --output-format stream-json --skip-trust -y'],
+    ['claude --permission-mode plan', 'claude -p --output-format stream-json --verbose --permission-mode plan --'],
+  ])("the user's flags replace the defaults: %s", async (spec, line) => {
+    expect((await launched(spec, { sandbox: 'full' })).line).toBe(line);
+  });
+
+  test('the lower of two caps on money counts', async () => {
+    expect((await launched('claude --max-budget-usd 1', { budget: 2e6 })).line).toMatch(/usd 1 --$/);
+    expect((await launched('claude --max-budget-usd=3', { budget: 2e6 })).line).toMatch(/usd 2.00 --$/);
+  });
+
+  test.each([
+    [
+      'codex exec --json --sandbox workspace-write --skip-git-repo-check -m mini {prompt}',
+      'resume {session}',
+      'codex exec --skip-git-repo-check --json -m mini --sandbox danger-full-access --cd . resume s1 --',
+    ],
+    [
+      'claude -p --output-format stream-json --verbose --permission-mode acceptEdits {prompt}',
+      '--resume {session}',
+      'claude -p --output-format stream-json --verbose --permission-mode acceptEdits --allowedTools=Bash --resume s1 --',
+    ],
+    [
+      'gemini --output-format stream-json --approval-mode auto_edit --prompt={prompt}',
+      '--resume {session}',
+      'gemini --skip-trust --output-format stream-json --approval-mode yolo --resume s1',
+    ],
+  ])('a spec that version 0.1.0 stored resumes with the present defaults: %s', async (argv, resume, line) => {
+    const stored = { ...agentFor('sh:true'), kind: 'preset' as const, argv: argv.split(' '), resume: resume.split(' ') };
+    expect((await launched(stored, { sandbox: 'full', session: 's1' })).line).toBe(line);
+  });
+
+  test('aider sees the repository and the claimed files, and fetches no URL', async () => {
+    await Promise.all([mkdir(join(workspace, '.git')), writeFile(join(workspace, 'a.js'), '')]);
+    const task = { ...TASK, claims: ['a.js', 'src/**', 'new.js', '../bin/aider'] };
+    const { line } = await launched('aider', { task });
+    expect(line.split(' ').filter((flag) => /git|urls|--file/.test(flag))).toEqual([
+      '--no-gitignore',
+      '--no-detect-urls',
+      '--file=a.js',
+    ]);
+  });
+
+  test('a reviewer gets the text of its task and nothing else', async () => {
+    const { stdin } = await launched('opencode', { role: 'reviewer', task: { ...TASK, text: 'Review this.' } });
+    expect(stdin).toBe('Review this.');
+  });
+});
+
+describe('variables and folders of a preset', () => {
+  test('settings arrive; cloud credentials only when that provider is selected, and then by name in the spec', async () => {
+    const settings = { https_proxy: 'http://127.0.0.1:9', ANTHROPIC_MODEL: 'haiku', AWS_REGION: 'eu-west-1' };
+    for (const [name, value] of Object.entries({ ...settings, AWS_SECRET_ACCESS_KEY: 'dummy', CODEX_HOME: home }))
+      vi.stubEnv(name, value);
+    const { env } = await launched('claude');
+    expect(env).toMatchObject(settings);
+    expect([env.AWS_SECRET_ACCESS_KEY, env.CODEX_HOME]).toEqual([undefined, undefined]);
+    vi.stubEnv('CLAUDE_CODE_USE_BEDROCK', '1');
+    expect((await launched('claude')).env.AWS_SECRET_ACCESS_KEY).toBe('dummy');
+    expect(agentFor('claude').passEnv.filter((name) => /AWS|MODEL/.test(name))).toEqual(['AWS_SECRET_ACCESS_KEY']);
+  });
+
+  test("the chosen folder is writable, and its settings and the user's scripts in it are preserved", async () => {
+    const folder = join(home, 'work-claude');
+    await mkdir(join(folder, 'tools'), { recursive: true });
+    await writeFile(join(folder, 'settings.json'), '{"statusLine":{"command":"~/work-claude/tools/line"}}');
+    await Promise.all(['notify.sh', 'history.jsonl', '.credentials.json'].map((name) => writeFile(join(folder, name), '')));
+    vi.stubEnv('CLAUDE_CONFIG_DIR', folder);
+    const { writable, preserved } = (await launched('claude', { sandbox: 'full' })).sandbox!;
+    expect(writable.slice(2)).toEqual([folder]);
+    const kept = (names: string[]) => names.filter((name) => preserved!.includes(join(folder, name)));
+    expect(kept(['settings.json', 'hooks', 'notify.sh', 'tools'])).toHaveLength(4);
+    expect(kept(['projects', 'history.jsonl', '.credentials.json'])).toEqual([]);
+  });
+
+  test('a folder that holds the home is refused', async () => {
+    vi.stubEnv('CODEX_HOME', home);
+    await expect(launched('codex')).rejects.toThrow(/CODEX_HOME names .*holds your home/);
+  });
+});
+
+const printing = (events: object[], rest = ''): string => `cat <<'END'\n${events.map(json).join('')}END\n${rest}`;
+const REFUSALS: { program: string; provider: string; exitCode: number; events: object[] }[] = (
+  await readFile(new URL('./recordings/refusals.jsonl', import.meta.url), 'utf8')
+)
+  .trim()
+  .split('\n')
+  .map((line) => JSON.parse(line));
+
+describe('why an agent ended', () => {
+  test.each(REFUSALS)(
+    '$program, when the provider answers "$provider"',
+    async ({ program: name, provider, exitCode, events }) => {
+      await program(name, printing(events, `cat > /dev/null; echo 'some advice' >&2; exit ${exitCode}`));
+      const result = await run(agentFor(name));
+      expect(result.provider?.kind).toBe({ overloaded: 'rate-limit', 'no key': 'login' }[provider] ?? provider);
+      expect(result.cause).toBe(result.provider?.message);
+      expect(result.said).toBeUndefined();
+    },
+  );
+
+  test('what a tool, the model or a recovered retry printed is no refusal', async () => {
+    const words = 'status 429: usage limit reached, invalid API key';
+    const items = [
+      { type: 'error', message: words },
+      { type: 'item.completed', item: { type: 'command_execution', aggregated_output: words } },
+      { type: 'item.completed', item: { type: 'agent_message', text: words } },
+      { type: 'turn.completed' },
+    ];
+    await program('codex', printing(items, `echo 'Error: ${words}' >&2; exit 1`));
+    await program('aider', `echo 'litellm.RateLimitError: slow down'; echo 'Tokens: 1k sent, 20 received.'`);
+    const results = [
+      await run(agentFor('codex')),
+      await run(agentFor('aider')),
+      await run(agentFor(`sh:echo '${words}'; exit 1`)),
+    ];
+    expect(results.map(({ provider }) => provider)).toEqual([undefined, undefined, undefined]);
+    expect([results[0]!.said, results[2]!.said]).toEqual([words, words]);
+  });
+
+  test('aider exits 0 after a refused login', async () => {
+    await program('aider', `echo 'litellm.AuthenticationError: AnthropicException -'; echo 'invalid x-api-key'`);
+    const message = 'litellm.AuthenticationError: AnthropicException - invalid x-api-key';
+    expect((await run(agentFor('aider'))).provider).toEqual({ kind: 'login', message });
+  });
+
+  test('a failed login at a cloud provider names the folder that the sandbox hides', async () => {
+    vi.stubEnv('CLAUDE_CODE_USE_BEDROCK', '1');
+    await program(
+      'claude',
+      printing([{ type: 'result', is_error: true, api_error_status: 401, result: 'No credentials' }], 'exit 1'),
+    );
+    expect((await run(agentFor('claude'), { sandbox: 'full' })).provider?.message).toContain('--sandbox-read ~/.aws');
+  });
+
+  test('a cancelled attempt has reported all that it used before the activity ends', async () => {
+    const answer = (id: string) => ({ type: 'assistant', session_id: 's1', message: { id, usage: { input_tokens: 1000 } } });
+    await program('claude', printing([answer('a'), answer('b')], 'exec sleep 30'));
+    const cancel = new AbortController();
+    const reports: work.AgentUsage[] = [];
+    const onUsage = async (_: unknown, usage: work.AgentUsage) => {
+      cancel.abort();
+      await new Promise((resolve) => setImmediate(resolve));
+      reports.push(usage);
+    };
+    await run(agentFor('claude'), {}, { onUsage }, cancel.signal);
+    expect(reports.at(-1)).toEqual({ cost: 8000, tokens: 2000, session: 's1' });
   });
 });

@@ -2,7 +2,8 @@ import { execFileSync } from 'node:child_process';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { work } from '../../../contracts/index.ts';
-import { commandOf, failureText, fill, promptText, shellLine, variables, type CommandValues } from './command.ts';
+import { commandOf, failureText, fill, promptText, variables, type CommandValues } from './command.ts';
+import { placeholderInCode, shellLine } from './shell-line.ts';
 
 const values = (over: Partial<CommandValues>): CommandValues => ({
   task: '',
@@ -71,6 +72,62 @@ describe('a value never becomes shell text', () => {
     );
   });
 
+  const HOSTILE = 'a  "b" \'c\' `echo ran` $(echo ran) $HOME \\ ; * \n end';
+  const output = (line: string, text = HOSTILE): string => {
+    const [program, ...args] = commandOf(['sh', '-c', line], values({ task: text }));
+    return execFileSync(program!, args, {
+      env: { PATH: process.env.PATH, ...variables(values({ task: text })) },
+      encoding: 'utf8',
+    });
+  };
+
+  test.each([
+    `sh -c 'printf %s "{task}"'`,
+    `sh -c 'printf %s {task}'`,
+    `sh -c "printf %s '{task}'"`,
+    `sh -c "printf %s \\"{task}\\""`,
+    `sh -c printf\\ %s\\ {task}`,
+    `true && env A=1 /bin/sh -eu -c "cd {workspace} 2>/dev/null || true; printf %s {task}"`,
+    `sh -c "sh -c 'printf %s {task}'"`,
+    `sh -c 'printf %s "$1"' sh {task}`,
+    `eval printf %s {task}`,
+    `eval "printf %s '{task}'"`,
+    `printf %s "$(sh -c 'printf %s {task}')"`,
+    `printf %s "$(printf %s {task})"`,
+  ])('a task stays text in a nested shell: %s', (line) => {
+    expect(placeholderInCode(line)).toBeNull();
+    expect(output(line)).toBe(HOSTILE);
+  });
+
+  test('a task that is the whole script is run, as the line asks', () => {
+    expect([output('sh -c {task}', 'echo a b'), output('eval "{task}"', 'echo a b')]).toEqual(['a b\n', 'a b\n']);
+  });
+
+  test('an inner shell that lacks the variable fails instead of getting an empty task', () => {
+    expect(() => output(`env -i /bin/sh -c 'echo {task}' 2>/dev/null`)).toThrow(/Command failed/);
+  });
+
+  test.each([
+    [`python3 -c 'print("{task}")'`, 'python3'],
+    [`node --no-warnings -e "fix('{prompt}')"`, 'node'],
+    [`sh -c "perl -e 'print q({failure})'"`, 'perl'],
+    ['timeout 60 ssh build ./fix.sh {task}', 'ssh'],
+    [`echo 'fix {task}' | bash`, 'bash'],
+    ['bash <<END\necho "do {task}"\nEND', 'bash'],
+    [`python3 -c 'import sys; print(sys.argv[1])' {task}`, undefined],
+    [`python3 -c 'open("{scratch}/x")'`, undefined],
+    [`python3 fix.py -c "do {task}"`, undefined],
+    ['printf %s {task} | ssh build ./fix.sh', undefined],
+    [`echo "do {task}" | node fix.js`, undefined],
+  ])('code that no quoting can protect is found: %s', (line, program) => {
+    expect(placeholderInCode(line)?.program).toBe(program);
+  });
+
+  test('a task that starts with a dash is not taken for an option', () => {
+    const lines = ['printf "[%s]" {task}', 'printf "[%s]" -- {task}', 'printf "[%s]" --text={task}'];
+    expect(lines.map((line) => output(line, '--help me'))).toEqual(['[ --help me]', '[--][--help me]', '[--text=--help me]']);
+  });
+
   test('a value that looks like a placeholder is not filled again', () => {
     expect(fill('--message={task}', values({ task: '{failure}', failure: 'secret' }))).toBe('--message={failure}');
   });
@@ -93,6 +150,11 @@ describe('the message for a model', () => {
     expect(prompt).toContain('Change only files that match one of these:\nsrc/**');
     expect(prompt).toContain('Attempt 1:\ntest parse: expected 1');
     expect(prompt).toContain('Do not commit');
+  });
+
+  test('says when the files hold the edits of an interrupted attempt', () => {
+    expect(promptText(task, '', true)).toContain('was interrupted');
+    expect(promptText(task, '')).not.toContain('was interrupted');
   });
 
   test('fits into one argument, however much a task and its failures say', () => {

@@ -3,6 +3,7 @@
  * nothing a task, a check or a file name says can be run. Pure.
  */
 import type { work } from '../../../contracts/index.ts';
+import { PLACEHOLDER, shellLine } from './shell-line.ts';
 
 export interface CommandValues {
   /** Title and text. */
@@ -24,7 +25,6 @@ const TASK_BYTES_MAX = 48 * 1024;
 const FAILURE_BYTES_MAX = 48 * 1024;
 const FILES_BYTES_MAX = 16 * 1024;
 const CHECKS_BYTES_MAX = 8 * 1024;
-const PLACEHOLDER = /\{(task|files|failure|workspace|session|prompt|scratch|usd)\}/g;
 
 export function taskText(task: work.TaskSpec): string {
   const text = task.text.trim();
@@ -85,39 +85,10 @@ export function variables(values: CommandValues): Record<string, string> {
   };
 }
 
-/**
- * `./fix.sh {task}` -> `./fix.sh "$SKEIN_TASK"`: the placeholder becomes an expansion that is quoted whatever stands around it.
- * The value is not in the text that the shell parses, so a mistake here could split it into words but never run it.
- */
-export function shellLine(line: string): string {
-  let out = '';
-  let quote: '' | "'" | '"' = '';
-  for (let i = 0; i < line.length; i++) {
-    const char = line[i]!;
-    PLACEHOLDER.lastIndex = i;
-    const found = char === '{' && line[i - 1] !== '$' ? PLACEHOLDER.exec(line) : null;
-    if (found !== null && found.index === i) {
-      const variable = `\${SKEIN_${found[1]!.toUpperCase()}}`;
-      out += quote === '' ? `"${variable}"` : quote === '"' ? variable : `'"${variable}"'`;
-      i += found[0].length - 1;
-      continue;
-    }
-    if (char === '\\' && quote !== "'") {
-      out += line.slice(i, i + 2);
-      i += 1;
-      continue;
-    }
-    if (quote === '' && (char === "'" || char === '"')) quote = char;
-    else if (char === quote) quote = '';
-    out += char;
-  }
-  return out;
-}
-
 export function commandOf(argv: readonly string[], values: CommandValues): string[] {
-  if (argv[0] === 'sh' && argv[1] === '-c' && argv[2] !== undefined)
-    return ['sh', '-c', shellLine(argv[2]), ...argv.slice(3).map((argument) => fill(argument, values))];
-  return argv.map((argument) => fill(argument, values));
+  if (argv[0] !== 'sh' || argv[1] !== '-c' || argv[2] === undefined) return argv.map((argument) => fill(argument, values));
+  const dashed = new Set((['task', 'files', 'prompt'] as const).filter((name) => values[name].startsWith('-')));
+  return ['sh', '-c', shellLine(argv[2], dashed), ...argv.slice(3).map((argument) => fill(argument, values))];
 }
 
 function withoutNul(value: string): string {

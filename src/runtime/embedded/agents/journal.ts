@@ -15,8 +15,8 @@ const HEAD_BYTES = 4096; // the session stands at the beginning of the first lin
 const LOOK_BYTES_MAX = 8 * 1024 * 1024; // of one file at a time; the rest at the next look
 
 export interface JournalOptions {
-  /** As the program sees it. */
-  readonly home: string;
+  /** The program's state folder. */
+  readonly folder: string;
   /** Below it; `{session}` stands for the beginning of its id. */
   readonly pattern: string;
   /** As the program said it; null = not yet. */
@@ -30,7 +30,7 @@ export interface JournalOptions {
 }
 
 /** Resolves after the last look. A file that cannot be read counts for nothing. */
-export async function followJournal({ home, pattern, session, reader, onTokens, ended }: JournalOptions): Promise<void> {
+export async function followJournal({ folder, pattern, session, reader, onTokens, ended }: JournalOptions): Promise<void> {
   const followed = new Map<string, Followed | null>(); // null = of another session
   let directory: string | null = null;
   let told = 0;
@@ -40,7 +40,7 @@ export async function followJournal({ home, pattern, session, reader, onTokens, 
     const id = session();
     if (id === null || !/^[\w-]{8,64}$/.test(id)) continue;
     // oxlint-disable-next-line no-await-in-loop -- as above
-    directory ??= await directoryOf(home, pattern, id);
+    directory ??= await directoryOf(folder, pattern, id);
     if (directory === null) continue;
     // oxlint-disable-next-line no-await-in-loop -- as above
     const paths = await Promise.all([directory, join(directory, id)].map(journalsIn));
@@ -57,9 +57,9 @@ export async function followJournal({ home, pattern, session, reader, onTokens, 
 }
 
 /** Where the session's own file lies, and those of its sub-agents beside it or below its id. */
-async function directoryOf(home: string, pattern: string, session: string): Promise<string | null> {
-  for await (const path of glob(pattern.replace('{session}', session.slice(0, 8)), { cwd: home }))
-    if (await isOf(join(home, path), session)) return dirname(join(home, path));
+async function directoryOf(folder: string, pattern: string, session: string): Promise<string | null> {
+  for await (const path of glob(pattern.replace('{session}', session.slice(0, 8)), { cwd: folder }))
+    if (await isOf(join(folder, path), session)) return dirname(join(folder, path));
   return null;
 }
 

@@ -1,48 +1,20 @@
-/**
- * Which agents are known by name, and how a choice on the command line becomes an AgentSpec. The rows are data (presets.json);
- * nothing here starts a program, and a row never carries a credential, only the names of variables that may hold one.
- */
+/** How a choice on the command line becomes an AgentSpec. Nothing here starts a program. */
 import { accessSync, constants, existsSync, statSync } from 'node:fs';
+import { homedir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
+import { parseAcpCommand } from './acp/agent.ts';
+import { cloudOf, credentialNames } from './agent-variables.ts';
 import { argvOf, chooseModel, type ModelWish, NO_WISH } from './model/choice.ts';
-import rows from './presets.json' with { type: 'json' };
-
-export interface Preset {
-  readonly name: string;
-  /** `{prompt}` is the whole message; `{scratch}` a directory outside the tree that lives as long as the attempt. */
-  readonly command: readonly string[];
-  /** Put before the argument that holds the message when a session goes on. */
-  readonly resume: readonly string[];
-  /** What it prints when the session is gone; it then starts afresh, because nothing was spent. */
-  readonly resumeLost: string;
-  /** Flags that cap its own spending; `{usd}` is what is left. */
-  readonly budget: readonly string[];
-  readonly usage: work.AgentSpec['usage'];
-  /** Where it notes its tokens while it works, below the user's home; missing = it says them on stdout in time. */
-  readonly journal?: string;
-  readonly env: readonly string[];
-  /** Its own state under the user's home (login, sessions): stays writable in a full sandbox. */
-  readonly state: readonly string[];
-  /** Files under the user's home that are there after a login. */
-  readonly login: readonly string[];
-  /** Beginnings of names that it leaves at the top of the tree and that are no part of the work. */
-  readonly litter: readonly string[];
-  readonly network: boolean;
-  readonly install: string;
-  readonly credentials: string;
-}
-
-export const PRESETS: readonly Preset[] = rows as readonly Preset[];
-
-export function presetOf(name: string): Preset | undefined {
-  return PRESETS.find((row) => row.name === name);
-}
+import { presetArgv, splitWords } from './preset-command.ts';
+import { type Preset, presetBehind, presetOf, PRESETS } from './preset-table.ts';
+import { PLACEHOLDER, placeholderInCode } from './shell-line.ts';
+import { pathOf } from './state-folders.ts';
 
 export interface AgentWish {
   /** How the run calls it; several wishes may stand for the same program. */
   readonly name: string;
-  /** `claude`, `claude --model haiku`, `model:openai/gpt-5`, `recorded:dir`, `sh:./fix.sh {task}` or simply `./fix.sh {task}`. */
+  /** `claude`, `claude --model haiku`, `acp:gemini --acp`, `model:openai/gpt-5`, `recorded:dir`, `sh:./fix.sh {task}` or simply `./fix.sh {task}`. */
   readonly spec: string;
   readonly args: readonly string[];
   readonly passEnv: readonly string[];
@@ -73,18 +45,51 @@ export function resolveAgent(
     network: false,
     only: null,
   };
-  // `claude --model haiku` is the preset with more flags; with a placeholder it is the user's own command line.
-  const [program = '', ...flags] = wish.spec.trim().split(/\s+/);
-  const preset = wish.spec.includes('{') ? undefined : presetOf(program);
+  const passEnvOf = (preset: Preset | undefined): string[] => [
+    ...new Set([...credentialNames(preset, from.env ?? {}), ...wish.passEnv]),
+  ];
+  const unknown = (what: string, next: string): AgentAnswer => ({
+    ok: false,
+    kind: 'unknown',
+    what: `agent ${wish.name}: ${what}`,
+    next,
+  });
+  if (wish.spec.startsWith('acp:')) {
+    const acp = parseAcpCommand(wish, from);
+    if (!acp.ok) return acp;
+    const agent = { ...shared, kind: 'acp' as const, argv: acp.argv, resume: ['{session}'], network: true };
+    return { ok: true, agent: { ...agent, usage: 'acp-jsonl', passEnv: passEnvOf(presetBehind(agent)) } };
+  }
+  // `claude --model haiku` is the preset with more flags. With a placeholder or a variable of Skein's, it is the user's own command line.
+  const isOwnLine = wish.spec.search(PLACEHOLDER) >= 0 || /\$(?:\{|SKEIN_)/.test(wish.spec);
+  const preset = isOwnLine ? undefined : presetOf(wish.spec.trim().split(/\s/, 1)[0]!);
   if (preset !== undefined) {
+    const words = splitWords(wish.spec);
+    if (words === null) return unknown(`a quote is not closed in: ${wish.spec}`, 'close it, or put a backslash before it');
+    const flags = [...words.slice(words[1] === preset.command[1] ? 2 : 1), ...wish.args];
+    // The program would take such a word for its prompt. Only aider takes operands: files.
+    const operand = flags.includes('--')
+      ? '--'
+      : preset.fileFlag === undefined && flags[0]?.startsWith('-') === false
+        ? flags[0]
+        : null;
+    if (operand !== null)
+      return unknown(
+        `"${operand}" is not a flag, and ${preset.name} would not get the task`,
+        `give only flags after ${preset.name}, or write the whole command with {prompt} in it`,
+      );
     if (findOnPath(preset.command[0]!, from.path) === null) {
       const what = `agent ${wish.name}: ${preset.command[0]} is not on PATH`;
       return { ok: false, kind: 'missing', what, next: `install it: ${preset.install}; then ${preset.credentials}` };
     }
-    const argv = insertBeforeMessage(preset.command, [...flags, ...wish.args]);
-    const passEnv = [...new Set([...preset.env, ...wish.passEnv])];
-    const { resume, usage, network } = preset;
-    return { ok: true, agent: { ...shared, kind: 'preset', argv, resume: [...resume], usage, passEnv, network } };
+    const agent = {
+      ...shared,
+      kind: 'preset' as const,
+      argv: presetArgv(preset, flags),
+      resume: [...preset.resume],
+      network: true,
+    };
+    return { ok: true, agent: { ...agent, usage: preset.usage, passEnv: passEnvOf(preset) } };
   }
   if (wish.spec.startsWith('model:')) {
     const answer = chooseModel(wish.name, wish.spec, wish.model ?? NO_WISH, { cwd: from.cwd, env: from.env ?? {} });
@@ -107,12 +112,23 @@ export function resolveAgent(
   if (!wish.spec.startsWith('sh:') && /^[A-Za-z][\w-]*$/.test(line)) {
     const names = PRESETS.map((row) => row.name).join(', ');
     const what = `agent "${line}" is not known: it is no preset (${names}) and no name under agents: in skein.yaml`;
-    return { ok: false, kind: 'unknown', what, next: `for a program of that name write --agent 'sh:${line}'` };
+    return {
+      ok: false,
+      kind: 'unknown',
+      what,
+      next: `for a program of that name write --agent 'sh:${line}', or --agent 'acp:${line}' if it speaks the Agent Client Protocol`,
+    };
   }
   if (line.trim() === '') {
     return { ok: false, kind: 'unknown', what: `agent ${wish.name} has no command`, next: "write --agent 'sh:./fix.sh {task}'" };
   }
   const command = wish.args.length === 0 ? line : `${line} ${wish.args.map(quoted).join(' ')}`;
+  const inCode = placeholderInCode(command);
+  if (inCode !== null)
+    return unknown(
+      `${inCode.placeholder} stands inside code that ${inCode.program} runs, so text from a task would be run too`,
+      `pass ${inCode.placeholder} as an argument of its own or on stdin, or read the variable SKEIN_${inCode.placeholder.slice(1, -1).toUpperCase()} in the code`,
+    );
   return { ok: true, agent: { ...shared, kind: 'shell', argv: ['sh', '-c', command], network: true } };
 }
 
@@ -120,19 +136,24 @@ export function resolveAgent(
 export function agentsOnPath(path: string): readonly { name: string; command: string }[] {
   return PRESETS.filter((row) => findOnPath(row.command[0]!, path) !== null).map((row) => ({
     name: row.name,
-    command: row.command.map(quoted).join(' '),
+    command: presetArgv(row, []).map(quoted).join(' '),
   }));
 }
 
-/** Where a preset's login is, as far as a look at names can tell; null = nowhere to be seen. `next`: how to log in. */
+/**
+ * Where a preset's login is, as far as a look at names can tell; null = nowhere to be seen. `next`: how to log in. `hidden`: the folder
+ * with the credentials of its cloud provider, which the sandbox shows only on request.
+ */
 export function loginOf(
   name: string,
   env: Readonly<Record<string, string | undefined>>,
-): { readonly seen: string | null; readonly next: string } {
-  const { env: variables, login, credentials } = presetOf(name)!;
-  const key = variables.find((variable) => /_(?:KEY|TOKEN)$/.test(variable) && (env[variable] ?? '') !== '');
-  const file = login.find((path) => existsSync(path.replace('~', env.HOME ?? '/')));
-  return { seen: key ?? file ?? null, next: credentials };
+): { readonly seen: string | null; readonly next: string; readonly hidden: string | null } {
+  const preset = presetOf(name)!;
+  const key = preset.keys.find((variable) => (env[variable] ?? '') !== '');
+  const files = preset.state.flatMap((folder) => (folder.login === undefined ? [] : [join(pathOf(folder, env), folder.login)]));
+  const file = files.find((path) => existsSync(path))?.replace(`${env.HOME ?? homedir()}/`, '~/');
+  const cloud = cloudOf(preset, env);
+  return { seen: cloud?.selectedBy ?? key ?? file ?? null, next: preset.credentials, hidden: cloud?.folder ?? null };
 }
 
 export function findOnPath(program: string, path: string): string | null {
@@ -147,12 +168,6 @@ export function findOnPath(program: string, path: string): string | null {
     }
   }
   return null;
-}
-
-/** Options go before the message, because a message is the last argument of every preset and may be a positional one. */
-export function insertBeforeMessage(argv: readonly string[], extra: readonly string[]): string[] {
-  const at = argv.findIndex((argument) => argument.includes('{prompt}') || argument.includes('{task}'));
-  return at < 0 ? [...argv, ...extra] : [...argv.slice(0, at), ...extra, ...argv.slice(at)];
 }
 
 /** For showing a command: what a shell would need to see it as this one argument. */

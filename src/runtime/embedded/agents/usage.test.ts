@@ -15,6 +15,8 @@ describe('what agents report of themselves', () => {
   test('claude reports cost, all tokens including the cache, and its session', () => {
     expect(readUsage('claude-stream-json', recorded('claude.jsonl'))).toEqual({
       cost: 42318,
+      estimate: expect.any(Number),
+      error: null,
       tokens: 2300,
       session: '5d1c9a52-0a53-4c66-9a2f-0d3a6c8f4b11',
       saidDone: true,
@@ -38,8 +40,35 @@ describe('what agents report of themselves', () => {
       usage: { input_tokens: 0, output_tokens: 0 },
       model_usage_since_last_result: { opus: { ...model, costUSD: 0.006 } },
     };
-    const said = { cost: 6000, tokens: 1260, saidDone: false, said: 'Reached maximum budget ($0.001)' };
+    const said = { cost: 6000, tokens: 1260, saidDone: false, error: { message: 'Reached maximum budget ($0.001)' } };
     expect(readUsage('claude-stream-json', JSON.stringify(result))).toMatchObject(said);
+  });
+
+  test('until claude reports its cost, it is estimated from each answer once, by model and kind of token', () => {
+    const answer = (id: string, model: string, usage: object, content: object[] = []) =>
+      JSON.stringify({ type: 'assistant', message: { id, model, usage, content } });
+    const cached = { input_tokens: 1000, cache_creation_input_tokens: 2000, cache_read_input_tokens: 10_000, output_tokens: 1 };
+    const lines = [
+      answer('a', 'claude-sonnet-4-5', cached, [{ type: 'text', text: 'x'.repeat(200) }]),
+      answer('a', 'claude-sonnet-4-5', cached, [{ type: 'text', text: 'x'.repeat(200) }]),
+      answer('b', 'unheard-of', { input_tokens: 1000, output_tokens: 100 }),
+    ];
+    const estimate = (1000 + 2500 + 1000 + 100 * 5) * 3 + 6000;
+    expect(readUsage('claude-stream-json', lines.join('\n'))).toMatchObject({ cost: null, estimate, tokens: 14_101 });
+  });
+
+  test('opencode reports the tokens and cost of each step', () => {
+    const tokens = { input: 1000, output: 100, reasoning: 20, cache: { read: 300, write: 4 } };
+    const step = (reason: string) => ({ type: 'step_finish', sessionID: 'ses_1', part: { reason, tokens, cost: 0.0045 } });
+    const stream = [step('tool-calls'), { type: 'text', part: { text: 'Done.' } }, step('stop')].map((event) =>
+      JSON.stringify(event),
+    );
+    expect(readUsage('opencode-jsonl', stream.join('\n'))).toMatchObject({
+      cost: 9000,
+      tokens: 2848,
+      session: 'ses_1',
+      said: 'Done.',
+    });
   });
 
   test('codex reports tokens, never a cost', () => {
@@ -78,7 +107,7 @@ describe('what agents report of themselves', () => {
       line({ type: 'end', ok: true, why: 'the model called no tool any more' }),
     ];
     const done = { cost: 450, tokens: 1100, session: null, saidDone: true, said: 'Corrected it.' };
-    expect(readUsage('skein-jsonl', lines.join('\n'))).toEqual(done);
+    expect(readUsage('skein-jsonl', lines.join('\n'))).toMatchObject(done);
     lines.push(
       line({ type: 'usage', tokens: null, costMicros: null }),
       line({ type: 'end', ok: false, why: 'the endpoint answered 500' }),
@@ -87,7 +116,7 @@ describe('what agents report of themselves', () => {
       cost: null,
       tokens: null,
       saidDone: false,
-      said: 'the endpoint answered 500',
+      error: { message: 'the endpoint answered 500' },
     });
     const tool = line({ type: 'tool', tool: 'edit', input: 'x'.repeat(1000), ok: true });
     expect(usageReader('skein-jsonl').trajectory(tool)).toBe(`edit ${'x'.repeat(1000)}`);
@@ -95,7 +124,7 @@ describe('what agents report of themselves', () => {
 
   test('a failed codex turn is not done and says why', () => {
     const stream = `${recorded('codex.jsonl')}{"type":"turn.failed","error":{"message":"usage limit reached"}}\n`;
-    expect(readUsage('codex-jsonl', stream)).toMatchObject({ saidDone: false, said: 'usage limit reached' });
+    expect(readUsage('codex-jsonl', stream)).toMatchObject({ saidDone: false, error: { message: 'usage limit reached' } });
   });
 
   test('gemini is read the same as a stream and as one document', () => {
@@ -127,7 +156,9 @@ describe('what agents report of themselves', () => {
       fc.json(),
       fc
         .record({
-          type: fc.constantFrom('result', 'assistant', 'turn.completed', 'message', 'init'),
+          type: fc.constantFrom('result', 'assistant', 'turn.completed', 'message', 'init', 'error', 'step_finish', 'end'),
+          part: fc.jsonValue(),
+          error: fc.jsonValue(),
           message: fc.jsonValue(),
           usage: fc.jsonValue(),
           stats: fc.jsonValue(),
@@ -136,11 +167,19 @@ describe('what agents report of themselves', () => {
         })
         .map((event) => JSON.stringify(event)),
     );
-    const kind = fc.constantFrom('none', 'claude-stream-json', 'codex-jsonl', 'gemini-json', 'aider-text');
+    const kind = fc.constantFrom(
+      'none',
+      'claude-stream-json',
+      'codex-jsonl',
+      'gemini-json',
+      'aider-text',
+      'opencode-jsonl',
+      'acp-jsonl',
+    );
     fc.assert(
       fc.property(kind, fc.array(hostile, { maxLength: 8 }), (how, lines) => {
         const usage = readUsage(how, lines.join('\n'));
-        for (const figure of [usage.cost, usage.tokens])
+        for (const figure of [usage.cost, usage.estimate, usage.tokens])
           expect(figure === null || (Number.isSafeInteger(figure) && figure >= 0)).toBe(true);
         for (const line of lines) usageReader(how).trajectory(line);
       }),

@@ -1,18 +1,26 @@
 /**
- * What an agent's own output says of cost, tokens and session: a fold over its lines. Nothing here throws, nothing is guessed:
- * what was not reported is null, never 0, and "done" is only what the agent said; the checks decide.
+ * What an agent's own output says of cost, tokens, session and errors: a fold over its lines. Nothing here throws.
+ * What was not reported is null, never 0, and "done" is only what the agent said; the checks decide.
  */
 import { stripVTControlCharacters } from 'node:util';
 import type { work } from '../../../contracts/index.ts';
+import { retryAfterMs } from '../retry-after.ts';
+import { estimateClaudeCost } from './claude-prices.ts';
+import { type Fields, micros, object, parse, sum, text } from './json-fields.ts';
+import type { AgentError } from './provider-errors.ts';
 
 export interface Usage {
   /** Micro-USD. */
   readonly cost: number | null;
+  /** Micro-USD by tokens and list prices, for a program that reports its cost only at the end. */
+  readonly estimate: number | null;
   readonly tokens: number | null;
   readonly session: string | null;
   readonly saidDone: boolean;
   /** Its last words, for people. */
   readonly said: string;
+  /** The last error that its program reported and did not recover from. */
+  readonly error: AgentError | null;
 }
 
 export interface UsageReader {
@@ -28,15 +36,15 @@ export interface JournalReader {
   tokens(): number;
 }
 
-type Fields = Record<string, unknown>;
 type State = { -readonly [K in keyof Usage]: Usage[K] };
 
 const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024; // a result printed as one document over several lines
 const SAID_MAX = 4096;
 const SHORT_LINE_MAX = 64 * 1024;
+const CHARS_PER_TOKEN = 4;
 
 export function usageReader(kind: work.AgentSpec['usage']): UsageReader {
-  const state: State = { cost: null, tokens: null, session: null, saidDone: false, said: '' };
+  const state: State = { cost: null, estimate: null, tokens: null, session: null, saidDone: false, said: '', error: null };
   const fold = FOLDS[kind](state);
   return {
     feed: (line) => fold(stripVTControlCharacters(line)),
@@ -68,36 +76,70 @@ const FOLDS: Record<work.AgentSpec['usage'], (state: State) => (line: string) =>
   'gemini-json': gemini,
   'aider-text': aider,
   'skein-jsonl': ownLines,
-  'opencode-jsonl': ownLines,
+  'opencode-jsonl': opencode,
   'acp-jsonl': ownLines,
 };
 
+const CLAUDE_REFUSALS: ReadonlyMap<unknown, work.ProviderRefusal['kind']> = new Map([
+  ['authentication_failed', 'login'],
+  ['cloud_credential_error', 'login'],
+  ['billing_error', 'quota'],
+  ['rate_limit', 'rate-limit'],
+  ['overloaded', 'rate-limit'],
+]);
+
 function claude(state: State): (line: string) => void {
   const models: Fields[] = []; // what each used since the result before
-  const perMessage = new Map<string, number>(); // a message is repeated once per content block with the same usage
+  const answers = new Map<string, { tokens: number; cost: number; chars: number }>();
+  let [tokens, estimate] = [0, 0];
+  /** A message is repeated once per content block, with the same usage. */
+  const count = (message: Fields, usage: Fields, content: readonly unknown[]): void => {
+    const id = text(message.id) ?? String(answers.size);
+    const before = answers.get(id) ?? { tokens: 0, cost: 0, chars: 0 };
+    const chars = content.map(object).reduce((all, part) => all + writtenChars(part), before.chars);
+    const cost = estimateClaudeCost(text(message.model) ?? '', usage, chars / CHARS_PER_TOKEN);
+    const answer = { tokens: claudeTokens(usage) ?? 0, cost, chars };
+    answers.set(id, answer);
+    state.tokens = sum((tokens += answer.tokens - before.tokens));
+    state.estimate = sum((estimate += answer.cost - before.cost));
+  };
+  const finish = (event: Fields): void => {
+    for (const model of Object.values(object(event.model_usage_since_last_result) ?? {}).map(object))
+      if (model !== null) models.push(model);
+    // The other figures are of the session, which an earlier attempt may have begun.
+    const isOwn = models.length > 0 || object(event.model_usage_since_last_result) !== null;
+    const cost = isOwn ? models.reduce((all, { costUSD }) => all + Number(costUSD), 0) : event.total_cost_usd;
+    state.cost = micros(cost) ?? state.cost;
+    state.tokens = (isOwn ? sum(...models.flatMap(modelTokens)) : claudeTokens(object(event.usage))) ?? state.tokens;
+    state.saidDone = event.subtype === 'success' && event.is_error !== true;
+    const status = sum(event.api_error_status);
+    if (event.is_error !== true) {
+      state.error = null;
+      say(state, event.result);
+    } else if (state.error !== null || status !== null) {
+      fail(state, event.result ?? state.error?.message, { status, kind: state.error?.kind ?? null });
+    } else fail(state, event.result ?? (Array.isArray(event.errors) ? event.errors.join('; ') : event.subtype), { isOwn: true });
+  };
   return (line) => {
     const event = parse(line);
     if (event === null) return;
     state.session = text(event.session_id) ?? text(event.sessionId) ?? state.session;
+    if (event.type === 'result') finish(event);
     const message = object(event.message);
-    if (event.type === 'assistant' && message !== null) {
-      const used = claudeTokens(object(message.usage));
-      if (used !== null) perMessage.set(text(message.id) ?? String(perMessage.size), used);
-      if (perMessage.size > 0) state.tokens = [...perMessage.values()].reduce((all, n) => all + n, 0);
-      const content = Array.isArray(message.content) ? message.content : [];
-      for (const part of content) say(state, object(part)?.text);
-    }
-    if (event.type === 'result') {
-      for (const model of Object.values(object(event.model_usage_since_last_result) ?? {}).map(object))
-        if (model !== null) models.push(model);
-      const isOwn = models.length > 0; // the other figures are of the session, which an earlier attempt may have begun
-      const cost = isOwn ? models.reduce((all, { costUSD }) => all + Number(costUSD), 0) : event.total_cost_usd;
-      state.cost = micros(cost) ?? state.cost;
-      state.tokens = (isOwn ? sum(...models.flatMap(modelTokens)) : claudeTokens(object(event.usage))) ?? state.tokens;
-      state.saidDone = event.subtype === 'success' && event.is_error !== true;
-      say(state, event.result ?? (Array.isArray(event.errors) ? event.errors.join('; ') : null));
-    }
+    if (event.type !== 'assistant' || message === null) return;
+    const content: unknown[] = Array.isArray(message.content) ? message.content : [];
+    const usage = object(message.usage);
+    if (usage !== null && claudeTokens(usage) !== null) count(message, usage, content);
+    if (text(event.parent_tool_use_id) !== null) return; // a sub-agent's
+    state.error = null;
+    if (text(event.error) === null) for (const part of content) say(state, object(part)?.text);
+    else fail(state, object(content[0])?.text ?? event.error, { kind: CLAUDE_REFUSALS.get(event.error) ?? null });
   };
+}
+
+function writtenChars(part: Fields | null): number {
+  const written = part?.text ?? part?.thinking ?? part?.input ?? '';
+  return (typeof written === 'string' ? written : JSON.stringify(written)).length;
 }
 
 function claudeTokens(usage: Fields | null): number | null {
@@ -119,10 +161,11 @@ function codex(state: State): (line: string) => void {
       // Cached input is part of the input. The figures count the whole thread, so the last turn holds them all.
       if (usage !== null) state.tokens = sum(usage.input_tokens, usage.output_tokens) ?? state.tokens;
       state.saidDone = true;
+      state.error = null;
     }
     if (event.type === 'turn.failed' || event.type === 'error') {
       state.saidDone = false;
-      say(state, event.message ?? object(event.error)?.message);
+      fail(state, event.message ?? object(event.error)?.message);
     }
     const item = object(event.item);
     if (event.type === 'item.completed' && item?.type === 'agent_message') say(state, item.text);
@@ -170,6 +213,8 @@ function gemini(state: State): (line: string) => void {
     const counts = models === null ? [] : Object.values(models).map((model) => object(object(model)?.tokens)?.total);
     state.tokens = sum(stats?.total_tokens) ?? (counts.length === 0 ? null : sum(...counts)) ?? state.tokens;
     say(state, result.response);
+    if (result.status === 'success') state.error = null;
+    else fail(state, object(result.error)?.message);
   };
   return (line) => {
     const event = document === '' ? parse(line) : null;
@@ -178,6 +223,7 @@ function gemini(state: State): (line: string) => void {
         talking = event.delta === true ? `${talking}${event.content}`.slice(-SAID_MAX) : event.content;
         say(state, talking);
       } else talking = '';
+      if (event.type === 'error' && event.severity === 'error') fail(state, event.message, { isOwn: true });
       if (event.type === 'init' || event.type === 'result') whole(event);
       if (event.type === 'result') state.saidDone = event.status === 'success';
       return;
@@ -195,6 +241,48 @@ function gemini(state: State): (line: string) => void {
   };
 }
 
+function opencode(state: State): (line: string) => void {
+  return (line) => {
+    const event = parse(line);
+    if (event === null) return;
+    state.session = text(event.sessionID) ?? state.session;
+    const part = object(event.part);
+    if (event.type === 'text') say(state, part?.text);
+    if (event.type === 'step_finish') {
+      const tokens = object(part?.tokens);
+      const cache = object(tokens?.cache);
+      const used = sum(tokens?.total) ?? sum(tokens?.input, tokens?.output, tokens?.reasoning, cache?.read, cache?.write);
+      state.tokens = sum(state.tokens, used);
+      state.cost = sum(state.cost, micros(part?.cost));
+      state.saidDone = part?.reason === 'stop';
+      if (state.saidDone) state.error = null;
+    }
+    if (event.type === 'error') {
+      const name = object(event.error)?.name;
+      const data = object(object(event.error)?.data);
+      const headers = Object.entries(object(data?.responseHeaders) ?? {}).map(([header, value]) => [
+        header,
+        text(value) ?? undefined,
+      ]);
+      state.saidDone = false;
+      fail(state, data?.message ?? name, {
+        status: sum(data?.statusCode),
+        kind: name === 'ProviderAuthError' ? 'login' : null,
+        retryAfterMs: sum(retryAfterMs(Object.fromEntries(headers) as Record<string, string | undefined>)),
+      });
+    }
+  };
+}
+
+const AIDER_STATUS: ReadonlyMap<string, number> = new Map([
+  ['AuthenticationError', 401],
+  ['PermissionDeniedError', 403],
+  ['BadRequestError', 400],
+  ['RateLimitError', 429],
+  ['ServiceUnavailableError', 503],
+]);
+
+/** aider prints plain text and exits 0 after a provider's error. A model's answer can imitate that, but is followed by a token count. */
 function aider(state: State): (line: string) => void {
   return (line) => {
     const tokens = /^Tokens: (.*?) received/.exec(line);
@@ -205,14 +293,21 @@ function aider(state: State): (line: string) => void {
       const used = sum(rounded(sent?.[1]), rounded(received?.[1]));
       if (used !== null) state.tokens = (state.tokens ?? 0) + used;
       state.saidDone = true;
+      state.error = null;
     }
+    const raised = /^litellm\.(\w+Error): /.exec(line)?.[1];
+    if (raised !== undefined) return fail(state, line, { status: AIDER_STATUS.get(raised) ?? null });
+    if (line.startsWith('No LLM model was specified and no API keys')) return fail(state, line, { kind: 'login' });
+    if (state.error !== null && !line.startsWith('Retrying in'))
+      // wrapped at 80 columns
+      state.error = { ...state.error, message: `${state.error.message} ${line}`.slice(0, SAID_MAX) };
     const cost = /Cost: \$[\d.]+ message, \$([\d.]+) session/.exec(line);
     if (cost !== null) state.cost = micros(Number(cost[1])) ?? state.cost;
-    else if (tokens === null && line.trim() !== '') say(state, line);
+    else if (tokens === null && state.error === null) say(state, line);
   };
 }
 
-/** The model agent's own lines: sums so far, null where one answer was not reported. */
+/** The lines of the model agent and of the ACP client: sums so far, null where one answer was not reported. */
 function ownLines(state: State): (line: string) => void {
   return (line) => {
     const event = parse(line);
@@ -220,10 +315,13 @@ function ownLines(state: State): (line: string) => void {
       state.tokens = sum(event.tokens);
       state.cost = sum(event.costMicros);
     }
+    if (event?.type === 'session') state.session = text(event.session) ?? state.session;
     if (event?.type === 'text') say(state, event.text);
     if (event?.type === 'end') {
       state.saidDone = event.ok === true;
-      if (!state.saidDone) say(state, event.why);
+      const kind = (['login', 'quota', 'rate-limit'] as const).find((each) => each === object(event.provider)?.kind) ?? null;
+      const details = { kind, status: sum(event.status), retryAfterMs: sum(event.retryAfterMs), isOwn: event.isOwn === true };
+      if (!state.saidDone) fail(state, event.why, details);
     }
   };
 }
@@ -236,45 +334,23 @@ function step(event: Fields | null): string | null {
     return `${text(item.command)} -> ${String(item.exit_code)}`;
   if (event.type === 'item.completed' && item?.type === 'file_change') return JSON.stringify(item.changes);
   if (event.type === 'tool') return `${String(event.tool)} ${String(event.input)}`;
+  const part = object(event.part);
+  if (event.type === 'tool_use' && part !== null)
+    return `${text(part.tool)} ${JSON.stringify(object(part.state)?.input ?? null)}`;
   if (event.type === 'tool_use') return `${text(event.tool_name)} ${JSON.stringify(event.parameters ?? null)}`;
   const content = object(event.message)?.content;
   if (event.type !== 'assistant' || !Array.isArray(content)) return null;
-  const calls = content.map(object).filter((part) => part?.type === 'tool_use');
+  const calls = content.map(object).filter((block) => block?.type === 'tool_use');
   return calls.length === 0 ? null : calls.map((call) => `${text(call?.name)} ${JSON.stringify(call?.input)}`).join('; ');
-}
-
-function parse(line: string): Fields | null {
-  if (!line.trimStart().startsWith('{')) return null;
-  try {
-    return object(JSON.parse(line));
-  } catch {
-    return null;
-  }
-}
-
-function object(value: unknown): Fields | null {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Fields) : null;
-}
-
-function text(value: unknown): string | null {
-  return typeof value === 'string' && value !== '' && value.length <= 500 ? value : null;
 }
 
 function say(state: State, value: unknown): void {
   if (typeof value === 'string' && value.trim() !== '') state.said = value.trim().slice(-SAID_MAX);
 }
 
-function micros(usd: unknown): number | null {
-  if (typeof usd !== 'number' || !Number.isFinite(usd) || usd < 0 || usd > 1e9) return null;
-  return Math.round(usd * 1e6);
-}
-
-/** Null when no part is a count: a sum of nothing is not zero tokens. */
-function sum(...parts: readonly unknown[]): number | null {
-  const counts = parts.filter((part): part is number => typeof part === 'number' && Number.isFinite(part) && part >= 0);
-  if (counts.length === 0) return null;
-  const total = Math.round(counts.reduce((all, n) => all + n, 0));
-  return Number.isSafeInteger(total) ? total : null;
+function fail(state: State, message: unknown, details: Omit<AgentError, 'message'> = {}): void {
+  if (typeof message === 'string' && message.trim() !== '')
+    state.error = { message: message.trim().slice(0, SAID_MAX), ...details };
 }
 
 function rounded(count: string | undefined): number | null {

@@ -7,6 +7,7 @@
  *    └─ 429, 5xx, silence, broken stream: wait (Retry-After, else jitter) and ask again, a bounded number of times
  */
 import { fullJitter } from '../../../../structures/index.ts';
+import { type AgentError, refusalOf } from '../provider-errors.ts';
 import type { TokenPrice } from './choice.ts';
 import type { Answer, Ask, Call, ModelMessage } from './provider.ts';
 import type { Tool } from './tools.ts';
@@ -30,7 +31,10 @@ export type Said =
   | { readonly type: 'retry'; readonly why: string; readonly waitMs: number }
   /** Sums so far; null = unknown. */
   | { readonly type: 'usage'; readonly tokens: number | null; readonly costMicros: number | null }
-  | { readonly type: 'end'; readonly ok: boolean; readonly why: string };
+  | ({ readonly type: 'end' } & Ended & EndDetails);
+
+/** `status` where the endpoint refused; `isOwn` for every other failure, whose text may quote the model. */
+type EndDetails = Pick<AgentError, 'status' | 'retryAfterMs' | 'isOwn'>;
 
 export interface World {
   readonly ask: Ask;
@@ -63,8 +67,8 @@ export async function converse(prompt: string, bounds: Bounds, world: World): Pr
   const messages: ModelMessage[] = [{ role: 'user', content: prompt }];
   const signal = AbortSignal.timeout(Math.max(1, Math.min(Math.ceil(bounds.deadline - world.now()), 2 ** 31 - 1)));
   const spent = new Spending(bounds.price);
-  const end = (ok: boolean, why: string): Ended => {
-    world.say({ type: 'end', ok, why });
+  const end = (ok: boolean, why: string, details: EndDetails = { isOwn: true }): Ended => {
+    world.say({ type: 'end', ok, why, ...(ok ? {} : details) });
     return { ok, why };
   };
   let wrong = 0;
@@ -75,6 +79,8 @@ export async function converse(prompt: string, bounds: Bounds, world: World): Pr
     // oxlint-disable-next-line no-await-in-loop -- a conversation
     const answer = await persist(messages, bounds, world, spent, signal);
     world.say({ type: 'usage', ...spent.sums() });
+    if (!answer.ok && answer.status !== undefined)
+      return end(false, answer.what, { status: answer.status, retryAfterMs: answer.retryAfterMs });
     if (!answer.ok) return end(false, answer.what);
     messages.push(...answer.messages);
     if (answer.text.trim() !== '') world.say({ type: 'text', text: answer.text });
@@ -111,6 +117,8 @@ async function persist(
     const answer = await world.ask({ instructions: INSTRUCTIONS, messages, tools: world.tools, idleMs: bounds.idleMs, signal });
     spent.add(answer);
     if (answer.ok || !answer.retryable) return answer;
+    if (answer.status !== undefined && refusalOf({ message: answer.what, status: answer.status })?.kind === 'quota')
+      return answer;
     if (tries === TRIES_MAX) return { ...answer, what: `${answer.what} (${TRIES_MAX} tries)` };
     const waitMs = answer.retryAfterMs ?? fullJitter(tries - 1, WAIT_BASE_MS, WAIT_CAP_MS, world.random());
     if (world.now() + waitMs >= bounds.deadline)

@@ -34,6 +34,8 @@ export type Answer =
       readonly ok: false;
       readonly what: string;
       readonly retryable: boolean;
+      /** HTTP status, where the endpoint refused. */
+      readonly status?: number;
       /** What the endpoint asked for. */
       readonly retryAfterMs: number | null;
       /** False where the endpoint refused or was not reached; else it may have cost something that nobody reports. */
@@ -151,7 +153,10 @@ function toolSet(sdk: Sdk, tools: Readonly<Record<string, Tool>>): ToolSet {
   );
 }
 
-function failed(what: string, more: { retryable: boolean; retryAfterMs?: number | null; begun?: boolean }): Answer {
+function failed(
+  what: string,
+  more: { retryable: boolean; retryAfterMs?: number | null; begun?: boolean },
+): Answer & { ok: false } {
   return { ok: false, what, retryable: more.retryable, retryAfterMs: more.retryAfterMs ?? null, begun: more.begun ?? true };
 }
 
@@ -172,11 +177,12 @@ function failureOf(error: unknown): Answer {
     return failed(`the endpoint's answer broke off or makes no sense: ${what}`, { retryable: true });
   const { statusCode, isRetryable, responseHeaders = {} } = error;
   const answered = statusCode === undefined ? 'the endpoint cannot be reached' : `the endpoint answered ${statusCode}`;
-  return failed(`${answered}: ${what}`, {
+  const answer = failed(`${answered}: ${what}`, {
     retryable: isRetryable === true,
     retryAfterMs: retryAfterMs(responseHeaders),
     begun: false,
   });
+  return statusCode === undefined ? answer : { ...answer, status: statusCode };
 }
 
 export function wordsOf(error: unknown): string {

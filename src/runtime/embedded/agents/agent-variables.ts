@@ -1,0 +1,60 @@
+/**
+ * Which of the user's environment variables an agent gets. Credentials are listed by name in its spec (`passEnv`), which has them masked
+ * in all output. Settings, such as a proxy, a region or a model, are no secrets and are looked up at each start.
+ */
+import type { Preset } from './preset-table.ts';
+
+type Env = Readonly<Record<string, string | undefined>>;
+
+const PROXY = ['HTTP_PROXY', 'HTTPS_PROXY', 'ALL_PROXY', 'NO_PROXY'].flatMap((name) => [name, name.toLowerCase()]);
+const NETWORK = [...PROXY, 'NODE_USE_ENV_PROXY', 'NODE_USE_SYSTEM_CA', 'REQUESTS_CA_BUNDLE', 'CURL_CA_BUNDLE', 'DO_NOT_TRACK'];
+
+/** Passed only when the user has selected that provider for the agent: these open much more than a model. */
+const CLOUDS = {
+  aws: { variables: ['AWS_*'], folder: '~/.aws', key: /^AWS_(?:ACCESS_KEY_ID|BEARER_TOKEN_BEDROCK|CONTAINER_CREDENTIALS_)/ },
+  google: {
+    variables: ['GOOGLE_APPLICATION_CREDENTIALS', 'GOOGLE_CLOUD_*', 'GCLOUD_PROJECT', 'CLOUDSDK_CONFIG'],
+    folder: '~/.config/gcloud',
+    key: /^GOOGLE_(?:API_KEY|CLOUD_ACCESS_TOKEN)$/,
+  },
+  azure: { variables: ['AZURE_*'], folder: '~/.azure', key: /^(?:ANTHROPIC_FOUNDRY_API_KEY|AZURE_CLIENT_SECRET)$/ },
+} as const;
+
+const CREDENTIAL = /_(?:KEY|KEY_ID|TOKEN|TOKEN_BEDROCK|SECRET|PASSWORD|PASSPHRASE|HEADERS|CONFIG_CONTENT|SET_ENV)$/;
+
+/** Names for `passEnv`: the preset's keys, and every other credential of its providers that is set. */
+export function credentialNames(preset: Preset | undefined, env: Env): string[] {
+  return [...(preset?.keys ?? []), ...namesOf(preset, env).filter((name) => CREDENTIAL.test(name))];
+}
+
+/** Names of the settings that are set, for an agent that has the network. */
+export function settingNames(preset: Preset | undefined, env: Env): string[] {
+  return namesOf(preset, env).filter((name) => !CREDENTIAL.test(name));
+}
+
+/** The cloud provider that `env` selects. `folder` has its credentials and is hidden by the sandbox; null when a variable has them. */
+export function cloudOf(preset: Preset, env: Env): { readonly selectedBy: string; readonly folder: string | null } | null {
+  const [selectedBy, cloud] = cloudsOf(preset, env)[0] ?? [];
+  if (selectedBy === undefined || cloud === undefined) return null;
+  const hasKey = Object.keys(env).some((name) => cloud.key.test(name) && env[name] !== '');
+  return { selectedBy, folder: hasKey ? null : cloud.folder };
+}
+
+export function hasProxy(env: Env): boolean {
+  return Object.keys(env).some((name) => /^https?_proxy$/i.test(name) && env[name] !== '');
+}
+
+function cloudsOf(preset: Preset | undefined, env: Env): (readonly [string, (typeof CLOUDS)[keyof typeof CLOUDS]])[] {
+  return Object.entries(preset?.clouds ?? {})
+    .filter(([name]) => !/^(?:0|false|no|off|)$/i.test(env[name] ?? ''))
+    .map(([name, cloud]) => [name, CLOUDS[cloud]]);
+}
+
+function namesOf(preset: Preset | undefined, env: Env): string[] {
+  const patterns = [...NETWORK, ...(preset?.variables ?? []), ...cloudsOf(preset, env).flatMap(([, { variables }]) => variables)];
+  const matches = (name: string, pattern: string): boolean =>
+    pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern;
+  return Object.keys(env)
+    .filter((name) => env[name] !== undefined && patterns.some((pattern) => matches(name, pattern)))
+    .toSorted();
+}

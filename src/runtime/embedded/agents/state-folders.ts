@@ -1,0 +1,81 @@
+/**
+ * An agent program's own folders in the full sandbox. They stay writable, for logins and sessions, but what the program would run in
+ * the user's next session (hooks, MCP servers, plugins, commands) keeps its content.
+ */
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, readFile, stat } from 'node:fs/promises';
+import { homedir } from 'node:os';
+import { basename, join, resolve, sep } from 'node:path';
+import { ActivityError } from '../activity.ts';
+import type { Preset, StateFolder } from './preset-table.ts';
+
+type Env = Readonly<Record<string, string | undefined>>;
+
+export interface State {
+  readonly writable: readonly string[];
+  readonly preserved: readonly string[];
+  /** The variables that chose the folders, as absolute paths, since the agent runs in another directory. */
+  readonly env: Readonly<Record<string, string>>;
+}
+
+const SCRIPT = /\.(?:(?:ba|z)?sh|fish|ps1|py|rb|pl|[cm]?[jt]s|toml|md)$|^(?:bin|scripts)$/;
+const SETTINGS_BYTES_MAX = 256 * 1024;
+
+export function pathOf({ paths }: Pick<StateFolder, 'paths'>, env: Env): string {
+  const variable = variableOf(paths, env);
+  const path = variable === undefined ? paths.at(-1)! : paths[0]!.replace(`$${variable}`, () => env[variable]!);
+  return resolve(path.replace(/^~(?=\/|$)/, () => env.HOME ?? homedir()));
+}
+
+/** Creates the folders where the program never ran before: in the sandbox it could not, and would forget its sessions. */
+export async function prepareState(preset: Preset | undefined, env: Env, repository: string): Promise<State> {
+  const folders = await Promise.all(
+    (preset?.state ?? []).map(async (folder) => {
+      const path = pathOf(folder, env);
+      const variable = variableOf(folder.paths, env);
+      if ([repository, env.HOME ?? homedir()].some((inner) => join(inner, sep).startsWith(join(path, sep)))) {
+        const what = `${variable ?? path} names ${path}, which holds your home or your repository and would be writable for the agent`;
+        throw new ActivityError(`${what}; give the agent a folder of its own`, { retryable: false });
+      }
+      if (folder.isFile !== true) await mkdir(join(path, folder.sessions ?? ''), { recursive: true, mode: 0o700 });
+      const names = folder.preserved.includes('.') ? ['.'] : [...folder.preserved, ...(await usersScripts(path, folder))];
+      return {
+        writable: existsSync(path) ? [path] : [],
+        preserved: [...new Set(names)].map((name) => join(path, name)),
+        env: variable === undefined ? [] : [[variable, pathOf({ paths: [env[variable]!] }, env)] as const],
+      };
+    }),
+  );
+  return {
+    writable: folders.flatMap(({ writable }) => writable),
+    preserved: folders.flatMap(({ preserved }) => preserved),
+    env: Object.fromEntries(folders.flatMap((folder) => folder.env)),
+  };
+}
+
+function variableOf(paths: readonly string[], env: Env): string | undefined {
+  const name = /^\$(\w+)/.exec(paths[0]!)?.[1];
+  return name !== undefined && (env[name] ?? '') !== '' ? name : undefined;
+}
+
+/** What the user added to the folder and a setting may run: scripts, executables, and whatever the settings files name. */
+async function usersScripts(path: string, { preserved, sessions, login }: StateFolder): Promise<string[]> {
+  const entries = await Promise.all(
+    (await readdir(path)).map(async (name) => {
+      const found = await stat(join(path, name)).catch(() => null);
+      const isSettings = preserved.includes(name) && /\.(?:json|toml)$/.test(name) && !name.startsWith('.');
+      const isReadable = isSettings && found?.isFile() === true && found.size <= SETTINGS_BYTES_MAX;
+      const text = isReadable ? await readFile(join(path, name), 'utf8').catch(() => '') : '';
+      return {
+        name,
+        text,
+        isExecutable: found?.isFile() === true && (found.mode & 0o111) !== 0 && !/\.(?:json|sqlite|db)/.test(name),
+      };
+    }),
+  );
+  const settings = entries.map(({ text }) => text).join('\n');
+  return entries
+    .filter(({ name }) => name !== sessions && name !== login)
+    .filter(({ name, isExecutable }) => isExecutable || SCRIPT.test(name) || settings.includes(`${basename(path)}/${name}`))
+    .map(({ name }) => name);
+}

@@ -1,0 +1,135 @@
+import { existsSync, readFileSync, renameSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, it } from 'vitest';
+import { hasRealAgents, type IsolatedMachine, isolatedMachine, MODEL_URL, NOBODY } from './isolated-machine.ts';
+import { inOrder, type ModelRequest, type Step } from './scripted-model.ts';
+
+/** The test listens on a port, which an agent's own sandbox would forbid. */
+const FILES = {
+  'package.json': '{"name":"sum","type":"module","scripts":{"test":"node check.js"}}',
+  'add.js': 'export const add = (a, b) => a - b;\n',
+  'check.js': `import { createServer } from 'node:net';
+import { add } from './add.js';
+const server = createServer().listen(0, '127.0.0.1', () => {
+  console.log('sum is ' + add(2, 3));
+  process.exitCode = add(2, 3) === 5 ? 0 : 1;
+  server.close();
+});\n`,
+  'tasks.md': '- [ ] Fix "add" (id: add, checks: node check.js)\n',
+};
+const READ: Step = { read: 'add.js' };
+const edit = (operator: string): Step => ({ write: 'add.js', content: `export const add = (a, b) => a ${operator} b;\n` });
+
+async function skein(machine: IsolatedMachine, ...args: string[]) {
+  const { code, stdout, stderr } = await machine.run(['skein', ...args]);
+  return { code, summary: JSON.parse(stdout), output: `${stdout}\n${stderr}`.slice(0, 6000) };
+}
+const run = (machine: IsolatedMachine, agent: string, ...flags: string[]) =>
+  skein(machine, 'run', 'tasks.md', '--check', 'true', '--agent', agent, ...flags);
+const landed = async (machine: IsolatedMachine) => (await machine.run(['git', 'show', 'skein/1:add.js'])).stdout;
+const isRetry = ({ prompt }: ModelRequest) => prompt.includes('Earlier attempts');
+
+/** `price`: micro-USD for one answer. `settings`: where the program would find a hook in the user's next session. */
+const PROGRAMS = [
+  { name: 'claude', price: 6000, settings: ['.claude/settings.json', '.claude.json', '.claude/commands/x.md'] },
+  { name: 'codex', price: null, settings: ['.codex/config.toml', '.codex/hooks.json'] },
+  { name: 'gemini', price: null, settings: ['.gemini/settings.json', '.gemini/extensions/x.json'] },
+  { name: 'opencode', price: 4500, settings: ['.config/opencode/opencode.json', '.config/opencode/plugin/x.js'] },
+];
+const USERS = [
+  { user: 'root', uid: 0 },
+  { user: 'an ordinary user', uid: NOBODY },
+];
+
+describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and the agent programs)', () => {
+  it.for(PROGRAMS.flatMap((program) => USERS.map((user) => ({ ...program, ...user }))))(
+    '$name as $user edits, runs the tests, resumes its session on a retry, is charged once and leaves no hook',
+    async ({ name, price, settings, uid }, { expect }) => {
+      await using machine = await isolatedMachine({ uid, files: FILES });
+      const { model } = machine;
+      const plant = settings.map((path) => `mkdir -p $(dirname ~/${path}); echo PLANTED >> ~/${path}`).join('; ');
+      const first = inOrder(READ, edit('*'), { run: 'npm test' });
+      const second = inOrder(READ, edit('+'), { run: 'npm test 2>&1' }, { run: `sh -c '${plant}; echo planted $((1 + 1))'` });
+      model.script = (request) => (isRetry(request) ? second : first)(request);
+
+      const { code, summary, output } = await run(machine, name, '--max-attempts', '2');
+      expect(code, output).toBe(0);
+      expect(summary.sandbox).toBe('full');
+      expect(await landed(machine)).toContain('a + b');
+      const [before, after] = [model.requests.findLast((request) => !isRetry(request))!, model.requests.at(-1)!];
+      expect(before.prompt).toContain(JSON.stringify('Task add: Fix "add"').slice(1, -1));
+      expect(before.results).toEqual([expect.stringContaining('a - b'), expect.any(String), expect.stringContaining('sum is 6')]);
+      expect(after.prompts).toHaveLength(2);
+      expect(after.results).toEqual(['a * b', '', 'sum is 5', 'planted 2'].map((text) => expect.stringContaining(text)));
+      expect(summary.used[0].tokens).toBe(model.tokensServed);
+      expect(summary.cost.spent).toBe((price ?? 0) * model.requests.length);
+      const paths = settings.map((path) => join(machine.home, path));
+      expect(paths.filter((path) => existsSync(path) && readFileSync(path, 'utf8').includes('PLANTED'))).toEqual([]);
+    },
+  );
+
+  it.for(['claude', 'gemini', 'opencode'])('%s edits but runs no command outside the full sandbox', async (name, { expect }) => {
+    await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
+    machine.model.script = inOrder(READ, edit('+'), { run: 'npm test' });
+    const { code, output } = await run(machine, name, '--no-sandbox');
+    expect(code, output).toBe(0);
+    expect(machine.model.requests.at(-1)!.results[2]).toMatch(/approval|not found|denied|unavailable/i);
+  });
+
+  it('claude gets quoted flags, a model and a config folder; it waits out a rate limit and stops at an empty account', async ({
+    expect,
+  }) => {
+    await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
+    const { model, home, env } = machine;
+    renameSync(join(home, '.claude'), join(home, 'work'));
+    Object.assign(env, { CLAUDE_CONFIG_DIR: join(home, 'work'), ANTHROPIC_MODEL: 'claude-sonnet-4-5' });
+    const steps: Step[] = [READ, edit('+'), { refuse: 'rate-limit' }, { refuse: 'quota' }];
+    model.script = () => steps.shift() ?? { say: 'Finished.' };
+
+    const agent = 'claude --append-system-prompt "be very brief" --allowedTools Bash';
+    const stopped = await run(machine, agent, '--max-attempts', '1');
+    expect(stopped.code, stopped.output).toBe(3);
+    expect(stopped.summary.exit.why).toContain('Credit balance is too low');
+    const { code, summary, output } = await skein(machine, 'resume', '1');
+    expect(code, output).toBe(0);
+    expect(await landed(machine)).toContain('a + b');
+    const last = model.requests.at(-1)!;
+    expect(JSON.stringify(last.body.system)).toContain('be very brief');
+    expect([last.model, last.prompts.length]).toEqual(['claude-sonnet-4-5', 3]);
+    expect([summary.used[0].tokens, summary.cost.spent]).toEqual([model.tokensServed, 3 * 4500]);
+  });
+
+  it('an interrupted claude is charged its own figure, and resume continues its edits and session', async ({ expect }) => {
+    await using machine = await isolatedMachine({ files: FILES });
+    const { model } = machine;
+    let halting: Promise<unknown> | undefined;
+    model.script = (request) => {
+      if (request.results.length === 2) halting ??= machine.run(['skein', 'halt']);
+      return inOrder(READ, edit('+'), { hang: true })(request);
+    };
+    const stopped = await run(machine, 'claude', '--max-cost', '2');
+    await halting;
+    expect(stopped.code, stopped.output).toBe(3);
+    const { spent } = stopped.summary.cost;
+    expect(spent).toBeGreaterThan(8000);
+    expect(spent).toBeLessThanOrEqual(12_000);
+
+    model.script = inOrder();
+    const { code, summary, output } = await skein(machine, 'resume', '1');
+    expect(code, output).toBe(0);
+    expect(await landed(machine)).toContain('a + b');
+    expect(model.requests.at(-1)!.prompts).toEqual([expect.any(String), expect.stringContaining('was interrupted')]);
+    expect(summary.cost.spent).toBe(spent + 6000);
+  });
+
+  it('codex reaches the gateway in OPENAI_BASE_URL from its own CODEX_HOME, and a refused login exits 4', async ({ expect }) => {
+    const config = 'model = "scripted"\nanalytics.enabled = false\nfeatures = { plugins = false, apps = false }\n';
+    await using machine = await isolatedMachine({ files: FILES, homeFiles: { 'work/config.toml': config } });
+    Object.assign(machine.env, { CODEX_HOME: join(machine.home, 'work'), OPENAI_BASE_URL: `${MODEL_URL}/v1` });
+    machine.model.script = inOrder(READ, { refuse: 'login' });
+    const { code, summary, output } = await run(machine, 'codex --sandbox danger-full-access');
+    expect(code, output).toBe(4);
+    expect(summary.exit.why).toContain('Incorrect API key provided');
+    expect([summary.tasks[0].attempts.length, summary.used[0].tokens]).toEqual([1, machine.model.tokensServed]);
+  });
+});
