@@ -17,6 +17,8 @@ export const canConfine = await hasLayers();
 export const canBeNobody = canConfine && process.getuid!() === 0 && succeeds(...AS_NOBODY, process.execPath, '--check', entry);
 export const hasBwrap = canConfine && succeeds('sh', '-c', 'bwrap --help | grep -q tmp-overlay');
 
+type Answer = { code: number | null; out: string; err: string };
+
 export interface Wish {
   sandbox?: Partial<Sandbox>;
   access?: Partial<work.Access>;
@@ -41,8 +43,8 @@ export function confinedMachine(backend = '', nobody = false, env: Record<string
     env: { PATH: process.env.PATH, HOME: path('home'), SKEIN_CACHE: path('cache'), SKEIN_SANDBOX_BACKEND: backend, ...env },
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
   });
-  const waiting = new Map<number, (answer: { code: number | null; out: string; err: string }) => void>();
-  host.on('message', ({ id, ...answer }: any) => waiting.get(id)!(answer));
+  const waiting = new Map<number, (answer: Answer) => void>();
+  host.on('message', ({ id, ...answer }: Answer & { id: number }) => waiting.get(id)!(answer));
   host.on('exit', () => waiting.forEach((answer) => answer({ code: null, out: '', err: 'the host ended' })));
   return {
     path,
@@ -61,7 +63,7 @@ export function confinedMachine(backend = '', nobody = false, env: Record<string
       fill?.(checkout);
       handOver();
       host.send({ id, script, checkout, temp, access: { read: [], files: [], services: [], ...access }, ...wish });
-      return new Promise<{ code: number | null; out: string; err: string }>((resolve) => void waiting.set(id, resolve));
+      return new Promise<Answer>((resolve) => void waiting.set(id, resolve));
     },
     async close() {
       if (host.connected) {

@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -136,6 +136,35 @@ describe('a warden', () => {
     const result = await warden.exec(['head', '-c', String(2 ** 26), '/dev/zero'], options);
     expect(result).toMatchObject({ ended: 'output-limit', signalName: 'SIGKILL', truncated: true });
     expect(result.stdout.length).toBe(1_000_000);
+  });
+
+  const plumbing = (argv: string[], more: object = {}) => warden.exec(argv, { ...place.options, plumbing: true, ...more });
+
+  it('gives plumbing its arguments, environment and input byte for byte, and nothing of the command before', async () => {
+    const text = `it's "$(x)" \\0 %s \`y\`\n\u0081ü✓ }`;
+    const env = { ...place.options.env, VALUE: text };
+    const first = await plumbing(['sh', '-c', 'printf %s "$1$VALUE"; cat; pwd >&2; exit 128', 'sh', text], {
+      env,
+      stdin: `\0${text}\0\0${text}`,
+    });
+    expect([first.exitCode, first.stdout.toString(), first.stderr.toString()]).toEqual([
+      128,
+      `${text}${text}\0${text}\0\0${text}`,
+      `${place.options.cwd}\n`,
+    ]);
+    expect((await plumbing(['sh', '-c', 'cat; echo "[$VALUE]"'])).stdout.toString()).toBe('[]\n');
+    expect((await plumbing(['wc', '-c'], { stdin: 'x'.repeat(100_000) })).stdout.toString().trim()).toBe('100000');
+  });
+
+  it('ends plumbing like any program, with what it left, and goes on', async () => {
+    const marked = mark();
+    expect(await plumbing(['sleep', marked], { timeoutMs: 50 })).toMatchObject({ ended: 'timed-out', signalName: 'SIGTERM' });
+    expect(await plumbing(['yes'])).toMatchObject({ ended: 'output-limit' });
+    expect(await plumbing(['sh', '-c', 'kill -9 $$'])).toMatchObject({ ended: 'signal', signalName: 'SIGKILL', exitCode: null });
+    expect(await plumbing(['sh', '-c', `sleep ${marked} &`])).toMatchObject({ ended: 'exit', exitCode: 0 });
+    await until('nothing is left', () => alive(marked).length === 0);
+    const many = await Promise.all(Array.from({ length: 12 }, (_, index) => plumbing(['echo', String(index)])));
+    expect(many.map(({ stdout }) => Number(stdout))).toEqual([...many.keys()]);
   });
 
   it('streams both outputs, each to its own reader', async () => {

@@ -5,6 +5,7 @@
  *   spawn ──▶ pid, start ──▶ line in the record ──▶ byte on fd 3 ──▶ exec of the command ──▶ group gone ──▶ line in the record
  */
 import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { accessSync, constants, statSync } from 'node:fs';
 import { setPriority } from 'node:os';
 import { join, resolve as resolvePath } from 'node:path';
@@ -15,6 +16,7 @@ import { killMarked, MARKER, marking, signalGroup, startOf } from './process-tab
 import { closeWriters, outputPipes } from './pipes.ts';
 import type { Record } from './record.ts';
 import { sandboxed } from './sandbox.ts';
+import type { Held } from './shell-pool.ts';
 import { CREDIT_BYTES, type Ending, FRAME, type StartRequest } from './wire.ts';
 
 export interface Surroundings {
@@ -53,6 +55,9 @@ const COMMAND_CHARACTERS_MAX = 500; // of a line in the record that people may r
 // After the group is dead only what was in the pipe is still to come, unless someone who escaped holds its other end.
 const DRAIN_MS_MAX = 1_000;
 
+let pool: Promise<typeof import('./shell-pool.ts')> | undefined;
+const shellPool = (): NonNullable<typeof pool> => (pool ??= import('./shell-pool.ts'));
+
 const inNamespace = (request: StartRequest): boolean => request.sandbox !== undefined && request.sandbox.mode !== 'none';
 
 function isExecutable(path: string): boolean {
@@ -89,7 +94,9 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
   let stdout = new Kept(request.keepBytes);
   let stderr = new Kept(request.keepBytes);
   let tries = 0;
-  let child: ChildProcess | null = null;
+  /** The pid that leads the program's group; 0 while there is none. */
+  let leader = 0;
+  let exited = false;
   let output: readonly Readable[] = [];
   let start = '';
   let why: Ending['ended'] | null = null;
@@ -144,13 +151,13 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
     error = words;
     finish(null, null);
   };
-  const group = (signal: 'SIGTERM' | 'SIGKILL'): boolean => child?.pid !== undefined && signalGroup(child.pid, signal);
+  const group = (signal: 'SIGTERM' | 'SIGKILL'): boolean => leader !== 0 && signalGroup(leader, signal);
 
   const self: Execution = {
     request,
     execution: around.execution,
     get pid() {
-      return child?.pid ?? 0;
+      return leader;
     },
     get start() {
       return start;
@@ -182,7 +189,7 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
       if (live === null) return;
       around.live(live, chunk);
       credit -= chunk.length;
-      if (credit <= 0 && child?.exitCode === null && child.signalCode === null) stream.pause();
+      if (credit <= 0 && !exited) stream.pause();
     };
 
   const launch = async (): Promise<void> => {
@@ -195,41 +202,33 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
     if (!wrapped.ok) return notStarted(wrapped.why);
     ({ release } = wrapped);
     if (why !== null) return finish(null, null); // stopped before there was a process
-    const pipes = request.plumbing === true ? null : await outputPipes(around.pipes);
-    output = pipes?.map((pipe) => pipe.reader) ?? [];
-    try {
-      child = spawn(
-        '/bin/sh',
-        ['-c', marking(around.execution) + (ran ? HELD : HELD_IN_SANDBOX), 'skein-held', ...wrapped.argv],
-        {
-          cwd: request.cwd,
-          env: { ...request.env, SKEIN_RUN: around.run, [MARKER]: around.execution },
-          detached: true, // a session of its own: no terminal, and one number to kill it by
-          stdio: [
-            request.stdin === undefined ? 'ignore' : 'pipe',
-            pipes?.[0].writer ?? 'pipe',
-            pipes?.[1].writer ?? 'pipe',
-            'pipe',
-          ],
-        },
-      );
-    } finally {
-      closeWriters(pipes);
-    }
-    const gate = child.stdio[3] as Duplex;
-    output = [...(pipes === null ? [child.stdout!, child.stderr!] : output), gate];
-    gate.on('data', () => (ran = true));
+    const env = { ...request.env, SKEIN_RUN: around.run, [MARKER]: around.execution };
+    const { cwd, stdin } = request;
+    const pooled =
+      request.plumbing === true && ran
+        ? await (await shellPool()).holdInShell({ argv, cwd, env, stdin, execution: around.execution }, around.pipes)
+        : null;
+    const held = pooled ?? (await hold(wrapped.argv, env));
+    const { pid } = held;
+    leader = pid;
+    exited = false;
+    ({ output } = held);
     output[0]!.on('data', take(stdout, output[0]!, request.live ? FRAME.live : null));
     output[1]!.on('data', take(stderr, output[1]!, request.liveErrors ? FRAME.liveErrors : null));
     const drained = Promise.all(
       output.map((stream) => new Promise<void>((resolve) => void stream.once('close', () => resolve()))),
     );
-    for (const stream of [...output, child.stdin]) stream?.on('error', () => undefined); // its exit says more
-    const leader = child;
-    leader.once('error', (cause) => notStarted(`${request.argv[0]}: ${cause.message}`));
-    leader.once('exit', (exitCode, signalName) => void afterwards(drained).then(() => finish(exitCode, signalName)));
-    const { pid } = leader;
-    if (pid === undefined) return;
+    for (const stream of output) stream.on('error', () => undefined); // its exit says more
+    void held.ended.then(async ([exitCode, signalName]) => {
+      exited = true;
+      const isClean = (): boolean => pooled !== null && why === null && signalName === null;
+      if (!isClean()) group('SIGKILL'); // the leader is gone: so is everyone it left behind
+      await afterwards(drained);
+      if (isClean() && output.every((stream) => stream.readableEnded)) pooled!.reuse();
+      else if (pooled !== null) group('SIGKILL');
+      leader = 0;
+      return finish(exitCode, signalName);
+    });
     try {
       setPriority(pid, NICE);
     } catch {
@@ -263,13 +262,46 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
       };
       around.allowances.add(watched);
     }
-    gate.end('\n');
-    if (request.stdin !== undefined) leader.stdin!.end(request.stdin);
+    held.release();
   };
 
-  /** The leader is gone: so is everyone it left behind. Inside a pid namespace the kernel sees to it. */
+  /** Starts the program in a process of its own. Rejects when there is none to be had. */
+  const hold = async (argv: readonly string[], env: Readonly<{ [name: string]: string }>): Promise<Omit<Held, 'reuse'>> => {
+    const pipes = request.plumbing === true ? null : await outputPipes(around.pipes);
+    output = pipes?.map((pipe) => pipe.reader) ?? [];
+    let child: ChildProcess;
+    try {
+      child = spawn('/bin/sh', ['-c', marking(around.execution) + (ran ? HELD : HELD_IN_SANDBOX), 'skein-held', ...argv], {
+        cwd: request.cwd,
+        env,
+        detached: true, // a session of its own: no terminal, and one number to kill it by
+        stdio: [
+          request.stdin === undefined ? 'ignore' : 'pipe',
+          pipes?.[0].writer ?? 'pipe',
+          pipes?.[1].writer ?? 'pipe',
+          'pipe',
+        ],
+      });
+    } finally {
+      closeWriters(pipes);
+    }
+    if (child.pid === undefined) throw (await once(child, 'error'))[0];
+    const gate = child.stdio[3] as Duplex;
+    gate.on('data', () => (ran = true));
+    child.stdin?.on('error', () => undefined); // its exit says more
+    return {
+      pid: child.pid,
+      output: [...(pipes === null ? [child.stdout!, child.stderr!] : output), gate],
+      ended: new Promise((resolve) => void child.once('exit', (...ending) => resolve(ending))),
+      release() {
+        gate.end('\n');
+        if (request.stdin !== undefined) child.stdin!.end(request.stdin);
+      },
+    };
+  };
+
+  /** Ends what left the group and reads the rest of the output. Inside a pid namespace the kernel sees to the first. */
   const afterwards = async (drained: Promise<unknown>): Promise<void> => {
-    group('SIGKILL');
     resume();
     after(DRAIN_MS_MAX, () => output.forEach((stream) => stream.destroy()));
     if (!inNamespace(request) && request.plumbing !== true) await killMarked(new Set([around.execution]));

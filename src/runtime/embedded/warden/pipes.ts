@@ -14,7 +14,7 @@ export interface OutputPipe {
   readonly writer: number;
 }
 
-function open(path: string): OutputPipe {
+export function openPipe(path: string): OutputPipe {
   const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK); // first: a writer waits for a reader
   return { writer: openSync(path, constants.O_WRONLY), reader: new Socket({ fd, readable: true, writable: false }) };
 }
@@ -33,7 +33,7 @@ export async function outputPipes(directory: string): Promise<readonly [OutputPi
   if (paths === undefined) return null;
   if (stock.length === 0) restock(directory).catch(() => undefined); // while this one runs; told to who comes next
   try {
-    return [open(paths[0]), open(paths[1])];
+    return [openPipe(paths[0]), openPipe(paths[1])];
   } finally {
     for (const path of paths) rmSync(path, { force: true });
   }

@@ -1,0 +1,136 @@
+/**
+ * Reusable shells that start Skein's own git commands. Forking the warden costs more CPU time than most of those commands do, and
+ * forking a shell costs next to nothing. Each shell leads a process group and runs one command at a time, so that the warden records
+ * and kills it like any other program. An idle shell ends when its input does, that is, with the warden.
+ */
+import { type ChildProcessByStdio, spawn } from 'node:child_process';
+import { closeSync, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
+import { constants } from 'node:os';
+import { join } from 'node:path';
+import type { Readable, Writable } from 'node:stream';
+import { quote } from './backends.ts';
+import { closeWriters, openPipe } from './pipes.ts';
+import { marking } from './process-table.ts';
+
+export interface ShellCommand {
+  /** The first word is an absolute path. */
+  readonly argv: readonly string[];
+  readonly cwd: string;
+  readonly env: Readonly<Record<string, string>>;
+  readonly stdin: string | undefined;
+  readonly execution: string;
+}
+
+/** A command that has a process group and has not begun. */
+export interface Held {
+  readonly pid: number;
+  /** Standard output and standard error. */
+  readonly output: readonly Readable[];
+  readonly ended: Promise<readonly [exitCode: number | null, signalName: string | null]>;
+  release(): void;
+  /** Keeps the shell for another command. Only after `ended`, and when the output was read to its end. */
+  reuse(): void;
+}
+
+interface Shell {
+  readonly process: ChildProcessByStdio<Writable, Readable, null>;
+  readonly pipes: readonly string[];
+  /** Called with the exit status of the current command, or with the shell's own end. */
+  report: (exitCode: number | null, signalName: string | null) => void;
+}
+
+const IDLE_MAX = 8;
+const STDIN_LENGTH_MAX = 32 * 1024; // it travels as shell text
+const SIGNAL_NAMES = new Map(Object.entries(constants.signals).map(([name, number]) => [128 + number, name]));
+const idle: Shell[] = [];
+const compiled = new Map<string, boolean>();
+
+/** Null when the command has to be started on its own. `directory` is the warden's own, for named pipes. */
+export async function holdInShell(command: ShellCommand, directory: string): Promise<Held | null> {
+  const shell = suits(command) ? (idle.pop() ?? (await startShell(directory))) : null;
+  if (shell === null) return null;
+  const pipes = shell.pipes.map(openPipe);
+  const ended = new Promise<readonly [number | null, string | null]>((resolve) => {
+    shell.report = (exitCode, signalName) => {
+      shell.report = () => undefined;
+      closeWriters(pipes);
+      // A shell reports a signal as 128 + its number; git itself uses 128 and 129.
+      const signal = exitCode !== null && exitCode > 129 ? SIGNAL_NAMES.get(exitCode) : undefined;
+      resolve(signal === undefined ? [exitCode, signalName] : [null, signal]);
+    };
+  });
+  return {
+    pid: shell.process.pid!,
+    output: pipes.map(({ reader }) => reader),
+    ended,
+    release: () => void shell.process.stdin.write(lineOf(command, shell.pipes)),
+    reuse() {
+      if (idle.length < IDLE_MAX && shell.process.exitCode === null && shell.process.signalCode === null) idle.push(shell);
+      else shell.process.stdin.end();
+    },
+  };
+}
+
+function suits({ argv, cwd, env, stdin = '' }: ShellCommand): boolean {
+  return (
+    process.platform === 'linux' &&
+    stdin.length <= STDIN_LENGTH_MAX &&
+    cwd.startsWith('/') &&
+    Object.keys(env).every((name) => /^[A-Za-z_]\w*$/.test(name)) &&
+    ![...argv, cwd, ...Object.values(env)].some((text) => text.includes('\0')) &&
+    isCompiled(argv[0]!)
+  );
+}
+
+/** A wrapper script may leave anything running, so it gets a group of its own, which is killed when it ends. */
+function isCompiled(path: string): boolean {
+  if (!compiled.has(path)) {
+    const magic = Buffer.alloc(4);
+    try {
+      const fd = openSync(path, 'r');
+      readSync(fd, magic);
+      closeSync(fd);
+    } catch {
+      // It can be executed but not read.
+    }
+    compiled.set(path, magic.toString('latin1') === '\u007FELF');
+  }
+  return compiled.get(path)!;
+}
+
+/** The braces keep a line that was cut off from running. `kill` ends what a filter or hook left; the shell itself traps it. */
+function lineOf({ argv, cwd, env, stdin, execution }: ShellCommand, [out, err]: readonly string[]): string {
+  const variables = Object.entries(env).map(([name, value]) => quote(`${name}=${value}`));
+  const run = `(${marking(execution)}cd -P ${quote(cwd)} || exit 126; unset OLDPWD; export ${variables.join(' ')}; exec ${argv.map(quote).join(' ')})`;
+  const parts = (stdin ?? '').split('\0').map(quote);
+  const last = parts.pop()!;
+  const feed = `{ ${parts.length > 0 ? `printf '%s\\0' ${parts.join(' ')}; ` : ''}printf %s ${last}; }`;
+  const started = stdin === undefined ? `${run} </dev/null` : `${feed} | ${run}`;
+  return `{ ${started} >${quote(out!)} 2>${quote(err!)}; status=$?; kill -TERM 0; echo $status; }\n`;
+}
+
+function startShell(parent: string): Promise<Shell | null> {
+  return new Promise<Shell | null>((resolve) => {
+    const directory = mkdtempSync(join(parent, 's-'));
+    const pipes = [join(directory, 'out'), join(directory, 'err')];
+    const child = spawn('/bin/sh', ['-s'], { cwd: '/', env: {}, detached: true, stdio: ['pipe', 'pipe', 'ignore'] });
+    const shell: Shell = {
+      process: child,
+      pipes,
+      report: (exitCode) => {
+        if (exitCode !== 0) child.stdin.end();
+        resolve(exitCode === 0 ? shell : null);
+      },
+    };
+    const gone = (exitCode: number | null, signalName: string | null): void => {
+      if (idle.includes(shell)) idle.splice(idle.indexOf(shell), 1);
+      shell.report(signalName === null ? exitCode || 126 : null, signalName);
+      rmSync(directory, { recursive: true, force: true });
+    };
+    child.once('error', () => gone(null, null)).once('exit', gone);
+    child.stdin.on('error', () => undefined); // its exit says more
+    child.stdout.on('data', (line: Buffer) => shell.report(Number(line.toString()), null));
+    // With the trap the shell outlives SIGTERM, and git has the usual grace period to remove its lock files.
+    child.stdin.write(`trap : TERM; mkfifo -m 600 ${pipes.map(quote).join(' ')}; echo $?\n`);
+  }).catch(() => null); // a full disk
+}
