@@ -6,7 +6,6 @@ import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, it } from 'vitest';
 import { baselineActivity, Checks, detectChecks } from '../../src/runtime/embedded/index.ts';
 import type { work } from '../../src/contracts/index.ts';
-import { judge } from './judge.ts';
 import { Repository } from './repository.ts';
 
 const open: Repository[] = [];
@@ -28,8 +27,6 @@ async function found(repository: Repository): Promise<Record<string, work.CheckV
   const checks = new Checks({
     places: repository.places,
     checkout: repository.checkout,
-    judge,
-    failureText: () => '',
     env: process.env,
   });
   const result = await baselineActivity(checks)(repository.baseline(tree, detection.checks), repository.io('b'));

@@ -17,15 +17,19 @@ const warden = await connectWarden({ run: '1', record: join(base, 'processes.jso
 process.on('disconnect', () => void warden.close());
 process.on('message', (request: Request) => void run(request));
 
-async function run({ id, script, checkout, temp, sandbox, access, baseline, passed = {} }: Request) {
+async function run({ id, script, checkout, temp, sandbox, access, baseline, passed = {}, options }: Request) {
   const confined = confiner({ places: placesOf(repository), access })('test', repository, { exec: warden.exec } as ActivityIo);
   const from = { ...process.env, ...passed };
+  const stop = new AbortController();
   const result = await (baseline ? seedingCaches(confined) : confined).exec(['sh', '-c', script], {
     cwd: checkout,
     env: childEnv({ from, temp, port: 0, passEnv: Object.keys(passed), extra: { REPO: repository, BASE: base } }),
     timeoutMs: 600_000,
     keepBytes: 100_000,
     outputBytesMax: 1_000_000,
+    signal: stop.signal,
+    onStdout: (chunk) => chunk.includes('stop me') && stop.abort(),
+    ...options,
     sandbox: { mode: 'full', network: false, ...sandbox, writable: [checkout, temp, ...(sandbox?.writable ?? [])] },
   });
   process.send!({ id, code: result.exitCode, out: result.stdout.toString(), err: result.stderr.toString() + result.error });

@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, readFileSync, realpathSync, writeFileSync } fro
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { work } from '../../src/contracts/index.ts';
-import type { Sandbox } from '../../src/runtime/embedded/exec.ts';
+import type { ExecOptions, Sandbox } from '../../src/runtime/embedded/exec.ts';
 import { removeAll } from '../../src/runtime/embedded/paths.ts';
 import { hasLayers } from '../../src/runtime/embedded/warden/sandbox.ts';
 
@@ -22,6 +22,7 @@ type Answer = { code: number | null; out: string; err: string };
 export interface Wish {
   sandbox?: Partial<Sandbox>;
   access?: Partial<work.Access>;
+  options?: Partial<ExecOptions>;
   baseline?: boolean;
   /** Variables given with --pass-env. */
   passed?: Record<string, string>;

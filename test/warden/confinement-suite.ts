@@ -141,6 +141,13 @@ export function confinementSuite(backend: string, nobody: boolean) {
     expect(await machine.run('test -S $BASE/relative.sock || echo covered')).toEqual(ok('covered\n'));
   });
 
+  it('gets the signal that was asked for, and time for its last words', async () => {
+    const script =
+      'trap "sleep 0.05; echo INT; exit 3" INT; trap "sleep 0.05; echo TERM; exit 4" TERM; echo stop me; sleep 50 & wait';
+    expect(await machine.run(script, { options: { stopSignal: 'SIGINT' } })).toMatchObject({ code: 3, out: 'stop me\nINT\n' });
+    expect(await machine.run(script)).toMatchObject({ code: 4, out: 'stop me\nTERM\n' });
+  });
+
   const state = (name: string, ...preserved: string[]) => ({
     sandbox: { writable: [machine.path(name)], preserved: preserved.map((path) => machine.path(`${name}/${path}`)) },
   });

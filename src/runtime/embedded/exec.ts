@@ -62,6 +62,8 @@ export interface ExecOptions {
   readonly outputBytesMax: number;
   readonly sandbox?: Sandbox;
   readonly signal?: AbortSignal;
+  /** What the warden sends instead of SIGTERM to ask the program to end; SIGKILL follows after the grace period. */
+  readonly stopSignal?: 'SIGINT';
   readonly stdin?: string;
   /** What `skein status` calls it: the task or check it serves. */
   readonly label?: string;

@@ -12,7 +12,7 @@ import { join, resolve as resolvePath } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import { Kept } from '../exec.ts';
 import type { AllowanceWatch, Watched } from './allowances.ts';
-import { killMarked, MARKER, marking, signalGroup, startOf } from './process-table.ts';
+import { killMarked, MARKER, marking, signalGroup, signalMembers, startOf } from './process-table.ts';
 import { closeWriters, outputPipes } from './pipes.ts';
 import type { Record } from './record.ts';
 import { sandboxed } from './sandbox.ts';
@@ -40,7 +40,7 @@ export interface Execution {
   readonly start: string;
   readonly runningMs: number;
   credit(bytes: number): void;
-  /** SIGTERM, and SIGKILL after the grace. */
+  /** SIGTERM or the request's `stopSignal`, and SIGKILL after the grace. */
   stop(why: Ending['ended']): void;
   /** SIGKILL now. `again`: the program is not to blame, the caller may run it again. */
   kill(why: Ending['ended'], error?: string, again?: boolean): void;
@@ -151,7 +151,7 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
     error = words;
     finish(null, null);
   };
-  const group = (signal: 'SIGTERM' | 'SIGKILL'): boolean => leader !== 0 && signalGroup(leader, signal);
+  const group = (signal: NodeJS.Signals): boolean => leader !== 0 && signalGroup(leader, signal);
 
   const self: Execution = {
     request,
@@ -171,7 +171,12 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
     },
     stop(reason) {
       why ??= reason;
-      if (group('SIGTERM')) after(around.graceMs, () => group('SIGKILL'));
+      if (leader === 0) return;
+      const signal = request.stopSignal ?? 'SIGTERM';
+      if (!inNamespace(request)) group(signal);
+      else if (ran) signalMembers(leader, signal);
+      else group('SIGKILL'); // still being set up
+      after(around.graceMs, () => group('SIGKILL'));
     },
     kill(reason, words = '', again = false) {
       if (why === null) error = words;

@@ -32,7 +32,7 @@ const KEPT_IN_RUN = [
 ].map((name) => `/run/${name}`); // prettier-ignore
 const RESOLVERS = KEPT_IN_RUN.slice(0, 4);
 
-/** `extra` takes precedence over what `sandbox` says about the same path. Without `layers` a layer is read-only. */
+/** At the same path, `extra` takes precedence over `sandbox` unless it only passes the real path through. Without `layers` a layer is read-only. */
 export function mountPlan(sandbox: Sandbox, extra: readonly Wanted[], mounts: readonly Mount[], layers: boolean): Planned[] {
   const existing = (paths: readonly string[] = []): string[] => paths.flatMap((path) => realPath(path) ?? []);
   const writable = sandbox.writable.map((path) => realpathSync.native(path));
@@ -42,12 +42,13 @@ export function mountPlan(sandbox: Sandbox, extra: readonly Wanted[], mounts: re
   const granted = (sandbox.sockets ?? []).flatMap(spellings);
   const readable = [...(sandbox.readable ?? []), ...KEPT_IN_RUN, '/etc/resolv.conf'].flatMap(spellings);
   const wanted: Wanted[] = [
-    ...extra,
+    ...extra.filter((entry) => !isPassedThrough(entry)),
     ...writable.map((path): Wanted => ({ kind: 'writable', path, source: path })),
     { kind: 'temp', path: '/tmp' },
     ...existing(['/run', ...(sandbox.hidden ?? [])]).map((path): Wanted => ({ kind: 'hidden', path })),
     ...(sandbox.caches ?? []).map((cache): Wanted => ({ kind: 'layer', path: realpathSync.native(cache.path), cache })),
     ...[...home, ...existing(sandbox.layers)].map((path): Wanted => ({ kind: 'layer', path })),
+    ...extra.filter(isPassedThrough),
   ];
   // These are mounted only where the entry above them calls for it.
   const conditional = new Map<Wanted, (parent: Planned | undefined) => boolean>();
@@ -81,6 +82,7 @@ export function mountPlan(sandbox: Sandbox, extra: readonly Wanted[], mounts: re
   return [...plan.values()];
 }
 
+const isPassedThrough = (entry: Wanted): boolean => entry.kind === 'writable' && entry.source === entry.path;
 const isEmpty = (entry: Planned | undefined): boolean => entry?.kind === 'hidden' || entry?.kind === 'temp';
 
 /** False when the entry above already gives the same view. */

@@ -22,14 +22,17 @@ export interface Preservation {
 
 const SYNC_MS = 250; // programs that share a login must see a refreshed token before they refresh it too
 const LINKS_MAX = 40; // as the kernel's limit for one path
+// Of a directory that is copied for every start of a program.
+const COPY_ENTRIES_MAX = 2_000;
+const COPY_BYTES_MAX = 20 * 1024 * 1024;
 const INCOMING = '.skein-incoming-';
 /** Locks guard a rewrite that is now private, and one that was shared could not be released. */
 const PRIVATE = /\.lock$|^\.skein-incoming-/;
 const DATABASE = /\.(?:db|sqlite3?)$/;
 const DATABASE_FILE = /\.(?:db|sqlite3?)(?:-wal|-shm|-journal)?$/;
 
-/** `store` is a directory that no sandbox shows. */
-export function preserve(sandbox: Sandbox, store: string): Preservation {
+/** `store` is a directory that no sandbox shows. Without `layers`, a preserved directory is a copy, or read-only when it is large. */
+export function preserve(sandbox: Sandbox, store: string, layers: boolean): Preservation {
   const writable = sandbox.writable.map((path) => fs.realpathSync.native(path));
   const home = fs.mkdtempSync(join(store, `${process.pid}-`));
   const mounts: Wanted[] = [];
@@ -37,10 +40,12 @@ export function preserve(sandbox: Sandbox, store: string): Preservation {
   try {
     const { guarded, whole } = guardedNames(sandbox.preserved ?? [], writable);
     for (const [index, path] of [...whole].entries()) {
-      if (entryAt(path)?.isDirectory() === true) mounts.push({ kind: 'layer', path });
-      else if (writable.includes(path)) {
-        fs.copyFileSync(path, join(home, `file${index}`));
-        mounts.push({ kind: 'writable', path, source: join(home, `file${index}`) });
+      const source = join(home, `copy${index}`);
+      if (entryAt(path)?.isDirectory() === true) {
+        mounts.push(!layers && copyIfSmall(path, source) ? { kind: 'writable', path, source } : { kind: 'layer', path });
+      } else if (writable.includes(path)) {
+        fs.copyFileSync(path, source);
+        mounts.push({ kind: 'writable', path, source });
       }
     }
     for (const [path, names] of guarded) views.push(new View(path, join(home, String(views.length)), names));
@@ -60,6 +65,18 @@ export function preserve(sandbox: Sandbox, store: string): Preservation {
       return problems.length === 0 ? '' : `not all of the program's state was saved: ${problems.join('; ')}`;
     },
   };
+}
+
+function copyIfSmall(from: string, to: string): boolean {
+  const paths = [from];
+  let bytes = 0;
+  for (const path of paths) {
+    const entry = entryAt(path);
+    if (entry?.isDirectory() === true) for (const name of namesIn(path)) paths.push(join(path, name));
+    else bytes += entry?.size ?? 0;
+    if (paths.length > COPY_ENTRIES_MAX || bytes > COPY_BYTES_MAX) return false;
+  }
+  return attempt(() => fs.cpSync(from, to, { recursive: true, verbatimSymlinks: true })).length === 0;
 }
 
 /** `guarded`: by directory, the names in it that must not be replaced. `whole`: the preserved paths, without symbolic links. */

@@ -49,12 +49,24 @@ export async function startOf(pid: number): Promise<string | null> {
 }
 
 /** False when nothing of the group is left. */
-export function signalGroup(pid: number, signal: 'SIGTERM' | 'SIGKILL'): boolean {
+export function signalGroup(pid: number, signal: NodeJS.Signals): boolean {
   try {
     process.kill(-pid, signal);
     return true;
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'EPERM'; // macOS says so of a group of zombies
+  }
+}
+
+/** Signals a group without its leader, whose end would take a whole sandbox with it at once. Linux only. */
+export function signalMembers(leader: number, signal: NodeJS.Signals): void {
+  for (const pid of readdirSync('/proc').map(Number)) {
+    if (!Number.isInteger(pid) || pid === leader || stat(pid)?.[2] !== String(leader)) continue;
+    try {
+      process.kill(pid, signal);
+    } catch {
+      // gone meanwhile
+    }
   }
 }
 

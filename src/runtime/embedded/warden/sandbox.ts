@@ -81,7 +81,7 @@ export async function sandboxed(
     const { ports = [], preserved = [], caches = [] } = sandbox;
     if (!sandbox.network && ports.length > 0) relay = await (await import('./port-relay.ts')).relayPorts(ports, socketHome());
     if (sandbox.mode === 'full' && preserved.length > 0)
-      preservation = (await import('./preserved.ts')).preserve(sandbox, join(fixtures(), 'views'));
+      preservation = (await import('./preserved.ts')).preserve(sandbox, join(fixtures(), 'views'), backend.layers && layers);
     for (const path of caches.flatMap(({ scratch }) => [join(scratch, 'upper'), join(scratch, 'work')])) {
       removeAll(path); // an overlay refuses what an earlier try left
       mkdirSync(path);

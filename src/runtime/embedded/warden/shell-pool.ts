@@ -131,6 +131,8 @@ function startShell(parent: string): Promise<Shell | null> {
     child.stdin.on('error', () => undefined); // its exit says more
     child.stdout.on('data', (line: Buffer) => shell.report(Number(line.toString()), null));
     // With the trap the shell outlives SIGTERM, and git has the usual grace period to remove its lock files.
-    child.stdin.write(`trap : TERM; mkfifo -m 600 ${pipes.map(quote).join(' ')}; echo $?\n`);
+    child.stdin.write(
+      `trap : INT TERM; PATH=${quote(process.env.PATH ?? '/usr/bin:/bin')} mkfifo -m 600 ${pipes.map(quote).join(' ')}; echo $?\n`,
+    );
   }).catch(() => null); // a full disk
 }

@@ -30,6 +30,7 @@ export interface StartRequest {
   readonly live: boolean;
   readonly liveErrors: boolean;
   readonly sandbox?: Sandbox;
+  readonly stopSignal?: 'SIGINT';
   readonly stdin?: string;
   readonly plumbing?: boolean;
   readonly accounts?: readonly Account[];
