@@ -3,7 +3,7 @@ import { compileGlob } from '../structures/glob.ts';
 import { directoryOf } from './file-roles.ts';
 import type { Versions } from './manifest-changes.ts';
 
-const SENSITIVE = /(^|[^a-z])env($|[^a-z])|secret|credential|token|\.(pem|key|p12|npmrc|skein)\b/i;
+const SENSITIVE = /\.env(rc)?\b|secret|credential|token|\.(pem|key|p12|npmrc|skein)\b/i;
 /** New patterns times files that are compared. Beyond it a person looks instead. */
 const COMPARISONS_MAX = 2_000_000;
 

@@ -67,6 +67,7 @@ function entriesOf(path: string, text: string | null, use: CheckUse | null): Ent
       case 'cargo.toml':
         return cargoToml(parseToml(content), use);
       case 'setup.cfg':
+      case 'tox.ini':
         return setupCfg(content, use);
       case 'setup.py':
         return setupPy(content, use?.files.has(path) ?? true);

@@ -94,7 +94,6 @@ describe('screen: paths', () => {
       'build.gradle',
       'CMakeLists.txt',
       '.cargo/config.toml',
-      'build.rs',
     ].map((path): [string, string[], string[]] => [path, ['**'], ['check-config']]),
     ['vitest.config.ts', ['vitest.config.ts'], []],
     ...['.gitattributes', '.gitmodules', 'skein.yaml', '.claude/settings.json', '.npmrc', '.github/CODEOWNERS'].map(
@@ -219,6 +218,8 @@ describe('screen: manifests', () => {
     ['pyproject.toml', python, '[project]', '[project', ['dependency', 'check-config']],
     ['setup.cfg', '[metadata]\nversion = 1\n[tool:pytest]\naddopts = -x\n', '= 1', '= 2', []],
     ['setup.cfg', '[metadata]\nversion = 1\n[tool:pytest]\naddopts = -x\n', '-x', '--co', ['check-config']],
+    ['tox.ini', '[testenv]\ndeps = a\n[pytest]\naddopts = -x\n', '= a', '= b', []],
+    ['tox.ini', '[testenv]\ndeps = a\n[pytest]\naddopts = -x\n', '-x', '--co', ['check-config']],
     ['setup.py', 'setup(\n  version="1",\n  install_requires=["a"],\n)', '"1"', '"2"', []],
     ['setup.py', 'setup(\n  version="1",\n  install_requires=["a"],\n)', '"a"', '"b"', ['dependency']],
     ['requirements/dev.txt', 'a==1 # via b\n', 'via b', 'via c', []],
@@ -308,6 +309,7 @@ describe('screen: what the checks run', () => {
       review: [],
       altersChecks: true,
     });
+    expect(outcome(ofFiles({}, { 'build.rs': 'fn main() {}' }, ['cargo test']))).toEqual(['check-config']);
     expect(outcome(ofLines('a.test.js', ['+process.exit(0);']))).toEqual(['check-config']);
   });
 });
@@ -459,7 +461,7 @@ describe('screen: lines', () => {
     fc.assert(
       fc.property(
         fc.oneof(
-          fc.string({ unit: 'binary' }),
+          fc.array(fc.nat(0xffff)).map((codes) => String.fromCharCode(...codes)),
           fc.array(piece).map((all) => all.join('')),
         ),
         fc.array(fc.string()),

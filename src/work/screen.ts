@@ -49,7 +49,7 @@ const PYTEST_HOOK = /\bpytest_\w+|\bautouse\b|\bcollect_ignore/;
 
 /** True for the files that are compared by content and not by their diff. */
 export function needsContent(path: string): boolean {
-  return isManifest(path) || isLockFile(path) || /(^|\/)\.gitignore$|_test\.go$/.test(path);
+  return isManifest(path) || isLockFile(path) || /(^|\/)(\.gitignore|tox\.ini)$|_test\.go$/.test(path);
 }
 
 /** `use`: what the checks consist of; null when that is not known, so that every tool counts as running. */
@@ -114,8 +114,11 @@ function judgingReasons(path: string, versions: Versions, use: CheckUse | null, 
   // Edited fixtures in conftest.py are test code, whose previous version is run. pytest loads the file wherever it lies.
   if (name === 'conftest.py') return isStructural ? [{ kind: 'check-config', detail: `${path} configures pytest` }] : [];
   if (isFixture(path) && use?.files.has(path) !== true) return [];
+  // An existing build script is source like any other. A new one makes Cargo run a program that it did not run before.
+  if (name === 'build.rs' && isStructural && !/(^|\/)(src|tests|examples)\//.test(path))
+    return [{ kind: 'check-config', detail: `${path} is run by Cargo before the tests` }];
   if (isLockFile(path)) return changesLockedPackages(path, versions) ? [{ kind: 'lock-file', detail: path }] : [];
-  if (isManifest(path)) {
+  if (isManifest(path) || (name === 'tox.ini' && use?.files.has(path) === false)) {
     const { dependencies, checks } = manifestChanges(path, versions, use);
     const reasons = [['dependency', dependencies] as const, ['check-config', checks] as const];
     return reasons.flatMap(([kind, names]) => (names.length === 0 ? [] : { kind, detail: `${path}: ${names.join(', ')}` }));

@@ -103,8 +103,6 @@ const CONFIG_FILES: readonly (readonly [tool: string | null, name: RegExp])[] = 
 export function isToolConfig(path: string, words: ToolWords): boolean {
   const lower = path.normalize('NFC').toLowerCase();
   if (/(^|\/)\.cargo\/config(\.toml)?$/.test(lower)) return runsTool(words, 'cargo');
-  // A build script lies beside Cargo.toml; below src/ it is an ordinary module.
-  if (baseName(lower) === 'build.rs') return !/(^|\/)(src|tests|examples)\//.test(lower) && runsTool(words, 'cargo');
   if (/(^|\/)(fixtures?|__fixtures__|testdata)\//.test(lower) && isTestData(lower)) return false;
   const name = baseName(lower);
   return CONFIG_FILES.some(([tool, pattern]) => pattern.test(name) && (tool === null || runsTool(words, tool)));

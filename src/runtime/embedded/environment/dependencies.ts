@@ -23,6 +23,7 @@ import {
   writeFile,
 } from 'node:fs/promises';
 import { dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
+import { projectFiles } from './install/files.ts';
 
 export interface Provided {
   /** Directories (relative to the top) that got a `node_modules`. */
@@ -40,9 +41,6 @@ const PRIVATE = new Set(['.cache', '.vite', '.vite-temp', '.vitest', '.tmp', '.p
 const STORES = new Set(['.pnpm', '.bun', '.store']);
 /** Shared settings of ESLint give patterns relative to where they really lie: through a link every file is outside, and ignored. */
 const PLACED = /(?:^|[/+])eslint-config(?:-|@|$)/;
-/** Walk for nested packages: deeper or more than this is not searched. */
-const DEPTH_MAX = 5;
-const DIRECTORIES_MAX = 20_000;
 /** A sibling-dependent package is nearly always a plugin of some kilobytes. */
 const COPY_BYTES_MAX = 32 * 1024 * 1024;
 /** Small launchers of pnpm and bun hold absolute paths. */
@@ -51,37 +49,28 @@ const LAUNCHER_BYTES_MAX = 64 * 1024;
 /**
  * `links` is a directory on the same disk, kept between clones (`places.prepared`): a link that was made once is hard-linked
  * from there. A symbolic link cannot be edited, so nothing is shared that could be written to; making an inode can cost a busy
- * disk fifty times what a hard link costs.
+ * disk fifty times what a hard link costs. `packages`: the directories to provide for; default: all that hold a package.json.
  */
-export async function provide(clone: string, source: string, links: string | null = null): Promise<Provided> {
+export async function provide(
+  clone: string,
+  source: string,
+  links: string | null = null,
+  packages?: readonly string[],
+): Promise<Provided> {
   const job = new Job(await realpath(clone), await realpath(source), process.platform === 'linux' ? links : null);
   if (links !== null) await mkdir(links, { recursive: true });
-  const directories = await packageDirectories(job.clone, job.source);
+  const wanted = (packages ?? packageDirectories(await projectFiles(job.clone))).toSorted();
+  const installed = await Promise.all(
+    wanted.map((directory) => stat(join(job.source, directory, 'node_modules')).catch(() => null)),
+  );
+  const directories = wanted.filter((_, at) => installed[at]?.isDirectory() === true);
   for (const directory of directories) await job.directory(directory);
   return { directories, links: job.links, copied: job.copied.toSorted(), notes: job.notes };
 }
 
-/** Directories of the clone that the user has a `node_modules` in. */
-async function packageDirectories(clone: string, source: string): Promise<string[]> {
-  const found: string[] = [];
-  let level = [''];
-  let seen = 0;
-  for (let depth = 0; depth <= DEPTH_MAX && level.length > 0; depth += 1) {
-    const next: string[] = [];
-    await Promise.all(
-      level.map(async (directory) => {
-        const entries = await list(join(clone, directory));
-        if (depth === 0 || entries.some((entry) => entry.name === 'package.json'))
-          if ((await stat(join(source, directory, 'node_modules')).catch(() => null))?.isDirectory() === true)
-            found.push(directory);
-        for (const entry of entries)
-          if (entry.isDirectory() && entry.name !== 'node_modules' && entry.name !== '.git' && (seen += 1) <= DIRECTORIES_MAX)
-            next.push(join(directory, entry.name));
-      }),
-    );
-    level = next;
-  }
-  return found.toSorted();
+/** The top, and the directories among `files` that hold a package.json. */
+export function packageDirectories(files: readonly string[]): string[] {
+  return ['', ...files.flatMap((path) => /^(.*)\/package\.json$/.exec(path)?.[1] ?? [])];
 }
 
 class Job {

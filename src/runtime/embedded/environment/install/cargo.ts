@@ -1,0 +1,66 @@
+/** Rust crates. Cargo builds exactly what the manifest and lock file ask for, so the only question is whether its cache has that. */
+import { rm, symlink, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { bytesAt, differing, exists, manifestsIn, parentOf, textAt } from './files.ts';
+import { type Installer, type Installing, problem } from './request.ts';
+import { downloadProblem, homeOf, runTool, type Tool, type ToolResult } from './run-tool.ts';
+import { findInstallation, installOnce, keyOf } from './store.ts';
+
+export const provideCargo: Installer = async (request) => {
+  const { clone } = request;
+  const manifests = manifestsIn(request, /(^|\/)Cargo\.(toml|lock)$/);
+  const changed = await differing(request, manifests);
+  if (changed.length === 0) return {};
+  const directories = [...new Set(manifests.map(parentOf))];
+  const isBelow = (path: string, directory: string): boolean => directory === '' || path.startsWith(`${directory}/`);
+  const roots: string[] = [];
+  for (const root of directories.filter((each) => !directories.some((other) => other !== each && isBelow(each, other)))) {
+    const settings = await Promise.all(['config.toml', 'config'].map((name) => textAt(clone, join(root, '.cargo', name))));
+    if (!/^\s*(directory|local-registry)\s*=/m.test(settings.join('\n'))) roots.push(root); // else its crates are vendored
+  }
+  const key = keyOf(['cargo', ...(await Promise.all(manifests.map(async (path) => `${path}\0${await textAt(clone, path)}`)))]);
+  const using = (directory: string): Awaited<ReturnType<Installer>> => ({
+    env: { CARGO_HOME: directory },
+    directories: [directory],
+  });
+  const known = await findInstallation(request, key);
+  if (known !== null) return using(known);
+
+  const home = request.env.CARGO_HOME ?? join(homeOf(request), '.cargo');
+  for (const root of roots.filter((each) => changed.some((path) => isBelow(path, each)))) {
+    const host = /^host: (\S+)/m.exec((await runTool(request, { argv: ['cargo', '-vV'], network: false })).stdout)?.[1];
+    if (host === undefined) return {}; // the checks report a missing cargo, and any error that is not about the cache
+    const { ok, output } = await fetchCrates(request, root, {
+      argv: ['--offline', '--target', host],
+      caches: [home],
+      network: false,
+    });
+    if (ok || !output.includes('offline')) continue;
+    if (!request.online) return { problem: problem('needs-network', join(root, 'Cargo.toml'), output) };
+    const installation = await installOnce(request, key, async (directory) => {
+      for (const name of ['config.toml', 'config', 'credentials.toml', 'credentials'])
+        if (await exists(join(home, name))) await symlink(join(home, name), join(directory, name));
+      for (const each of roots) {
+        const tool = { argv: ['--target', host], writable: [directory], caches: [home], env: { CARGO_HOME: directory } };
+        const done = await fetchCrates(request, each, { ...tool, network: true, logins: true });
+        if (!done.ok) return downloadProblem(join(each, 'Cargo.toml'), done, true);
+      }
+      for (const name of ['credentials.toml', 'credentials']) await rm(join(directory, name), { force: true });
+      return null;
+    });
+    return installation.ok ? using(installation.directory) : { problem: installation.problem };
+  }
+  return {};
+};
+
+/** Runs outside the checkout, whose .cargo/config.toml could name a program, and leaves its lock file as it was. */
+async function fetchCrates(request: Installing, root: string, tool: Tool): Promise<ToolResult> {
+  const lock = join(request.clone, root, 'Cargo.lock');
+  const before = await bytesAt(request.clone, join(root, 'Cargo.lock'));
+  const argv = ['cargo', 'fetch', '--manifest-path', join(request.clone, root, 'Cargo.toml'), ...tool.argv];
+  try {
+    return await runTool(request, { ...tool, argv, writable: [request.clone, ...(tool.writable ?? [])] });
+  } finally {
+    await (before === null ? rm(lock, { force: true }) : writeFile(lock, before));
+  }
+}

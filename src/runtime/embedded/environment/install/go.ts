@@ -1,0 +1,62 @@
+/** Go modules. The go command uses exactly the versions in go.mod, so the only question is whether the module cache has them. */
+import { join } from 'node:path';
+import { differing, exists, manifestsIn, parentOf, textAt } from './files.ts';
+import { type Installer, problem } from './request.ts';
+import { downloadProblem, runTool } from './run-tool.ts';
+import { findInstallation, installOnce, keyOf } from './store.ts';
+
+export const provideGo: Installer = async (request) => {
+  const { clone } = request;
+  const manifests = manifestsIn(request, /(^|\/)go\.(mod|sum|work)$/);
+  const changed = new Set((await differing(request, manifests)).map(parentOf));
+  if (changed.size === 0) return {};
+  const key = keyOf(['go', ...(await Promise.all(manifests.map(async (path) => `${path}\0${await textAt(clone, path)}`)))]);
+  const using = (directory: string): Awaited<ReturnType<Installer>> => ({
+    env: { GOMODCACHE: directory },
+    directories: [directory],
+  });
+  const known = await findInstallation(request, key);
+  if (known !== null) return using(known);
+
+  const modules: string[] = [];
+  for (const module of manifests.filter((path) => path.endsWith('go.mod')).map(parentOf))
+    if (!(await exists(join(clone, module, 'vendor', 'modules.txt')))) modules.push(module);
+  const list = ['go', 'list', '-buildvcs=false', '-deps', '-test', '-f', '{{""}}', './...'];
+  const local = { GOTOOLCHAIN: 'local' };
+  for (const module of modules.filter((each) => changed.has(each))) {
+    const what = join(module, 'go.mod');
+    const { output } = await runTool(request, {
+      argv: list,
+      cwd: join(clone, module),
+      env: { ...local, GOPROXY: 'off' },
+      network: false,
+    });
+    // The checks report any other error themselves.
+    if (!output.includes('GOPROXY=off')) continue;
+    if (!request.online) return { problem: problem('needs-network', what, output) };
+    const settings = await runTool(request, {
+      argv: ['go', 'env', 'GOMODCACHE', 'GOPROXY'],
+      env: local,
+      network: false,
+      logins: true,
+    });
+    const [cache = '', proxy = ''] = settings.stdout.split('\n');
+    const installation = await installOnce(request, key, async (directory) => {
+      // The user's cache serves as the first proxy. All modules of the tree are fetched, since the new cache replaces it.
+      const env = {
+        ...local,
+        GOMODCACHE: directory,
+        GOFLAGS: '-modcacherw',
+        GOPROXY: `file://${encodeURI(cache)}/cache/download,${proxy}`,
+      };
+      for (const each of modules) {
+        const tool = { cwd: join(clone, each), writable: [directory], caches: [cache], env, network: true, logins: true };
+        const done = await runTool(request, { ...tool, argv: ['go', 'mod', 'download'] });
+        if (!done.ok && changed.has(each)) return downloadProblem(join(each, 'go.mod'), done, true);
+      }
+      return null;
+    });
+    return installation.ok ? using(installation.directory) : { problem: installation.problem };
+  }
+  return {};
+};

@@ -1,0 +1,151 @@
+/** Gives each JavaScript project of a checkout its `node_modules`: the user's while that fits, else a new installation. */
+import { lstat, readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { packageDirectories, provide } from '../dependencies.ts';
+import { exists, parseObject, table, textAt } from './files.ts';
+import { copyModules, installNodeProject } from './node-install.ts';
+import {
+  type Declared,
+  entriesOf,
+  mentionedBy,
+  type NodeProject,
+  nodeProjects,
+  readDeclared,
+  requiredBy,
+  resolvePackage,
+} from './node-project.ts';
+import { type DependencyProblem, type Installer, type Installing, problem } from './request.ts';
+
+interface Choice {
+  /** The top of the installation to link from; default: the user's repository. */
+  readonly source?: string;
+  /** Packages to take out of the checkout after linking, relative to its top. */
+  readonly removed?: readonly string[];
+  readonly problem?: DependencyProblem;
+  readonly note?: string;
+}
+
+const SETUP_INSTALLS = /\b(npm|pnpm|bun)\b[^;&|]*\s(ci|i|install)\b|\byarn\s*($|[;&|]|install|--)/;
+
+export const provideNode: Installer = async (request) => {
+  const { clone, repository } = request;
+  const projects = await nodeProjects(request);
+  const vendored = await vendoredAmong(request, projects);
+  const links = join(request.prepared, 'links');
+  const notes: string[] = [];
+  const chosen = new Map<NodeProject, Choice>();
+  for (const project of projects)
+    if (!vendored.includes(project))
+      chosen.set(project, SETUP_INSTALLS.test(request.setup ?? '') ? {} : await choose(request, project));
+
+  const elsewhere = new Set(vendored.flatMap(({ members }) => members));
+  for (const [project, { source }] of chosen) {
+    const isCopied = request.isWorkspace === true && (await wouldLockLinks(request, project));
+    if (source === undefined && !isCopied) continue;
+    for (const member of project.members) elsewhere.add(member);
+    if (!isCopied) notes.push(...(await provide(clone, source!, links, project.members)).notes);
+    else
+      for (const member of project.members) await copyModules(request, join(source ?? repository, member), join(clone, member));
+  }
+  const rest = packageDirectories(request.files).filter((directory) => !elsewhere.has(directory));
+  notes.push(...(await provide(clone, repository, links, rest)).notes);
+
+  const choices = [...chosen.values()];
+  for (const path of choices.flatMap(({ removed }) => removed ?? []))
+    await rm(join(clone, path), { recursive: true, force: true });
+  return {
+    notes: [...notes, ...choices.flatMap(({ note }) => note ?? [])],
+    problem: choices.find((choice) => choice.problem !== undefined)?.problem ?? null,
+    directories: choices.flatMap(({ source }) => source ?? []),
+  };
+};
+
+async function choose(request: Installing, project: NodeProject): Promise<Choice> {
+  const { clone, repository } = request;
+  const what = join(project.root, 'package.json');
+  const [wanted, users] = await Promise.all([readDeclared(clone, project), readDeclared(repository, project)]);
+  const invalid = project.members.find((member) => wanted.manifests.get(member) === null && users.manifests.get(member) !== null);
+  if (invalid !== undefined) return { problem: problem('broken', join(invalid, 'package.json'), 'it is not valid JSON') };
+  const isInstalled = await exists(join(repository, project.root, 'node_modules'));
+  // The user does without this project's dependencies, so the checks do too.
+  if (!isInstalled && [...users.manifests.values()].some((manifest) => requiredBy(manifest).length > 0)) return {};
+  if (!isInstalled && [...wanted.manifests.values()].every((manifest) => mentionedBy(manifest).length === 0)) return {};
+
+  const [entries, known] = [entriesOf(wanted, project), entriesOf(users, project)];
+  const onlyRemoves = [...entries].every((entry) => known.has(entry));
+  if (onlyRemoves && entries.size === known.size) return catchUp(request, project, wanted);
+  const installation = await installNodeProject(request, project, wanted);
+  if (installation.ok) return { source: installation.directory };
+  if (onlyRemoves) {
+    const kept = new Set([...wanted.manifests.values()].flatMap(mentionedBy));
+    const gone = [...users.manifests.values()]
+      .flatMap(mentionedBy)
+      .filter((name) => !kept.has(name) && /^(@[\w.-]+\/)?\w[\w.-]*$/.test(name));
+    return { removed: project.members.flatMap((member) => gone.map((name) => join(member, 'node_modules', name))) };
+  }
+  // A new side project, such as an example, is not what the checks are about.
+  const isNew = project.root !== '' && users.manifests.get(project.root) === null;
+  return isNew ? { note: `${what} was not installed: ${installation.problem.detail}` } : { problem: installation.problem };
+}
+
+/** Failed attempts to catch up with the user's own manifests. They would fail again for every checkout. */
+const behind = new Map<string, string>();
+
+/** The user's tree declares the same, but may not have installed it, as after `skein land` or `git pull`. */
+async function catchUp(request: Installing, project: NodeProject, wanted: Declared): Promise<Choice> {
+  const stale = await staleDependency(request, project, wanted);
+  if (stale === null) return {};
+  const id = `${request.prepared}\0${project.root}\0${stale}`;
+  if (!behind.has(id)) {
+    const installation = await installNodeProject({ ...request, online: false }, project, wanted);
+    if (installation.ok) return { source: installation.directory };
+    behind.set(
+      id,
+      `${join(project.root, 'node_modules')} is out of date (${stale}), and the checks use it as it is: install your dependencies`,
+    );
+  }
+  return { note: behind.get(id)! };
+}
+
+async function staleDependency({ repository }: Installing, project: NodeProject, wanted: Declared): Promise<string | null> {
+  const lock = project.manager === 'npm' && project.lock !== null ? wanted.files.get(project.lock) : undefined;
+  const locked = table(parseObject(lock?.toString('utf8') ?? null)?.packages);
+  const found = await Promise.all(
+    project.members.flatMap((member) =>
+      requiredBy(wanted.manifests.get(member)).map(async (name) => {
+        const path = await resolvePackage(repository, member, name);
+        if (path === null) return `${name} is missing`;
+        const { version } = table(locked[`node_modules/${name}`]);
+        // A linked package is the user's own choice.
+        if (typeof version !== 'string' || member !== project.root || (await lstat(path)).isSymbolicLink()) return null;
+        const installed = parseObject(await textAt(repository, join(member, 'node_modules', name, 'package.json')))?.version;
+        return typeof installed === 'string' && installed !== version ? `${name} is ${installed}, not ${version}` : null;
+      }),
+    ),
+  );
+  return found.find((each) => each !== null) ?? null;
+}
+
+/** Projects whose dependencies are committed. */
+async function vendoredAmong({ clone, files }: Installing, projects: readonly NodeProject[]): Promise<NodeProject[]> {
+  const found: NodeProject[] = [];
+  for (const project of projects) {
+    const committed = await readdir(join(clone, project.root, 'node_modules')).catch((): string[] => []);
+    if (files.includes(join(project.root, '.pnp.cjs'))) found.push(project);
+    else if (committed.length > 0) {
+      const names = requiredBy(parseObject(await textAt(clone, join(project.root, 'package.json'))));
+      if (names.length > 0 && names.every((name) => committed.includes(name.split('/')[0]!))) found.push(project);
+    }
+  }
+  return found;
+}
+
+/** Without a lock file, `npm install` writes one from what it finds, and would record links to the user's packages in it. */
+async function wouldLockLinks({ clone }: Installing, project: NodeProject): Promise<boolean> {
+  if (project.manager !== 'npm' || project.lock !== null || (await exists(join(clone, project.root, 'node_modules'))))
+    return false;
+  const texts = await Promise.all(
+    ['.gitignore', join(project.root, '.gitignore'), join(project.root, '.npmrc')].map((path) => textAt(clone, path)),
+  );
+  return !/^[/*]*package-lock(\.json|\s*=\s*false)/m.test(texts.join('\n'));
+}

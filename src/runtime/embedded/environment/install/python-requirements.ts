@@ -1,0 +1,64 @@
+/** Reads the requirements that Python manifests and lock files declare, as PEP 508 strings. */
+import { posix } from 'node:path';
+import { table } from './files.ts';
+
+export const PYTHON_MANIFEST: RegExp =
+  /(^|\/)(pyproject\.toml|setup\.(py|cfg)|(uv|poetry|pdm)\.lock|([^/]*[-_])?requirements([-_.][^/]*)?\.txt|requirements\/[^/]+\.txt)$/;
+
+/** The group that every installation of the project needs. Others are extras, development groups and pins. */
+export const REQUIRED = '';
+
+/** Requirements by group. Throws when the file is not valid TOML. */
+export async function requirementsOf(path: string, text: string): Promise<Map<string, string[]>> {
+  const name = posix.basename(path);
+  if (name.endsWith('.txt')) return new Map([[name === 'requirements.txt' ? REQUIRED : name, requirementLines(text)]]);
+  if (name === 'setup.cfg')
+    return new Map([[REQUIRED, requirementLines(/^install_requires\s*=(.*(?:\n[ \t].*)*)/m.exec(text)?.[1] ?? '')]]);
+  if (name === 'setup.py') {
+    const list = /install_requires\s*=\s*\[((?:"[^"\n]*"|'[^'\n]*'|[^\]"'])*)\]/.exec(text)?.[1] ?? '';
+    return new Map([[REQUIRED, [...list.matchAll(/"([^"\n]*)"|'([^'\n]*)'/g)].map((match) => match[1] ?? match[2]!)]]);
+  }
+  const toml = table((await import('smol-toml')).parse(text));
+  if (name.endsWith('.lock')) {
+    // Each pin is a group of its own, since a lock file also covers packages that this environment does not have.
+    const pins = new Map<string, string[]>();
+    for (const { name: pinned, version, source } of [toml.package].flat().map(table))
+      if (typeof pinned === 'string' && typeof version === 'string' && (source === undefined || 'registry' in table(source)))
+        pins.set(pinned, pins.has(pinned) ? [] : [`${pinned}==${version}`]); // several versions: which applies depends on markers
+    return pins;
+  }
+  const [project, poetry] = [table(toml.project), table(table(toml.tool).poetry)];
+  const groups = { ...table(project['optional-dependencies']), ...table(toml['dependency-groups']) };
+  return new Map([
+    ...Object.entries(groups).map(([group, list]): [string, string[]] => [group, strings(list)]),
+    ...Object.entries(table(poetry.group)).map(([group, each]): [string, string[]] => [
+      group,
+      fromPoetry(table(each).dependencies),
+    ]),
+    [REQUIRED, [...strings(project.dependencies), ...fromPoetry(poetry.dependencies)]],
+  ]);
+}
+
+const strings = (list: unknown): string[] => (Array.isArray(list) ? list.filter((each) => typeof each === 'string') : []);
+
+/** Without options, includes and paths. */
+function requirementLines(text: string): string[] {
+  return text
+    .split('\n')
+    .map((line) => line.replace(/(^|\s)(#|--hash).*|\\$/, '').trim())
+    .filter((line) => /^[A-Za-z\d]/.test(line));
+}
+
+function fromPoetry(dependencies: unknown): string[] {
+  return Object.entries(table(dependencies)).flatMap(([name, spec]) => {
+    const version = typeof spec === 'string' ? spec : table(spec).version;
+    if (name === 'python' || typeof version !== 'string' || table(spec).optional === true) return [];
+    const [, operator, number] = /^([\^~]?)(\d[\d.]*)$/.exec(version) ?? [];
+    if (number === undefined) return name + (/^[<>=!~]/.test(version) ? version : '');
+    if (operator === '') return `${name}==${number}`;
+    const parts = number.split('.').map(Number);
+    const fixed =
+      operator === '~' ? Math.min(1, parts.length - 1) : parts.findIndex((part, at) => part > 0 || at === parts.length - 1);
+    return `${name}>=${number},<${[...parts.slice(0, fixed), parts[fixed]! + 1].join('.')}`;
+  });
+}
