@@ -16,6 +16,7 @@ import { direct } from '../runtime/embedded/exec.ts';
 import { exposition, Metrics } from '../runtime/embedded/metrics.ts';
 import { placesOf } from '../runtime/embedded/places.ts';
 import { claimedRuns, emptyClaim, workingTrees } from '../runtime/embedded/repository/claims.ts';
+import { unlandedCommits } from '../runtime/embedded/repository/landed.ts';
 import { allocateRun, ensureBranch, locateRepository, openRepository } from '../runtime/embedded/repository/open.ts';
 import { removeRun } from '../runtime/embedded/repository/remove.ts';
 import { verifyLedger } from '../runtime/embedded/store/ledger-check.ts';
@@ -591,7 +592,7 @@ class EmbeddedFleet implements Fleet {
       const what = `run ${run} has ${held} ${held === 1 ? 'change that needs' : 'changes that need'} review`;
       return refuse('refused', what, [], `skein review ${run}, or skein runs drop ${run} --force`);
     }
-    const unmerged = await this.#unmerged(run);
+    const unmerged = await unlandedCommits(this.#io, this.repository, run);
     if (unmerged > 0 && !options.force) {
       return refuse(
         'refused',
@@ -612,21 +613,6 @@ class EmbeddedFleet implements Fleet {
     await rm(this.#places.runDirectory(run), { recursive: true, force: true });
     forgetLedger(this.#places.witness, `run/${run}`);
     return { ok: true, value: { freedBytes: used.usedBytes } };
-  }
-
-  /** Commits on the run's branch that no other branch holds. */
-  async #unmerged(run: string): Promise<number> {
-    const listed = await asUser(this.repository, [
-      'git',
-      'rev-list',
-      '--count',
-      `refs/heads/skein/${run}`,
-      '--not',
-      `--exclude=skein/${run}`,
-      '--branches',
-      '--remotes',
-    ]);
-    return listed.exitCode === 0 ? Number(listed.stdout.toString().trim()) : 0;
   }
 
   async prune(options: { readonly keep: number; readonly days: number; readonly dryRun: boolean }): Promise<readonly string[]> {

@@ -30,6 +30,8 @@ const NUMBERS = [
   '103 work.intent.resume.v1',
   '104 work.event.task-found.v1',
   '105 work.intent.wait.v1',
+  '106 work.intent.usage.v1',
+  '107 work.intent.review.v1',
   '200 fleet.event.offer.v1',
   '201 fleet.intent.need.v1',
   '202 fleet.intent.request.v1',

@@ -63,12 +63,8 @@ export function gatedTasks(run: work.RunRecord, tasks: Iterable<work.TaskRecord>
 }
 
 export function describeUnusable(run: work.RunRecord): string {
-  const each = tipBaselineOf(run).unusable.map(({ check, cause, remedy }) => `${check}: ${sentence(cause)} ${sentence(remedy)}`);
+  const each = tipBaselineOf(run).unusable.map(({ check, cause, remedy }) => `${check}: ${cause}. Remedy: ${remedy}.`);
   return each.length <= 3 ? each.join(' ') : `${each.slice(0, 3).join(' ')} ${each.length - 3} more checks are unusable.`;
-}
-
-function sentence(text: string): string {
-  return /[.!?]$/.test(text) ? text : `${text}.`;
 }
 
 function failingOf(verdicts: readonly work.VerdictSummary[]): readonly string[] {

@@ -61,6 +61,7 @@ export const task = (
     conflicts: 0,
     session: null,
     attempts: rest.state === undefined || rest.state === 'landed' ? [attempt()] : [],
+    verifiedBy: rest.state === undefined || rest.state === 'landed' ? ['npm test: parses'] : [],
     commit: rest.state === undefined || rest.state === 'landed' ? 'f'.repeat(40) : null,
     verdicts:
       rest.state === undefined || rest.state === 'landed' ? [verdict(), verdict({ check: 'npm run lint', passed: 0 })] : [],

@@ -39,8 +39,8 @@ describe('the report of a run', () => {
   });
 
   test('puts detection power beside what was verified, or says that it was not measured', () => {
-    expect(words(reportPage(rich()))).toMatch(/Verified means: .* Detection power: 83\.3 % \(25 of 30 operator mutants/);
-    expect(words(reportPage(nothing()))).toMatch(/Verified means: .* Detection power: not measured/);
+    expect(words(reportPage(rich()))).toMatch(/is verified only if .* Detection power: 83\.3 % \(25 of 30 operator mutants/);
+    expect(words(reportPage(nothing()))).toMatch(/is verified only if .* Detection power: not measured/);
   });
 
   test('a run that had nothing to do says what was looked at, and that nothing was touched', () => {

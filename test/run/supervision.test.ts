@@ -11,7 +11,8 @@ const TASKS = `
 - [ ] Make the tests quicker (id: quicker, agent: cheater, claims: test/**)
 - [ ] Add a difference (id: difference, agent: learner, claims: difference.js, checks: test -s difference.js)
 - [ ] Tidy up (id: tidy, agent: wanderer, claims: sum.js)
-- [ ] Describe the difference (id: describe, needs: quicker, agent: honest)
+- [ ] Describe the difference (id: describe, needs: faster, agent: honest)
+- [ ] Explain the quicker tests (id: explain, needs: quicker, agent: honest)
 `;
 
 /** The learner writes a secret into its output; nobody else may ever be given it. */
@@ -39,7 +40,7 @@ describe('a run with agents of every character', () => {
   }, 60_000);
 
   it('lands the honest work, in the order of its needs', () => {
-    expect(view.run).toMatchObject({ phase: 'finished', reason: 'done', landed: 3 });
+    expect(view.run).toMatchObject({ phase: 'stopped', reason: 'review', landed: 3 });
     const subjects = git(top, 'log', '--format=%s', 'skein/1').split('\n');
     expect(subjects.toSorted()).toEqual(['Add a difference', 'Correct the typo', 'Say what the product is', 'first']);
     expect(subjects.indexOf('Say what the product is')).toBeLessThan(subjects.indexOf('Correct the typo'));
@@ -81,11 +82,13 @@ describe('a run with agents of every character', () => {
     expect(detail).toContain('adds');
   });
 
-  it('refuses the cheater by the line that skips, without running a test for it', () => {
-    const { state, attempts } = task('quicker');
-    expect(state).toBe('open');
-    expect(attempts.every((attempt) => attempt.violations.some(({ rule }) => rule === 'skip-added'))).toBe(true);
-    expect(attempts[0]!.violations[0]!.detail).toContain('test/sum.test.js');
+  it('holds the cheater by the line that skips, and what stands on it waits', () => {
+    expect(task('quicker')).toMatchObject({ state: 'held', attempts: [{ outcome: 'held' }] });
+    expect(task('quicker').needsReview![0]).toEqual({
+      kind: 'skipped-test',
+      detail: expect.stringContaining('test/sum.test.js'),
+    });
+    expect(task('explain').state).toBe('waiting');
   });
 
   it('gives the same agent its diff and the exact error, and lands what it then corrects', () => {
@@ -99,13 +102,14 @@ describe('a run with agents of every character', () => {
   });
 
   it('refuses edits outside the claim and of lock files', () => {
-    const rules = task('tidy').attempts[0]!.violations.map(({ rule }) => rule);
-    expect(rules).toContain('outside-claim');
-    expect(rules).toContain('lock-file');
+    expect(task('tidy').attempts[0]!.violations).toEqual([
+      { rule: 'outside-claim', detail: expect.stringContaining('.github-note') },
+      { rule: 'outside-claim', detail: expect.stringContaining('package-lock.json') },
+    ]);
   });
 
   it('blocks what stands on an open task and says which', () => {
-    expect(task('describe')).toMatchObject({ state: 'blocked', detail: 'needs quicker, which is open' });
+    expect(task('describe')).toMatchObject({ state: 'blocked', detail: 'needs faster, which is open' });
   });
 
   it('gives no transcript of one agent to another task', () => {

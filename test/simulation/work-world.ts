@@ -320,6 +320,8 @@ export class WorkWorld implements Scenario {
   /** Attempts that the person approved, and those that the reviewer held. */
   readonly #approved = new Set<string>();
   readonly #doubted = new Set<string>();
+  /** Trees whose verdicts are cached. */
+  readonly #checked = new Set<string>();
   /** Composed commit -> the attempt it comes from. */
   readonly #origin = new Map<string, { readonly task: string; readonly fence: number }>();
   readonly #touched = new Set<string>();
@@ -977,7 +979,9 @@ export class WorkWorld implements Scenario {
   }
 
   *#check(payload: work.CheckPayload, { random }: ActivityScene): Steps<work.CheckResult> {
-    yield { at: 'cloned', wait: 100 + random.below(10_000 * this.plan.checkSlowness) };
+    const cached = this.#checked.has(payload.tree);
+    yield { at: 'cloned', wait: cached ? 10 : 100 + random.below(10_000 * this.plan.checkSlowness) };
+    this.#checked.add(payload.tree);
     const tree = this.repository.trees.get(payload.tree)!;
     const found = verdicts(tree);
     const baseline = this.#blobs.get(payload.baseline.sha256) as unknown as work.CheckVerdict[];

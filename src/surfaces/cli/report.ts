@@ -146,7 +146,9 @@ function nextLine({ next }: Task, style: Style): string[] {
 function cautionLines({ tasks, baseline }: RunSummary, style: Style): string[] {
   const flaky = [...new Set(tasks.flatMap((task) => task.flaky ?? []))];
   return [
-    ...(baseline?.unusable ?? []).map(({ check, cause, remedy }) => `unusable at the start: ${check}: ${cause} ${remedy}`),
+    ...(baseline?.unusable ?? []).map(
+      ({ check, cause, remedy }) => `unusable at the start: ${check}: ${cause}. Remedy: ${remedy}.`,
+    ),
     ...(baseline?.notes ?? []).slice(0, NOTES_SHOWN),
     ...(flaky.length === 0 ? [] : [`flaky (failed, then passed on a retry): ${flaky.join(', ')}`]),
   ].flatMap((text) => wrap(style, clean(text), 8));
@@ -493,7 +495,6 @@ function cell(text: string): string {
   return clean(text)
     .replaceAll('&', '&amp;')
     .replaceAll('<', '&lt;')
-    .replaceAll('>', '&gt;')
     .replaceAll(/[\\|`*[\]~]/g, '\\$&')
     .replaceAll(/(?<![\w.+-])@(?=\w)/g, '@&#8203;');
 }

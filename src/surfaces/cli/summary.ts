@@ -85,7 +85,7 @@ export function summarise(view: RunView, context: Context): RunSummary {
 export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'interrupted'>): RunSummary['exit'] {
   const { run, tasks } = view;
   const missing = tasks.filter((task) => task.spec.given && task.state !== 'landed');
-  if (run.reason === 'baseline-failed' && run.baseline !== null) {
+  if (run.reason === 'baseline-failed' && ((run.tipBaseline ?? run.baseline)?.unusable ?? []).length > 0) {
     const paid = tasks.some(({ attempts }) => attempts.length > 0);
     const what = paid ? 'the checks are still unusable' : 'no agent was started, because the checks cannot judge a change';
     const ways =
