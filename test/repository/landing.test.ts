@@ -326,6 +326,7 @@ it('crash after any process it starts, locks left behind: taking, composing and 
       expect(outcome).toBe('crash');
     }
   };
+  await b.take(path); // reads the trees of the base, as an earlier task would have
   const [taken, takeSteps] = await everyStep((on) => on.take(path));
   expect(await b.take(path)).toEqual(taken);
   const [composed, composeSteps] = await everyStep((on) => on.compose(taken));
@@ -333,7 +334,7 @@ it('crash after any process it starts, locks left behind: taking, composing and 
   const [landed, landSteps] = await everyStep((on) => on.land(composed.commit, b.base));
   expect(landed).toMatchObject({ ok: true, commit: composed.commit, already: true });
   expect(sh(b.top, 'rev-list', '--count', `${b.base}..skein/${b.run}`)).toBe('1');
-  expect([takeSteps, composeSteps, landSteps]).toEqual([4, 0, 1]); // also what a task costs in git processes
+  expect([takeSteps, composeSteps, landSteps]).toEqual([2, 0, 1]); // also what a task costs in git processes
 });
 
 it('lands on the checked-out branch by fast-forward, with its working tree, and only once', async () => {

@@ -1,13 +1,6 @@
-/**
- * Reading and writing commits. A commit never changes, so recent ones are kept in memory, and a new one is written as a loose
- * object (gitformat-loose) without starting git: a task reads and writes about ten of them.
- */
-import { createHash, randomUUID } from 'node:crypto';
-import { closeSync, fsync, mkdirSync, openSync, renameSync, rmSync, statSync, writeFileSync, chmodSync } from 'node:fs';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
-import { deflateSync } from 'node:zlib';
+/** Reading and writing commits. A commit never changes and a task refers to about ten, so recent ones are kept in memory. */
 import { failure, git, GIT_EMAIL, GIT_NAME, type GitIo, type GitOptions } from './git.ts';
+import { type LooseObject, looseObject, writeObject } from './loose-object.ts';
 
 export interface Commit {
   readonly tree: string;
@@ -35,7 +28,6 @@ export interface CommitParts {
 const KNOWN_MAX = 512; // several times the commits that a full landing queue refers to
 const known = new Map<string, Commit>();
 const FULL_ID = /^[0-9a-f]{40}([0-9a-f]{24})?$/;
-const flush = promisify(fsync);
 
 export async function readCommit(io: GitIo, sha: string, options: GitOptions): Promise<Commit> {
   const before = known.get(sha);
@@ -46,9 +38,6 @@ export async function readCommit(io: GitIo, sha: string, options: GitOptions): P
   const commit = parse(done.out);
   return FULL_ID.test(sha) ? remember(sha, commit) : commit;
 }
-
-/** The commit, if it was read or written recently. */
-export const knownCommit = (sha: string): Commit | undefined => known.get(sha);
 
 /** A commit whose author is the agent and whose committer is Skein. The same parts give the same commit. */
 export function commitOf(parts: CommitParts): CommitText {
@@ -64,30 +53,15 @@ export function commitOf(parts: CommitParts): CommitText {
 
 /** The id that the commit has, whether or not it was written. */
 export function commitId(commit: CommitText): string {
-  return encode(commit).sha;
+  return encode(commit).object.sha;
 }
 
 /** Writes the commit into an object directory. With `durable` it is on disk when the promise resolves. */
 export async function writeCommit(objects: string, commit: CommitText, durable = true): Promise<string> {
-  const { sha, text, object } = encode(commit);
-  const directory = join(objects, sha.slice(0, 2));
-  // In a repository that several users share, new folders and objects get the permissions of the object directory.
-  const { mode } = statSync(objects);
-  if (mkdirSync(directory, { recursive: true }) !== undefined) chmodSync(directory, mode & 0o7777);
-  const temporary = join(directory, `tmp_obj_${randomUUID()}`); // git's own prefix: `git prune` removes what a crash leaves
-  const file = openSync(temporary, 'wx', mode & 0o444);
-  try {
-    writeFileSync(file, deflateSync(object, { level: 1 }));
-    if (durable) await flush(file);
-    renameSync(temporary, join(directory, sha.slice(2)));
-  } catch (error) {
-    rmSync(temporary, { force: true });
-    throw error;
-  } finally {
-    closeSync(file);
-  }
-  remember(sha, parse(text));
-  return sha;
+  const { text, object } = encode(commit);
+  await writeObject(objects, object, durable);
+  remember(object.sha, parse(text));
+  return object.sha;
 }
 
 /** Values of one of Skein's trailers, in order. They are found above a paragraph that a `commit-msg` hook appended, too. */
@@ -100,7 +74,7 @@ export function trailers(message: string, key: string): readonly string[] {
   return (lines ?? []).map((line) => line.slice(prefix.length).trim());
 }
 
-function encode(commit: CommitText): { readonly sha: string; readonly text: string; readonly object: Buffer } {
+function encode(commit: CommitText): { readonly text: string; readonly object: LooseObject } {
   const header = [
     `tree ${commit.tree}`,
     ...commit.parents.map((parent) => `parent ${parent}`),
@@ -108,9 +82,7 @@ function encode(commit: CommitText): { readonly sha: string; readonly text: stri
     `committer ${commit.committerLine}`,
   ];
   const text = `${header.join('\n')}\n\n${commit.message.replaceAll('\0', '')}`;
-  const object = Buffer.from(`commit ${Buffer.byteLength(text)}\0${text}`);
-  const hash = createHash(commit.tree.length === 64 ? 'sha256' : 'sha1');
-  return { sha: hash.update(object).digest('hex'), text, object };
+  return { text, object: looseObject('commit', Buffer.from(text), commit.tree) };
 }
 
 function parse(text: string): Commit {

@@ -5,10 +5,11 @@
 import type { work } from '../../../contracts/index.ts';
 import type { ActivityFunction } from '../activity.ts';
 import type { Places } from '../places.ts';
-import { commitOf, knownCommit, readCommit, trailers, writeCommit } from './commits.ts';
+import { commitOf, readCommit, trailers, writeCommit } from './commits.ts';
 import { DURABLE, failure, git, type GitIo, type GitOptions, repositoryAt, runtimeDirectory } from './git.ts';
 import { composedRef, runtimeGitOf } from './names.ts';
 import { keepRef } from './refs.ts';
+import { mergeDisjoint } from './trees.ts';
 
 export type Merged = { readonly ok: true; readonly tree: string } | { readonly ok: false; readonly conflicts: readonly string[] };
 
@@ -25,25 +26,19 @@ export async function mergeTrees(
     readCommit(io, change, options),
   ]);
   if (ours.tree === from.tree) return { ok: true, tree: theirs.tree };
+  const disjoint = await mergeDisjoint(io, options, from.tree, ours.tree, theirs.tree);
+  if (disjoint !== null) return { ok: true, tree: disjoint };
   // History may give another merge base, and git before 2.40 cannot be told one: three stand-ins have the right shape.
   const standIn = (tree: string, parent: string | null): Promise<string> =>
     writeCommit(options.objects, commitOf({ tree, parent, message: 'stand-in\n', author: 'agent', time: 0 }));
-  const fits = theirs.parents.join() === base && descendsFrom(onto, base);
-  const root = fits ? null : await standIn(from.tree, null);
-  const [left, right] = fits ? [onto, change] : await Promise.all([standIn(ours.tree, root), standIn(theirs.tree, root)]);
+  const root = await standIn(from.tree, null);
+  const [left, right] = await Promise.all([standIn(ours.tree, root), standIn(theirs.tree, root)]);
   const args = ['merge-tree', '--write-tree', '-z', '--name-only', '--no-messages', left, right];
   const merged = await git(io, args, durable);
   const [tree = '', ...paths] = merged.out.split('\0').filter((part) => part !== '');
   if (merged.code === 0) return { ok: true, tree };
   if (merged.code !== 1) throw failure(args, options, merged);
   return { ok: false, conflicts: [...new Set(paths)] };
-}
-
-/** Follows first parents as far as they are in memory, which covers the commits of a run; false = not known to. */
-function descendsFrom(commit: string, ancestor: string): boolean {
-  let at: string | undefined = commit;
-  while (at !== undefined && at !== ancestor) at = knownCommit(at)?.parents[0];
-  return at === ancestor;
 }
 
 export function composeActivity(options: { readonly places: Places }): ActivityFunction<work.ComposePayload, work.ComposeResult> {

@@ -1,5 +1,7 @@
 /** The files of one commit, read from git's objects: what is in it, whatever the working tree looks like. */
-import { git, type GitIo, repositoryAt } from './git.ts';
+import { readCommit } from './commits.ts';
+import { git, type GitIo, type GitOptions, repositoryAt } from './git.ts';
+import { filesOf } from './trees.ts';
 
 const TEXT_BYTES_MAX = 4 * 1024 * 1024; // manifests and scripts; nothing larger is read for its meaning
 
@@ -8,6 +10,11 @@ export interface ReadTree {
   readonly treeFiles: readonly string[];
   /** Text of a file in the commit; null when there is none or it is too large to be read for its meaning. */
   readFile(path: string): Promise<string | null>;
+}
+
+/** Object ids by path. For the commits of a run this usually starts no process. */
+export async function blobsOf(io: GitIo, options: GitOptions, commit: string): Promise<Map<string, string>> {
+  return filesOf(io, options, (await readCommit(io, commit, options)).tree);
 }
 
 export async function readTree(io: GitIo, top: string, commit: string): Promise<ReadTree> {

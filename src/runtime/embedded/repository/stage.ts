@@ -1,8 +1,8 @@
 /**
- * Puts a workspace's changes into the runtime's index, through the user's clean filters. A path keeps the filter that the base gives
+ * Makes a tree of a workspace's changes, through the user's clean filters. A path keeps the filter that the base gives
  * it, whatever the agent did to `.gitattributes`, so content that should be encrypted never becomes an object in clear text.
  */
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import type { Base } from './base.ts';
@@ -10,20 +10,60 @@ import { filterFailure } from './checkout.ts';
 import { attributeLine, type Conversions, filtersOf, lacksLfsContent, notConfigured, withFilters } from './filters.ts';
 import { failure, git, type GitIo, gitOk, type GitOptions, type Repository } from './git.ts';
 import { GITLINK, isNamed } from './index-file.ts';
-import type { Sifted } from './sift.ts';
+import { type LooseObject, looseObject, writeObject } from './loose-object.ts';
+import { type Sifted, statOf } from './sift.ts';
+import { editTree, type TreeEntry } from './trees.ts';
 
 export interface Staging {
   readonly repository: Repository;
   readonly conversions: Conversions;
   readonly base: Base;
+  readonly baseTree: string;
   /** Its index holds the base, and its working tree is the workspace. */
   readonly onDisk: GitOptions;
   /** The same through a git directory of this attempt alone, which has the user's attributes. */
   readonly converting: () => GitOptions;
 }
 
-/** Returns what could not be taken. */
-export async function stage(io: GitIo, staging: Staging, found: Sifted): Promise<readonly work.Violation[]> {
+/** Beyond these one git process is quicker than writing the objects here, and does not hold up the event loop. */
+const DIRECT_FILES_MAX = 16;
+const DIRECT_BYTES_MAX = 256 * 1024;
+
+/** The tree with the changes, and what could not be taken. */
+export async function stage(
+  io: GitIo,
+  staging: Staging,
+  found: Sifted,
+): Promise<{ readonly tree: string; readonly violations: readonly work.Violation[] }> {
+  const tree = await writeDirectly(io, staging, found);
+  if (tree !== null) return { tree, violations: [] };
+  const violations = await updateIndex(io, staging, found);
+  return { tree: await gitOk(io, ['write-tree'], staging.onDisk), violations };
+}
+
+/** A few small files that nothing converts need no git process. Null for any other change. */
+async function writeDirectly(io: GitIo, staging: Staging, { removed, written, gitlinks }: Sifted): Promise<string | null> {
+  const { repository, conversions, base, baseTree, onDisk } = staging;
+  const converts = base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0;
+  const knowsModes = !repository.traits.some((line) => /^core\.(filemode|symlinks) (?!true$)/.test(line));
+  if (converts || !knowsModes || gitlinks.length > 0 || written.some(isAttributes)) return null;
+  if (written.length + removed.length > DIRECT_FILES_MAX) return null;
+  const edits = new Map<string, TreeEntry | null>(removed.map((path) => [path, null]));
+  const blobs: LooseObject[] = [];
+  for (const path of written) {
+    const file = statOf(join(onDisk.workTree!, path));
+    if (file?.isFile() !== true || file.size > DIRECT_BYTES_MAX) return null;
+    const blob = looseObject('blob', readFileSync(join(onDisk.workTree!, path)), baseTree);
+    blobs.push(blob);
+    edits.set(path, { mode: (file.mode & 0o100n) === 0n ? '100644' : '100755', sha: blob.sha });
+  }
+  await Promise.all(blobs.map((blob) => writeObject(repository.objects, blob)));
+  return editTree(io, { ...onDisk, objects: repository.objects }, baseTree, edits);
+}
+
+const isAttributes = (path: string): boolean => isNamed(path, '.gitattributes');
+
+async function updateIndex(io: GitIo, staging: Staging, found: Sifted): Promise<readonly work.Violation[]> {
   const { conversions, base, onDisk } = staging;
   const violations: work.Violation[] = [];
   const refuse = (detail: string): void => void violations.push({ rule: 'unsafe-path', detail });
@@ -36,7 +76,6 @@ export async function stage(io: GitIo, staging: Staging, found: Sifted): Promise
     for (const [, path] of done.err.matchAll(/^Ignoring path (.*)$/gm)) refuse(`${path}: git does not take this name`);
   };
   const add = (paths: readonly string[], options: GitOptions): Promise<void> => feed(['--add', '--replace'], paths, options);
-  const isAttributes = (path: string): boolean => isNamed(path, '.gitattributes');
   const reassigns = found.written.some(isAttributes) || found.removed.some(isAttributes);
 
   if (!reassigns && !base.assignsFilters && !conversions.assignsFilters) {

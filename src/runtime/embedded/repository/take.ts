@@ -84,11 +84,13 @@ export function takeActivity(options: { readonly places: Places }): ActivityFunc
     };
     const base = await readCommit(io, payload.base, through);
     await startIndex(io, reading, baseIndexOf(attempt, payload.base), payload.base);
-    const violations: work.Violation[] =
+    const gone = { rule: 'unsafe-path', detail: `${payload.workspace} is no longer a directory: nothing was taken` } as const;
+    const staged =
       statOf(payload.workspace)?.isDirectory() === true
-        ? [...(await stageWorkspace(io, repository, reading, payload))]
-        : [{ rule: 'unsafe-path', detail: `${payload.workspace} is no longer a directory: nothing was taken` }];
-    const taken = await gitOk(io, ['write-tree'], reading);
+        ? await stageWorkspace(io, repository, reading, payload, base.tree)
+        : { tree: base.tree, violations: [gone] };
+    const taken = staged.tree;
+    const violations = [...staged.violations];
     if (taken === base.tree) violations.push({ rule: 'empty-change', detail: 'no file differs from the base' });
     const message = `Change of ${payload.task}, attempt ${payload.fence} of run ${payload.run}\n`;
     const [{ files, diff }, commit] = await Promise.all([
@@ -129,7 +131,8 @@ async function stageWorkspace(
   repository: Repository,
   reading: GitOptions,
   { workspace: tree, base: commit }: work.TakePayload,
-): Promise<readonly work.Violation[]> {
+  baseTree: string,
+): ReturnType<typeof stage> {
   const attempt = dirname(tree);
   const entries = entriesIn(reading.index!, repository);
   const [base, conversions] = await Promise.all([baseOf(io, reading, entries), conversionsOf(io, repository)]);
@@ -163,7 +166,8 @@ async function stageWorkspace(
     },
     async (path) => conversions.drivers.has('lfs') && (await filtersOf(io, converting(), [path])).get(path) === 'lfs',
   );
-  return [...found.violations, ...(await stage(io, { repository, conversions, base, onDisk, converting }, found))];
+  const staged = await stage(io, { repository, conversions, base, baseTree, onDisk, converting }, found);
+  return { tree: staged.tree, violations: [...found.violations, ...staged.violations] };
 }
 
 function ignoresEverything(tree: string): boolean {

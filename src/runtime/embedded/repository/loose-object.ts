@@ -1,0 +1,45 @@
+/** Writes objects as git does (gitformat-loose), without starting it: a process costs far more than a small object. */
+import { createHash, randomUUID } from 'node:crypto';
+import { chmodSync, closeSync, fsync, mkdirSync, openSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { deflateSync } from 'node:zlib';
+
+export interface LooseObject {
+  readonly sha: string;
+  /** Header and content. */
+  readonly bytes: Buffer;
+}
+
+const flush = promisify(fsync);
+
+/** `like`: any id of the same repository, whose length tells the hash function. */
+export function looseObject(type: 'blob' | 'tree' | 'commit', content: Buffer, like: string): LooseObject {
+  const bytes = Buffer.concat([Buffer.from(`${type} ${content.length}\0`), content]);
+  return {
+    sha: createHash(like.length === 64 ? 'sha256' : 'sha1')
+      .update(bytes)
+      .digest('hex'),
+    bytes,
+  };
+}
+
+/** With `durable` the object is on disk when the promise resolves. */
+export async function writeObject(objects: string, { sha, bytes }: LooseObject, durable = true): Promise<void> {
+  const directory = join(objects, sha.slice(0, 2));
+  // In a repository that several users share, new folders and objects get the permissions of the object directory.
+  const { mode } = statSync(objects);
+  if (mkdirSync(directory, { recursive: true }) !== undefined) chmodSync(directory, mode & 0o7777);
+  const temporary = join(directory, `tmp_obj_${randomUUID()}`); // git's own prefix: `git prune` removes what a crash leaves
+  const file = openSync(temporary, 'wx', mode & 0o444);
+  try {
+    writeFileSync(file, deflateSync(bytes, { level: 1 }));
+    if (durable) await flush(file);
+    renameSync(temporary, join(directory, sha.slice(2)));
+  } catch (error) {
+    rmSync(temporary, { force: true });
+    throw error;
+  } finally {
+    closeSync(file);
+  }
+}

@@ -1,0 +1,179 @@
+/**
+ * Editing and merging trees in memory, for the simple cases that make up most tasks. Each function gives exactly the tree that git
+ * would, or null where git has to decide. Consecutive tasks share almost all of their trees, so recent ones are kept.
+ */
+import { failure, git, type GitIo, type GitOptions } from './git.ts';
+import { type LooseObject, looseObject, writeObject } from './loose-object.ts';
+
+export interface TreeEntry {
+  /** Octal, as a tree holds it: `100644`, `40000`. */
+  readonly mode: string;
+  readonly sha: string;
+}
+
+/** By name. A name is its bytes read as Latin-1, which keeps names that are not UTF-8 and sorts as git does. */
+type Tree = ReadonlyMap<string, TreeEntry>;
+type Options = GitOptions & { readonly objects: string };
+
+const FOLDER = '40000';
+const EMPTY: Tree = new Map();
+const ENTRIES_MAX = 50_000; // about 10 MB
+const known = new Map<string, Tree>();
+let knownEntries = 0;
+
+/** `tree` with these files set, or removed where the value is null. Null when a file and a folder change places. */
+export async function editTree(
+  io: GitIo,
+  options: Options,
+  tree: string,
+  edits: ReadonlyMap<string, TreeEntry | null>,
+): Promise<string | null> {
+  const writer = new Writer(tree);
+  const edit = async (sha: string | undefined, own: readonly (readonly [string, TreeEntry | null])[]): Promise<Tree | null> => {
+    const entries = new Map(await treeOf(io, options, sha));
+    const inner = new Map<string, (readonly [string, TreeEntry | null])[]>();
+    for (const [path, entry] of own) {
+      const slash = path.indexOf('/');
+      const name = slash < 0 ? path : path.slice(0, slash);
+      if (slash >= 0) inner.set(name, [...(inner.get(name) ?? []), [path.slice(slash + 1), entry]]);
+      else if (entries.get(name)?.mode === FOLDER) return null;
+      else if (entry === null) entries.delete(name);
+      else entries.set(name, entry);
+    }
+    for (const [name, below] of inner) {
+      const folder = entries.get(name);
+      const edited = folder === undefined || folder.mode === FOLDER ? await edit(folder?.sha, below) : null;
+      if (edited === null) return null;
+      writer.put(entries, name, edited);
+    }
+    return entries;
+  };
+  const root = await edit(
+    tree,
+    [...edits].map(([path, entry]) => [Buffer.from(path).toString('latin1'), entry]),
+  );
+  return root === null ? null : writer.finish(options.objects, root);
+}
+
+/** A three-way merge of trees. Null unless the two sides changed different files and neither removed a folder that the other used. */
+export async function mergeDisjoint(
+  io: GitIo,
+  options: Options,
+  base: string,
+  ours: string,
+  theirs: string,
+): Promise<string | null> {
+  const writer = new Writer(base);
+  const merge = async (...shas: readonly (string | undefined)[]): Promise<Tree | null> => {
+    const [from = EMPTY, left = EMPTY, right = EMPTY] = await Promise.all(shas.map((sha) => treeOf(io, options, sha)));
+    const entries = new Map(left);
+    for (const name of new Set([...from.keys(), ...right.keys()])) {
+      const [was, mine, other] = [from.get(name), left.get(name), right.get(name)];
+      if (isSame(was, other)) continue;
+      if (isSame(was, mine)) {
+        if (other === undefined) entries.delete(name);
+        else entries.set(name, other);
+        continue;
+      }
+      const areFolders = mine?.mode === FOLDER && other?.mode === FOLDER && (was?.mode ?? FOLDER) === FOLDER;
+      const merged = areFolders ? await merge(was?.sha, mine.sha, other.sha) : null;
+      if (merged === null) return null;
+      writer.put(entries, name, merged);
+    }
+    return entries;
+  };
+  const root = await merge(base, ours, theirs);
+  return root === null ? null : writer.finish(options.objects, root);
+}
+
+/** Object ids of everything in a tree that is not a folder, by path, in git's order. */
+export async function filesOf(io: GitIo, options: GitOptions, tree: string): Promise<Map<string, string>> {
+  const files = new Map<string, string>();
+  const visit = (sha: string, folder: string, trees: ReadonlyMap<string, Tree>): boolean => {
+    const entries = trees.get(sha);
+    if (entries === undefined) return false;
+    for (const [name, entry] of entries) {
+      if (entry.mode !== FOLDER) files.set(utf8(folder + name), entry.sha);
+      else if (!visit(entry.sha, `${folder}${name}/`, trees)) return false;
+    }
+    return true;
+  };
+  if (!visit(tree, '', known)) visit(tree, '', await load(io, options, tree, true));
+  return files;
+}
+
+/** Collects the trees of one result, so that nothing is written for a result that git has to make after all. */
+class Writer {
+  readonly #like: string;
+  readonly #objects: LooseObject[] = [];
+
+  constructor(like: string) {
+    this.#like = like;
+  }
+
+  put(parent: Map<string, TreeEntry>, name: string, folder: Tree): void {
+    if (folder.size === 0) parent.delete(name);
+    else parent.set(name, { mode: FOLDER, sha: this.#add(folder) });
+  }
+
+  /** Durable when it resolves. */
+  async finish(objects: string, root: Tree): Promise<string> {
+    const sha = this.#add(root);
+    await Promise.all(this.#objects.map((object) => writeObject(objects, object)));
+    return sha;
+  }
+
+  #add(tree: Tree): string {
+    const key = ([name, { mode }]: readonly [string, TreeEntry]): string => (mode === FOLDER ? `${name}/` : name);
+    const sorted = [...tree].toSorted((a, b) => (key(a) < key(b) ? -1 : 1));
+    const content = sorted.flatMap(([name, { mode, sha }]) => [
+      Buffer.from(`${mode} ${name}\0`, 'latin1'),
+      Buffer.from(sha, 'hex'),
+    ]);
+    const object = looseObject('tree', Buffer.concat(content), this.#like);
+    this.#objects.push(object);
+    remember(object.sha, new Map(sorted));
+    return object.sha;
+  }
+}
+
+const isSame = (a: TreeEntry | undefined, b: TreeEntry | undefined): boolean => a?.sha === b?.sha && a?.mode === b?.mode;
+const utf8 = (name: string): string => (/[\x80-\xff]/.test(name) ? Buffer.from(name, 'latin1').toString('utf8') : name);
+
+async function treeOf(io: GitIo, options: GitOptions, sha: string | undefined): Promise<Tree> {
+  return sha === undefined ? EMPTY : (known.get(sha) ?? (await load(io, options, sha, false)).get(sha)!);
+}
+
+/** The tree, and with `deep` all below it, by id. */
+async function load(io: GitIo, options: GitOptions, root: string, deep: boolean): Promise<ReadonlyMap<string, Tree>> {
+  const args = ['ls-tree', '-z', '--full-tree', ...(deep ? ['-r', '-t'] : []), root];
+  const done = await git(io, args, options);
+  if (done.code !== 0 || done.outputLimit) throw failure(args, options, done);
+  const byPath = new Map([['', new Map<string, TreeEntry>()]]);
+  const trees = new Map([[root, byPath.get('')!]]);
+  for (let at = 0, end = done.bytes.indexOf(0); end >= 0; at = end + 1, end = done.bytes.indexOf(0, at)) {
+    // Each field is decoded on its own: a slice of one long string would keep all of it in memory.
+    const tab = done.bytes.indexOf(9, at);
+    const mode = done.bytes.toString('latin1', at, at + 6).replace(/^0/, '');
+    const entry = { mode, sha: done.bytes.toString('latin1', tab - root.length, tab) };
+    const path = done.bytes.toString('latin1', tab + 1, end);
+    const slash = path.lastIndexOf('/');
+    byPath.get(path.slice(0, slash + 1))!.set(path.slice(slash + 1), entry);
+    if (!deep || mode !== FOLDER) continue;
+    const folder = new Map<string, TreeEntry>();
+    byPath.set(`${path}/`, folder);
+    trees.set(entry.sha, folder);
+  }
+  for (const [sha, tree] of trees) remember(sha, tree);
+  return trees;
+}
+
+function remember(sha: string, tree: Tree): void {
+  if (known.has(sha)) return;
+  if (knownEntries + tree.size > ENTRIES_MAX) {
+    known.clear();
+    knownEntries = 0;
+  }
+  known.set(sha, tree);
+  knownEntries += tree.size + 1;
+}
