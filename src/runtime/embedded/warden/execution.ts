@@ -58,6 +58,11 @@ const DRAIN_MS_MAX = 1_000;
 let pool: Promise<typeof import('./shell-pool.ts')> | undefined;
 const shellPool = (): NonNullable<typeof pool> => (pool ??= import('./shell-pool.ts'));
 
+/** Call it when no more programs will be started. */
+export async function closeShellPool(): Promise<void> {
+  await (await pool)?.closeShells();
+}
+
 const inNamespace = (request: StartRequest): boolean => request.sandbox !== undefined && request.sandbox.mode !== 'none';
 
 function isExecutable(path: string): boolean {

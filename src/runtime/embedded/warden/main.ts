@@ -9,7 +9,7 @@ import { setPriority } from 'node:os';
 import { dirname } from 'node:path';
 import { withAncestors } from '../../../protocol/halt-order.ts';
 import { type HaltNotice, type HaltWatch, type HaltWatchSettings, watchHalts } from '../halt/watch.ts';
-import { begin, type Execution } from './execution.ts';
+import { begin, closeShellPool, type Execution } from './execution.ts';
 import { AllowanceWatch } from './allowances.ts';
 import { killMarked, usesOf } from './process-table.ts';
 import { cleanUp, openRecord } from './record.ts';
@@ -98,7 +98,7 @@ function leave(): void {
   if (inode !== null && inodeOf(settings.socket) === inode) rmSync(settings.socket, { force: true }); // else it is a successor's
   rmSync(pipes, { recursive: true, force: true });
   const ended = marks.size > 0 ? killMarked(marks) : Promise.resolve();
-  void Promise.allSettled([ended, watch?.close()]).then(() => process.exit(0));
+  void Promise.allSettled([ended, watch?.close(), closeShellPool()]).then(() => process.exit(0));
 }
 
 async function status(): Promise<WardenStatus> {

@@ -4,6 +4,7 @@
  * and kills it like any other program. An idle shell ends when its input does, that is, with the warden.
  */
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { closeSync, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
@@ -69,6 +70,11 @@ export async function holdInShell(command: ShellCommand, directory: string): Pro
       else shell.process.stdin.end();
     },
   };
+}
+
+/** Ends the idle shells and waits for them, so that the CPU time of their commands counts as the warden's. */
+export async function closeShells(): Promise<void> {
+  await Promise.all(idle.splice(0).map(({ process: shell }) => (shell.kill('SIGKILL') ? once(shell, 'exit') : Promise.resolve())));
 }
 
 function suits({ argv, cwd, env, stdin = '' }: ShellCommand): boolean {
