@@ -45,7 +45,7 @@ export function hasOpenAttributes(text: string): boolean {
 
 /** Whether text that is not read for attributes seems to hold one, in whatever spelling or punctuation. */
 export function mentionsAttribute(text: string): boolean {
-  const prose = text.replace(/`[^`]*`/g, '').replace(/[*_]{1,2}(?=[A-Za-z])|(?<=[A-Za-z])[*_]{1,2}/g, '');
+  const prose = (hasCodeSpans(text) ? text.replace(/`[^`]*`/g, '') : text).replace(/[*_]{1,2}(?=[A-Za-z])|(?<=[A-Za-z])[*_]{1,2}/g, '');
   if (/\b(?:claims|checks|allow|repairs) ?[:=：]|[([{（] ?(?:claims|checks) /i.test(prose)) return true;
   const keyed = prose.matchAll(/(?:^[\s>*+-]{0,40}|[([{（,;—] ?)([A-Za-z]{4,9}) ?[:=：]/g);
   return [...keyed].some(([, key]) => resembles(key!.toLowerCase(), LIMITS, /^c/i.test(key!) ? 2 : 1));
@@ -66,13 +66,19 @@ export function unquote(text: string): string {
   return quoted && !value.slice(1, -1).includes(first) ? value.slice(1, -1) : value;
 }
 
+/** With a stray backtick there is no telling what is code. */
+function hasCodeSpans(text: string): boolean {
+  return text.split('`').length % 2 === 1;
+}
+
 /** The outermost pairs outside code spans, and the first parenthesis that is never closed. */
 function parentheses(text: string): { groups: [number, number][]; unclosed: number } {
   const groups: [number, number][] = [];
   const open: number[] = [];
+  const hasSpans = hasCodeSpans(text);
   for (let i = 0; i < text.length; i++) {
     const char = text[i];
-    if (char === '`' || (char === '"' && open.length > 0)) i = Math.max(i, text.indexOf(char, i + 1));
+    if ((char === '`' && hasSpans) || (char === '"' && open.length > 0)) i = Math.max(i, text.indexOf(char, i + 1));
     else if (char === '(') open.push(i);
     else if (char === ')' && open.length > 0) {
       const from = open.pop()!;
@@ -175,6 +181,7 @@ function readParts(parts: readonly string[], fields: Fields, line: number, diagn
 
 /** `eslint --ext .js,.ts src` and `cut -d, -f1` are one command each; `npm test,npm run lint` is two. */
 function continuesCommand(before: string, after: string): boolean {
+  if (before.length > 4_096) return false; // too long for a check already
   const command = before.trim();
   if (unquote(command) !== command || after.trim() === '') return false;
   if (/^\s*(?:-|\.\w+(?:\s|$))/.test(after)) return true;

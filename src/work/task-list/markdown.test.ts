@@ -78,6 +78,10 @@ describe('attributes', () => {
     expect(read(`- [ ] a (checks: ${given})`).tasks[0]!.checks).toEqual(checks);
   });
 
+  it('are found after a stray backtick', () => {
+    expect(read('- [ ] it`s broken (checks: `make`)').tasks).toMatchObject([{ checks: ['make'] }]);
+  });
+
   it('give `allow` and `repairs`, also in a message', () => {
     const line = 'Bump it (allow: lock-file, CI, repairs: npm test)';
     const expected = [{ title: 'Bump it', allow: ['lock-file', 'ci'], mends: 'npm test' }];

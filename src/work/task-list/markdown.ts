@@ -72,6 +72,7 @@ class ListReader {
     const unread: Block[] = [];
     let pending: Block[] = []; // prose since the last heading or task
     let lead: readonly Block[] = []; // prose that introduces the current list only
+    let label: Block | undefined; // the last prose in this section
     let hasTasks = false;
     for (const block of blocks) {
       const section = sections.at(-1)!;
@@ -80,10 +81,10 @@ class ListReader {
         while ((sections.at(-1)!.heading?.level ?? 0) >= block.level) sections.pop();
         sections.push({ heading: block, intro: [] });
         if (mentionsAttribute(block.title)) this.#diagnostics.note(block.line, UNREAD_ATTRIBUTE);
-        [pending, lead, hasTasks] = [[], [], false];
+        [pending, lead, label, hasTasks] = [[], [], undefined, false];
         continue;
       }
-      const label = pending.findLast((one) => one.kind !== 'item') ?? lead.at(-1);
+      if (block.kind !== 'item') label = block;
       const labelKind = label !== undefined && this.#isLabel(label) ? sectionKind(this.#lineAt(label.end)) : null;
       const kind = this.#isChecklist ? null : (labelKind ?? sectionKind(section.heading?.title ?? ''));
       const isTask = block.kind === 'item' && (this.#isChecklist ? this.#holdsBox(block) : kind !== 'prose' || block.level > 0);
