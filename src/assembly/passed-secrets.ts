@@ -1,4 +1,7 @@
 /** Keeps the secrets that a run passes to its programs out of everything that its activities return and store. */
+import type { work } from '../contracts/index.ts';
+import { settingNames } from '../runtime/embedded/agents/agent-variables.ts';
+import { presetBehind } from '../runtime/embedded/agents/preset-table.ts';
 import type { ActivityFunction } from '../runtime/embedded/index.ts';
 import { secretsIn } from '../runtime/embedded/secrets/classify.ts';
 import { masked, maskedValue } from '../runtime/embedded/secrets/masked-io.ts';
@@ -6,15 +9,24 @@ import { Masker } from '../runtime/embedded/secrets/masker.ts';
 import { refusingSecrets } from '../runtime/embedded/secrets/secret-changes.ts';
 import type { WorkTable } from './work-table.ts';
 
+/** Passed to package managers without being named. Their URLs may hold a password. */
+const NETWORK_SETTING =
+  /^(?:(?:https?|all)_proxy|(?:npm_config|yarn|go|pip|uv|cargo).*(?:proxy|registry|index(?:_url)?|find_links))$/i;
+
 export class PassedSecrets {
   readonly #names = new Set<string>();
   readonly #env: Readonly<Record<string, string | undefined>>;
   /** Null while there is no secret: activities then run undecorated. */
   #masker: Masker | null = null;
 
-  constructor(names: readonly string[], env: Readonly<Record<string, string | undefined>> = process.env) {
+  constructor(
+    passEnv: readonly string[],
+    agents: readonly work.AgentSpec[],
+    env: Readonly<Record<string, string | undefined>> = process.env,
+  ) {
     this.#env = env;
-    this.#include(names);
+    this.#include([...passEnv, ...Object.keys(env).filter((name) => NETWORK_SETTING.test(name))]);
+    for (const agent of agents) this.#includeAgent(agent);
   }
 
   mask(text: string): string {
@@ -36,11 +48,15 @@ export class PassedSecrets {
       // Its result is a path that later activities open.
       'work.workspace': (payload, io) => (this.#masker === null ? workspace : masked(workspace, this.#masker))(payload, io),
       'work.agent': (payload, io) => {
-        this.#include(payload.agent.passEnv); // a remote worker learns of an agent only here
+        this.#includeAgent(payload.agent); // a remote worker learns of an agent only here
         return guarded(table['work.agent'])(payload, io);
       },
       'work.take': guarded((payload, io) => (this.#masker === null ? take : refusingSecrets(take, this.#masker))(payload, io)),
     };
+  }
+
+  #includeAgent(agent: work.AgentSpec): void {
+    this.#include([...agent.passEnv, ...settingNames(presetBehind(agent), this.#env)]);
   }
 
   #include(names: readonly string[]): void {

@@ -40,7 +40,7 @@ export function workTable(options: WorkTableOptions): WorkTable {
   const { checks, baseline, check } = runChecks(options);
   const named = confiner(options);
   const workspace = preparedWorkspace(options);
-  const secrets = new PassedSecrets([...options.passEnv, ...(options.agents ?? []).flatMap((one) => one.passEnv)]);
+  const secrets = new PassedSecrets(options.passEnv, options.agents ?? []);
   const agent = transcribed(agentActivity(agentNeeds(options)), places, (text) => secrets.mask(text));
   const take = screenedTake(options);
   const lookers = (repository: string): ProbeNeeds => ({

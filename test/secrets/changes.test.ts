@@ -9,7 +9,7 @@ import { type Bench, bench, FILES, makeRepository, sh, write } from '../reposito
 
 const KEY = 'dummy-0000-1111-2222';
 const guard = (table: Partial<WorkTable>) =>
-  new PassedSecrets(['API_KEY', 'NODE_ENV'], { API_KEY: KEY, NODE_ENV: 'production' }).guard(table as WorkTable);
+  new PassedSecrets(['API_KEY', 'NODE_ENV'], [], { API_KEY: KEY, NODE_ENV: 'production' }).guard(table as WorkTable);
 
 async function take(b: Bench, workspace: string) {
   const payload = { run: b.run, repository: b.top, task: 't', fence: 1, workspace, base: b.base } as work.TakePayload;
@@ -65,4 +65,20 @@ it('masks results, blobs and errors, and keeps the names by which verdicts are c
     [{ check: `try ${KEY}`, tail: 'bad ***' }],
   ]);
   await expect(table['work.vet']({} as work.VetPayload, b.io)).rejects.toMatchObject({ message: 'bad ***', retryable: true });
+});
+
+it("masks the passwords in a proxy, a registry and an agent's endpoint, which are passed without being named", () => {
+  const agent = { kind: 'preset', argv: ['claude'], passEnv: [] } as unknown as work.AgentSpec;
+  const env = {
+    https_proxy: 'http://me:dummy-one@proxy.example.org',
+    npm_config_registry: 'https://me:dummy-two@registry.example.org',
+    ANTHROPIC_BASE_URL: 'https://me:dummy-three@gateway.example.org',
+    ANTHROPIC_MODEL: 'claude-sonnet-4-5-20250929',
+    UNPASSED_KEY: 'dummy-four',
+  };
+  expect(new PassedSecrets([], [agent], env).mask(Object.values(env).join(' '))).toBe(
+    Object.values(env)
+      .join(' ')
+      .replaceAll(/dummy-(?:one|two|three)/g, '***'),
+  );
 });

@@ -45,7 +45,10 @@ export function hasOpenAttributes(text: string): boolean {
 
 /** Whether text that is not read for attributes seems to hold one, in whatever spelling or punctuation. */
 export function mentionsAttribute(text: string): boolean {
-  const prose = (hasCodeSpans(text) ? text.replace(/`[^`]*`/g, '') : text).replace(/[*_]{1,2}(?=[A-Za-z])|(?<=[A-Za-z])[*_]{1,2}/g, '');
+  const prose = (hasCodeSpans(text) ? text.replace(/`[^`]*`/g, '') : text).replace(
+    /[*_]{1,2}(?=[A-Za-z])|(?<=[A-Za-z])[*_]{1,2}/g,
+    '',
+  );
   if (/\b(?:claims|checks|allow|repairs) ?[:=：]|[([{（] ?(?:claims|checks) /i.test(prose)) return true;
   const keyed = prose.matchAll(/(?:^[\s>*+-]{0,40}|[([{（,;—] ?)([A-Za-z]{4,9}) ?[:=：]/g);
   return [...keyed].some(([, key]) => resembles(key!.toLowerCase(), LIMITS, /^c/i.test(key!) ? 2 : 1));
