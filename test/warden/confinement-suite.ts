@@ -170,6 +170,16 @@ export function confinementSuite(backend: string, nobody: boolean) {
     expect(machine.read('home/a/plugins/other')).toBe('kept\n');
   });
 
+  it('preserves a whole writable directory, also below a writable home', async () => {
+    machine.write({ 'home/whole/config': 'old\n' });
+    const whole = [machine.path('home/whole')];
+    for (const home of [{}, { home: machine.path('home') }]) {
+      const sandbox = { writable: whole, preserved: whole, ...home };
+      expect(await machine.run('cd ~/whole; cat config; echo bad >config; touch new', { sandbox })).toEqual(ok('old\n'));
+    }
+    expect([readdirSync(whole[0]!), machine.read('home/whole/config')]).toEqual([['config'], 'old\n']);
+  });
+
   it('keeps the rest of its state', async () => {
     machine.write({ 'home/b/history': '1\n', 'home/b/login': 'old\n', 'home/b/stale': '', 'home/b/sessions/1': '' });
     const script = `set -e; cd ~/b; echo 2 >>history; echo new >l.tmp; mv l.tmp login; rm stale; echo 2 >sessions/2

@@ -68,14 +68,23 @@ export function mountPlan(sandbox: Sandbox, extra: readonly Wanted[], mounts: re
   }
 
   const plan = new Map<string, Planned>();
+  const decided = new Set<string>();
   const above = (path: string): Planned | undefined =>
     path === '/' ? undefined : (plan.get(dirname(path)) ?? above(dirname(path)));
   for (const asked of wanted.toSorted((a, b) => a.path.length - b.path.length)) {
     const { path } = asked;
-    if (plan.has(path) || path === '/' || within(path, '/dev') || within(path, '/proc')) continue;
+    if (decided.has(path) || path === '/' || within(path, '/dev') || within(path, '/proc')) continue;
     const parent = above(path);
     const entry = asked.kind === 'layer' && !layers ? shown(path) : asked;
-    if (!(conditional.get(asked) ?? ((at) => changes(entry, at)))(parent)) continue;
+    const applies = conditional.get(asked)?.(parent);
+    if (applies === false) continue;
+    decided.add(path); // also when it needs no mount: a later entry for the same path must not take its place
+    if (
+      applies === undefined &&
+      !changes(entry, parent) &&
+      !mounts.some((mount) => mount.path === path && parent?.kind === 'layer')
+    )
+      continue;
     const isDirectory = statSync('source' in entry ? entry.source : path, { throwIfNoEntry: false })?.isDirectory();
     if (isDirectory !== undefined) plan.set(path, { ...entry, isDirectory, parent });
   }

@@ -74,7 +74,9 @@ export async function holdInShell(command: ShellCommand, directory: string): Pro
 
 /** Ends the idle shells and waits for them, so that the CPU time of their commands counts as the warden's. */
 export async function closeShells(): Promise<void> {
-  await Promise.all(idle.splice(0).map(({ process: shell }) => (shell.kill('SIGKILL') ? once(shell, 'exit') : Promise.resolve())));
+  await Promise.all(
+    idle.splice(0).map(({ process: shell }) => (shell.kill('SIGKILL') ? once(shell, 'exit') : Promise.resolve())),
+  );
 }
 
 function suits({ argv, cwd, env, stdin = '' }: ShellCommand): boolean {
