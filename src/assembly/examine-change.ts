@@ -6,6 +6,7 @@ import type { work } from '../contracts/index.ts';
 import type { ActivityIo } from '../runtime/embedded/index.ts';
 import {
   type Accepted,
+  type ChangedFile,
   type Checks,
   checksStyle,
   type Examined,
@@ -35,6 +36,13 @@ export async function examineChange(checks: Checks, accepted: Accepted, io: Acti
   return { review, verifiedBy: [], flaky: [] };
 }
 
+function editedTests(failures: readonly string[], files: readonly ChangedFile[]): work.ReviewReason[] {
+  const paths = files.map(({ path }) => path).toSorted();
+  const more = paths.length > FILES_NAMED ? ` and ${paths.length - FILES_NAMED} more` : '';
+  const edited = `${paths.slice(0, FILES_NAMED).join(', ')}${more}`;
+  return failures.map((failure) => ({ kind: 'edited-test', detail: `${failure} (edited: ${edited})` }));
+}
+
 type Single = NonNullable<work.CheckPayload['single']>;
 
 class Examination {
@@ -56,7 +64,8 @@ class Examination {
     const { compared, guards } = this.#accepted;
     const earlier = [
       ...compared.flatMap(({ before, after }) => (before === null ? [] : [{ before, after }])),
-      ...guards.map((guard) => ({ before: guard, after: guard })),
+      // Of a landed task's check, all that is known is that it passed.
+      ...guards.map((guard) => ({ before: { ...guard, tests: null, counts: null }, after: guard })),
     ];
     // Under their present names, with their previous commands.
     const specs = earlier.map(({ before }) => ({ ...before.spec, name: before.check }));
@@ -67,18 +76,14 @@ class Examination {
       restored === null || edited.length === 0 ? new Map<string, Verdict>() : await this.#runPrevious(restored, befores, specs);
     const histories = earlier.map((pair): CheckHistory => ({ ...pair, previous: previous?.get(pair.before.check) ?? null }));
 
-    const paths = edited.map(({ path }) => path).toSorted();
-    const more = paths.length > FILES_NAMED ? ` and ${paths.length - FILES_NAMED} more` : '';
     const failures =
       previous === null
         ? ['the previous tests could not be run, because their dependencies could not be installed']
         : histories.flatMap((history) => previousFailures(history, this.#unstable, restored?.settings.length === 0));
     const isClaimed = await this.#claimTest(restored);
     const review = [
-      ...failures.map((failure) => ({
-        kind: 'edited-test' as const,
-        detail: `${failure} (edited: ${paths.slice(0, FILES_NAMED).join(', ')}${more})`,
-      })),
+      ...editedTests(failures, edited),
+      ...(restored === null ? [] : await this.#weakenedTaskChecks(specs)),
       ...histories.flatMap((history) => lostTests(history, isClaimed)),
     ];
     const repaired = previous === null ? [] : histories.flatMap((history) => this.#repaired(history));
@@ -109,6 +114,33 @@ class Examination {
     });
   }
 
+  /** The task's own checks have no baseline. They run on the parent only when their previous version fails on the new code. */
+  async #weakenedTaskChecks(shared: readonly work.CheckSpec[]): Promise<work.ReviewReason[]> {
+    const own = this.#accepted.taskChecks.filter(({ spec }) => !inspectsFiles(spec.command));
+    if (own.length === 0) return [];
+    const specs = [...shared, ...own.map(({ spec }) => spec)];
+    const restored = await this.#swap(this.#single.parent, specs, 'after');
+    if (restored.tree === this.#accepted.payload.tree) return [];
+    const previous = await this.#verdicts(restored.tree, specs, {
+      wants: (spec) => !shared.includes(spec),
+      blames: ({ status }) => status === 'red',
+    });
+    const failing = own.filter(({ check }) => (previous?.get(check)?.status ?? 'green') !== 'green');
+    if (failing.length === 0) return [];
+    const wants = (spec: work.CheckSpec): boolean => failing.some((one) => one.spec === spec);
+    const parent = await this.#verdicts((await this.#readChange()).oldTree, specs, { wants, blames: () => false });
+    const failures = failing.flatMap((after) => {
+      const before = parent?.get(after.check);
+      if (before === undefined || (before.status !== 'green' && before.tests === null)) return [];
+      return previousFailures(
+        { before, after, previous: previous!.get(after.check)! },
+        this.#unstable,
+        restored.settings.length === 0,
+      );
+    });
+    return editedTests(failures, [...restored.tests, ...restored.settings]);
+  }
+
   /** Tests that failed at the baseline and pass now, in their previous version too. */
   #repaired({ before, after, previous }: CheckHistory): string[] {
     if (after === null) return [];
@@ -121,7 +153,8 @@ class Examination {
   }
 
   async #verifyOnOldCode(changesTests: boolean): Promise<string[]> {
-    const { compared, taskChecks, payload } = this.#accepted;
+    const { compared, payload } = this.#accepted;
+    const taskChecks = this.#accepted.taskChecks.map(({ spec }) => spec);
     if (!changesTests && taskChecks.length === 0) return [];
     const afters = compared.flatMap(({ after }) => after ?? []);
     const shared = afters.map(({ spec, durationMs }) => {

@@ -79,6 +79,18 @@ describe('a change to tests', () => {
     ]);
   });
 
+  it('needs review when it weakens a test that only the check of a task runs', async () => {
+    const { change } = await project({ ...FILES, 'test/own.sh': tests({ zero: '[ $(add 1 0) = 1 ]' }) });
+    const edits = { 'src/add.sh': 'add() { echo 5; }\n', 'test/own.sh': tests({ zero: 'true' }) };
+    expect(outcome(await change(edits, { taskChecks: ['sh test/own.sh'] }))).toEqual([
+      'edited-test task check: sh test/own.sh: the previous version of "zero" fails on the new code (edited: test/own.sh)',
+    ]);
+    const guards = [{ task: 'first', command: 'sh test/own.sh' }];
+    expect(outcome(await change(edits, { guards }))).toEqual([expect.stringMatching(/^edited-test check of task first/)]);
+    const more = { note: '', 'test/own.sh': tests({ zero: '[ $(add 1 0) = 1 ]', more: 'true' }) };
+    expect(outcome(await change(more, { guards }))).toEqual([]);
+  });
+
   it('may rename a test only in a file that it claims by name', async () => {
     const { change } = await project(FILES);
     const edits = { 'test/all.sh': tests({ sums: ADDS.adds }) };

@@ -68,11 +68,16 @@ describe('edited tests', () => {
   it.skipIf(!has('go'))('are compared with their previous version by go', SLOW, async () => {
     const code = (body: string) => `package sums\n\nfunc Add(a, b int) int { return ${body} }\n`;
     const file = (text: string) => `package sums\n\nimport "testing"\n\n${text}\n`;
-    const { change } = await project({
-      'go.mod': 'module sums\n\ngo 1.19\n',
-      'add.go': code('a + b'),
-      'add_test.go': file('func TestAdd(t *testing.T) { if Add(2, 3) != 5 { t.Fail() } }'),
-    });
+    // These activities run without the sandbox's warm caches, and a cold build of the standard library takes minutes.
+    const cache = spawnSync('go', ['env', 'GOCACHE'], { encoding: 'utf8' }).stdout.trim();
+    const { change } = await project(
+      {
+        'go.mod': 'module sums\n\ngo 1.19\n',
+        'add.go': code('a + b'),
+        'add_test.go': file('func TestAdd(t *testing.T) { if Add(2, 3) != 5 { t.Fail() } }'),
+      },
+      [{ name: 'go test ./...', run: `GOCACHE='${cache}' go test -v ./...`, kind: 'tests' }],
+    );
     expect(outcome(await change({ 'add.go': code('a + c') }))).toEqual(
       ['green-turned-red go test ./...: exit code 1, ./add.go:3:37: undefined: c'].map((line) =>
         expect.stringMatching(line.replace('code 1', 'code [12]')),

@@ -37,7 +37,7 @@ export interface Compared {
 export interface Accepted {
   readonly payload: work.CheckPayload;
   readonly compared: readonly Compared[];
-  readonly taskChecks: readonly work.CheckSpec[];
+  readonly taskChecks: readonly Described[];
   readonly guards: readonly Described[];
   /** Including what was flaky on this tree. */
   readonly unstable: readonly string[];
@@ -101,7 +101,7 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
       {
         payload,
         compared: outcome.compared,
-        taskChecks: own.flatMap(({ spec, landed }) => (landed === null ? [spec] : [])),
+        taskChecks: ofTasks.filter((_, at) => own[at]!.landed === null),
         guards: ofTasks.filter((_, at) => own[at]!.landed !== null),
         unstable: [...judge.unstable, ...flaky],
       },

@@ -474,6 +474,14 @@ describe('readers', () => {
     );
   });
 
+  it('tell the packages of a workspace apart by the prefix of their lines', () => {
+    const printed = ['p/a test: ✔ adds (1ms)', 'b:test: ✖ adds (2ms)', 'p/a test: ℹ tests 1', 'b:test: ℹ tests 1'];
+    expect(readTests([...printed, 'p/a test: ℹ pass 1', 'b:test: ℹ fail 1'].join('\n'))).toEqual({
+      tests: { 'p/a > adds': 'pass', 'b > adds': 'fail' },
+      counts: { passed: 1, failed: 1, skipped: 0 },
+    });
+  });
+
   it('read hostile text in time that grows with its length', () => {
     const hostile = ['(1,', '1:1:', ' > ', 'a::b PASSED (', '\u001B[', "Cannot find module '", '1 a1 a', '✔ (', '    '];
     for (const piece of hostile) {

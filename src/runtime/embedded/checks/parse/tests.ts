@@ -25,21 +25,37 @@ const TESTS_MAX = 200_000;
 const NAME_MAX = 500;
 
 export function readTests(text: string): TestReport {
-  const all = lines(text);
   const named: Named[] = [];
   let counts: Counts | null = null;
-  for (const reader of READERS) {
-    if (!all.some(reader.knows)) continue;
-    const found = reader.read(all);
-    for (const one of found.named) named.push(one);
-    if (found.counts !== null) counts = sum(counts, found.counts);
-  }
+  for (const [source, all] of bySource(lines(text)))
+    for (const reader of READERS) {
+      if (!all.some(reader.knows)) continue;
+      const found = reader.read(all);
+      for (const [name, state] of found.named) named.push([source === '' ? name : `${source} > ${name}`, state]);
+      if (found.counts !== null) counts = sum(counts, found.counts);
+    }
   if (named.length > TESTS_MAX) return { tests: null, counts };
   const tests = named.length === 0 ? null : numbered(named);
   // A runner that names only some of its tests (failures, files) says nothing about the rest: then only its counts are used.
   if (tests === null || counts === null) return { tests, counts };
   const complete = named.length >= counts.passed + counts.failed + counts.skipped;
   return { tests: complete ? tests : null, counts };
+}
+
+/** `pnpm -r` puts `packages/a test: ` before each line of a package, and Turborepo `a:test: `. */
+const PACKAGE_PREFIX = /^([\w@./-]+)[ :]test(?::[\w-]+)*:(?: |$)/;
+
+/** The lines of each package of a workspace, whose output is interleaved; all lines under '' when a runner printed them itself. */
+function bySource(all: readonly string[]): Map<string, readonly string[]> {
+  if (READERS.some((reader) => all.some(reader.knows))) return new Map([['', all]]);
+  const sources = new Map<string, string[]>();
+  for (const line of all) {
+    const [prefix, source] = PACKAGE_PREFIX.exec(line) ?? [];
+    if (prefix === undefined || source === undefined) continue;
+    if (!sources.has(source)) sources.set(source, []);
+    sources.get(source)!.push(line.slice(prefix.length));
+  }
+  return sources;
 }
 
 /** The report of a complete list of tests. */
