@@ -1,7 +1,9 @@
 /** What an agent's process is given in a run: its environment, its meter and the watch on the user's repository. */
+import { dirname } from 'node:path';
 import { childEnv, compareFingerprints, direct, fingerprint, freePort, sharedOf } from '../runtime/embedded/index.ts';
 import type { AgentNeeds } from '../runtime/embedded/agents/activity.ts';
 import { LoopDetector } from '../work/loop.ts';
+import { dependencyVariables } from './prepared-workspace.ts';
 import type { WorkTableOptions } from './work-table-options.ts';
 
 const RUNTIME_REFS = ['refs/heads/skein/', 'refs/skein/'];
@@ -10,6 +12,7 @@ export function agentNeeds({ places, passEnv, services, meter, onUsage }: WorkTa
   return {
     environment: async (names, temp) => ({
       ...childEnv({ from: process.env, temp, port: await freePort(), passEnv: [...passEnv, ...names] }),
+      ...(await dependencyVariables(dirname(dirname(temp)))), // `temp` is in a folder beside the workspace
       ...(await services().variables()),
     }),
     shared: (run) => sharedOf(places, run),

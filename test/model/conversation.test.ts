@@ -154,9 +154,16 @@ describe('an endpoint that fails', () => {
     expect(denied).toMatchObject({ ok: false, why: expect.stringMatching(/^the endpoint answered 401/), waits: [] });
   });
 
+  it('is not asked again when the account is empty', async () => {
+    const body = JSON.stringify({ error: { message: 'You exceeded your current quota.', type: 'insufficient_quota' } });
+    const empty = await attempt([(response) => void response.writeHead(429, { 'content-type': 'application/json' }).end(body)]);
+    expect(empty).toMatchObject({ ok: false, why: expect.stringContaining('exceeded your current quota'), waits: [] });
+  });
+
   it('is not waited for beyond the time of the attempt', async () => {
     const late = await attempt([fails(429, { 'retry-after': '3600' })]);
     expect(late).toMatchObject({ ok: false, why: expect.stringContaining("in 3600 s, after the attempt's time"), waits: [] });
+    expect(late.said.at(-1)).toMatchObject({ type: 'end', status: 429, retryAfterMs: 3_600_000 });
   });
 
   it.for([

@@ -52,22 +52,19 @@ it('lands what a model did; its key is in no argument, environment, output or re
   expect(execFileSync('sh', ['-c', `grep -rlaF '${KEY}' .skein ../cache || true`], { cwd: top, encoding: 'utf8' })).toBe('');
 });
 
-it('takes the endpoint from SKEIN_MODEL_BASE_URL; a model that gives up leaves its task open with its words', async ({
+it('takes the endpoint from SKEIN_MODEL_BASE_URL; a refused key stops the run with the endpoint\'s words', async ({
   annotate,
 }) => {
   await annotate('starts skein, a warden, checks and an agent');
   const top = repository('model-down', { 'readme.md': 'x\n' });
   server = await endpoint(fails(401));
-  const args = ['run', '-m', 'Correct the typo', '--agent', 'model:openai-compatible/test', '--max-attempts', '1'];
+  const args = ['run', '-m', 'Correct the typo', '--agent', 'model:openai-compatible/test'];
   vi.stubEnv('SKEIN_MODEL_BASE_URL', server.url);
   const { code, stdout } = await typedHere(top, args);
-  expect(code).toBe(1);
+  expect(code).toBe(4);
   const document = JSON.parse(stdout) as RunSummary;
-  expect(document.tasks[0]).toMatchObject({ state: 'open' });
-  expect(document.tasks[0]!.attempts[0]).toMatchObject({
-    outcome: 'agent-failed',
-    failure: expect.stringContaining('the endpoint answered 401'),
-  });
+  expect(document.exit.why).toContain('the endpoint answered 401');
+  expect(server.sent).toHaveLength(1);
 });
 
 it('says before anything starts what is missing: an endpoint, a key, a package', async () => {

@@ -99,7 +99,7 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
     expect([summary.used[0].tokens, summary.cost.spent]).toEqual([model.tokensServed, 3 * 4500]);
   });
 
-  it('an interrupted claude is charged its own figure, and resume continues its edits and session', async ({ expect }) => {
+  it('a halted claude is charged, and resume continues its edits and session', async ({ expect }) => {
     await using machine = await isolatedMachine({ files: FILES });
     const { model } = machine;
     let halting: Promise<unknown> | undefined;
@@ -111,10 +111,12 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
     await halting;
     expect(stopped.code, stopped.output).toBe(3);
     const { spent } = stopped.summary.cost;
+    // Its own figure is 12,000; killed before it can print that, it is estimated without most of the output tokens.
     expect(spent).toBeGreaterThan(8000);
     expect(spent).toBeLessThanOrEqual(12_000);
 
     model.script = inOrder();
+    await machine.run(['skein', 'resume', 'halt/1']);
     const { code, summary, output } = await skein(machine, 'resume', '1');
     expect(code, output).toBe(0);
     expect(await landed(machine)).toContain('a + b');

@@ -414,6 +414,14 @@ describe('variables and folders of a preset', () => {
     expect(kept(['projects', 'history.jsonl', '.credentials.json'])).toEqual([]);
   });
 
+  test("a line of the user's gets the folder of the program that it starts, and no defaults", async () => {
+    await program('codex', 'true');
+    await run(agentFor('true && codex exec {prompt}'), { sandbox: 'full' });
+    await run(agentFor('echo codex {task}'), { sandbox: 'full' });
+    expect(started.map(({ options }) => options.sandbox!.writable.slice(2))).toEqual([[join(home, '.codex')], []]);
+    expect(started[0]!.argv).toEqual(['sh', '-c', 'true && codex exec "${SKEIN_PROMPT}"']);
+  });
+
   test('a folder that holds the home is refused', async () => {
     vi.stubEnv('CODEX_HOME', home);
     await expect(launched('codex')).rejects.toThrow(/CODEX_HOME names .*holds your home/);

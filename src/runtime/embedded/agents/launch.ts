@@ -12,7 +12,7 @@ import { modelOf, programOf, readableOf } from './model/choice.ts';
 import type { ModelJob } from './model/main.ts';
 import type { AgentNeeds } from './needs.ts';
 import { presetCommand } from './preset-command.ts';
-import { presetBehind } from './preset-table.ts';
+import { presetBehind, presetStartedBy } from './preset-table.ts';
 import { pathOf, prepareState } from './state-folders.ts';
 
 export interface Launch {
@@ -32,7 +32,7 @@ export async function prepareLaunch(
   scratch: string,
 ): Promise<(isResuming: boolean) => Launch> {
   const { agent, task, workspace } = payload;
-  const preset = presetBehind(agent);
+  const preset = presetBehind(agent) ?? presetStartedBy(agent);
   const values = valuesOf(payload, needs, scratch);
   const taskFile = join(scratch, 'task.json');
   const { id, title, text, claims, checks, goal, input } = task;
@@ -64,7 +64,7 @@ export async function prepareLaunch(
     if (agent.kind === 'model') return { ...common, argv: programOf(agent.argv), ...modelInput(payload, values.prompt, env) };
     if (agent.kind === 'acp') return { ...common, argv: acpProgram(agent.argv), stdin: acpJob(payload, values.prompt) };
     // A shell reads the values from variables; a preset gets them as arguments and needs no second copy.
-    if (preset === undefined) {
+    if (agent.kind !== 'preset' || preset === undefined) {
       const argv = commandOf(isResuming ? withResume(agent) : agent.argv, values);
       return { ...common, argv, env: { ...env, ...variables(values) } };
     }

@@ -76,3 +76,10 @@ export function presetOf(name: string): Preset | undefined {
 export function presetBehind({ kind, argv }: Pick<work.AgentSpec, 'kind' | 'argv'>): Preset | undefined {
   return kind === 'preset' ? presetOf(basename(argv[0]!)) : kind === 'acp' ? presetOf(acpPresetName(argv) ?? '') : undefined;
 }
+
+/** The preset whose program a user's shell line starts, as in `claude -p {prompt}`. It needs its login there too. */
+export function presetStartedBy({ kind, argv }: Pick<work.AgentSpec, 'kind' | 'argv'>): Preset | undefined {
+  if (kind !== 'shell') return undefined;
+  const commands = (argv[2] ?? '').matchAll(/(?:^|[;&|(\n])\s*(?:(?:exec|env|timeout \S+|\w+=\S*)\s+)*([^\s;&|()]+)/g);
+  return [...commands].map(([, program]) => presetOf(basename(program!))).find((preset) => preset !== undefined);
+}
