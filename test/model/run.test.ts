@@ -35,7 +35,7 @@ it('lands what a model did; its key is in no argument, environment, output or re
     join(top, 'skein.yaml'),
     `agents:\n  mine: { model: openai-compatible/test, baseUrl: '${server.url}', apiKeyEnv: TEST_KEY, price: { input: 0.25, output: 2 } }\n`,
   );
-  const run = skein(top, ['run', '-m', 'Correct the typo in sum.js', '--agent', 'mine', '--check', 'node sum.js'], {
+  const run = skein(top, ['run', '-m', 'Correct the typo in sum.js', '--agent', 'mine', '--check', 'true'], {
     TEST_KEY: KEY,
   });
   const { code, out, err, document } = await run.ended;
@@ -52,7 +52,7 @@ it('lands what a model did; its key is in no argument, environment, output or re
   expect(execFileSync('sh', ['-c', `grep -rlaF '${KEY}' .skein ../cache || true`], { cwd: top, encoding: 'utf8' })).toBe('');
 });
 
-it('takes the endpoint from SKEIN_MODEL_BASE_URL; a refused key stops the run with the endpoint\'s words', async ({
+it("takes the endpoint from SKEIN_MODEL_BASE_URL; a refused key stops the run with the endpoint's words", async ({
   annotate,
 }) => {
   await annotate('starts skein, a warden, checks and an agent');

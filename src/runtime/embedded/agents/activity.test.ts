@@ -422,9 +422,14 @@ describe('variables and folders of a preset', () => {
     expect(started[0]!.argv).toEqual(['sh', '-c', 'true && codex exec "${SKEIN_PROMPT}"']);
   });
 
+  test('a repository inside the folder does not become writable with it', async () => {
+    const repository = join(home, '.codex', 'worktrees', 'app');
+    expect((await launched('codex', { sandbox: 'full', repository })).sandbox!.preserved).toContain(repository);
+  });
+
   test('a folder that holds the home is refused', async () => {
     vi.stubEnv('CODEX_HOME', home);
-    await expect(launched('codex')).rejects.toThrow(/CODEX_HOME names .*holds your home/);
+    await expect(launched('codex', { sandbox: 'full' })).rejects.toThrow(/CODEX_HOME names .*holds your home/);
   });
 });
 

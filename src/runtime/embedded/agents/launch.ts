@@ -44,7 +44,7 @@ export async function prepareLaunch(
 
   const settings = agent.network ? settingNames(preset, process.env) : [];
   const given = await needs.environment([...agent.passEnv, ...settings], join(scratch, 'tmp'));
-  const state = await prepareState(preset, given, payload.repository);
+  const state = await prepareState(preset, given, payload);
   const env = { ...given, ...state.env, SKEIN_TASK_FILE: taskFile };
   const readable = [
     ...(agent.kind === 'model' ? readableOf() : agent.kind === 'acp' ? acpReadable(agent.argv) : []),

@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, stat } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { basename, join, resolve, sep } from 'node:path';
+import type { work } from '../../../contracts/index.ts';
 import { ActivityError } from '../activity.ts';
 import type { Preset, StateFolder } from './preset-table.ts';
 
@@ -28,20 +29,26 @@ export function pathOf({ paths }: Pick<StateFolder, 'paths'>, env: Env): string 
 }
 
 /** Creates the folders where the program never ran before: in the sandbox it could not, and would forget its sessions. */
-export async function prepareState(preset: Preset | undefined, env: Env, repository: string): Promise<State> {
+export async function prepareState(
+  preset: Preset | undefined,
+  env: Env,
+  { repository, sandbox }: Pick<work.AgentPayload, 'repository' | 'sandbox'>,
+): Promise<State> {
   const folders = await Promise.all(
     (preset?.state ?? []).map(async (folder) => {
       const path = pathOf(folder, env);
       const variable = variableOf(folder.paths, env);
-      if ([repository, env.HOME ?? homedir()].some((inner) => join(inner, sep).startsWith(join(path, sep)))) {
-        const what = `${variable ?? path} names ${path}, which holds your home or your repository and would be writable for the agent`;
+      const holds = (inner: string): boolean => join(inner, sep).startsWith(join(path, sep));
+      if (sandbox === 'full' && holds(env.HOME ?? homedir())) {
+        const what = `${variable ?? path} names ${path}, which holds your home and would be writable for the agent`;
         throw new ActivityError(`${what}; give the agent a folder of its own`, { retryable: false });
       }
       if (folder.isFile !== true) await mkdir(join(path, folder.sessions ?? ''), { recursive: true, mode: 0o700 });
       const names = folder.preserved.includes('.') ? ['.'] : [...folder.preserved, ...(await usersScripts(path, folder))];
       return {
         writable: existsSync(path) ? [path] : [],
-        preserved: [...new Set(names)].map((name) => join(path, name)),
+        // Some programs keep worktrees in their folder, and a run may start in one.
+        preserved: [...new Set([...names.map((name) => join(path, name)), ...(holds(repository) ? [repository] : [])])],
         env: variable === undefined ? [] : [[variable, pathOf({ paths: [env[variable]!] }, env)] as const],
       };
     }),

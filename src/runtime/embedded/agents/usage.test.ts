@@ -71,6 +71,11 @@ describe('what agents report of themselves', () => {
     });
   });
 
+  test('opencode has an unknown cost for a model that it has no price for', () => {
+    const step = { type: 'step_finish', part: { tokens: { total: 1100 }, cost: 0 } };
+    expect(readUsage('opencode-jsonl', JSON.stringify(step))).toMatchObject({ cost: null, tokens: 1100 });
+  });
+
   test('codex reports tokens, never a cost', () => {
     expect(readUsage('codex-jsonl', recorded('codex.jsonl'))).toMatchObject({
       cost: null,

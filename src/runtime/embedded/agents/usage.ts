@@ -253,7 +253,7 @@ function opencode(state: State): (line: string) => void {
       const cache = object(tokens?.cache);
       const used = sum(tokens?.total) ?? sum(tokens?.input, tokens?.output, tokens?.reasoning, cache?.read, cache?.write);
       state.tokens = sum(state.tokens, used);
-      state.cost = sum(state.cost, micros(part?.cost));
+      if (part?.cost !== 0) state.cost = sum(state.cost, micros(part?.cost)); // 0 stands for a model without a known price
       state.saidDone = part?.reason === 'stop';
       if (state.saidDone) state.error = null;
     }
