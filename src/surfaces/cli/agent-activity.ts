@@ -1,7 +1,7 @@
 /** What each agent of a run is doing now and what it said last, from the transcripts as they grow. */
 import type { RunView, work } from '../../assembly/index.ts';
 import { RunTranscripts, type TranscriptEvent } from '../../assembly/transcripts.ts';
-import { clean, type Style, symbol } from './terminal.ts';
+import { clean, clip, type Style, symbol } from './terminal.ts';
 
 export interface Activity {
   readonly task: string;
@@ -68,7 +68,8 @@ export class ActivityWatch {
 
 /** One line, safe for a terminal. */
 export function activityText({ role, doing, said }: Activity, style: Style): string {
-  const parts = [doing, said === null ? null : `"${said}"`].filter((part) => part !== null);
+  const shortened = doing === null || said === null ? doing : clip(style, clean(doing), Math.floor(style.width / 2));
+  const parts = [shortened, said === null ? null : `"${said}"`].filter((part) => part !== null);
   return clean(`${role === 'reviewer' ? 'reviewer: ' : ''}${parts.join(` ${symbol(style, 'between')} `)}`);
 }
 

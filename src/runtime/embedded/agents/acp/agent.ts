@@ -5,9 +5,9 @@
 import { accessSync, constants, statSync } from 'node:fs';
 import { delimiter, dirname, extname, isAbsolute, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { parse } from 'shell-quote';
 import type { work } from '../../../../contracts/index.ts';
 import { readableOf } from '../model/choice.ts';
+import { splitWords } from '../preset-command.ts';
 import { knownAgent } from './known-agents.ts';
 
 /** What the client reads from stdin, as JSON. */
@@ -36,7 +36,8 @@ export function parseAcpCommand(
     next,
   });
   const words = splitWords(wish.spec.slice('acp:'.length));
-  if (words === null)
+  if (words === null) return refuse('unknown', 'its command has a quote that is not closed', 'close the quote');
+  if (words.some((word) => /^(?:[|&]{1,2}|;|\d?[<>]{1,2}(?:&\d)?)$/.test(word)))
     return refuse('unknown', 'an ACP command is not run by a shell', `put shell syntax in quotes: --agent "acp:sh -c '...'"`);
   const [program = '', ...args] = [...words, ...wish.args];
   if (program === '') return refuse('unknown', 'acp: needs a command', "write --agent 'acp:gemini --acp'");
@@ -76,19 +77,6 @@ export function acpReadable(argv: readonly string[]): string[] {
 export function acpJob({ session, sandbox, agent }: work.AgentPayload, prompt: string): string {
   const job: AcpJob = { prompt, session, sandbox, timeoutMs: agent.timeout };
   return JSON.stringify(job);
-}
-
-/** Returns null for a line with operators, a comment or a malformed substitution. */
-function splitWords(line: string): string[] | null {
-  try {
-    const words = parse(line, (name) => `$${name}`).map((word) => {
-      if (typeof word === 'string') return word;
-      return 'pattern' in word ? word.pattern : null;
-    });
-    return words.every((word) => word !== null) ? words : null;
-  } catch {
-    return null;
-  }
 }
 
 function isExecutable(path: string): boolean {

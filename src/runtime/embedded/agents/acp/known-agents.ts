@@ -26,8 +26,8 @@ const GEMINI: KnownAgent = {
 const OPENCODE: KnownAgent = {
   preset: 'opencode',
   install: 'npm install -g opencode-ai',
-  // By default it runs every tool without asking.
-  env: (isSandboxed) => (isSandboxed ? {} : { OPENCODE_PERMISSION: '{"bash":"ask","edit":"ask","webfetch":"ask"}' }),
+  // By default it runs commands and web requests without asking.
+  env: (isSandboxed) => (isSandboxed ? {} : { OPENCODE_PERMISSION: '{"bash":"ask","webfetch":"ask"}' }),
   hasPartialTokens: true,
 };
 const CLAUDE: KnownAgent = {

@@ -155,9 +155,13 @@ function opencode(sink: Sink): (event: Fields) => void {
     const state = object(part.state);
     const tool = text(part.tool);
     const error = text(state.error);
+    // A tool that its permissions deny is not offered at all.
+    const refusal = error || (tool === 'invalid' ? text(object(state.input).error) : '');
+    const unavailable = /unavailable tool '([^']+)'/.exec(refusal)?.[1];
+    if (unavailable !== undefined) return sink.add({ type: 'denial', tool: unavailable, text: refusal });
     sink.add(toolCall(tool, state.input));
     if (/rejected permission|rule which prevents/.test(error)) return sink.add({ type: 'denial', tool, text: error });
-    // A call of a tool that does not exist completes as the tool `invalid`.
+    // A malformed call completes as the tool `invalid`.
     const ok = state.status === 'completed' && tool !== 'invalid' && (object(state.metadata).exit ?? 0) === 0;
     sink.add({ type: 'tool-result', tool, ok, text: error || text(state.output) });
   };

@@ -18,10 +18,14 @@ export class Normaliser {
   /** Lines that had to be examined one by one. */
   lines = 0;
 
-  constructor(kind: work.AgentSpec['usage']) {
+  /** Paths inside `workspace` are made relative in the text of a call, or its long prefix would be all that a line shows. */
+  constructor(kind: work.AgentSpec['usage'], workspace?: string) {
     this.#text = textFormat(kind);
     this.#json = jsonFormat(kind, {
-      add: (entry) => this.#add(entry),
+      add: (entry) => {
+        const isCall = entry.type === 'tool-call' && workspace !== undefined;
+        this.#add(isCall ? { ...entry, text: entry.text.replaceAll(`${workspace}/`, '') } : entry);
+      },
       delta: (text) => {
         this.#message += text;
         if (this.#message.length > BLOCK_MAX) this.#endMessage();

@@ -136,6 +136,11 @@ describe('the formats of agents', () => {
     ]);
   });
 
+  it('shows the file of a call relative to the workspace', () => {
+    const entries = new Normaliser('claude-stream-json', '/w').push('stdout', Buffer.from(recording('claude.jsonl')));
+    expect(entries[1]).toEqual({ type: 'tool-call', tool: 'Read', text: 'parser.js' });
+  });
+
   it('gives the same entries wherever the stream is split', () => {
     const bytes = Buffer.from(recording('claude.jsonl').replace('parser first', 'Ünï 🧶'));
     const whole = normalise('claude-stream-json', [bytes.toString()]);

@@ -26,7 +26,7 @@ export function transcribed(activity: AgentActivity, places: Places, mask?: (tex
     const exec: Exec = async (argv, options) => {
       const { onStdout } = options;
       if (onStdout === undefined) return io.exec(argv, options);
-      const recording = new Recording(agent.usage, writer);
+      const recording = new Recording(() => new Normaliser(agent.usage, payload.workspace), writer);
       const listeners = {
         onStdout: (chunk: Buffer): void => {
           recording.push('stdout', chunk);
@@ -69,16 +69,16 @@ export function endEntry({ ended, exitCode, provider, over }: work.AgentResult, 
 
 /** The output of one process. Beyond the limit it is no longer parsed, and only its end is kept. */
 class Recording {
-  readonly #kind: work.AgentSpec['usage'];
+  readonly #newNormaliser: () => Normaliser;
   readonly #writer: TranscriptWriter;
   readonly #normaliser: Normaliser;
   #tails: Record<StreamName, Tail> | null = null;
   #idle: NodeJS.Timeout | undefined;
 
-  constructor(kind: work.AgentSpec['usage'], writer: TranscriptWriter) {
-    this.#kind = kind;
+  constructor(newNormaliser: () => Normaliser, writer: TranscriptWriter) {
+    this.#newNormaliser = newNormaliser;
     this.#writer = writer;
-    this.#normaliser = new Normaliser(kind);
+    this.#normaliser = newNormaliser();
   }
 
   push(name: StreamName, chunk: Buffer): void {
@@ -99,7 +99,7 @@ class Recording {
   end(): void {
     clearTimeout(this.#idle);
     if (this.#tails === null) return this.#writer.write(this.#normaliser.flush(true));
-    const normaliser = new Normaliser(this.#kind);
+    const normaliser = this.#newNormaliser();
     const { stdout, stderr } = this.#tails;
     const entries = [...normaliser.push('stdout', stdout.lines()), ...normaliser.push('stderr', stderr.lines())];
     this.#writer.write([...entries, ...normaliser.flush(true)]);
