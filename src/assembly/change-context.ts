@@ -1,6 +1,7 @@
 /** Reads from git what screening needs besides the diff: the checks' scripts, and both versions of files compared by content. */
 import type { work } from '../contracts/index.ts';
-import { git, type GitIo, gitOk, type GitOptions, repositoryAt } from '../runtime/embedded/repository/git.ts';
+import { git, type GitIo, type GitOptions, repositoryAt } from '../runtime/embedded/repository/git.ts';
+import { blobsOf } from '../runtime/embedded/repository/read-tree.ts';
 import type { CheckUse } from '../work/check-scripts.ts';
 import type { Versions } from '../work/manifest-changes.ts';
 import { needsContent } from '../work/screen.ts';
@@ -55,17 +56,6 @@ export async function readChange(
   const hasInlineTests =
     mayRunInline && paths.length > 0 && (paths.length > GREP_PATHS_MAX || (await git(io, search, inside)).code !== 1);
   return { contents, baseFiles: paths.some((path) => path.endsWith('.gitignore')) ? treeFiles : [], use, hasInlineTests };
-}
-
-/** Object ids by path. */
-async function blobsOf(io: GitIo, inside: GitOptions, commit: string): Promise<Map<string, string>> {
-  const entries = (await gitOk(io, ['ls-tree', '-r', '-z', commit], inside)).split('\0').filter((entry) => entry !== '');
-  return new Map(
-    entries.map((entry) => {
-      const tab = entry.indexOf('\t');
-      return [entry.slice(tab + 1), entry.slice(entry.lastIndexOf(' ', tab) + 1, tab)];
-    }),
-  );
 }
 
 async function text(io: GitIo, inside: GitOptions, object: string): Promise<string | null> {

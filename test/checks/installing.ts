@@ -1,6 +1,7 @@
 /** A user with a repository and a home of their own, whose changed checkouts get their dependencies in the real sandbox. */
 import { execFile } from 'node:child_process';
-import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { type DependencyRequest, provideDependencies } from '../../src/runtime/embedded/environment/tree-dependencies.ts';
@@ -20,9 +21,18 @@ export async function writeFiles(top: string, files: Files): Promise<void> {
 export async function userWith(files: Readonly<Record<string, string>>, variables: Readonly<Record<string, string>> = {}) {
   const repository = await Repository.make({ '.gitignore': 'node_modules\n.venv\ntarget\n', ...files });
   const home = join(repository.home, 'home');
-  await mkdir(home);
+  await mkdir(join(home, 'bin'), { recursive: true });
+  // Skein leaves node_modules/.bin out of PATH, and that is where these may have been installed.
+  for (const name of ['pnpm', 'yarn']) {
+    const found = process.env
+      .PATH!.split(':')
+      .map((directory) => join(directory, name))
+      .find((path) => existsSync(path));
+    if (found !== undefined) await symlink(found, join(home, 'bin', name));
+  }
   const env = {
-    PATH: process.env.PATH!,
+    PATH: `${process.env.PATH!}:${home}/bin`,
+    XDG_CACHE_HOME: join(home, '.cache'),
     HOME: home,
     npm_config_update_notifier: 'false',
     npm_config_audit: 'false',

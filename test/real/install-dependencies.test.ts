@@ -76,7 +76,15 @@ async function nodeUser(files: Record<string, string>) {
     await writeFiles(user.home, { 'other/package.json': '{}' });
     await user.sh(command, join(user.home, 'other'));
   };
-  return { ...user, served, publish, cache };
+  /** The edits with the lock file that an agent would hand in. Yarn cannot use its cache without one. */
+  const locked = async (manager: string, edits: Record<string, string>): Promise<Record<string, string>> => {
+    if (manager !== 'yarn') return edits;
+    const directory = join(user.repository.home, 'agent');
+    await user.repository.checkout(user.repository.tree(), directory);
+    await writeFiles(directory, edits);
+    return { ...edits, 'yarn.lock': `${await user.sh('yarn install --silent && cat yarn.lock', directory)}\n` };
+  };
+  return { ...user, served, publish, cache, locked };
 }
 
 const loads = (name: string): string => `node -p "try { require('${name}') } catch { 'missing' }"`;
@@ -86,11 +94,12 @@ describe.each(['npm', 'pnpm', 'yarn'])('%s', (manager) => {
     const user = await nodeUser({ 'package.json': app({ a: '1.0.0' }) });
     await user.sh(`${manager} install`);
     await user.cache(`${manager} add b@1.0.0`);
+    const adding = await user.locked(manager, { 'package.json': app({ a: '1.0.0', b: '1.0.0' }) });
     const listing = `find ${user.home} node_modules -type f -printf '%p %s %T@\\n' | sort`;
     const before = await user.sh(listing);
     user.served.asked.length = 0;
 
-    const added = await user.checkout({ 'package.json': app({ a: '1.0.0', b: '1.0.0' }) });
+    const added = await user.checkout(adding);
     expect(added.problem).toBeNull();
     expect([await added.run(loads('a')), await added.run(loads('b'))]).toEqual(['a@1.0.0', 'b@1.0.0']);
     const removed = await user.checkout({ 'package.json': app({}) });
@@ -118,10 +127,11 @@ describe.each(['npm', 'pnpm', 'yarn'])('%s', (manager) => {
     });
     await user.sh(`${manager} install`);
     await user.cache(`${manager} add b@1.0.0`);
-    const found = await user.checkout({
+    const edits = await user.locked(manager, {
       'packages/lib/package.json': json({ name: 'lib', version: '1.0.0', dependencies: { b: '1.0.0' } }),
       'packages/lib/index.js': "module.exports = require('b');",
     });
+    const found = await user.checkout(edits);
     expect(found.problem).toBeNull();
     expect(await found.run(`cd packages/web && ${loads('lib')} && ${loads('a')}`)).toBe('b@1.0.0\na@1.0.0');
   });

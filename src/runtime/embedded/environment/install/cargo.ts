@@ -1,7 +1,8 @@
 /** Rust crates. Cargo builds exactly what the manifest and lock file ask for, so the only question is whether its cache has that. */
+import { existsSync } from 'node:fs';
 import { rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { bytesAt, differing, exists, manifestsIn, parentOf, textAt } from './files.ts';
+import { bytesAt, differing, manifestsIn, parentOf, textAt } from './files.ts';
 import { type Installer, type Installing, problem } from './request.ts';
 import { downloadProblem, homeOf, runTool, type Tool, type ToolResult } from './run-tool.ts';
 import { findInstallation, installOnce, keyOf } from './store.ts';
@@ -39,7 +40,7 @@ export const provideCargo: Installer = async (request) => {
     if (!request.online) return { problem: problem('needs-network', join(root, 'Cargo.toml'), output) };
     const installation = await installOnce(request, key, async (directory) => {
       for (const name of ['config.toml', 'config', 'credentials.toml', 'credentials'])
-        if (await exists(join(home, name))) await symlink(join(home, name), join(directory, name));
+        if (existsSync(join(home, name))) await symlink(join(home, name), join(directory, name));
       for (const each of roots) {
         const tool = { argv: ['--target', host], writable: [directory], caches: [home], env: { CARGO_HOME: directory } };
         const done = await fetchCrates(request, each, { ...tool, network: true, logins: true });

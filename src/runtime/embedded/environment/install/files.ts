@@ -1,7 +1,9 @@
 /** Reads the manifests of a checkout, which an agent wrote: only regular files, and never through a link that leaves it. */
-import { readdir, readFile, realpath, stat } from 'node:fs/promises';
+import { type Dirent, readdirSync, statSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
-import { within } from '../../paths.ts';
+import { setImmediate } from 'node:timers/promises';
+import { realPath, within } from '../../paths.ts';
 import type { Installing } from './request.ts';
 
 export type Table = Readonly<Record<string, unknown>>;
@@ -12,15 +14,11 @@ export const table = (value: unknown): Table =>
 /** '' for a path at the top. */
 export const parentOf = (path: string): string => posix.dirname(path).replace(/^\.$/, '');
 
-export async function exists(path: string): Promise<boolean> {
-  return (await stat(path).catch(() => null)) !== null;
-}
-
 /** null when there is no such file. `top` is a real path. */
 export async function bytesAt(top: string, path: string): Promise<Buffer | null> {
   try {
-    const real = await realpath(join(top, path));
-    return within(real, top) && (await stat(real)).isFile() ? await readFile(real) : null;
+    const real = realPath(join(top, path));
+    return real !== null && within(real, top) && statSync(real).isFile() ? await readFile(real) : null;
   } catch {
     return null;
   }
@@ -64,20 +62,24 @@ const DIRECTORIES_MAX = 20_000;
 /** The files of a checkout among which its manifests are looked for, sorted. */
 export async function projectFiles(top: string): Promise<string[]> {
   const files: string[] = [];
-  let level = [''];
-  let seen = 0;
-  for (let depth = 0; depth <= DEPTH_MAX && level.length > 0; depth += 1) {
-    const listed = await Promise.all(
-      level.map((directory) => readdir(join(top, directory), { withFileTypes: true }).catch(() => [])),
-    );
-    const next: string[] = [];
-    for (const [at, entries] of listed.entries())
-      for (const entry of entries) {
-        const path = join(level[at]!, entry.name);
-        if (!entry.isDirectory()) files.push(path);
-        else if (entry.name !== 'node_modules' && entry.name !== '.git' && (seen += 1) <= DIRECTORIES_MAX) next.push(path);
-      }
-    level = next;
+  const queue = [{ directory: '', depth: 0 }];
+  for (const [at, { directory, depth }] of queue.entries()) {
+    // Synchronous calls cost a quarter of the CPU time, and every checkout is walked.
+    if (at % 100 === 99) await setImmediate();
+    for (const entry of entriesIn(join(top, directory))) {
+      const path = join(directory, entry.name);
+      if (!entry.isDirectory()) files.push(path);
+      else if (entry.name !== 'node_modules' && entry.name !== '.git' && depth < DEPTH_MAX && queue.length <= DIRECTORIES_MAX)
+        queue.push({ directory: path, depth: depth + 1 });
+    }
   }
   return files.toSorted();
+}
+
+function entriesIn(directory: string): Dirent[] {
+  try {
+    return readdirSync(directory, { withFileTypes: true });
+  } catch {
+    return [];
+  }
 }

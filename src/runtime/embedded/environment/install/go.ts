@@ -1,6 +1,7 @@
 /** Go modules. The go command uses exactly the versions in go.mod, so the only question is whether the module cache has them. */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { differing, exists, manifestsIn, parentOf, textAt } from './files.ts';
+import { differing, manifestsIn, parentOf, textAt } from './files.ts';
 import { type Installer, problem } from './request.ts';
 import { downloadProblem, runTool } from './run-tool.ts';
 import { findInstallation, installOnce, keyOf } from './store.ts';
@@ -20,7 +21,7 @@ export const provideGo: Installer = async (request) => {
 
   const modules: string[] = [];
   for (const module of manifests.filter((path) => path.endsWith('go.mod')).map(parentOf))
-    if (!(await exists(join(clone, module, 'vendor', 'modules.txt')))) modules.push(module);
+    if (!existsSync(join(clone, module, 'vendor', 'modules.txt'))) modules.push(module);
   const list = ['go', 'list', '-buildvcs=false', '-deps', '-test', '-f', '{{""}}', './...'];
   const local = { GOTOOLCHAIN: 'local' };
   for (const module of modules.filter((each) => changed.has(each))) {

@@ -2,14 +2,15 @@
  * Installs one JavaScript project with npm, pnpm or Yarn 1, away from the checkout. It starts from a copy of the user's
  * `node_modules`, so that only the difference has to be in the package manager's cache.
  */
+import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, realpath, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, posix, relative } from 'node:path';
 import { ActivityError } from '../../activity.ts';
 import { removeAll, within } from '../../paths.ts';
 import { withoutSecrets } from '../credentials.ts';
 import { dependencyStamp } from '../languages.ts';
-import { bytesAt, exists, parseObject, table, textAt } from './files.ts';
-import { type Declared, type NodeProject, resolvePackage } from './node-project.ts';
+import { bytesAt, parseObject, table, textAt } from './files.ts';
+import { type Declared, mentionedBy, type NodeProject, resolvePackage } from './node-project.ts';
 import { type DependencyProblem, type Installing, problem } from './request.ts';
 import { cacheHomeOf, downloadProblem, homeOf, runTool, type Tool } from './run-tool.ts';
 import { type Installation, installOnce, keyOf } from './store.ts';
@@ -81,7 +82,12 @@ async function attempt(
   const [asked, trusted] = await Promise.all([request.clone, request.repository].map((tree) => textAt(tree, workspace)));
   const logins = network && (asked === trusted || !/registr|pnpmfile|configDependencies|\$\{/i.test(asked ?? ''));
   for (const [path, content] of inputs) await write(path, content, logins);
-  for (const member of project.members) await copyModules(request, join(request.repository, member), join(top, member));
+  // Yarn removes nothing when no dependency is left.
+  const isEmpty = project.members.every(
+    (member) => mentionedBy(parseObject(String(inputs.get(join(member, 'package.json'))))).length === 0,
+  );
+  for (const member of isEmpty ? [] : project.members)
+    await copyModules(request, join(request.repository, member), join(top, member));
   const before = await contentsOf(top);
 
   const commands = await commandsOf(request, project, network);
@@ -97,7 +103,7 @@ async function attempt(
   );
   // Package managers silently drop an optional dependency that they cannot fetch, such as the binary of this platform.
   for (const [path, { name, binaries }] of network ? [] : added) {
-    const found = await Promise.all(binaries.map((binary) => resolvePackage(top, path, binary)));
+    const found = binaries.map((binary) => resolvePackage(top, path, binary));
     if (found.length > 0 && found.every((each) => each === null))
       return problem('needs-network', what, `${binaries[0]}, which ${name} needs, is not in the cache`);
   }
@@ -160,7 +166,7 @@ async function commandsOf(request: Installing, project: NodeProject, network: bo
     const cache = join(cacheHomeOf(request), 'pnpm');
     const options = [
       `--config.store-dir=${store}`,
-      ...((await exists(cache)) ? [`--config.cache-dir=${cache}`] : []),
+      ...(existsSync(cache) ? [`--config.cache-dir=${cache}`] : []),
       '--config.package-import-method=clone-or-copy',
     ];
     return {
@@ -186,8 +192,12 @@ async function commandsOf(request: Installing, project: NodeProject, network: bo
   }
   const rebuild = ['npm', 'rebuild'];
   if (project.manager === 'yarn') {
-    const cache = env.YARN_CACHE_FOLDER ?? join(cacheHomeOf(request), process.platform === 'darwin' ? 'Yarn' : 'yarn');
-    const folder = usesCache && (await exists(cache)) ? { YARN_CACHE_FOLDER: cache } : {};
+    // For root, Yarn has a home of its own.
+    const isRoot = process.platform === 'linux' && process.getuid?.() === 0 && env.XDG_CACHE_HOME === undefined;
+    const cache =
+      env.YARN_CACHE_FOLDER ??
+      (isRoot ? '/usr/local/share/.cache/yarn' : join(cacheHomeOf(request), process.platform === 'darwin' ? 'Yarn' : 'yarn'));
+    const folder = usesCache && existsSync(cache) ? { YARN_CACHE_FOLDER: cache } : {};
     return {
       install: ['yarn', 'install', '--non-interactive', '--ignore-scripts', ...offline],
       rebuild,
@@ -198,7 +208,7 @@ async function commandsOf(request: Installing, project: NodeProject, network: bo
   const npmrc = await readFile(env.npm_config_userconfig ?? join(homeOf(request), '.npmrc'), 'utf8').catch(() => '');
   const configured = /^cache\s*=\s*"?(.+?)"?\s*$/m.exec(npmrc)?.[1]?.replace(/^~(?=\/)/, homeOf(request));
   const cache = env.npm_config_cache ?? env.NPM_CONFIG_CACHE ?? configured ?? join(homeOf(request), '.npm');
-  const folder = usesCache && (await exists(cache)) ? { npm_config_cache: cache } : {};
+  const folder = usesCache && existsSync(cache) ? { npm_config_cache: cache } : {};
   return {
     install: ['npm', 'install', '--ignore-scripts', '--include=dev', ...offline],
     rebuild,

@@ -1,8 +1,9 @@
 /** Finds the JavaScript projects of a checkout, and the files that decide what their package manager installs. */
+import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { compileGlob } from '../../../../structures/glob.ts';
-import { bytesAt, exists, parentOf, parseObject, type Table, table, textAt } from './files.ts';
+import { bytesAt, parentOf, parseObject, type Table, table, textAt } from './files.ts';
 import type { Installing } from './request.ts';
 
 /** A package, or a workspace of packages, that is installed by one command. */
@@ -113,7 +114,7 @@ export async function readDeclared(top: string, project: NodeProject): Promise<D
       const path = posix.join(directory, local[2]!).replace(/\/$/, '').replace(/^\.$/, '');
       if (/^[/~]/.test(local[2]!)) continue;
       if (/^\.\.(\/|$)/.test(path)) outside.push(local[0]);
-      else if (!(await add(path)) && (await exists(join(top, path, 'package.json')))) {
+      else if (!(await add(path)) && existsSync(join(top, path, 'package.json'))) {
         directories.add(path);
         // npm links a directory; the others copy it.
         if (project.manager !== 'npm' && local[1] !== 'link' && path !== project.root) await addDirectory(path);
@@ -170,10 +171,10 @@ export function mentionedBy(manifest: Table | null | undefined): string[] {
 }
 
 /** The directory in which Node finds the package `name` from `directory`, looking no higher than `top`. */
-export async function resolvePackage(top: string, directory: string, name: string): Promise<string | null> {
+export function resolvePackage(top: string, directory: string, name: string): string | null {
   for (let at = directory; ; at = parentOf(at)) {
     const path = join(top, at, 'node_modules', name);
-    if (await exists(path)) return path;
+    if (existsSync(path)) return path;
     if (at === '') return null;
   }
 }

@@ -1,8 +1,9 @@
 /** Gives each JavaScript project of a checkout its `node_modules`: the user's while that fits, else a new installation. */
+import { existsSync } from 'node:fs';
 import { lstat, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { packageDirectories, provide } from '../dependencies.ts';
-import { exists, parseObject, table, textAt } from './files.ts';
+import { parseObject, table, textAt } from './files.ts';
 import { copyModules, installNodeProject } from './node-install.ts';
 import {
   type Declared,
@@ -66,7 +67,7 @@ async function choose(request: Installing, project: NodeProject): Promise<Choice
   const [wanted, users] = await Promise.all([readDeclared(clone, project), readDeclared(repository, project)]);
   const invalid = project.members.find((member) => wanted.manifests.get(member) === null && users.manifests.get(member) !== null);
   if (invalid !== undefined) return { problem: problem('broken', join(invalid, 'package.json'), 'it is not valid JSON') };
-  const isInstalled = await exists(join(repository, project.root, 'node_modules'));
+  const isInstalled = existsSync(join(repository, project.root, 'node_modules'));
   // The user does without this project's dependencies, so the checks do too.
   if (!isInstalled && [...users.manifests.values()].some((manifest) => requiredBy(manifest).length > 0)) return {};
   if (!isInstalled && [...wanted.manifests.values()].every((manifest) => mentionedBy(manifest).length === 0)) return {};
@@ -113,7 +114,7 @@ async function staleDependency({ repository }: Installing, project: NodeProject,
   const found = await Promise.all(
     project.members.flatMap((member) =>
       requiredBy(wanted.manifests.get(member)).map(async (name) => {
-        const path = await resolvePackage(repository, member, name);
+        const path = resolvePackage(repository, member, name);
         if (path === null) return `${name} is missing`;
         const { version } = table(locked[`node_modules/${name}`]);
         // A linked package is the user's own choice.
@@ -142,8 +143,7 @@ async function vendoredAmong({ clone, files }: Installing, projects: readonly No
 
 /** Without a lock file, `npm install` writes one from what it finds, and would record links to the user's packages in it. */
 async function wouldLockLinks({ clone }: Installing, project: NodeProject): Promise<boolean> {
-  if (project.manager !== 'npm' || project.lock !== null || (await exists(join(clone, project.root, 'node_modules'))))
-    return false;
+  if (project.manager !== 'npm' || project.lock !== null || existsSync(join(clone, project.root, 'node_modules'))) return false;
   const texts = await Promise.all(
     ['.gitignore', join(project.root, '.gitignore'), join(project.root, '.npmrc')].map((path) => textAt(clone, path)),
   );
