@@ -24,7 +24,7 @@ const SLOW = [
   'test/memory/{configurations,places,runs,secrecy}.test.ts',
   'test/mesh/live.test.ts',
   'test/repository/{open,take,workspace}.test.ts',
-  'test/run/{claims,elsewhere}.test.ts',
+  'test/run/{claims,elsewhere,review,verdict}.test.ts',
   'test/simulation/spine/command.test.ts',
   'test/store/kill.test.ts',
   'test/warden/{host-death,sandbox}.test.ts',
