@@ -82,6 +82,7 @@ function claude(sink: Sink): (event: Fields) => void {
       if (!denied.has(denial.tool_use_id)) sink.add({ ...toolCall(text(denial.tool_name), denial.tool_input), type: 'denial' });
     const failed = event.is_error === true || event.subtype !== 'success';
     const said = text(event.result) || list(event.errors).map(text).join('; ') || (failed ? text(event.subtype) : '');
+    if (said.startsWith('[ede_diagnostic]')) return; // its internal state when it is interrupted
     if (said.trim() !== last.trim()) sink.add({ type: failed ? 'error' : 'message', text: said });
   };
 }

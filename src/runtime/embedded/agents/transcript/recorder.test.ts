@@ -72,6 +72,7 @@ describe('the formats of agents', () => {
         },
         { type: 'system', subtype: 'permission_denied', tool_name: 'Bash', tool_use_id: 'a', message: 'needs approval' },
         { type: 'result', subtype: 'success', is_error: true, result: 'API Error', permission_denials: denials },
+        { type: 'result', subtype: 'error_during_execution', errors: ['[ede_diagnostic] result_type=user'] },
       ]),
     ).toEqual([
       { type: 'retry', text: '429 rate_limit (1 of 10); next try in 2 s' },
