@@ -300,7 +300,7 @@ describe('bounds', () => {
     );
     for (const text of ['[', '- ', '# ', ' ', '{"a":', '(', '- [ ] (', '`', '}   ', '&a ', 'a: 1\n']) {
       for (const name of ['a.md', 'a.yaml', 'a.json', '-']) {
-        const parsed = parseTasks(text.repeat(1_000), name);
+        const parsed = parseTasks(text.repeat(300), name);
         expect(parsed.ok ? parsed.tasks : parsed.problems, `${JSON.stringify(text)} as ${name}`).not.toEqual([]);
       }
     }

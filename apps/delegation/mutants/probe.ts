@@ -10,6 +10,7 @@ import { type Check, claimOf, counted, inDirectory, openProbe, type Probe, quote
 import { isSource, seesTypesAlone } from '../programs/sources.ts';
 import { type Mutant, mutantsOf, sedOf } from './operators.ts';
 import { interval, sampleOf, seedOf } from './sample.ts';
+import { listingNote } from './listing-note.ts';
 import { type Fate, reachable, Trials } from './trial.ts';
 
 /** Enough for an interval that tells 70 % from 95 %. */
@@ -122,10 +123,8 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
       () => told.all >= FINDINGS_MAX,
     );
     const survived = sample.filter((mutant) => ['survived', 'unreached'].includes(fates.get(mutant)?.fate ?? '')).length;
-    if (told.all !== survived || fromSample !== survived)
-      note(
-        `mutants: ${survived} of the random sample survived, ${fromSample} of them listed; ${counted(told.all - fromSample, 'other line')} listed from further mutants in the most changed files, which the percentage does not count`,
-      );
+    const listing = listingNote(survived, fromSample, told.all - fromSample);
+    if (listing !== null) note(listing);
     if (told.all < FINDINGS_MAX && tried > 0 && tried < rest.length)
       note(`mutants beyond that sample: time for ${tried} of ${rest.length}, in ${busy.join(', ')}`);
     if (told.all === 0 && tried + lines.size >= SAMPLE_MIN)
