@@ -116,7 +116,7 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
     expect(spent).toBeLessThanOrEqual(12_000);
 
     model.script = inOrder();
-    await machine.run(['skein', 'resume', 'halt/1']);
+    expect((await skein(machine, 'resume', 'halt/1', '--yes')).code).toBe(0);
     const { code, summary, output } = await skein(machine, 'resume', '1');
     expect(code, output).toBe(0);
     expect(await landed(machine)).toContain('a + b');
