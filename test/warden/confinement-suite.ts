@@ -98,6 +98,13 @@ export function confinementSuite(backend: string, nobody: boolean) {
     expect((await machine.run('touch $REPO/other')).err).toContain('Read-only file system');
   });
 
+  it("can write to the store that the user's pnpm packages came from", async () => {
+    const store = machine.path('pnpm store');
+    machine.write({ 'pnpm store/v10/index': 'old\n', 'repo/node_modules/.modules.yaml': `storeDir: ${store}/v10\n` });
+    expect(await machine.run('cd "$npm_config_store_dir/v10"; echo new >>index; cat index')).toEqual(ok('old\nnew\n'));
+    expect(machine.read('pnpm store/v10/index')).toBe('old\n');
+  });
+
   it('starts from the caches of the user and the baseline, and changes neither', async () => {
     const [users, baselines, attempts] = ['a', 'b', 'c'].map((digit) => `${digit}${digit}/${digit.repeat(64)}-d`);
     const add = (name: string) => `mkdir -p $GOCACHE/${name.slice(0, 2)} && echo good >$GOCACHE/${name}`;

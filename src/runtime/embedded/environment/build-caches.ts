@@ -62,12 +62,14 @@ function userCacheHome(env: Env): string {
 }
 
 /** Caches that the user has filled, and whose entries are checked against their content: a layer over each is enough. */
-function downloads({ manifests, env }: CacheContext, options: Started, temp: string, warm: WarmCaches): void {
+function downloads({ manifests, env, repository }: CacheContext, options: Started, temp: string, warm: WarmCaches): void {
   const [home, cache] = [env.HOME ?? homedir(), userCacheHome(env)];
   const python = ['pyproject.toml', 'requirements.txt', 'setup.py'];
   const goPath = env.GOPATH?.split(delimiter)[0] || join(home, 'go');
   const known: readonly (readonly [files: readonly string[], variable: string | null, usual: string])[] = [
     [['package.json'], 'npm_config_cache', env.NPM_CONFIG_CACHE ?? join(home, '.npm')],
+    [isYarnClassic(repository) ? ['package.json'] : [], 'YARN_CACHE_FOLDER', join(cache, 'yarn')],
+    [['package.json'], null, join(home, '.yarn', 'berry')],
     [python, 'PIP_CACHE_DIR', join(cache, 'pip')],
     [python, 'UV_CACHE_DIR', join(cache, 'uv')],
     [['CMakeLists.txt', 'meson.build', 'Makefile'], 'CCACHE_DIR', existsSync(join(home, '.ccache')) ? join(home, '.ccache') : join(cache, 'ccache')],
@@ -85,6 +87,22 @@ function downloads({ manifests, env }: CacheContext, options: Started, temp: str
     warm.layers.push(path);
     if (variable !== null && isDefault && variable !== 'GOMODCACHE') warm.env[variable] = path; // `go env -w` may have moved that one
   }
+  const store = pnpmStore(repository);
+  if (store === null || options.env.npm_config_store_dir !== undefined) return;
+  warm.layers.push(store);
+  // Left to itself pnpm picks a store on the project's own device, which a layer is not, and then refuses the installed packages.
+  Object.assign(warm.env, { npm_config_store_dir: store, pnpm_config_store_dir: store });
+}
+
+/** Later versions of Yarn read the same variable, and would lose a cache that the project keeps itself. */
+const isYarnClassic = (repository: string): boolean => existsSync(join(repository, 'node_modules', '.yarn-integrity'));
+
+/** The store that the repository's packages were installed from. The file is YAML in some versions of pnpm and JSON in others. */
+function pnpmStore(repository: string): string | null {
+  const file = join(repository, 'node_modules', '.modules.yaml');
+  const text = entryAt(file)?.isFile() === true ? readFileSync(file, 'utf8') : '';
+  const store = /^\s*"?storeDir"?: ["']?(\/.+)\/v\d+["']?,?$/m.exec(text)?.[1];
+  return store !== undefined && existsSync(store) ? store : null;
 }
 
 // ---- Go -----------------------------------------------------------------------------------------------------------------
