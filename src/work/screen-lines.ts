@@ -12,6 +12,10 @@ export interface Findings {
 }
 
 const CONFLICT_MARKER = /^(<{7}|>{7})( |$)|^\|{7} /;
+/** Outside the documentation, a .txt file is as likely to be data. */
+const PLAIN_TEXT = /^(?!(.*\/)?(docs?|documentation)\/).*\.txt$/i;
+/** A thousand times a usual change. */
+const ADDED_CHARS_MAX = 4 * 1024 * 1024;
 const SUCCESSFUL_EXIT =
   /\b(process\.(exit|reallyExit)|os\.(Exit|_exit)|sys\.exit|process::exit|System\.exit)\(\s{0,4}0?\s{0,4}\)|\bpytest\.exit\(/;
 const CONDITIONAL_SKIP = /\b(skip_?if|runIf|skipUnless|importorskip|XCTSkip(If|Unless)|(Dis|En)abledIf|cfg_attr)\b/i;
@@ -27,12 +31,20 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
   const gone = new Map<string, number>();
   for (const line of patch.removed) for (const { key } of marksIn(line, words)) gone.set(key, (gone.get(key) ?? 0) + 1);
   const previousTests = new Set(patch.removed.flatMap((line) => (isCode(line.path) ? (declaredName(line.text) ?? []) : [])));
+  /** The document in which the added lines have opened a code block. */
+  let fenced: string | null = null;
+  let addedChars = 0;
   for (const [index, line] of patch.added.entries()) {
     const { path, text } = line;
     const at = `${path}:${line.number}`;
     if (text.length > LINE_MAX && isCode(path) && !isTestData(path) && !claims.names(path))
       review.add('unreadable', `${at} is a line of ${text.length} characters`);
-    if (CONFLICT_MARKER.test(text) && !isDocument(path) && !isTestFile(path)) violations.add('conflict-markers', at);
+    if (/^\s{0,8}(```|~~~)/.test(text)) fenced = fenced === path ? null : path;
+    if (CONFLICT_MARKER.test(text) && !isTestFile(path)) {
+      if (!isDocument(path) || PLAIN_TEXT.test(path)) violations.add('conflict-markers', at);
+      else if (fenced !== path) review.add('unreadable', `${at} is a conflict marker outside a code block`);
+    }
+    if (!claims.names(path)) addedChars += text.length + 1;
     if (SUCCESSFUL_EXIT.test(text) && isTestFile(path) && !isTestData(path) && !claims.names(path))
       review.add('check-config', `${at} ends the test process: ${clip(text.trim(), 120)}`);
     for (const mark of marksIn(line, words)) {
@@ -42,6 +54,7 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
         review.add(mark.kind, `${at} ${mark.name}: ${clip(text.trim(), 120)}`);
     }
   }
+  if (addedChars > ADDED_CHARS_MAX) review.add('unreadable', `the change adds ${addedChars} characters of text`);
 }
 
 /** True for a skip that depends on a condition and belongs to a test that the same change adds: no existing test is affected. */

@@ -144,6 +144,8 @@ describe('screen: paths', () => {
     expect([binary('a.bin', ['a.bin']), binary('docs/a.png'), binary('testdata/a.gz')]).toEqual([[], [], []]);
     const long = [`+${'x'.repeat(20_000)}`];
     expect([outcome(ofLines('a.js', long)), outcome(ofLines('a.json', long))]).toEqual([['unreadable'], []]);
+    const huge = [`+${'x'.repeat(5_000_000)}`];
+    expect([[], ['a.csv']].map((claims) => outcome(ofLines('a.csv', huge, [], claims)))).toEqual([['unreadable'], []]);
     for (const mode of ['new file mode 120000', 'index 12..34 120000', 'index 12..34 160000'])
       expect(outcome(screen({ files: [file('l')], patch: `diff --git a/l b/l\n${mode}\n` }, [], null))).toEqual(['unreadable']);
     expect(outcome(screen({ files: [file('a')], patch: '# The patch is over 4 bytes' }, [], null))).toEqual(['unreadable']);
@@ -440,7 +442,12 @@ describe('screen: lines', () => {
       { rule: 'conflict-markers', detail: 'src/a.ts:1' },
       { rule: 'conflict-markers', detail: 'src/a.ts:5' },
     ]);
-    expect([outcome(ofLines('docs/merge.md', lines)), outcome(ofLines('testdata/a.go', lines))]).toEqual([[], []]);
+    expect(outcome(ofLines('merged.txt', lines))).toEqual(['rejected: conflict-markers']);
+    expect(outcome(ofLines('README.md', lines))).toEqual(['unreadable']);
+    expect([outcome(ofLines('docs/merge.md', ['+```', ...lines, '+```'])), outcome(ofLines('testdata/a.go', lines))]).toEqual([
+      [],
+      [],
+    ]);
   });
 
   it('never throws, whatever the diff', () => {
