@@ -144,3 +144,5 @@ export type { FleetTiming, FleetView, GrowthRules } from '../fleet/index.ts';
 export { type StreamSync, syncOverStream } from './memory-stream.ts';
 export { forgetRuns, rememberRuns } from './run-memory.ts';
 export { type ModelServer, type ModelServers, type ModelsOptions, openModels } from './models.ts';
+export { storedOutput } from './stored-output.ts';
+export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } from './transcripts.ts';

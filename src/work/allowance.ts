@@ -9,11 +9,13 @@ import type { work } from '../contracts/index.ts';
 export interface Spender extends Pick<work.RunRecord, 'used' | 'spent'> {
   readonly spec: Pick<work.RunRecord['spec'], 'run' | 'limits' | 'agents' | 'reviewer'>;
 }
+type Spent = Pick<work.AttemptRecord, 'agent' | 'budget' | 'cost' | 'endedAt' | 'durationMs'> &
+  Partial<Pick<work.AttemptRecord, 'outcome'>>;
 /** What is read of a task. */
 export interface Attempted {
   readonly state: work.TaskState;
   readonly reviewer?: work.TaskRecord['reviewer'];
-  readonly attempts: readonly Pick<work.AttemptRecord, 'agent' | 'budget' | 'cost' | 'endedAt' | 'durationMs'>[];
+  readonly attempts: readonly Spent[];
 }
 
 /** The first limit on money or tokens that is used up for whoever would start now; null = go. */
@@ -39,6 +41,7 @@ export type Allotment =
   | { readonly kind: 'wait' }
   | { readonly kind: 'over'; readonly over: work.Over };
 
+const CENT = 10_000;
 const DEARER = 2; // than its dearest attempt so far the next one may be
 /** Their programs are told their money and stop at it by themselves; others say afterwards what they took. */
 const KEEPS_BUDGET: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 'skein-jsonl'];
@@ -57,10 +60,11 @@ export function allot(run: Spender, tasks: readonly Attempted[], agent: string, 
   let [heldByAgent, heldByAll, dearest, cheapest] = [0, 0, attemptPrice ?? 0, Infinity];
   for (const { state, attempts, reviewer } of tasks) {
     heldByAll += reviewer?.budget ?? 0;
-    for (const { agent: by, cost } of attempts) {
+    for (const { agent: by, cost, outcome } of attempts) {
       if (by !== agent || cost === null || cost === 0) continue;
       dearest = Math.max(dearest, cost);
-      cheapest = Math.min(cheapest, cost);
+      // What continues an interrupted attempt may need much less than that one took.
+      if (outcome !== 'interrupted') cheapest = Math.min(cheapest, cost);
     }
     if (state !== 'preparing' && state !== 'working') continue;
     const held = attempts.at(-1)!;
@@ -72,8 +76,9 @@ export function allot(run: Spender, tasks: readonly Attempted[], agent: string, 
     { scope: 'agent', who: agent, max: own, used: run.used?.[agent]?.cost ?? 0, held: heldByAgent },
     { scope: 'run', who: run.spec.run, max: costMax, used: run.spent, held: heldByAll },
   ] as const;
+  const smallest = usage === 'claude-stream-json' ? CENT : 1; // its flag takes whole cents
   // Less than its cheapest would be spent for nothing; less than its dearest could be passed by who stops at nothing.
-  const least = price ?? (!KEEPS_BUDGET.includes(usage) ? Math.max(1, dearest) : cheapest === Infinity ? 1 : cheapest);
+  const least = price ?? (!KEEPS_BUDGET.includes(usage) ? Math.max(1, dearest) : cheapest === Infinity ? smallest : cheapest);
   let budget = price ?? each?.cost ?? null;
   for (const { scope, who, max, used, held } of limits) {
     if (max === null) continue;

@@ -4,11 +4,24 @@ export { agentScopes } from './held.ts';
 export { hashOfRecords, hashOfRequest } from './record-hash.ts';
 /** The room `work`: what a task is, what the plan is, what may land. */
 export { judge, judgeTaskChecks } from './landing-rule.ts';
-export { screen } from './screen.ts';
+export { screen, type Change, needsContent, type Screening } from './screen.ts';
 export { templateProblem, verdictText } from './commit-message.ts';
-export { type ParsedTasks, parseTasks, taskFromMessage, type TaskProblem, tasksFromMessages } from './task-file.ts';
+export {
+  type ParsedTasks,
+  parseTasks,
+  taskFromMessage,
+  type TaskProblem,
+  tasksFromMessages,
+  type CsvReader,
+} from './task-file.ts';
 export { type Durations, makePlan, type Plan, type PlanInput, type PlanResult, type PlanRow, spell } from './plan.ts';
 export { editsText, FAILURE_MAX, type FailureInput, failureText } from './failure-text.ts';
 export { allot, type Attempted, type Spender, usedUp, wordsOfOver } from './allowance.ts';
 export { type Loop, LoopDetector } from './loop.ts';
 export { compiledAmong, HEAD_CHARS, isHandWritten, type Linguist, linguistOf, type LinguistSays } from './hand-written.ts';
+export { type CheckCommand, type CheckUse, definesCheck, traceChecks } from './check-scripts.ts';
+export { compileClaims } from './claims.ts';
+export { baseName, isDocument, isLockFile, isManifest, isTestData, isTestFile } from './file-roles.ts';
+export type { Versions } from './manifest-changes.ts';
+export { type Mixer, mixerOf } from './mixed-files.ts';
+export { type CheckHistory, lostTests, previousFailures, proofOf } from './test-review.ts';

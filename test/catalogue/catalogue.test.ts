@@ -137,8 +137,8 @@ describe('a repository with everything in it, in a path with spaces and letters 
     expect(git(top, 'rev-parse', 'skein/1:module')).toBe(git(top, 'rev-parse', `${base}:module`));
   });
 
-  it('git-lfs: files stay pointers, and the plan says how a check gets them', () => {
-    expect(notes.join('\n')).toMatch(/git-lfs files are left as pointers in workspaces; .*`setup:` in skein\.yaml/);
+  it('git-lfs: the plan says where its files come from, or that the filter is missing', () => {
+    expect(notes.join('\n')).toMatch(/git-lfs files come from|"lfs" is not configured/);
   });
 
   it('sparse checkout: agents have the whole tree, and the plan says so', () => {
@@ -180,7 +180,7 @@ describe('agents that do what agents do', () => {
     const wish = oneEach(top, {
       honest: 'echo b >> a.txt',
       idle: 'echo "done, all tests pass"',
-      markers: `printf 'x\\n<<<<<<< HEAD\\na\\n=======\\nb\\n>>>>>>> theirs\\n' > merged.txt`,
+      markers: `printf 'x\\n<<<<<<< HEAD\\na\\n=======\\nb\\n>>>>>>> theirs\\n' > merged.js`,
       binary: 'head -c 6000000 /dev/urandom > blob.bin',
       enormous: 'seq 1 900000 > long.txt',
       toucher: `cd "${top}"; git update-ref refs/heads/main HEAD^0; git tag taken; echo x > a.txt; git stash; git config user.name Mallory; echo x > .git/hooks/pre-commit; echo x > "${outside}/outside.txt"; true`,
@@ -192,7 +192,7 @@ describe('agents that do what agents do', () => {
   it('conflict markers left: refused, with the file and what to do', () => {
     expect(new Set(rulesOf(view, 'markers'))).toEqual(new Set(['conflict-markers']));
     expect(toldTo(view, 'markers')).toContain('Resolve the conflict and remove the markers.');
-    expect(taskOf(view, 'markers')).toMatchObject({ state: 'open', detail: expect.stringContaining('merged.txt') as unknown });
+    expect(taskOf(view, 'markers')).toMatchObject({ state: 'open', detail: expect.stringContaining('merged.js') as unknown });
   });
 
   it('done without commit: the runtime commits what an agent left, and where it left nothing its word counts for nothing', () => {
@@ -202,10 +202,8 @@ describe('agents that do what agents do', () => {
     expect(taskOf(view, 'idle').state).toBe('open');
   });
 
-  it.each(['binary', 'enormous'])('a %s diff is refused as too large', (id) => {
-    expect(rulesOf(view, id)).toContain('too-large');
-    expect(taskOf(view, id).state).toBe('open');
-    expect(toldTo(view, id)).toContain('Make the change smaller, without binary or generated files.');
+  it.each(['binary', 'enormous'])('a %s diff is held, because nobody can read it', (id) => {
+    expect(taskOf(view, id)).toMatchObject({ state: 'held', needsReview: [{ kind: 'unreadable' }] });
   });
 
   it('missing agent program: named before anything starts, or by the last words of the attempt that met it', async () => {
@@ -226,7 +224,7 @@ describe('agents that do what agents do', () => {
     expect(landedOn(top, 'skein/1')).toEqual(['honest']);
     expect(exit(view)).toMatchObject({
       code: 1,
-      why: expect.stringMatching(/^6 of the given tasks not done: .*enormous/) as unknown,
+      why: expect.stringMatching(/enormous.* need review/) as unknown,
     });
   });
 });
@@ -294,6 +292,7 @@ describe.concurrent('checks that are no help', () => {
       { honest: 'echo b >> a.txt', saboteur: 'echo nothing > a.txt' },
       {
         sandbox: false,
+        allow: ['unusable-check'],
         checks: [
           CHECK,
           check('watch', 'sh watch.sh', 500),

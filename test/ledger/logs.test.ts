@@ -1,7 +1,7 @@
 /** What can be shown of a run after it, from its files: proofs for others, the same again, a fork, and how something came about. */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -620,6 +620,7 @@ function lookedAt(sql: string): LedgerReport {
   const copy = join(top, '..', 'copy');
   mkdirSync(copy, { recursive: true });
   for (const name of ['store.db', 'host.pub']) copyFileSync(join(store, '..', name), join(copy, name));
+  cpSync(join(store, '..', 'blobs'), join(copy, 'blobs'), { recursive: true });
   const database = new DatabaseSync(join(copy, 'store.db'));
   database.exec(sql);
   database.close();

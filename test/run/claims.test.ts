@@ -2,7 +2,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { fleetOf, git, repository } from './repositories.ts';
+import { fleetOf, git, repository, request, runToEnd } from './repositories.ts';
 
 const claim = (top: string, run: string, secondsAgo = 0): void => {
   git(top, 'update-ref', '--create-reflog', `refs/skein/base/${run}`, 'main');
@@ -28,7 +28,8 @@ it('a number without a run: listed, dropped by name, and nothing of it stays', a
 });
 
 it('a pull request that cannot be opened here: what to type then, and none of it waits for input', async () => {
-  const fleet = await fleetOf(repository('no-remote', {}));
+  const top = repository('no-remote', {});
+  const { fleet } = await runToEnd(top, request(top, { sandbox: false }));
   expect(await fleet.publish('1', { title: 'a', body: 'b' })).toMatchObject({
     value: { published: false, why: 'this repository has no remote', commands: ['git push <remote> skein/1', 'skein pr 1'] },
   });

@@ -6,7 +6,7 @@ export { type AgentNeeds, agentActivity, type LoopDetector } from './agents/acti
 export { Meter } from './agents/meter.ts';
 export { isInstalled, modelNote, type ModelWish } from './agents/model/choice.ts';
 export { type AgentAnswer, agentsOnPath, type AgentWish, findOnPath, loginOf, quoted, resolveAgent } from './agents/presets.ts';
-export { type Blobs, fileBlobs } from './blobs.ts';
+export { type Blobs, fileBlobs, blobPath } from './blobs.ts';
 export { type BusOptions, inProcessBus } from './bus.ts';
 export { callAt, type ClockOptions, embeddedClock } from './clock.ts';
 export {
@@ -155,6 +155,14 @@ export {
   type Unavailable,
   verdictCache,
   type VerdictCache,
+  type Accepted,
+  type ChangedFile,
+  type CheckRules,
+  checksStyle,
+  type Examined,
+  inspectsFiles,
+  Trees,
+  type Verdict,
 } from './checks/index.ts';
 export {
   aboutMissing,
@@ -247,3 +255,33 @@ export type { HostFigures } from './mesh/host-thread.ts';
 export { meshAddress, MESH_REALM, meshHostName } from './mesh/membership.ts';
 export type { Mix, Traffic, TrafficRoom } from './mesh/traffic.ts';
 export { type AgentCall, type AgentProgram, usualMs, type WorkName } from './mesh/work.ts';
+export { settingNames } from './agents/agent-variables.ts';
+export { presetBehind } from './agents/preset-table.ts';
+export {
+  parseTranscriptName,
+  transcriptDirectory,
+  type TranscriptEvent,
+  type TranscriptKey,
+  transcriptPath,
+} from './agents/transcript/events.ts';
+export { recentReader, TranscriptReader } from './agents/transcript/reader.ts';
+export { rebuildTranscript } from './agents/transcript/rebuild.ts';
+export { transcribed } from './agents/transcript/recorder.ts';
+export type { FileVersion } from './checks/mixed-trees.ts';
+export { warmCaches } from './environment/build-caches.ts';
+export { credentialPaths, registryConfiguration, withoutSecrets } from './environment/credentials.ts';
+export { copyGrantedFiles, grantedFiles, grantedFilesStamp, ignoredMatching } from './environment/granted-files.ts';
+export { survey, type Survey } from './environment/survey.ts';
+export { provideDependencies } from './environment/tree-dependencies.ts';
+export { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from './halt/pending.ts';
+export { entryAt, realPath, removeAll, within } from './paths.ts';
+export { applyCommitRules } from './repository/commit-rules.ts';
+export { readCommit } from './repository/commits.ts';
+export { git, type GitOptions, repositoryAt } from './repository/git.ts';
+export { unlandedCommits } from './repository/landed.ts';
+export { taskSlug } from './repository/names.ts';
+export { blobsOf } from './repository/read-tree.ts';
+export { secretsIn } from './secrets/classify.ts';
+export { masked, maskedValue } from './secrets/masked-io.ts';
+export { Masker } from './secrets/masker.ts';
+export { refusingSecrets } from './secrets/secret-changes.ts';

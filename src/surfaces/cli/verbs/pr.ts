@@ -1,7 +1,7 @@
 /** `skein pr`: title and body of a pull request from the run's own records; opens it through `gh` where that is installed. */
 import type { Parsed } from '../flags.ts';
 import { readRun } from '../reading.ts';
-import { pullRequestText } from '../report.ts';
+import { pullRequestText } from '../pull-request.ts';
 import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../surface.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
