@@ -13,14 +13,13 @@ import { copyGrantedFiles, grantedFilesStamp } from '../environment/granted-file
 import { childEnv, dependencyStamp, provideDependencies, userPath } from '../environment/index.ts';
 import type { DependencyProblem } from '../environment/tree-dependencies.ts';
 import { removeTree } from '../repository/remove-tree.ts';
-import type { CheckRules } from './candidate.ts';
 import { checksOfTree, isDetected, treeOnDisk } from './redetect.ts';
 import { type Checkout, runCheck, type RunCheck, start } from './run.ts';
 import { mayBuild } from './script.ts';
 import { textCache, verdictCache, type VerdictCache, verdictKey } from './verdict-cache.ts';
 import { notRun, summary, type Verdict } from './verdicts.ts';
 
-export interface CheckActivities extends Partial<CheckRules> {
+export interface CheckActivities {
   readonly places: Places;
   /** Puts exactly this tree of the repository into a new directory: a clone of its own that shares nothing writable. */
   readonly checkout: (tree: string, into: string, io: ActivityIo) => Promise<void>;

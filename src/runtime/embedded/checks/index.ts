@@ -1,7 +1,8 @@
 /** The repository's own checks: found, run, read. */
 export { baselineActivity } from './baseline.ts';
-export { type Accepted, checkActivity, type CheckRules, type Described, type Examined } from './candidate.ts';
+export { type Accepted, checkActivity, type CheckRules, type Examined } from './candidate.ts';
 export { type CheckActivities, Checks, type RunChecks, type TreeOfRun } from './checker.ts';
+export type { Described } from './judge.ts';
 export { type ChangedFile, type FileVersion, Trees } from './mixed-trees.ts';
 export { runChecks } from './retry.ts';
 export { checksStyle, inspectsFiles } from './script.ts';
