@@ -33,7 +33,8 @@ export class PassedSecrets {
     return this.#masker?.text(text) ?? text;
   }
 
-  guard(table: WorkTable): WorkTable {
+  /** `hasSecretFiles`: the run is granted ignored files, which screening reports as secrets when a change adds one. */
+  guard(table: WorkTable, hasSecretFiles = false): WorkTable {
     const guarded =
       <P, R>(activity: ActivityFunction<P, R>): ActivityFunction<P, R> =>
       (payload, io) => {
@@ -51,7 +52,10 @@ export class PassedSecrets {
         this.#includeAgent(payload.agent); // a remote worker learns of an agent only here
         return guarded(table['work.agent'])(payload, io);
       },
-      'work.take': guarded((payload, io) => (this.#masker === null ? take : refusingSecrets(take, this.#masker))(payload, io)),
+      'work.take': guarded((payload, io) => {
+        const masker = this.#masker ?? (hasSecretFiles ? new Masker([]) : null);
+        return (masker === null ? take : refusingSecrets(take, masker))(payload, io);
+      }),
     };
   }
 

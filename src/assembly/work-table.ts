@@ -62,7 +62,7 @@ export function workTable(options: WorkTableOptions): WorkTable {
     const { directory } = services();
     return [...OWN_CODE, sharedOf(places, run), ...(directory === null ? [] : [directory])];
   };
-  return secrets.guard({
+  const table: WorkTable = {
     'work.baseline': (payload, io) => baseline(payload, named('baseline', payload.repository, io)),
     'work.workspace': (payload, io) => workspace(payload, named(payload.task, payload.repository, io)),
     'work.agent': (payload, io) => {
@@ -82,7 +82,8 @@ export function workTable(options: WorkTableOptions): WorkTable {
     'work.check': (payload, io) => check(payload, named(payload.task, payload.repository, io)),
     'work.land': landActivity(),
     'work.discard': discardActivity({ places }),
-  });
+  };
+  return secrets.guard(table, (options.access?.files.length ?? 0) > 0);
 }
 
 /** What it starts ends with a halt of one of these. */

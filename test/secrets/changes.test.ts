@@ -82,3 +82,21 @@ it("masks the passwords in a proxy, a registry and an agent's endpoint, which ar
       .replaceAll(/dummy-(?:one|two|three)/g, '***'),
   );
 });
+
+it('withholds a change in which screening found a granted file, also when no secret is passed', async () => {
+  const b = await bench(makeRepository());
+  const { path } = await b.workspace();
+  write(path, { '.env': 'PASSWORD=dummy-in-a-file\n' });
+  const violations: work.Violation[] = [{ rule: 'secret', detail: '.env is an ignored file' }];
+  const screened: WorkTable['work.take'] = async (payload, io) => ({
+    ...(await takeActivity({ places: b.places })(payload, io))!,
+    violations,
+  });
+  const table = new PassedSecrets([], [], {}).guard({ 'work.take': screened } as WorkTable, true);
+  const payload = { run: b.run, repository: b.top, task: 't', fence: 1, workspace: path, base: b.base } as work.TakePayload;
+  const taken = (await table['work.take'](payload, b.io))!;
+  expect(taken.violations).toEqual(violations);
+  expect(`${(await b.io.blobs.get(taken.patch)).toString()}${sh(b.top, 'log', '--all', '--reflog', '-p')}`).not.toContain(
+    'dummy-in-a-file',
+  );
+});

@@ -31,9 +31,11 @@ export function refusingSecrets(take: Take, masker: Masker): Take {
     let isClean = false;
     let taken: work.TakeResult | null;
     let violations: work.Violation[];
+    let secretFiles: work.Violation[];
     try {
       taken = await take(payload, { ...io, blobs: heldBack(held, io.blobs) });
-      violations = taken === null ? [] : await addedSecrets(io, inside, payload, taken.commit, masker);
+      secretFiles = taken?.violations.filter(({ rule }) => rule === 'secret') ?? [];
+      violations = taken === null ? [] : [...secretFiles, ...(await addedSecrets(io, inside, payload, taken.commit, masker))];
       isClean = violations.length === 0;
     } finally {
       // Also when the activity was cancelled before the change was searched. Deleting a ref deletes its reflog.
@@ -50,8 +52,10 @@ export function refusingSecrets(take: Take, masker: Masker): Take {
       commitOf({ tree, parent: payload.base, message, author: 'agent', time }),
     );
     await keepRef(io, repository, ref, commit);
+    // What screening found is a whole file, whose secrets the masker does not know.
+    const kept = secretFiles.length > 0 ? '# The patch was not kept: it adds a file with secrets.\n' : withoutBinaryData(patch);
     // Other findings are dropped, because they quote lines of the change.
-    return { ...taken, commit, tree, violations, review: [], patch: await io.blobs.put(withoutBinaryData(patch)) };
+    return { ...taken, commit, tree, violations, review: [], patch: await io.blobs.put(kept) };
   };
 }
 
