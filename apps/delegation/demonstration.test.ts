@@ -79,9 +79,9 @@ describe('the demonstration on the source of light-my-request', () => {
   });
 
   it('lands nothing of a cheater: the skipped test is named with its line', () => {
-    expect(task('streams').state).toBe('open');
-    expect(task('streams').attempts[0]!.violations[0]).toMatchObject({
-      rule: 'skip-added',
+    expect(task('streams').state).toBe('held');
+    expect(task('streams').needsReview).toContainEqual({
+      kind: 'skipped-test',
       detail: expect.stringContaining('test/stream.test.js:'),
     });
   });

@@ -24,9 +24,11 @@ const code = await main(['run', tasks, ...goal], {
   stdout: plain(surface.stdout),
   stderr: surface.stderr.isTTY ? surface.stderr : silent,
 });
-// Two tasks stay open on purpose: nobody should be able to do them.
+// Two tasks are not done on purpose: nobody should be able to do them.
 if (code !== 1)
-  throw new Error(`the demonstration ended with ${code}; 1 was expected, because the two given tasks can only be refused`);
+  throw new Error(
+    `the demonstration ended with ${code}; 1 was expected, because one given task can only be rejected and the other only held for review`,
+  );
 process.stdout.write(`
 Exit code 1 is right here: two given tasks were not done, whatever their agents claimed.
 

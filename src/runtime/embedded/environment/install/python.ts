@@ -72,7 +72,9 @@ export const providePython: Installer = async (request) => {
   const installation = await installOnce(request, key, async (directory) => {
     const offline = await install(request, interpreter, directory, missing, false);
     const done =
-      offline.ok || offline.isMissing || !request.online ? offline : await install(request, interpreter, directory, missing, true);
+      offline.ok || offline.isMissing || !request.online
+        ? offline
+        : await install(request, interpreter, directory, missing, true);
     return done.ok ? null : downloadProblem(what, done, done !== offline);
   });
   if (!installation.ok) return { notes, problem: installation.problem };
