@@ -12,6 +12,27 @@ export interface Verdict extends work.CheckVerdict {
   readonly flaky?: readonly string[];
   /** True when a second run failed in the same way. */
   readonly confirmed?: boolean;
+  /** Of a failed check whose output names only the tests that fail: those names. */
+  readonly failing?: readonly string[];
+  /** Tests (`check: test`), or the check, that were unstable at the baseline and failed in every run on this tree. */
+  readonly persistent?: readonly string[];
+  /** In the first verdict of a baseline: tests that landed changes have edited, which later changes must still pass. */
+  readonly earlier?: readonly EarlierTests[];
+}
+
+/** The tests of the tree that a landed change stood on. */
+export interface EarlierTests {
+  /** The task that edited them. */
+  readonly task: string;
+  /** The tree that holds them. */
+  readonly tree: string;
+  readonly checks: readonly work.CheckSpec[];
+  /** Edited check scripts that lie among the code. */
+  readonly scripts: readonly string[];
+  /** The tree whose code they are compared with: that of the task, or of the last change that was accepted although it fails them. */
+  readonly reference: string;
+  /** True once such a change was accepted. */
+  readonly isOutdated: boolean;
 }
 
 export async function readVerdicts(blobs: Blobs, blob: BlobRef): Promise<Verdict[]> {

@@ -1,0 +1,35 @@
+/** Names of failing tests, for runners that print no others. With them, a new failure cannot hide behind a repaired one. */
+import { lines } from './text.ts';
+
+/** As many as a verdict keeps. With more, only their number is compared. */
+const FAILURES_MAX = 2_000;
+const NAME_MAX = 500;
+
+const FAILURE = [
+  /^(?:FAILED|ERROR) (\S+::.*?)(?: - .*)?$/, // pytest
+  /^\s*FAIL\s+(\S.* > .*)$/, // vitest
+  /^\s+● (?!Console$|Test suite failed to run$)(.+)$/, // jest
+  /^✖ (?!failing tests:$)(.+?) \([\d.]+m?s\)$/, // node:test
+  /^---- (.+) stdout ----$/, // cargo test -q
+];
+/** mocha spreads a name over several lines, and ends it with a colon. */
+const MOCHA_FAILURE = /^ {2}\d+\) (.*)$/;
+const MOCHA_DEPTH_MAX = 16;
+
+/** Sorted, each name once; empty when the output names none or too many. */
+export function readFailures(text: string): string[] {
+  const found = new Set<string>();
+  let isMochaList = false;
+  let open: string[] = [];
+  for (const whole of lines(text)) {
+    const line = whole.slice(0, NAME_MAX);
+    isMochaList ||= /^ {2}\d+ failing$/.test(line);
+    const start = isMochaList ? MOCHA_FAILURE.exec(line)?.[1] : undefined;
+    if (start !== undefined) open = [start];
+    else if (open.length > 0) open.push(line.trim());
+    if (open.at(-1)?.endsWith(':') === true || open.length > MOCHA_DEPTH_MAX) found.add(open.splice(0).join(' > ').slice(0, -1));
+    const name = FAILURE.map((pattern) => pattern.exec(line)?.[1]).find((each) => each !== undefined);
+    if (name !== undefined) found.add(name.trim());
+  }
+  return found.size > FAILURES_MAX ? [] : [...found].toSorted();
+}
