@@ -34,7 +34,9 @@ export async function treeOnDisk(directory: string): Promise<Tree> {
   const treeFiles: string[] = [];
   for (const open = ['']; open.length > 0;) {
     const below = open.pop()!;
-    for (const entry of await readdir(join(directory, below), { withFileTypes: true }).catch(() => [])) {
+    const entries = await readdir(join(directory, below), { withFileTypes: true }).catch(() => []);
+    if (below !== '' && entries.some(({ name }) => name === '.git')) continue; // a submodule
+    for (const entry of entries) {
       if (!entry.isDirectory()) treeFiles.push(below + entry.name);
       else if (entry.name !== '.git') open.push(`${below}${entry.name}/`);
     }

@@ -2,22 +2,62 @@
  * One tree in a directory of its own: a private git directory, so that tools which ask git for files or HEAD work, and nothing in it
  * can reach the user's refs, config or stash. Files have the content that the user's own checkout would give them.
  */
-import { appendFileSync, readFileSync, unlinkSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ActivityError } from '../activity.ts';
-import { commitId, commitOf, writeCommit } from './commits.ts';
+import { commitId, commitOf, readCommit, writeCommit } from './commits.ts';
 import { conversionsOf, filterSections, filtersOf, lacksLfsContent, namesFilter, quoted, withFilters } from './filters.ts';
-import { git, type GitIo, type GitOptions, makeGitDirectory, type Repository, repositoryAt } from './git.ts';
-import { isNamed, parseIndex } from './index-file.ts';
+import { findRepository, git, type GitIo, type GitOptions, makeGitDirectory, type Repository, repositoryAt } from './git.ts';
+import { GITLINK, isNamed, parseIndex } from './index-file.ts';
 
 export type CheckOut = (repository: string, tree: string, into: string, io: GitIo) => Promise<void>;
 
-/** For checks: HEAD is one commit without history. */
+/** For checks: HEAD is a commit on top of the user's, with their tags for `git describe` and the submodules that they have. */
 export const checkOutTree: CheckOut = async (top, tree, into, io) => {
-  const commit = commitOf({ tree, parent: null, message: 'the tree under check\n', author: 'checks', time: 0 });
-  await checkOut(io, await repositoryAt(io, top), { into, tree, head: commitId(commit) });
+  const repository = await repositoryAt(io, top);
+  const { head, time, tags } = await historyOf(io, repository);
+  const commit = commitOf({ tree, parent: head, message: 'the tree under check\n', author: 'checks', time });
+  const { index } = await checkOut(io, repository, { into, tree, head: commitId(commit) });
   await writeCommit(join(into, '.git', 'objects'), commit, false);
+  if (tags !== '') writeFileSync(join(into, '.git', 'packed-refs'), tags);
+  await checkOutSubmodules(io, repository, into, index);
 };
+
+interface History {
+  readonly head: string | null;
+  readonly time: number;
+  /** In the format of `packed-refs`. */
+  readonly tags: string;
+}
+
+/** Read once, so that all checkouts of a run stand on the same history. */
+const histories = new WeakMap<Repository, History>();
+
+async function historyOf(io: GitIo, repository: Repository): Promise<History> {
+  const known = histories.get(repository);
+  if (known !== undefined) return known;
+  const inside = { cwd: repository.top, gitDir: repository.gitDir };
+  const { out } = await git(io, ['show-ref', '--head', '--tags'], inside);
+  const head = /^(\w+) HEAD$/m.exec(out)?.[1] ?? null;
+  const time = head === null ? 0 : (await readCommit(io, head, inside)).time;
+  const history = { head, time, tags: out.replace(/^\w+ HEAD\n/m, '') };
+  histories.set(repository, history);
+  return history;
+}
+
+/** A submodule stays empty when the user has not initialised it, or their copy lacks the commit. Nothing is fetched. */
+async function checkOutSubmodules(io: GitIo, parent: Repository, into: string, index: Buffer): Promise<void> {
+  if (!index.includes('.gitmodules')) return;
+  for (const { mode, path, sha } of parseIndex(index, parent.objectFormat) ?? []) {
+    const top = join(parent.top, path);
+    if (mode !== GITLINK || !existsSync(join(top, '.git'))) continue;
+    const module = await findRepository(io, top);
+    if ('error' in module || module.top !== top) continue;
+    if ((await git(io, ['cat-file', '-e', `${sha}^{tree}`], { cwd: top, gitDir: module.gitDir })).code !== 0) continue;
+    const inner = await checkOut(io, module, { into: join(into, path), tree: sha, head: sha });
+    await checkOutSubmodules(io, module, join(into, path), inner.index);
+  }
+}
 
 export interface CheckedOut {
   /** For further git commands in the checkout, as long as nobody else has had it. */

@@ -37,7 +37,7 @@ export interface NoRepository {
 
 const GIT_MIN: readonly [number, number] = [2, 38]; // merge-tree --write-tree
 const DIRTY_SAMPLE = 5;
-const FETCHED = '; if a check needs them, fetch them with `setup:` in skein.yaml';
+const FETCHED = '; checks get those that you have initialised. If a check needs others, fetch them with `setup:` in skein.yaml';
 const no = (message: string, todo: string): NoRepository => ({ ok: false, code: 4, message, todo });
 
 /** What `git version` says, where it is new enough. */
