@@ -3,14 +3,14 @@
  * behind. It measures; the activities decide.
  */
 import { createHash } from 'node:crypto';
-import { mkdir, realpath } from 'node:fs/promises';
+import { mkdirSync, realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import { ActivityError, type ActivityIo } from '../activity.ts';
 import type { Places } from '../places.ts';
 import { copyGrantedFiles, grantedFilesStamp } from '../environment/granted-files.ts';
-import { childEnv, dependencyStamp, provideDependencies, userPath } from '../environment/index.ts';
+import { childEnv, dependencyStamp, provideDependencies, toolchainSettings, userPath } from '../environment/index.ts';
 import type { DependencyProblem } from '../environment/tree-dependencies.ts';
 import { removeTree } from '../repository/remove-tree.ts';
 import { checksOfTree, isDetected, treeOnDisk } from './redetect.ts';
@@ -179,12 +179,12 @@ export class Checks {
     const name = createHash('sha256').update(`${of.run}\0${io.idempotencyKey}\0${label}`).digest('hex').slice(0, 12);
     const home = join(places.workspaces(of.run), 'checks', name);
     // Short: sockets are made in TMPDIR and their paths end at 107 bytes.
-    const temp = join(await realpath(tmpdir()), `skein-${name}`);
+    const temp = join(realpathSync.native(tmpdir()), `skein-${name}`);
     try {
       await clear(home, temp); // what a crash left: the same key is the same directory
-      await mkdir(home, { recursive: true });
-      await mkdir(temp, { recursive: true, mode: 0o700 });
-      const directory = join(await realpath(home), 'tree');
+      mkdirSync(home, { recursive: true });
+      mkdirSync(temp, { recursive: true, mode: 0o700 });
+      const directory = join(realpathSync.native(home), 'tree');
       await this.options.checkout(of.tree, directory, io);
       await inspect?.(directory);
       const running = { exec: io.exec, signal: io.signal, sandbox: of.sandbox, env: this.env, passEnv };
@@ -227,6 +227,7 @@ export class Checks {
       of.sandbox,
       userPath(this.env),
       passed,
+      ...toolchainSettings(this.env),
       await dependencyStamp(of.repository, this.env),
       JSON.stringify(this.options.access ?? null),
       await grantedFilesStamp(of.repository, this.options.access),

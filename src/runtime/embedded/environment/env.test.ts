@@ -34,6 +34,11 @@ const user = {
 const base = { from: user, temp: '/tmp/own', port: 4711 };
 
 describe('the environment of a child', () => {
+  it('keeps the terminal type and the settings of compilers', () => {
+    const settings = { TERM: 'xterm', CC: 'clang', CGO_ENABLED: '0', GOFLAGS: '-mod=vendor' };
+    expect(childEnv({ ...base, from: { ...user, ...settings } })).toMatchObject(settings);
+  });
+
   it('has PATH, HOME and language of the user and nothing that is not needed', () => {
     const env = childEnv({ ...base, bins: ['/clone/node_modules/.bin'] });
     expect(env).toMatchObject({
@@ -43,7 +48,6 @@ describe('the environment of a child', () => {
       CI: '1',
       PORT: '4711',
       TMPDIR: '/tmp/own',
-      TERM: 'dumb',
     });
     expect(env.PATH!.split(delimiter).slice(0, 3)).toEqual(['/clone/node_modules/.bin', '/opt/node/bin', '/usr/bin']);
     for (const name of Object.keys(user))

@@ -25,6 +25,7 @@ export interface ChildEnv {
 
 const ALLOWED = new Set([
   'HOME', 'USER', 'LOGNAME', 'SHELL', 'LANG', 'LANGUAGE', 'TZ', 'COLUMNS',
+  'TERM', // as the user has it: with `dumb`, Node's readline ignores keys, and tests of prompts fail
   // where installed language tools are found; none of them holds a credential
   'NVM_DIR', 'NVM_BIN', 'VOLTA_HOME', 'FNM_DIR', 'FNM_MULTISHELL_PATH', 'ASDF_DIR', 'ASDF_DATA_DIR', 'MISE_DATA_DIR', 'PNPM_HOME', 'BUN_INSTALL',
   'PYENV_ROOT', 'PYENV_VERSION', 'RBENV_ROOT', 'RUSTUP_HOME', 'RUSTUP_TOOLCHAIN', 'CARGO_HOME', 'GOROOT', 'GOPATH', 'GOMODCACHE', 'JAVA_HOME',
@@ -32,6 +33,17 @@ const ALLOWED = new Set([
   // certificates and libraries of systems that keep them elsewhere
   'SSL_CERT_FILE', 'SSL_CERT_DIR', 'NODE_EXTRA_CA_CERTS', 'LD_LIBRARY_PATH', 'DYLD_FALLBACK_LIBRARY_PATH', 'NIX_PATH', 'NIX_SSL_CERT_FILE', 'LOCALE_ARCHIVE',
 ]); // prettier-ignore
+
+/** Settings of compilers, which decide whether a project builds on this machine. */
+const TOOLCHAIN = [
+  'CC', 'CXX', 'AR', 'CFLAGS', 'CXXFLAGS', 'CPPFLAGS', 'LDFLAGS', 'CPATH', 'LIBRARY_PATH', 'PKG_CONFIG_PATH', 'SDKROOT', 'CONDA_PREFIX',
+  'CGO_ENABLED', 'CGO_CFLAGS', 'CGO_LDFLAGS', 'GOFLAGS', 'GOEXPERIMENT', 'GOTOOLCHAIN', 'RUSTFLAGS',
+]; // prettier-ignore
+
+/** The user's settings that reach a check without being named and can change its verdict. */
+export function toolchainSettings(from: ChildEnv['from']): string[] {
+  return [...TOOLCHAIN, 'PYTHONPATH'].flatMap((name) => (from[name] === undefined ? [] : `${name}=${from[name]}`));
+}
 
 /** Names that never pass by a pattern, whatever list they are on: only `passEnv` names them. */
 const SECRET =
@@ -50,7 +62,7 @@ export function childEnv(options: ChildEnv): Record<string, string> {
   const env: Record<string, string> = {};
   for (const [name, value] of Object.entries(from)) {
     if (value === undefined || NEVER.test(name)) continue;
-    if ((ALLOWED.has(name) || name.startsWith('LC_')) && !isSecretName(name)) env[name] = value;
+    if ((ALLOWED.has(name) || TOOLCHAIN.includes(name) || name.startsWith('LC_')) && !isSecretName(name)) env[name] = value;
   }
   for (const name of options.passEnv ?? []) {
     const value = from[name];
@@ -65,7 +77,6 @@ export function childEnv(options: ChildEnv): Record<string, string> {
   Object.assign(env, {
     PATH: [...(options.bins ?? []), userPath(from)].join(delimiter),
     CI: '1',
-    TERM: 'dumb',
     PORT: String(options.port),
     TMPDIR: temp,
     TMP: temp,

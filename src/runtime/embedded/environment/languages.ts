@@ -5,11 +5,14 @@
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { readdir, readFile, realpath, stat } from 'node:fs/promises';
-import { delimiter, dirname, join, relative } from 'node:path';
+import { existsSync, readdirSync } from 'node:fs';
+import { readdir, readFile, realpath } from 'node:fs/promises';
+import { delimiter, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { namesIn } from '../paths.ts';
 
 const PROJECT = /^(?:pyproject\.toml|setup\.(?:py|cfg)|requirements\.txt)$/;
+const MODULE = /^(?!(?:setup|conftest|noxfile)\.py$|test_)\w+\.py$/;
 const PYTHON_MS = 10_000;
 const SITES = 'import site; print(*site.getsitepackages(), site.getusersitepackages(), sep="\\n")';
 
@@ -38,11 +41,12 @@ export async function languageEnv(
     extra.VIRTUAL_ENV = venv;
   }
   const own = await ownPython(clone, source, directory, env);
-  if (own.length > 0) extra.PYTHONPATH = own.map((path) => join(clone, path)).join(delimiter);
-  if ((await stat(join(clone, directory, 'Cargo.toml')).catch(() => null)) !== null)
+  const paths = new Set([...own.map((path) => join(clone, path)), ...(await usersPythonPath(clone, source, env))]);
+  if (paths.size > 0) extra.PYTHONPATH = [...paths].join(delimiter);
+  if (existsSync(join(clone, directory, 'Cargo.toml')))
     Object.assign(extra, { CARGO_TARGET_DIR: join(temp, 'target'), CARGO_NET_OFFLINE: 'true', CARGO_TERM_COLOR: 'never' });
   // The version that a project names would be fetched, and checks have no network: the one that is here does.
-  if ((await stat(join(clone, 'pnpm-lock.yaml')).catch(() => null)) !== null)
+  if (existsSync(join(clone, 'pnpm-lock.yaml')))
     Object.assign(extra, { npm_config_manage_package_manager_versions: 'false', pnpm_config_pm_on_fail: 'ignore' });
   // Additive: what a project's own settings ask for stays; names are read from `path::name PASSED` lines.
   extra.PYTEST_ADDOPTS = '-v -rpfEsxX --color=no';
@@ -59,7 +63,7 @@ async function virtualEnv(source: string, directory: string): Promise<string | n
   for (const level of levels(directory))
     for (const name of ['.venv', 'venv']) {
       const path = join(source, level, name);
-      if ((await stat(join(path, 'pyvenv.cfg')).catch(() => null)) !== null) return path;
+      if (existsSync(join(path, 'pyvenv.cfg'))) return path;
     }
   return null;
 }
@@ -71,34 +75,58 @@ async function virtualEnv(source: string, directory: string): Promise<string | n
 async function ownPython(clone: string, source: string, directory: string, env: Env): Promise<readonly string[]> {
   const venv = await virtualEnv(source, directory);
   const tops: string[] = [];
-  for (const level of levels(directory))
-    if ((await readdir(join(clone, level)).catch(() => [])).some((name) => PROJECT.test(name))) tops.push(level);
-  if (venv === null && tops.length === 0) return []; // no Python project
+  for (const level of levels(directory)) if (namesIn(join(clone, level)).some((name) => PROJECT.test(name))) tops.push(level);
+  if (venv === null && tops.length === 0 && !hasPythonTests(clone)) return []; // no Python project
   const [top = ''] = tops;
   const sites = await sitePackages(venv, env);
   const found = new Set(await editablePaths(sites, await realpath(source)));
   for (const base of ['src', '']) {
     const at = base === '' ? top : join(top, base);
-    if (found.has(at)) continue;
-    for (const name of await packagesIn(join(clone, at))) {
+    const packages = await packagesIn(join(clone, at));
+    let isCompiled = false;
+    for (const name of packages) {
       const installed = (await Promise.all(sites.map((site) => readdir(join(site, name)).catch(() => null)))).find(
         (files) => files !== null,
       );
-      // Compiled parts are in the installed copy only. And what is at the top is found without our help, unless a copy hides it.
-      if (installed?.some((file) => /\.(?:so|pyd)$/.test(file)) ?? base === '') continue;
-      found.add(at);
+      // Compiled parts are in the installed copy only.
+      isCompiled ||= installed?.some((file) => /\.(?:so|pyd)$/.test(file)) === true;
     }
+    // `python -m pytest` finds what is at the top, and plain `pytest` does not.
+    const names: string[] = await readdir(join(clone, at)).catch(() => []);
+    // The modules of a directory that is itself a package could hide those of the standard library.
+    const isRoot = names.includes('__init__.py')
+      ? base === 'src' && packages.length > 0
+      : packages.length > 0 || names.some((name) => MODULE.test(name));
+    if (isRoot && !isCompiled) found.add(at);
   }
   return [...found].toSorted();
 }
 
+function hasPythonTests(clone: string): boolean {
+  return ['tests', 'test'].some((directory) => namesIn(join(clone, directory)).some((name) => name.endsWith('.py')));
+}
+
+/** The user's PYTHONPATH, with the clone in place of their working tree. */
+async function usersPythonPath(clone: string, source: string, env: Env): Promise<string[]> {
+  const paths: string[] = [];
+  for (const entry of (env.PYTHONPATH ?? '').split(delimiter).filter((each) => each !== '')) {
+    const path = await realpath(resolve(source, entry)).catch(() => null);
+    if (path === null) continue;
+    const inside = relative(await realpath(source), path);
+    const isOutside = isAbsolute(inside) || /^\.\.(?:\/|$)/.test(inside);
+    // Packages that were installed into an ignored directory are used where they are.
+    const isInstalled = (await readdir(path).catch(() => [])).some((name) => name.endsWith('.dist-info'));
+    const isTracked = existsSync(join(clone, inside));
+    paths.push(isOutside || (isInstalled && !isTracked) ? path : join(clone, inside));
+  }
+  return paths;
+}
+
 async function packagesIn(directory: string): Promise<readonly string[]> {
   const below = await readdir(directory, { withFileTypes: true }).catch(() => []);
-  const isPackage = async (name: string): Promise<boolean> =>
-    (await stat(join(directory, name, '__init__.py')).catch(() => null)) !== null;
-  const names = below.filter((entry) => entry.isDirectory()).map(({ name }) => name);
-  const kept = await Promise.all(names.map(isPackage));
-  return names.filter((_, i) => kept[i]);
+  return below.flatMap((entry) =>
+    entry.isDirectory() && existsSync(join(directory, entry.name, '__init__.py')) ? entry.name : [],
+  );
 }
 
 const asked = new Map<string, Promise<readonly string[]>>();
@@ -149,10 +177,10 @@ export async function dependencyStamp(source: string, env: Env = process.env): P
     '.venv/pyvenv.cfg',
     'venv/pyvenv.cfg',
   ]) {
-    const content = await readFile(join(source, file)).catch(() => null);
+    const content = existsSync(join(source, file)) ? await readFile(join(source, file)).catch(() => null) : null;
     if (content !== null) hash.update(file).update(content);
   }
-  const isPython = (await readdir(source)).some((name) => PROJECT.test(name));
+  const isPython = readdirSync(source).some((name) => PROJECT.test(name));
   for (const site of isPython ? await sitePackages(await virtualEnv(source, ''), env) : []) {
     const names: string[] = await readdir(site).catch(() => []);
     hash.update(names.toSorted((a, b) => (a < b ? -1 : 1)).join('\n'));
