@@ -82,6 +82,22 @@ describe('checks that are found and run', () => {
     });
   });
 
+  it.skipIf(!has('pytest'))(
+    'Python: a package that is not installed is found, and a failing subtest fails its test',
+    async () => {
+      const method = (name: string, wanted: number): string =>
+        `    def ${name}(self):\n        for i in (1, 2):\n            with self.subTest(i=i):\n                self.assertLess(i, pkg.n + ${wanted})\n`;
+      const repository = await repositoryOf({
+        'pkg/__init__.py': 'n = 0\n',
+        'tests/test_n.py': `import unittest, pkg\nclass T(unittest.TestCase):\n${method('test_ok', 3)}${method('test_bad', 0)}`,
+      });
+      expect((await found(repository)).pytest!.tests).toEqual({
+        'tests/test_n.py::T::test_ok': 'pass',
+        'tests/test_n.py::T::test_bad': 'fail',
+      });
+    },
+  );
+
   it.skipIf(!has('make'))('make: an exit code and no names', async () => {
     const repository = await repositoryOf({ Makefile: 'test:\n\t@echo ok\n\t@test -f there\n', there: '' });
     expect((await found(repository))['make test']).toMatchObject({ status: 'green', tests: null, counts: null });

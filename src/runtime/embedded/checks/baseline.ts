@@ -2,11 +2,12 @@
 import type { work } from '../../../contracts/index.ts';
 import type { ActivityFunction } from '../activity.ts';
 import { seedingCaches } from '../environment/build-caches.ts';
+import { userPath } from '../environment/index.ts';
 import { readTree } from '../repository/read-tree.ts';
 import type { Checks } from './checker.ts';
 import { isLoadFailure } from './parse/crashes.ts';
 import { checksOfTree, isDetected } from './redetect.ts';
-import { Diagnosis } from './unusable.ts';
+import { absentLinter, Diagnosis } from './unusable.ts';
 import { differences, summary, testsIn, type Verdict } from './verdicts.ts';
 
 const BASELINE_SHARE = 0.5; // of what is left of the time box: the work wants the rest
@@ -27,16 +28,19 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
       const described = found.map((verdict, index) => ({ ...verdict, spec: specs[index]! }));
       const diagnosis = new Diagnosis(payload, checks, io);
       const unusable: work.UnusableCheck[] = [];
+      const absent: string[] = [];
       for (const verdict of described) {
-        const problem = await diagnosis.of(verdict, verdict.spec);
+        const linter = await absentLinter(verdict, described, userPath(checks.env));
+        const problem = linter === null ? await diagnosis.of(verdict, verdict.spec) : null;
         if (problem !== null) unusable.push(problem);
+        if (linter !== null) absent.push(`${verdict.check} does not judge changes in this run: ${linter} is not installed`);
       }
       return {
         verdicts: found.map(summary),
         blob: await io.blobs.put(JSON.stringify(described)),
         unstable,
         serial,
-        notes: [...notes, ...(await diagnosis.aboutIgnoredFiles(found))],
+        notes: [...notes, ...absent, ...(await diagnosis.aboutIgnoredFiles(found))],
         red: found.flatMap(redLines),
         ...(unusable.length === 0 ? {} : { unusable }),
       };

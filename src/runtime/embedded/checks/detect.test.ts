@@ -234,12 +234,55 @@ describe('workspaces', () => {
   });
 });
 
+describe('build output', () => {
+  const built = { main: './dist/index.js', scripts: { build: 'tsup', test: 'mocha' } };
+  const installed = ['dist/index.js', 'p/z/dist/index.js', 'p/a/dist/index.js'];
+  const commands = async (files: Files, options = { installed }): Promise<string[]> =>
+    (await detect(files, options)).checks.map((check) => `${check.directory} ${check.command}`.trim());
+
+  it.each(["require('..')", "import x from 'own'", "import x from '../dist/util.js'"])('is built first for %s', async (line) => {
+    const files = { 'package.json': { name: 'own', ...built }, 'test/a.js': line };
+    expect(await commands(files)).toEqual(['tsup', 'mocha']);
+    expect(await commands(files, { installed: [] })).toEqual(['mocha']);
+  });
+
+  it('is not built for tests of the source', async () => {
+    expect(await commands({ 'package.json': built, 'test/a.js': "import x from '../src/index.js'" })).toEqual(['mocha']);
+  });
+
+  it('is built in dependency order for the siblings that need it', async () => {
+    const workspace = (scripts: object): Files => ({
+      'package.json': { workspaces: ['p/*'], scripts: { types: 'tsc --noEmit', ...scripts } },
+      'p/a/package.json': { name: 'a', ...built, dependencies: { z: '*' } },
+      'p/app/package.json': { name: 'app', ...built, dependencies: { a: '*' } },
+      'p/z/package.json': { name: 'z', ...built },
+    });
+    expect(await commands(workspace({ test: 'vitest run --reporter=x' }))).toEqual([
+      'p/z tsup',
+      'p/a tsup',
+      'tsc --noEmit',
+      'vitest run --reporter=x',
+    ]);
+    expect(await commands(workspace({ build: 'npm run build -ws', test: 'npm run build && npm test -ws' }))).toEqual([
+      'npm run build -ws',
+      'tsc --noEmit',
+      'npm test -ws',
+    ]);
+  });
+});
+
 describe('other languages', () => {
   it.each<[string, Files, string[]]>([
     ['pytest by its files', { 'tests/test_a.py': '' }, ['pytest = pytest (tests)']],
     ['pytest by pyproject', { 'pyproject.toml': '[tool.pytest.ini_options]\n' }, ['pytest = pytest (tests)']],
     ['no pytest without tests', { 'pyproject.toml': '[project]\n', 'a.py': '' }, []],
     ['go', { 'go.mod': 'module m\n' }, ['go test ./... = go test -v ./... (tests)']],
+    [
+      'each Go module with tests',
+      { 'go.mod': '', 'a/go.mod': '', 'a/b/b_test.go': '', 'untested/go.mod': '', '_gen/go.mod': '', '_gen/g_test.go': '' },
+      ['go test ./... = go test -v ./... (tests)', '[a] a: go test ./... = go test -v ./... (tests)'],
+    ],
+    ['the modules of a Go workspace', { 'go.work': '', 'a/go.mod': '' }, ['[a] a: go test ./... = go test -v ./... (tests)']],
     ['cargo', { 'Cargo.toml': '', 'crates/x/Cargo.toml': '' }, ['cargo test = cargo test --workspace --no-fail-fast (tests)']],
     [
       'make targets that exist',

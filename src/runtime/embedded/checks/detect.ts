@@ -5,6 +5,7 @@
 import { access, constants, stat } from 'node:fs/promises';
 import { delimiter, isAbsolute, join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
+import { type Buildable, entryPoints, packagesToBuild } from './built-packages.ts';
 import { type Part, ending, expand, kindOf, program, splitChain, WRITER } from './script.ts';
 
 export interface Tree {
@@ -83,7 +84,7 @@ const INSTALL: Readonly<Record<string, string>> = {
 
 /** Script names in the order in which they run; of the names in one row the first that exists is taken. */
 const SCRIPTS: readonly (readonly string[])[] = [
-  ['typecheck', 'type-check', 'check-types', 'check:types', 'types:check', 'tsc'],
+  ['typecheck', 'type-check', 'check-types', 'check:types', 'types:check', 'tsc', 'types'],
   ['lint'],
   ['format:check', 'fmt:check', 'prettier:check', 'check:format'],
   ['check'],
@@ -181,8 +182,10 @@ export async function detectChecks(
       });
     }
   } else {
-    if (packageManager !== null)
-      scriptChecks(packages, packageManager, files, !(await hasReporters(tree)), add, unavailable, notes);
+    if (packageManager !== null) {
+      const built = await packagesToBuild(top, tree, packages);
+      scriptChecks(packages, built, packageManager, files, !(await hasReporters(tree)), add, unavailable, notes);
+    }
     for (const directory of projects(files, [
       'pytest.ini',
       'pyproject.toml',
@@ -198,7 +201,7 @@ export async function detectChecks(
       )
     )
       await pythonChecks('');
-    for (const directory of projects(files, ['go.mod', 'go.work']))
+    for (const directory of goModules(files))
       if (await need('go', 'go test ./...'))
         add({
           name: label(directory, 'go test ./...'),
@@ -280,9 +283,7 @@ function purposeOf(command: string): string {
 
 // ---- packages ---------------------------------------------------------------------------------------------------------
 
-interface Package {
-  readonly directory: string;
-  readonly scripts: Readonly<Record<string, string>>;
+interface Package extends Buildable {
   readonly needsInstall: boolean;
   readonly packageManager: string;
   /** Part of the workspace at the top, so that its links and lock file are there. */
@@ -348,7 +349,9 @@ async function packagesOf(tree: Tree, files: ReadonlySet<string>, notes: string[
         (names) => isRecord(names) && Object.keys(names).length > 0,
       );
       const packageManager = isText(value.packageManager) ? value.packageManager : '';
-      return { directory, scripts, needsInstall, packageManager, member, workspaces: value.workspaces };
+      const needs = [value.dependencies, value.devDependencies, value.peerDependencies].filter(isRecord).flatMap(Object.keys);
+      const identity = { directory, name: isText(value.name) ? value.name : '', entries: entryPoints(value), needs };
+      return { ...identity, scripts, needsInstall, packageManager, member, workspaces: value.workspaces };
     } catch (error) {
       notes.push(`${at(directory, 'package.json')} is not readable: ${(error as Error).message}`);
       return null;
@@ -411,6 +414,7 @@ async function hasReporters(tree: Tree): Promise<boolean> {
 
 function scriptChecks(
   packages: readonly Package[],
+  built: readonly Package[],
   manager: PackageManager,
   files: ReadonlySet<string>,
   nameTests: boolean,
@@ -419,19 +423,22 @@ function scriptChecks(
   notes: string[],
 ): void {
   const root = packages.find((one) => one.directory === '');
+  const rootTest = root?.scripts.test === undefined ? [] : expand('test', root.scripts, '').parts;
+  // A type check needs the build as much as the tests do. Turborepo and Nx build what a task needs themselves.
+  if (built.length > 0 && rootTest.some(({ script }) => script === 'build')) addScript(root!, 'build');
+  else if (!rootTest.some(({ command }) => /\b(?:turbo|nx)\b/.test(command))) for (const one of built) addScript(one, 'build');
   for (const row of SCRIPTS) {
     const covered = root === undefined ? null : coveredBy(root, row);
     for (const one of packages) {
       if (one.member && covered !== null) continue;
-      const script = row.find((name) => one.scripts[name] !== undefined);
+      const script = scriptIn(one, row);
       if (script !== undefined) addScript(one, script);
     }
   }
   // A compiler behind `build` is a type check where nothing else is one.
   for (const one of packages) {
     const build = one.scripts.build ?? '';
-    if (/^(?:tsc|vue-tsc)$/.test(program(build)[0] ?? '') && !SCRIPTS[0]!.some((name) => one.scripts[name] !== undefined))
-      addScript(one, 'build');
+    if (/^(?:tsc|vue-tsc)$/.test(program(build)[0] ?? '') && scriptIn(one, SCRIPTS[0]!) === undefined) addScript(one, 'build');
   }
 
   function addScript(one: Package, script: string): void {
@@ -461,7 +468,7 @@ function scriptChecks(
       }
       if (ends.note !== '') notes.push(`${full}: ${ends.note}`);
       const whole = expansion.parts.length === 1 && splitChain(line)?.length === 1;
-      const whatever = /\bnpm_|\bINIT_CWD\b/.test(part.command);
+      const whatever = /\bnpm_|\bINIT_CWD\b|^wireit$/.test(part.command);
       add({
         name: whole ? full : label(one.directory, nameOf(part, expansion.parts, manager.name)),
         command: whatever ? `${manager.name} run ${part.script}` : ends.command,
@@ -483,9 +490,14 @@ function nameOf(part: Part, all: readonly Part[], manager: string): string {
   return `${part.script}: ${alone ? short : part.command}`;
 }
 
+/** A script named `types` may write declarations instead of checking them. */
+function scriptIn({ scripts }: Package, row: readonly string[]): string | undefined {
+  return row.find((name) => scripts[name] !== undefined && (name !== 'types' || scripts[name].includes('--noEmit')));
+}
+
 /** The root script that already visits the packages; null when they have to be checked one by one. */
 function coveredBy(root: Package, row: readonly string[]): string | null {
-  const script = row.find((name) => root.scripts[name] !== undefined);
+  const script = scriptIn(root, row);
   if (script === undefined || placeholder(root.scripts[script]!)) return null;
   const parts = expand(script, root.scripts, '').parts;
   return parts.some((part) => VISITS_PACKAGES.test(part.command) || VISITS_FILES.test(program(part.command)[0] ?? ''))
@@ -513,6 +525,21 @@ function projects(files: ReadonlySet<string>, names: readonly string[]): string[
   for (const directory of found)
     if (!tops.some((top) => top === '' || top === directory || directory.startsWith(`${top}/`))) tops.push(directory);
   return tops.slice(0, PACKAGES_MAX);
+}
+
+/** `./...` stops at a nested module, and matches nothing beside a lone go.work, so each module with tests is checked by itself. */
+function goModules(files: ReadonlySet<string>): string[] {
+  const tops = projects(files, ['go.mod']);
+  const side = /(?:^|\/)(?:[._][^/]*|node_modules|vendor|testdata|fixtures?|examples?|bench(?:marks?)?|fuzz|tools|hack)\//;
+  const tested = new Set<string>();
+  for (const file of files) {
+    if (!file.endsWith('_test.go')) continue;
+    let directory = file;
+    do directory = directory.slice(0, Math.max(0, directory.lastIndexOf('/')));
+    while (directory !== '' && !files.has(`${directory}/go.mod`));
+    if (directory !== '' && !side.test(`${directory}/`)) tested.add(directory);
+  }
+  return [...new Set([...tops, ...[...tested].toSorted()])];
 }
 
 /** Workspace globs: `*` within a name, `**` across. */

@@ -11,6 +11,7 @@ import { registryConfiguration } from '../environment/credentials.ts';
 import { childEnv, freePort, languageEnv } from '../environment/index.ts';
 import { watchReports } from './junit-reports.ts';
 import { compileError } from './parse/crashes.ts';
+import { readFailures } from './parse/failures.ts';
 import { read, type Reading } from './parse/index.ts';
 import { cluesIn } from './sandbox-causes.ts';
 import type { Verdict } from './verdicts.ts';
@@ -47,6 +48,14 @@ const CAUSE_MAX = 500;
 /** A program that cannot start says so at once. */
 const CAUSE_TEXT_MAX = 64 * 1024;
 
+const NOT_FOUND = ': not found; install it or the dependencies that bring it';
+
+/** The name of the program whose absence kept a check from running; null for any other verdict. */
+export function missingProgram({ status, cause }: work.CheckVerdict): string | null {
+  const name = status === 'unavailable' && cause.endsWith(NOT_FOUND) ? cause.slice(0, -NOT_FOUND.length) : '';
+  return /^[\w.+-]+$/.test(name) ? name : null;
+}
+
 export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options: RunCheck): Promise<Verdict> {
   const newReports = await watchReports(spec, checkout.directory);
   const result = await start(spec.command, spec.directory, checkout, options, spec.timeout);
@@ -58,7 +67,10 @@ export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options
     reports === null || 'problem' in reports
       ? await verdictOf(spec, result, reading, checkout)
       : await verdictOf(spec, { ...result, truncated: false }, { ...reading, ...reports }, checkout);
-  if (verdict.status !== 'green') return { ...verdict, output, clues: cluesIn(reading.text) };
+  if (verdict.status !== 'green') {
+    const failing = verdict.tests === null && verdict.counts !== null ? { failing: readFailures(reading.text) } : {};
+    return { ...verdict, ...failing, output, clues: cluesIn(reading.text) };
+  }
   // Without its report, nothing shows that the tests ran.
   const missing = reports !== null && 'problem' in reports;
   return missing
@@ -180,7 +192,9 @@ async function cannotRun(
     /(?:^|\n)(?:\/bin\/)?(?:sh|bash|dash|env): (?:line )?(?:\d+: )?(?:exec: )?['‘"]?([^\s:'’"]+)['’"]?: (?:command not found|not found|No such file or directory)/.exec(
       text,
     );
-  if (exitCode === 127) return `${notFound?.[1] ?? 'its command'}: not found; install it or the dependencies that bring it`;
+  const ofMake = /^g?make(?:\[\d+\])?: ([^\s:]+): (?:Command not found|No such file or directory)$/m.exec(text);
+  if (exitCode === 127 || /^g?make(?:\[\d+\])?: \*\*\* .*\bError 127$/m.test(text))
+    return `${notFound?.[1] ?? ofMake?.[1] ?? 'its command'}${NOT_FOUND}`;
   const denied = /(?:^|\n)(?:\/bin\/)?(?:sh|bash|dash): (?:line )?(?:\d+: )?(\S+): (?:Permission denied|cannot execute)/.exec(
     text,
   );
@@ -191,6 +205,8 @@ async function cannotRun(
     const why = /\bERROR:\S+\] ([^\n]+)/.exec(text)?.[1];
     return `its browser does not start here${why === undefined ? '' : `: ${why}`}`;
   }
+  if (/^\S+\.go:\d+:\d+: .*(?:dial tcp|GOPROXY=off)/m.test(text))
+    return 'a Go module is not on this machine, and checks have no network: go mod download';
   const host =
     /getaddrinfo (?:EAI_AGAIN|ENOTFOUND) (\S+)/.exec(text) ??
     /Could(?: not|n't) resolve host:? '?([\w.-]+)/.exec(text) ??

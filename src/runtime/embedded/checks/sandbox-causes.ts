@@ -83,7 +83,11 @@ async function listeningPorts(): Promise<string[]> {
 
 function network(clues: readonly string[], { sandbox }: Surroundings): Cause | null {
   // Reserved names resolve nowhere: tests use them to provoke this very error.
-  const line = clues.find((clue) => OFFLINE.test(clue) && !/\.(?:invalid|test|example|localhost)\b(?!\.)/.test(clue));
+  // A Go module that is missing has a remedy of its own.
+  const line = clues.find(
+    (clue) =>
+      OFFLINE.test(clue) && !/^\S+\.go:\d+:\d+: /.test(clue) && !/\.(?:invalid|test|example|localhost)\b(?!\.)/.test(clue),
+  );
   if (sandbox === 'none' || line === undefined) return null;
   return {
     cause: `It needs the network, which checks do not have (${line.slice(0, 160)})`,
@@ -124,7 +128,11 @@ async function ignoredFile(clues: readonly string[], { ignored }: Surroundings):
     return mentions(line, basename(path)) || isImport;
   };
   const path = (await ignored()).find((one) => missing.some((line) => isNamed(one, line)));
-  return path === undefined ? null : copying(path, `It needs ${path}`);
+  if (path === undefined) return null;
+  const copy = copying(path, `It needs ${path}`);
+  // A copy of build output would be tested in place of the changed code.
+  const isOutput = /(?:^|\/)(?:dist|distribution|build|lib|out|esm|cjs|bin)\/$|\.(?:so|node|wasm)$/.test(path);
+  return isOutput ? { ...copy, remedy: `Create it with setup: in skein.yaml, which runs in every checkout` } : copy;
 }
 
 function copying(path: string, need: string): Cause {

@@ -112,6 +112,8 @@ describe('a command that ends', () => {
     ['ng test', 'ng test --watch=false'],
     ['vite build', 'vite build'],
     ['mocha | tap-spec', 'mocha | tap-spec'],
+    ['pnpm --color -r run test', 'pnpm --no-bail --color -r run test'],
+    ['pnpm -r run build', 'pnpm -r run build'],
   ])('%s is run as %s', (command, expected) => {
     expect(ending(command, true)?.command).toBe(expected);
   });

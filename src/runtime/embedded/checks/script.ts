@@ -195,6 +195,15 @@ export function ending(command: string, nameTests: boolean): { readonly command:
     case 'node':
       next = without(/(\s)--watch(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
       break;
+    case 'pnpm':
+      // By default the first package that fails hides the tests of all later ones.
+      if (
+        rest.some((word) => /^(?:-r|--recursive|-F|--filter(?:=.*)?)$/.test(word)) &&
+        /\stest\b/.test(command) &&
+        !command.includes('bail')
+      )
+        next = command.replace(/\bpnpm\b/, 'pnpm --no-bail');
+      break;
     case 'karma':
       if (rest[0] === 'start' && !/--single-run/.test(command)) next = `${command} --single-run`;
       break;

@@ -4,7 +4,10 @@ import type { work } from '../../../contracts/index.ts';
 import type { ActivityIo } from '../activity.ts';
 import { aboutMissing, childEnv, type IgnoredFile, missingIgnored } from '../environment/index.ts';
 import type { Checks, TreeOfRun } from './checker.ts';
+import { onPath } from './detect.ts';
+import type { Described } from './judge.ts';
 import { isLoadFailure } from './parse/crashes.ts';
+import { missingProgram } from './run.ts';
 import { type Cause, causeOutsideCode } from './sandbox-causes.ts';
 import { summary, type Verdict } from './verdicts.ts';
 
@@ -64,6 +67,18 @@ export class Diagnosis {
   }
 }
 
+/**
+ * The program that a detected `make lint` or `just lint` lacks, when the user does not have it either and other checks run the
+ * tests. Nobody asked for that target, so it does not stop the run.
+ */
+export async function absentLinter(verdict: Described, all: readonly Described[], path: string): Promise<string | null> {
+  const program = missingProgram(verdict);
+  if (program === null || verdict.spec.kind !== 'findings' || !/^(?:\w*make|\.?just)file$/i.test(verdict.spec.source))
+    return null;
+  const isTested = all.some((other) => other.spec.kind === 'tests' && withoutResult(other, other.spec) === null);
+  return isTested && !(await onPath(program, path)) ? program : null;
+}
+
 /** Why there is nothing in this verdict that a change could make worse; null when there is. */
 export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | null {
   const { status, cause } = verdict;
@@ -91,6 +106,7 @@ export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | n
 
 function remedyForUnavailable(cause: string): string {
   if (cause.startsWith('setup failed')) return 'Correct setup: in skein.yaml';
+  if (cause.endsWith('go mod download')) return 'Run go mod download in the directory of that module';
   if (cause.includes('JUnit report')) return 'Correct junit: under checks: in skein.yaml, or the command that writes the report';
   return 'Install what is missing, prepare the checkout with setup: in skein.yaml, or name another command with --check';
 }

@@ -323,7 +323,7 @@ const ava: Reader = {
   },
 };
 
-const PYTEST_SUMMARY = /^=*\s*(?:\d+ [a-z]+(?:, )?)+ in [\d.]+s(?: \([\d:]+\))?\s*=*$/;
+const PYTEST_SUMMARY = /^=*\s*(?:\d+ (?:subtests? )?[a-z]+(?:, )?)+ in [\d.]+s(?: \([\d:]+\))?\s*=*$/;
 const PYTEST_STATES: Readonly<Record<string, work.TestState>> = {
   PASSED: 'pass',
   XPASS: 'pass',
@@ -353,6 +353,9 @@ const pytest: Reader = {
         const [, name = '', said = ''] = full;
         set(verbose, name, PYTEST_STATES[said] ?? 'fail');
       }
+      // unittest reports a test as passed although one of its subtests failed.
+      const parent = /^SUBFAILED[([].{0,1000}?[)\]] (\S+::\S+)/.exec(line)?.[1] ?? '';
+      for (const states of [verbose, short]) if (states.has(parent)) states.set(parent, 'fail');
       const brief = /^(PASSED|FAILED|ERROR|XFAIL|XPASS) (\S+::.*)$/.exec(line);
       if (brief !== null) {
         const name = brief[1] === 'PASSED' ? brief[2]! : brief[2]!.replace(/ - .*$/, '');
@@ -363,7 +366,10 @@ const pytest: Reader = {
         for (let n = Math.min(Number(skip[1]), 1000); n > 0; n -= 1) skipped.push([`${skip[2]}: ${skip[3]!.trim()}`, 'skip']);
     }
     // The short summary is read only where a project's own settings took the -v away again.
-    return { named: verbose.size > 0 ? [...verbose] : [...short, ...skipped], counts };
+    const named = verbose.size > 0 ? [...verbose] : [...short, ...skipped];
+    // The summary counts each subtest that failed or was skipped beside its test.
+    const hasSubtests = verbose.size > 0 && all.some((line) => /\bSUB(?:FAILED|SKIPPED|XFAIL)[([]/.test(line));
+    return { named, counts: hasSubtests ? countsOf(named) : counts };
   },
 };
 

@@ -1,0 +1,72 @@
+/**
+ * Packages that must be built before they can be checked. Their entry points are build output, which the user's tree has and a
+ * fresh checkout lacks. Copying that output would test the old code, so the build runs as the first check.
+ */
+import { existsSync } from 'node:fs';
+import { join, posix } from 'node:path';
+import type { Tree } from './detect.ts';
+
+export interface Buildable {
+  readonly directory: string;
+  readonly name: string;
+  readonly scripts: Readonly<Record<string, string>>;
+  /** Paths in `main`, `exports` and the like, relative to `directory`. */
+  readonly entries: readonly string[];
+  /** Names of its dependencies of every kind. */
+  readonly needs: readonly string[];
+}
+
+const TEST_FILE = /(?:^|\/)(?:tests?|__tests__|spec)\/.*\.[cm]?[jt]sx?$|(?:^|[/._-])(?:test|spec)\.[cm]?[jt]sx?$/;
+/** Tests of one package nearly always load it in the same way, and each file that is read may cost a process. */
+const TESTS_READ_MAX = 12;
+
+/** Those whose output a sibling or their own tests load, dependencies first. `top` is the user's tree. */
+export async function packagesToBuild<P extends Buildable>(top: string, tree: Tree, packages: readonly P[]): Promise<P[]> {
+  const files = new Set(tree.treeFiles);
+  const wanted = new Set<P>();
+  for (const one of packages) {
+    if (one.scripts.build === undefined) continue;
+    const outputs = one.entries.filter((entry) => {
+      const path = posix.join(one.directory, entry);
+      return !entry.startsWith('..') && /\.\w+$/.test(entry) && !files.has(path) && existsSync(join(top, path));
+    });
+    if (outputs.length === 0) continue;
+    const isNeeded = packages.some((other) => other !== one && other.needs.includes(one.name));
+    if (isNeeded || (await testsLoad(tree, one, outputs))) wanted.add(one);
+  }
+  const ordered: P[] = [];
+  const seen = new Set<P>();
+  const visit = (one: P): void => {
+    if (seen.has(one)) return;
+    seen.add(one);
+    for (const other of packages) if (one.needs.includes(other.name)) visit(other);
+    if (wanted.has(one)) ordered.push(one);
+  };
+  for (const one of wanted) visit(one);
+  return ordered;
+}
+
+/** The paths that a manifest offers to importers. */
+export function entryPoints({ main, module, types, bin, exports }: Readonly<Record<string, unknown>>): string[] {
+  const found: string[] = [];
+  const values = [main, module, types, bin, exports];
+  for (const value of values)
+    if (typeof value === 'string') found.push(posix.normalize(value));
+    else if (typeof value === 'object' && value !== null) for (const inner of Object.values(value)) values.push(inner);
+  return found;
+}
+
+/** True when a test imports the package by its name, its directory or the place of its output. */
+async function testsLoad(tree: Tree, { directory, name }: Buildable, outputs: readonly string[]): Promise<boolean> {
+  const places = outputs.map((entry) => posix.join(directory, entry.split('/')[0]!));
+  const tests = tree.treeFiles.filter((path) => (directory === '' || path.startsWith(`${directory}/`)) && TEST_FILE.test(path));
+  for (const path of tests.slice(0, TESTS_READ_MAX)) {
+    const text = (await tree.readFile(path)) ?? '';
+    for (const [, specifier = ''] of text.matchAll(/\b(?:from|import|require)[\s(]{1,8}['"]([^'"\n]{1,200})['"]/g)) {
+      const target = specifier.startsWith('.') ? posix.join(posix.dirname(path), specifier).replace(/\/$/, '') : null;
+      if (target === null ? specifier === name : target === (directory || '.')) return true;
+      if (places.some((place) => `${target}/`.startsWith(`${place}/`))) return true;
+    }
+  }
+  return false;
+}
