@@ -27,6 +27,13 @@ export interface Ran {
   readonly cpuSeconds: number;
   /** Of the process and of the Node it started itself (the warden), without what those started; null where /proc is not. */
   readonly ownCpuSeconds: number | null;
+  /** Peak resident memory of the largest of those processes, as of the last sample; null where /proc is not. */
+  readonly peakBytes: number | null;
+}
+
+interface Sample {
+  readonly cpuSeconds: number;
+  readonly peakBytes: number;
 }
 
 /** Starts a program and waits for its end. Its CPU time is what a shell around it is told by the kernel. */
@@ -47,12 +54,12 @@ export function run(argv: readonly string[], cwd: string, env: NodeJS.ProcessEnv
       });
     }
     onPid?.(child.pid!);
-    const seen = new Map<number, number>();
+    const seen = new Map<number, Sample>();
     const timer = setInterval(() => sample(child.pid!, seen), SAMPLE_MS);
     child.once('error', reject);
     child.once('close', (exitCode) => {
       clearInterval(timer);
-      const own = [...seen.values()].reduce((sum, each) => sum + each, 0);
+      const own = [...seen.values()].reduce((sum, each) => sum + each.cpuSeconds, 0);
       resolve({
         wallMs: performance.now() - began,
         firstMs,
@@ -61,13 +68,14 @@ export function run(argv: readonly string[], cwd: string, env: NodeJS.ProcessEnv
         stderr: text[1]!,
         cpuSeconds: [...text[2]!.matchAll(/(\d+)m([\d.]+)s/g)].reduce((sum, [, m, s]) => sum + Number(m) * 60 + Number(s), 0),
         ownCpuSeconds: seen.size === 0 ? null : own,
+        peakBytes: seen.size === 0 ? null : Math.max(...Array.from(seen.values(), ({ peakBytes }) => peakBytes)),
       });
     });
   });
 }
 
-/** CPU seconds so far of the shell's child and of that child's Node children. */
-function sample(shell: number, seen: Map<number, number>): void {
+/** CPU time and peak memory so far of the shell's child and of that child's Node children. */
+function sample(shell: number, seen: Map<number, Sample>): void {
   const children = new Map<number, number[]>();
   const own = new Map<number, number>();
   const nodes = new Set<number>();
@@ -90,6 +98,16 @@ function sample(shell: number, seen: Map<number, number>): void {
     }
   }
   for (const host of children.get(shell) ?? []) {
-    for (const pid of [host, ...(children.get(host) ?? []).filter((each) => nodes.has(each))]) seen.set(pid, own.get(pid) ?? 0);
+    for (const pid of [host, ...(children.get(host) ?? []).filter((each) => nodes.has(each))])
+      seen.set(pid, { cpuSeconds: own.get(pid) ?? 0, peakBytes: peakOf(pid) ?? seen.get(pid)?.peakBytes ?? 0 });
+  }
+}
+
+function peakOf(pid: number): number | null {
+  try {
+    const kilobytes = /^VmHWM:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
+    return kilobytes === undefined ? null : Number(kilobytes) * 1024;
+  } catch {
+    return null; // it has ended
   }
 }

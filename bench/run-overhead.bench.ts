@@ -1,0 +1,149 @@
+/**
+ * The CPU time and memory that `skein run` needs when the agent and the checks take next to none. Baseline in each round: a shell
+ * loop that gives each task a `git worktree`, runs the same agent and check without a sandbox, and commits and merges durably.
+ * Both start from a fresh repository, and for Go from the same warm build cache. Needs `go` on PATH.
+ */
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { compiled, type Ran, run } from '../tools/bench/command.ts';
+import { median } from '../tools/bench/figures.ts';
+import { git, temporary } from '../tools/bench/repositories.ts';
+import type { Row } from '../tools/bench/row.ts';
+
+interface Workload {
+  readonly name: string;
+  readonly tasks: number;
+  readonly files: Readonly<Record<string, string>>;
+  /** The file that the agent writes for a task. */
+  readonly output: (task: string) => string;
+  readonly check: string;
+  readonly ratioMax: number;
+}
+
+interface Round {
+  readonly skein: Ran;
+  readonly loop: Ran;
+}
+
+const ROUNDS = 3;
+const MEGABYTES_MAX = 250;
+
+const TRIVIAL: Workload = {
+  name: '200 trivial tasks',
+  tasks: 200,
+  files: {
+    ...Object.fromEntries(Array.from({ length: 30 }, (_, i) => [`lib/part-${i}.js`, `export const n = ${i};\n`.repeat(50)])),
+    'agent.sh': 'mkdir -p done && echo "$1" >"done/$1.txt"\n',
+    'check.sh': 'test -s lib/part-0.js\n',
+  },
+  output: (task) => `done/${task}.txt`,
+  check: 'sh check.sh',
+  ratioMax: 2.5,
+};
+
+const GO: Workload = {
+  name: '2 tasks in a Go module',
+  tasks: 2,
+  files: {
+    'go.mod': 'module double\n\ngo 1.18\n',
+    'double.go': 'package double\n\nfunc Double(n int) int { return 2 * n }\n',
+    'double_test.go':
+      'package double\n\nimport "testing"\n\nfunc TestDouble(t *testing.T) {\n\tif Double(4) != 8 {\n\t\tt.Error("not 8")\n\t}\n}\n',
+    'agent.sh': `printf 'package double\\n\\nfunc Name%s() string { return "%s" }\\n' "$1" "$1" >"$1.go"\n`,
+  },
+  output: (task) => `${task}.go`,
+  check: 'go test ./...',
+  ratioMax: 5,
+};
+
+/** Arguments: the check, then the tasks. */
+const LOOP = `
+set -e
+check=$1; shift
+durable='-c core.fsync=committed,reference -c user.name=bench -c user.email=bench@localhost'
+git switch -q -c loop
+for task; do
+  git worktree add -q --detach ../worktree loop
+  commit=$(cd ../worktree && sh agent.sh "$task" && $check >&2 && git add -A && git $durable commit -q -m "$task" && git rev-parse HEAD)
+  git $durable merge -q --ff-only "$commit"
+  git worktree remove --force ../worktree
+done`;
+
+export default async function runOverheadBench(): Promise<readonly Row[]> {
+  const home = temporary('run-overhead');
+  try {
+    const bin = compiled();
+    const goCache = join(home, 'go-build');
+    const env = { ...process.env, GOCACHE: goCache, GIT_CONFIG_GLOBAL: '/dev/null' };
+    execFileSync('go', ['test', './...'], { cwd: createRepository(join(home, 'warm-up'), GO), env });
+    const measure = async (workload: Workload): Promise<Round[]> => {
+      const rounds: Round[] = [];
+      for (let round = 0; round < ROUNDS; round++)
+        rounds.push(await measureRound(join(home, `${workload.tasks}-${round}`), workload, bin, env));
+      return rounds;
+    };
+    const [go, trivial] = [await measure(GO), await measure(TRIVIAL)];
+    return [cpuRow(TRIVIAL, trivial), ...memoryRows(TRIVIAL, trivial), cpuRow(GO, go)];
+  } finally {
+    rmSync(home, { recursive: true, force: true });
+  }
+}
+
+async function measureRound(place: string, workload: Workload, bin: string, env: NodeJS.ProcessEnv): Promise<Round> {
+  const tasks = Array.from({ length: workload.tasks }, (_, i) => `t${i + 1}`);
+  const landAll = async (name: string, argv: readonly string[], branch: string): Promise<Ran> => {
+    const top = createRepository(join(place, name), workload);
+    const ran = await run(argv, top, { ...env, SKEIN_CACHE: join(place, 'cache') });
+    if (ran.exitCode !== 0) throw new Error(`${workload.name}: ${name} exited with ${ran.exitCode}: ${ran.stderr.slice(-2000)}`);
+    const landed = Number(git(top, 'rev-list', '--count', `main..${branch}`));
+    if (landed !== tasks.length) throw new Error(`${workload.name}: ${name} landed ${landed} commits`);
+    return ran;
+  };
+  const list = join(place, 'tasks.md');
+  mkdirSync(place);
+  writeFileSync(list, tasks.map((task) => `- [ ] ${task} (id: ${task}, claims: ${workload.output(task)})\n`).join(''));
+  const flags = ['--agent', 'sh agent.sh {task}', '--check', workload.check, '--max-agents', '2', '--json'];
+  return {
+    loop: await landAll('loop', ['/bin/sh', '-c', LOOP, 'loop', workload.check, ...tasks], 'loop'),
+    skein: await landAll('skein', [process.execPath, bin, 'run', list, ...flags], 'skein/1'),
+  };
+}
+
+function createRepository(place: string, { files }: Workload): string {
+  const top = join(place, 'repository');
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(top, path)), { recursive: true });
+    writeFileSync(join(top, path), text);
+  }
+  git(top, 'init', '-q', '-b', 'main');
+  git(top, 'config', 'gc.auto', '0');
+  git(top, 'add', '-A');
+  git(top, 'commit', '-q', '-m', 'base');
+  return top;
+}
+
+/** With so few rounds, `p99` holds the worst one. */
+function cpuRow({ name, ratioMax }: Workload, rounds: readonly Round[]): Row {
+  const seconds = rounds.map(({ skein }) => skein.cpuSeconds);
+  const [ours, loop] = [median(seconds), median(rounds.map((round) => round.loop.cpuSeconds))];
+  return {
+    claim: `CPU time of ${name}, with all child processes`,
+    target: `<= ${ratioMax} times the loop`,
+    ours,
+    unit: 's',
+    baseline: loop,
+    ratio: loop / ours,
+    p50: ours,
+    p99: Math.max(...seconds),
+    met: ours <= ratioMax * loop,
+  };
+}
+
+function memoryRows({ name }: Workload, rounds: readonly Round[]): Row[] {
+  const peaks = rounds.flatMap(({ skein }) => (skein.peakBytes === null ? [] : [skein.peakBytes / 2 ** 20]));
+  if (peaks.length === 0) return [];
+  const [ours, worst] = [median(peaks), Math.max(...peaks)];
+  const claim = `peak resident memory of the largest process for ${name}`;
+  return [{ claim, target: `< ${MEGABYTES_MAX} MiB`, ours, unit: 'MiB', p50: ours, p99: worst, met: worst < MEGABYTES_MAX }];
+}
