@@ -17,6 +17,7 @@ import {
 import { transcribed } from '../runtime/embedded/agents/transcript/recorder.ts';
 import { agentNeeds } from './agent-needs.ts';
 import { confiner, OWN_CODE, VERSION } from './confinement.ts';
+import { groupingLandedChecks } from './landed-checks.ts';
 import { PassedSecrets } from './passed-secrets.ts';
 import { preparedWorkspace } from './prepared-workspace.ts';
 import { runChecks } from './run-checks.ts';
@@ -79,7 +80,7 @@ export function workTable(options: WorkTableOptions): WorkTable {
         named(`probe ${payload.probe.name}`, payload.repository, io, goals(payload.run)),
       ),
     'work.compose': composeActivity({ places }),
-    'work.check': (payload, io) => check(payload, named(payload.task, payload.repository, io)),
+    'work.check': (payload, io) => groupingLandedChecks(check)(payload, named(payload.task, payload.repository, io)),
     'work.land': landActivity(),
     'work.discard': discardActivity({ places }),
   };
