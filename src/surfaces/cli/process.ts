@@ -63,6 +63,7 @@ export function processSurface(openFleet?: OpenFleet): Surface {
 /** One call of `skein` as this whole process. */
 export async function start(openFleet?: OpenFleet): Promise<void> {
   const surface = processSurface(openFleet);
+  if (['run', 'resume'].includes(process.argv[2] ?? '')) (await import('./young-generation.ts')).limitYoungGeneration();
   const code = await main(process.argv.slice(2), surface);
   // What is still open then (a reader of a socket, a worker) must not keep a finished command alive.
   for (const stream of [process.stdout, process.stderr]) await new Promise((resolve) => stream.write('', resolve));

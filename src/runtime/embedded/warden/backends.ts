@@ -163,9 +163,10 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
   if (backend.kind === 'user') placed.push(bind('/proc/sys', '/proc/sys'));
   placed.push(readOnly(backend.kind === 'user' ? '/proc/sys' : '/proc', 'nosuid,nodev,noexec,relatime'), bind(dev, '/dev'));
   const { mount, mkdir } = backend.tools;
+  // Loading a locale is a good part of what these programs would do.
   return [
-    `${mount} -n -c -t tmpfs -o mode=755,size=1g,nosuid,nodev skein ${STAGE}`,
-    `${mkdir} -p -m 1777 ${[...new Set(directories)].map(quote).join(' ')}`,
+    `LC_ALL=C ${mount} -n -c -t tmpfs -o mode=755,size=1g,nosuid,nodev skein ${STAGE}`,
+    `LC_ALL=C ${mkdir} -p -m 1777 ${[...new Set(directories)].map(quote).join(' ')}`,
     ...files.map((path) => `true >${quote(path)}`),
     `printf '%s\\n' ${[...before, ...closing, ...after, ...placed].map(quote).join(' ')} >${STAGE}/fstab`,
   ];
@@ -185,7 +186,7 @@ function closingCommands({ tools }: Backend, { plan, mounts }: Launch): string[]
   const allowed = [...trees.map((path) => `${pattern(path)}(/[^ ]*)?`), ...points.map(({ path }) => pattern(path))];
   const expression = quote(`^[^ ]+ [^ ]+ [^ ]+ [^ ]+ ([^ ]+ ro|(${allowed.join('|')}) )`);
   return [
-    `${tools.mount} -n -c -a -T ${STAGE}/fstab`,
+    `LC_ALL=C ${tools.mount} -n -c -a -T ${STAGE}/fstab`,
     `LC_ALL=C ${tools.grep} -avE ${expression} /proc/self/mountinfo >&2 && { echo 'these mounts stay writable' >&2; exit 1; } || [ $? = 1 ]`,
   ];
 }

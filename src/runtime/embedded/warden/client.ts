@@ -88,6 +88,8 @@ const INHERITED: ReadonlySet<string> = new Set(
   'PATH HOME TMPDIR XDG_RUNTIME_DIR XDG_CACHE_HOME SKEIN_CACHE SKEIN_SANDBOX_BACKEND'.split(' '),
 ); // no NODE_OPTIONS
 const LAST_WORDS_BYTES_MAX = 4_096;
+// The warden forks for every program, which costs in proportion to its memory, and it computes too little to repay an optimising compiler.
+const NODE_FLAGS: readonly string[] = ['--max-semi-space-size=1', '--no-opt', '--no-maglev', '--single-threaded-gc'];
 
 // The entry has this file's own extension: `.ts` in source, `.js` published.
 const entry: string = fileURLToPath(new URL(import.meta.url.endsWith('.ts') ? './main.ts' : './main.js', import.meta.url));
@@ -183,7 +185,7 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
         halted,
         ...(options.halt === undefined ? {} : { halt: options.halt }),
       };
-      const child = spawn(process.execPath, [entry, JSON.stringify(settings)], {
+      const child = spawn(process.execPath, [...NODE_FLAGS, entry, JSON.stringify(settings)], {
         cwd: '/',
         detached: true, // Ctrl-C in the terminal is the host's to answer
         stdio: ['ignore', 'ignore', 'pipe', 'pipe'],
