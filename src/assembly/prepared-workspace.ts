@@ -1,4 +1,5 @@
 /** The activity `work.workspace`: a private clone with its dependencies in place. */
+import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, realpath, writeFile } from 'node:fs/promises';
 import { homedir, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -65,5 +66,6 @@ export function preparedWorkspace({
 
 /** The variables with which the agent of the attempt in this directory finds Go, Rust or Python packages that Skein installed. */
 export async function dependencyVariables(attempt: string): Promise<Record<string, string>> {
-  return JSON.parse(await readFile(join(attempt, VARIABLES_FILE), 'utf8').catch(() => '{}')) as Record<string, string>;
+  const file = join(attempt, VARIABLES_FILE);
+  return existsSync(file) ? (JSON.parse(await readFile(file, 'utf8')) as Record<string, string>) : {};
 }

@@ -27,6 +27,10 @@ export class RunProjection {
     }
   }
 
+  get phase(): work.RunPhase | undefined {
+    return this.#run?.phase;
+  }
+
   /** null until a run was begun. */
   view(): RunView | null {
     if (this.#run === null) return null;

@@ -139,7 +139,7 @@ export class WorkHost {
   }
 
   #checkSettled(): void {
-    const view = this.#awaiting ? this.#projection.view() : null;
-    if (view !== null && (view.run.phase === 'finished' || view.run.phase === 'stopped')) this.#settled.resolve(view);
+    const { phase } = this.#projection;
+    if (this.#awaiting && (phase === 'finished' || phase === 'stopped')) this.#settled.resolve(this.#projection.view()!);
   }
 }

@@ -1,6 +1,6 @@
 /** Blobs as files named by their SHA-256, written beside and renamed into place; the same bytes are stored once. */
 import { createHash, randomUUID } from 'node:crypto';
-import { mkdirSync, renameSync, statSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync, statSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { BlobRef } from '../../ports/index.ts';
@@ -10,6 +10,9 @@ export interface Blobs {
   /** Rejects when the blob is missing or its bytes no longer hash to its name. */
   get(ref: BlobRef): Promise<Buffer>;
 }
+
+/** Up to this size, reading takes less time than the four round trips to the thread pool that it would need. */
+const SYNC_BYTES_MAX = 256 * 1024;
 
 export const blobPath = (directory: string, sha256: string): string => join(directory, sha256.slice(0, 2), sha256.slice(2));
 
@@ -30,7 +33,7 @@ export function fileBlobs(directory: string): Blobs {
       return { sha256, bytes: bytes.length };
     },
     async get(ref) {
-      const bytes = await readFile(path(ref.sha256));
+      const bytes = ref.bytes <= SYNC_BYTES_MAX ? readFileSync(path(ref.sha256)) : await readFile(path(ref.sha256));
       const found = createHash('sha256').update(bytes).digest('hex');
       if (found !== ref.sha256) throw new Error(`blob ${ref.sha256} is corrupt: its bytes hash to ${found}`);
       return bytes;

@@ -3,12 +3,14 @@
  * failures of its own task; nothing of any other agent. What it left in the files is taken by others later: this activity
  * commits nothing, merges nothing, and its result says nothing about success.
  */
-import { mkdir, readdir, rm, stat } from 'node:fs/promises';
+import { mkdirSync, readdirSync } from 'node:fs';
+import { readdir, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import type { work } from '../../../contracts/index.ts';
 import { ActivityError, type ActivityFunction, type ActivityIo } from '../activity.ts';
 import type { ExecResult } from '../exec.ts';
+import { removeTree } from '../repository/remove-tree.ts';
 import { cloudOf } from './agent-variables.ts';
 import { prepareLaunch } from './launch.ts';
 import type { AgentNeeds } from './needs.ts';
@@ -25,8 +27,8 @@ const SAID_MAX = 2000;
 export function agentActivity(needs: AgentNeeds): ActivityFunction<work.AgentPayload, work.AgentResult> {
   return async (payload, io) => {
     const scratch = join(dirname(payload.workspace), `${basename(payload.workspace)}.agent`);
-    await rm(scratch, { recursive: true, force: true }); // what a crashed attempt left
-    await mkdir(join(scratch, 'tmp'), { recursive: true, mode: 0o700 });
+    await removeTree(scratch); // what a crashed attempt left
+    mkdirSync(join(scratch, 'tmp'), { recursive: true, mode: 0o700 });
     const changes = payload.sandbox === 'full' ? null : await needs.watch(payload.repository);
     try {
       const result =
@@ -35,7 +37,7 @@ export function agentActivity(needs: AgentNeeds): ActivityFunction<work.AgentPay
           : await labour(payload, io, needs, scratch);
       return { ...result, touched: changes === null ? [] : await changes() };
     } finally {
-      await rm(scratch, { recursive: true, force: true });
+      await removeTree(scratch);
     }
   };
 }
@@ -47,7 +49,7 @@ async function labour(payload: work.AgentPayload, io: ActivityIo, needs: AgentNe
   const preset = agent.kind === 'preset' ? presetBehind(agent) : undefined;
   const launch = await prepareLaunch(payload, needs, scratch);
   const session = agent.resume.length === 0 ? null : payload.session;
-  const before = await readdir(payload.workspace);
+  const before = readdirSync(payload.workspace);
   const first = launch(session !== null);
   let ran = await runWatched(first, payload, io, needs);
   if (session !== null && preset !== undefined && sessionIsGone(ran, preset))

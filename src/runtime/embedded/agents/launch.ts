@@ -1,6 +1,5 @@
 /** Everything that an agent's process starts with: arguments, environment, stdin and what its sandbox lets it reach. */
-import { existsSync, lstatSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
+import { existsSync, lstatSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
@@ -37,7 +36,7 @@ export async function prepareLaunch(
   const taskFile = join(scratch, 'task.json');
   const { id, title, text, claims, checks, goal, input } = task;
   const shared = needs.shared?.(payload.run) ?? null;
-  await writeFile(
+  writeFileSync(
     taskFile,
     JSON.stringify({ id, title, text, claims, checks, goal, input, shared, failures: payload.failures }, null, 2),
   );

@@ -4,7 +4,8 @@
  * missing tool may be gone the next time.
  */
 import { createHash, randomUUID } from 'node:crypto';
-import { mkdir, readdir, readFile, rename, stat, unlink, writeFile } from 'node:fs/promises';
+import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
+import { readdir, readFile, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 
@@ -43,6 +44,7 @@ export interface TextCache {
 export function textCache(directory: string, max: number = VERDICTS_MAX): TextCache {
   return {
     async get(key) {
+      if (!existsSync(join(directory, key))) return null; // the usual case, and much cheaper than a failed read
       try {
         const text = await readFile(join(directory, key), 'utf8');
         const cut = text.indexOf('\n');
@@ -55,10 +57,10 @@ export function textCache(directory: string, max: number = VERDICTS_MAX): TextCa
     async put(key, body) {
       if (body.length > VERDICT_BYTES_MAX) return false;
       try {
-        await mkdir(directory, { recursive: true });
+        mkdirSync(directory, { recursive: true });
         const beside = join(directory, `.${key}.${randomUUID()}`);
-        await writeFile(beside, `${key} ${sum(body)}\n${body}`);
-        await rename(beside, join(directory, key));
+        writeFileSync(beside, `${key} ${sum(body)}\n${body}`);
+        renameSync(beside, join(directory, key));
         return true;
       } catch {
         return false;

@@ -6,7 +6,7 @@
  * copied. It never writes into the user's tree; that nobody else does through a link is the sandbox's business.
  */
 import { createHash } from 'node:crypto';
-import type { Dirent } from 'node:fs';
+import { type Dirent, mkdirSync, realpathSync } from 'node:fs';
 import {
   cp,
   copyFile,
@@ -23,6 +23,7 @@ import {
   writeFile,
 } from 'node:fs/promises';
 import { dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
+import { entryAt } from '../paths.ts';
 import { projectFiles } from './install/files.ts';
 
 export interface Provided {
@@ -57,13 +58,11 @@ export async function provide(
   links: string | null = null,
   packages?: readonly string[],
 ): Promise<Provided> {
-  const job = new Job(await realpath(clone), await realpath(source), process.platform === 'linux' ? links : null);
-  if (links !== null) await mkdir(links, { recursive: true });
+  const job = new Job(realpathSync.native(clone), realpathSync.native(source), process.platform === 'linux' ? links : null);
+  if (links !== null) mkdirSync(links, { recursive: true });
   const wanted = (packages ?? packageDirectories(await projectFiles(job.clone))).toSorted();
-  const installed = await Promise.all(
-    wanted.map((directory) => stat(join(job.source, directory, 'node_modules')).catch(() => null)),
-  );
-  const directories = wanted.filter((_, at) => installed[at]?.isDirectory() === true);
+  // The final slash follows a link, and finds nothing but a directory.
+  const directories = wanted.filter((directory) => entryAt(join(job.source, directory, 'node_modules/')) !== null);
   for (const directory of directories) await job.directory(directory);
   return { directories, links: job.links, copied: job.copied.toSorted(), notes: job.notes };
 }

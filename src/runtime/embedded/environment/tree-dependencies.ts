@@ -2,7 +2,7 @@
  * Gives a checkout the dependencies that its own manifests and lock files ask for. While those match the user's working tree it
  * uses what the user has installed; otherwise the difference is installed in a separate sandboxed step, offline if possible.
  */
-import { realpath } from 'node:fs/promises';
+import { realpathSync } from 'node:fs';
 import { provideCargo } from './install/cargo.ts';
 import { differing, manifestsIn, projectFiles } from './install/files.ts';
 import { provideGo } from './install/go.ts';
@@ -13,7 +13,7 @@ import { type DependencyRequest, type Installer, type Installing, problem, type 
 export type { DependencyProblem, DependencyRequest, TreeDependencies } from './install/request.ts';
 
 export async function provideDependencies(request: DependencyRequest): Promise<TreeDependencies> {
-  const [clone, repository] = await Promise.all([realpath(request.clone), realpath(request.repository)]);
+  const [clone, repository] = [realpathSync.native(request.clone), realpathSync.native(request.repository)];
   const installing: Installing = {
     ...request,
     clone,

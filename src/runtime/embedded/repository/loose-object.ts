@@ -1,6 +1,17 @@
 /** Writes objects as git does (gitformat-loose), without starting it: a process costs far more than a small object. */
 import { createHash, randomUUID } from 'node:crypto';
-import { chmodSync, closeSync, fsync, mkdirSync, openSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  closeSync,
+  existsSync,
+  fsync,
+  mkdirSync,
+  openSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { deflateSync } from 'node:zlib';
@@ -10,6 +21,10 @@ export interface LooseObject {
   /** Header and content. */
   readonly bytes: Buffer;
 }
+
+/** zlib's default tables and buffers take 280 kB for each call, and most objects are a few hundred bytes. */
+const SMALL = { level: 1, windowBits: 12, memLevel: 4, chunkSize: 2048 } as const;
+const SMALL_BYTES = 16 * 1024;
 
 const flush = promisify(fsync);
 
@@ -29,11 +44,11 @@ export async function writeObject(objects: string, { sha, bytes }: LooseObject, 
   const directory = join(objects, sha.slice(0, 2));
   // In a repository that several users share, new folders and objects get the permissions of the object directory.
   const { mode } = statSync(objects);
-  if (mkdirSync(directory, { recursive: true }) !== undefined) chmodSync(directory, mode & 0o7777);
+  if (!existsSync(directory) && mkdirSync(directory, { recursive: true }) !== undefined) chmodSync(directory, mode & 0o7777);
   const temporary = join(directory, `tmp_obj_${randomUUID()}`); // git's own prefix: `git prune` removes what a crash leaves
   const file = openSync(temporary, 'wx', mode & 0o444);
   try {
-    writeFileSync(file, deflateSync(bytes, { level: 1 }));
+    writeFileSync(file, deflateSync(bytes, bytes.length <= SMALL_BYTES ? SMALL : { level: 1 }));
     if (durable) await flush(file);
     renameSync(temporary, join(directory, sha.slice(2)));
   } catch (error) {

@@ -126,11 +126,14 @@ class Writer {
   #add(tree: Tree): string {
     const key = ([name, { mode }]: readonly [string, TreeEntry]): string => (mode === FOLDER ? `${name}/` : name);
     const sorted = [...tree].toSorted((a, b) => (key(a) < key(b) ? -1 : 1));
-    const content = sorted.flatMap(([name, { mode, sha }]) => [
-      Buffer.from(`${mode} ${name}\0`, 'latin1'),
-      Buffer.from(sha, 'hex'),
-    ]);
-    const object = looseObject('tree', Buffer.concat(content), this.#like);
+    const size = sorted.reduce((sum, [name, { mode, sha }]) => sum + mode.length + name.length + 2 + sha.length / 2, 0);
+    const content = Buffer.alloc(size);
+    let at = 0;
+    for (const [name, { mode, sha }] of sorted) {
+      at += content.write(`${mode} ${name}\0`, at, 'latin1');
+      at += content.write(sha, at, 'hex');
+    }
+    const object = looseObject('tree', content, this.#like);
     this.#objects.push(object);
     remember(object.sha, new Map(sorted));
     return object.sha;
