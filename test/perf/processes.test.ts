@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { Exec } from '../../src/runtime/embedded/index.ts';
 import { bench, makeRepository, write } from '../repository/support.ts';
 
-it('an attempt on a known base starts thirteen git processes: one for its workspace, eight to take its change, four to compose it', async () => {
+it('an attempt on a known base starts four git processes: one for its workspace, three to take its change, none to compose it', async () => {
   const known = await bench(makeRepository());
   const started: string[] = [];
   const exec: Exec = (argv, options) => {
@@ -17,16 +17,7 @@ it('an attempt on a known base starts thirteen git processes: one for its worksp
   expect(started.splice(0)).toEqual(['read-tree']);
   write(path, { 'src/b.js': 'export const b = 2;\n' });
   const change = await b.take(path, 'second');
-  expect(started.splice(0).toSorted()).toEqual([
-    'cat-file',
-    'commit-tree',
-    'diff-tree',
-    'diff-tree',
-    'ls-files',
-    'update-index',
-    'update-ref',
-    'write-tree',
-  ]);
+  expect(started.splice(0).toSorted()).toEqual(['diff-tree', 'ls-files', 'ls-tree']);
   expect(await b.compose(change, 'second')).toMatchObject({ ok: true });
-  expect(started).toEqual(['cat-file', 'cat-file', 'commit-tree', 'update-ref']);
+  expect(started).toEqual([]);
 });
