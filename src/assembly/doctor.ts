@@ -182,7 +182,7 @@ export async function examineHome(
 }
 
 function runFinding({ run, phase, reason, landed, tasks }: RunRow): readonly Finding[] {
-  if (phase === 'unreadable') return [less(`run ${run}`, reason, `skein runs drop ${run} --force removes it`)];
+  if (phase === 'unreadable') return [less(`run ${run}`, reason, `skein status ${run} says what to do`)];
   if (phase !== 'interrupted') return [];
   return [less(`run ${run}`, `its process is gone; ${landed} of ${tasks} tasks landed`, `skein resume ${run}`)];
 }

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { readdir, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { host, work } from '../contracts/index.ts';
-import { StoreError } from '../ports/store.ts';
+import { NewerStoreError, StoreError } from '../ports/store.ts';
 import type { HaltAuthority } from '../protocol/index.ts';
 import { withAncestors } from '../protocol/halt-order.ts';
 import type { GitIo, Places, StoreReading, VerifyOptions } from '../runtime/embedded/index.ts';
@@ -680,12 +680,11 @@ class EmbeddedFleet implements Fleet {
       return { ok: true, value: { view, reading } };
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      return refuse(
-        'missing',
-        `the records of run ${run} cannot be read: ${error.message}`,
-        [],
-        `skein runs drop ${run} --force removes it; its commits stay on skein/${run} until then`,
-      );
+      const next =
+        error instanceof NewerStoreError
+          ? 'upgrade Skein; the run is intact'
+          : `skein runs drop ${run} --force removes it; its commits stay on skein/${run} until then`;
+      return refuse('missing', `the records of run ${run} cannot be read: ${error.message}`, [], next);
     }
   }
 

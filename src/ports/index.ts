@@ -22,6 +22,7 @@ export {
   type RecordWrite,
   type Store,
   type StoredWrite,
+  NewerStoreError,
   StoreError,
   type Survives,
 } from './store.ts';

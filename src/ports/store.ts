@@ -55,6 +55,13 @@ export class StoreError extends Error {
   }
 }
 
+/** The store is intact, but a later version of Skein wrote it. */
+export class NewerStoreError extends StoreError {
+  constructor(message: string) {
+    super('failed', message);
+  }
+}
+
 /** One host's partition. A failed commit fails every later one until the store is opened again. It may be opened while it is open: a
  *  host that drops its memory starts over with what was committed. */
 export interface Store {

@@ -1,6 +1,7 @@
 /** A run that was killed between taking its number and its first record has refs and nothing else. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
 import { fleetOf, git, repository, request, runToEnd } from './repositories.ts';
 
@@ -33,6 +34,15 @@ it('a pull request that cannot be opened here: what to type then, and none of it
   expect(await fleet.publish('1', { title: 'a', body: 'b' })).toMatchObject({
     value: { published: false, why: 'this repository has no remote', commands: ['git push <remote> skein/1', 'skein pr 1'] },
   });
+});
+
+it('a run that a later version wrote asks for an upgrade, not for its removal', async () => {
+  const top = repository('newer', {});
+  const { fleet } = await runToEnd(top, request(top, { sandbox: false }));
+  const store = new DatabaseSync(join(top, '.skein/runs/1/store.db'));
+  store.exec('PRAGMA user_version = 99');
+  store.close();
+  expect(await fleet.read('1')).toMatchObject({ problem: { kind: 'missing', next: 'upgrade Skein; the run is intact' } });
 });
 
 it('a run of another working tree is not listed, read or pruned here', async () => {

@@ -7,7 +7,7 @@ import { statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import type { StoredWrite } from '../../../ports/index.ts';
-import { StoreError } from '../../../ports/store.ts';
+import { NewerStoreError, StoreError } from '../../../ports/store.ts';
 import { SEGMENT_TABLE } from './segment.ts';
 
 /** Raised when the tables change; a file with a higher number was written by a later version. 1: the ledger was a hash chain, a row an entry. */
@@ -104,7 +104,8 @@ export function layoutOf(database: DatabaseSync, path: string): number {
     throw new StoreError('corrupt', `${path} is a database of another program, not a Skein store: move it away`);
   }
   if (layout < 1 || layout > LAYOUT) {
-    throw new StoreError('failed', `${path} has store layout ${layout}, this version reads 1 to ${LAYOUT}: use a newer Skein`);
+    const what = `${path} has store layout ${layout}, this version reads 1 to ${LAYOUT}`;
+    throw layout > LAYOUT ? new NewerStoreError(`${what}: use a newer Skein`) : new StoreError('failed', what);
   }
   return layout;
 }
