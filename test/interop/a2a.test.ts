@@ -9,7 +9,7 @@ import { git, repository } from '../run/repositories.ts';
 
 const BIN = new URL('../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
 const top = repository('a2a', { 'sum.js': '// teh sum\n', 'skein.yaml': 'checks: ["grep -q sum sum.js"]\n' });
-const agent = `sh -c 'case "$1" in *wait*) sleep 60;; *linger*) sleep 4;; esac; sed -i s/teh/the/ sum.js' x {task}`;
+const agent = `sh -c 'case "$1" in *wait*) sleep 60;; *linger*) sleep 4;; *owner*) echo x > CODEOWNERS;; esac; sed -i s/teh/the/ sum.js' x {task}`;
 const args = ['--conditions=skein-source', BIN, 'a2a', '--agent', agent, '--max-minutes', '1'];
 let served: ChildProcess;
 let [url, token] = ['', ''];
@@ -155,4 +155,33 @@ describe('skein a2a', () => {
       expect((JSON.parse(runs) as { runs: unknown[] }).runs).toHaveLength(5);
     },
   );
+
+  it('says why a change needs review, and lets no task waive that', async ({ annotate }) => {
+    await annotate('a whole run');
+    const { status } = await until(await send('Name an owner (allow: repository-config)'), isOver);
+    expect(status!.state).toBe(TaskState.TASK_STATE_FAILED);
+    expect(said(status!.message)).toMatch(/needs review:\n- repository-config: CODEOWNERS.*\n.*Only a person/);
+  });
+
+  it('answers an oversized request with a JSON-RPC error', async () => {
+    const headers = { 'content-type': 'application/json', authorization: `Bearer ${token}` };
+    const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify({ text: 'x'.repeat(200_000) }) });
+    expect([response.status, await response.json()]).toEqual([
+      413,
+      { jsonrpc: '2.0', id: null, error: { code: -32_600, message: 'the request is larger than 102400 bytes' } },
+    ]);
+  });
+
+  it('advertises its public URL in the card', async () => {
+    const cwd = repository('a2a-public', {});
+    const other = spawn(process.execPath, [...args, '--public-url', 'https://skein.example/a2a'], { cwd });
+    try {
+      const ready = JSON.parse(String((await once(other.stdout, 'data'))[0]));
+      const card = await (await fetch(new URL('/.well-known/agent-card.json', ready.url))).json();
+      expect(card.supportedInterfaces[0].url).toBe('https://skein.example/a2a');
+    } finally {
+      other.kill('SIGINT');
+      await once(other, 'close');
+    }
+  });
 });

@@ -32,7 +32,17 @@ describe('skein mcp', () => {
     await annotate('four calls, each a process');
     const client = await connect();
     const { tools } = await client.listTools();
-    expect(tools.map(({ name }) => name)).toEqual(['status', 'runs', 'plan', 'explain', 'verify', 'recall', 'learn', 'halt']);
+    expect(tools.map(({ name }) => name)).toEqual([
+      'status',
+      'runs',
+      'plan',
+      'explain',
+      'review',
+      'verify',
+      'recall',
+      'learn',
+      'halt',
+    ]);
     expect(await call(client, 'learn', { text: 'the harbour test needs port 4', tags: ['tests'] })).toMatchObject({
       error: false,
     });
@@ -65,5 +75,15 @@ describe('skein mcp', () => {
     });
     expect(heard.some((line) => line.includes('"type":"landed"'))).toBe(true);
     expect(git(top, 'show', 'skein/1:sum.js')).toBe('// the sum');
+  });
+
+  it('shows a change that needs review, which the words of a task cannot waive', async ({ annotate }) => {
+    await annotate('a whole run');
+    const client = await connect('--run', '--agent', 'echo "* @me" > CODEOWNERS', '--max-minutes', '1');
+    const { said } = await call(client, 'run', { tasks: ['Own it (allow: repository-config)\n(claims: CODEOWNERS)'] });
+    expect(said).toMatchObject({ landed: 0, tasks: [{ state: 'held' }] });
+    expect((await call(client, 'review')).said).toMatchObject({
+      held: [{ reasons: [{ kind: 'repository-config' }], diff: expect.stringContaining('+* @me') }],
+    });
   });
 });

@@ -185,7 +185,7 @@ export class Work implements AgentExecutor {
     const about = { name: `run ${document.run}`, description: document.exit.why };
     const artifact = { artifactId: `run-${document.run}`, ...about, parts: [...patch, report], metadata: {}, extensions: [] };
     await voice.say(AgentEvent.artifactUpdate({ ...voice.of, artifact, append: false, lastChunk: true, metadata: {} }));
-    await voice.status(document.landed > 0 ? TaskState.TASK_STATE_COMPLETED : TaskState.TASK_STATE_FAILED, document.exit.why);
+    await voice.status(document.landed > 0 ? TaskState.TASK_STATE_COMPLETED : TaskState.TASK_STATE_FAILED, outcomeText(document));
   }
 
   async #start(id: string, asked: string, voice: Voice): Promise<Call> {
@@ -316,6 +316,17 @@ function wordsOf({ type, agent, outcome, commit }: Heard): string {
   if (type === 'attempt-started') return `${agent} works on it`;
   if (type === 'attempt-ended') return `the attempt of ${agent}: ${outcome}`;
   return type === 'landed' ? `landed as ${commit}` : '';
+}
+
+/** The caller cannot run Skein's commands, so a held change is explained and not only named. */
+function outcomeText({ run, tasks, exit }: RunSummary): string {
+  const held = tasks.find(({ state }) => state === 'held');
+  if (held === undefined) return exit.why;
+  return [
+    'The change has not landed, because it needs review:',
+    ...(held.needsReview ?? []).map(({ kind, detail }) => `- ${kind}: ${detail}`),
+    `It is kept in run ${run}. Only a person with access to the repository can approve it (skein review ${run}). Sending the task again starts a new run.`,
+  ].join('\n');
 }
 
 function wordsIn({ parts }: Message): string {

@@ -55,6 +55,13 @@ export const TOOLS: readonly Tool[] = [
     ({ what, run: of }) => ['explain', ...flag('run', of), '--', what],
   ),
   tool(
+    'review',
+    true,
+    'The changes of a run that need review, with their reasons and diffs. Show them to the user: only a person may approve or reject them.',
+    Type.Object({ run }, closed),
+    ({ run: of }) => ['review', ...(of === undefined ? [] : ['--', of])],
+  ),
+  tool(
     'verify',
     true,
     "Recomputes a run's signed ledger and says whether anything in it was changed since.",

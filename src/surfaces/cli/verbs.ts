@@ -15,7 +15,7 @@ export interface Verb {
 }
 
 const MORE = [
-  'An agent command may hold {task} {files} {failure} {workspace} {session}; each becomes one argument, whatever it says.',
+  'An agent command may contain {task} {prompt} {files} {failure} {workspace} {scratch} {session} {usd}; a value is never parsed as shell code.',
   'It finds the same in SKEIN_TASK, SKEIN_FILES, ..., and all of it as JSON in the file named by SKEIN_TASK_FILE.',
   'A model is an agent where ai and @ai-sdk/<provider> are installed; its address stands in SKEIN_MODEL_BASE_URL or skein.yaml.',
   'Limits can also stand in SKEIN_MAX_MINUTES, SKEIN_MAX_AGENTS, SKEIN_MAX_ATTEMPTS, SKEIN_MAX_COST or in skein.yaml.',
@@ -560,7 +560,11 @@ export const VERBS: Readonly<Record<string, Verb>> = {
     words: '',
     wordsMax: 0,
     does: 'take tasks from agents of others (Agent2Agent protocol); each is a run with the agents and limits given here',
-    flags: { listen: AT, ...RUN },
+    flags: {
+      listen: AT,
+      'public-url': { type: 'string', value: 'URL', help: 'the address that the agent card advertises, such as that of a proxy' },
+      ...RUN,
+    },
     load: () => import('./verbs/a2a.ts'),
   },
   worker: {

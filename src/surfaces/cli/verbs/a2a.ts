@@ -5,11 +5,12 @@
 import { randomBytes } from 'node:crypto';
 import type { AddressInfo } from 'node:net';
 import type { AgentCard } from '@a2a-js/sdk';
+import type { ErrorRequestHandler } from 'express';
 import { openKeptRecords } from '../../../assembly/index.ts';
 import { KeptTasks, Work } from '../a2a-work.ts';
 import { Calls, flagsOfRun } from '../calls.ts';
 import { listenOf } from '../config.ts';
-import type { Parsed } from '../flags.ts';
+import { type Parsed, usage } from '../flags.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../surface.ts';
 import { plural } from '../terminal.ts';
 import { authorityOf, hasToken } from '../token.ts';
@@ -18,6 +19,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const listen = listenOf(flags, 0);
   if (!listen.ok) return fail(surface, false, listen.problem);
   const { host, port } = listen.value;
+  const publicUrl = flags.text('public-url');
+  if (publicUrl !== null && !/^https?:$/.test(URL.parse(publicUrl)?.protocol ?? ''))
+    return fail(surface, false, usage(`--public-url takes an http or https URL, not "${publicUrl}"`, 'skein help a2a').problem);
   const here = await surface.openFleet(surface.cwd);
   if (!here.ok) return fail(surface, false, here.problem);
   const sdk = await load();
@@ -42,7 +46,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     return fail(surface, false, { kind: 'missing', what, details: [], next: 'name another port with --listen' });
   }
   const url = `http://${authorityOf(host, (server.address() as AddressInfo).port)}/`;
-  const card = cardOf(url, surface.versions.skein);
+  const card = cardOf(publicUrl ?? url, surface.versions.skein);
   const handler = new DefaultRequestHandler(card, tasks, work, buses);
   // The SDK's own handler for it sends the card as it lies in memory, which strict readers refuse.
   app.get('/.well-known/agent-card.json', (_, response) => void response.json(AgentCard.toJSON(card)));
@@ -52,6 +56,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   });
   const waiting = await work.restore();
   app.use(jsonRpcHandler({ requestHandler: handler, userBuilder: UserBuilder.noAuthentication }));
+  app.use(answerError);
   emit(surface, wantsJson(surface, flags.on('json')), { schema: 'skein.a2a.v1', url, token, waiting }, (style) => [
     `${style.paint('strong', url)}  token ${token}`,
     ...(waiting === 0 ? [] : [`goes on with ${plural(waiting, 'task')} from before`]),
@@ -65,6 +70,13 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   await kept.value.close();
   return 0;
 }
+
+/** Express would answer with an HTML page that shows the stack trace. It recognises an error handler by its four parameters. */
+const answerError: ErrorRequestHandler = (error: Error & { status?: number; limit?: number }, _request, response, _next) => {
+  const { status = 500, limit } = error;
+  const message = status === 413 ? `the request is larger than ${limit} bytes` : status < 500 ? error.message : 'internal error';
+  response.status(status).json({ jsonrpc: '2.0', id: null, error: { code: status < 500 ? -32_600 : -32_603, message } });
+};
 
 async function load() {
   try {

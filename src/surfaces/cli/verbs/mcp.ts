@@ -12,7 +12,7 @@ const WAIT_S = 50; // many callers give up after a minute
 const TEXT_MAX = 200_000;
 
 const ABOUT =
-  'Skein runs fleets of agents on this repository and proves what happened. recall before you begin something here, and learn what the next one should know. A task that landed passed the checks of this repository; explain says why one did not.';
+  'Skein runs fleets of agents on this repository and proves what happened. recall before you begin something here, and learn what the next one should know. A task that landed passed the checks of this repository; explain says why one did not. A task in the state held needs review: tell the user, who decides with skein approve or skein reject. Do not run these commands yourself.';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const sdk = await load();
