@@ -31,10 +31,8 @@ test('writes what was found, changes nothing that a run does, never overwrites a
   const written = await skein(join(top, 'test'), 'init');
   expect([written.code, Check(SCHEMAS['init.v1.json']!, written.document)]).toEqual([0, true]);
   expect(readFileSync(path, 'utf8')).toBe(printed.out);
-  const saidAside = (plan: Record<string, unknown>): unknown => {
-    const commands = (plan.commands as { source: string }[]).map((command) => ({ ...command, source: '' }));
-    return { ...plan, commands, seed: '', notes: [] }; // the new file is not committed yet: a note says so
-  };
+  // The sources must not change: only a detected check follows a change's own scripts. A note says that the file is not committed.
+  const saidAside = (plan: Record<string, unknown>): unknown => ({ ...plan, notes: [] });
   const after = (await skein(top, 'plan')).document;
   expect((after.commands as unknown[]).length).toBeGreaterThan(0);
   expect(saidAside(after)).toEqual(saidAside(before));

@@ -149,7 +149,7 @@ describe('the file that skein init writes', () => {
     source: fc.oneof(words, fc.constant('a\nchecks: [boo]')),
   });
 
-  test('parses back to exactly what a run without it does, fits the schema, and says where that is', () => {
+  test('with its checks uncommented parses back to what was detected, fits the schema, and says where that is', () => {
     const setup = fc.option(shell, { nil: null });
     fc.assert(
       fc.property(
@@ -158,7 +158,9 @@ describe('the file that skein init writes', () => {
         fc.integer({ min: 1, max: 600 }),
         fc.integer({ min: 1, max: 100 }),
         (checks, line, minutes, attempts) => {
-          const text = skeinYaml(prepared(checks, line, minutes, attempts));
+          const written = skeinYaml(prepared(checks, line, minutes, attempts));
+          const uncommented = (block: string): string => block.replaceAll(/^# /gm, '');
+          const text = checks.length === 0 ? written : written.replace(/^# checks:\n(?:# .*\n)+/m, uncommented);
           const file = parseSkeinFile(text);
           if (!file.ok) throw new Error(`${file.problem.details.join('; ')}\n${text}`);
           expect(Check(published, file.value)).toBe(true);

@@ -1,6 +1,6 @@
 /**
- * `skein.yaml` as `skein init` writes it: what a run without the file would do, said so that a person can change it. What depends on
- * the machine or costs money stands there as a comment. Pure; reading it back is config.ts.
+ * `skein.yaml` as `skein init` writes it: what a run without the file would do, said so that a person can change it. Detected checks,
+ * and what depends on the machine or costs money, are comments. Pure; reading it back is config.ts.
  */
 import { stringify } from 'yaml';
 import type { Prepared } from '../../assembly/index.ts';
@@ -17,17 +17,10 @@ export function skeinYaml({ spec, agentsFound }: Prepared): string {
     `# yaml-language-server: $schema=${SCHEMA_PATH}`,
     '# Skein needs no file. As it stands, this one says what a run does without it. Flags and SKEIN_* variables go before it.',
     '',
-    '# What must stay green. This list replaces what Skein finds by itself.',
-  ];
-  if (checks.length === 0) lines.push('# checks:', '#   - npm test');
-  else lines.push('checks:');
-  for (const { name, command, directory, kind, timeout, source } of checks) {
-    lines.push(`  # found in ${oneLine(source)}`, `  - name: ${scalar(name)}`, `    command: ${scalar(command)}`);
-    if (directory !== '') lines.push(`    directory: ${scalar(directory)}`);
-    lines.push(`    kind: ${kind}`); // tests: counted or named; findings: diagnostics; build: only an exit code
-    if (timeout !== CHECK_MINUTES * 60_000) lines.push(`    minutes: ${timeout / 60_000}`);
-  }
-  lines.push(
+    '# Skein detects the checks again for each change, so an edited script is tested as edited.',
+    '# A checks: list turns detection off, and its commands run as written. Prefer "npm test" to a copy of that script.',
+    '# checks:',
+    ...(checks.length === 0 ? ['  - npm test'] : checks.flatMap(checkLines)).map((line) => `# ${line}`),
     '',
     '# One shell line that prepares a fresh clone, where linking the installed dependencies is not enough.',
     ...(setup === null ? ['# setup: npm ci'] : [`setup: ${scalar(setup)}`]),
@@ -59,8 +52,19 @@ export function skeinYaml({ spec, agentsFound }: Prepared): string {
     '# policies:',
     '#   fail-on: open # exit 1 for anything left open or red, given or not',
     '#   sandbox: full # start nothing where agents and checks cannot be held this far',
-  );
+  ];
   return `${lines.join('\n')}\n`;
+}
+
+function checkLines({ name, command, directory, kind, timeout, source }: Prepared['spec']['checks'][number]): string[] {
+  return [
+    `  # found in ${oneLine(source)}`,
+    `  - name: ${scalar(name)}`,
+    `    command: ${scalar(command)}`,
+    ...(directory === '' ? [] : [`    directory: ${scalar(directory)}`]),
+    `    kind: ${kind}`, // tests: counted or named; findings: diagnostics; build: only an exit code
+    ...(timeout === CHECK_MINUTES * 60_000 ? [] : [`    minutes: ${timeout / 60_000}`]),
+  ];
 }
 
 /** Lines that one file has and the other has not, comments aside: `+` would come, `-` would go. */
