@@ -4,7 +4,7 @@ import { homedir, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { copyGrantedFiles, grantedFiles, grantedFilesStamp } from '../runtime/embedded/environment/granted-files.ts';
-import { checkedAccess, grantsOf } from './access.ts';
+import { checkedAccess, grantsOf, hiddenLoginNotes } from './access.ts';
 
 const base = mkdtempSync(join(tmpdir(), 'skein-access-'));
 const repository = join(base, 'repo');
@@ -43,6 +43,20 @@ it.each([
   expect(await checkedAccess(access(given), repository)).toMatchObject({
     problem: { kind, what: expect.stringContaining(words) },
   });
+});
+
+it('notes cloud credentials that the sandbox hides, until they are granted or not needed', () => {
+  process.env.HOME = base;
+  const agents = [{ kind: 'preset', argv: ['claude'] }];
+  const notes = (spec = {}, env = {}) =>
+    hiddenLoginNotes({ agents, repository, sandbox: 'full', ...spec }, { CLAUDE_CODE_USE_BEDROCK: '1', ...env });
+  expect(notes()).toEqual([]);
+  mkdirSync(join(base, '.aws'));
+  expect(notes()).toEqual([expect.stringMatching(/^CLAUDE_CODE_USE_BEDROCK is set.* add --sandbox-read ~\/\.aws$/)]);
+  expect(notes({ agents: [], reviewer: agents[0] })).toEqual(notes());
+  expect(notes({ access: access({ read: ['~/.aws'] }) })).toEqual([]);
+  expect(notes({ sandbox: 'none' })).toEqual([]);
+  expect(notes({}, { AWS_ACCESS_KEY_ID: 'dummy' })).toEqual([]);
 });
 
 it('accepts grants that name something', async () => {

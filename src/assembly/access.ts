@@ -2,8 +2,10 @@
 import { homedir } from 'node:os';
 import { isAbsolute, join, posix, resolve } from 'node:path';
 import type { work } from '../contracts/index.ts';
+import { presetBehind } from '../runtime/embedded/agents/preset-table.ts';
+import { loginOf } from '../runtime/embedded/agents/presets.ts';
 import { ignoredMatching } from '../runtime/embedded/environment/granted-files.ts';
-import { entryAt, realPath } from '../runtime/embedded/paths.ts';
+import { entryAt, realPath, within } from '../runtime/embedded/paths.ts';
 import type { Outcome, Problem } from './run.ts';
 
 export interface Grants {
@@ -58,6 +60,30 @@ export async function checkedAccess(access: work.Access, repository: string): Pr
   if (first === undefined) return { ok: true, value: access };
   const next = 'correct or remove the entry in skein.yaml or on the command line';
   return { ok: false, problem: { kind: first.kind, what: first.text, details: others.map(({ text }) => text), next } };
+}
+
+/** One note for each agent whose cloud provider has a credentials folder on this machine that the sandbox will hide. */
+export function hiddenLoginNotes(
+  {
+    agents,
+    reviewer,
+    access,
+    repository,
+    sandbox,
+  }: Pick<work.RunSpec, 'agents' | 'reviewer' | 'access' | 'repository' | 'sandbox'>,
+  env: Readonly<Record<string, string | undefined>>,
+): string[] {
+  if (sandbox !== 'full') return [];
+  const granted = grantsOf(access, repository).read.flatMap((path) => realPath(path) ?? []);
+  const presets = new Set(
+    [...agents, ...(reviewer === undefined ? [] : [reviewer])].flatMap((agent) => presetBehind(agent)?.name ?? []),
+  );
+  return [...presets].flatMap((name) => {
+    const { seen, hidden } = loginOf(name, env);
+    const folder = hidden === null ? null : realPath(absolute(hidden, repository));
+    if (folder === null || granted.some((path) => within(folder, path) || within(path, folder))) return [];
+    return `${seen} is set, and the sandbox hides ${hidden}; if ${name} needs the credentials there, add --sandbox-read ${hidden}`;
+  });
 }
 
 interface Fault {

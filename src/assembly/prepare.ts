@@ -22,7 +22,7 @@ import {
 } from '../runtime/embedded/index.ts';
 import { templateProblem } from '../work/commit-message.ts';
 import { makePlan } from '../work/plan.ts';
-import { checkedAccess } from './access.ts';
+import { checkedAccess, hiddenLoginNotes } from './access.ts';
 import { changedAllowances, NOTHING_SAID, usualAllowances } from './allowances.ts';
 import { planGoals, wantedGoals } from './plan-goals.ts';
 import { refuse } from './problem.ts';
@@ -169,6 +169,7 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
   const notes = [
     ...tasks.value.notes,
     ...agents.value.flatMap((agent) => modelNote(agent) ?? []),
+    ...hiddenLoginNotes(spec, process.env),
     ...opened.notes,
     ...detected.notes,
     ...goals.notes,
