@@ -21,8 +21,8 @@ describe.skipIf(executable === undefined)('the console in a browser (chromium)',
 
   beforeAll(async () => {
     const top = repository('console', FILES);
-    const agents = [shell('<b>fixer</b>', 'sed -i s/teh/the/ sum.js')];
-    await runToEnd(top, request(top, { messages: ['Correct the <i>typo</i>'], agents }));
+    const agents = [shell('<b>fixer</b>', 'case $SKEIN_TASK in Own*) echo x > CODEOWNERS;; *) sed -i s/teh/the/ sum.js;; esac')];
+    await runToEnd(top, request(top, { messages: ['Correct the <i>typo</i>', 'Own it'], agents }));
     mesh = await openMesh({ agents: 60, home: `${top}/.skein`, hosts: 1, measured: false });
     const server = await serveMesh(top, () => {});
     server.up(mesh);
@@ -72,8 +72,10 @@ describe.skipIf(executable === undefined)('the console in a browser (chromium)',
 
   it('shows a run with what its people wrote as text, in light and on a phone', async () => {
     await page.click('text=Runs');
-    await expect.poll(() => page.textContent('h1')).toBe('Run 1: 1 of 1 tasks landed');
+    await expect.poll(() => page.textContent('h1')).toBe('Run 1: 1 of 2 tasks landed');
     expect(await page.textContent('.tasks')).toContain('<i>typo</i>');
+    expect(await page.textContent('.tasks .landed')).toContain('completion not verified');
+    expect(await page.textContent('.tasks .held')).toMatch(/needs review.*repository-config CODEOWNERS.*skein review 1 own-it/s);
     await page.emulateMedia({ colorScheme: 'light' });
     await page.setViewportSize({ width: 390, height: 844 });
     expect(await violations()).toEqual([]);

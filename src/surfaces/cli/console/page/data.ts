@@ -78,6 +78,9 @@ export interface Run {
     readonly detail: string;
     readonly commit: string | null;
     readonly attempts: readonly Attempt[];
+    readonly completion?: string;
+    readonly needsReview?: readonly { readonly kind: string; readonly detail: string }[];
+    readonly next?: string;
   }[];
   readonly halts: readonly Halt[];
   readonly exit: { readonly why: string };

@@ -55,10 +55,10 @@ export function RunsView(properties: {
               <i class="mark" aria-hidden="true"></i>
               <div>
                 <b>${task.title}</b>
-                <span class="dim"
-                  >${task.state}${task.commit !== null && ` as ${task.commit.slice(0, 12)}`}${task.detail !== '' && `, ${task.detail}`}</span
-                >
+                <span class="dim">${stateText(task)}</span>
                 ${task.attempts.map(({ fence, agent, outcome, violations }) => html`<p key=${fence}><span class="dim">${agent}</span> ${outcome}${violations.slice(0, 3).map(({ rule, detail }) => html`<span class="why"><b>${rule}</b> ${detail.slice(0, 240)}</span>`)}</p>`)}
+                ${task.needsReview?.map(({ kind, detail }) => html`<span class="why review"><b>${kind}</b> ${detail}</span>`)}
+                ${task.next !== undefined && html`<p><span class="dim">next</span> <code>${task.next}</code></p>`}
               </div>
             </li>`,
         )}
@@ -84,8 +84,15 @@ export function RunsView(properties: {
   </section>`;
 }
 
+function stateText({ state, commit, detail, completion = '' }: Run['tasks'][number]): string {
+  if (state === 'held') return 'needs review';
+  return [commit === null ? state : `${state} as ${commit.slice(0, 12)}`, detail, completion]
+    .filter((text) => text !== '')
+    .join(', ');
+}
+
 function lookOf(state: string): string {
-  if (state === 'landed') return 'landed';
+  if (state === 'landed' || state === 'held') return state;
   if (WORKING.has(state)) return 'working';
   return state === 'waiting' || state === 'ready' ? 'waiting' : 'left';
 }
