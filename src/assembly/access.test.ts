@@ -46,15 +46,14 @@ it.each([
 });
 
 it('notes cloud credentials that the sandbox hides, until they are granted or not needed', () => {
-  process.env.HOME = base;
   const agents = [{ kind: 'preset', argv: ['claude'] }];
   const notes = (spec = {}, env = {}) =>
-    hiddenLoginNotes({ agents, repository, sandbox: 'full', ...spec }, { CLAUDE_CODE_USE_BEDROCK: '1', ...env });
+    hiddenLoginNotes({ agents, repository, sandbox: 'full', ...spec }, { HOME: base, CLAUDE_CODE_USE_BEDROCK: '1', ...env });
   expect(notes()).toEqual([]);
   mkdirSync(join(base, '.aws'));
   expect(notes()).toEqual([expect.stringMatching(/^CLAUDE_CODE_USE_BEDROCK is set.* add --sandbox-read ~\/\.aws$/)]);
   expect(notes({ agents: [], reviewer: agents[0] })).toEqual(notes());
-  expect(notes({ access: access({ read: ['~/.aws'] }) })).toEqual([]);
+  expect(notes({ access: access({ read: ['../.aws'] }) })).toEqual([]);
   expect(notes({ sandbox: 'none' })).toEqual([]);
   expect(notes({}, { AWS_ACCESS_KEY_ID: 'dummy' })).toEqual([]);
 });

@@ -80,7 +80,7 @@ export function hiddenLoginNotes(
   );
   return [...presets].flatMap((name) => {
     const { seen, hidden } = loginOf(name, env);
-    const folder = hidden === null ? null : realPath(absolute(hidden, repository));
+    const folder = hidden === null ? null : realPath(join(env.HOME ?? homedir(), hidden.slice('~'.length)));
     if (folder === null || granted.some((path) => within(folder, path) || within(path, folder))) return [];
     return `${seen} is set, and the sandbox hides ${hidden}; if ${name} needs the credentials there, add --sandbox-read ${hidden}`;
   });

@@ -69,7 +69,7 @@ describe('skein run on a terminal', () => {
     expect(said).toContain('suppression-added src/lex.ts: // eslint-disable-next-line');
     expect(out).toMatch(/○ {2}lex .* after 2 attempts$/m);
     expect(said).toContain('‖ docs write down the lexer waits for lex');
-    expect(out).toMatch(/^open {2}2 tasks, for a senior agent or a person$/m);
+    expect(out).toMatch(/^open {2}2 tasks$/m);
     expect(said).toContain('cost unknown of $5.00: 1 attempt reported none (known: $0.42)');
     expect(said).toContain('exit 1 2 of the given tasks not done: lex, docs');
     expect(out.trimEnd().split('\n').slice(-3)).toEqual(['git diff HEAD...skein/12', 'skein land 12', 'skein pr 12']);
@@ -209,12 +209,24 @@ describe('skein run without tasks or without agents', () => {
     expect((await whole(['run', '--fail-on', 'open'], { last: view([], { baseline }) })).code).toBe(1);
   });
 
+  test('an unusable check is explained once', async () => {
+    const unusable = [{ check: 'npm test', cause: 'It needs .env', remedy: 'Add --sandbox-file .env' }];
+    const notes = ['npm test: your tree has .env'];
+    const baseline = { verdicts: [verdict({ status: 'red' })], unstable: [], serial: false, notes, unusable };
+    const detail = 'npm test: It needs .env. Remedy: Add --sandbox-file .env.';
+    const last = view([task('lex', 'lex', { state: 'ready' })], { baseline, reason: 'baseline-failed', detail });
+    const { code, out } = await whole(['run'], { last });
+    expect([code, out.match(/\.env/g).length]).toEqual([4, 2]);
+    expect(stripVTControlCharacters(out)).toMatch(/^checks {2}red: npm test/m);
+    expect(stripVTControlCharacters(out)).toMatch(/^exit {4}4 {2}no agent was started[^]*--allow\s+unusable-check/m);
+  });
+
   test('tasks without an agent start nothing, and each line that would is printed', async () => {
     const plan = prepared();
     const world = fleetOf({ plan: { ok: true, value: { ...plan, spec: { ...plan.spec, agents: [] } } } });
-    const { code, err } = await skein(['run', 'tasks.md'], { world, env: { NO_COLOR: '1' } }).done;
+    const { code, err } = await skein(['run', 'a b.md', '--max-cost=2'], { world, env: { NO_COLOR: '1' } }).done;
     expect([code, world.started.length]).toEqual([4, 0]);
-    expect(err).toContain('  skein run tasks.md --agent codex    starts: codex exec --json {prompt}\n');
+    expect(err).toContain("  skein run 'a b.md' --max-cost=2 --agent codex    # starts: codex exec --json {prompt}\n");
   });
 });
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Check } from 'typebox/value';
 import { describe, expect, test } from 'vitest';
 import { PlanDocument, RunSummary, SCHEMAS, schemaText } from '../../src/surfaces/cli/index.ts';
-import { fleetOf, mixed, prepared, skein, T0, verdict, view, type World } from './fake.ts';
+import { fleetOf, mixed, prepared, skein, T0, task, verdict, view, type World } from './fake.ts';
 
 const plain = { env: { NO_COLOR: '1' } };
 const stored = (): Parameters<typeof fleetOf>[0] => {
@@ -36,6 +36,30 @@ describe('skein plan', () => {
     expect(out).toMatch(/time +10 min +flag/);
     for (const command of prepared().commands) expect(out).toContain(command.command);
     expect(out).toContain('  --agent codex\n      codex exec --json {prompt}\n');
+  });
+
+  test('shows what lands without review, the grants and the reviewer', async () => {
+    const { spec } = prepared();
+    const granted = {
+      allow: ['ci'],
+      access: { read: ['~/.aws'], files: ['.env.test'], services: ['5432'] },
+      passEnv: ['DB_URL'],
+    };
+    const tasks = [{ ...task('parse', 'fix the parser').spec, allow: ['dependency'] }];
+    const world = fleetOf({
+      plan: { ok: true, value: prepared({ spec: { ...spec, ...granted, tasks, reviewer: spec.agents[0] } }) },
+    });
+    const { out } = await skein(['plan'], { ...plain, world }).done;
+    expect(out.replaceAll(/ +/g, ' ')).toContain(
+      'allowed\n without review ci\n without review dependency (task parse)\n hidden paths ~/.aws\n ignored files .env.test\n local services 5432\n variables DB_URL\n',
+    );
+    const document = JSON.parse((await skein(['plan', '--json'], { ...plain, world }).done).out);
+    expect(Check(PlanDocument, document)).toBe(true);
+    expect(document).toMatchObject({
+      ...granted,
+      reviewer: { name: spec.agents[0].name },
+      tasks: [{ allow: ['dependency'] }, {}],
+    });
   });
 
   test('limits are shown whole, also beside where they come from', async () => {
@@ -141,7 +165,7 @@ describe('what loosens asks again', () => {
     for (const words of question) expect(asked.err).toContain(words);
     expect([asked.code, done]).toEqual([1, []]);
     const alone = await call([], null);
-    expect([alone.code, alone.err.includes('--yes'), done]).toEqual([2, true, []]);
+    expect([alone.code, alone.err.includes(`skein ${args.join(' ')} --yes\n`), done]).toEqual([2, true, []]);
     await call([], 'yes');
     await call(['--yes'], null);
     await call(['--key', 'ann.pem'], null);

@@ -173,7 +173,7 @@ describe('a reviewer', () => {
       unclear: 'critic: it gave no verdict: hm',
     });
     expect(run.cost.spent).toBe(750_000);
-    expect(await typed(top, 'approve')).toMatchObject({ code: 2, next: 'skein approve 1 TASK, or --all' });
+    expect(await typed(top, 'approve')).toMatchObject({ code: 2, next: 'skein review 1' });
     expect(await typed(top, 'approve', '--all')).toMatchObject({ code: 0, next: ['skein land 1'] });
     expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('fine.txt\nunclear.txt\nwrong.txt');
     expect(existsSync(join(top, 'planted'))).toBe(false);

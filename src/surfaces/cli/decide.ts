@@ -30,7 +30,7 @@ export async function decide(decision: ReviewDecision['decision'], flags: Parsed
     return fail(
       surface,
       json,
-      usage(`${ids.length} changes need review: ${ids.join(', ')}`, `skein ${decision} ${run} TASK, or --all`).problem,
+      usage(`${ids.length} changes need review: ${ids.join(', ')}; name the tasks, or add --all`, `skein review ${run}`).problem,
     );
   if (ids.length > 1 && flags.text('change') !== null)
     return fail(

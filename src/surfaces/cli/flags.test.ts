@@ -21,6 +21,11 @@ describe('flags', () => {
     expect([parsed.value.on('no-sandbox'), parsed.value.on('json'), parsed.value.text('max-cost')]).toEqual([true, false, '2']);
   });
 
+  test('can be repeated as a shell line, with further flags before a -- terminator', () => {
+    const parsed = parseFlags('run', ['-m', "it's $HOME", '--', '-x.md'], RUN, 1);
+    expect(parsed.value.commandLine('--agent', 'claude')).toBe(`skein run -m 'it'\\''s $HOME' --agent claude -- -x.md`);
+  });
+
   test.each([
     [['--max-minuets', '3'], 'usage: skein run has no flag --max-minuets; did you mean --max-minutes?'],
     [['--agnet', 'claude'], 'usage: skein run has no flag --agnet; did you mean --agent?'],

@@ -113,6 +113,8 @@ export const RUN: Flags = {
 
 export interface Parsed {
   readonly words: readonly string[];
+  /** The command as it was given, quoted for a shell, with `more` flags added. */
+  commandLine(...more: readonly string[]): string;
   text(name: string): string | null;
   all(name: string): readonly string[];
   on(name: string): boolean;
@@ -160,11 +162,20 @@ export function parseFlags(verb: string, args: readonly string[], flags: Flags, 
     ok: true,
     value: {
       words: positionals,
+      commandLine: (...more) => {
+        const end = tokens.find(({ kind }) => kind === 'option-terminator')?.index ?? args.length;
+        return ['skein', verb, ...args.toSpliced(end, 0, ...more)].map(shellWord).join(' ');
+      },
       text: (name) => (typeof values[name] === 'string' ? values[name] : null),
       all: (name) => (Array.isArray(values[name]) ? values[name].filter((value) => typeof value === 'string') : []),
       on: (name) => values[name] === true,
     },
   };
+}
+
+/** One word for a POSIX shell, quoted only where it has to be. */
+export function shellWord(text: string): string {
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
 export function usage(what: string, next: string): { readonly ok: false; readonly problem: Problem } {

@@ -8,20 +8,15 @@ import type { Parsed } from './flags.ts';
 import type { Surface } from './surface.ts';
 import { bytes, clean, duration } from './terminal.ts';
 
-/** null = it is meant. `loosens`: in a person's words. `command`: the same again. */
-export async function refusalToLoosen(
-  flags: Parsed,
-  surface: Surface,
-  loosens: readonly string[],
-  command: string,
-): Promise<Problem | null> {
+/** null = it is meant. `loosens`: in a person's words. */
+export async function refusalToLoosen(flags: Parsed, surface: Surface, loosens: readonly string[]): Promise<Problem | null> {
   if (flags.on('yes') || flags.text('key') !== null) return null;
   const lines = loosens.map((line) => `${clean(line)}\n`).join('');
   const answer = await surface.ask(`${lines}Is that meant? yes or no: `);
   if (answer?.trim().toLowerCase() === 'yes') return null;
   if (answer !== null) return { kind: 'refused', what: 'nothing was changed', details: [], next: '' };
   const what = 'this loosens what holds, and there is no terminal to ask on';
-  return { kind: 'usage', what, details: loosens, next: `${command} --yes` };
+  return { kind: 'usage', what, details: loosens, next: flags.commandLine('--yes') };
 }
 
 const NAMES: Readonly<Record<string, string>> = {

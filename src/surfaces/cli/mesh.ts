@@ -82,8 +82,7 @@ export async function askMesh(request: DeskRequest, flags: Parsed, surface: Surf
     if (!plan.value.ok || flags.on('dry-run')) return say(request.verb, plan.value, json, surface);
     const would = plan.value.says.map(({ text }) => text);
     if (LOOSENS.has(request.verb) && !flags.on('yes')) {
-      const again = [flags.words[0] === request.verb ? 'mesh' : request.verb, ...flags.words].join(' ');
-      const refused = await refusalToLoosen(flags, surface, would, `skein ${again}`);
+      const refused = await refusalToLoosen(flags, surface, would);
       if (refused !== null) return fail(surface, json, refused);
     } else {
       const style = { width: Math.max(40, surface.stderr.columns) } as Style;

@@ -70,6 +70,11 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
     ),
   );
 
+  const granted = grantRows(spec);
+  if (granted.length > 0) head('allowed');
+  const labelWidth = Math.max(0, ...granted.map(([label]) => label.length));
+  for (const [label, values] of granted) lines.push(`  ${label.padEnd(labelWidth)}  ${clean(values.join(', '))}`);
+
   head('commands', prepared.commands.length === 0 ? 'none' : 'all that would run');
   // Never clipped: a command that is shown in part has not been shown.
   const width = Math.max(0, ...prepared.commands.map((command) => command.what.length));
@@ -84,6 +89,21 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
   return lines;
 }
 
+/** What the run permits beyond the defaults. Like commands, these are never clipped. */
+function grantRows({ allow = [], tasks, access, passEnv }: Prepared['spec']): (readonly [string, readonly string[]])[] {
+  const rows: (readonly [string, readonly string[]])[] = [
+    ['without review', allow],
+    ...tasks.map(
+      ({ id, allow: own = [] }) => ['without review', own.length === 0 ? [] : [`${own.join(', ')} (task ${id})`]] as const,
+    ),
+    ['hidden paths', access?.read ?? []],
+    ['ignored files', access?.files ?? []],
+    ['local services', access?.services ?? []],
+    ['variables', passEnv],
+  ];
+  return rows.filter(([, values]) => values.length > 0);
+}
+
 function foundLines(prepared: Prepared, style: Style, head: (text: string, rest: string) => void): string[] {
   if (prepared.agentsFound.length === 0) return [];
   head('on PATH', 'only named here; started when you ask for them, because they cost money');
@@ -92,7 +112,7 @@ function foundLines(prepared: Prepared, style: Style, head: (text: string, rest:
 
 /** Said before the first call that costs money. */
 export function preamble(prepared: Prepared, style: Style): string[] {
-  const { limits, tasks, agents } = prepared.spec;
+  const { limits, tasks, agents, reviewer, allow = [] } = prepared.spec;
   if (tasks.length === 0) return [];
   const known = moneyCap(limits);
   const cap = known === null ? 'money cap unknown (none was given)' : `at most ${known}`;
@@ -104,6 +124,8 @@ export function preamble(prepared: Prepared, style: Style): string[] {
     `at most ${duration(limits.wallTime)}`,
     cap,
     `sandbox ${prepared.spec.sandbox}`,
+    ...(reviewer === undefined ? [] : [`reviewed by ${reviewer.name}`]),
+    ...(allow.length === 0 ? [] : [`without review: ${allow.join(', ')}`]),
   ].join(dot);
   return [...wrap(style, text, 0), ...prepared.notes.flatMap((note) => wrap(style, `note: ${clean(note)}`, 0))];
 }

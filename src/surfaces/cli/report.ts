@@ -144,11 +144,10 @@ function nextLine({ next }: Task, style: Style): string[] {
 /** Flaky tests, and why checks are red in a clone or cannot judge a change. */
 function cautionLines({ tasks, baseline }: RunSummary, style: Style): string[] {
   const flaky = [...new Set(tasks.flatMap((task) => task.flaky ?? []))];
+  const { unusable = [], notes = [] } = baseline ?? {};
   return [
-    ...(baseline?.unusable ?? []).map(
-      ({ check, cause, remedy }) => `unusable at the start: ${check}: ${cause}. Remedy: ${remedy}.`,
-    ),
-    ...(baseline?.notes ?? []).slice(0, NOTES_SHOWN),
+    ...unusable.flatMap(({ check, cause, remedy }) => [`unusable at the start: ${check}: ${cause}.`, `Remedy: ${remedy}.`]),
+    ...notes.filter((note) => !unusable.some(({ check }) => note.startsWith(`${check}: `))).slice(0, NOTES_SHOWN),
     ...(flaky.length === 0 ? [] : [`flaky (failed, then passed on a retry): ${flaky.join(', ')}`]),
   ].flatMap((text) => wrap(style, clean(text), 8));
 }
@@ -207,7 +206,6 @@ function offeredPart({ tasks, agentsFound }: RunSummary, style: Style): string[]
 function openPart(summary: RunSummary, style: Style): string[] {
   const left = summary.tasks.filter((task) => task.state !== 'landed' && task.state !== 'held' && !isOffer(task));
   if (left.length === 0) return [];
-  const someOpen = left.some((task) => task.state === 'open' && task.goal === null);
   const rows = left.map((task): Cell[] => [
     task.state === 'blocked'
       ? { text: symbol(style, 'blocked'), tone: 'dim' }
@@ -220,7 +218,7 @@ function openPart(summary: RunSummary, style: Style): string[] {
   ]);
   return [
     '',
-    title(style, 'open', `${plural(left.length, 'task')}${someOpen ? ', for a senior agent or a person' : ''}`),
+    title(style, 'open', plural(left.length, 'task')),
     ...table(style, rows, [2, 1]).flatMap((line, i) => [
       line,
       ...(isUntried(left[i]!) ? whyUntried(left[i]!, style) : []),
@@ -387,7 +385,7 @@ function checksLine(summary: RunSummary, style: Style): string[] {
     const why = cause === '' ? '' : `: ${clean(cause)}`;
     const said = clip(style, `${status}: ${clean(check)}${why}`, style.width - 8);
     lines.push(
-      `        ${style.paint(status === 'unavailable' ? 'plain' : 'alarm', said.slice(0, status.length))}${said.slice(status.length)}`,
+      `${lines.length === 0 ? `${style.paint('strong', 'checks')}  ` : ' '.repeat(8)}${style.paint(status === 'unavailable' ? 'plain' : 'alarm', said.slice(0, status.length))}${said.slice(status.length)}`,
     );
   }
   return lines;
@@ -407,9 +405,11 @@ function footer(summary: RunSummary, style: Style): string[] {
   for (const note of summary.notes)
     lines.push(...wrap({ ...style }, clean(note), 8).map((line, i) => (i === 0 ? label('note') + line.trimStart() : line)));
   if (summary.report !== null) lines.push(`${label('report')}${clean(summary.report)}`);
-  lines.push(
-    `${label('exit')}${summary.exit.code === 0 ? style.paint('dim', `0  ${summary.exit.why}`) : `${summary.exit.code}  ${summary.exit.why}`}`,
-  );
+  const { code, why } = summary.exit;
+  // The causes and remedies of unusable checks are printed beside the checks.
+  if (summary.reason === 'baseline-failed' && summary.baseline?.unusable !== undefined && summary.tasks.length > 0)
+    lines.push(...beside(style, `${label('exit')}${code}  `, 11, clean(why.replace(`${summary.detail} `, '')), Infinity));
+  else lines.push(`${label('exit')}${code === 0 ? style.paint('dim', `0  ${why}`) : `${code}  ${why}`}`);
   return lines;
 }
 

@@ -373,6 +373,8 @@ export const PlanDocument = Type.Object(
           needs: Type.Array(Text),
           claims: Type.Array(Text),
           checks: Type.Array(Text),
+          /** Kinds of change that land without review for this task, in addition to the run's. */
+          allow: Type.Optional(Type.Array(Text)),
           startMs: Count,
           finishMs: Count,
           critical: Type.Boolean(),
@@ -382,6 +384,13 @@ export const PlanDocument = Type.Object(
     ),
     commands: Type.Array(Type.Object({ what: Text, name: Text, command: Text, source: Text }, closed)),
     agents: Type.Array(AgentInForce),
+    reviewer: Type.Optional(AgentInForce),
+    /** Kinds of change that land without review. */
+    allow: Type.Optional(Type.Array(Text)),
+    /** Sandbox grants: hidden paths, git-ignored files and local services. */
+    access: Type.Optional(Type.Object({ read: Type.Array(Text), files: Type.Array(Text), services: Type.Array(Text) }, closed)),
+    /** Names of the environment variables that agents and checks are given. */
+    passEnv: Type.Optional(Type.Array(Text)),
     agentsFound: Found,
     notes: Type.Array(Text),
     /** Where the run has tasks and nobody to do them. */

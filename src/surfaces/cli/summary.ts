@@ -161,6 +161,7 @@ function because(run: work.RunRecord, otherwise: string): string {
 
 export function planDocument(prepared: Prepared, repository: string, versions: RunSummary['versions']): PlanDocument {
   const { spec, plan } = prepared;
+  const allowed = new Map(spec.tasks.map(({ id, allow }) => [id, allow]));
   return {
     schema: 'skein.plan.v1',
     repository,
@@ -184,12 +185,17 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
       needs: [...task.needs],
       claims: [...task.claims],
       checks: [...task.checks],
+      ...listed('allow', allowed.get(task.id)),
       startMs: Math.round(task.start),
       finishMs: Math.round(task.finish),
       critical: task.critical,
     })),
     commands: prepared.commands.map(({ what, name, command, source }) => ({ what, name, command, source })),
     agents: spec.agents.map(agentOf),
+    ...(spec.reviewer === undefined ? {} : { reviewer: agentOf(spec.reviewer) }),
+    ...listed('allow', spec.allow),
+    ...(spec.access === undefined ? {} : { access: spec.access }),
+    ...listed('passEnv', spec.passEnv),
     agentsFound: prepared.agentsFound.map(({ name, command }) => ({ name, command })),
     notes: [...prepared.notes],
   };

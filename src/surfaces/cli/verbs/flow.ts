@@ -56,7 +56,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const { release } = agent;
   if (to === 'promoted' && release.state !== 'promoted') {
     const says = `edition ${editionOf(release)} of ${agent.name} gets all messages: ${stateText(release)}`;
-    const refused = await refusalToLoosen(flags, surface, [says], `skein flow promote ${name} ${agent.name}`);
+    const refused = await refusalToLoosen(flags, surface, [says]);
     if (refused !== null) return fail(surface, json, refused);
   }
   const by = surface.env['USER'] ?? 'operator';

@@ -35,7 +35,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (what === 'end') {
     if (!isFollowing(home)) return wrong('no other machine is followed here');
     const loosens = ['halts of the other machine hold here no longer, and this one works without hearing from it'];
-    const refused = await refusalToLoosen(flags, surface, loosens, 'skein lease end');
+    const refused = await refusalToLoosen(flags, surface, loosens);
     if (refused !== null) return fail(surface, json, refused);
     const { refusal, over } = endFollowing(home, keyOf(flags, surface));
     if (refusal !== null) {

@@ -52,7 +52,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const raised = await fleet.raised(run.value, changed);
   if (raised.ok && raised.value.length > 0) {
     const loosens = [`run ${run.value} may use more than before:`, ...raised.value.map((each) => `  ${raisedText(each)}`)];
-    const refused = await refusalToLoosen(flags, surface, loosens, `skein resume ${run.value} ...`);
+    const refused = await refusalToLoosen(flags, surface, loosens);
     if (refused !== null) return fail(surface, json, refused);
   }
   const live = await fleet.resume(run.value, changed, {
@@ -67,8 +67,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
 async function resumeHalt(fleet: Fleet, id: string, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode> {
   const rows = await fleet.halts();
   const halt = rows.ok ? rows.value.filter((row) => row.id === id) : [];
-  const refused =
-    halt.length === 0 ? null : await refusalToLoosen(flags, surface, await endText(fleet, halt), `skein resume ${id}`);
+  const refused = halt.length === 0 ? null : await refusalToLoosen(flags, surface, await endText(fleet, halt));
   if (refused !== null) return fail(surface, json, refused);
   const resumed = await fleet.resumeHalt(id, flags.text('reason') ?? '', keyOf(flags, surface));
   if (!resumed.ok) return fail(surface, json, resumed.problem);

@@ -30,19 +30,15 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
 function noAgent(prepared: Prepared, flags: Parsed): Problem | null {
   const { tasks, agents } = prepared.spec;
   if (tasks.length === 0 || agents.some((agent) => agent.only === null)) return null;
-  const given =
-    flags.words[0] ??
-    flags
-      .all('message')
-      .map((text) => `-m '${text.replaceAll("'", `'\\''`)}'`)
-      .join(' ');
-  const found = prepared.agentsFound.map((agent) => `skein run ${given} --agent ${agent.name}    starts: ${agent.command}`);
+  const found = prepared.agentsFound.map((agent) => `${flags.commandLine('--agent', agent.name)}    # starts: ${agent.command}`);
   return {
     kind: 'missing',
     what: `${plural(tasks.length, 'task')}, and no agent to do ${tasks.length === 1 ? 'it' : 'them'}: an agent is started only when you ask for it`,
     details:
       found.length > 0 ? ['on PATH, each with the line that would use it:', ...found] : ['no agent program was found on PATH'],
     next:
-      found.length > 0 ? 'choose one of these lines, or give any command' : `skein run ${given} --agent './your-agent.sh {task}'`,
+      found.length > 0
+        ? 'choose one of these lines, or give any command'
+        : flags.commandLine('--agent', './your-agent.sh {task}'),
   };
 }

@@ -15,8 +15,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!here.ok) return fail(surface, json, here.problem);
   const rows = await here.value.halts();
   const frozen = rows.ok ? rows.value.filter((row) => row.level === 'FROZEN' && row.scope === scope.value) : [];
-  const again = `skein thaw ${flags.words[0] ?? ''}`.trim();
-  const refused = frozen.length === 0 ? null : await refusalToLoosen(flags, surface, await endText(here.value, frozen), again);
+  const refused = frozen.length === 0 ? null : await refusalToLoosen(flags, surface, await endText(here.value, frozen));
   if (refused !== null) return fail(surface, json, refused);
   const thawed = await here.value.thaw(scope.value, keyOf(flags, surface));
   if (!thawed.ok) return fail(surface, json, thawed.problem);
