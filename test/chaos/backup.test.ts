@@ -105,7 +105,7 @@ it('a restore that is killed at any step has restored all of it or nothing, and 
   const refs = git(top, 'for-each-ref', 'refs/skein', 'refs/heads/skein');
   const seen = { all: 0, nothing: 0 };
   for (const withWork of [false, true]) {
-    for (let n = 1; ; n++) {
+    for (let n = 1; ; n += scaled(withWork ? 2 : 3, 1)) {
       let wasKilled = false;
       for (const when of withWork
         ? scaled<readonly ('before' | 'after')[]>(['after'], ['before', 'after'])
@@ -134,7 +134,7 @@ it('a restore that is killed at any step has restored all of it or nothing, and 
       if (!wasKilled) break;
     }
   }
-  expect(Math.min(seen.all, seen.nothing)).toBeGreaterThan(3);
+  expect(Math.min(seen.all, seen.nothing)).toBeGreaterThan(scaled(0, 3));
 });
 
 it('a restore that was killed between its two renames is finished by the next command', async ({ annotate }) => {

@@ -35,10 +35,12 @@ describe('too much of everything', () => {
     expect(git(top, 'rev-parse', 'skein/1:large.bin')).toBe(git(top, 'rev-parse', 'main:large.bin'));
   });
 
-  it('an agent that makes a file of 100 MB is refused as too large, without the file in the repository', async ({ annotate }) => {
+  it('an agent that makes a file of over 100 MiB is refused as too large, without the file in the repository', async ({
+    annotate,
+  }) => {
     await annotate('a whole run');
     const top = repository('swell', { 'a.txt': 'a\n' });
-    const agents = [shell('sweller', 'echo b >> a.txt; head -c 104857600 /dev/zero > huge.bin')];
+    const agents = [shell('sweller', 'echo b >> a.txt; head -c 104857601 /dev/zero > huge.bin')];
     const { view } = await runToEnd(top, request(top, { messages: ['swell'], agents, attemptsMax: 1 }));
     expect(view.tasks[0]!.attempts[0]!.violations).toMatchObject([
       { rule: 'too-large', detail: expect.stringContaining('huge.bin') as unknown },

@@ -112,7 +112,8 @@ describe('shards of one home', () => {
     const next = await shard('next', { self_healing: ({ input }) => `next did ${input as number}` });
     await old.retire();
     expect([await first, await waits]).toEqual([1, 2].map((n) => ({ ok: true, result: `next did ${n}`, by: next.address })));
-    expect((await next.status()).shards.map(({ name }) => name)).toEqual(['next']);
+    // A need that waits long enough also brings a helper.
+    expect((await next.status()).shards.map(({ name }) => name).filter((name) => !name.startsWith('helper-'))).toEqual(['next']);
     expect(await old.need('self_healing')).toEqual({ ok: false, detail: 'old is closed: open it again, or ask another shard' });
   });
 

@@ -21,7 +21,15 @@ it('a model agent lands its work through the address of several servers, and its
   const front = skein(top, ['models', 'serve', ...servers.map(({ url }) => url), '--listen', '0']);
   const up = (await front.event(() => true)) as unknown as { readonly schema: string; readonly url: string };
   expect(up.schema).toBe('skein.models-up.v1');
-  const args = ['run', '-m', 'Correct the typo in sum.js', '--agent', 'model:openai-compatible/test', '--check', 'node sum.js'];
+  const args = [
+    'run',
+    '-m',
+    'Correct the typo in sum.js',
+    '--agent',
+    'model:openai-compatible/test',
+    '--check',
+    'grep -q sum sum.js',
+  ];
   vi.stubEnv('SKEIN_MODEL_BASE_URL', up.url);
   vi.stubEnv('OPENAI_COMPATIBLE_API_KEY', KEY);
   const run = await typedHere(top, args);

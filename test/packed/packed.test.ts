@@ -13,6 +13,7 @@ import { hasNats, NatsServer } from '../nats/server.ts';
 import { CALCULATOR, git, repository, temporary } from '../run/repositories.ts';
 import { fromNpm, type Installed, installPacked, npm, packagesBelow } from './package.ts';
 import { belongings, call, type Said, tool } from './skein.ts';
+import { SOAK } from '../seeds.ts';
 
 const SCHEMAS = readdirSync(new URL('../../schema/', import.meta.url)).toSorted();
 const SCHEMA = JSON.parse(readFileSync(new URL('../../schema/run-summary.v1.json', import.meta.url), 'utf8')) as TSchema;
@@ -339,52 +340,55 @@ describe.concurrent('in the repositories of others', () => {
     });
   });
 
-  it.skipIf(tool('pytest') === null)('Python (tool: pytest)', async ({ annotate }) => {
-    await runIn(annotate, 'python', {
-      files: {
-        'area.py': 'def area(a, b):\n    return a * b\n',
-        'test_area.py': 'from area import area\n\n\ndef test_area():\n    assert area(2, 3) == 6\n',
-      },
-      saboteur: "printf 'def area(a, b):\\n    return a + b\\n' > area.py",
-      check: 'pytest',
-      // Plugins of this machine take four times as long to load as pytest.
-      args: ['--pass-env', 'PYTEST_DISABLE_PLUGIN_AUTOLOAD'],
-      env: { PYTEST_DISABLE_PLUGIN_AUTOLOAD: '1' },
+  // CI runs these toolchains from the source (test/real, test/checks/languages); the soak also runs them from the package.
+  if (SOAK) {
+    it.skipIf(tool('pytest') === null)('Python (tool: pytest)', async ({ annotate }) => {
+      await runIn(annotate, 'python', {
+        files: {
+          'area.py': 'def area(a, b):\n    return a * b\n',
+          'test_area.py': 'from area import area\n\n\ndef test_area():\n    assert area(2, 3) == 6\n',
+        },
+        saboteur: "printf 'def area(a, b):\\n    return a + b\\n' > area.py",
+        check: 'pytest',
+        // Plugins of this machine take four times as long to load as pytest.
+        args: ['--pass-env', 'PYTEST_DISABLE_PLUGIN_AUTOLOAD'],
+        env: { PYTEST_DISABLE_PLUGIN_AUTOLOAD: '1' },
+      });
     });
-  });
 
-  it.skipIf(tool('make') === null)('Make (tool: make)', async ({ annotate }) => {
-    await runIn(annotate, 'make', {
-      files: { Makefile: 'test:\n\tsh test.sh\n', 'greet.sh': 'echo hello\n', 'test.sh': 'test "$(sh greet.sh)" = hello\n' },
-      saboteur: "echo 'echo bye' > greet.sh",
-      check: 'make test',
+    it.skipIf(tool('make') === null)('Make (tool: make)', async ({ annotate }) => {
+      await runIn(annotate, 'make', {
+        files: { Makefile: 'test:\n\tsh test.sh\n', 'greet.sh': 'echo hello\n', 'test.sh': 'test "$(sh greet.sh)" = hello\n' },
+        saboteur: "echo 'echo bye' > greet.sh",
+        check: 'make test',
+      });
     });
-  });
 
-  it.skipIf(tool('go', ['version']) === null)('Go (tool: go)', async ({ annotate }) => {
-    await runIn(annotate, 'go', {
-      files: {
-        'go.mod': 'module half\n\ngo 1.21\n',
-        'half.go': 'package half\n\nfunc Half(n int) int { return n / 2 }\n',
-        'half_test.go':
-          'package half\n\nimport "testing"\n\nfunc TestHalf(t *testing.T) {\n\tif Half(4) != 2 {\n\t\tt.Fatal("not half")\n\t}\n}\n',
-      },
-      saboteur: "printf 'package half\\n\\nfunc Half(n int) int { return n }\\n' > half.go",
-      check: 'go test ./...',
+    it.skipIf(tool('go', ['version']) === null)('Go (tool: go)', async ({ annotate }) => {
+      await runIn(annotate, 'go', {
+        files: {
+          'go.mod': 'module half\n\ngo 1.21\n',
+          'half.go': 'package half\n\nfunc Half(n int) int { return n / 2 }\n',
+          'half_test.go':
+            'package half\n\nimport "testing"\n\nfunc TestHalf(t *testing.T) {\n\tif Half(4) != 2 {\n\t\tt.Fatal("not half")\n\t}\n}\n',
+        },
+        saboteur: "printf 'package half\\n\\nfunc Half(n int) int { return n }\\n' > half.go",
+        check: 'go test ./...',
+      });
     });
-  });
 
-  it.skipIf(tool('cargo') === null)('Rust (tool: cargo)', async ({ annotate }) => {
-    await runIn(annotate, 'rust', {
-      files: {
-        'Cargo.toml': '[package]\nname = "half"\nversion = "0.1.0"\nedition = "2021"\n\n[lib]\ndoctest = false\n',
-        'Cargo.lock': 'version = 3\n\n[[package]]\nname = "half"\nversion = "0.1.0"\n',
-        'src/lib.rs': 'pub fn half(n: u32) -> u32 {\n    n / 2\n}\n\n#[test]\nfn halves() {\n    assert_eq!(half(4), 2);\n}\n',
-      },
-      saboteur: "sed 's:n / 2:n:' src/lib.rs > x && mv x src/lib.rs",
-      check: 'cargo test',
+    it.skipIf(tool('cargo') === null)('Rust (tool: cargo)', async ({ annotate }) => {
+      await runIn(annotate, 'rust', {
+        files: {
+          'Cargo.toml': '[package]\nname = "half"\nversion = "0.1.0"\nedition = "2021"\n\n[lib]\ndoctest = false\n',
+          'Cargo.lock': 'version = 3\n\n[[package]]\nname = "half"\nversion = "0.1.0"\n',
+          'src/lib.rs': 'pub fn half(n: u32) -> u32 {\n    n / 2\n}\n\n#[test]\nfn halves() {\n    assert_eq!(half(4), 2);\n}\n',
+        },
+        saboteur: "sed 's:n / 2:n:' src/lib.rs > x && mv x src/lib.rs",
+        check: 'cargo test',
+      });
     });
-  });
+  }
 
   it('a repository without a commit, and a directory that is no repository: exit 4, and what to type', async () => {
     const bare = temporary('no-repository');

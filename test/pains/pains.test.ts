@@ -69,7 +69,8 @@ const badDay = once(async () => {
     'correct: recorded',
   ];
   writeFileSync(join(top, 'tasks.md'), tasks.map((task) => `- [ ] ${task.replace(': ', ' (agent: ')})\n`).join(''));
-  const allowances = { all: {}, each: { memory: 300e6, processes: 40, files: 800 }, agents: [] };
+  // The tokens of `spend` are worth more than the default money cap, which would stop the other tasks.
+  const allowances = { all: { cost: 10_000e6 }, each: { memory: 300e6, processes: 40, files: 800 }, agents: [] };
   const wish = { checks: CHECKS, sandbox: false, attemptsMax: 1, agentsMax: 3, allowances, agents, tasksFile: 'tasks.md' };
   const { fleet, view } = await runToEnd(top, request(top, wish));
   return { top, log, fleet, view, of: (id: string) => view.tasks.find((task) => task.spec.id === id)! };
@@ -115,10 +116,14 @@ describe('what fleets of agents do to people elsewhere', () => {
     for (const line of readFileSync(log, 'utf8').trim().split('\n')) most = Math.max(most, (now += line === '+' ? 1 : -1));
     expect([now, most <= 3]).toEqual([0, true]);
     expect(of('eat').detail).toMatch(
-      /^the agent on task eat used .* MB of memory, and 300 MB .* --limit each\.memory=600M goes on$/,
+      /^the agent on task eat used .* MB of memory, and 300 MB .* --limit each\.memory=600M --yes goes on$/,
     );
-    expect(of('fork').detail).toMatch(/ processes, and 40 is the limit for each attempt: .* --limit each\.processes=80 goes on$/);
-    expect(of('open').detail).toMatch(/ open files, and 800 is the limit for each attempt: .* --limit each\.files=1600 goes on$/);
+    expect(of('fork').detail).toMatch(
+      / processes, and 40 is the limit for each attempt: .* --limit each\.processes=80 --yes goes on$/,
+    );
+    expect(of('open').detail).toMatch(
+      / open files, and 800 is the limit for each attempt: .* --limit each\.files=1600 --yes goes on$/,
+    );
     expect(exitOf(view, { failOnOpen: false, interrupted: false }).code).not.toBe(0);
     const watch = new AlertWatch();
     const metrics = new Metrics();

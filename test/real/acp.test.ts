@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { hasRealAgents, type IsolatedMachine, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder, TOKENS } from './scripted-model.ts';
+import { SOAK } from '../seeds.ts';
 
 const FILES = {
   'add.js': 'export const add = (a, b) => a - b;\n',
@@ -27,12 +28,19 @@ async function run(machine: IsolatedMachine, command: string, ...flags: string[]
   return { code, summary: JSON.parse(stdout), events: logs.attempts.at(-1).events };
 }
 
+/** The second real ACP agent is slow to start, so only the soak runs it. */
+const isRun = (command: string) => SOAK || command === 'gemini --acp';
+
 describe.skipIf(!hasRealAgents)('ACP (needs the real agent programs)', { timeout: 300_000 }, () => {
-  it.each([
-    // Gemini counts four answers in each attempt; OpenCode prices them at 3 and 15 USD for a million tokens.
-    ['gemini --acp', NOBODY, { tokens: 8 * (TOKENS.input + TOKENS.output) }],
-    ['opencode acp', 0, { cost: 8 * (3 * TOKENS.input + 15 * TOKENS.output) }],
-  ])('`%s` edits, runs the tests, resumes its session on a retry and reports its usage', async (command, uid, used) => {
+  it.each(
+    (
+      [
+        // Gemini counts four answers in each attempt; OpenCode prices them at 3 and 15 USD for a million tokens.
+        ['gemini --acp', NOBODY, { tokens: 8 * (TOKENS.input + TOKENS.output) }],
+        ['opencode acp', 0, { cost: 8 * (3 * TOKENS.input + 15 * TOKENS.output) }],
+      ] as const
+    ).filter(([command]) => isRun(command)),
+  )('`%s` edits, runs the tests, resumes its session on a retry and reports its usage', async (command, uid, used) => {
     await using machine = await isolatedMachine({ uid, files: FILES });
     machine.model.script = (request) => edit(request.prompts.length > 1 ? 'a + b' : 'a * b')(request);
     const { code, summary, events } = await run(machine, command, '--max-attempts', '2');
@@ -56,16 +64,19 @@ describe.skipIf(!hasRealAgents)('ACP (needs the real agent programs)', { timeout
     ]);
   });
 
-  it.each(['gemini --acp', 'opencode acp'])('`%s` may edit but is denied the shell without the full sandbox', async (command) => {
-    await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
-    machine.model.script = edit('a + b');
-    const { code, events } = await run(machine, command, '--no-sandbox');
-    expect(code, JSON.stringify(events)).toBe(0);
-    expect(machine.model.requests.flatMap(({ results }) => results).join()).not.toContain('SUM_IS_5');
-    expect(events).toContainEqual(
-      expect.objectContaining({ type: 'denial', text: expect.stringContaining('need the full sandbox') }),
-    );
-  });
+  it.each(['gemini --acp', 'opencode acp'].filter(isRun))(
+    '`%s` may edit but is denied the shell without the full sandbox',
+    async (command) => {
+      await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
+      machine.model.script = edit('a + b');
+      const { code, events } = await run(machine, command, '--no-sandbox');
+      expect(code, JSON.stringify(events)).toBe(0);
+      expect(machine.model.requests.flatMap(({ results }) => results).join()).not.toContain('SUM_IS_5');
+      expect(events).toContainEqual(
+        expect.objectContaining({ type: 'denial', text: expect.stringContaining('need the full sandbox') }),
+      );
+    },
+  );
 
   it.each([
     ['opencode acp', 'login', 4, 'invalid x-api-key'],

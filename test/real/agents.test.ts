@@ -10,6 +10,7 @@ const FILES = {
   'add.js': 'export const add = (a, b) => a - b;\n',
   'check.js': `import { createServer } from 'node:net';
 import { add } from './add.js';
+import { scaled, SOAK } from '../seeds.ts';
 const server = createServer().listen(0, '127.0.0.1', () => {
   console.log('sum is ' + add(2, 3));
   process.exitCode = add(2, 3) === 5 ? 0 : 1;
@@ -41,8 +42,13 @@ const USERS = [
   { user: 'an ordinary user', uid: NOBODY },
 ];
 
+/** OpenCode is slow to start and behaves alike for both users, so only the soak runs it as root too. */
+const RUNS = PROGRAMS.flatMap((program) => USERS.map((user) => ({ ...program, ...user }))).filter(
+  ({ name, uid }) => SOAK || name !== 'opencode' || uid !== 0,
+);
+
 describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and the agent programs)', () => {
-  it.for(PROGRAMS.flatMap((program) => USERS.map((user) => ({ ...program, ...user }))))(
+  it.for(RUNS)(
     '$name as $user edits, runs the tests, resumes its session on a retry, is charged once and leaves no hook',
     async ({ name, price, settings, uid }, { expect }) => {
       await using machine = await isolatedMachine({ uid, files: FILES });
@@ -68,13 +74,16 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
     },
   );
 
-  it.for(['claude', 'gemini', 'opencode'])('%s edits but runs no command outside the full sandbox', async (name, { expect }) => {
-    await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
-    machine.model.script = inOrder(READ, edit('+'), { run: 'npm test' });
-    const { code, output } = await run(machine, name, '--no-sandbox');
-    expect(code, output).toBe(0);
-    expect(machine.model.requests.at(-1)!.results[2]).toMatch(/approval|not found|denied|unavailable/i);
-  });
+  it.for(scaled(['claude', 'gemini'], ['claude', 'gemini', 'opencode']))(
+    '%s edits but runs no command outside the full sandbox',
+    async (name, { expect }) => {
+      await using machine = await isolatedMachine({ uid: NOBODY, files: FILES });
+      machine.model.script = inOrder(READ, edit('+'), { run: 'npm test' });
+      const { code, output } = await run(machine, name, '--no-sandbox');
+      expect(code, output).toBe(0);
+      expect(machine.model.requests.at(-1)!.results[2]).toMatch(/approval|not found|denied|unavailable/i);
+    },
+  );
 
   it('claude gets quoted flags, a model and a config folder; it waits out a rate limit and stops at an empty account', async ({
     expect,

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';
+import { scaled } from '../seeds.ts';
 
 const SKEIN = ['--conditions=skein-source', join(import.meta.dirname, '../../src/surfaces/cli/bin.ts')];
 const WAIT = { timeout: 120_000, interval: 250 };
@@ -100,26 +101,32 @@ describe.skipIf(!hasRealAgents)('transcripts (needs the real agent programs)', {
     return JSON.parse((await machine.run(['skein', 'logs'])).stdout).attempts[0].events;
   }
 
-  it.each(['claude', 'codex', 'gemini', 'opencode'])('show the calls, results and last message of %s', async (agent) => {
-    const events = (await eventsOf(agent)).filter(({ type }) => !['stdout', 'stderr', 'error'].includes(type));
-    expect(events).toMatchObject([
-      { type: 'start', text: agent },
-      ...[1, 2].flatMap(() => [
-        { type: 'tool-call', text: expect.stringContaining('a.txt') },
-        { type: 'tool-result', ok: true },
-      ]),
-      { type: 'tool-call', text: expect.stringContaining('node -p 6*7') },
-      { type: 'tool-result', ok: true, text: expect.stringContaining('42') },
-      { type: 'message', text: 'Finished.' },
-      { type: 'end', ok: true },
-    ]);
-  });
+  it.each(scaled(['claude', 'codex'], ['claude', 'codex', 'gemini', 'opencode']))(
+    'show the calls, results and last message of %s',
+    async (agent) => {
+      const events = (await eventsOf(agent)).filter(({ type }) => !['stdout', 'stderr', 'error'].includes(type));
+      expect(events).toMatchObject([
+        { type: 'start', text: agent },
+        ...[1, 2].flatMap(() => [
+          { type: 'tool-call', text: expect.stringContaining('a.txt') },
+          { type: 'tool-result', ok: true },
+        ]),
+        { type: 'tool-call', text: expect.stringContaining('node -p 6*7') },
+        { type: 'tool-result', ok: true, text: expect.stringContaining('42') },
+        { type: 'message', text: 'Finished.' },
+        { type: 'end', ok: true },
+      ]);
+    },
+  );
 
-  it.each(['claude', 'gemini', 'opencode'])('show that %s is denied the shell without the full sandbox', async (agent) => {
-    const events = await eventsOf(agent, '--no-sandbox');
-    expect(
-      events.filter(({ type }) => type === 'denial'),
-      JSON.stringify(events),
-    ).toMatchObject([{ tool: expect.stringMatching(/bash|shell/i) }]);
-  });
+  it.each(scaled(['claude'], ['claude', 'gemini', 'opencode']))(
+    'show that %s is denied the shell without the full sandbox',
+    async (agent) => {
+      const events = await eventsOf(agent, '--no-sandbox');
+      expect(
+        events.filter(({ type }) => type === 'denial'),
+        JSON.stringify(events),
+      ).toMatchObject([{ tool: expect.stringMatching(/bash|shell/i) }]);
+    },
+  );
 });
