@@ -50,6 +50,20 @@ it('takes edits beside a value that the base has, and a move of it, but not anot
   expect((await take(b, path)).violations).toContainEqual({ rule: 'secret', detail: expect.stringMatching(/^copy\.env/) });
 });
 
+it('refuses a secret that a git filter hides, unless the file already held it', async () => {
+  const top = makeRepository();
+  for (const part of ['clean', 'smudge']) sh(top, 'config', `filter.rot.${part}`, 'tr a-zA-Z n-za-mN-ZA-M');
+  write(top, { '.gitattributes': '*.enc filter=rot\n', 'old.enc': `KEY=${KEY}\n` });
+  sh(top, 'add', '-A');
+  sh(top, 'commit', '-qm', 'encrypt');
+  const b = await bench(top);
+  const { path } = await b.workspace();
+  write(path, { 'old.enc': `A=1\nKEY=${KEY}\n` });
+  expect((await take(b, path)).violations).toEqual([]);
+  write(path, { 'new.enc': KEY });
+  expect((await take(b, path)).violations).toEqual([{ rule: 'secret', detail: expect.stringMatching(/^new\.enc: contains/) }]);
+});
+
 it('masks results, blobs and errors, and keeps the names by which verdicts are compared', async () => {
   const b = await bench(makeRepository());
   const table = guard({

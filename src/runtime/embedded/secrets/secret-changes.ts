@@ -19,7 +19,7 @@ type Take = ActivityFunction<work.TakePayload, work.TakeResult | null>;
 
 const VIOLATIONS_MAX = 20;
 const LFS_POINTER = 'version https://git-lfs.github.com/spec/';
-const LFS_BYTES_MAX = 256 * 1024 * 1024;
+const FILE_BYTES_MAX = 256 * 1024 * 1024;
 
 /** The blobs of the `io` that the returned activity is given must be masked. */
 export function refusingSecrets(take: Take, masker: Masker): Take {
@@ -89,11 +89,17 @@ interface Changed {
 async function addedSecrets(
   io: GitIo,
   inside: GitOptions,
-  { base, workspace }: work.TakePayload,
+  { repository, base, workspace }: work.TakePayload,
   commit: string,
   masker: Masker,
 ): Promise<work.Violation[]> {
   const changed = await changedFiles(io, inside, base, commit);
+  const filtered = new Set<string>();
+  /** Never of a file in Git LFS, whose filter may download. */
+  const smudged = async (path: string, stored: Buffer): Promise<Buffer> => {
+    if (!filtered.has(path) || stored.toString('latin1', 0, LFS_POINTER.length) === LFS_POINTER) return Buffer.alloc(0);
+    return (await git(io, ['cat-file', '--filters', `${base}:${path}`], { cwd: repository, asUser: true })).bytes;
+  };
   const search = async (side: 'before' | 'after'): Promise<string[][]> => {
     const contents = await readBlobs(
       io,
@@ -103,9 +109,14 @@ async function addedSecrets(
     const found: string[][] = [];
     for (const { path, [side]: id } of changed) {
       const stored = id === null ? null : contents.get(id)!;
-      const isPointer = side === 'after' && stored?.toString('latin1', 0, LFS_POINTER.length) === LFS_POINTER;
-      const content = isPointer ? await realContent(join(workspace, path)) : stored;
-      found.push(content === null ? [] : [...masker.find(Buffer.from(path)), ...masker.find(content)]);
+      if (stored === null) found.push([]);
+      else {
+        // A git filter stores something else than the file holds: a pointer, or ciphertext.
+        const plain = await (side === 'after' ? realContent(join(workspace, path)) : smudged(path, stored));
+        const [inStored, inPlain] = [masker.find(stored), masker.find(plain)];
+        if (side === 'after' && inPlain.length > inStored.length) filtered.add(path);
+        found.push([...masker.find(Buffer.from(path)), ...(inPlain.length > inStored.length ? inPlain : inStored)]);
+      }
     }
     return found;
   };
@@ -149,8 +160,8 @@ async function readBlobs(io: GitIo, inside: GitOptions, ids: readonly string[]):
   return contents;
 }
 
-/** Of a file in Git LFS, whose blob is only a pointer. */
+/** Of a file in the workspace, as the agent wrote it. */
 async function realContent(path: string): Promise<Buffer> {
   const file = await lstat(path).catch(() => null);
-  return file?.isFile() === true && file.size <= LFS_BYTES_MAX ? readFile(path) : Buffer.alloc(0);
+  return file?.isFile() === true && file.size <= FILE_BYTES_MAX ? readFile(path) : Buffer.alloc(0);
 }
