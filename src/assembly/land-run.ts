@@ -61,6 +61,11 @@ export async function landRun(
     const next = `install the changed dependencies with network access once, then: skein land ${run}`;
     return refuse('refused', `the work of run ${run} could not be checked on today's ${report.branch}`, [checked.untested], next);
   }
+  const unjudged = (checked.review ?? []).filter(({ kind }) => kind === 'unusable-check').map(({ detail }) => detail);
+  if (unjudged.length > 0 && !acceptsUnusableChecks(view)) {
+    const next = `repair the check and run skein land ${run} again, or take the work unchecked: git merge skein/${run}`;
+    return refuse('refused', `the work of run ${run} could not be checked on today's ${report.branch}`, unjudged, next);
+  }
   const { provide } = await import('../runtime/embedded/environment/dependencies.ts');
   const final = await applyCommitRules(io, repository, plan, {
     hooks: options.hooks ?? true,
@@ -75,6 +80,12 @@ export async function landRun(
   if (!done.ok) return refuse('refused', done.message, done.paths, done.todo);
   const how = final.kind === 'fastForward' ? 'fast-forward' : 'rebase';
   return { ok: true, value: { ...report, to: final.to, how, verdicts: checked.verdicts, notes: [...final.notes, ...foreign] } };
+}
+
+/** True when the run itself landed work that a check could not judge: that was allowed or approved, or no task was given. */
+function acceptsUnusableChecks({ run, tasks }: RunView): boolean {
+  if (tasks.some(({ accepted = [] }) => accepted.some(({ kind }) => kind === 'unusable-check'))) return true;
+  return !tasks.some(({ spec }) => spec.given) && (run.baseline?.unusable ?? []).length > 0;
 }
 
 /** The run's trailers speak of another tree. What was verified there was not verified again on this one. */

@@ -1,0 +1,21 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { fleetOf, git, repository, request, runToEnd, shell } from '../run/repositories.ts';
+
+it('land refuses work that is red or cannot be checked on the branch as it is today', async ({ annotate }) => {
+  await annotate('a whole run, and three landings');
+  const top = repository('land', { 'check.sh': 'true\n' });
+  const checks = [{ name: null, command: 'sh check.sh', directory: '', kind: null, timeoutMs: null, source: '--check' }];
+  await runToEnd(top, request(top, { messages: ['note'], agents: [shell('a', 'touch note')], checks, sandbox: false }));
+  const landWith = async (script: string) => {
+    writeFileSync(join(top, 'check.sh'), script);
+    git(top, 'commit', '-qam', 'edit the check');
+    return (await fleetOf(top)).land('1', []);
+  };
+
+  expect(await landWith('test ! -e note')).toMatchObject({ problem: { what: expect.stringContaining('does not pass') } });
+  expect(await landWith('no-such-tool')).toMatchObject({ problem: { what: expect.stringContaining('could not be checked') } });
+  expect(git(top, 'ls-files')).toBe('check.sh');
+  expect(await landWith('true')).toMatchObject({ value: { verdicts: [{ status: 'green' }] } });
+});
