@@ -1,19 +1,22 @@
 /** Reads from git what screening needs besides the diff: the checks' scripts, and both versions of files compared by content. */
 import type { work } from '../contracts/index.ts';
+import { detectChecks } from '../runtime/embedded/checks/detect.ts';
 import { git, type GitIo, type GitOptions, repositoryAt } from '../runtime/embedded/repository/git.ts';
 import { blobsOf } from '../runtime/embedded/repository/read-tree.ts';
 import type { CheckUse } from '../work/check-scripts.ts';
+import { isManifest } from '../work/file-roles.ts';
 import type { Versions } from '../work/manifest-changes.ts';
 import { needsContent } from '../work/screen.ts';
 import { readCheckUse } from './check-use.ts';
+import { judgingFiles } from './judging-files.ts';
 
 export interface ChangeContext {
   readonly contents: ReadonlyMap<string, Versions>;
   /** Empty unless a .gitignore file changes. */
   readonly baseFiles: readonly string[];
   readonly use: CheckUse | null;
-  /** True when a changed file holds doctests or in-source tests that the checks may run. */
-  readonly hasInlineTests: boolean;
+  /** True when a changed file that counts as code may hold tests or expected values, or be run by a check. */
+  readonly mayAlterChecks: boolean;
 }
 
 /** Larger than the lock file of a big monorepo. */
@@ -37,7 +40,12 @@ export async function readChange(
   const readFile = async (path: string): Promise<string | null> =>
     base.has(path) ? cachedText(io, inside, base.get(path)!) : null;
   const own = [...payload.spec.checks, ...(payload.guards ?? [])].map((command) => ({ command, directory: '' }));
-  const use = payload.checks === undefined ? null : await readCheckUse({ treeFiles, readFile }, [...payload.checks, ...own]);
+  const tree = { treeFiles, readFile };
+  const { checks } = payload;
+  const areDetected = checks?.every(({ source }) => source !== 'skein.yaml checks') === true;
+  // Earlier tasks may have added checks since the run began.
+  const added = areDetected ? (await detectChecks(payload.repository, tree)).checks : [];
+  const use = checks === undefined ? null : await readCheckUse(tree, [...checks, ...added, ...own]);
 
   const contents = new Map<string, Versions>();
   for (const { path, status } of taken.files.filter((file) => needsContent(file.path)).slice(0, CONTENTS_MAX)) {
@@ -55,7 +63,11 @@ export async function readChange(
   const search = ['grep', '-q', '-F', '-e', '>>> ', '-e', 'import.meta.vitest', payload.base, taken.commit, '--', ...paths];
   const hasInlineTests =
     mayRunInline && paths.length > 0 && (paths.length > GREP_PATHS_MAX || (await git(io, search, inside)).code !== 1);
-  return { contents, baseFiles: paths.some((path) => path.endsWith('.gitignore')) ? treeFiles : [], use, hasInlineTests };
+  const mayAlterChecks =
+    hasInlineTests ||
+    (checks?.length === 0 && paths.some(isManifest)) ||
+    (use !== null && (await judgingFiles(io, payload, taken.files, use)).length > 0);
+  return { contents, baseFiles: paths.some((path) => path.endsWith('.gitignore')) ? treeFiles : [], use, mayAlterChecks };
 }
 
 async function text(io: GitIo, inside: GitOptions, object: string): Promise<string | null> {

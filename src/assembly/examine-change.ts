@@ -11,16 +11,18 @@ import {
   checksStyle,
   type Examined,
   inspectsFiles,
-  runChecks,
-  Trees,
   type Verdict,
 } from '../runtime/embedded/checks/index.ts';
-import { readTree } from '../runtime/embedded/repository/read-tree.ts';
+import type { CheckUse } from '../work/check-scripts.ts';
 import { compileClaims } from '../work/claims.ts';
+import { mayBeCode } from '../work/doubtful-files.ts';
 import { baseName, isLockFile, isManifest } from '../work/file-roles.ts';
-import { type CheckHistory, lostTests, previousFailures, proofOf } from '../work/test-review.ts';
-import { readCheckUse } from './check-use.ts';
+import { type CheckHistory, lostTests, missesCoverageOnly, previousFailures, proofOf } from '../work/test-review.ts';
+import { runEarlierTests, withReplacedTests } from './earlier-tests.ts';
+import { judgingFiles } from './judging-files.ts';
+import { reachedExits } from './reached-exits.ts';
 import { type Change, type Swapped, swapTests } from './test-swap.ts';
+import { NOT_INSTALLED, TrialRuns } from './trial-runs.ts';
 
 /** A test of a bug may hang on the old code. It gets this many times what it takes on the new code, and at least the minimum. */
 const OLD_CODE_TIME_FACTOR = 10;
@@ -29,11 +31,13 @@ const FILES_NAMED = 3;
 
 export async function examineChange(checks: Checks, accepted: Accepted, io: ActivityIo): Promise<Examined> {
   const { single } = accepted.payload;
-  if (single !== undefined) return new Examination(checks, accepted, single, io).run();
-  const review = accepted.compared.flatMap(({ before, after }) =>
+  const runs = new TrialRuns(checks, accepted, io);
+  if (single !== undefined) return new Examination(runs, single).run();
+  const lost = accepted.compared.flatMap(({ before, after }) =>
     before === null ? [] : lostTests({ before, after, previous: null }, () => false),
   );
-  return { review, verifiedBy: [], flaky: [] };
+  const { review, earlier } = await runEarlierTests(runs);
+  return { review: [...lost, ...review], verifiedBy: [], flaky: runs.flaky, earlier };
 }
 
 function editedTests(failures: readonly string[], files: readonly ChangedFile[]): work.ReviewReason[] {
@@ -46,53 +50,98 @@ function editedTests(failures: readonly string[], files: readonly ChangedFile[])
 type Single = NonNullable<work.CheckPayload['single']>;
 
 class Examination {
-  readonly #checks: Checks;
+  readonly #runs: TrialRuns;
   readonly #accepted: Accepted;
   readonly #single: Single;
-  readonly #io: ActivityIo;
-  readonly #flaky: string[] = [];
   #change: Promise<Change> | null = null;
 
-  constructor(checks: Checks, accepted: Accepted, single: Single, io: ActivityIo) {
-    this.#checks = checks;
-    this.#accepted = accepted;
+  constructor(runs: TrialRuns, single: Single) {
+    this.#runs = runs;
+    this.#accepted = runs.accepted;
     this.#single = single;
-    this.#io = io;
   }
 
   async run(): Promise<Examined> {
     const { compared, guards } = this.#accepted;
-    const earlier = [
+    const pairs = [
       ...compared.flatMap(({ before, after }) => (before === null ? [] : [{ before, after }])),
       // Of a landed task's check, all that is known is that it passed.
       ...guards.map((guard) => ({ before: { ...guard, tests: null, counts: null }, after: guard })),
     ];
     // Under their present names, with their previous commands.
-    const specs = earlier.map(({ before }) => ({ ...before.spec, name: before.check }));
-    const restored = this.#single.altersChecks ? await this.#swap(this.#single.parent, specs, 'after') : null;
+    const specs = pairs.map(({ before }) => ({ ...before.spec, name: before.check }));
+    const use = this.#single.altersChecks ? await this.#runs.use(this.#single.parent, specs) : null;
+    const restored = use === null ? null : await swapTests(await this.#readChange(), use, 'after');
     const edited = restored === null ? [] : [...restored.tests, ...restored.settings];
-    const befores = earlier.map(({ before }) => before);
+    const befores = pairs.map(({ before }) => before);
     const previous =
       restored === null || edited.length === 0 ? new Map<string, Verdict>() : await this.#runPrevious(restored, befores, specs);
-    const histories = earlier.map((pair): CheckHistory => ({ ...pair, previous: previous?.get(pair.before.check) ?? null }));
+    const histories = pairs.map((pair) => ({ ...pair, previous: previous?.get(pair.before.check) ?? null }));
 
-    const failures =
-      previous === null
-        ? ['the previous tests could not be run, because their dependencies could not be installed']
-        : histories.flatMap((history) => previousFailures(history, this.#unstable, restored?.settings.length === 0));
+    const failures = previous === null ? [NOT_INSTALLED] : histories.flatMap((history) => this.#failures(history, restored));
+    const weakened = editedTests(failures, edited);
+    const others = pairs.flatMap(({ before }) => (checksStyle(before.spec.command) ? [] : [before]));
+    if (use !== null && weakened.length === 0) weakened.push(...(await this.#withOtherRoles(use, specs, others)));
     const isClaimed = await this.#claimTest(restored);
+    const ofEarlier = await runEarlierTests(this.#runs);
     const review = [
-      ...editedTests(failures, edited),
-      ...(restored === null ? [] : await this.#weakenedTaskChecks(specs)),
+      ...weakened,
+      ...ofEarlier.review,
+      ...(use === null ? [] : await this.#weakenedTaskChecks(specs)),
+      ...(use === null ? [] : await reachedExits(this.#runs, await this.#readChange())),
       ...histories.flatMap((history) => lostTests(history, isClaimed)),
     ];
+    let { earlier }: Pick<Examined, 'earlier'> = ofEarlier;
+    // Whoever accepts tests whose previous version fails has given that version up.
+    if (use !== null && weakened.length === 0) {
+      const change = await this.#readChange();
+      const operands = change.files.flatMap(({ path, before }) => (before !== null && use.operands.has(path) ? [path] : []));
+      earlier = await withReplacedTests(this.#runs, earlier, { change, checks: specs, restored: restored!.tree, operands });
+    }
     const repaired = previous === null ? [] : histories.flatMap((history) => this.#repaired(history));
     const verifiedBy = repaired.length > 0 ? repaired : await this.#verifyOnOldCode((restored?.tests.length ?? 0) > 0);
-    return { review, verifiedBy, flaky: this.#flaky };
+    return { review, verifiedBy, flaky: this.#runs.flaky, earlier };
   }
 
   get #unstable(): readonly string[] {
-    return [...this.#accepted.unstable, ...this.#flaky];
+    return this.#runs.unstable;
+  }
+
+  #failures(history: CheckHistory & { readonly before: Verdict }, restored: Swapped | null): string[] {
+    const { before, after, previous } = history;
+    const failures = previousFailures(history, this.#unstable, restored?.settings.length === 0);
+    if (failures.length > 0 || previous?.status !== 'red' || before.status !== 'red' || after?.status !== 'green')
+      return failures;
+    // No name shows what was wrong, so only the code may repair it. A repaired script shows its worth by the tests that it names.
+    const edited = [...restored!.tests, ...(after.tests === null ? restored!.settings : [])];
+    const isUnnamed = before.tests === null || before.findings.length > 0;
+    const isSilenced = before.spec?.kind === 'tests' && isUnnamed && edited.some((file) => file.before !== null);
+    const isExcused = missesCoverageOnly(previous) || this.#unstable.includes(before.check);
+    return isSilenced && !isExcused ? [`${before.check}: it passes only in its edited version`] : [];
+  }
+
+  /** The previous tests again, with the files whose role is in doubt on the other side. */
+  async #withOtherRoles(
+    use: CheckUse,
+    specs: readonly work.CheckSpec[],
+    befores: readonly Verdict[],
+  ): Promise<work.ReviewReason[]> {
+    const change = await this.#readChange();
+    const files = change.files.map(({ path, before }) => ({
+      path,
+      status: before === null ? ('added' as const) : ('modified' as const),
+    }));
+    const { repository } = this.#accepted.payload;
+    const judging = await judgingFiles(this.#runs.io, { repository, base: change.oldTree }, files, use);
+    const code = files.flatMap(({ path }) => (mayBeCode(path, use) ? [path] : []));
+    for (const [paths, role] of [[code, 'code'] as const, [judging, 'settings'] as const]) {
+      if (paths.length === 0) continue;
+      const { tree, tests, settings } = await swapTests(change, use, 'after', new Map(paths.map((path) => [path, role])));
+      if (tree === change.oldTree || tree === change.newTree) continue;
+      const failures = await this.#runs.regressions(tree, specs, new Map(befores.map((before) => [before.check, before])));
+      if (failures.length > 0) return editedTests(failures, [...tests, ...settings]);
+    }
+    return [];
   }
 
   /** null when the tree's dependencies cannot be installed. */
@@ -104,9 +153,10 @@ class Examination {
     const byName = new Map(befores.map((before) => [before.check, before]));
     if (restored.tree === (await this.#readChange()).oldTree) return byName;
     const sameSettings = restored.settings.length === 0;
-    return this.#verdicts(restored.tree, specs, {
+    return this.#runs.verdicts(restored.tree, specs, {
       // How the previous tests are formatted says nothing about the new code.
       wants: ({ name, command }) => /^(?:green|red)$/.test(byName.get(name)!.status) && !(sameSettings && checksStyle(command)),
+      before: (check) => byName.get(check),
       blames: (previous) => {
         const history = { before: byName.get(previous.check)!, after: null, previous };
         return previousFailures(history, [...this.#unstable, ...(previous.flaky ?? [])], sameSettings).length > 0;
@@ -121,17 +171,26 @@ class Examination {
     const specs = [...shared, ...own.map(({ spec }) => spec)];
     const restored = await this.#swap(this.#single.parent, specs, 'after');
     if (restored.tree === this.#accepted.payload.tree) return [];
-    const previous = await this.#verdicts(restored.tree, specs, {
+    const previous = await this.#runs.verdicts(restored.tree, specs, {
       wants: (spec) => !shared.includes(spec),
       blames: ({ status }) => status === 'red',
     });
     const failing = own.filter(({ check }) => (previous?.get(check)?.status ?? 'green') !== 'green');
     if (failing.length === 0) return [];
     const wants = (spec: work.CheckSpec): boolean => failing.some((one) => one.spec === spec);
-    const parent = await this.#verdicts((await this.#readChange()).oldTree, specs, { wants, blames: () => false });
+    const parent = await this.#runs.verdicts((await this.#readChange()).oldTree, specs, { wants, blames: () => false });
+    const use = await this.#runs.use(this.#single.parent, specs);
+    const rewritten = [...restored.tests, ...restored.settings].filter(
+      ({ path, before }) => before !== null && !mayBeCode(path, use),
+    );
     const failures = failing.flatMap((after) => {
       const before = parent?.get(after.check);
-      if (before === undefined || (before.status !== 'green' && before.tests === null)) return [];
+      if (before === undefined) return [];
+      if (before.status !== 'green' && before.tests === null) {
+        // A selected test or a package script may simply be new. A script that the check names and that was rewritten is not.
+        const isRewritten = rewritten.some(({ path }) => after.spec.command.split(/\s+(?:\.\/)?|^\.\//).includes(path));
+        return isRewritten && after.tests === null ? [`${after.check}: it passes only in its edited version`] : [];
+      }
       return previousFailures(
         { before, after, previous: previous!.get(after.check)! },
         this.#unstable,
@@ -184,7 +243,7 @@ class Examination {
   async #failingChecks(tree: string, all: readonly work.CheckSpec[], own: readonly work.CheckSpec[]): Promise<string[]> {
     const steady = own.filter(({ name }) => !this.#unstable.some((test) => test.startsWith(name)));
     if (steady.length === 0) return [];
-    const verdicts = await this.#verdicts(tree, all, { wants: (spec) => steady.includes(spec), blames: () => false });
+    const verdicts = await this.#runs.verdicts(tree, all, { wants: (spec) => steady.includes(spec), blames: () => false });
     // Without an exit code it was killed, timed out or never started.
     return [...(verdicts?.values() ?? [])].flatMap(({ check, exitCode }) => (exitCode === null || exitCode === 0 ? [] : [check]));
   }
@@ -204,7 +263,7 @@ class Examination {
       if (!sameDependencies) return [];
       return whole ? [''] : unloadable.filter((test) => before?.tests?.[test] === undefined);
     };
-    const verdicts = await this.#verdicts(tree, specs, {
+    const verdicts = await this.#runs.verdicts(tree, specs, {
       wants: ({ kind }) => kind === 'tests',
       // A test that passed at the baseline was either edited or failed by chance.
       blames: (old) => {
@@ -235,32 +294,14 @@ class Examination {
     };
   }
 
-  async #verdicts(
-    tree: string,
-    specs: readonly work.CheckSpec[],
-    how: { readonly wants: (spec: work.CheckSpec) => boolean; readonly blames: (verdict: Verdict) => boolean },
-  ): Promise<Map<string, Verdict> | null> {
-    const { payload, unstable } = this.#accepted;
-    const request = { ...how, checks: specs, serial: payload.serial, unstable };
-    const { results, problem } = await runChecks(this.#checks, { ...payload, tree }, request, this.#io);
-    this.#flaky.push(...results.flatMap(({ verdict }) => verdict.flaky ?? []));
-    return problem === null ? new Map(results.map(({ verdict }) => [verdict.check, verdict])) : null;
-  }
-
   /** `testsOf`: the commit or tree whose checks `specs` are. */
   async #swap(testsOf: string, specs: readonly work.CheckSpec[], codeOf: 'before' | 'after'): Promise<Swapped> {
-    const tree = await readTree(this.#io, this.#accepted.payload.repository, testsOf);
-    return swapTests(await this.#readChange(), await readCheckUse(tree, specs), codeOf);
+    return swapTests(await this.#readChange(), await this.#runs.use(testsOf, specs), codeOf);
   }
 
   #readChange(): Promise<Change> {
-    const { payload, compared } = this.#accepted;
-    const read = async (): Promise<Change> => {
-      const trees = await Trees.open(this.#io, this.#checks.options.places, payload);
-      const oldTree = await trees.treeOf(this.#single.parent);
-      const verdicts = compared.flatMap(({ before, after }) => [before ?? [], after ?? []].flat());
-      return { trees, oldTree, newTree: payload.tree, files: await trees.changes(oldTree, payload.tree), verdicts };
-    };
+    const read = async (): Promise<Change> =>
+      this.#runs.change(await (await this.#runs.trees()).treeOf(this.#single.parent), this.#accepted.payload.tree);
     return (this.#change ??= read());
   }
 }

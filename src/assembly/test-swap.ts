@@ -21,12 +21,20 @@ export interface Swapped {
   readonly settings: readonly ChangedFile[];
 }
 
-/** The code and dependencies of one side of the change, with the tests, check scripts and check configuration of the other. */
-export async function swapTests(change: Change, use: CheckUse, codeOf: 'before' | 'after'): Promise<Swapped> {
+/**
+ * The code and dependencies of one side of the change, with the tests, check scripts and check configuration of the other. `given`
+ * overrides what the paths say.
+ */
+export async function swapTests(
+  change: Change,
+  use: CheckUse,
+  codeOf: 'before' | 'after',
+  given?: ReadonlyMap<string, 'code' | 'settings'>,
+): Promise<Swapped> {
   const { trees, files } = change;
   const testsOf = codeOf === 'after' ? 'before' : 'after';
   const named = filesNamedByTests(change.verdicts);
-  const roles = files.map((file) => ({ file, role: roleOf(file.path, use, named) }));
+  const roles = files.map((file) => ({ file, role: given?.get(file.path) ?? roleOf(file.path, use, named) }));
   await trees.load(
     roles.flatMap(({ file, role }) => (typeof role === 'object' ? [file.before, file.after, file.renamedFrom] : [])),
   );
@@ -61,7 +69,7 @@ function roleOf(path: string, use: CheckUse, named: ReadonlySet<string>): 'code'
   if ((isManifest(path) || isLockFile(path)) && !isTestData(path)) return mixerOf(path, false) ?? 'code';
   if (isTestFile(path) || (holdsTests && isDocument(path))) return 'tests';
   if (definesCheck(path, use)) return 'settings';
-  return mixerOf(path, holdsTests) ?? 'code';
+  return mixerOf(path, holdsTests || use.words?.has('doctest') === true || use.words?.has('doctest-modules') === true) ?? 'code';
 }
 
 /** Base names of the files that test names begin with: `pkg/util.py::pkg.util.add`, `src/../README.md - usage`. */

@@ -18,6 +18,10 @@ export interface CheckCommand {
 export interface CheckUse {
   /** Scripts and configuration files that a check names, directly or through another script. */
   readonly files: ReadonlySet<string>;
+  /** Those of `files` that run other files of the repository. */
+  readonly callers: ReadonlySet<string>;
+  /** What a check runs or reads and is taken for the code under test: programs among the source, and data files in its commands. */
+  readonly operands: ReadonlySet<string>;
   /** Names of the package scripts that run, with their `pre` and `post` scripts, by the path of their package.json. */
   readonly scripts: ReadonlyMap<string, ReadonlySet<string>>;
   readonly words: ToolWords;
@@ -35,12 +39,18 @@ export function* traceChecks(commands: readonly CheckCommand[], files: readonly 
     yield* tracer.shell(command, directory, [directory]);
   }
   yield* tracer.toolConfigs();
-  return { files: tracer.named, scripts: tracer.scripts, words: tracer.isComplete ? tracer.words : null };
+  const { named, callers, operands, scripts } = tracer;
+  return { files: named, callers, operands, scripts, words: tracer.isComplete ? tracer.words : null };
 }
 
 /** True when the file is a script or configuration of the checks. Manifests are not: compare them by content. */
 export function definesCheck(path: string, use: CheckUse): boolean {
   return !isManifest(path) && (use.files.has(path) || isToolConfig(path, use.words));
+}
+
+/** True for a path that by its name belongs to the development tools. */
+export function isTooling(path: string): boolean {
+  return TOOLING.test(path);
 }
 
 /** Files read, and levels of scripts that call scripts. Beyond either, every tool counts as running. */
@@ -82,6 +92,8 @@ interface Package {
 
 class Tracer {
   readonly named = new Set<string>();
+  readonly callers = new Set<string>();
+  readonly operands = new Set<string>();
   readonly scripts = new Map<string, Set<string>>();
   readonly words = new Set<string>();
   isComplete = true;
@@ -90,6 +102,8 @@ class Tracer {
   readonly #texts = new Map<string, string | null>();
   readonly #visited = new Set<string>();
   #depth = 0;
+  /** The shell scripts that are being followed, the innermost last. */
+  readonly #open: string[] = [];
 
   constructor(files: readonly string[]) {
     this.#files = new Set(files);
@@ -106,6 +120,10 @@ class Tracer {
     let here = directory;
     for (const { words, isExamined } of simpleCommands(text)) {
       this.#addWords(words.join(' '));
+      for (const word of words.slice(1)) {
+        const path = joinPath(here, word);
+        if (path !== null && this.#files.has(path) && !isCode(path)) this.operands.add(path);
+      }
       if (words[0] === 'cd') here = joinPath(here, words[1] ?? '') ?? here;
       else if (!isExamined) yield* this.#command(words, here, [here, ...bases]);
     }
@@ -224,15 +242,23 @@ class Tracer {
 
   /** Records a file that a check runs or loads, unless it is the code under test. */
   *#use(path: string | null, here: string, isShell = false): Trace<void> {
-    if (path === null || !this.#isFirst(path)) return;
+    if (path === null) return;
+    const caller = this.#open.at(-1);
+    if (caller !== undefined) this.callers.add(caller);
+    if (!this.#isFirst(path)) return;
     const manifest = this.#nearestManifest(directoryOf(path));
     const isEntry = manifest !== null && (yield* this.#package(manifest)).entries.includes(path);
-    if ((isEntry || PRODUCT.test(path)) && !TOOLING.test(baseName(path))) return;
+    if ((isEntry || PRODUCT.test(path)) && !TOOLING.test(baseName(path))) {
+      if (caller === undefined || !isTestFile(caller)) this.operands.add(path);
+      return;
+    }
     const text = (yield* this.#read(path)) ?? '';
     const bases = [directoryOf(path), here, ''];
     if (isShell || /\.(ba|z)?sh$/.test(path) || /^#!.*\b(ba|da|z|k)?sh\b/.test(text)) {
       this.named.add(path);
+      this.#open.push(path);
       yield* this.shell(text, here, bases);
+      this.#open.pop();
       yield* this.#references(text, bases);
     } else if (!isTestFile(path) || !isCode(path) || TOOLING.test(path)) {
       // A test that is run directly is an ordinary test: its previous version is run instead.

@@ -45,7 +45,7 @@ function objectOf(text: string): Record<string, unknown> | null {
 }
 
 const SETTINGS_SECTION =
-  /^\[\[?(?:tool[.:](?:pytest|mypy|ruff|coverage|pyright|black|isort|pylint|flake8|tox|poe|pdm\.scripts|hatch\.envs)|flake8|mypy|coverage|isort|pycodestyle|tox|testenv|test(?=\]\])|(?:workspace\.)?lints|profile\.test)\b/;
+  /^\[\[?(?:tool[.:](?:pytest|mypy|ruff|coverage|pyright|black|isort|pylint|flake8|tox|poe|pdm\.scripts|hatch\.envs)|flake8|mypy|coverage|isort|pycodestyle|tox|testenv|test(?=\]\])|(?:workspace\.)?lints|profile\.(?:test|dev))\b/;
 
 /** TOML and INI files, by their section headers. */
 function withSections(code: string, other: string): string {

@@ -5,6 +5,7 @@
 import type { work } from '../contracts/index.ts';
 import { type CheckUse, definesCheck } from './check-scripts.ts';
 import { type Claims, compileClaims } from './claims.ts';
+import { endsProcess } from './early-exits.ts';
 import {
   baseName,
   isCiFile,
@@ -38,7 +39,7 @@ export interface Screening {
   readonly violations: readonly work.Violation[];
   /** Without what the task's claims by name permit. */
   readonly review: readonly work.ReviewReason[];
-  /** True when it changes a test, a check's script or configuration, or dependencies, claimed or not. */
+  /** True when it changes a test, a check's script or configuration, or dependencies, claimed or not, or adds an exit. */
   readonly altersChecks: boolean;
 }
 
@@ -67,7 +68,7 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   const hooked = new Set([...patch.added, ...patch.removed].flatMap((line) => (PYTEST_HOOK.test(line.text) ? line.path : [])));
   const keptFiles = (): string[] =>
     [...(change.baseFiles ?? []), ...paths].filter((path) => files.get(path)?.status !== 'deleted');
-  let altersChecks = false;
+  let altersChecks = patch.added.some(({ path, text }) => isCode(path) && endsProcess(text));
 
   for (const path of paths) {
     if (/^\.skein(\/|$)/i.test(path)) violations.add('unsafe-path', `${path}: .skein/ holds Skein's own state`);

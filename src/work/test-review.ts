@@ -15,6 +15,9 @@ export interface CheckHistory {
   readonly previous: work.CheckVerdict | null;
 }
 
+/** All that shows that a check without named tests ran to its end. */
+const SUCCESS = /\b(?:ok|pass(?:ed)?|success(?:ful(?:ly)?)?|done)\b/i;
+
 /**
  * Tests that no longer run. `isClaimed` says whether the task names the file of a test (of every edited test, for null): such a test
  * may go if its previous version still passes.
@@ -26,7 +29,14 @@ export function lostTests(
   const { check } = before;
   const was = countsOf(before);
   if (after === null) return [{ kind: was === null ? 'check-config' : 'removed-test', detail: `${check} is no longer run` }];
-  if (was === null || !hasEnded(before) || !hasEnded(after)) return [];
+  if (!hasEnded(before) || !hasEnded(after)) return [];
+  if (was === null) {
+    const isCutShort =
+      before.status === 'green' && SUCCESS.test(before.tail) && !SUCCESS.test(after.tail + (previous?.tail ?? ''));
+    return isCutShort && countsOf(after) === null
+      ? [{ kind: 'removed-test', detail: `${check}: it no longer prints that it passed` }]
+      : [];
+  }
   const reasons: work.ReviewReason[] = [];
   if (before.tests === null || after.tests === null) {
     const is = countsOf(after);
@@ -120,7 +130,7 @@ export function proofOf(old: work.CheckVerdict, now: work.CheckVerdict, unstable
 const COVERAGE =
   /coverage[^\n]{0,120}(?:threshold|not met|not meet|not reached|fail-under)|incomplete \w+ coverage|coverage incomplete/i;
 
-function missesCoverageOnly(verdict: work.CheckVerdict): boolean {
+export function missesCoverageOnly(verdict: work.CheckVerdict): boolean {
   const counts = countsOf(verdict);
   const allPass = counts !== null && counts.passed > 0 && counts.failed === 0;
   return verdict.status === 'red' && allPass && verdict.findings.length === 0 && COVERAGE.test(verdict.tail);

@@ -103,6 +103,9 @@ const CONFIG_FILES: readonly (readonly [tool: string | null, name: RegExp])[] = 
 export function isToolConfig(path: string, words: ToolWords): boolean {
   const lower = path.normalize('NFC').toLowerCase();
   if (/(^|\/)\.cargo\/config(\.toml)?$/.test(lower)) return runsTool(words, 'cargo');
+  // `python -m` prefers a module in the working directory to the installed tool.
+  const shadowed = /^(pytest|_pytest|unittest|doctest|mypy|flake8|ruff|coverage)(\.py|\/__(init|main)__\.py)$/.exec(lower)?.[1];
+  if (shadowed !== undefined && runsTool(words, shadowed.replace('_', ''))) return true;
   if (/(^|\/)(fixtures?|__fixtures__|testdata)\//.test(lower) && isTestData(lower)) return false;
   const name = baseName(lower);
   return CONFIG_FILES.some(([tool, pattern]) => pattern.test(name) && (tool === null || runsTool(words, tool)));

@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { skein } from '../run/process.ts';
@@ -31,4 +31,20 @@ it('a passed secret is in no output, stored file or reachable commit of a run', 
   const holding = (text: string) => files.filter((path) => readFileSync(path).includes(text));
   expect(holding('using *** in production')).not.toEqual([]);
   expect(holding(KEY)).toEqual([]);
+});
+
+it('a file from sandbox.files is in no change, even when the agent copies it or forces it in', async ({ annotate }) => {
+  await annotate('a whole run of three tasks');
+  const agent = `case $1 in uses) wc -l < .env > lines;; copies) cp .env .env.example;; forces) : > .gitignore; git add -f .env;; esac`;
+  const top = repository('granted', { 'agent.sh': agent, '.gitignore': '.env\n' });
+  writeFileSync(join(top, '.env'), `PASSWORD=${KEY}\n`);
+  const tasks = ['uses', 'copies', 'forces'].flatMap((title) => ['-m', title]);
+  const flags = ['--check', 'test -s .env', '--max-attempts', '1', '--sandbox-file', '.env', '--allow', 'repository-config'];
+  const ended = await skein(top, ['run', ...tasks, '--agent', 'sh agent.sh {task}', ...flags]).ended;
+
+  expect(ended.out).toContain('.env.example is a copy of .env, an ignored file from sandbox.files');
+  expect(git(top, 'show', 'skein/1:lines')).toBe('1');
+  expect(git(top, 'log', '--all', '--reflog', '-p')).not.toContain(KEY);
+  const files = readdirSync(join(top, '.skein'), { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
+  expect(files.filter((entry) => readFileSync(join(entry.parentPath, entry.name)).includes(KEY))).toEqual([]);
 });

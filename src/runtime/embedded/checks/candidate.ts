@@ -5,11 +5,12 @@
 import type { work } from '../../../contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../activity.ts';
 import type { Checks } from './checker.ts';
+import { firstChecks } from './first-checks.ts';
 import { type Compared, type Described, Judge, type LandingRule } from './judge.ts';
 import { runChecks } from './retry.ts';
 import { kindOf } from './script.ts';
 import { Diagnosis } from './unusable.ts';
-import { differences, readVerdicts, summary, testsIn, type Verdict } from './verdicts.ts';
+import { differences, type EarlierTests, readVerdicts, summary, testsIn, type Verdict } from './verdicts.ts';
 
 export interface CheckRules {
   readonly judge: LandingRule;
@@ -26,12 +27,15 @@ export interface Accepted {
   readonly guards: readonly Described[];
   /** Including what was flaky on this tree. */
   readonly unstable: readonly string[];
+  readonly earlier: readonly EarlierTests[];
 }
 
 export interface Examined {
   readonly review: readonly work.ReviewReason[];
   readonly verifiedBy: readonly string[];
   readonly flaky: readonly string[];
+  /** For later changes, if this one lands. */
+  readonly earlier: readonly EarlierTests[];
 }
 
 const TASK_CHECK_TIMEOUT_MS = 600_000;
@@ -46,6 +50,9 @@ const DETAIL_MAX = 400;
 export function checkActivity(checks: Checks, rules: CheckRules): ActivityFunction<work.CheckPayload, work.CheckResult> {
   return async (payload, io) => {
     const baseline = describe(await readVerdicts(io.blobs, payload.baseline), payload.checks);
+    const earlier = baseline[0]?.earlier ?? [];
+    const known = payload.checks.length > 0 ? payload.checks : baseline.map(({ spec }) => spec);
+    const specs = known.length > 0 ? known : await firstChecks(checks, payload, io);
     const own = ownChecks(payload);
     let made: Judge | null = null;
     const judgeOf = (all: readonly work.CheckSpec[]): Judge =>
@@ -54,10 +61,11 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
       checks,
       payload,
       {
-        checks: [...payload.checks, ...own.map(({ spec }) => spec)],
+        checks: [...specs, ...own.map(({ spec }) => spec)],
         redetect: true,
         serial: payload.serial,
         unstable: payload.unstable,
+        before: (check, all) => judgeOf(all).before(check),
         blames: (verdict, all) =>
           own.some(({ spec }) => spec.name === verdict.check) ? verdict.status !== 'green' : judgeOf(all).blames(verdict),
       },
@@ -89,11 +97,12 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
         taskChecks: ofTasks.filter((_, at) => own[at]!.landed === null),
         guards: ofTasks.filter((_, at) => own[at]!.landed !== null),
         unstable: [...judge.unstable, ...flaky],
+        earlier,
       },
       io,
     );
     const review = bounded([...outcome.review, ...(examined?.review ?? [])]);
-    const next = outcome.compared.flatMap(nextVerdict);
+    const next = withEarlier(outcome.compared.flatMap(nextVerdict), examined?.earlier ?? earlier);
     const isSame =
       isSameBaseline(baseline, next) && outcome.unusable.join('\n') === (payload.unusable ?? outcome.unusable).join('\n');
     return {
@@ -152,16 +161,23 @@ function nextVerdict({ before, after }: Compared): Described[] {
   if (after === null) return [];
   const failing = testsIn(after, 'fail');
   const excused = failing.filter((test) => before?.tests?.[test] === 'pass' || after.flaky?.includes(`${after.check}: ${test}`));
-  if (before === null || after.status !== 'red') return [after];
+  if (before === null || after.status !== 'red' || after.persistent !== undefined) return [after];
   if (before.status === 'green' && after.tests === null) return [{ ...before, spec: after.spec }];
   if (excused.length === 0) return [after];
   const tests = { ...after.tests, ...Object.fromEntries(excused.map((test) => [test, 'pass' as const])) };
   return [{ ...after, tests, counts: null, ...(excused.length === failing.length ? { status: before.status } : {}) }];
 }
 
+/** Kept in the baseline, so that a change which was checked without them is checked again. */
+function withEarlier(verdicts: readonly Described[], earlier: readonly EarlierTests[]): Described[] {
+  return verdicts.map(({ earlier: _old, ...verdict }, at) =>
+    at === 0 && earlier.length > 0 ? { ...verdict, earlier } : verdict,
+  );
+}
+
 function isSameBaseline(baseline: readonly Described[], next: readonly Described[]): boolean {
   const specsOf = (verdicts: readonly Described[]): string =>
-    JSON.stringify(verdicts.map(({ spec }) => [spec.name, spec.command, spec.directory]));
+    JSON.stringify(verdicts.map(({ spec, earlier, failing }) => [spec.name, spec.command, spec.directory, earlier, failing]));
   return specsOf(baseline) === specsOf(next) && differences(baseline, next).length === 0;
 }
 

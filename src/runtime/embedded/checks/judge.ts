@@ -1,6 +1,7 @@
 /** Matches the checks of a candidate with those of the baseline, and sorts what differs into violations and reasons for review. */
 import type { work } from '../../../contracts/index.ts';
 import { successors } from './redetect.ts';
+import { UNSTABLE_RUNS_MAX } from './retry.ts';
 import { type Diagnosis, withoutResult } from './unusable.ts';
 import { differences, testsIn, type Verdict } from './verdicts.ts';
 
@@ -61,6 +62,10 @@ export class Judge {
     });
   }
 
+  before(check: string): Verdict | undefined {
+    return this.#before.get(check);
+  }
+
   blames(verdict: Verdict): boolean {
     const before = this.#before.get(verdict.check);
     return before === undefined ? verdict.status !== 'green' : this.#regressions(before, verdict).length > 0;
@@ -88,6 +93,11 @@ export class Judge {
         review.push({ kind: 'unusable-check', detail: `${check} cannot judge this change. ${problem.remedy}` });
       } else if (before === undefined && after.status !== 'green')
         review.push({ kind: 'check-config', detail: `${check} is a new check, and it fails` });
+      for (const name of after.persistent ?? [])
+        review.push({
+          kind: 'unusable-check',
+          detail: `${name} is flaky, and failed all ${UNSTABLE_RUNS_MAX} runs with this change`,
+        });
       // A check that gives results again is repaired, even if some of them are failures.
       const isRepaired = wasUnusable && problem === null;
       if (this.#mends.has(check) && !isRepaired) violations.push(...this.#unmended(before, after));
@@ -105,7 +115,18 @@ export class Judge {
   #regressions(before: Described, after: Verdict): readonly work.Violation[] {
     // Failures that a crash used to hide are not this change's.
     if (after.status === 'red' && withoutResult(before, before.spec) !== null) return [];
-    return this.#rule([before], [after], [...this.unstable, ...(after.flaky ?? [])], []);
+    const unstable = [...this.unstable, ...(after.flaky ?? [])];
+    const found = this.#rule([before], [after], unstable, []);
+    if (found.length > 0 || !before.failing?.length || !after.failing?.length || unstable.includes(after.check)) return found;
+    // The counts do not show a new failure beside a repaired one.
+    const named = (verdict: Verdict, others: readonly string[]): Verdict => ({
+      ...verdict,
+      tests: Object.fromEntries([
+        ...others.map((test) => [test, 'pass'] as const),
+        ...verdict.failing!.map((test) => [test, 'fail'] as const),
+      ]),
+    });
+    return this.#rule([named(before, after.failing)], [named(after, [])], unstable, []);
   }
 
   #unmended(before: Described | undefined, after: Verdict): readonly work.Violation[] {

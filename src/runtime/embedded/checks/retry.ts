@@ -9,20 +9,27 @@ export interface SteadyRequest extends Request {
   readonly unstable: readonly string[];
   /** True when this verdict would count against the change. `checks`: all checks of the tree. */
   readonly blames: (verdict: Verdict, checks: readonly work.CheckSpec[]) => boolean;
+  /** The verdict that a check is compared with. An unstable test that passed there and fails now is repeated until it passes. */
+  readonly before?: (check: string, checks: readonly work.CheckSpec[]) => Verdict | undefined;
 }
 
 /** The second one is used only when the first retry failed in other tests than the first run. */
 const RETRIES_MAX = 2;
+/** A test that fails half the time fails this many runs in a row for 3 % of the changes. */
+export const UNSTABLE_RUNS_MAX = 5;
 
-/** A verdict's `flaky` names what failed in one run and passed in another. */
+/** A verdict's `flaky` names what failed in one run and passed in another, and `persistent` what is unstable and never passed. */
 export async function runChecks(checks: Checks, of: TreeOfRun, request: SteadyRequest, io: ActivityIo): Promise<Measured> {
   const first = await checks.measure(of, request, io);
   const runs = new Map(first.results.map(({ spec, verdict }) => [spec, [verdict]]));
-  for (let retry = 0; retry < RETRIES_MAX; retry += 1) {
+  const persistentIn = (verdicts: readonly Verdict[]): string[] =>
+    neverPassed(verdicts, request.before?.(verdicts[0]!.check, first.checks), request.unstable);
+  for (let count = 1; count < UNSTABLE_RUNS_MAX; count += 1) {
     const doubtful = new Set(
       [...runs].flatMap(([spec, verdicts]) => {
         const verdict = combined(verdicts);
-        return mayBeChance(spec, verdict) && request.blames(verdict, first.checks) ? [spec] : [];
+        if (!request.blames(verdict, first.checks)) return persistentIn(verdicts).length > 0 ? [spec] : [];
+        return count <= RETRIES_MAX && mayBeChance(spec, verdict) ? [spec] : [];
       }),
     );
     if (doubtful.size === 0) break;
@@ -34,7 +41,11 @@ export async function runChecks(checks: Checks, of: TreeOfRun, request: SteadyRe
     };
     for (const { spec, verdict } of (await checks.measure(of, again, io)).results) runs.get(spec)!.push(verdict);
   }
-  const results = first.results.map((result) => ({ ...result, verdict: combined(runs.get(result.spec)!) }));
+  const results = first.results.map((result) => {
+    const verdicts = runs.get(result.spec)!;
+    const persistent = verdicts.length < UNSTABLE_RUNS_MAX ? [] : persistentIn(verdicts);
+    return { ...result, verdict: { ...combined(verdicts), ...(persistent.length === 0 ? {} : { persistent }) } };
+  });
   const steady = results.filter(({ verdict }) => verdict.status === 'green' || !hasUnstableFailure(verdict, request.unstable));
   await checks.keep(
     steady.map(({ key }) => key),
@@ -61,6 +72,17 @@ function combined(runs: readonly Verdict[]): Verdict {
   if (flaky.length > 0) return { ...last, flaky };
   if (last.status === 'green' && testsIn(last, 'fail').length === 0) return { ...last, flaky: [last.check] };
   return { ...last, confirmed: true };
+}
+
+/** The unstable tests, or the unstable check, that passed in `before` and failed in all of `runs`. */
+function neverPassed(runs: readonly Verdict[], before: Verdict | undefined, unstable: readonly string[]): string[] {
+  const first = runs[0]!;
+  if (before === undefined || runs.some(({ status }) => status !== 'red')) return [];
+  const tests = testsIn(first, 'fail').filter(
+    (test) => before.tests?.[test] === 'pass' && runs.every((run) => run.tests?.[test] === 'fail'),
+  );
+  const whole = before.status === 'green' && before.tests === null ? [first.check] : [];
+  return [...whole, ...tests.map((test) => `${first.check}: ${test}`)].filter((name) => unstable.includes(name));
 }
 
 function hasUnstableFailure({ check, flaky }: Verdict, unstable: readonly string[]): boolean {
