@@ -102,6 +102,13 @@ describe('a check that names no tests', () => {
     const own = { taskChecks: ['sh accept.sh'], claims: ['accept.sh'] };
     expect(outcome(await change({ 'accept.sh': 'true' }, own))).toEqual(HELD);
   });
+
+  it('may not trade one failing test for another', async () => {
+    const script = 'echo "FAILED test_a.py::$(cat broken)"; echo "1 failed, 1 passed in 0.1s"; exit 1';
+    const { change } = await project({ broken: 'test_one', 'run.sh': script }, ['sh run.sh']);
+    expect(outcome(await change({ note: '' }))).toEqual([]);
+    expect(outcome(await change({ broken: 'test_two' }))).toEqual(['test-failed sh run.sh: test_a.py::test_two']);
+  });
 });
 
 describe('a test that was unstable at the baseline', () => {
