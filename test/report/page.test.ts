@@ -23,6 +23,15 @@ describe('the report of a run', () => {
     );
   });
 
+  test('names a held change in the legend, and the task that waits for it', () => {
+    const held = task('own', 'own it', { state: 'held', attempts: [attempt({ outcome: 'held' })] });
+    const waiting = task('note', 'note it', { state: 'waiting', attempts: [] });
+    const run = view([held, { ...waiting, spec: { ...waiting.spec, needs: ['own'] } }], { phase: 'stopped', reason: 'review' });
+    const page = reportPage(dataOf(run, new Map(), null));
+    expect(page).toContain('<i class="tk conflict"></i>needs review</li>');
+    expect(words(page)).toContain('note note it waits for own');
+  });
+
   test('a task that a policy forbids is left with that reason', () => {
     const detail = 'denied: forbidden by infra-is-for-people';
     const run = view([task('move', 'move it', { state: 'open', attempts: [], detail })]);

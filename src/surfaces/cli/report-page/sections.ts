@@ -140,8 +140,10 @@ export function left(data: ReportData): Markup | null {
   const states = new Map(summary.tasks.map((task) => [task.id, task.state]));
   const why = (task: Task): string => {
     if (task.state === 'open' && task.attempts.length === 0) return task.detail;
-    if (task.state === 'open') return `open after ${plural(task.attempts.length, 'attempt')}: for a senior agent or a person`;
-    if (task.state === 'blocked') return `waits for ${task.needs.filter((need) => states.get(need) !== 'landed').join(', ')}`;
+    if (task.state === 'open') return `open after ${plural(task.attempts.length, 'attempt')}`;
+    const waitsForReview = summary.reason === 'review' && task.state === 'waiting' && task.needs.length > 0;
+    if (task.state === 'blocked' || waitsForReview)
+      return `waits for ${task.needs.filter((need) => states.get(need) !== 'landed').join(', ')}`;
     if (task.state === 'failed') return task.detail;
     if (task.state === 'held') return 'needs review';
     return summary.phase === 'finished' ? task.state : whenLeft(summary);
