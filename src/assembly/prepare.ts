@@ -284,9 +284,10 @@ async function absentProgram(
 function checksConfig(choices: readonly CheckChoice[] | null): ChecksConfig {
   if (choices === null) return {};
   return {
-    checks: choices.map(({ name, command, directory, kind, timeoutMs, junit }) => ({
+    checks: choices.map(({ name, command, directory, kind, timeoutMs, junit, source }) => ({
       ...(junit === undefined ? {} : { junit }),
       run: command,
+      source,
       directory,
       ...(name === null ? {} : { name }),
       ...(kind === null ? {} : { kind }),

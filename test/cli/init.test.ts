@@ -37,6 +37,8 @@ test('writes what was found, changes nothing that a run does, never overwrites a
   expect((after.commands as unknown[]).length).toBeGreaterThan(0);
   expect(saidAside(after)).toEqual(saidAside(before));
 
+  expect((await skein(top, 'plan', '--check', 'true')).document.commands[0].source).toBe('--check');
+
   writeFileSync(path, 'limits: { minutes: 3 }\n');
   const refused = await skein(top, 'init');
   expect([refused.code, readFileSync(path, 'utf8')]).toEqual([2, 'limits: { minutes: 3 }\n']);

@@ -270,6 +270,10 @@ describe('land and pr', () => {
     expect([code, asked]).toEqual([0, [['12', ['parse']]]]);
     expect(out).toContain('main  aaaaaaaaa..bbbbbbbbb (fast-forward)  1 task\n');
     expect(out).toContain('git reset --keep aaaaaaaaaaaa   undoes this');
+    const unfinished = fleetOf({ ...stored(), land: async () => ({ ok: true, value: report }) });
+    expect((await skein(['land', '12'], { ...plain, world: unfinished }).done).out).toContain(
+      'not included: 2 unfinished tasks; skein status 12\n',
+    );
   });
 
   test('a dirty tree refuses the landing with exit 1 and what to do', async () => {

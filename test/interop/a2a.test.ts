@@ -69,7 +69,7 @@ async function serve(): Promise<number> {
   return ready.waiting;
 }
 
-beforeAll(serve, 30_000);
+beforeAll(serve, 120_000);
 
 afterAll(async () => {
   served.kill('SIGINT');

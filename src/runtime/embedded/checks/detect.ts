@@ -28,6 +28,8 @@ export interface ChecksConfig {
         readonly timeout?: number;
         /** Glob of the JUnit XML reports that it writes. */
         readonly junit?: string;
+        /** Where the user named it. Default: `skein.yaml checks`. */
+        readonly source?: string;
       }
   )[];
   /** Shell line that prepares a fresh clone. */
@@ -176,7 +178,7 @@ export async function detectChecks(
         command: check.run,
         directory,
         kind: check.kind ?? (check.junit === undefined ? kindOf(check.run, check.name ?? purposeOf(check.run)) : 'tests'),
-        source: 'skein.yaml checks',
+        source: check.source ?? 'skein.yaml checks',
         ...(check.junit === undefined ? {} : { junit: check.junit }),
         ...(check.timeout === undefined ? {} : { timeout: check.timeout }),
       });

@@ -15,6 +15,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const landed = await fleet.land(run.value, flags.words.slice(1), { hooks: !flags.on('no-verify') });
   if (!landed.ok) return fail(surface, json, landed.problem);
   const { branch, how, from, to, tasks, verdicts, notes = [] } = landed.value;
+  const read = flags.words.length > 1 ? null : await fleet.read(run.value);
+  const left = read?.ok === true ? read.value.view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length : 0;
   const document = {
     schema: 'skein.land.v1',
     run: run.value,
@@ -40,6 +42,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
         [2],
       ),
       ...notes.map((note) => clean(note)),
+      ...(left === 0 ? [] : [`not included: ${plural(left, 'unfinished task')}; skein status ${run.value}`]),
       ...(how === 'already there' ? [] : ['', `git reset --keep ${from.slice(0, 12)}   undoes this`]),
     ];
   });
