@@ -48,7 +48,7 @@ it('a flow is seen and decided about from any terminal, while its program runs a
   // What loosens is asked about; what a program has open is told at once, and the rest when it is opened again.
   expect(await skein('promote', 'shop', 'count')).toMatchObject({
     code: 2,
-    document: { next: 'skein flow promote shop count --yes' },
+    document: { next: `skein flow promote shop count --home ${home} --yes` },
   });
   expect(await skein('promote', 'shop', 'count', '--yes')).toMatchObject({ code: 0, document: { done: 'live' } });
   expect((await flow.status()).agents[0]!.release).toMatchObject({ state: 'promoted', share: 100, why: 'decided by ann' });
