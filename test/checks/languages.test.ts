@@ -17,7 +17,7 @@ const has = (tool: string): boolean => spawnSync('sh', ['-c', `command -v ${tool
 const ours = join(dirname(fileURLToPath(import.meta.url)), '../../node_modules');
 
 /** Finds the checks of a repository and runs them: what a person gets who names nothing. */
-async function found(repository: Repository): Promise<Record<string, work.CheckVerdict>> {
+async function found(repository: Repository, passed: Record<string, string> = {}): Promise<Record<string, work.CheckVerdict>> {
   const tree = repository.tree();
   const files = repository.git(['ls-files', '-z']).split('\0').filter(Boolean);
   const read = async (path: string): Promise<string | null> =>
@@ -27,7 +27,8 @@ async function found(repository: Repository): Promise<Record<string, work.CheckV
   const checks = new Checks({
     places: repository.places,
     checkout: repository.checkout,
-    env: process.env,
+    env: { ...process.env, ...passed },
+    passEnv: Object.keys(passed),
   });
   const result = await baselineActivity(checks)(repository.baseline(tree, detection.checks), repository.io('b'));
   expect(result.unstable).toEqual([]);
@@ -120,7 +121,8 @@ describe('checks that are found and run', () => {
       'go.mod': 'module example.com/m\n\ngo 1.20\n',
       'a_test.go': 'package m\n\nimport "testing"\n\nfunc TestA(t *testing.T) {}\n',
     });
-    expect((await found(repository))['go test ./...']).toMatchObject({
+    const GOCACHE = spawnSync('go', ['env', 'GOCACHE'], { encoding: 'utf8' }).stdout.trim();
+    expect((await found(repository, { GOCACHE }))['go test ./...']).toMatchObject({
       status: 'green',
       tests: { 'example.com/m TestA': 'pass' },
     });
