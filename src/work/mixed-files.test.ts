@@ -23,6 +23,11 @@ it('swaps Rust test items, whatever brackets their strings and comments hold', (
   expect(mix('lib.rs', 'fn f() {}\n#[test]\nfn added() {}\n', 'fn f() {}\n')).toBe('fn f() {}\n');
 });
 
+it('restores a Rust doctest under a name that a filter for its item selects', () => {
+  const file = (value: number) => `/// \`\`\`\n/// assert_eq!(two(), ${value});\n/// \`\`\`\npub fn two() -> u8 { ${value} }\n`;
+  expect(mix('lib.rs', file(4), file(2))).toMatch(/two\(\), 2[^]*struct \w+two;/);
+});
+
 it('swaps an in-source vitest block', () => {
   const file = (code: string, test: string) => `export const a = ${code};\n\nif (import.meta.vitest) {\n  ${test}\n}\n`;
   expect(mix('a.ts', file('2', 'weak'), file('1', 'strong'))).toBe(file('2', 'strong'));

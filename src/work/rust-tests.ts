@@ -4,12 +4,14 @@
 export function withRustTests(code: string, other: string): string {
   const [ours, theirs] = [outlineOf(code), outlineOf(other)];
   const same = textsOf(ours) === textsOf(theirs);
-  const examples = new Set(examplesOf(code));
+  const examples = new Set(examplesOf(code).map(({ text }) => text));
   // An example is compiled as a crate of its own, so it means the same on any item.
+  // Its name ends in that of its item, so that a filter on test names still selects it.
   const moved = examplesOf(other)
-    .filter((example) => !examples.has(example))
+    .filter(({ text }) => !examples.has(text))
     .map(
-      (example, at) => `\n${example.replaceAll(/^/gm, '/// ')}\n#[cfg(doctest)]\npub struct OtherVersionOfExample${at + 1};\n`,
+      ({ text, item }, at) =>
+        `\n${text.replaceAll(/^/gm, '/// ')}\n#[cfg(doctest)]\npub struct OtherVersionOfExample${at + 1}${item ?? ''};\n`,
     );
   return (same ? code : swapped(code, ours, theirs)) + moved.join('');
 }
@@ -134,20 +136,30 @@ function commentEnd(text: string, from: number): number {
   return text.length;
 }
 
+interface Example {
+  readonly text: string;
+  /** The name of the item that follows it. */
+  item?: string;
+}
+
 /** Fenced blocks of documentation comments that rustdoc compiles, with their fences. */
-function examplesOf(text: string): string[] {
-  const examples: string[] = [];
+function examplesOf(text: string): Example[] {
+  const examples: Example[] = [];
   let open: string[] | null = null;
   let inBlock = false;
   for (const line of text.split(/\r?\n/)) {
     inBlock = (inBlock || /^\s*\/\*[*!]\s*$/.test(line)) && !/^\s*\*\//.test(line);
     const said: string | undefined = inBlock ? line.replace(/^\s*\*(?: |$)/, '') : /^\s*\/\/[/!] ?(.*)$/.exec(line)?.[1];
-    if (said === undefined) open = null;
-    else if (!/^\s*```/.test(said)) open?.push(said);
+    if (said === undefined) {
+      open = null;
+      const item = /\b(?:(?:const )?fn|struct|enum|trait|type|const|static|mod|macro_rules!) (\w+)/.exec(line)?.[1];
+      if (item !== undefined)
+        for (let at = examples.length - 1; at >= 0 && examples[at]!.item === undefined; at -= 1) examples[at]!.item = item;
+    } else if (!/^\s*```/.test(said)) open?.push(said);
     else if (open === null) open = [said.trim()];
     else {
       if (/^`+(?:[\s,]*(?:rust|should_panic|no_run|compile_fail|edition\d+))*$/.test(open[0]!))
-        examples.push([...open, said.trim()].join('\n'));
+        examples.push({ text: [...open, said.trim()].join('\n') });
       open = null;
     }
   }
