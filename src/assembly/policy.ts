@@ -4,7 +4,7 @@
  * the files; decides nothing itself. The engine is loaded for checking and activating only; the gate in force runs without it.
  */
 import { join } from 'node:path';
-import { CATALOGUE } from '../contracts/index.ts';
+import { CATALOGUE, RELEASED_EDITIONS } from '../contracts/index.ts';
 import {
   type ActivationRecord,
   contractChanges,
@@ -345,7 +345,7 @@ export function gateInForce(
   const opened = openSet(files);
   if (!opened.ok) return opened;
   const contracts = opened.value?.contracts ?? [];
-  const unseen = contracts.length === 0 ? [] : unreviewedContracts(contracts, spoken(), isOwn);
+  const unseen = contracts.length === 0 ? [] : unreviewedContracts(contracts, spoken(), isOwn, succeeds);
   if (unseen.length > 0) {
     const details = unseen.map((one) => `${one.type}: ${files.putUnreviewed(one.type, contractDocument(one))}`);
     const next = 'put these files into policy/contracts; then two reviewers run skein policy activate --key FILE';
@@ -420,6 +420,8 @@ const UNTRUSTED: Gate = {
 };
 
 const isOwn = ({ type, hash }: Contract): boolean => CATALOGUE.some(([, own]) => own.type === type && own.hash === hash);
+
+const succeeds = (contract: Contract, reviewed: Contract): boolean => isOwn(contract) && RELEASED_EDITIONS.has(reviewed.hash);
 
 export interface ActivateOptions {
   /** Private key of the reviewer, PEM. */

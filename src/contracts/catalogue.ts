@@ -163,6 +163,13 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [571, memory.AdmittedEvent],
 ];
 
+/** Hashes of released editions whose contracts have gained only optional fields and values since. A policy may still name them. */
+export const RELEASED_EDITIONS: ReadonlySet<string> = new Set([
+  'c0373f51685af08204f64d1809d0e3b5bc3d66095159b388b31a63bae9ec5610', // work.intent.run.v1, minor 0
+  '509d2e06843f048464dd465a476e57313a7ca945f852428124b39b9371336c09', // work.intent.resume.v1, minor 0
+  '041eb3de93b4447f63a7f12987d43cc4b5362eb3c3bc2128c7e664add1d4da6e', // work.event.task-found.v1, minor 0
+]);
+
 /** A registry with the whole catalogue; a fleet adds its own. */
 export function catalogue(): ContractRegistry {
   const registry = new ContractRegistry();

@@ -13,4 +13,4 @@ export * as tradingLegacy from './trading-legacy.ts';
 export * as tradingUpgrade from './trading-upgrade.ts';
 export * as host from './host.ts';
 export * as work from './work.ts';
-export { catalogue, CATALOGUE } from './catalogue.ts';
+export { catalogue, CATALOGUE, RELEASED_EDITIONS } from './catalogue.ts';

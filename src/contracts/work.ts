@@ -301,13 +301,14 @@ export type Resume = Static<typeof Resume>;
 export const RunIntent: Contract<RunSpec> = defineContract('work.intent.run.v1', RunSpec, {
   idempotency: 'run',
   orderingKey: 'run',
+  minor: 1,
 });
 /** Work in hand finishes and lands, nothing new starts. */
 export const DrainIntent: Contract<Static<typeof Control>> = defineContract('work.intent.drain.v1', Control);
 /** Everything in flight is cancelled; the run can be resumed. */
 export const KillIntent: Contract<Static<typeof Control>> = defineContract('work.intent.kill.v1', Control);
 /** A new sitting: a fresh time box, tasks that were interrupted go on. */
-export const ResumeIntent: Contract<Static<typeof Resume>> = defineContract('work.intent.resume.v1', Resume);
+export const ResumeIntent: Contract<Static<typeof Resume>> = defineContract('work.intent.resume.v1', Resume, { minor: 1 });
 
 const Hold = Type.Object({ run: Name, scopes: Type.Array(Type.String({ maxLength: 256 }), { maxItems: 1024 }) }, closed);
 /** The parts of a run that are halted now, all of them: agents in these scopes start nothing, the others go on. */
@@ -350,6 +351,8 @@ const Review = Type.Object(
     by: Name,
     /** True when the sender opened the run for this decision and stays until the change has landed. */
     reopen: Type.Boolean(),
+    /** With `reopen`: the policy in force. */
+    policy: Type.Optional(PolicyInForce),
   },
   closed,
 );
@@ -358,7 +361,7 @@ export type Review = Static<typeof Review>;
 export const ReviewIntent: Contract<Review> = defineContract('work.intent.review.v1', Review);
 
 /** What a probe found to do; checked before it reaches the room, because a probe may be anybody's program. */
-export const TaskFound: Contract<TaskSpec> = defineContract('work.event.task-found.v1', TaskSpec);
+export const TaskFound: Contract<TaskSpec> = defineContract('work.event.task-found.v1', TaskSpec, { minor: 1 });
 
 // ---- verdicts -------------------------------------------------------------------------------------------------------
 
@@ -937,7 +940,7 @@ export interface RunRecord {
   /** The tree of the tip, once it has moved. */
   readonly tipTree?: string;
   /** The checks must run on the tip before anything lands, because it was moved from outside or a check was unusable. */
-  readonly remeasure?: { readonly state: 'due' | 'running' | 'done'; readonly fence: number };
+  readonly remeasure?: { readonly state: 'due' | 'running' | 'done'; readonly fence: number; readonly tip?: string };
   /** Scopes of halts that hold a part of it. */
   readonly held?: readonly string[];
   /** Times the branch was found moved by somebody else. */
@@ -1010,6 +1013,8 @@ export interface AttemptRecord {
   /** Reasons for review that the diff or the reviewer gave, whether or not they are allowed. */
   readonly review?: readonly ReviewReason[];
   readonly altersChecks?: boolean;
+  /** Micro-units that its most expensive review cost; not part of `cost`. */
+  readonly reviewCost?: number;
   /** A person approved exactly this change, for these reasons. */
   readonly approval?: { readonly by: string; readonly reasons: readonly ReviewReason[] };
 }
@@ -1061,6 +1066,8 @@ export interface LandingEntry {
   readonly conflicts: readonly string[];
   /** Hash of the baseline that its check compares with. The verdict is void once the tip has another baseline. */
   readonly against?: string;
+  /** Its check could not use the network for the changes before it. If that left it untested, it is checked again once they land. */
+  readonly early?: boolean;
   /** What its check found besides violations. */
   readonly found?: Pick<CheckResult, 'review' | 'untested' | 'verifiedBy' | 'flaky' | 'next'>;
 }
@@ -1110,3 +1117,5 @@ export interface TaskRecord {
 
 /** Tables of the room `work`: `run` has one row under the run's number, `task` one per task id, `probe` one per probe. */
 export const WORK_ROOM = 'work';
+/** In the ledger entry that begins a sitting; missing = 1. Raised by a release in which the same inputs lead to other decisions. */
+export const RULES_VERSION = 2;

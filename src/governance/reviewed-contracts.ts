@@ -66,14 +66,16 @@ export function contractChanges(before: readonly Contract[], after: readonly Con
   });
 }
 
-/** Of what a host would speak, what differs from the contracts in force or, where it is none of Skein's own, is not among them. */
+/** Of what a host would speak, what differs from the contracts in force or, where it is none of Skein's own, is not among them.
+ *  `succeeds`: it is Skein's own compatible successor of the edition that was reviewed. */
 export function unreviewedContracts(
   inForce: readonly Contract[],
   spoken: readonly Contract[],
   own: (contract: Contract) => boolean,
+  succeeds: (contract: Contract, reviewed: Contract) => boolean = () => false,
 ): readonly Contract[] {
   return spoken.filter((contract) => {
     const reviewed = inForce.find(({ type }) => type === contract.type);
-    return reviewed === undefined ? !own(contract) : reviewed.hash !== contract.hash;
+    return reviewed === undefined ? !own(contract) : reviewed.hash !== contract.hash && !succeeds(contract, reviewed);
   });
 }

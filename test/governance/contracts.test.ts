@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { Type } from 'typebox';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { openHost, policyFiles, policyState } from '../../src/assembly/index.ts';
+import { catalogue, work } from '../../src/contracts/index.ts';
 import { contractDocument } from '../../src/governance/index.ts';
 import type { Room } from '../../src/ports/index.ts';
 import { type Contract, type ContractTerms, defineContract } from '../../src/protocol/index.ts';
@@ -53,6 +54,16 @@ it('no host opens with another edition than two reviewers signed, and what it wo
   expect(refused).toContain(path);
   expect(JSON.parse(readFileSync(path, 'utf8'))).toEqual(contractDocument(open));
   expect(await opens(order(), defineContract('desk.event.new.v1', Type.Object({}, closed)))).toContain('desk.event.new.v1');
+});
+
+it('hosts and policies that know the released edition of a work contract accept the current one', async ({ annotate }) => {
+  await annotate('hosts with stores on disk');
+  const { tipTree: _, ...properties } = (work.ResumeIntent.schema as ReturnType<typeof Type.Object>).properties;
+  const released = defineContract(work.ResumeIntent.type, Type.Object(properties, closed));
+  expect(catalogue().meet([{ type: released.type, minor: 0, hash: released.hash, number: 103 }]).ok).toBe(true);
+  await signs(released);
+  expect(await opens(work.ResumeIntent)).toBe('open');
+  expect(await opens(defineContract(released.type, Type.Object({}, closed)))).toContain('two reviewers have to sign');
 });
 
 it('a policy that comes into force while a host is at work holds from its next effect on', async ({ annotate }) => {
