@@ -10,7 +10,7 @@ export interface Spender extends Pick<work.RunRecord, 'used' | 'spent'> {
   readonly spec: Pick<work.RunRecord['spec'], 'run' | 'limits' | 'agents' | 'reviewer'>;
 }
 type Spent = Pick<work.AttemptRecord, 'agent' | 'budget' | 'cost' | 'endedAt' | 'durationMs'> &
-  Partial<Pick<work.AttemptRecord, 'outcome'>>;
+  Partial<Pick<work.AttemptRecord, 'outcome' | 'reviewCost'>>;
 /** What is read of a task. */
 export interface Attempted {
   readonly state: work.TaskState;
@@ -49,19 +49,21 @@ const KEEPS_BUDGET: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 
 /**
  * Money for one more attempt of this agent, reserved from what the limits leave. Who reports no cost takes its declared price. Who
  * does, gets its share of the rest among `places` attempts that may start now, and no less than twice its dearest one so far: then
- * fewer run at once.
+ * fewer run at once. `reviews`: the agent is the run's reviewer, which may have the name of another agent.
  */
-export function allot(run: Spender, tasks: readonly Attempted[], agent: string, places: number): Allotment {
+export function allot(run: Spender, tasks: readonly Attempted[], agent: string, places: number, reviews = false): Allotment {
   const lacking = lackOfTokens(run, tasks, agent);
   if (lacking !== null) return lacking;
   const { agents = [], costMax, each } = run.spec.limits;
-  const { attemptPrice = null, usage = 'none' } = agentNamed(run.spec, agent) ?? {};
+  const { attemptPrice = null, usage = 'none' } = (reviews ? run.spec.reviewer : agentNamed(run.spec, agent)) ?? {};
   const price = usage === 'none' ? attemptPrice : null;
   let [heldByAgent, heldByAll, dearest, cheapest] = [0, 0, attemptPrice ?? 0, Infinity];
   for (const { state, attempts, reviewer } of tasks) {
     heldByAll += reviewer?.budget ?? 0;
-    for (const { agent: by, cost, outcome } of attempts) {
-      if (by !== agent || cost === null || cost === 0) continue;
+    if (run.spec.reviewer?.name === agent) heldByAgent += reviewer?.budget ?? 0;
+    for (const { agent: by, cost: paid, reviewCost = null, outcome } of attempts) {
+      const cost = reviews ? reviewCost : by === agent ? paid : null;
+      if (cost === null || cost === 0) continue;
       dearest = Math.max(dearest, cost);
       // What continues an interrupted attempt may need much less than that one took.
       if (outcome !== 'interrupted') cheapest = Math.min(cheapest, cost);
@@ -115,7 +117,7 @@ function lackOfTokens(run: Spender, tasks: readonly Attempted[], agent: string):
 }
 
 export function agentNamed(spec: Spender['spec'], name: string): work.AgentSpec | undefined {
-  return spec.reviewer?.name === name ? spec.reviewer : spec.agents.find((agent) => agent.name === name);
+  return spec.agents.find((agent) => agent.name === name);
 }
 
 const NOTHING: work.Used = { cost: 0, tokens: 0 };

@@ -33,9 +33,14 @@ export function isRed(run: work.RunRecord, task: work.TaskRecord): boolean {
   return stage === 'checked' && (violations.length > 0 || pendingOf(run, task).length > 0);
 }
 
-/** Its check compared it with verdicts that are no longer those of the tip. */
-export function isStale(run: work.RunRecord, { against }: work.LandingEntry): boolean {
-  return against !== tipBaselineOf(run).blob.sha256;
+/** Its check compared it with verdicts that are no longer those of the tip, or had to wait for the changes that have landed since. */
+export function isStale(run: work.RunRecord, { against, early, found, onto }: work.LandingEntry): boolean {
+  return against !== tipBaselineOf(run).blob.sha256 || (early === true && found?.untested !== undefined && onto === run.tip);
+}
+
+/** Whether a change before it in the queue may ask for dependencies, which only the check of that change can fetch. */
+export function waitsForInstall(queue: Queue, task: work.TaskRecord): boolean {
+  return queue.slice(0, queue.indexOf(task)).some((before) => attemptOf(before, before.landing!).altersChecks === true);
 }
 
 export function linkOf(run: work.RunRecord, task: work.TaskRecord, risk: (agent: string) => number): Link {
@@ -71,6 +76,8 @@ export function checkPayload(
   const { blob, unusable } = tipBaselineOf(run);
   const altersChecks = attempt.altersChecks === true;
   const earlier = [...tasks.filter(({ state }) => state === 'landed'), ...queue.slice(0, queue.indexOf(task))];
+  // Permission that an earlier task had covers the dependencies of that task, not new ones.
+  const permitted = mayInstallOnline(run, task.spec, attempt) || (!altersChecks && tipInstallsOnline(tasks));
   const guards = guardsOf(earlier).filter(({ command }) => !task.spec.checks.includes(command));
   return {
     run: spec.run,
@@ -90,8 +97,7 @@ export function checkPayload(
     guards,
     // A run that only looks for work has no agent to pay and nobody to ask.
     ...(tasks.some((each) => each.spec.given) ? { unusable: unusable.map(({ check }) => check) } : {}),
-    // Permission that an earlier task had covers the dependencies of that task, not new ones.
-    installOnline: mayInstallOnline(run, task.spec, attempt) || (!altersChecks && tipInstallsOnline(tasks)),
+    installOnline: mayInstallOnline(run, null) || (permitted && !waitsForInstall(queue, task)),
     ...(isAlone(run, task) ? { single: { parent: entry.onto, claims: task.spec.claims, altersChecks } } : {}),
   };
 }

@@ -3,6 +3,7 @@ import { unreachable } from '../kernel/index.ts';
 import type { work } from '../contracts/index.ts';
 import type { Outcome } from '../ports/index.ts';
 import { wordsOfOver } from './allowance.ts';
+import { clip } from './record-size.ts';
 
 /** These programs report what they cost. */
 const REPORTS_COST: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 'aider-text', 'opencode-jsonl'];
@@ -36,9 +37,9 @@ export function wordsOf(outcome: Outcome): string {
     case 'done':
       return '';
     case 'refused':
-      return `${outcome.refusal.reason}: ${outcome.refusal.detail}`.slice(0, 500);
+      return clip(`${outcome.refusal.reason}: ${outcome.refusal.detail}`, 500);
     default:
-      return outcome.detail.slice(0, 500);
+      return clip(outcome.detail, 500);
   }
 }
 
@@ -65,6 +66,6 @@ export function wordsOfEnding(value: work.AgentResult, run: string): string {
 
 /** What a program said last is mostly why it ended. */
 function lastLine(text: string): string {
-  const line = text.trimEnd().split('\n').at(-1)!.trim().slice(0, 400);
+  const line = clip(text.trimEnd().split('\n').at(-1)!.trim(), 400);
   return line === '' ? '' : `: ${line}`;
 }

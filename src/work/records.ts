@@ -49,6 +49,26 @@ export function count(counts: Map<string, number>, name: string): void {
   counts.set(name, (counts.get(name) ?? 0) + 1);
 }
 
+export function newRun(spec: work.RunRecord['spec'], now: number): work.RunRecord {
+  return {
+    spec,
+    phase: 'baseline',
+    reason: '',
+    detail: '',
+    cancelling: false,
+    tip: spec.base,
+    landed: 0,
+    startedAt: now,
+    deadline: now + spec.limits.wallTime,
+    endedAt: null,
+    spent: 0,
+    unknownCosts: 0,
+    baseline: null,
+    moved: 0,
+    sittings: 1,
+  };
+}
+
 export function newProbe(spec: work.ProbeSpec, order: number, sandbox: work.RunSpec['sandbox']): work.ProbeRecord {
   const passed = spec.sandboxed && sandbox !== 'full';
   return {
@@ -83,6 +103,27 @@ export function newTask(spec: work.TaskSpec, order: number): work.TaskRecord {
     attempts: [],
     commit: null,
     verdicts: [],
+  };
+}
+
+export function newAttempt(
+  start: Pick<work.AttemptRecord, 'fence' | 'agent' | 'base' | 'tier' | 'budget'>,
+  now: number,
+): work.AttemptRecord {
+  return {
+    ...start,
+    startedAt: now,
+    endedAt: null,
+    outcome: 'running',
+    violations: [],
+    failure: '',
+    cost: null,
+    durationMs: null,
+    change: null,
+    patch: null,
+    files: [],
+    filesTotal: 0,
+    vet: null,
   };
 }
 

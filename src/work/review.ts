@@ -1,9 +1,11 @@
 /** Which reasons keep a change from landing unattended, after `allow:` and a person's approval are applied. */
 import type { work } from '../contracts/index.ts';
 import { hashOfRecords } from './record-hash.ts';
+import { clip } from './record-size.ts';
 
 const REASONS_MAX = 30; // listed from one source; a record holds those of several attempts
 const DETAIL_MAX = 500;
+const APPROVED_MAX = 100; // more than one check can ask about; an older reason that comes back is asked about again
 
 /** Rivals compete unattended, so a candidate that would need review is refused and the next one gets its turn. */
 const RULE_OF_KIND: Readonly<Record<work.ReviewKind, work.Violation['rule']>> = {
@@ -21,8 +23,9 @@ const RULE_OF_KIND: Readonly<Record<work.ReviewKind, work.Violation['rule']>> = 
   reviewer: 'refused-by-judge',
 };
 
-export function isAllowed(run: work.RunRecord, task: work.TaskSpec, kind: work.ReviewKind): boolean {
-  const allowed = [...(run.spec.allow ?? []), ...(task.allow ?? [])];
+/** `task` null: for every task of the run. */
+export function isAllowed(run: work.RunRecord, task: work.TaskSpec | null, kind: work.ReviewKind): boolean {
+  const allowed = [...(run.spec.allow ?? []), ...(task?.allow ?? [])];
   // A new dependency changes the lock file too.
   return allowed.includes(kind) || (kind === 'lock-file' && allowed.includes('dependency'));
 }
@@ -47,8 +50,18 @@ export function pendingReasons(
   return found?.untested === undefined ? pending : [{ kind: 'dependency', detail: `untested: ${found.untested}` }, ...pending];
 }
 
+/** The approval of a change once a person has accepted these reasons too. */
+export function approvalOf(
+  attempt: work.AttemptRecord,
+  by: string,
+  reasons: readonly work.ReviewReason[],
+): NonNullable<work.AttemptRecord['approval']> {
+  const earlier = (attempt.approval?.reasons ?? []).filter((reason) => !reasons.some((other) => isSame(reason, other)));
+  return { by, reasons: [...earlier, ...reasons].slice(-APPROVED_MAX) };
+}
+
 /** Whether the dependencies that this change asks for may be fetched from the network. */
-export function mayInstallOnline(run: work.RunRecord, task: work.TaskSpec, attempt?: work.AttemptRecord): boolean {
+export function mayInstallOnline(run: work.RunRecord, task: work.TaskSpec | null, attempt?: work.AttemptRecord): boolean {
   return run.spec.setup !== null || isAllowed(run, task, 'dependency') || attempt?.approval !== undefined;
 }
 
@@ -61,7 +74,7 @@ export function boundedReasons(reasons: readonly work.ReviewReason[]): readonly 
   });
   const listed = reasons.slice(0, REASONS_MAX).map(({ kind, detail }) => ({
     kind,
-    detail: detail.length <= DETAIL_MAX ? detail : `${detail.slice(0, DETAIL_MAX - 3).replace(/[\uD800-\uDBFF]$/, '')}...`,
+    detail: detail.length <= DETAIL_MAX ? detail : `${clip(detail, DETAIL_MAX - 3)}...`,
   }));
   return [...listed, ...counted];
 }

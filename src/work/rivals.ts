@@ -37,10 +37,11 @@ export function nextTry(agents: Agents, task: work.TaskRecord): Try | null {
   }
   const tier = task.failures === 0 ? 1 : task.failures === 1 ? 2 : 3;
   const open = agents.filter(({ only }) => only === null);
-  const before = task.attempts.at(-1) ?? null;
+  const before = task.attempts.findLast(({ outcome, change }) => outcome !== 'interrupted' || change !== null) ?? null;
   const again = tier === 2 && before?.outcome !== 'conflict' ? before : null;
   const { agent } = task.spec;
   if (agent !== null) return open.some(({ name }) => name === agent) ? { agent, tier, again } : null;
+  if (again !== null && open.some(({ name }) => name === again.agent)) return { agent: again.agent, tier, again };
   // The agents in turn, and for a third try another one where there is one.
   const name = open[(task.order + (tier === 3 ? 1 : 0)) % open.length]?.name;
   return name === undefined ? null : { agent: name, tier, again };
@@ -99,13 +100,16 @@ export function followUp(
 export function slim(task: work.TaskRecord): work.AttemptRecord[] {
   const { attempts } = task;
   const newest = new Map(attempts.map(({ agent }, i) => [agent, i]));
+  const told = attempts.flatMap(({ outcome }, i) => (outcome === 'interrupted' ? [] : [i])).at(-RECORDED_IN_FULL) ?? 0;
   return attempts.map((attempt, i) => {
     if (i >= attempts.length - RECORDED_IN_FULL || (task.spec.rivals.length > 0 && newest.get(attempt.agent) === i))
       return attempt;
     const vet =
       attempt.vet === null || attempt.outcome === 'candidate' ? attempt.vet : { ...attempt.vet, closed: [], failure: '' };
+    // Interrupted attempts have no failure, and must not displace the one that the next attempt has to be told.
+    const failure = i >= told ? attempt.failure : '';
     const brief = attempt.outcome === 'candidate' ? {} : { review: [], said: '' };
-    return { ...attempt, vet, failure: '', files: [], violations: attempt.violations.slice(0, 3), ...brief };
+    return { ...attempt, vet, failure, files: [], violations: attempt.violations.slice(0, 3), ...brief };
   });
 }
 

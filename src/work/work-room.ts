@@ -29,7 +29,7 @@ import type { Context, Effects, Outcome, Room, RoomInput, StoredRecord } from '.
 import type { Contract, Envelope } from '../protocol/index.ts';
 import { agentNamed, allot, type Allotment, sum, timeUsedUp, usedUp, wordsOfOver } from './allowance.ts';
 import { nextCheck, riskOf } from './batches.ts';
-import { commitMessage } from './commit-message.ts';
+import { endingOf } from './ending.ts';
 import { FailingAgents } from './failing-agents.ts';
 import { failureText } from './failure-text.ts';
 import { admitted, guestsOf, recordedResult, redTasks, TASKS_MAX } from './found-tasks.ts';
@@ -38,17 +38,27 @@ import {
   acceptedOf,
   chainOf,
   checkPayload,
-  guardsOf,
   isRed,
   isStale,
   lastGreen,
   linkOf,
   pendingOf,
-  tipInstallsOnline,
+  waitsForInstall,
 } from './landing-queue.ts';
 import { interruptedSpending, isFinal, type Spending, spendingOf, wordsOf, wordsOfEnding } from './outcomes.ts';
+import {
+  agentPayload,
+  baselinePayload,
+  composePayload,
+  probePayload,
+  reviewerPayload,
+  takePayload,
+  vetPayload,
+  workspacePayload,
+} from './payloads.ts';
 import { RateLimits } from './rate-limits.ts';
 import { hashOfRecords, hashOfRequest } from './record-hash.ts';
+import { ATTEMPTS_MAX, clip, fitted } from './record-size.ts';
 import {
   attemptOf,
   count,
@@ -63,14 +73,16 @@ import {
   isWaitingForTurn,
   lastAttempt,
   mayHaveNothing,
+  newAttempt,
   newEntry,
   newProbe,
+  newRun,
   newTask,
   onlyEmpty,
   outOfOrder,
   withAttempt,
 } from './records.ts';
-import { asViolations, boundedReasons, isAllowed, mayInstallOnline } from './review.ts';
+import { approvalOf, asViolations, boundedReasons, isAllowed, mayInstallOnline } from './review.ts';
 import {
   bestCandidate,
   closes,
@@ -84,7 +96,7 @@ import {
   slim,
   vetOf,
 } from './rivals.ts';
-import { advanced, describeUnusable, gatedTasks, measured, tipBaselineOf } from './tip-baseline.ts';
+import { advanced, gatedTasks, measured, tipBaselineOf } from './tip-baseline.ts';
 
 const ERRORS_MAX = 3; // operating failures in a row before a task is given up for this run
 const CONFLICTS_MAX = 5; // times a change may lose the race for its files
@@ -95,6 +107,7 @@ const ALERTS_MAX = 50;
 const FILES_IN_RECORD = 50;
 const VIOLATIONS_MAX = 50; // a person reads the first ones; the blob has all
 const FAILURE_MAX = 16_384;
+const DETAIL_MAX = 500;
 const SAID_MAX = 2000;
 const FLAKY_MAX = 20;
 const BASELINE_FENCES = 16; // of one sitting: its tries, and one more for each cancel that a resume overtook
@@ -137,6 +150,8 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   #queue: string[] = [];
   readonly #failing: FailingAgents = new FailingAgents();
   #rateLimits: RateLimits = new RateLimits();
+  /** After a crash no agent starts under the old money cap: the resume may bring a lower one. */
+  #startsAt: Millis = 0;
   #context: Context | null = null;
   #out: Effects | null = null;
 
@@ -158,6 +173,9 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     if (this.#run === null || !isActive(this.#run)) return;
     out.timer('deadline', Math.max(this.#run.deadline, now + RESUME_GRACE));
     out.timer('again', now); // whoever waited for an agent that kept failing
+    if (this.#run.spec.limits.costMax === null) return;
+    this.#startsAt = now + RESUME_GRACE;
+    out.timer('resume-grace', this.#startsAt);
   }
 
   query(_question: WorkQuestion): WorkView {
@@ -217,23 +235,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     }
     const { tasks, ...rest } = spec;
     const now = this.#now;
-    this.#putRun({
-      spec: rest,
-      phase: 'baseline',
-      reason: '',
-      detail: '',
-      cancelling: false,
-      tip: spec.base,
-      landed: 0,
-      startedAt: now,
-      deadline: now + spec.limits.wallTime,
-      endedAt: null,
-      spent: 0,
-      unknownCosts: 0,
-      baseline: null,
-      moved: 0,
-      sittings: 1,
-    });
+    this.#putRun(newRun(rest, now));
     for (const [order, task] of tasks.entries()) this.#putTask(newTask(task, order));
     for (const [order, probe] of spec.probes.entries()) this.#putProbe(newProbe(probe, order, spec.sandbox));
     this.#effects.timer('deadline', now + spec.limits.wallTime);
@@ -241,7 +243,17 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const asked = hashOfRequest(rest, tasks);
     this.#effects.audit({
       kind: 'config',
-      body: { run, base, planHash, limits, sandbox, tasks: tasks.length, asked, policy: policy ?? null },
+      body: {
+        run,
+        base,
+        planHash,
+        limits,
+        sandbox,
+        tasks: tasks.length,
+        asked,
+        policy: policy ?? null,
+        rules: work.RULES_VERSION,
+      },
     });
     this.#startBaseline(1);
   }
@@ -256,17 +268,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   }
 
   #startBaseline(fence: number, key: 'baseline' | 'remeasure' = 'baseline'): void {
-    const { spec, tip, tipTree = spec.baseTree } = this.#active;
-    const payload: work.BaselinePayload = {
-      run: spec.run,
-      repository: spec.repository,
-      commit: tip,
-      tree: tipTree,
-      checks: spec.checks,
-      setup: spec.setup,
-      budget: Math.max(0, this.#active.deadline - this.#now),
-      sandbox: spec.sandbox,
-    };
+    const payload = baselinePayload(this.#active, this.#now);
     const terms = key === 'baseline' ? {} : ({ reduces: true } as const); // landings wait for it
     this.#effects.perform(key, {
       name: 'work.baseline',
@@ -300,11 +302,16 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       sittings,
     });
     this.#effects.timer('deadline', deadline);
-    this.#effects.audit({ kind: 'config', body: { run: run.spec.run, resumed: sittings, limits, policy: policy ?? null } });
+    this.#auditSitting(policy);
     this.#rateLimits = new RateLimits();
+    this.#startsAt = 0;
+    // Their money was reserved under the higher cap.
+    if ((limits.costMax ?? Infinity) < (run.spec.limits.costMax ?? Infinity))
+      for (const task of this.#tasks.values()) if (task.state === 'preparing') this.#effects.cancel(keyOf(task, 'workspace'));
     if (run.baseline === null && settled) this.#startBaseline((sittings - 1) * BASELINE_FENCES + 1);
     // The user may have applied the remedy since. A run of an older version has landed changes without advancing its baseline.
-    if (run.baseline !== null && (tipTree !== undefined || tipBaselineOf(run).unusable.length > 0)) this.#remeasure(tipTree);
+    if (run.baseline !== null && (tipTree !== undefined || tipBaselineOf(run).unusable.length > 0))
+      this.#remeasure(run.tipTree ?? tipTree);
     for (const task of this.#tasks.values()) {
       // A person who resumes gives what was given up another chance, with its failures known.
       if (task.state === 'open')
@@ -322,6 +329,12 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     }
     for (const probe of this.#probes.values())
       if (probe.state === 'failed') this.#putProbe({ ...probe, state: 'waiting', detail: '' });
+  }
+
+  #auditSitting(policy: work.PolicyInForce | undefined): void {
+    const { spec, sittings } = this.#active;
+    const body = { run: spec.run, resumed: sittings, limits: spec.limits, policy: policy ?? null, rules: work.RULES_VERSION };
+    this.#effects.audit({ kind: 'config', body });
   }
 
   /** What is in flight of them is ended or left to finish by who enforces the halt; here nothing new of theirs starts. */
@@ -345,7 +358,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   }
 
   /** A person's decision about a held change. A run that had ended becomes active only to land it: no agent starts. */
-  #review({ task: id, change, decision, comment, by, reopen }: work.Review): void {
+  #review({ task: id, change, decision, comment, by, reopen, policy }: work.Review): void {
     const held = this.#tasks.get(id);
     if (held?.state !== 'held' || lastAttempt(held).change !== change) return;
     const run = this.#active;
@@ -354,10 +367,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       const sittings = run.sittings + 1;
       const deadline = this.#now + run.spec.limits.wallTime;
       this.#putRun({ ...run, phase: 'draining', reason: 'review', detail: '', held: [], endedAt: null, deadline, sittings });
-      this.#effects.audit({
-        kind: 'config',
-        body: { run: run.spec.run, resumed: sittings, limits: run.spec.limits, policy: null },
-      });
+      this.#auditSitting(policy);
     }
     const attempt = lastAttempt(held);
     const reasons = held.needsReview ?? [];
@@ -366,8 +376,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const body = { run: run.spec.run, task: id, fence, agent, change, diff: patch?.sha256 ?? null, by, comment };
     if (decision === 'approve') {
       this.#effects.audit({ kind: 'decision', body: { ...body, approved: asJson(reasons) } });
-      const approval = { by, reasons: [...(attempt.approval?.reasons ?? []), ...reasons] };
-      const approved = { ...attempt, outcome: 'running' as const, endedAt: null, approval };
+      const approved = { ...attempt, outcome: 'running' as const, endedAt: null, approval: approvalOf(attempt, by, reasons) };
       return this.#enqueue(withAttempt(task, approved), approved);
     }
     this.#effects.audit({ kind: 'decision', body: { ...body, refused: ['rejected-in-review'] } });
@@ -375,7 +384,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const failure = `A person reviewed your change and rejected it:\n\n${comment}`;
     const rejected = withAttempt(task, { ...attempt, outcome: 'refused', violations, failure });
     // Counted as a first failure, so that the same agent continues from its diff whatever the limit on attempts is.
-    this.#putTask({ ...rejected, state: 'ready', failures: 1, detail: `rejected in review: ${comment}`.slice(0, 500) });
+    this.#putTask({ ...rejected, state: 'ready', failures: 1, detail: clip(`rejected in review: ${comment}`, DETAIL_MAX) });
   }
 
   /** Nothing new starts any more. With `cancel`, agents and checks are ended too; taking a diff or landing one is left to finish. */
@@ -430,11 +439,12 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     if (outcome.status !== 'refused' || outcome.refusal.reason !== 'halted') return outcome;
     const { detail } = outcome.refusal;
     const [step, id] = [key.split('/', 1)[0]!, key.slice(key.indexOf('/') + 1)];
-    if (step === 'workspace' || step === 'agent') {
+    if (step === 'workspace' || step === 'agent' || step === 'review') {
       const task = this.#tasks.get(id)!;
-      this.#hold([...new Set([...(this.#active.held ?? []), `agent/${lastAttempt(task).agent}`])]);
-      this.#putTask({ ...task, state: 'preparing' }); // no program began
-    } else this.#stop('killed', detail, step !== 'baseline' && step !== 'probe' && step !== 'review'); // new work is refused while REDUCING too
+      const agent = step === 'review' ? this.#active.spec.reviewer!.name : lastAttempt(task).agent;
+      this.#hold([...new Set([...(this.#active.held ?? []), `agent/${agent}`])]);
+      this.#putTask({ ...task, state: step === 'review' ? 'ready' : 'preparing' }); // no program began
+    } else this.#stop('killed', detail, step !== 'baseline' && step !== 'probe'); // new work is refused while REDUCING too
     return { status: 'cancelled', detail };
   }
 
@@ -503,17 +513,16 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   /** Nothing is checked or landed until the checks have run on the tip. */
   #remeasure(tipTree: string | undefined): void {
     const run = this.#active;
-    if (run.remeasure?.state === 'running') return;
-    this.#putRun({
-      ...run,
-      ...(tipTree === undefined ? {} : { tipTree }),
-      remeasure: { state: 'due', fence: run.remeasure?.fence ?? 0 },
-    });
+    const due = { state: 'due', fence: run.remeasure?.fence ?? 0 } as const;
+    const remeasure = run.remeasure?.state === 'running' ? run.remeasure : due;
+    this.#putRun({ ...run, ...(tipTree === undefined ? {} : { tipTree }), remeasure });
   }
 
   #onRemeasured(outcome: Outcome<work.BaselineResult>): void {
     const run = this.#active;
-    const { fence } = run.remeasure!;
+    const { fence, tip } = run.remeasure!;
+    // A landing that a crash had cut off finished meanwhile.
+    if (tip !== run.tip) return this.#putRun({ ...run, remeasure: { state: 'due', fence } });
     if (outcome.status === 'done') {
       this.#putRun({ ...run, tipBaseline: measured(outcome.value), remeasure: { state: 'done', fence } });
       return this.#effects.audit({
@@ -531,28 +540,9 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     // While draining, an attempt that has not begun yet does not begin.
     if (this.#active.phase !== 'working')
       return this.#attemptNotMade(task, { status: 'cancelled', detail: 'the run stopped before the agent began' });
-    const attempt = lastAttempt(task);
-    const { spec } = this.#active;
-    const agent = spec.agents.find((each) => each.name === attempt.agent);
-    assert(agent, `attempt ${task.spec.id}/${attempt.fence} names the unknown agent ${attempt.agent}`);
-    const payload: work.AgentPayload = {
-      run: spec.run,
-      repository: spec.repository,
-      task: task.spec,
-      fence: attempt.fence,
-      agent,
-      workspace: outcome.value.path,
-      failures: task.attempts
-        .filter((each) => each.failure !== '' && each.fence !== attempt.fence)
-        .filter((each) => !this.#rivalled(task) || each.agent === attempt.agent)
-        .map((each) => each.failure),
-      session: task.session,
-      budget: attempt.budget ?? null,
-      sandbox: spec.sandbox,
-      continues: task.attempts.at(-2)?.resumable === true && (outcome.value.applied || task.session !== null),
-    };
+    const payload = agentPayload(this.#active, task, outcome.value);
     this.#perform(
-      { ...task, state: 'working', workspace: outcome.value.path, errors: 0, metered: null },
+      { ...task, state: 'working', workspace: payload.workspace, session: payload.session, errors: 0, metered: null },
       'agent',
       'work.agent',
       'once',
@@ -568,19 +558,19 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const said =
       value.said === undefined ? {} : { said: value.said.slice(-share(task.spec, SAID_MAX)).replace(/^[\uDC00-\uDFFF]/, '') };
     const cut = { ...withAttempt(task, { ...attempt, ...said }), session: value.session ?? task.session };
-    if (value.provider !== undefined && value.touched.length === 0)
+    const touched: work.Violation[] = value.touched.map((detail) => ({ rule: 'repository-touched', detail }));
+    const violations = [...touched, ...(value.violations ?? [])];
+    if (value.provider !== undefined && violations.length === 0)
       return this.#interrupt(cut, cost, this.#providerRefused(attempt.agent, value.provider));
     this.#rateLimits.served(attempt.agent, this.#now);
     if (value.over !== undefined && value.over.scope !== 'attempt') {
       // Others used it up with this one: it is cut short, which is no failure of its own.
       const detail = wordsOfOver(value.over, this.#active.spec.run);
       this.#stop('limit', detail, false);
-      return value.touched.length === 0
+      return violations.length === 0
         ? this.#interrupt(cut, cost, detail)
         : this.#attemptNotMade(task, { status: 'cancelled', detail }, cost);
     }
-    const touched: work.Violation[] = value.touched.map((detail) => ({ rule: 'repository-touched', detail }));
-    const violations = [...touched, ...(value.violations ?? [])];
     const failure = violations.length > 0 ? failureText({ violations }) : wordsOfEnding(value, this.#active.spec.run);
     const over = value.over === undefined ? {} : { over: value.over };
     const where = value.machine === undefined ? {} : { machine: value.machine };
@@ -607,7 +597,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#now, failure: '', cost };
     // Rivals all start from one base, and a recording is played from its beginning.
     const resumable = !this.#rivalled(task) && agentNamed(this.#active.spec, attempt.agent)?.kind !== 'recorded';
-    const next = { ...withAttempt(task, { ...attempt, resumable }), detail: detail.slice(0, 500), metered: null };
+    const next = { ...withAttempt(task, { ...attempt, resumable }), detail: clip(detail, DETAIL_MAX), metered: null };
     if (resumable) return this.#take(next);
     this.#discard(next);
     this.#putTask({ ...next, state: 'ready', workspace: null });
@@ -626,30 +616,20 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   }
 
   #take(task: TaskRecord): void {
-    const attempt = lastAttempt(task);
-    const { spec } = this.#active;
-    const payload: work.TakePayload = {
-      run: spec.run,
-      repository: spec.repository,
-      task: task.spec.id,
-      fence: attempt.fence,
-      workspace: task.workspace!,
-      base: attempt.base,
-      spec: task.spec,
-      checks: spec.checks,
-      guards: guardsOf([...this.#tasks.values()].filter((other) => other.state === 'landed' || other.landing !== null)).map(
-        ({ command }) => command,
-      ),
-    };
+    const payload = takePayload(this.#active, [...this.#tasks.values()], task);
     this.#perform({ ...task, state: 'taking' }, 'take', 'work.take', 'idempotent', payload);
   }
 
   /** What nobody reported counts at the declared price, or as unknown; never as nothing. Answers what was counted. */
-  #charge(task: TaskRecord, { cost: reported, tokens, durationMs, over, machine }: Spending, reviewer?: string): number | null {
+  #charge(
+    task: TaskRecord,
+    { cost: reported, tokens, durationMs, over, machine }: Spending,
+    reviewer?: work.AgentSpec,
+  ): number | null {
     const { fence, agent: author } = lastAttempt(task);
-    const agent = reviewer ?? author;
+    const agent = reviewer?.name ?? author;
     const run = this.#active;
-    const declared = agentNamed(run.spec, agent)?.attemptPrice ?? null;
+    const declared = (reviewer ?? agentNamed(run.spec, agent))?.attemptPrice ?? null;
     const cost = reported ?? declared;
     const before = run.used?.[agent] ?? { cost: 0, tokens: 0 };
     const used = { ...run.used, [agent]: sum(before, { cost: cost ?? 0, tokens: tokens ?? 0 }) };
@@ -679,7 +659,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       return this.#attemptNotMade(task, { status: 'unknown', detail: 'what its agent did is gone with its workspace' });
     const attempt = lastAttempt(task);
     if (attempt.failure === '') this.#failing.worked(attempt.agent);
-    const { commit, files, filesTotal, folders, patch, altersChecks = false } = outcome.value;
+    const { commit, files, filesTotal, patch, altersChecks = false } = outcome.value;
     const review = boundedReasons(outcome.value.review ?? []);
     const unattended = this.#competes(task) ? review.filter(({ kind }) => !isAllowed(this.#active, task.spec, kind)) : [];
     const screened = [...outcome.value.violations, ...asViolations(unattended)];
@@ -688,7 +668,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const violations = [...attempt.violations, ...found].slice(0, VIOLATIONS_MAX);
     const taken: AttemptRecord = {
       ...attempt,
-      change: hasSecret(found) ? null : commit, // no report shows it and no retry starts from it
+      change: hasSecret(violations) ? null : commit, // no report shows it and no retry starts from it
       review,
       altersChecks,
       patch,
@@ -707,25 +687,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
         return this.#attemptFailed(next, taken, 'agent-failed', [], attempt.failure);
       return this.#attemptFailed(next, taken, 'refused', violations, failure);
     }
-    const { spec, baseline } = this.#active;
-    const payload: work.VetPayload = {
-      run: spec.run,
-      repository: spec.repository,
-      task: task.spec,
-      fence: attempt.fence,
-      change: commit,
-      tree: outcome.value.tree,
-      base: attempt.base,
-      paths: files.map(({ path }) => path),
-      folders,
-      agent: attempt.agent,
-      checks: spec.checks,
-      setup: spec.setup,
-      baseline: attempt.baseline ?? baseline!.blob,
-      unstable: baseline!.unstable,
-      serial: baseline!.serial,
-      sandbox: spec.sandbox,
-    };
+    const payload = vetPayload(this.#active, task, outcome.value);
     this.#perform({ ...next, state: 'vetting' }, 'vet', 'work.vet', 'idempotent', payload);
   }
 
@@ -767,21 +729,8 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   }
 
   #startReviewer(task: TaskRecord, budget: number | null): void {
-    const { run, repository, reviewer, setup, sandbox } = this.#active.spec;
-    const { fence, base, change, patch } = lastAttempt(task);
-    const payload: work.ReviewerPayload = {
-      run,
-      repository,
-      task: task.spec,
-      fence,
-      agent: reviewer!,
-      budget,
-      sandbox,
-      base,
-      change: change!,
-      patch: patch!,
-      setup,
-    };
+    const { reviewer } = this.#active.spec;
+    const payload = reviewerPayload(this.#active, task, budget);
     const next: TaskRecord = {
       ...task,
       step: task.step + 1,
@@ -804,20 +753,29 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   }
 
   /** A reviewer can only hold a change. One that gives no clear answer holds it too. */
-  #onReviewer(task: TaskRecord, outcome: Outcome<work.ReviewerResult>): void {
+  #onReviewer(reviewed: TaskRecord, outcome: Outcome<work.ReviewerResult>): void {
     const reviewer = this.#active.spec.reviewer!;
+    const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
+    const began = isReviewing(reviewed) && (stopped || reviewed.metered != null);
+    const interrupted = began ? interruptedSpending(reviewer, reviewed.metered, reviewed.reviewer!.budget) : null;
+    const spending = outcome.status === 'done' ? spendingOf(outcome.value) : interrupted;
+    const cost = spending === null ? 0 : (this.#charge(reviewed, spending, reviewer) ?? 0);
+    const last = lastAttempt(reviewed);
+    const task = withAttempt(reviewed, { ...last, reviewCost: Math.max(last.reviewCost ?? 0, cost) });
     const later: TaskRecord = { ...task, state: 'ready', reviewer: { budget: null }, metered: null };
     if (outcome.status === 'done') {
-      this.#charge(task, spendingOf(outcome.value), reviewer.name);
-      const { provider } = outcome.value;
-      if (provider !== undefined) return this.#putTask({ ...later, detail: this.#providerRefused(reviewer.name, provider) });
+      const { provider, over } = outcome.value;
+      if (provider !== undefined)
+        return this.#putTask({ ...later, detail: clip(this.#providerRefused(reviewer.name, provider), DETAIL_MAX) });
       this.#rateLimits.served(reviewer.name, this.#now);
-    } else {
-      if (task.metered != null)
-        this.#charge(task, interruptedSpending(reviewer, task.metered, task.reviewer!.budget), reviewer.name);
-      const interruptions = task.interruptions + 1;
-      if ((outcome.status === 'cancelled' || outcome.status === 'unknown') && interruptions < INTERRUPTIONS_MAX)
-        return this.#putTask({ ...later, interruptions, detail: wordsOf(outcome) });
+      if (over !== undefined && over.scope !== 'attempt') {
+        const detail = wordsOfOver(over, this.#active.spec.run);
+        this.#stop('limit', detail, false);
+        return this.#putTask({ ...later, detail });
+      }
+    } else if (stopped) {
+      const interruptions = task.interruptions + (began && !this.#limitReached ? 1 : 0);
+      if (interruptions < INTERRUPTIONS_MAX) return this.#putTask({ ...later, interruptions, detail: wordsOf(outcome) });
     }
     const hold = outcome.status === 'done' ? outcome.value.hold : `it could not run: ${wordsOf(outcome)}`;
     const before = lastAttempt(task);
@@ -864,7 +822,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
         found,
         stage: 'checked',
         violations: violations.slice(0, VIOLATIONS_MAX),
-        failure: failure.slice(0, FAILURE_MAX),
+        failure: clip(failure, FAILURE_MAX),
       },
     });
   }
@@ -921,6 +879,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const run = this.#active;
     const next = found?.next === undefined ? {} : { tipBaseline: advanced(tipBaselineOf(run), found.next, last.verdicts) };
     this.#putRun({ ...run, tipTree: tree, ...next });
+    if (found === undefined) this.#remeasure(tree); // its verdict is gone, or an earlier version checked it
     const behind = this.#queued()[0];
     if (behind?.landing!.onto === draft) this.#putTask({ ...behind, landing: { ...behind.landing, onto: tip } });
   }
@@ -990,15 +949,14 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const last = lastAttempt(task);
     const began = task.state === 'working' && outcome.status !== 'refused';
     const ended = last.durationMs !== null; // before, and what failed came after it
-    const { spec, reason } = this.#active;
+    const { spec } = this.#active;
     const spending = interruptedSpending(agentNamed(spec, last.agent), task.metered, last.budget ?? null);
     const cost = charged !== undefined ? charged : began ? this.#charge(task, spending) : ended ? last.cost : 0;
     const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
     const session = task.metered?.session ?? null;
     if (began && stopped && charged === undefined) {
       // A script that is stopped by surprise starts again from a clean tree: it may not expect its own half-done edits.
-      if (LIMIT_REACHED.has(reason))
-        return this.#interrupt({ ...task, session: session ?? task.session }, cost, wordsOf(outcome));
+      if (this.#limitReached) return this.#interrupt({ ...task, session: session ?? task.session }, cost, wordsOf(outcome));
       if (session !== null && task.interruptions + 1 < INTERRUPTIONS_MAX)
         return this.#interrupt({ ...task, session, interruptions: task.interruptions + 1 }, cost, wordsOf(outcome));
     }
@@ -1029,7 +987,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       ...before,
       outcome,
       violations: violations.slice(0, share(task.spec, VIOLATIONS_MAX)),
-      failure: failure.slice(0, share(task.spec, FAILURE_MAX)),
+      failure: clip(failure, share(task.spec, FAILURE_MAX)),
       endedAt: this.#now,
     };
     const tried = withAttempt(task, attempt);
@@ -1047,8 +1005,8 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     if (task.workspace !== null) this.#discard(task);
     const detail =
       violations[0] === undefined
-        ? (failure.split('\n')[0] ?? '').slice(0, 500)
-        : `${violations[0].rule}: ${violations[0].detail}`.slice(0, 500);
+        ? clip(failure.split('\n')[0] ?? '', DETAIL_MAX)
+        : clip(`${violations[0].rule}: ${violations[0].detail}`, DETAIL_MAX);
     if (rivalled) return task.landing === null ? this.#turnOver({ ...next, detail }) : this.#chooseNext({ ...next, detail });
     if (failures >= limits.attemptsMax) return this.#giveUp(next, 'open', detail);
     this.#putTask({ ...next, state: 'ready', detail });
@@ -1184,7 +1142,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   }
 
   #startProbe(): void {
-    const { spec, phase, deadline, baseline } = this.#active;
+    const { spec, phase, deadline } = this.#active;
     const probes = [...this.#probes.values()];
     const left = deadline - this.#now;
     if (phase !== 'working' || left <= 0 || probes.some(({ state }) => state === 'running')) return;
@@ -1199,19 +1157,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const fence = probe.fence + 1;
     // Those that come last share what is left: the first of them must not use up the time of the others.
     const budget = Math.min(probe.spec.timeout, first === undefined ? Math.floor(left / last.length) : left);
-    const payload: work.ProbePayload = {
-      run: spec.run,
-      repository: spec.repository,
-      probe: probe.spec,
-      fence,
-      commit: spec.base,
-      tree: spec.baseTree,
-      checks: spec.checks,
-      setup: spec.setup,
-      baseline: baseline!.blob,
-      budget,
-      sandbox: spec.sandbox,
-    };
+    const payload = probePayload(this.#active, probe.spec, fence, budget);
     this.#putProbe({ ...probe, state: 'running', fence, startedAt: this.#now, endedAt: null, detail: '' });
     const key = `probe/${probe.spec.name}`;
     this.#effects.perform(key, { name: 'work.probe', kind: 'idempotent', payload, fence, attempt: 1, deadline: null });
@@ -1243,7 +1189,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     if (run === null || !isActive(run) || run.baseline === null) return; // the baseline's outcome comes first, also for a stop
     if (run.remeasure?.state === 'due' && !run.cancelling && run.reason !== 'landing-refused') {
       const fence = run.remeasure.fence + 1;
-      this.#putRun({ ...run, remeasure: { state: 'running', fence } });
+      this.#putRun({ ...run, remeasure: { state: 'running', fence, tip: run.tip } });
       this.#startBaseline(fence, 'remeasure');
     }
     if (!isRemeasuring(run)) {
@@ -1312,7 +1258,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   #holdForReview(task: TaskRecord, reasons: readonly work.ReviewReason[]): void {
     const attempt = { ...attemptOf(task, task.landing!), outcome: 'held' as const, endedAt: this.#now };
     const { fence, agent, change } = attempt;
-    const detail = `${reasons[0]!.kind}: ${reasons[0]!.detail}`.slice(0, 500);
+    const detail = clip(`${reasons[0]!.kind}: ${reasons[0]!.detail}`, DETAIL_MAX);
     this.#putTask({ ...withAttempt(task, attempt), state: 'held', detail, needsReview: reasons, landing: null });
     this.#effects.audit({
       kind: 'decision',
@@ -1371,21 +1317,8 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   }
 
   #compose(task: TaskRecord, onto: string): void {
-    const { spec } = this.#active;
-    const entry = task.landing!;
-    const attempt = attemptOf(task, entry);
-    const payload: work.ComposePayload = {
-      run: spec.run,
-      repository: spec.repository,
-      task: task.spec.id,
-      fence: attempt.fence,
-      change: entry.change,
-      base: entry.base,
-      onto,
-      message: commitMessage({ run: spec, task: task.spec, attempt }),
-      time: Math.floor(this.#now / 1000),
-    };
-    const composing = { ...task, landing: { ...entry, stage: 'composing' as const, onto } };
+    const payload = composePayload(this.#active, task, onto, this.#now);
+    const composing = { ...task, landing: { ...task.landing!, stage: 'composing' as const, onto } };
     this.#perform(composing, 'compose', 'work.compose', 'idempotent', payload);
   }
 
@@ -1403,7 +1336,9 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       if (at === null) return;
       const task = batch[at]!;
       const payload = checkPayload(run, [...this.#tasks.values()], queue, task);
-      const landing = { ...task.landing!, stage: 'checking' as const, against: payload.baseline.sha256 };
+      const { found: _earlier, ...entry } = task.landing!;
+      const early = payload.installOnline !== true && waitsForInstall(queue, task);
+      const landing = { ...entry, stage: 'checking' as const, against: payload.baseline.sha256, early };
       this.#perform({ ...task, landing }, 'check', 'work.check', 'idempotent', payload);
     }
   }
@@ -1417,6 +1352,10 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
         this.#giveUp(task, 'open', 'no agent was given for it');
         continue;
       }
+      if (task.attempts.length >= ATTEMPTS_MAX && task.reviewer == null && !isTaken(task)) {
+        this.#giveUp(task, 'failed', `it has had ${ATTEMPTS_MAX} attempts, the limit for one task: give it to a new run`);
+        continue;
+      }
       if (task.state === 'ready') continue;
       const needs = task.spec.needs.map((id) => this.#tasks.get(id)!);
       const lost = needs.find((need) => need.state === 'open' || need.state === 'failed' || need.state === 'blocked');
@@ -1425,17 +1364,17 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       else if (!gated.has(task.spec.id) && needs.every((need) => need.state === 'landed'))
         this.#putTask({ ...task, state: 'ready' });
     }
-    if (run.phase !== 'working' || this.#now >= run.deadline) return;
+    if (run.phase !== 'working' || this.#now >= run.deadline || this.#now < this.#startsAt) return;
     const agentsMax = run.spec.limits.agentsMax + (run.spec.limits.agentsElsewhere ?? 0);
     let [busy, ready] = [0, 0];
     const atWork = new Map<string, number>();
-    /** Of each agent; anew after every start. */
-    const money = new Map<string, Allotment>();
+    /** Of each agent, and under null of the reviewer; anew after every start. */
+    const money = new Map<string | null, Allotment>();
     for (const task of this.#tasks.values()) {
       if (task.state === 'ready') ready += 1;
       if (!isBusy(task)) continue;
       busy += 1;
-      count(atWork, lastAttempt(task).agent);
+      count(atWork, isReviewing(task) ? run.spec.reviewer!.name : lastAttempt(task).agent);
     }
     for (const task of this.#tasks.values()) {
       if (busy >= agentsMax) return;
@@ -1446,14 +1385,15 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
         continue;
       }
       const reviews = task.reviewer != null;
-      if (!reviews && this.#waits(task)) continue;
+      if (this.#waits(task)) continue;
       const agent = reviews ? run.spec.reviewer!.name : nextTry(this.#agentsFor(task), task)!.agent;
       if (this.#rateLimits.isWaiting(agent, this.#now)) continue;
       const placesMax = run.spec.limits.agents?.find(({ name }) => name === agent)?.atOnce ?? busy + 1;
       if ((atWork.get(agent) ?? 0) >= placesMax) continue;
       const places = Math.min(ready, agentsMax - busy);
-      const allotted = money.get(agent) ?? allot(run, [...this.#tasks.values()], agent, places);
-      money.set(agent, allotted);
+      const payer = reviews ? null : agent;
+      const allotted = money.get(payer) ?? allot(run, [...this.#tasks.values()], agent, places, reviews);
+      money.set(payer, allotted);
       if (allotted.kind === 'wait') continue;
       if (allotted.kind === 'over' && allotted.over.scope === 'run' && allotted.over.what === 'cost')
         return this.#stop('budget', `the next attempt (${task.spec.id}) would go over the money cap`, false);
@@ -1477,6 +1417,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
 
   /** Whether the agent whose turn it is may start nothing now. */
   #waits(task: TaskRecord): boolean {
+    if (task.reviewer != null) return isHeld(this.#active, this.#active.spec.reviewer!);
     const next = nextTry(this.#agentsFor(task), task);
     const agent = this.#active.spec.agents.find(({ name }) => name === next?.agent);
     return agent !== undefined && isHeld(this.#active, agent);
@@ -1507,85 +1448,41 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     const resumed = before?.resumable === true ? before : null;
     const from = (resumed ?? again)?.change ?? null;
     const baseline = base === tip ? tipBaseline?.blob : before?.baseline;
-    const attempt: AttemptRecord = {
-      fence,
-      agent,
-      base,
-      tier,
-      startedAt: this.#now,
-      endedAt: null,
-      outcome: 'running',
-      violations: [],
-      failure: '',
-      budget,
-      cost: null,
-      durationMs: null,
-      change: null,
-      patch: null,
-      files: [],
-      filesTotal: 0,
-      vet: null,
+    const attempt = {
+      ...newAttempt({ fence, agent, base, tier, budget }, this.#now),
       ...(baseline === undefined ? {} : { baseline }),
     };
-    const payload: work.WorkspacePayload = {
-      run: spec.run,
-      repository: spec.repository,
-      task: task.spec.id,
-      fence,
-      base,
-      from,
-      setup: spec.setup,
-      sandbox: spec.sandbox,
-      installOnline: mayInstallOnline(run, task.spec) || (from === null && tipInstallsOnline([...this.#tasks.values()])),
-    };
+    // A session belongs to the agent that began it.
+    const session = (resumed !== null || (tier === 2 && !rivalled)) && before?.agent === agent ? task.session : null;
     const attempts = [...slim(task), attempt];
-    const session = (resumed === null ? tier === 2 && !rivalled : resumed.agent === agent) ? task.session : null;
+    const next: TaskRecord = {
+      ...task,
+      fence,
+      attempts,
+      session,
+      round: round && { ...round, base },
+      state: 'preparing',
+      detail: '',
+    };
     this.#perform(
-      { ...task, fence, attempts, session, round: round === null ? null : { ...round, base }, state: 'preparing', detail: '' },
+      next,
       'workspace',
       'work.workspace',
       'idempotent',
-      payload,
+      workspacePayload(run, [...this.#tasks.values()], next, from),
     );
   }
 
   #finishIfOver(): void {
     const run = this.#active;
-    const tasks = [...this.#tasks.values()];
-    const probes = [...this.#probes.values()];
-    const probing = probes.some(({ state }) => state === 'running') || run.remeasure?.state === 'running';
-    const moving =
-      probing ||
-      tasks.some((task) => isBusy(task) || (task.landing !== null && (IN_FLIGHT.has(task.landing.stage) || !run.cancelling)));
-    if (run.phase === 'draining') {
-      const stuck =
-        run.reason === 'landing-refused' &&
-        !probing &&
-        !tasks.some((task) => isBusy(task) || (task.landing !== null && IN_FLIGHT.has(task.landing.stage)));
-      if (moving && !stuck) return;
-      const done =
-        run.reason === 'review' && tasks.every(({ state }) => isOver(state)) && probes.every(({ state }) => state !== 'waiting');
-      if (done) this.#putRun({ ...run, reason: 'done' });
-      this.#settle(done ? 'finished' : 'stopped');
-      return;
+    const ending = endingOf(run, [...this.#tasks.values()], [...this.#probes.values()], (task) => this.#waits(task));
+    if (ending === null) return;
+    if (ending === 'halted') {
+      this.#stop('killed', clip(`what is left is for agents that are halted: ${(run.held ?? []).join(', ')}`, DETAIL_MAX), false);
+      return this.#settle('stopped');
     }
-    if (moving) return;
-    const open = tasks.filter((task) => task.state === 'waiting' || task.state === 'ready');
-    const idle = open.every(({ state }) => state === 'waiting');
-    if (idle && tasks.some(({ state }) => state === 'held')) {
-      this.#putRun({ ...run, reason: 'review' });
-      this.#settle('stopped');
-    } else if (idle && gatedTasks(run, open).size > 0) {
-      this.#putRun({ ...run, reason: 'baseline-failed', detail: describeUnusable(run) });
-      this.#settle('finished');
-    } else if (open.length === 0) {
-      if (probes.some(({ state }) => state === 'waiting')) return;
-      this.#putRun({ ...run, reason: 'done' });
-      this.#settle('finished');
-    } else if ((run.held ?? []).length > 0 && open.every((task) => task.state === 'waiting' || this.#waits(task))) {
-      this.#stop('killed', `what is left is for agents that are halted: ${(run.held ?? []).join(', ')}`.slice(0, 500), false);
-      this.#settle('stopped');
-    }
+    this.#putRun({ ...run, reason: ending.reason, detail: ending.detail });
+    this.#settle(ending.phase);
   }
 
   #settle(phase: 'stopped' | 'finished'): void {
@@ -1614,6 +1511,12 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     return this.#run;
   }
 
+  /** The run stops in a way that the user planned for, so `resume` continues what is cut short. */
+  get #limitReached(): boolean {
+    const { reason, cancelling, deadline } = this.#active;
+    return LIMIT_REASONS.has(reason) || (cancelling && this.#now >= deadline);
+  }
+
   get #now(): Millis {
     return this.#context!.now;
   }
@@ -1627,7 +1530,8 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     this.#effects.put('run', run.spec.run, run as unknown as Json);
   }
 
-  #putTask(task: TaskRecord): void {
+  #putTask(whole: TaskRecord): void {
+    const task = fitted(whole);
     this.#tasks.set(task.spec.id, task);
     this.#effects.put('task', task.spec.id, task as unknown as Json);
   }
@@ -1654,12 +1558,10 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
   }
 }
 
-/** Stops that the user planned for, after which `resume` continues what was cut short. */
-const LIMIT_REACHED: ReadonlySet<RunRecord['reason']> = new Set(['time', 'limit', 'budget', 'quota', 'login']);
+const LIMIT_REASONS: ReadonlySet<RunRecord['reason']> = new Set(['time', 'limit', 'budget', 'quota', 'login']);
 /** Stops whose detail says what the user has to do; a later stop does not replace it. */
 const EXPLAINED: ReadonlySet<RunRecord['reason']> = new Set(['landing-refused', 'quota', 'login']);
 const NOTHING_FOUND = 'no agent found a change that closes anything';
-const IN_FLIGHT: ReadonlySet<LandingEntry['stage']> = new Set(['composing', 'checking', 'landing']);
 
 function asJson(reasons: readonly work.ReviewReason[]): Json {
   return reasons.map(({ kind, detail }) => ({ kind, detail }));

@@ -82,8 +82,8 @@ export const CHECKERS = {
 
 export interface Step {
   readonly at: Millis;
-  /** halt, over: of the first agent. */
-  readonly act: 'drain' | 'kill' | 'resume' | 'push' | 'halt' | 'over';
+  /** halt, over: of the first agent. rewind: removes the last landed commit from the branch, until the next resume or push. */
+  readonly act: 'drain' | 'kill' | 'resume' | 'push' | 'halt' | 'over' | 'rewind';
 }
 
 /** Everything about a run that is not a fault. */
@@ -108,6 +108,8 @@ export interface Plan {
   /** Lock files and CI need review instead of being refused, a person decides, agents report usage and providers refuse them. */
   readonly attended?: boolean;
   readonly reviewer?: work.AgentSpec;
+  /** Checks find reasons for review too: a removed test, and a lock file whose packages only the network has. */
+  readonly examined?: boolean;
 }
 
 export function agentSpec(temper: Temper, attemptPrice: number | null = 0, only: string | null = null): work.AgentSpec {
@@ -163,6 +165,9 @@ export function taskSpec(id: string, options: Partial<work.TaskSpec> = {}): work
 
 /** A task whose text is this: whoever does it breaks a test, however good they are. */
 export const BREAKS = 'breaks a test';
+
+/** In `src/runner.txt`: the check `test` is unusable. */
+const CRASHES = 'BROKEN runner';
 
 export const FILES: Tree = new Map([
   ['.ci/run', 'npm test'],
@@ -249,8 +254,20 @@ export function drawPlan(random: Random): Plan {
   }
   const attending = random.stream('attended');
   const attended = attending.chance(0.5);
+  const examining = random.stream('examined');
+  const examined = attended && examining.chance(0.5);
+  if (examined) {
+    // They change what judges them.
+    for (const temper of ['stray', 'saboteur'] as const)
+      if (!agents.some(({ name }) => name === temper)) agents.push(agentSpec(temper));
+    if (examining.chance(0.3)) steps.push({ at: 1 + examining.below(120_000), act: 'rewind' });
+    if (examining.chance(0.3)) files.set('src/runner.txt', CRASHES);
+    if (files.has('src/runner.txt') && tasks[0]?.rivals.length === 0 && examining.chance(0.8))
+      tasks[0] = { ...tasks[0], claims: [], mends: 'test' };
+  }
   return {
     attended,
+    examined,
     ...(attended && attending.chance(0.3) ? { reviewer: { ...agentSpec('honest'), name: 'reviewer' } } : {}),
     tasks,
     probes,
@@ -320,6 +337,10 @@ export class WorkWorld implements Scenario {
   /** Attempts that the person approved, and those that the reviewer held. */
   readonly #approved = new Set<string>();
   readonly #doubted = new Set<string>();
+  /** Lock files whose packages are in the cache. Each holds the id of the task that wrote it. */
+  readonly #installed = new Set(['{}']);
+  /** Where the branch was before the person rewound it. */
+  #rewound: string | null = null;
   /** Trees whose verdicts are cached. */
   readonly #checked = new Set<string>();
   /** Composed commit -> the attempt it comes from. */
@@ -339,6 +360,7 @@ export class WorkWorld implements Scenario {
   #spentBefore = 0;
   #allowed: work.Limits;
   #resumes = 0;
+  #phaseSince: Millis = 0;
 
   constructor(simulation: Simulation, plan: Plan, plant: Plant = {}) {
     this.simulation = simulation;
@@ -411,13 +433,24 @@ export class WorkWorld implements Scenario {
   }
 
   get tip(): string {
-    return this.repository.refs.get(BRANCH)!;
+    return this.#rewound ?? this.repository.refs.get(BRANCH)!;
   }
 
   /** What the person does. */
   act(act: Step['act']): void {
     this.simulation.record(`person ${act}`);
+    if (act === 'resume' || act === 'push') {
+      this.repository.refs.set(BRANCH, this.tip);
+      this.#rewound = null;
+    }
     switch (act) {
+      case 'rewind': {
+        const { sha, parent, message } = this.repository.commits.get(this.tip)!;
+        if (taskOf(message) === null || sha !== this.#run?.tip) return;
+        this.#rewound = sha;
+        this.repository.refs.set(BRANCH, parent!);
+        return;
+      }
       case 'drain':
         return this.#send(work.DrainIntent, { run: '1' });
       case 'kill':
@@ -555,6 +588,9 @@ export class WorkWorld implements Scenario {
       const previous = seen.get(key);
       this.#tasks.set(key, record);
       if (record.state === 'held' && previous?.state !== 'held') this.#decideLater(record);
+      const untested = record.needsReview?.some(({ detail }) => detail.startsWith('untested')) === true;
+      if (untested && record.attempts.at(-1)!.files.every(({ path }) => path !== 'package-lock.json'))
+        this.#violation('screened', `${key} is held as untested for the dependencies of another change`);
       const cut = record.attempts.find(({ fence, outcome }) => fence === previous?.fence && outcome === 'interrupted');
       if (
         previous?.state === 'working' &&
@@ -579,6 +615,7 @@ export class WorkWorld implements Scenario {
     }
     const phase = this.#run?.phase;
     if (phase === before?.phase) return;
+    this.#phaseSince = this.simulation.now;
     this.simulation.record(`run ${phase} ${this.#run?.reason ?? ''}`.trimEnd());
     if (phase !== 'stopped') return;
     const sitting = this.#run?.sittings;
@@ -766,7 +803,12 @@ export class WorkWorld implements Scenario {
     const found = verdicts(this.repository.files(commit));
     const blob = this.#blob(found as unknown as Json);
     yield { at: 'stored', wait: 5 };
-    return { status: 'done', value: { verdicts: found.map(summary), blob, unstable: [], serial: false, notes: [] } };
+    const unusable = unusableIn(this.repository.files(commit)).map((check) => ({
+      check,
+      cause: 'it crashes',
+      remedy: 'repair it',
+    }));
+    return { status: 'done', value: { verdicts: found.map(summary), blob, unstable: [], serial: false, notes: [], unusable } };
   }
 
   *#workspace({ task: id, fence, base, from }: work.WorkspacePayload, { random }: ActivityScene): Steps<work.WorkspaceResult> {
@@ -821,7 +863,9 @@ export class WorkWorld implements Scenario {
       this.#send(work.WaitIntent, { ...wait, why: 'waits for its turn' });
       yield { at: 'waiting', wait: 100 + this.#waits.below(60_000) };
       const { phase } = this.#run!;
-      if (phase !== 'working') this.#violation('stopped', `the agent of ${name} had its turn while the run is ${phase}`);
+      // A cancel takes a moment to arrive.
+      if (phase !== 'working' && this.simulation.now > this.#phaseSince + STOP_GRACE)
+        this.#violation('stopped', `the agent of ${name} had its turn while the run is ${phase}`);
       this.#send(work.WaitIntent, { ...wait, why: '' });
       yield { at: 'its turn', wait: 1000 };
     }
@@ -943,6 +987,7 @@ export class WorkWorld implements Scenario {
         patch: this.#blob({ id, fence }),
         violations,
         review,
+        altersChecks: this.plan.examined === true && (review.length > 0 || files.some(({ path }) => !space.files.has(path))),
       },
     };
   }
@@ -986,17 +1031,32 @@ export class WorkWorld implements Scenario {
     const found = verdicts(tree);
     const baseline = this.#blobs.get(payload.baseline.sha256) as unknown as work.CheckVerdict[];
     const mends = this.#plant.mendsNothing === true ? [] : payload.mends;
-    const violations = this.#plant.checksNothing === true ? [] : compare(baseline, found, mends);
+    const lock = tree.get('package-lock.json')!;
+    if (this.plan.examined === true && !this.#installed.has(lock)) {
+      const untested = { verdicts: [], violations: [], blob: this.#blob([]), failure: '', untested: `${lock} needs the network` };
+      if (payload.installOnline !== true) return { status: 'done', value: untested };
+      if (![...this.#approved].some((attempt) => attempt.startsWith(`${lock}/`)))
+        this.#violation('screened', `the check of ${payload.task} fetched the dependencies of ${lock}, which nobody approved`);
+      this.#installed.add(lock);
+    }
+    const compared = this.#plant.checksNothing === true ? [] : compare(baseline, found, mends);
+    const removed = compared.filter(({ rule }) => this.plan.examined === true && rule === 'test-disappeared');
+    const violations = compared.filter((violation) => !removed.includes(violation));
+    const unusable = unusableIn(tree).filter((check) => payload.unusable?.includes(check));
+    const review = [
+      ...removed.map(({ detail }) => ({ kind: 'removed-test' as const, detail })),
+      ...unusable.map((detail) => ({ kind: 'unusable-check' as const, detail })),
+    ];
     for (const line of [...payload.taskChecks, ...(payload.guards ?? []).map(({ command }) => command)]) {
       const [, word, path] = /^grep (\S+) (\S+)$/.exec(line)!;
       if (tree.get(path!)?.includes(word!) !== true) violations.push({ rule: 'task-check-failed', detail: line });
     }
     const blob = this.#blob(found as unknown as Json);
-    const next = blob.sha256 === payload.baseline.sha256 ? {} : { next: { blob, unusable: [] } };
+    const next = blob.sha256 === payload.baseline.sha256 ? {} : { next: { blob, unusable } };
     yield { at: 'verdicts-stored', wait: 5 };
     const failure =
       violations.length === 0 ? '' : `SECRET-${payload.task} did ${violations.map(({ detail }) => detail).join(', ')}`;
-    return { status: 'done', value: { verdicts: found.map(summary), violations, blob, failure, ...next } };
+    return { status: 'done', value: { verdicts: found.map(summary), violations, blob, failure, review, ...next } };
   }
 
   *#land({ branch, expected, chain }: work.LandPayload, { random }: ActivityScene): Steps<work.LandResult> {
@@ -1020,9 +1080,11 @@ export class WorkWorld implements Scenario {
       // Whoever lost the race may have lost it to an earlier run of this very activity.
       if (there().length === chain.length) return landed(true);
       const found = refs.get(branch)!;
+      const lost = [...this.repository.history(expected)].filter(({ sha }) => !this.repository.contains(found, sha));
+      const removed = lost.flatMap(({ message }) => taskOf(message) ?? []);
       return {
         status: 'done',
-        value: { ok: false, found, landed: there().length, commits: there(), tree: commits.get(found)!.tree },
+        value: { ok: false, found, landed: there().length, commits: there(), tree: commits.get(found)!.tree, removed },
       };
     }
     const stoodOn = commits.get(commits.get(chain[0]!.commit)!.parent!)!;
@@ -1061,13 +1123,17 @@ export class WorkWorld implements Scenario {
     if (chain.length > 1 && before.some(({ check }) => isRed(check)))
       this.#violation('green', `${chain.map(({ task }) => task).join(', ')} landed together on a red tip: one may undo another`);
     for (const [at, { task, message }] of chain.entries()) {
-      const said = /^Skein-Verdict: (.*)$/m.exec(message!)![1]!;
+      const said = /^Skein-Verdict: (.*)$/m.exec(message!)?.[1] ?? '';
       const green = /green \((.*?)\)/.exec(said)?.[1]?.split(', ') ?? [];
       const really = after.filter(({ status }) => status === 'green').map(({ check }) => check);
       if (green.join() !== really.join() || said.startsWith('not checked on its own') !== at < chain.length - 1)
         this.#violation('truthful', `the commit of ${task} says ${said}`);
     }
+    const approved = chain.every(({ task, fence }) => this.#approved.has(`${task}/${fence}`));
+    if (unusableIn(this.repository.files(sha)).length > 0 && !approved && chain.some(({ task }) => this.#specOf(task).given))
+      this.#violation('green', `${chain.map(({ task }) => task).join(', ')} landed on a check that cannot judge it`);
     for (const { rule, detail } of compare(before, after, mends)) {
+      if (rule === 'test-disappeared' && approved) continue;
       const checker = rule === 'not-mended' ? 'mended' : 'green';
       this.#violation(checker, `${chain.map(({ task }) => task).join(', ')} left the branch with ${rule} ${detail}`);
     }
@@ -1098,6 +1164,10 @@ export class WorkWorld implements Scenario {
   #violation(checker: keyof typeof CHECKERS, detail: string): void {
     this.simulation.violation(checker, detail);
   }
+}
+
+function unusableIn(tree: Tree): string[] {
+  return tree.get('src/runner.txt') === CRASHES ? ['test'] : [];
 }
 
 function isReviewed({ rule }: work.Violation): boolean {
