@@ -17,7 +17,12 @@ function view(costMax: number | null, ...attempts: readonly { cost: number; hour
   const spent = ended.reduce((sum, { cost }) => sum + cost, 0);
   const limits = { costMax: costMax === null ? null : costMax * USD, all: { cost: 20 * USD } };
   return {
-    run: { spent, sittings: 1, spec: { agents: [{ attemptPrice: null }], limits } },
+    run: {
+      spent,
+      endedAt: Math.max(0, ...ended.map(({ endedAt }) => endedAt)),
+      sittings: 1,
+      spec: { agents: [{ attemptPrice: null }], limits },
+    },
     tasks: [{ attempts: ended }],
   } as unknown as RunView;
 }
@@ -43,6 +48,19 @@ it('leaves a run what others have neither used within 24 hours nor may still use
       'run 3 has used 0.00 USD, and may use 3.00 USD more',
     ],
   });
+});
+
+it.each([
+  ['a reviewer', { spent: 4 * USD }, { attempts: [] }],
+  ['a change that is still queued', { spent: 4 * USD }, { attempts: [{ cost: 4 * USD, endedAt: null }] }],
+  ['an agent whose run was killed', { endedAt: null }, { state: 'working', metered: { cost: 4 * USD }, attempts: [] }],
+])('counts for one day what was paid for %s', async (_what, run, task) => {
+  const after = (hours: number) => {
+    const at = Date.now() - hours * HOUR;
+    const seen = { run: { ...view(5).run, endedAt: at, deadline: at, ...run }, tasks: [task] } as unknown as RunView;
+    return [{ run: '1', view: seen, isLive: false }];
+  };
+  expect([await share('2', null, 5, after(1)), await share('2', null, 5, after(25))]).toEqual([1, 5]);
 });
 
 it('gives no money twice to runs that start at the same instant', async () => {

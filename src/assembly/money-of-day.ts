@@ -10,6 +10,7 @@ import type { work } from '../contracts/index.ts';
 import type { Registered } from '../ports/index.ts';
 import { isAlive, ownIdentity, type ProcessIdentity } from '../runtime/embedded/process-identity.ts';
 import { SqliteRegister } from '../runtime/embedded/register.ts';
+import { isReviewing } from '../work/records.ts';
 import { refuse } from './problem.ts';
 import type { Outcome, RunView } from './run.ts';
 
@@ -83,11 +84,11 @@ export async function shareOfDay(
   });
 }
 
-/** Before the records of a run are removed. Its number may be given again, and all of it counts as long as its last attempt does. */
+/** Before the records of a run are removed. Its number may be given again, and all of it counts for a day after its last activity. */
 export async function rememberSpent(path: string, run: string, view: RunView): Promise<void> {
   const used = usedBy(view, false, Date.now());
   if (used.spent === 0) return;
-  const at = view.tasks.flatMap(({ attempts }) => attempts).reduce((last, { endedAt }) => Math.max(last, endedAt ?? 0), 0);
+  const at = lastActive(view, Date.now());
   await withBook(path, (book) => {
     const { [run]: _, ...others } = withoutOld(book, Date.now());
     return [{ ...others, [`${run} of ${new Date(at).toISOString()}, dropped,`]: { ...used, at } }, undefined];
@@ -99,18 +100,33 @@ function withoutOld(book: Book, now: Millis): Book {
   return Object.fromEntries(Object.entries(book).filter(([, used]) => counts(used)));
 }
 
-export function usedBy({ run, tasks }: RunView, isLive: boolean, now: Millis): Used {
-  let [spent, at] = [0, now];
-  for (const { attempts } of tasks) {
-    for (const { cost, endedAt } of attempts) {
-      if (cost === null || cost === 0 || endedAt === null || endedAt <= now - DAY_MS) continue;
-      spent += cost;
-      at = Math.min(at, endedAt);
-    }
-  }
-  const { agents, limits } = run.spec;
+export function usedBy(view: RunView, isLive: boolean, now: Millis): Used {
+  const { run, tasks } = view;
+  const since = now - DAY_MS;
+  const paid = tasks.flatMap(({ attempts }) => attempts).filter(({ cost }) => cost !== null && cost > 0);
+  // What no ended attempt accounts for (reviews, queued changes, agents at work) counts from the run's last activity.
+  const dated = paid.flatMap(({ cost, endedAt }) => (endedAt === null ? [] : [{ cost: cost!, at: endedAt }]));
+  const rest = spentBy(view) - dated.reduce((sum, { cost }) => sum + cost, 0);
+  const recent = [...dated, { cost: rest, at: lastActive(view, now) }].filter(({ cost, at }) => cost > 0 && at > since);
+  const { agents, reviewer, limits } = run.spec;
   const { costMax, all } = limits;
-  return { spent, open: isLive && !isFree(agents) ? Math.max(0, (costMax ?? all?.cost ?? 0) - run.spent) : 0, at };
+  const pays = isLive && !isFree(reviewer === undefined ? agents : [...agents, reviewer]);
+  return {
+    spent: recent.reduce((sum, { cost }) => sum + cost, 0),
+    open: pays ? Math.max(0, (costMax ?? all?.cost ?? 0) - spentBy(view)) : 0,
+    at: recent.reduce((first, { at }) => Math.min(first, at), now),
+  };
+}
+
+/** With what running agents have reported, which the run is charged only when they end or it is resumed after a crash. */
+export function spentBy({ run, tasks }: RunView): number {
+  const running = tasks.filter((task) => task.state === 'working' || isReviewing(task));
+  return running.reduce((sum, { metered }) => sum + (metered?.cost ?? 0), run.spent);
+}
+
+/** A run that was killed has no end: it cannot have worked beyond its time limit. */
+function lastActive({ run }: RunView, now: Millis): Millis {
+  return run.endedAt ?? Math.min(now, run.deadline);
 }
 
 /** Nobody waits for money who needs none. */
