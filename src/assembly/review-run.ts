@@ -30,27 +30,42 @@ export async function reviewRun(site: ReviewSite, run: string, wish: ReviewDecis
   const asked = await reviewOf(site.repository, before.value.view, wish);
   if (!asked.ok) return asked;
   const review = asked.value;
-  const { step } = taskOf(before.value.view, wish.task)!;
-  let sent = false;
+  const { step, fence } = taskOf(before.value.view, wish.task)!;
+  /** The sitting that was told. One that ends at that moment ignores it. */
+  let sent: number | null = null;
   for (let state = before; ;) {
     const { view, live } = state.value;
     const task = taskOf(view, wish.task)!;
     // An approval that ends in another hold has started new steps.
     const taken = task.state !== 'held' || task.step !== step;
-    if (taken && (!live || task.landing === null)) return { ok: true, value: view };
-    if (!live) return reopened(site, view, review);
-    if (!sent) {
+    if (taken && (!live || task.landing === null)) return confirmed(view, review, fence);
+    if (!live) {
+      const ended = await reopened(site, view, review);
+      return ended.ok ? confirmed(ended.value, review, fence) : ended;
+    }
+    if (!taken && sent !== view.run.sittings) {
       const request = { verb: 'review', review, proof: await proofOf(site.places, review) };
       const reply = await callHost(site.places.hostFile(run), request, HOST_ANSWERS_MS);
       if (reply.kind === 'no-answer') return refuse('refused', reply.detail, [], `skein status ${run}`);
       if (reply.kind === 'answer' && !reply.answer.ok) return refuse('refused', reply.answer.detail, [], `skein status ${run}`);
-      sent = reply.kind === 'answer';
+      if (reply.kind === 'answer') sent = view.run.sittings;
     }
     await sleep(POLL_MS);
     const next = await site.read();
     if (!next.ok) return next;
     state = next;
   }
+}
+
+/** Someone else may have decided first, and then the run ignored this decision. */
+function confirmed(view: RunView, { run, task, decision, comment }: work.Review, fence: number): Outcome<RunView> {
+  const { state, attempts } = taskOf(view, task)!;
+  const { approval, violations } = attempts.find((attempt) => attempt.fence === fence)!;
+  const rejection = violations.find(({ rule }) => rule === 'rejected-in-review');
+  const recorded =
+    decision === 'approve' ? approval !== undefined : rejection !== undefined && comment.startsWith(rejection.detail);
+  if (recorded) return { ok: true, value: view };
+  return refuse('refused', `another decision about task ${task} came first; the task is now ${state}`, [], `skein status ${run}`);
 }
 
 /** Whether a decision that came over the control socket is from someone who can read the run's key, which agents cannot. */
@@ -72,13 +87,15 @@ async function reopened(site: ReviewSite, view: RunView, review: work.Review): P
     const next = `skein resume ${review.run}, then ${review.decision} it`;
     return refuse('refused', `run ${review.run} was interrupted, and opening it would restart its agents`, [], next);
   }
-  const live = await site.open(view, { ...review, reopen: true });
+  const policy = (await import('./policy.ts')).policyOnRecord(site.repository);
+  const live = await site.open(view, { ...review, reopen: true, ...(policy === null ? {} : { policy }) });
   return live.ok ? { ok: true, value: await live.value.ended } : live;
 }
 
 async function reviewOf(repository: string, view: RunView, wish: ReviewDecision): Promise<Outcome<work.Review>> {
   const { run } = view.run.spec;
-  const { decision, comment = '' } = wish;
+  const { decision } = wish;
+  const comment = wellFormed(wish.comment ?? '');
   const task = taskOf(view, wish.task);
   if (task === undefined) return refuse('usage', `run ${run} has no task ${wish.task}`, [], `skein review ${run}`);
   if (task.state !== 'held')
@@ -104,12 +121,17 @@ async function reviewOf(repository: string, view: RunView, wish: ReviewDecision)
 async function identity(repository: string): Promise<string> {
   const ident = await asUser(repository, ['git', 'var', 'GIT_COMMITTER_IDENT']);
   const [name] = /^.+>/.exec(ident.stdout.toString()) ?? [];
-  if (name !== undefined) return name.slice(0, 200);
+  if (name !== undefined) return wellFormed(name.slice(0, 200));
   try {
     return userInfo().username;
   } catch {
     return `uid ${process.getuid?.() ?? 0}`; // a container may have no entry for its user
   }
+}
+
+/** A message cannot hold half a surrogate pair; the round trip through UTF-8 replaces it. */
+function wellFormed(text: string): string {
+  return Buffer.from(text).toString();
 }
 
 function taskOf({ tasks }: RunView, id: string): work.TaskRecord | undefined {
