@@ -7,15 +7,19 @@ import { canonicalJson, type Json } from '../kernel/index.ts';
 import type { JournaledLife, LedgerEntry, StoredWrite } from '../ports/index.ts';
 import { decodeLedgerHeader } from '../protocol/index.ts';
 import { work } from '../contracts/index.ts';
-import { type Places, verifyLedger } from '../runtime/embedded/index.ts';
+import { direct, type Places, verifyLedger } from '../runtime/embedded/index.ts';
+import { copyChangeRefs } from '../runtime/embedded/repository/copy-refs.ts';
 import { commitOnce } from './new-store.ts';
 import { refuse } from './problem.ts';
 import { viewOf } from './projection.ts';
 import { haveRecords, inheritedOf, unfounded } from './receipts.ts';
-import { gapsOf, logsIn, uncovered, unsound } from './records.ts';
+import { rebuiltRun } from './rebuilt-run.ts';
+import { gapsOf, isOfEarlierVersion, logsIn, uncovered, unsound } from './records.ts';
 import { replayed } from './replayed.ts';
 import type { Outcome } from './run.ts';
 import { hostOf } from './work-host.ts';
+
+const EARLIER_VERSION = Symbol('replay cannot confirm what an earlier version recorded');
 
 /** The records as they were when an entry was written: those of its opening, and every commit since, up to its own. */
 export function stateAt(places: Places, repository: string, run: string, entry: number): Outcome<readonly StoredWrite[]> {
@@ -52,6 +56,13 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
     { ...life, commits: life.commits.filter(({ sequence }) => sequence <= commit) },
   ];
   const wrong = unfollowed(repository, run, before, entries);
+  if (wrong === EARLIER_VERSION) {
+    const view = viewOf(state);
+    const rebuilt = view === null ? [] : rebuiltRun(view, { entries: entries.slice(0, end), lives });
+    if (rebuilt !== null) return { ok: true, value: rebuilt };
+    const what = `run ${run} is a fork that an earlier version of Skein recorded: it can be forked only where it had stopped or finished`;
+    return refuse('refused', what, [], `skein explain TASK --run ${run}`);
+  }
   return wrong === null ? { ok: true, value: state } : unsound(run, 'forked', [wrong], 'replay');
 }
 
@@ -77,7 +88,7 @@ function unfollowed(
   run: string,
   lives: readonly JournaledLife[],
   entries: readonly LedgerEntry[],
-): string | null {
+): string | typeof EARLIER_VERSION | null {
   const life = lives.at(-1)!;
   const out = life.commits.find(
     ({ inputs, writes }) => inputs.length === 0 && writes.some(({ room }) => room === work.WORK_ROOM),
@@ -86,6 +97,7 @@ function unfollowed(
   const again = replayed(repository, run, life, entries);
   if (again.kind === 'refused') return `what led to it cannot be shown any more: ${again.gaps.join('; ')}`;
   if (again.kind === 'diverged') {
+    if (isOfEarlierVersion(entries, life.incarnation)) return EARLIER_VERSION;
     const { entry, what } = again.divergence;
     return `at entry ${entry}, ${what} does not follow from what the run was given: it was changed, or written by another version of Skein`;
   }
@@ -112,6 +124,7 @@ export async function writeFork(
 ): Promise<void> {
   const before = await stat(places.blobs(from)).catch(() => null);
   if (before !== null) await cp(places.blobs(from), places.blobs(run), { recursive: true });
+  await copyChangeRefs({ exec: direct }, repository, from, run);
   const renamed = renaming(places, repository, from, run);
   const writes = records.map((record) => {
     const value = renamed(JSON.parse(record.value) as Json);

@@ -3,6 +3,7 @@
  * changes the run it looks at.
  */
 import { canonicalJson, InvariantError, sha256Hex } from '../kernel/index.ts';
+import { RULES_VERSION } from '../contracts/work.ts';
 import type { JournaledLife, LedgerEntry } from '../ports/index.ts';
 import { decodeLedgerHeader } from '../protocol/ledger.ts';
 import { readEntries } from '../runtime/embedded/store/entries.ts';
@@ -28,6 +29,14 @@ export function bodyOf({ body }: LedgerEntry): Readonly<Record<string, unknown>>
   } catch {
     return {};
   }
+}
+
+/** Whether a version of Skein that decides differently recorded this sitting. The ledger says so, and it is signed. */
+export function isOfEarlierVersion(entries: readonly LedgerEntry[], sitting: number): boolean {
+  return !entries.some((entry) => {
+    const { kind, incarnation = 0 } = decodeLedgerHeader(entry.header) ?? {};
+    return kind === 'config' && incarnation <= sitting && bodyOf(entry)['rules'] === RULES_VERSION;
+  });
 }
 
 /** What is missing of every sitting, or of one, and what the ledger knows otherwise. */
@@ -78,7 +87,7 @@ export function changedOutcomes({ entries, lives }: Logs): readonly ChangedOutco
   });
 }
 
-function hashOfOutcome(outcome: unknown): string {
+export function hashOfOutcome(outcome: unknown): string {
   try {
     return sha256Hex(canonicalJson(outcome));
   } catch (error) {

@@ -3,7 +3,7 @@ import { replay, type Replayed } from '../host/index.ts';
 import type { JournaledLife, LedgerEntry } from '../ports/index.ts';
 import type { Places } from '../runtime/embedded/index.ts';
 import { WorkRoom } from '../work/index.ts';
-import { gapsOf, logsIn, uncovered } from './records.ts';
+import { gapsOf, isOfEarlierVersion, logsIn, uncovered } from './records.ts';
 import type { Outcome, ReplayReport } from './run.ts';
 import { hostOf } from './work-host.ts';
 
@@ -18,13 +18,20 @@ export async function replayRun(places: Places, repository: string, run: string)
   const gaps = gapsOf(read);
   if (gaps.length > 0) return uncovered(run, 'replayed', gaps);
   const sum = { lives: read.lives.length, commits: 0, inputs: 0, entries: 0 };
+  let earlier: ReplayReport['divergence'] = null;
   for (const life of read.lives) {
     const again = replayed(repository, run, life, read.entries);
     if (again.kind === 'refused') return uncovered(run, 'replayed', again.gaps);
-    if (again.kind === 'diverged') return { ok: true, value: { ...sum, same: false, divergence: again.divergence } };
+    if (again.kind === 'diverged') {
+      const { divergence } = again;
+      if (!isOfEarlierVersion(read.entries, life.incarnation)) return { ok: true, value: { ...sum, same: false, divergence } };
+      earlier ??= divergence; // later sittings can still be compared
+      continue;
+    }
     sum.commits += again.commits;
     sum.inputs += again.inputs;
     sum.entries += again.entries;
   }
+  if (earlier !== null) return { ok: true, value: { ...sum, same: false, divergence: earlier, earlierVersion: true } };
   return { ok: true, value: { ...sum, same: true, divergence: null } };
 }

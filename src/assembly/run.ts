@@ -318,6 +318,8 @@ export interface ReplayReport {
   readonly commits: number;
   readonly inputs: number;
   readonly entries: number;
+  /** Set when only sittings that an earlier version of Skein recorded differ, which is expected. */
+  readonly earlierVersion?: true;
   /** Null when everything came out the same. */
   readonly divergence: {
     readonly entry: number;

@@ -11,8 +11,25 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!run.ok) return fail(surface, json, run.problem);
   const replayed = await here.value.replay(run.value);
   if (!replayed.ok) return fail(surface, json, replayed.problem);
-  const { same, lives, commits, inputs, entries, divergence } = replayed.value;
-  const document = { schema: 'skein.replay.v1', run: run.value, same, sittings: lives, commits, inputs, entries, divergence };
+  const { same, lives, commits, inputs, entries, divergence, earlierVersion = false } = replayed.value;
+  const document = {
+    schema: 'skein.replay.v1',
+    run: run.value,
+    same,
+    sittings: lives,
+    commits,
+    inputs,
+    entries,
+    divergence,
+    earlierVersion,
+  };
+  if (earlierVersion) {
+    emit(surface, json, document, (style) => [
+      `${style.paint('strong', `run ${run.value}`)}  cannot be compared: an earlier version of Skein recorded it, and this version decides differently`,
+      `${style.paint('dim', 'next:')}  skein verify ${run.value} checks that nothing was changed`,
+    ]);
+    return 1;
+  }
   emit(surface, json, document, (style) =>
     divergence === null
       ? [

@@ -1,0 +1,56 @@
+/** A run that an earlier version recorded: its ledger names no rules, and its room wrote other records. */
+import { beforeAll, expect, it, vi } from 'vitest';
+import type { Fleet, Outcome } from '../../src/assembly/index.ts';
+import { bodyOf, logsIn } from '../../src/assembly/records.ts';
+import { WorkRoom } from '../../src/work/index.ts';
+import { typedHere } from '../run/process.ts';
+import { git, repository, request, runToEnd, shell } from '../run/repositories.ts';
+
+let top = '';
+let fleet: Fleet;
+
+function value<T>(outcome: Outcome<T>): T {
+  if (!outcome.ok) throw new Error(outcome.problem.what);
+  return outcome.value;
+}
+
+beforeAll(async () => {
+  top = repository('earlier', { readme: 'text\n' });
+  const { handle } = Object.getOwnPropertyDescriptors(WorkRoom.prototype);
+  const earlier = vi.spyOn(WorkRoom.prototype, 'handle').mockImplementation(function (this: WorkRoom, input, context, out) {
+    handle.value!.call(this, input, context, {
+      ...out,
+      audit: ({ kind, body }) => out.audit({ kind, body: { ...(body as object), rules: undefined as never } }),
+      put: (table, key, record) => {
+        const unfinished = table === 'task' && (record as { state: string }).state !== 'landed';
+        out.put(table, key, unfinished ? { ...(record as object), detail: 'not in the ledger' } : record);
+      },
+    });
+  });
+  const agents = [shell('writer', 'echo line >> "$SKEIN_TASK.txt"')];
+  const checks = [{ command: 'test -e readme', name: null, directory: '', kind: null, timeoutMs: null, source: '--check' }];
+  const messages = ['a (id: a)', 'b (id: b, needs: a)'];
+  ({ fleet } = await runToEnd(top, request(top, { messages, agents, checks, sandbox: false })).finally(() =>
+    earlier.mockRestore(),
+  ));
+}, 60_000);
+
+it('is named as such by replay, which does not suggest that it was changed', async () => {
+  const { code, stdout } = await typedHere(top, ['replay', '1']);
+  expect([code, JSON.parse(stdout)]).toMatchObject([1, { same: false, earlierVersion: true }]);
+  expect(value(await fleet.verify('1')).sound).toBe(true);
+});
+
+it('is forked in the middle of a sitting, with nothing but what its ledger proves', async () => {
+  const checking = logsIn(`${top}/.skein/runs/1/store.db`).entries.find((entry) => bodyOf(entry)['key'] === 'check/b')!;
+  const { run } = value(await fleet.fork('1', checking.index));
+  const [a, b] = value(await fleet.read(run)).view.tasks;
+  expect(a).toMatchObject({ state: 'landed', commit: git(top, 'rev-parse', 'skein/1^'), verdicts: [{ status: 'green' }] });
+  expect(b).toMatchObject({ state: 'waiting', detail: '', landing: null });
+  expect(git(top, 'rev-parse', `refs/skein/${run}/b/1`)).toBe(b!.attempts[0]!.change);
+
+  const resumed = await typedHere(top, ['resume', run]);
+  expect([resumed.code, git(top, 'show', `skein/${run}:b.txt`)]).toEqual([0, 'line\nline']);
+  expect(value(await fleet.verify(run)).sound).toBe(true);
+  expect(value(await fleet.replay(run)).same).toBe(true);
+});
