@@ -7,8 +7,8 @@ import { canonicalJson, type Json } from '../kernel/index.ts';
 import type { JournaledLife, LedgerEntry, StoredWrite } from '../ports/index.ts';
 import { decodeLedgerHeader } from '../protocol/index.ts';
 import { work } from '../contracts/index.ts';
-import { direct, type Places, verifyLedger } from '../runtime/embedded/index.ts';
-import { copyChangeRefs } from '../runtime/embedded/repository/copy-refs.ts';
+import { type Places, verifyLedger } from '../runtime/embedded/index.ts';
+import { asUser } from './as-user.ts';
 import { commitOnce } from './new-store.ts';
 import { refuse } from './problem.ts';
 import { viewOf } from './projection.ts';
@@ -124,7 +124,7 @@ export async function writeFork(
 ): Promise<void> {
   const before = await stat(places.blobs(from)).catch(() => null);
   if (before !== null) await cp(places.blobs(from), places.blobs(run), { recursive: true });
-  await copyChangeRefs({ exec: direct }, repository, from, run);
+  await copyChangeRefs(repository, from, run);
   const renamed = renaming(places, repository, from, run);
   const writes = records.map((record) => {
     const value = renamed(JSON.parse(record.value) as Json);
@@ -141,6 +141,14 @@ export async function writeFork(
     entry,
     ...(inheritedOf(viewOf(writes)!) as unknown as { [name: string]: Json }),
   });
+}
+
+/** The fork gets its own refs to the changes of its origin, so that they survive when the origin is dropped. */
+async function copyChangeRefs(repository: string, from: string, run: string): Promise<void> {
+  const format = `--format=update refs/skein/${run}/%(refname:lstrip=3) %(objectname)`;
+  const listed = await asUser(repository, ['git', 'for-each-ref', format, `refs/skein/${from}/`]);
+  const copied = listed.exitCode === 0 ? await asUser(repository, ['git', 'update-ref', '--stdin'], listed.stdout.toString()) : listed;
+  if (copied.exitCode !== 0) throw new Error(`the refs of run ${from} could not be copied: ${copied.stderr.toString().trim()}`);
 }
 
 /** Every place where a record names its run: the field `run`, the branch and refs, and paths. */

@@ -10,7 +10,6 @@ import type { work } from '../contracts/index.ts';
 import type { Registered } from '../ports/index.ts';
 import { isAlive, ownIdentity, type ProcessIdentity } from '../runtime/embedded/process-identity.ts';
 import { SqliteRegister } from '../runtime/embedded/register.ts';
-import { isReviewing } from '../work/records.ts';
 import { refuse } from './problem.ts';
 import type { Outcome, RunView } from './run.ts';
 
@@ -120,7 +119,7 @@ export function usedBy(view: RunView, isLive: boolean, now: Millis): Used {
 
 /** With what running agents have reported, which the run is charged only when they end or it is resumed after a crash. */
 export function spentBy({ run, tasks }: RunView): number {
-  const running = tasks.filter((task) => task.state === 'working' || isReviewing(task));
+  const running = tasks.filter(({ state }) => state === 'working' || state === 'vetting');
   return running.reduce((sum, { metered }) => sum + (metered?.cost ?? 0), run.spent);
 }
 

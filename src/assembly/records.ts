@@ -3,7 +3,7 @@
  * changes the run it looks at.
  */
 import { canonicalJson, InvariantError, sha256Hex } from '../kernel/index.ts';
-import { RULES_VERSION } from '../contracts/work.ts';
+import * as work from '../contracts/work.ts';
 import type { JournaledLife, LedgerEntry } from '../ports/index.ts';
 import { decodeLedgerHeader } from '../protocol/ledger.ts';
 import { readEntries } from '../runtime/embedded/store/entries.ts';
@@ -35,7 +35,7 @@ export function bodyOf({ body }: LedgerEntry): Readonly<Record<string, unknown>>
 export function isOfEarlierVersion(entries: readonly LedgerEntry[], sitting: number): boolean {
   return !entries.some((entry) => {
     const { kind, incarnation = 0 } = decodeLedgerHeader(entry.header) ?? {};
-    return kind === 'config' && incarnation <= sitting && bodyOf(entry)['rules'] === RULES_VERSION;
+    return kind === 'config' && incarnation <= sitting && bodyOf(entry)['rules'] === work.RULES_VERSION;
   });
 }
 

@@ -83,8 +83,8 @@ class Run {
     return this.#room.query({ kind: 'view' }).tasks.find(({ spec }) => spec.id === id)!;
   }
 
-  payload<T = Record<string, unknown>>(key: string): T {
-    return this.flights.get(key)?.payload as T;
+  payload(key: string): Record<string, unknown> {
+    return this.flights.get(key)?.payload as Record<string, unknown>;
   }
 
   send({ type }: Contract, data: object): void {
@@ -93,7 +93,7 @@ class Run {
 
   pass(ms: number, key = 'again'): void {
     this.now += ms;
-    this.#handle({ kind: 'timer', key } as RoomInput);
+    this.#handle({ kind: 'timer', key });
   }
 
   restart(): void {
@@ -109,13 +109,13 @@ class Run {
   }
 
   done(key: string, value: unknown): void {
-    this.end(key, { status: 'done', value } as Outcome);
+    this.end(key, { status: 'done', value });
   }
 
   /** Prepares the workspace, and returns what the agent is given. */
   begin(id = 'a', applied = this.payload(`workspace/${id}`)['from'] !== null): work.AgentPayload {
     this.done(`workspace/${id}`, { path: '/w', applied, ms: 1 });
-    return this.payload(`agent/${id}`);
+    return this.flights.get(`agent/${id}`)!.payload as work.AgentPayload;
   }
 
   take(id = 'a', more = {}): void {
