@@ -41,7 +41,8 @@ it('is named as such by replay, which does not suggest that it was changed', asy
   expect(value(await fleet.verify('1')).sound).toBe(true);
 });
 
-it('is forked in the middle of a sitting, with nothing but what its ledger proves', async () => {
+it('is forked in the middle of a sitting, with nothing but what its ledger proves', async ({ annotate }) => {
+  await annotate('resumes the fork');
   const checking = logsIn(`${top}/.skein/runs/1/store.db`).entries.find((entry) => bodyOf(entry)['key'] === 'check/b')!;
   const { run } = value(await fleet.fork('1', checking.index));
   const [a, b] = value(await fleet.read(run)).view.tasks;
