@@ -30,7 +30,7 @@ import { Halts } from './halts.ts';
 import type { LiveOptions } from './live.ts';
 import type { Machines } from './machines.ts';
 import { storePath as meshStore } from './mesh/store-path.ts';
-import { isFree, type MoneyOfDay, rememberSpent, shareOfDay } from './money-of-day.ts';
+import { isFree, type MoneyOfDay, rememberSpent, shareOfDay, spentBy } from './money-of-day.ts';
 import { POLICY_LEDGER, policyStore } from './policy-ledger.ts';
 import { refuse } from './problem.ts';
 import { viewOf } from './projection.ts';
@@ -201,7 +201,7 @@ class EmbeddedFleet implements Fleet {
     const limits = changedLimits(before, changed);
     const refused = raisedLimits(before, limits).length > 0 ? await this.#halts.refusalToRaise(run, key) : null;
     if (refused !== null) return { ok: false, problem: refused };
-    const within = await this.#withinDay(run, { ...view.run.spec, limits }, view.run.spent, changed.costDayMax);
+    const within = await this.#withinDay(run, { ...view.run.spec, limits }, spentBy(view), changed.costDayMax);
     if (!within.ok) return within;
     const others = await openMachines(machines, view.run.spec.sandbox);
     if (!others.ok) return others;
@@ -335,8 +335,8 @@ class EmbeddedFleet implements Fleet {
       // oxlint-disable-next-line no-await-in-loop -- a few
       const stored = run === undefined ? null : await this.#stored(run);
       if (stored?.ok !== true) return null;
-      const { agents, scopes = [] } = stored.value.view.run.spec;
-      for (const one of [...withAncestors(scopes), ...agents.flatMap(agentScopes)]) known.add(one);
+      const { spec } = stored.value.view.run;
+      for (const one of [...withAncestors(spec.scopes ?? []), ...agentsOf(spec).flatMap(agentScopes)]) known.add(one);
     }
     return withAncestors([scope]).some((one) => known.has(one)) ? null : [...known];
   }

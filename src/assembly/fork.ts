@@ -147,7 +147,8 @@ export async function writeFork(
 async function copyChangeRefs(repository: string, from: string, run: string): Promise<void> {
   const format = `--format=update refs/skein/${run}/%(refname:lstrip=3) %(objectname)`;
   const listed = await asUser(repository, ['git', 'for-each-ref', format, `refs/skein/${from}/`]);
-  const copied = listed.exitCode === 0 ? await asUser(repository, ['git', 'update-ref', '--stdin'], listed.stdout.toString()) : listed;
+  const copied =
+    listed.exitCode === 0 ? await asUser(repository, ['git', 'update-ref', '--stdin'], listed.stdout.toString()) : listed;
   if (copied.exitCode !== 0) throw new Error(`the refs of run ${from} could not be copied: ${copied.stderr.toString().trim()}`);
 }
 

@@ -7,8 +7,7 @@ import { canonicalJson } from '../kernel/index.ts';
 import { work } from '../contracts/index.ts';
 import type { StoredWrite } from '../ports/index.ts';
 import { decodeLedgerHeader } from '../protocol/index.ts';
-import { recordedResult } from '../work/found-tasks.ts';
-import { hasSecret, newAttempt, newProbe, newRun, newTask, withAttempt } from '../work/records.ts';
+import { hasSecret, newAttempt, newProbe, newRun, newTask, recordedResult, withAttempt } from '../work/index.ts';
 import { bodyOf, hashOfOutcome, type Logs } from './records.ts';
 import type { RunView } from './run.ts';
 

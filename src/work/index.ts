@@ -28,3 +28,5 @@ export { type CheckHistory, lostTests, missesCoverageOnly, previousFailures, pro
 export { isReadByTests, mayBeCode, mayJudge, referencesTo } from './doubtful-files.ts';
 export { withFailingExits } from './early-exits.ts';
 export { onlyAddsTests } from './test-edits.ts';
+export { recordedResult } from './found-tasks.ts';
+export { hasSecret, newAttempt, newProbe, newRun, newTask, withAttempt } from './records.ts';
