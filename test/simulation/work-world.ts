@@ -1092,7 +1092,7 @@ export class WorkWorld implements Scenario {
       this.#violation('fast-forward', `${chain[0]!.task} was not composed on the tip`);
     let parent = expected;
     const copies = chain.map((one) => {
-      parent = this.repository.commit(commits.get(one.commit)!.tree, parent, one.message!, 0);
+      parent = this.repository.commit(commits.get(one.commit)!.tree, parent, one.message ?? commits.get(one.commit)!.message, 0);
       this.#origin.set(parent, one);
       return { ...one, commit: parent };
     });
