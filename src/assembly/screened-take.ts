@@ -32,12 +32,10 @@ export function screenedTake({
     const found = (await pure.run('screen', question)) as Screening;
     const isEmpty = taken.violations.some(({ rule }) => rule === 'empty-change');
     const written = files.flatMap(({ path, status }) => (status === 'deleted' ? [] : [path]));
-    const leaked = (await leakedFiles(payload, written, access))
-      .slice(0, LEAKS_MAX)
-      .map((what): work.Violation => ({
-        rule: 'secret',
-        detail: `${what} an ignored file from sandbox.files: do not commit it`,
-      }));
+    const leaked = (await leakedFiles(payload, written, access)).slice(0, LEAKS_MAX).map((what): work.Violation => ({
+      rule: 'secret',
+      detail: `${what} an ignored file from sandbox.files: do not commit it`,
+    }));
     return {
       ...taken,
       files: files.slice(0, FILES_MAX),
