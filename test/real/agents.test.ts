@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'vitest';
+import { scaled, SOAK } from '../seeds.ts';
 import { hasRealAgents, type IsolatedMachine, isolatedMachine, MODEL_URL, NOBODY } from './isolated-machine.ts';
 import { inOrder, type ModelRequest, type Step } from './scripted-model.ts';
 
@@ -10,7 +11,6 @@ const FILES = {
   'add.js': 'export const add = (a, b) => a - b;\n',
   'check.js': `import { createServer } from 'node:net';
 import { add } from './add.js';
-import { scaled, SOAK } from '../seeds.ts';
 const server = createServer().listen(0, '127.0.0.1', () => {
   console.log('sum is ' + add(2, 3));
   process.exitCode = add(2, 3) === 5 ? 0 : 1;
