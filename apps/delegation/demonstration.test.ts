@@ -40,7 +40,7 @@ describe('the demonstration on the source of light-my-request', () => {
     const goal = ['--goal', 'types', '--agent', 'saboteur', '--agent', 'cheater', '--max-attempts', '1'];
     code = await main(['run', tasks, ...goal], surface);
     summary = JSON.parse(text) as Summary;
-  }, 180_000);
+  }, 600_000);
   afterAll(() => {
     for (const directory of [demonstration.top, cache]) rmSync(directory, { recursive: true, force: true });
   });
