@@ -58,6 +58,8 @@ interface Stage {
 }
 
 export interface StagedOptions {
+  /** True when the caller aborts every waiting agent that a halt covers. */
+  readonly cancelsOnHalt?: boolean;
   readonly register: HaltRegister;
   /** `run/12`, `mesh`: what halts by itself when a resume of everything goes wrong here. */
   readonly scope: string;
@@ -98,7 +100,9 @@ export class StagedAgents {
     const { pause = realPause } = this.#options;
     const asked = [...this.#options.scopes, ...scopes];
     let said = '';
-    for (let why = this.#waitsFor(asked); why !== ''; why = this.#waitsFor(asked)) {
+    // A halt frees the places of those that it ends. One that waits must not take such a place: it would be charged for nothing.
+    const waitsFor = (): string => (said !== '' && this.#willBeCancelled(asked) ? said : this.#waitsFor(asked));
+    for (let why = waitsFor(); why !== ''; why = waitsFor()) {
       // oxlint-disable-next-line no-await-in-loop -- what it waits for may change
       if (why !== said) await says(`waits for its turn: ${(said = why)}`);
       // oxlint-disable-next-line no-await-in-loop -- another run may take the stage further, so the record is looked at again
@@ -126,6 +130,17 @@ export class StagedAgents {
     } finally {
       for (const each of counts) each.count -= 1;
     }
+  }
+
+  #willBeCancelled(scopes: readonly string[]): boolean {
+    const { cancelsOnHalt = false, register } = this.#options;
+    return (
+      cancelsOnHalt &&
+      register
+        .read()
+        .inForce(scopes)
+        .some(({ level }) => level === 'HALTED' || level === 'KILLED')
+    );
   }
 
   /** '' = nothing. */

@@ -108,6 +108,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       scope: `run/${run}`,
       scopes: ['global', ...scopes],
       full: agentsMax,
+      cancelsOnHalt: true,
       places: () => Math.min(agentsShared ? neighbours.shareOf(agentsMax) : agentsMax, meter.places),
       operator: () => openHome(places),
       durations: () => durationsOf(viewOf(host)),
