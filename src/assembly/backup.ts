@@ -29,7 +29,8 @@ import {
 } from '../runtime/embedded/index.ts';
 import { refuse } from './problem.ts';
 import { viewOf } from './projection.ts';
-import type { FleetLedgers, Outcome } from './run.ts';
+import type { FleetLedgers } from './ledger-types.ts';
+import type { Outcome } from './types.ts';
 import { judged, storesOf } from './witnessed.ts';
 
 export const BUNDLE = 'skein.bundle';

@@ -14,7 +14,7 @@ import {
 } from '../governance/index.ts';
 import { type PolicyFiles, readPublicKey, readReviewerKey, verifyReview } from '../runtime/embedded/index.ts';
 import { refuse } from './problem.ts';
-import type { Outcome } from './run.ts';
+import type { Outcome } from './types.ts';
 
 const PRIMITIVES = { verify: verifyReview };
 

@@ -12,7 +12,7 @@ import { isSealed } from '../runtime/embedded/store/sealed-store.ts';
 import { askHost, changeStored, type HostCommands } from './host-commands.ts';
 import type { OpenHost } from './open-host.ts';
 import { refuse } from './problem.ts';
-import type { DeadLetterDone, Outcome } from './run.ts';
+import type { DeadLetterDone, Outcome } from './types.ts';
 
 /** Throws `StoreError` when the store cannot be read. */
 export function deadLettersOf(store: string): readonly host.DeadLetter[] {

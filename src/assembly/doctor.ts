@@ -15,7 +15,9 @@ import { detectSandbox } from '../runtime/embedded/warden/sandbox.ts';
 import { Halts } from './halts.ts';
 import { unavailableNote } from './prepare.ts';
 import { freeAt, roomOnDisk, sizeOf } from './room-on-disk.ts';
-import type { HaltRow, Outcome, Prepared, Problem, RunRow } from './run.ts';
+import type { HaltRow } from './halt-types.ts';
+import type { Outcome, Problem } from './types.ts';
+import type { Prepared, RunRow } from './run.ts';
 import { GONE, storesOf } from './witnessed.ts';
 
 export interface Finding {

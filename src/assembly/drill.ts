@@ -10,7 +10,8 @@ import { connectWarden, HaltRecordError, HaltRegister, haltPort, type Places } f
 import { KeysError } from '../ports/index.ts';
 import { openHome } from './halts.ts';
 import { refuse } from './problem.ts';
-import type { DrillReport, Outcome } from './run.ts';
+import type { DrillReport } from './halt-types.ts';
+import type { Outcome } from './types.ts';
 
 const AGENTS = 3;
 const STOPPED_MS_MAX = 1000; // also with a host that hangs

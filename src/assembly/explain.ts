@@ -9,7 +9,7 @@ import { type Places, readStore, verifyLedger } from '../runtime/embedded/index.
 import { refuse } from './problem.ts';
 import { viewOf } from './projection.ts';
 import { bodyOf, changedOutcomes, gapsOf, logsIn, stepOf, uncovered, unsound } from './records.ts';
-import type { Explanation, ExplanationLine, Outcome } from './run.ts';
+import type { Explanation, ExplanationLine, Outcome } from './types.ts';
 
 const FILES_MAX = 5; // of one change; all of them are in the report
 const TASKS_MAX = 20; // named to somebody who mistyped one

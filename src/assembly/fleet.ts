@@ -38,34 +38,18 @@ import { isRestoring } from './restoring.ts';
 import type { ReviewSite } from './review-run.ts';
 import { roomOnDisk, sizeOf } from './room-on-disk.ts';
 import { verifyRun } from './receipts.ts';
+import type { DeadLetterDone, Explanation, Outcome, Problem, RaisedLimit } from './types.ts';
 import type {
-  DeadLetterDone,
-  DrillReport,
-  EntryProofReport,
-  Explanation,
-  Fleet,
-  FleetLedgers,
-  ForkReport,
-  HaltReport,
-  HaltRequest,
-  HaltRow,
   LandOptions,
   LandReport,
   LedgerReport,
   LiveProcess,
   LiveRun,
-  OpenFleet,
-  OperatorsReport,
-  Outcome,
   Prepared,
-  Problem,
-  RaisedLimit,
   PublishOptions,
   PullRequest,
-  ReplayReport,
   ResumeLimits,
   ResumeOptions,
-  ResumeReport,
   ReviewDecision,
   RunEvidence,
   RunReading,
@@ -73,9 +57,14 @@ import type {
   RunRow,
   RunView,
   StartOptions,
+  ReplayReport,
 } from './run.ts';
+import type { DrillReport, HaltReport, HaltRequest, HaltRow, OperatorsReport, ResumeReport } from './halt-types.ts';
+import type { EntryProofReport, FleetLedgers, ForkReport } from './ledger-types.ts';
+import type { Fleet, OpenFleet } from './repo-types.ts';
 import { gaugesOf } from './gauges.ts';
-import { forgetLedger, hostStore, storesOf, verifyFleet } from './witnessed.ts';
+import { forgetLedger } from './witness.ts';
+import { hostStore, storesOf, verifyFleet } from './witnessed.ts';
 import { agentScopes } from '../work/held.ts';
 
 export { schemaLibrary } from '../runtime/embedded/checking.ts'; // loading this is what provides it, as with the whole runtime
@@ -113,7 +102,7 @@ function changedLimits(before: work.Limits, changed: ResumeLimits): work.Limits 
 
 async function openMachines(names: readonly string[], sandbox: work.RunSpec['sandbox']): Promise<Outcome<Machines | null>> {
   if (names.length === 0) return { ok: true, value: null };
-  const [{ Machines: Others }, { VERSION }] = await Promise.all([import('./machines.ts'), import('./confinement.ts')]);
+  const [{ Machines: Others }, { VERSION }] = await Promise.all([import('./machines.ts'), import('./sandbox-paths.ts')]);
   return Others.open(names, { version: VERSION, sandbox });
 }
 

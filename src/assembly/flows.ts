@@ -14,7 +14,7 @@ import { lookAtStore, readStore } from '../runtime/embedded/store/reading.ts';
 import { hostAddress } from './host-address.ts';
 import { askHost, changeStored } from './host-commands.ts';
 import { refuse } from './problem.ts';
-import type { Outcome } from './run.ts';
+import type { Outcome } from './types.ts';
 
 export const FLOW_REALM = 'flow';
 

@@ -16,7 +16,7 @@ import { haveRecords, inheritedOf, unfounded } from './receipts.ts';
 import { rebuiltRun } from './rebuilt-run.ts';
 import { gapsOf, isOfEarlierVersion, logsIn, uncovered, unsound } from './records.ts';
 import { replayed } from './replayed.ts';
-import type { Outcome } from './run.ts';
+import type { Outcome } from './types.ts';
 import { hostOf } from './work-host.ts';
 
 const EARLIER_VERSION = Symbol('replay cannot confirm what an earlier version recorded');

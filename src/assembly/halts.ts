@@ -17,18 +17,8 @@ import { LEASE_LIFE } from '../protocol/lease-keeper.ts';
 import { KeysError } from '../ports/keys.ts';
 import { haltWithoutRecord, PENDING_ROW, recordPendingHalt } from './pending-halt.ts';
 import { refuse } from './problem.ts';
-import type {
-  Explanation,
-  ExplanationLine,
-  HaltAnswer,
-  HaltReport,
-  HaltRequest,
-  HaltRow,
-  OperatorsReport,
-  Outcome,
-  Problem,
-  ResumeReport,
-} from './run.ts';
+import type { Explanation, ExplanationLine, Outcome, Problem } from './types.ts';
+import type { HaltAnswer, HaltReport, HaltRequest, HaltRow, OperatorsReport, ResumeReport } from './halt-types.ts';
 
 const ACKNOWLEDGED_MS_MAX = 5000; // G8: who has not answered by then is listed and fenced
 const LOOK_MS = 10;

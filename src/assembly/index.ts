@@ -1,6 +1,10 @@
 /** Rooms plugged into hosts: what a surface or a program holds to run a fleet on a repository. */
 export { openFleet } from './fleet.ts';
 export type * from './run.ts';
+export type * from './types.ts';
+export type * from './halt-types.ts';
+export type * from './ledger-types.ts';
+export type * from './repo-types.ts';
 export { operatorKey } from './halts.ts';
 export { backUp, type BackupReport } from './backup.ts';
 export { restore, type RestoreReport } from './restore.ts';

@@ -4,7 +4,7 @@ import { canonicalJson, type Json, sha256Hex } from '../kernel/index.ts';
 import { type Opened, StoreError } from '../ports/index.ts';
 import { SqliteStore } from '../runtime/embedded/index.ts';
 import { refuse } from './problem.ts';
-import type { Outcome } from './run.ts';
+import type { Outcome } from './types.ts';
 
 export interface KeptRecords {
   /** As they were when this was opened, by key. */

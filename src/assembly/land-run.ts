@@ -12,7 +12,8 @@ import { completionText } from '../protocol/completion.ts';
 import { verdictText } from '../work/commit-message.ts';
 import type { Halts } from './halts.ts';
 import { refuse } from './problem.ts';
-import type { LandOptions, LandReport, Outcome, RunView } from './run.ts';
+import type { LandOptions, LandReport, RunView } from './run.ts';
+import type { Outcome } from './types.ts';
 
 export interface LandSite {
   readonly io: GitIo;

@@ -42,7 +42,7 @@ import { CannotStart } from './open-host.ts';
 import { isProven } from './review-run.ts';
 import { reviewerActivity } from './reviewer.ts';
 import { WorkHost } from './work-host.ts';
-import { RunWatch } from './watch.ts';
+import { RunWatch } from './run-watch.ts';
 
 /** The loop's delay is how much later than this its timer fires. Every millisecond would take 2 % of a core for days, this a third. */
 const LAG_SAMPLE_MS = 5;

@@ -23,7 +23,7 @@ import {
 import { agentScopes } from '../work/held.ts';
 import { machineCommand } from './prepare.ts';
 import { refuse } from './problem.ts';
-import type { Outcome } from './run.ts';
+import type { Outcome } from './types.ts';
 import type { FromWorker, ToWorker } from './worker.ts';
 import { keepTranscript } from './transcripts.ts';
 import type { WorkTable } from './work-table.ts';

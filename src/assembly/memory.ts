@@ -57,7 +57,7 @@ import { type MemoryNeeds, memoryTable } from './memory-table.ts';
 import { hostAddress } from './host-address.ts';
 import { CannotStart, openHost, type OpenHost } from './open-host.ts';
 import { gateInForce, policyState } from './policy.ts';
-import { forgetLedger } from './witnessed.ts';
+import { forgetLedger } from './witness.ts';
 
 const ANSWER_MS = 30_000;
 const BUSY_MS = 10_000; // another command has the memory for a fraction of a second

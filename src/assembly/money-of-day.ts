@@ -11,7 +11,8 @@ import type { Registered } from '../ports/index.ts';
 import { isAlive, ownIdentity, type ProcessIdentity } from '../runtime/embedded/process-identity.ts';
 import { SqliteRegister } from '../runtime/embedded/register.ts';
 import { refuse } from './problem.ts';
-import type { Outcome, RunView } from './run.ts';
+import type { Outcome } from './types.ts';
+import type { RunView } from './run.ts';
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const STARTING_MS = 10 * 60_000; // from a run's number to its first record: longer ago, it never began

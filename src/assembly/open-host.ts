@@ -81,7 +81,7 @@ import { Member } from './member.ts';
 import { letterCommands } from './dead-letters.ts';
 import { type HostCommands, serveCommands } from './host-commands.ts';
 import { gateInForce } from './policy.ts';
-import type { Problem } from './run.ts';
+import type { Problem } from './types.ts';
 import { type Left, Residence } from './residence.ts';
 import { HostAlerts } from './watch.ts';
 

@@ -7,7 +7,8 @@ import { HaltRegister, type Present } from '../runtime/embedded/halt/register.ts
 import { isAlive } from '../runtime/embedded/process-identity.ts';
 import { cleanUp } from '../runtime/embedded/warden/record.ts';
 import { refuse } from './problem.ts';
-import type { HaltReport, HaltRow, Outcome, Problem } from './run.ts';
+import type { HaltReport, HaltRow } from './halt-types.ts';
+import type { Outcome, Problem } from './types.ts';
 
 const LOOK_MS = 25;
 const REASON = 'ordered while the halt record could not be written';

@@ -7,7 +7,8 @@ import type { OpenRepository, ReadTree } from '../runtime/embedded/index.ts';
 import { compiledAmong, isHandWritten, linguistOf } from '../work/hand-written.ts';
 import type { Goal, GoalPlan, GoalScene } from './goals.ts';
 import { refuse } from './problem.ts';
-import type { Outcome, RunRequest } from './run.ts';
+import type { Outcome } from './types.ts';
+import type { RunRequest } from './run.ts';
 
 /** Goals of a run: the ones asked for; without any and without tasks, what the repository asks for by itself. */
 export function wantedGoals(

@@ -49,7 +49,7 @@ import { type PolicyCase, readCases } from './policy-cases.ts';
 import { compareWithEngine } from './policy-comparison.ts';
 import { appendPolicy, type PolicyEntry, policyVersion, readPolicyLedger } from './policy-ledger.ts';
 import { refuse } from './problem.ts';
-import type { Outcome } from './run.ts';
+import type { Outcome } from './types.ts';
 
 export { compareWithEngine };
 

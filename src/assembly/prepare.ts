@@ -28,7 +28,8 @@ import { planGoals, wantedGoals } from './plan-goals.ts';
 import { refuse } from './problem.ts';
 import { readTasks } from './read-tasks.ts';
 import { fromRuns } from './run-memory.ts';
-import type { AgentChoice, CheckChoice, Outcome, PlannedCommand, PlanView, Prepared, Problem, RunRequest } from './run.ts';
+import type { AgentChoice, CheckChoice, PlannedCommand, PlanView, Prepared, RunRequest } from './run.ts';
+import type { Outcome, Problem } from './types.ts';
 
 const WALL_TIME: number = 10 * 60_000;
 const ATTEMPTS = 3; // same agent twice, then another one

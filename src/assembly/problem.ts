@@ -1,5 +1,5 @@
 /** The one form in which something expected to go wrong reaches a surface. */
-import type { Problem } from './run.ts';
+import type { Problem } from './types.ts';
 
 export function refuse(
   kind: Problem['kind'],

@@ -4,7 +4,8 @@ import { asUser } from './as-user.ts';
 import type { Halts } from './halts.ts';
 import { refuse } from './problem.ts';
 import { pullRequestTarget } from './pull-request-target.ts';
-import type { Outcome, PublishOptions, PullRequest, RunView } from './run.ts';
+import type { Outcome } from './types.ts';
+import type { PublishOptions, PullRequest, RunView } from './run.ts';
 
 export async function publishRun(
   { repository, halts }: { readonly repository: string; readonly halts: Halts },

@@ -1,7 +1,8 @@
 /** Where `skein pr` pushes and what it proposes against, by git's own rules for the branch that the run started from. */
 import { asUser } from './as-user.ts';
 import { refuse } from './problem.ts';
-import type { Outcome, PublishOptions } from './run.ts';
+import type { Outcome } from './types.ts';
+import type { PublishOptions } from './run.ts';
 
 export interface PullRequestTarget {
   /** Null: the repository has none. */

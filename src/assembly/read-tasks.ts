@@ -6,7 +6,8 @@ import { buffer as readAll } from 'node:stream/consumers';
 import type { work } from '../contracts/index.ts';
 import type { ParsedTasks } from '../work/task-file.ts';
 import { refuse } from './problem.ts';
-import type { Outcome, RunRequest } from './run.ts';
+import type { Outcome } from './types.ts';
+import type { RunRequest } from './run.ts';
 
 export interface Tasks {
   readonly list: readonly work.TaskSpec[];

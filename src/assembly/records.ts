@@ -9,7 +9,7 @@ import { decodeLedgerHeader } from '../protocol/ledger.ts';
 import { readEntries } from '../runtime/embedded/store/entries.ts';
 import { readJournal } from '../runtime/embedded/store/journal.ts';
 import { refuse } from './problem.ts';
-import type { Outcome } from './run.ts';
+import type { Outcome } from './types.ts';
 
 export interface Logs {
   readonly entries: readonly LedgerEntry[];

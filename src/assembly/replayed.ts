@@ -4,7 +4,8 @@ import type { JournaledLife, LedgerEntry } from '../ports/index.ts';
 import type { Places } from '../runtime/embedded/index.ts';
 import { WorkRoom } from '../work/index.ts';
 import { gapsOf, isOfEarlierVersion, logsIn, uncovered } from './records.ts';
-import type { Outcome, ReplayReport } from './run.ts';
+import type { Outcome } from './types.ts';
+import type { ReplayReport } from './run.ts';
 import { hostOf } from './work-host.ts';
 
 /** One sitting of a run again. */

@@ -44,7 +44,8 @@ import { Halts, openHome } from './halts.ts';
 import { AUTHOR } from './memory.ts';
 import { refuse } from './problem.ts';
 import { BESIDE, isRestoring, MARK } from './restoring.ts';
-import type { HaltRow, Outcome } from './run.ts';
+import type { HaltRow } from './halt-types.ts';
+import type { Outcome } from './types.ts';
 import { GONE, verifyFleet } from './witnessed.ts';
 
 const LOCK = 'restoring.db';

@@ -9,7 +9,8 @@ import type { Places } from '../runtime/embedded/index.ts';
 import { callHost } from '../runtime/embedded/control/host-file.ts';
 import { asUser } from './as-user.ts';
 import { refuse } from './problem.ts';
-import type { LiveRun, Outcome, ReviewDecision, RunView } from './run.ts';
+import type { LiveRun, ReviewDecision, RunView } from './run.ts';
+import type { Outcome } from './types.ts';
 
 const HOST_ANSWERS_MS = 30_000;
 const POLL_MS = 200;

@@ -2,9 +2,9 @@
  * A run as the surfaces hold it: started or resumed in this process, or read from outside. Surfaces never see rooms;
  * they see records after they were committed.
  */
-import type { host, work } from '../contracts/index.ts';
-import type { HaltAuthority, HaltLevel } from '../protocol/index.ts';
+import type { work } from '../contracts/index.ts';
 import type { GoalPack } from './goals.ts';
+import type { Allowances } from './types.ts';
 
 export interface RunView {
   readonly run: work.RunRecord;
@@ -81,19 +81,6 @@ export interface RunRow {
   readonly landed: number;
   readonly branch: string;
 }
-
-/** Why something could not be done, ready to be shown. The kind decides the exit code: 1, 2, 3, 4 in this order. */
-export interface Problem {
-  readonly kind: 'refused' | 'usage' | 'policy' | 'missing';
-  /** What happened, to whom. */
-  readonly what: string;
-  /** One line each: `tasks.md:7: needs "parse", which is no task`. */
-  readonly details: readonly string[];
-  /** What to do next; a command where there is one. */
-  readonly next: string;
-}
-
-export type Outcome<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly problem: Problem };
 
 /** Where a value was decided, in order of precedence. */
 export type Origin = 'flag' | 'environment' | 'skein.yaml' | 'default';
@@ -289,89 +276,6 @@ export interface LedgerReport {
   readonly findings: readonly { readonly index: number; readonly problem: string; readonly detail: string }[];
 }
 
-/** All runs and other hosts of a repository, against their witness. */
-export interface FleetLedgers {
-  readonly sound: boolean;
-  /** Over the last checkpoint of every run, 64 hexadecimal digits; null while nothing was countersigned. */
-  readonly root: string | null;
-  readonly ledgers: readonly {
-    /** `run/12`, or another host. */
-    readonly name: string;
-    readonly sound: boolean;
-    readonly entries: number;
-    /** Entries up to here are countersigned. */
-    readonly witnessed: number;
-    /** The first thing that is wrong with it. */
-    readonly finding: string | null;
-  }[];
-  /** What concerns no ledger that is there. */
-  readonly findings: readonly string[];
-  /** The signed root and the checkpoints under it, as one text to be kept elsewhere. */
-  readonly checkpoint: string | null;
-}
-
-/** The same inputs through the rooms of this build. */
-export interface ReplayReport {
-  readonly same: boolean;
-  /** Openings of the run's store. */
-  readonly lives: number;
-  readonly commits: number;
-  readonly inputs: number;
-  readonly entries: number;
-  /** Set when only sittings that an earlier version of Skein recorded differ, which is expected. */
-  readonly earlierVersion?: true;
-  /** Null when everything came out the same. */
-  readonly divergence: {
-    readonly entry: number;
-    readonly commit: number;
-    readonly what: string;
-    readonly expected: string;
-    readonly actual: string;
-  } | null;
-}
-
-export interface ForkReport {
-  readonly run: string;
-  readonly from: string;
-  readonly entry: number;
-  readonly records: number;
-  readonly branch: string;
-}
-
-/** One step on the way from an observation to its outcome. */
-export interface ExplanationLine {
-  /** Null for an input, which is in the journal, and for `outcome`: how the task stands, by its record. */
-  readonly entry: number | null;
-  readonly at: number;
-  readonly incarnation: number;
-  readonly commit: number;
-  readonly kind: string;
-  /** Who decided or said it. */
-  readonly who: string;
-  readonly what: string;
-}
-
-export interface Explanation {
-  readonly subject: string;
-  readonly lines: readonly ExplanationLine[];
-  /** Steps after the last line shown. */
-  readonly left: number;
-}
-
-/** Proof of one entry; all bytes in hexadecimal. */
-export interface EntryProofReport {
-  readonly origin: string;
-  readonly index: number;
-  readonly header: string;
-  readonly bodyHash: string;
-  readonly body: string | null;
-  readonly leaf: string;
-  readonly size: number;
-  readonly root: string;
-  readonly path: readonly string[];
-  readonly checkpoint: string | null;
-}
-
 /** An entry of a run's ledger that says something about the work. */
 export interface LedgerRow {
   readonly index: number;
@@ -393,108 +297,9 @@ export interface RunEvidence {
     | null;
 }
 
-/** noted: its host hands it in when it opens. */
-export type DeadLetterDone = 'handed-in' | 'dropped' | 'noted';
-
 export type PullRequest =
   | { readonly published: true; readonly url: string }
   | { readonly published: false; readonly why: string; readonly commands: readonly string[] };
-
-/**
- * The runs of one repository, as a surface holds them. Expected failures are outcomes; a rejected promise is a defect.
- * Only `start`, `resume`, `review` and `land` start programs; only `publish` may use the network.
- */
-export interface DrillReport {
-  readonly sound: boolean;
-  /** In the order in which they were taken. */
-  readonly steps: readonly { readonly step: string; readonly ms: number; readonly msMax: number | null; readonly ok: boolean }[];
-  /** Where the signed orders and acknowledgements of the drill are kept. */
-  readonly evidence: string;
-}
-
-/** A halt in force. */
-export interface HaltRow {
-  /** `halt/7`; what `resume` takes. */
-  readonly id: string;
-  /** `global`, `run/12`, `agent/a17`, `venue/x`. */
-  readonly scope: string;
-  readonly level: HaltLevel;
-  readonly by: string;
-  readonly reason: string;
-  readonly at: number;
-  /** Roles that have confirmed its end so far, while the first of them is fresh. */
-  readonly confirmed: readonly string[];
-  /** Its id on the machine that is followed: it ends there and not here. */
-  readonly there?: string;
-}
-
-/** What somebody with programs or agents said to a halt. */
-export interface HaltAnswer {
-  /** `warden run/12`, `mesh` */
-  readonly who: string;
-  readonly acknowledged: boolean;
-  readonly stopped: readonly string[];
-  /** By name, what may still run. */
-  readonly left: readonly string[];
-  readonly detail: string;
-}
-
-export interface HaltRequest {
-  readonly scope: string;
-  readonly level: HaltLevel;
-  readonly reason: string;
-  /** File of the operator's key; null = this repository's own. */
-  readonly key: string | null;
-}
-
-export interface HaltReport extends Omit<HaltRow, 'at' | 'confirmed'> {
-  readonly durableMs: number;
-  /** null = not everybody answered, or nobody was there to. */
-  readonly acknowledgedMs: number | null;
-  readonly answers: readonly HaltAnswer[];
-  /** Process groups of those who were silent or dead, ended from here. */
-  readonly fenced: number;
-  /** People of different roles who have to confirm a resume, and the roles there are. */
-  readonly resumeNeeds: number;
-  readonly roles: readonly string[];
-  /** Where nobody was there to answer: other working trees in which something runs, each with a halt record of its own. */
-  readonly elsewhere?: readonly string[];
-  /** Something runs, and nobody there is part of what was named: the scopes that there are. The halt holds all the same. */
-  readonly unknown?: readonly string[];
-}
-
-export interface ResumeReport {
-  readonly id: string;
-  readonly scope: string;
-  /** False: others have to confirm it first. */
-  readonly over: boolean;
-  /** Roles that have confirmed, of `needs`, until the first of them lapses. */
-  readonly confirmed: readonly string[];
-  readonly needs: number;
-  readonly until: number | null;
-  /** Percent that may go at first. */
-  readonly share: number;
-  /** What still holds this scope. */
-  readonly still: readonly HaltRow[];
-}
-
-/** Who may halt, and who together may resume. */
-export interface OperatorsReport {
-  readonly operators: readonly { readonly role: string; readonly publicKey: string; readonly you: boolean }[];
-  readonly resumeNeeds: number;
-  /** The key that asks. */
-  readonly publicKey: string;
-  /** A change that waits for others; null = none was asked for, or it holds already. */
-  readonly waiting: { readonly confirmed: readonly string[]; readonly until: number | null } | null;
-}
-
-/** `to`: null = there would be none any more. */
-export interface RaisedLimit {
-  /** `costMax`, `all.tokens`, `each.memory`, `claude.cost`. Money in millionths, memory in bytes. */
-  readonly what: string;
-  readonly from: number;
-  readonly to: number | null;
-}
 
 export interface ResumeOptions {
   /** As in `RunRequest`. */
@@ -510,79 +315,6 @@ export interface StartOptions {
   readonly listen?: number | null;
 }
 
-export interface Fleet {
-  /** Halts, reduces or freezes from now on, also when no host runs or its loop hangs. */
-  halt(request: HaltRequest): Promise<Outcome<HaltReport>>;
-  /** Confirms the end of one halt; the last who has to confirm it ends it. */
-  resumeHalt(id: string, reason: string, key: string | null): Promise<Outcome<ResumeReport>>;
-  /** Which limits of a run these would raise. */
-  raised(run: string, changed: ResumeLimits): Promise<Outcome<readonly RaisedLimit[]>>;
-  /** Ends the freezes of a scope. */
-  thaw(scope: string, key: string | null): Promise<Outcome<readonly ResumeReport[]>>;
-  halts(): Promise<Outcome<readonly HaltRow[]>>;
-  operators(key: string | null): Promise<Outcome<OperatorsReport>>;
-  /** Confirms that these are the operators from now on. */
-  setOperators(authority: HaltAuthority, key: string | null): Promise<Outcome<OperatorsReport>>;
-  /** A halt of a run of its own, from its first agent to its resume. */
-  drill(): Promise<Outcome<DrillReport>>;
-  /** Absolute path of the top of the repository. */
-  readonly repository: string;
-  prepare(request: RunRequest): Promise<Outcome<Prepared>>;
-  /** `record` journals every input, whatever its contract says. */
-  start(prepared: Prepared, options?: StartOptions): Promise<Outcome<LiveRun>>;
-  /** A new sitting of a run that stopped; null keeps a limit as it was. */
-  resume(run: string, limits: ResumeLimits, options?: ResumeOptions): Promise<Outcome<LiveRun>>;
-  /** What a run measures, as Prometheus reads it: by its host when it lives, else what its records say. */
-  metrics(run: string): Promise<Outcome<string>>;
-  read(run: string): Promise<Outcome<RunReading>>;
-  /** Recomputes the run's ledger from its file; `against` is a signed checkpoint that was kept elsewhere, `keys` public keys, one a line. */
-  verify(run: string, options?: { readonly against?: string; readonly keys?: string }): Promise<Outcome<LedgerReport>>;
-  /** The same for all runs at once, and whether one is missing; `against` is what `checkpoint` was earlier. */
-  verifyAll(against: string | null): Promise<Outcome<FleetLedgers>>;
-  /** That one entry is in the run's ledger, for somebody who has neither the ledger nor this program. */
-  prove(run: string, entry: number): Promise<Outcome<EntryProofReport>>;
-  /** The run's inputs again, through the rooms of this build: does the same come of them? */
-  replay(run: string): Promise<Outcome<ReplayReport>>;
-  /** A new run from the state at a ledger entry; the old one stays as it is. */
-  fork(run: string, entry: number): Promise<Outcome<ForkReport>>;
-  /** The way from observation to outcome of a task or a message; of `halt/7`, whatever the run, from its order to its end. */
-  explain(run: string, subject: string): Promise<Outcome<Explanation>>;
-  /** What the run's host gave up on, oldest first. */
-  deadLetters(run: string): Promise<Outcome<readonly host.DeadLetter[]>>;
-  settleDeadLetter(run: string, key: string, action: 'retry' | 'drop'): Promise<Outcome<DeadLetterDone>>;
-  /** The diffs of these commits and the run's ledger. Never fails: what cannot be read is missing. */
-  evidence(run: string, commits: readonly string[]): Promise<RunEvidence>;
-  /** Keeps a page about the run beside its records, whole or not at all; returns its path. */
-  keepReport(run: string, page: string): Promise<Outcome<string>>;
-  /** Where that page is; null when there is none. */
-  reportOf(run: string): Promise<string | null>;
-  /** Newest first. */
-  list(): Promise<readonly RunRow[]>;
-  /**
-   * Approves or rejects a held change, while the run is live or after it has ended. An approved change is checked again on the run's
-   * current tip. Resolves with the state after that; no agent is started.
-   */
-  review(run: string, decision: ReviewDecision): Promise<Outcome<RunView>>;
-  /** Lands the run, or only some of its tasks, on the branch that is checked out. */
-  land(run: string, tasks: readonly string[], options?: LandOptions): Promise<Outcome<LandReport>>;
-  publish(
-    run: string,
-    text: { readonly title: string; readonly body: string },
-    options?: PublishOptions,
-  ): Promise<Outcome<PullRequest>>;
-  /** Removes a run with its branch and refs. Refuses one that is live, or whose work is in no other branch unless forced. */
-  drop(run: string, options: { readonly force: boolean }): Promise<Outcome<{ readonly freedBytes: number | null }>>;
-  /** Removes what is older than both bounds; with `dryRun` only says which. */
-  prune(options: { readonly keep: number; readonly days: number; readonly dryRun: boolean }): Promise<readonly string[]>;
-}
-
-/** Limits that somebody said, by whom they are for; what is missing stays as it was or as it usually is. */
-export interface Allowances {
-  readonly all: work.Allowance;
-  readonly each: work.Allowance;
-  readonly agents: readonly work.AgentAllowance[];
-}
-
 export interface ResumeLimits {
   readonly agentsMax: number | null;
   readonly attemptsMax: number | null;
@@ -593,5 +325,22 @@ export interface ResumeLimits {
   readonly allowances?: Allowances;
 }
 
-/** Finds the repository around a directory. */
-export type OpenFleet = (cwd: string) => Promise<Outcome<Fleet>>;
+/** The same inputs through the rooms of this build. */
+export interface ReplayReport {
+  readonly same: boolean;
+  /** Openings of the run's store. */
+  readonly lives: number;
+  readonly commits: number;
+  readonly inputs: number;
+  readonly entries: number;
+  /** Set when only sittings that an earlier version of Skein recorded differ, which is expected. */
+  readonly earlierVersion?: true;
+  /** Null when everything came out the same. */
+  readonly divergence: {
+    readonly entry: number;
+    readonly commit: number;
+    readonly what: string;
+    readonly expected: string;
+    readonly actual: string;
+  } | null;
+}

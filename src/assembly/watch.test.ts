@@ -3,7 +3,7 @@ import { afterEach, expect, it } from 'vitest';
 import type { work } from '../contracts/index.ts';
 import { Metrics, serveHealth } from '../runtime/embedded/index.ts';
 import type { RunView } from './run.ts';
-import { RunWatch } from './watch.ts';
+import { RunWatch } from './run-watch.ts';
 
 const closing: (() => unknown)[] = [];
 afterEach(async () => {

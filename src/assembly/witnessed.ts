@@ -13,13 +13,14 @@ import { sha256 } from '../runtime/embedded/crypto/sha256.ts';
 import { keysBeside, verifySignature } from '../runtime/embedded/store/host-key.ts';
 import { verifyLedger } from '../runtime/embedded/store/ledger-check.ts';
 import { lookAtStore } from '../runtime/embedded/store/reading.ts';
-import { readWitness, WITNESS_NAME, WitnessFile } from '../runtime/embedded/store/witness.ts';
+import { readWitness, WITNESS_NAME } from '../runtime/embedded/store/witness.ts';
 import { hostAddress } from './host-address.ts';
 import { storePath as meshStore } from './mesh/store-path.ts';
 import { POLICY_LEDGER, policyStore } from './policy-ledger.ts';
 import { refuse } from './problem.ts';
 import { verifyRun } from './receipts.ts';
-import type { FleetLedgers, Outcome } from './run.ts';
+import type { FleetLedgers } from './ledger-types.ts';
+import type { Outcome } from './types.ts';
 
 /** Ends a finding about a ledger that is not there. */
 export const GONE = 'was countersigned and is gone';
@@ -140,16 +141,4 @@ function wrongFleet(places: Places, fleet: string | null, notes: readonly string
   );
   if (all.size === opened.checkpoint.size && equalBytes(all.root, opened.checkpoint.root)) return [];
   return [`${whose} signed ${opened.checkpoint.size} ledgers under another root: one was changed, added or left out`];
-}
-
-/** After a run or a memory was removed on purpose. `path`: of the witness. */
-export function forgetLedger(path: string, name: string): void {
-  if (!existsSync(path)) return;
-  try {
-    const witness = new WitnessFile(path);
-    witness.forget(name, Date.now());
-    witness.close();
-  } catch (error) {
-    if (!(error instanceof StoreError)) throw error; // then `verify --all` goes on naming it
-  }
 }

@@ -16,7 +16,8 @@ import {
 } from '../runtime/embedded/index.ts';
 import { transcribed } from '../runtime/embedded/agents/transcript/recorder.ts';
 import { agentNeeds } from './agent-needs.ts';
-import { confiner, OWN_CODE, VERSION } from './confinement.ts';
+import { confiner } from './confinement.ts';
+import { OWN_CODE, VERSION } from './sandbox-paths.ts';
 import { groupingLandedChecks } from './landed-checks.ts';
 import { PassedSecrets } from './passed-secrets.ts';
 import { preparedWorkspace } from './prepared-workspace.ts';

@@ -12,7 +12,7 @@ import type { StoredWrite } from '../../ports/index.ts';
 import { meshHostName, MESH_REALM, readStore } from '../../runtime/embedded/index.ts';
 import { commitOnce } from '../new-store.ts';
 import { refuse } from '../problem.ts';
-import type { Outcome } from '../run.ts';
+import type { Outcome } from '../types.ts';
 import type { Kept } from './broadcasts.ts';
 import { storeDirectory, storePath } from './store-path.ts';
 

@@ -1,7 +1,7 @@
 /** The way from any terminal to the mesh that is alive on this machine: its control socket, one request and one answer. */
 import { callHost, clearDeadHost, type ControlServer, placesOf, serveHost } from '../../runtime/embedded/index.ts';
 import { refuse } from '../problem.ts';
-import type { Outcome } from '../run.ts';
+import type { Outcome } from '../types.ts';
 import { Desk, type DeskAnswer, type DeskRequest } from './desk.ts';
 import { type LiveMesh, taskMs, untilT } from './live-mesh.ts';
 import { spanText } from './spans.ts';

@@ -26,8 +26,8 @@ import { LoopDetector } from '../../work/index.ts';
 import { StagedAgents } from '../halt-watch.ts';
 import { openHome } from '../halts.ts';
 import { refuse } from '../problem.ts';
-import type { Outcome } from '../run.ts';
-import { seeing } from '../confinement.ts';
+import type { Outcome } from '../types.ts';
+import { seeing } from '../sandbox-paths.ts';
 import { type ProgramLimits, Spending } from './spending.ts';
 
 /** Jobs that ended well and tell how long one takes. */

@@ -7,7 +7,7 @@ import type { work } from '../../contracts/index.ts';
 import { Meter } from '../../runtime/embedded/index.ts';
 import { allot, type Attempted, type Spender, usedUp, wordsOfOver } from '../../work/index.ts';
 import { changedAllowances, NOTHING_SAID, usualAllowances } from '../allowances.ts';
-import type { Allowances } from '../run.ts';
+import type { Allowances } from '../types.ts';
 
 /** What nobody says is as usual for a run. */
 export interface ProgramLimits {

@@ -2,7 +2,8 @@
 import type { Fleet, ReviewDecision, RunView } from '../../assembly/index.ts';
 import { type Parsed, usage } from './flags.ts';
 import { heldTasks } from './held-tasks.ts';
-import { heldLines, standingOf } from './report.ts';
+import { heldLines } from './report.ts';
+import { standingOf } from './summary-text.ts';
 import { keepReport } from './report-page/write.ts';
 import type { RunSummary } from './schema.ts';
 import { summarise } from './summary.ts';

@@ -1,5 +1,5 @@
 /** The text of a pull request, from the summary of a run. Pure. */
-import { costText, standingOf, tipVerdicts } from './report.ts';
+import { costText, standingOf, tipVerdicts } from './summary-text.ts';
 import type { RunSummary } from './schema.ts';
 import { clean } from './terminal.ts';
 import { titleBeside } from './titles.ts';

@@ -1,11 +1,9 @@
 /** The summary of a run as lines for people: what landed, what was refused and what gave it away, what is open. Pure. */
 import type { RunSummary } from './schema.ts';
-import { beside, type Cell, clean, clip, duration, money, plural, type Style, symbol, table, wrap } from './terminal.ts';
+import { beside, type Cell, clean, clip, duration, plural, type Style, symbol, table, wrap } from './terminal.ts';
 import { titleBeside } from './titles.ts';
-
-type Task = RunSummary['tasks'][number];
+import { whenLeft, goesOn, standingOf, tipVerdicts, costText, type Task, type Verdict } from './summary-text.ts';
 type Attempt = Task['attempts'][number];
-type Verdict = Task['verdicts'][number];
 
 const WITHOUT_RULE: Record<Attempt['outcome'], string> = {
   running: 'still at work',
@@ -45,21 +43,6 @@ export function report(summary: RunSummary, style: Style): string[] {
   if (summary.phase === 'interrupted' || summary.phase === 'stopped') lines.push('', ...goesOn(summary));
   if (summary.landed > 0) lines.push('', ...nextLines(summary));
   return lines;
-}
-
-/** What to type, in this order, so that a run goes on; what was killed never does. */
-export function goesOn({ run, halts, exit, reason, tasks }: RunSummary): string[] {
-  if (halts.some(({ ends }) => ends === '')) return [];
-  // Who met a limit would meet it again: its words hold the command with a higher one.
-  const [higher = `skein resume ${run}`] = /skein resume \d+(?: --(?!yes)[a-z-]+[ =][\w.=]+)+(?: --yes)?/.exec(exit.why) ?? [];
-  const review = tasks.some(({ state }) => state === 'held') ? [`skein review ${run}`] : [];
-  const onlyReview = reason === 'review' && tasks.every(({ state }) => state !== 'ready' && state !== 'waiting');
-  return [...halts.map(({ ends }) => ends), ...review, ...(onlyReview ? [] : [higher])];
-}
-
-/** Of a task that nobody gave up. */
-export function whenLeft(summary: RunSummary): string {
-  return goesOn(summary).length > 0 ? 'goes on with skein resume' : 'killed: nothing goes on with it';
 }
 
 /** Copyable as they are. */
@@ -102,13 +85,6 @@ function landedPart(tasks: readonly Task[], style: Style): string[] {
   });
   const lines = table(style, rows, [2, 1]).flatMap((line, i) => [line, ...quiet(style, standingOf(landed[i]!))]);
   return ['', title(style, 'landed', `${landed.length} of ${plural(tasks.length, 'task')}`), ...lines];
-}
-
-/** What is known about a landed task: whether it is verified, and what was accepted to land it. */
-export function standingOf({ completion = '', accepted = [], approvedBy }: Task): string {
-  const kinds = [...new Set(accepted.map(({ kind }) => kind))].join(', ');
-  if (approvedBy !== undefined) return `${completion}; approved by ${approvedBy}${kinds === '' ? '' : ` (${kinds})`}`;
-  return kinds === '' ? completion : `${completion}; allowed in advance (${kinds})`;
 }
 
 function quiet(style: Style, text: string): string[] {
@@ -362,12 +338,6 @@ function names(verdicts: readonly Verdict[]): string {
   return verdicts.map((verdict) => clean(verdict.check)).join(', ');
 }
 
-/** What the checks said of exactly the commit that the branch is at, or of the last that is known; null when nothing landed. */
-export function tipVerdicts(summary: RunSummary): readonly Verdict[] | null {
-  const landed = summary.tasks.filter((task) => task.state === 'landed' && task.verdicts.length > 0);
-  return (landed.find((task) => task.commit === summary.tip.commit) ?? landed.at(-1))?.verdicts ?? null;
-}
-
 /** The checks as they stand on what landed last, else on the base. */
 function checksLine(summary: RunSummary, style: Style): string[] {
   const verdicts = tipVerdicts(summary) ?? summary.baseline?.verdicts ?? [];
@@ -389,12 +359,6 @@ function checksLine(summary: RunSummary, style: Style): string[] {
     );
   }
   return lines;
-}
-
-export function costText(cost: RunSummary['cost']): string {
-  const cap = cost.cap === null ? '' : ` of ${money(cost.cap)}`;
-  if (cost.total !== 'unknown') return `${money(cost.total)}${cap}`;
-  return `unknown${cap}: ${plural(cost.unknownAttempts, 'attempt')} reported none (known: ${money(cost.spent)})`;
 }
 
 function footer(summary: RunSummary, style: Style): string[] {

@@ -20,7 +20,7 @@ import {
 } from '../../../assembly/index.ts';
 import { Calls, parsed } from '../calls.ts';
 import { readRun } from '../reading.ts';
-import { palette } from '../report-page/mesh-map.ts';
+import { palette } from './theme.ts';
 import type { Surface } from '../surface.ts';
 import { authorityOf, hasToken } from '../token.ts';
 import type { Answer, Boot, Mesh, Now } from './page/data.ts';

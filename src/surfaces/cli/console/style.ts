@@ -1,5 +1,5 @@
 /** How the console looks: the tokens of every page of Skein. Healthy recedes, exceptions shine, shape doubles colour. */
-import { TOKENS } from '../report-page/style.ts';
+import { TOKENS } from './theme.ts';
 
 const tokens = Object.entries(TOKENS)
   .map(([name, [light, dark]]) => `--${name}:light-dark(${light},${dark});`)

@@ -1,7 +1,7 @@
 /** The changes that landed, side by side with what they replaced, and the attempts that were refused with what gave them away. Pure. */
 import type { RunView } from '../../../assembly/index.ts';
 import { taskWord } from '../next-steps.ts';
-import { standingOf } from '../report.ts';
+import { standingOf } from '../summary-text.ts';
 import { duration, plural } from '../terminal.ts';
 import { titleBeside } from '../titles.ts';
 import { type Attempt, DIFF_LINES_MAX, linesOf, type ReportData, type Task, type Verdict, wasRefused, winnerOf } from './data.ts';

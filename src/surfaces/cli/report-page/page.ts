@@ -4,7 +4,7 @@
  * Its policy allows exactly the style and the script below, by their hashes. Pure: the same data give the same bytes.
  */
 import { createHash } from 'node:crypto';
-import { tipVerdicts } from '../report.ts';
+import { tipVerdicts } from '../summary-text.ts';
 import { duration, money, plural } from '../terminal.ts';
 import { comfort } from './browser.ts';
 import { anchor, changes, command, fullRoom, heldChanges, refusals } from './changes.ts';

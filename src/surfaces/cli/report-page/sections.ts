@@ -2,7 +2,7 @@
 import type { RunEvidence } from '../../../assembly/index.ts';
 import type { work } from '../../../contracts/index.ts';
 import { type Credit, creditOf } from '../credit.ts';
-import { costText, whenLeft } from '../report.ts';
+import { costText, whenLeft } from '../summary-text.ts';
 import { clock, duration, money, plural } from '../terminal.ts';
 import { titleBeside } from '../titles.ts';
 import { anchor, command, said } from './changes.ts';

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { STYLE, TOKENS } from './style.ts';
+import { STYLE } from './style.ts';
+import { TOKENS } from '../console/theme.ts';
 
 type Rgb = readonly [number, number, number];
 

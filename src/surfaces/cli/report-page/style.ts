@@ -3,36 +3,7 @@
  * doubles colour, selection and critical path are ink. Light and dark are one list of tokens; every pair is held apart for
  * eyes that see fewer colours by style.test.ts.
  */
-
-/** Name -> light, dark. */
-export const TOKENS: Readonly<Record<string, readonly [light: string, dark: string]>> = {
-  bg: ['#f6f8f9', '#0a0d10'],
-  panel: ['#ffffff', '#10151a'],
-  raise: ['#eef2f4', '#182027'],
-  line: ['#dfe5e9', '#1f282f'],
-  line2: ['#c3cdd3', '#2d3941'],
-  ink: ['#10191f', '#e8eef1'],
-  ink2: ['#475863', '#a3b3bc'],
-  ink3: ['#566873', '#84959f'],
-  ready: ['#3d8fb0', '#2a7897'],
-  'ready-ink': ['#0f6a89', '#6fc3df'],
-  transit: ['#bd8200', '#f2b63c'],
-  'transit-ink': ['#8a5800', '#f2b63c'],
-  conflict: ['#9a1594', '#c86bff'],
-  'conflict-ink': ['#8a1285', '#d9a6ff'],
-  open: ['#b3200f', '#ef5a34'],
-  'open-ink': ['#a32410', '#ff8a6b'],
-  frozen: ['#24465a', '#cfe3ee'],
-  lost: ['#c9d1d6', '#39424a'],
-  ghost: ['#8b9aa3', '#5b6b75'],
-  'on-ready': ['#04181f', '#ffffff'],
-  'on-check': ['#ffffff', '#04181f'],
-  'on-transit': ['#1a1200', '#1a1200'],
-  new: ['#e3f1f6', '#0f2631'],
-  'new-word': ['#b5dceb', '#1c4c62'],
-  old: ['#eceff1', '#181d22'],
-  'old-word': ['#d5dbdf', '#333d45'],
-};
+import { TOKENS } from '../console/theme.ts';
 
 const tokens = Object.entries(TOKENS)
   .map(([name, [light, dark]]) => `--${name}:light-dark(${light},${dark});`)
@@ -40,7 +11,8 @@ const tokens = Object.entries(TOKENS)
 
 export const STYLE: string = `
 :root{color-scheme:light dark;${tokens}
-  --sans:Inter,system-ui,"Segoe UI",Roboto,sans-serif;--mono:"JetBrains Mono",ui-monospace,"SF Mono",Menlo,Consolas,monospace}
+  --sans:Inter,system-ui,"Segoe UI",Roboto,sans-serif;--mono:"JetBrains Mono",ui-monospace,"SF Mono",Menlo,C
+import { TOKENS } from '../console/theme.ts';onsolas,monospace}
 :root[data-theme=light]{color-scheme:light}
 :root[data-theme=dark]{color-scheme:dark}
 *{box-sizing:border-box;margin:0}

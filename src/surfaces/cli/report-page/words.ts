@@ -1,6 +1,6 @@
 /** What a run came to, in words that a person understands in ten seconds. Pure. */
 import type { RunView } from '../../../assembly/index.ts';
-import { costText, tipVerdicts } from '../report.ts';
+import { costText, tipVerdicts } from '../summary-text.ts';
 import type { RunSummary } from '../schema.ts';
 import { duration, money, plural } from '../terminal.ts';
 import { type Attempt, wasRefused } from './data.ts';

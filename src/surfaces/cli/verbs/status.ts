@@ -4,7 +4,7 @@ import { type Activity, activityText, ActivityWatch } from '../agent-activity.ts
 import type { Parsed } from '../flags.ts';
 import { headLine, stateText } from '../progress.ts';
 import { readRun, type Read } from '../reading.ts';
-import { costText, goesOn } from '../report.ts';
+import { costText, goesOn } from '../summary-text.ts';
 import { costOf, endOf, haltWords, iso } from '../summary.ts';
 import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../surface.ts';
 import { bytes, type Cell, clean, clock, duration, money, plural, type Style, symbol, table } from '../terminal.ts';
