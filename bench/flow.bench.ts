@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { agent, type Agent, type Contract, defineContract, type Flow, openFlow, Type } from '../src/assembly/index.ts';
+import { agent, type Agent, type Contract, defineContract, type Flow, openFlow, Type } from '../src/index.ts';
 import type { Id, Json } from '../src/kernel/index.ts';
 import { median, quantile } from '../tools/bench/figures.ts';
 import type { Row } from '../tools/bench/row.ts';

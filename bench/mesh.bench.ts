@@ -7,7 +7,7 @@ import { loadavg } from 'node:os';
 import { setTimeout as after } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { openMesh } from '../src/assembly/index.ts';
+import { openMesh } from '../src/index.ts';
 import { median, quantile } from '../tools/bench/figures.ts';
 import type { Row } from '../tools/bench/row.ts';
 import { type Lost, Standstill } from './mesh/standstill.ts';

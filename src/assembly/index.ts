@@ -1,15 +1,9 @@
-/** Rooms plugged into hosts: what a surface or a program holds to run a fleet on a repository. */
+/** What every feature builds on: opening a host, membership, dead letters, halts and policy. */
 export { openFleet } from './fleet.ts';
-export type * from './run.ts';
-export type * from './types.ts';
-export type * from './halt-types.ts';
-export type * from './ledger-types.ts';
-export type * from './repo-types.ts';
 export { operatorKey } from './halts.ts';
 export { backUp, type BackupReport } from './backup.ts';
 export { restore, type RestoreReport } from './restore.ts';
 export { examineHome, examineMachine, examinePlan, EXTRAS, type Finding, missing } from './doctor.ts';
-export { type PolicyDecision, type PolicyGate, prometheusRules } from '../governance/index.ts';
 export type { Left } from './residence.ts';
 export { workFor } from './worker.ts';
 export { type KeptRecords, openKeptRecords } from './kept-records.ts';
@@ -29,23 +23,8 @@ export {
 export { fuzzAgent, type Fuzzed, type FuzzFinding } from './flow-fuzz.ts';
 export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow } from './flow-replay.ts';
 export { decideEdition, type EditionDecided, type FlowReading, readFlows } from './flows.ts';
-export type { FlowMessage, FlowStatus, Release, SaidOutside } from '../flow/index.ts';
-/** What a host's own rooms and messages are made of. */
-export { type Contract, defineContract, type Envelope, Type } from '../protocol/index.ts';
-export type {
-  Activity,
-  Context,
-  Draft,
-  Effects,
-  Outcome as ActivityOutcome,
-  Room,
-  RoomInput,
-  StoredRecord,
-} from '../ports/index.ts';
 export { endFollowing, followHalts, type FollowRequest, isFollowing, serveLeases } from './leases.ts';
 export { swarmOf } from './swarm.ts';
-export type * from './goals.ts';
-export { marketdata, memory, trading, type work } from '../contracts/index.ts';
 export {
   rehearse,
   REHEARSAL_MODEL,
@@ -90,17 +69,17 @@ export {
   SIMULATION,
   simulationCrypto,
 } from './simulate.ts';
-export { STRATEGIES as MESH_STRATEGIES } from './mesh/cascade.ts';
+export { STRATEGIES } from './mesh/cascade.ts';
 export { callMesh, meshIsLive, serveMesh } from './mesh/control.ts';
 export { meshPlace } from './place.ts';
 export { Desk, type DeskAnswer, type DeskRequest, type MeshLive, type MeshTop } from './mesh/desk.ts';
-export { escalatedText, type Line as MeshLine, panel as meshPanel } from './mesh/lines.ts';
+export { escalatedText, type Line, panel } from './mesh/lines.ts';
 export { programsFor, type Programs } from './mesh/programs.ts';
 export {
   type AskOptions,
   type Begun,
   type Cascade,
-  type LiveMesh,
+  LiveMesh,
   type MeshFigures,
   type MeshOptions,
   openMesh,
@@ -109,16 +88,14 @@ export {
   type WorkOptions,
 } from './mesh/live-mesh.ts';
 export type { Kpi, Kpis } from './mesh/kpis.ts';
-export { ARRIVAL as MESH_ARRIVAL, AGENT_STATES, type ClassPicture, type OperationPicture } from './mesh/picture.ts';
+export { ARRIVAL, AGENT_STATES, type ClassPicture, type OperationPicture } from './mesh/picture.ts';
 export type { MeshReport, Moment, Said } from './mesh/report.ts';
-export { type AgentCall, type AgentProgram, identityOf, isAlive, type ProcessIdentity } from '../runtime/embedded/index.ts';
-export type { Calibration, Incident, Job, MeshStatus, OnCallPerson } from '../mesh/index.ts';
 export { restoreBackup } from './mesh/backup.ts';
 export {
   dropScope,
   forgetMemory,
   isOfAnother,
-  type Memory,
+  Memory,
   type MemoryIdentity,
   memoryIdentity,
   type MemoryPlan,
@@ -139,12 +116,11 @@ export {
   type NeedAnswer,
   type NeedOptions,
   openShard,
-  type Shard,
+  Shard,
   type ShardPlan,
   type ShardWork,
   type WorkHandler,
 } from './shard.ts';
-export type { FleetTiming, FleetView, GrowthRules } from '../fleet/index.ts';
 export { type StreamSync, syncOverStream } from './memory-stream.ts';
 export { forgetRuns, rememberRuns } from './run-memory.ts';
 export { type ModelServer, type ModelServers, type ModelsOptions, openModels } from './models.ts';

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { commitOnce } from '../../src/assembly/new-store.ts';
-import { backUp, type BackupReport, restore, type RestoreReport } from '../../src/assembly/index.ts';
+import { backUp, type BackupReport, restore, type RestoreReport } from '../../src/index.ts';
 import { ArchiveWriter, readStore, SegmentKeys, SqliteRegister } from '../../src/runtime/embedded/index.ts';
 import { ownIdentity } from '../../src/runtime/embedded/process-identity.ts';
 import { Partition } from '../../src/runtime/embedded/store/partition.ts';

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { openMesh } from '../../src/assembly/index.ts';
+import { openMesh } from '../../src/index.ts';
 import { SHAPE } from '../../src/mesh/index.ts';
 import { askAll, divided } from '../mesh/liars.ts';
 import { scaled } from '../seeds.ts';

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openHost, type OpenHost } from '../../src/assembly/index.ts';
+import { openHost, type OpenHost } from '../../src/index.ts';
 import type { Room } from '../../src/ports/index.ts';
 import { HaltRegister, openOperator, type Operator } from '../../src/runtime/embedded/index.ts';
 import { Note } from '../bus/terms.ts';

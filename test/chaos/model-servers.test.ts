@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { type ModelServers, openModels } from '../../src/assembly/index.ts';
+import { type ModelServers, openModels } from '../../src/index.ts';
 import { freePort } from '../../src/runtime/embedded/index.ts';
 import { tinyModel } from '../inference/tiny-model.ts';
 import { scaled } from '../seeds.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { Check } from 'typebox/value';
 import { expect, test } from 'vitest';
-import { EXTRAS, openFleet } from '../../src/assembly/index.ts';
+import { EXTRAS, openFleet } from '../../src/index.ts';
 import { main, processSurface, SCHEMAS, type Surface } from '../../src/surfaces/cli/index.ts';
 import { SqliteStore } from '../../src/runtime/embedded/index.ts';
 import type { DoctorDocument } from '../../src/surfaces/cli/schema.ts';

@@ -1,5 +1,5 @@
 /** A surface and runs in memory, so that everything a person sees can be looked at without a repository. */
-import type { Fleet, LiveRun, Outcome, Prepared, RunReading, RunRequest, RunRow, RunView } from '../../src/assembly/index.ts';
+import type { Fleet, LiveRun, Outcome, Prepared, RunReading, RunRequest, RunRow, RunView } from '../../src/index.ts';
 import { work } from '../../src/contracts/index.ts';
 import { main, type Surface, type Terminal } from '../../src/surfaces/cli/index.ts';
 

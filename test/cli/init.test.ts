@@ -3,7 +3,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { Check } from 'typebox/value';
-import { openFleet } from '../../src/assembly/index.ts';
+import { openFleet } from '../../src/index.ts';
 import { main, processSurface, SCHEMAS, type Surface } from '../../src/surfaces/cli/index.ts';
 import { CALCULATOR, repository } from '../run/repositories.ts';
 

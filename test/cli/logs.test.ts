@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { RunView } from '../../src/assembly/index.ts';
+import type { RunView } from '../../src/index.ts';
 import { keepTranscript, lastEvents, takeTranscript } from '../../src/assembly/transcripts.ts';
 import type { work } from '../../src/contracts/index.ts';
 import { type TranscriptEntry, transcriptPath } from '../../src/runtime/embedded/agents/transcript/events.ts';

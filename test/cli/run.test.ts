@@ -1,7 +1,7 @@
 import { stripVTControlCharacters } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { Check } from 'typebox/value';
-import type { HaltRow } from '../../src/assembly/index.ts';
+import type { HaltRow } from '../../src/index.ts';
 import { cells } from '../../src/surfaces/cli/terminal.ts';
 import { PlanDocument, ProblemDocument, RunEvent, RunSummary } from '../../src/surfaces/cli/index.ts';
 import {

@@ -9,7 +9,7 @@ import { canonicalJson, type Id } from '../../src/kernel/index.ts';
 import type { Commit } from '../../src/ports/index.ts';
 import { makeEnvelope } from '../../src/protocol/index.ts';
 import { readJournal, SqliteStore, verifyLedger } from '../../src/runtime/embedded/index.ts';
-import type { Fleet } from '../../src/assembly/index.ts';
+import type { Fleet } from '../../src/index.ts';
 import { fleetOf, skein } from '../cli/fake.ts';
 import { Order, SmallWorld } from './world.ts';
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openShard, type WorkHandler } from '../../src/assembly/index.ts';
+import { openShard, type WorkHandler } from '../../src/index.ts';
 
 let home = '';
 beforeEach(() => {

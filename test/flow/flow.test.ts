@@ -16,7 +16,7 @@ import {
   openFlow,
   replayFlow,
   Type,
-} from '../../src/assembly/index.ts';
+} from '../../src/index.ts';
 import { decideEdition } from '../../src/assembly/flows.ts';
 
 const closed = { additionalProperties: false } as const;

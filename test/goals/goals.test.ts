@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { RunNews, RunView } from '../../src/assembly/index.ts';
-import { openFleet } from '../../src/assembly/index.ts';
+import type { RunNews, RunView } from '../../src/index.ts';
+import { openFleet } from '../../src/index.ts';
 import { git, repository, request } from '../run/repositories.ts';
 import { pack } from './tidy-lines/pack.ts';
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Type } from 'typebox';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { openHost, policyFiles, policyState } from '../../src/assembly/index.ts';
+import { openHost, policyFiles, policyState } from '../../src/index.ts';
 import { catalogue, work } from '../../src/contracts/index.ts';
 import { contractDocument } from '../../src/governance/index.ts';
 import type { Room } from '../../src/ports/index.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
-import { type ActivationReport, compareWithEngine, loadPolicy, openGate, policyFiles } from '../../src/assembly/index.ts';
+import { type ActivationReport, compareWithEngine, loadPolicy, openGate, policyFiles } from '../../src/index.ts';
 import { gateInForce } from '../../src/assembly/policy.ts';
 import { policyStore } from '../../src/assembly/policy-ledger.ts';
 import { catalogue } from '../../src/contracts/index.ts';

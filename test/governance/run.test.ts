@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { loadPolicy, policyFiles, shadowPolicy } from '../../src/assembly/index.ts';
+import { loadPolicy, policyFiles, shadowPolicy } from '../../src/index.ts';
 import { gateInForce } from '../../src/assembly/policy.ts';
 import { ruleGate } from '../../src/host/index.ts';
 import { repository, request, runToEnd, shell } from '../run/repositories.ts';

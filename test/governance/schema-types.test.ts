@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { compareWithEngine, loadPolicy } from '../../src/assembly/index.ts';
+import { compareWithEngine, loadPolicy } from '../../src/index.ts';
 import { createGate, makePolicySet } from '../../src/governance/index.ts';
 import { temporary } from '../run/repositories.ts';
 

@@ -1,7 +1,7 @@
 import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
-import type { ModelServer, ModelServers } from '../../src/assembly/index.ts';
+import type { ModelServer, ModelServers } from '../../src/index.ts';
 import { styleFor } from '../../src/surfaces/cli/terminal.ts';
 import { modelsLine } from '../../src/surfaces/cli/verbs/models.ts';
 import { typedHere } from '../run/process.ts';

@@ -5,7 +5,7 @@ import { setImmediate as settled } from 'node:timers/promises';
 import * as core from '@a2a-js/sdk';
 import * as server from '@a2a-js/sdk/server';
 import { expect, it } from 'vitest';
-import { identityOf, type KeptRecords } from '../../src/assembly/index.ts';
+import { identityOf, type KeptRecords } from '../../src/index.ts';
 import { KeptTasks, Work } from '../../src/surfaces/cli/a2a-work.ts';
 import type { Call, Calls } from '../../src/surfaces/cli/calls.ts';
 

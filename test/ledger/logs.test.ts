@@ -14,7 +14,7 @@ import {
   openMemory,
   type Outcome,
   type RunView,
-} from '../../src/assembly/index.ts';
+} from '../../src/index.ts';
 import { viewOf } from '../../src/assembly/projection.ts';
 import { unfounded, verifyRun } from '../../src/assembly/receipts.ts';
 import { hex, type Id } from '../../src/kernel/index.ts';

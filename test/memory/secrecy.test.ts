@@ -1,7 +1,7 @@
 import { cpSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { type Card, type Memory, type MemoryPlan, openMemory, rekeyMemory, sharing } from '../../src/assembly/index.ts';
+import { type Card, type Memory, type MemoryPlan, openMemory, rekeyMemory, sharing } from '../../src/index.ts';
 import { memory } from '../../src/contracts/index.ts';
 import { memoryIdentity, personAgent } from '../../src/assembly/memory.ts';
 import { hex, utf8 } from '../../src/kernel/index.ts';

@@ -4,7 +4,7 @@ import { hex, seededRandom } from '../../src/kernel/index.ts';
 import type { CustomFold, Value } from '../../src/memory/index.ts';
 import { cheapCrypto, emptyScope, keysOf, pull, writerOf } from '../fixtures/memory-replica.ts';
 
-import { openMemory } from '../../src/assembly/index.ts';
+import { openMemory } from '../../src/index.ts';
 import { temporary } from '../run/repositories.ts';
 import { meet } from './meet.ts';
 

@@ -4,7 +4,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openShard, type Shard, type ShardPlan } from '../../src/assembly/index.ts';
+import { openShard, type Shard, type ShardPlan } from '../../src/index.ts';
 import { kill, killAll, numbers, report, startHost, to, told, until } from '../bus/host-processes.ts';
 import { movesConformance } from '../conformance/moves.ts';
 import { judged, runClient } from '../register/history.ts';

@@ -1,5 +1,5 @@
 /** A run as its signed ledger alone tells it. What a surface makes of this and of the records has to be the same. */
-import type { LedgerRow, RunView } from '../../src/assembly/index.ts';
+import type { LedgerRow, RunView } from '../../src/index.ts';
 import type { work } from '../../src/contracts/index.ts';
 import { sum, wordsOfOver } from '../../src/work/allowance.ts';
 

@@ -1,6 +1,6 @@
 /** A run that an earlier version recorded: its ledger names no rules, and its room wrote other records. */
 import { beforeAll, expect, it, vi } from 'vitest';
-import type { Fleet, Outcome } from '../../src/assembly/index.ts';
+import type { Fleet, Outcome } from '../../src/index.ts';
 import { bodyOf, logsIn } from '../../src/assembly/records.ts';
 import { WorkRoom } from '../../src/work/index.ts';
 import { typedHere } from '../run/process.ts';

@@ -2,7 +2,7 @@
 import { request as send } from 'node:http';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type LiveMesh, openMesh, serveMesh } from '../../src/assembly/index.ts';
+import { type LiveMesh, openMesh, serveMesh } from '../../src/index.ts';
 import { type Console, serveConsole } from '../../src/surfaces/cli/console/server.ts';
 import { processSurface } from '../../src/surfaces/cli/index.ts';
 import { AXE, executable, openBrowser } from '../fixtures/browser.ts';

@@ -1,5 +1,5 @@
 /** Runs to look at: one in which much happened, one in which nothing had to, one with a thousand tasks. */
-import type { RunEvidence, RunView } from '../../src/assembly/index.ts';
+import type { RunEvidence, RunView } from '../../src/index.ts';
 import type { work } from '../../src/contracts/index.ts';
 import type { ReportData } from '../../src/surfaces/cli/report-page/data.ts';
 import { summarise } from '../../src/surfaces/cli/summary.ts';

@@ -3,7 +3,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { openFleet } from '../../src/assembly/index.ts';
+import { openFleet } from '../../src/index.ts';
 import { main, type Surface } from '../../src/surfaces/cli/index.ts';
 import type { RunSummary } from '../../src/surfaces/cli/schema.ts';
 import { atFileEnd } from '../leavings.ts';

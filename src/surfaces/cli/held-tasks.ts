@@ -1,5 +1,5 @@
 /** Finds the held tasks that the words of `skein review`, `approve` and `reject` name. */
-import type { Fleet, Outcome, RunView } from '../../assembly/index.ts';
+import type { Fleet, Outcome, RunView } from '../../index.ts';
 import type { work } from '../../contracts/index.ts';
 import { usage } from './flags.ts';
 import { hint } from './nearest.ts';

@@ -8,7 +8,7 @@ import {
   meshPlace,
   type MeshTop,
   type Problem,
-} from '../../assembly/index.ts';
+} from '../../index.ts';
 import { type Parsed, usage } from './flags.ts';
 import { instantOf } from './instant.ts';
 import { meshFrame, meshNews } from './mesh-view.ts';

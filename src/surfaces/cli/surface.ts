@@ -4,7 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Fleet, GoalPack, OpenFleet, Outcome, Problem } from '../../assembly/index.ts';
+import type { Fleet, GoalPack, OpenFleet, Outcome, Problem } from '../../index.ts';
 import type { ProblemDocument, RunSummary } from './schema.ts';
 import type { SkeinFile } from './skein-file.ts';
 import { clean, type Style, styleFor } from './terminal.ts';

@@ -17,7 +17,7 @@ import {
   meshPlace,
   type Outcome,
   type RunRow,
-} from '../../../assembly/index.ts';
+} from '../../../index.ts';
 import { Calls, parsed } from '../calls.ts';
 import { readRun } from '../reading.ts';
 import { palette } from './theme.ts';

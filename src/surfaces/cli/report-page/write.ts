@@ -1,5 +1,5 @@
 /** Makes the page of a run that ended and keeps it beside its records. Never fails the run: what went wrong is a note. */
-import type { Fleet, RunView } from '../../../assembly/index.ts';
+import type { Fleet, RunView } from '../../../index.ts';
 import type { RunSummary } from '../schema.ts';
 import { commitsToShow, type ReportData } from './data.ts';
 

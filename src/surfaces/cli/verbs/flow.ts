@@ -4,7 +4,7 @@ import type { Agent } from '../../../assembly/flow.ts';
 import type { Fuzzed } from '../../../assembly/flow-fuzz.ts';
 import { decideEdition, type FlowReading, readFlows } from '../../../assembly/flows.ts';
 import { meshPlace } from '../../../assembly/place.ts';
-import type { Outcome } from '../../../assembly/index.ts';
+import type { Outcome } from '../../../index.ts';
 import { type Parsed, usage } from '../flags.ts';
 import { refusalToLoosen } from '../loosening.ts';
 import { hint } from '../nearest.ts';

@@ -1,5 +1,5 @@
 /** `skein logs [run] [task] [--follow]`: what each agent said and did. It reads files only, from any terminal. */
-import type { Fleet, Outcome, RunReading } from '../../../assembly/index.ts';
+import type { Fleet, Outcome, RunReading } from '../../../index.ts';
 import { storedOutput } from '../../../assembly/stored-output.ts';
 import { RunTranscripts, type Transcript, type TranscriptEvent } from '../../../assembly/transcripts.ts';
 import { type Parsed, usage } from '../flags.ts';

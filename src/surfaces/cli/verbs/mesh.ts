@@ -10,7 +10,7 @@ import {
   programsFor,
   restoreBackup,
   serveMesh,
-} from '../../../assembly/index.ts';
+} from '../../../index.ts';
 import { limitsOfNobody } from '../allowances.ts';
 import { portOf, settingsOf } from '../config.ts';
 import { type Parsed, usage } from '../flags.ts';

@@ -4,7 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import type { ActivationReport, CapabilityFile, Explanation, Outcome, PolicyCase, Problem } from '../../../assembly/index.ts';
+import type { ActivationReport, CapabilityFile, Explanation, Outcome, PolicyCase, Problem } from '../../../index.ts';
 import type { Parsed } from '../flags.ts';
 import { hint } from '../nearest.ts';
 import { iso } from '../summary.ts';
@@ -22,7 +22,7 @@ interface Here {
 }
 
 /** The assembly's half is loaded here: no other verb needs the Cedar engine. */
-const assembly = (): Promise<typeof import('../../../assembly/index.ts')> => import('../../../assembly/index.ts');
+const assembly = (): Promise<typeof import('../../../index.ts')> => import('../../../index.ts');
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));

@@ -1,0 +1,152 @@
+/** Rooms plugged into hosts: what a surface or a program holds to run a fleet on a repository. */
+export { openFleet } from './assembly/fleet.ts';
+export type * from './assembly/run.ts';
+export type * from './assembly/types.ts';
+export type * from './assembly/halt-types.ts';
+export type * from './assembly/ledger-types.ts';
+export type * from './assembly/repo-types.ts';
+export { operatorKey } from './assembly/halts.ts';
+export { backUp, type BackupReport } from './assembly/backup.ts';
+export { restore, type RestoreReport } from './assembly/restore.ts';
+export { examineHome, examineMachine, examinePlan, EXTRAS, type Finding, missing } from './assembly/doctor.ts';
+export { type PolicyDecision, type PolicyGate, prometheusRules } from './governance/index.ts';
+export type { Left } from './assembly/residence.ts';
+export { workFor } from './assembly/worker.ts';
+export { type KeptRecords, openKeptRecords } from './assembly/kept-records.ts';
+export { allHosts, CannotStart, type HostPlan, type HostRule, openHost, type OpenHost } from './assembly/open-host.ts';
+export { hostAddress } from './assembly/host-address.ts';
+export {
+  type Agent,
+  agent,
+  type AgentTerms,
+  type Flow,
+  type FlowOptions,
+  GiveUp,
+  type NextHandler,
+  openFlow,
+  type Turn,
+} from './assembly/flow.ts';
+export { fuzzAgent, type Fuzzed, type FuzzFinding } from './assembly/flow-fuzz.ts';
+export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow } from './assembly/flow-replay.ts';
+export { decideEdition, type EditionDecided, type FlowReading, readFlows } from './assembly/flows.ts';
+export type { FlowMessage, FlowStatus, Release, SaidOutside } from './flow/index.ts';
+/** What a host's own rooms and messages are made of. */
+export { type Contract, defineContract, type Envelope, Type } from './protocol/index.ts';
+export type {
+  Activity,
+  Context,
+  Draft,
+  Effects,
+  Outcome as ActivityOutcome,
+  Room,
+  RoomInput,
+  StoredRecord,
+} from './ports/index.ts';
+export { endFollowing, followHalts, type FollowRequest, isFollowing, serveLeases } from './assembly/leases.ts';
+export { swarmOf } from './assembly/swarm.ts';
+export type * from './assembly/goals.ts';
+export { marketdata, memory, trading, type work } from './contracts/index.ts';
+export {
+  rehearse,
+  REHEARSAL_MODEL,
+  type Rehearsal,
+  type RehearsalModel,
+  type RehearsalResult,
+  type AtLeast,
+  type Spread,
+} from './assembly/rehearse.ts';
+export {
+  activatePolicy,
+  type ActivationReport,
+  compareWithEngine,
+  COVERAGE_MIN,
+  decidedCase,
+  explainCases,
+  type Explanation,
+  loadPolicy,
+  type LoadedPolicy,
+  openGate,
+  policyFiles,
+  policyState,
+  reviewersInForce,
+  type PolicyState,
+  rollbackPolicy,
+  shadowPolicy,
+  type ShadowReport,
+  testPolicy,
+  type TestReport,
+} from './assembly/policy.ts';
+export { acceptCapability, type CapabilityFile, grantCapability } from './assembly/capabilities.ts';
+export { type PolicyCase, readCases } from './assembly/policy-cases.ts';
+export {
+  type FaultClass,
+  type FleetOptions,
+  type FleetRequest,
+  shrinkSeed,
+  type SimulatedFailure,
+  type SimulatedSeed,
+  simulatedCode,
+  simulateSeed,
+  SIMULATION,
+  simulationCrypto,
+} from './assembly/simulate.ts';
+export { STRATEGIES as MESH_STRATEGIES } from './assembly/mesh/cascade.ts';
+export { callMesh, meshIsLive, serveMesh } from './assembly/mesh/control.ts';
+export { meshPlace } from './assembly/place.ts';
+export { Desk, type DeskAnswer, type DeskRequest, type MeshLive, type MeshTop } from './assembly/mesh/desk.ts';
+export { escalatedText, type Line as MeshLine, panel as meshPanel } from './assembly/mesh/lines.ts';
+export { programsFor, type Programs } from './assembly/mesh/programs.ts';
+export {
+  type AskOptions,
+  type Begun,
+  type Cascade,
+  type LiveMesh,
+  type MeshFigures,
+  type MeshOptions,
+  openMesh,
+  type Told,
+  type Where,
+  type WorkOptions,
+} from './assembly/mesh/live-mesh.ts';
+export type { Kpi, Kpis } from './assembly/mesh/kpis.ts';
+export { ARRIVAL as MESH_ARRIVAL, AGENT_STATES, type ClassPicture, type OperationPicture } from './assembly/mesh/picture.ts';
+export type { MeshReport, Moment, Said } from './assembly/mesh/report.ts';
+export { type AgentCall, type AgentProgram, identityOf, isAlive, type ProcessIdentity } from './runtime/embedded/index.ts';
+export type { Calibration, Incident, Job, MeshStatus, OnCallPerson } from './mesh/index.ts';
+export { restoreBackup } from './assembly/mesh/backup.ts';
+export {
+  dropScope,
+  forgetMemory,
+  isOfAnother,
+  type Memory,
+  type MemoryIdentity,
+  memoryIdentity,
+  type MemoryPlan,
+  MemoryRefused,
+  type MemoryStats,
+  openMemory,
+  personAgent,
+  type Placing,
+  rekeyMemory,
+  type Sharing,
+  sharing,
+} from './assembly/memory.ts';
+export { hasMemory } from './assembly/memory-place.ts';
+export { type Card, readCard } from './assembly/memory-card.ts';
+export { compareWithCheckpoint, memoryCheckpoint } from './assembly/memory-checkpoint.ts';
+export {
+  type Entity,
+  type NeedAnswer,
+  type NeedOptions,
+  openShard,
+  type Shard,
+  type ShardPlan,
+  type ShardWork,
+  type WorkHandler,
+} from './assembly/shard.ts';
+export type { FleetTiming, FleetView, GrowthRules } from './fleet/index.ts';
+export { type StreamSync, syncOverStream } from './assembly/memory-stream.ts';
+export { forgetRuns, rememberRuns } from './assembly/run-memory.ts';
+export { type ModelServer, type ModelServers, type ModelsOptions, openModels } from './assembly/models.ts';
+export { storedOutput } from './assembly/stored-output.ts';
+export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } from './assembly/transcripts.ts';
