@@ -1,14 +1,14 @@
 /** Rooms plugged into hosts: what a surface or a program holds to run a fleet on a repository. */
-export { openFleet } from './assembly/fleet.ts';
+export { openFleet } from './features/repo/open.ts';
 export type * from './assembly/run.ts';
 export type * from './assembly/types.ts';
 export type * from './assembly/halt-types.ts';
 export type * from './assembly/ledger-types.ts';
-export type * from './assembly/repo-types.ts';
+export type * from './features/repo/types.ts';
 export { operatorKey } from './assembly/halts.ts';
 export { backUp, type BackupReport } from './assembly/backup.ts';
 export { restore, type RestoreReport } from './assembly/restore.ts';
-export { examineHome, examineMachine, examinePlan, EXTRAS, type Finding, missing } from './assembly/doctor.ts';
+export { examineHome, examineMachine, examinePlan, EXTRAS, type Finding, missing } from './features/repo/doctor.ts';
 export { type PolicyDecision, type PolicyGate, prometheusRules } from './governance/index.ts';
 export type { Left } from './assembly/residence.ts';
 export { workFor } from './assembly/worker.ts';

@@ -1,9 +1,7 @@
 /** What every feature builds on: opening a host, membership, dead letters, halts and policy. */
-export { openFleet } from './fleet.ts';
-export { operatorKey } from './halts.ts';
+export { operatorKey, Halts } from './halts.ts';
 export { backUp, type BackupReport } from './backup.ts';
 export { restore, type RestoreReport } from './restore.ts';
-export { examineHome, examineMachine, examinePlan, EXTRAS, type Finding, missing } from './doctor.ts';
 export type { Left } from './residence.ts';
 export { workFor } from './worker.ts';
 export { type KeptRecords, openKeptRecords } from './kept-records.ts';
@@ -126,3 +124,45 @@ export { forgetRuns, rememberRuns } from './run-memory.ts';
 export { type ModelServer, type ModelServers, type ModelsOptions, openModels } from './models.ts';
 export { storedOutput } from './stored-output.ts';
 export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } from './transcripts.ts';
+export { unavailableNote } from './prepare.ts';
+export { freeAt, roomOnDisk, sizeOf } from './room-on-disk.ts';
+export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport } from './halt-types.ts';
+export type { Outcome, Problem, DeadLetterDone, RaisedLimit } from './types.ts';
+export type {
+  Prepared,
+  RunRow,
+  LandOptions,
+  LandReport,
+  LedgerReport,
+  LiveProcess,
+  LiveRun,
+  PublishOptions,
+  PullRequest,
+  ResumeLimits,
+  ResumeOptions,
+  ReviewDecision,
+  RunEvidence,
+  RunReading,
+  RunRequest,
+  RunView,
+  StartOptions,
+  ReplayReport,
+} from './run.ts';
+export { GONE, storesOf, hostStore, verifyFleet } from './witnessed.ts';
+export { changedAllowances, NOTHING_SAID, raisedLimits } from './allowances.ts';
+export { asUser } from './as-user.ts';
+export { deadLettersOf, settleLetter } from './dead-letters.ts';
+export { readEvidence, writeWhole } from './evidence.ts';
+export type { LiveOptions } from './live.ts';
+export { Machines } from './machines.ts';
+export { storePath } from './mesh/store-path.ts';
+export { isFree, type MoneyOfDay, rememberSpent, shareOfDay, spentBy } from './money-of-day.ts';
+export { POLICY_LEDGER, policyStore } from './policy-ledger.ts';
+export { refuse } from './problem.ts';
+export { viewOf } from './projection.ts';
+export { isRestoring } from './restoring.ts';
+export type { ReviewSite } from './review-run.ts';
+export { verifyRun } from './receipts.ts';
+export type { EntryProofReport, FleetLedgers, ForkReport } from './ledger-types.ts';
+export { gaugesOf } from './gauges.ts';
+export { forgetLedger } from './witness.ts';

@@ -113,7 +113,7 @@ const doors: Rule = {
 /** Programs and threads that start often, and how many files of ours each may load before it begins. */
 const STARTS: Readonly<Record<string, number>> = {
   'src/surfaces/cli/process.ts': 10, // every call of skein
-  'src/assembly/fleet.ts': 120, // whatever asks about runs: status, verify, halt
+  'src/features/repo/open.ts': 120, // whatever asks about runs: status, verify, halt
   'src/runtime/embedded/warden/main.ts': 40,
   'src/runtime/embedded/store/commit-thread.ts': 36,
   'src/assembly/pure-functions.ts': 20,

@@ -10,7 +10,7 @@ import { beside, clean, pad, plural, type Style, symbol, wrap } from '../termina
 const LINES_MAX = 6; // of one finding; the document has all of it
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const { examineMachine, missing } = await import('../../../assembly/doctor.ts');
+  const { examineMachine, missing } = await import('../../../features/repo/doctor.ts');
   const [machine, opened] = await Promise.all([examineMachine(surface.cwd), surface.openFleet(surface.cwd)]);
   // Without git there is no repository either: once is enough.
   const isSaid = !opened.ok && machine.some(({ state, next }) => state === 'missing' && next === opened.problem.next);
@@ -28,7 +28,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
 }
 
 async function examineHere(fleet: Fleet, flags: Parsed, surface: Surface): Promise<readonly Finding[]> {
-  const { examineHome, examinePlan, missing } = await import('../../../assembly/doctor.ts');
+  const { examineHome, examinePlan, missing } = await import('../../../features/repo/doctor.ts');
   const file = await skeinFile(fleet.repository);
   const settings = settingsOf(flags, surface.env, file.ok ? file.value : {});
   const request = file.ok && settings.ok ? requestOf(surface.cwd, flags, surface.env, file.value, settings.value) : null;

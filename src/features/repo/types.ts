@@ -1,6 +1,6 @@
 /** The interface that `openFleet` returns: every operation on the runs, halts and ledgers of one repository. */
-import type { host } from '../contracts/index.ts';
-import type { HaltAuthority } from '../protocol/index.ts';
+import type { host } from '../../contracts/index.ts';
+import type { HaltAuthority } from '../../protocol/index.ts';
 import type {
   RunView,
   LiveRun,
@@ -19,10 +19,10 @@ import type {
   StartOptions,
   ResumeLimits,
   ReplayReport,
-} from './run.ts';
-import type { Outcome, Explanation, DeadLetterDone, RaisedLimit } from './types.ts';
-import type { DrillReport, HaltRow, HaltRequest, HaltReport, ResumeReport, OperatorsReport } from './halt-types.ts';
-import type { FleetLedgers, ForkReport, EntryProofReport } from './ledger-types.ts';
+} from '../../assembly/run.ts';
+import type { Outcome, Explanation, DeadLetterDone, RaisedLimit } from '../../assembly/types.ts';
+import type { DrillReport, HaltRow, HaltRequest, HaltReport, ResumeReport, OperatorsReport } from '../../assembly/halt-types.ts';
+import type { FleetLedgers, ForkReport, EntryProofReport } from '../../assembly/ledger-types.ts';
 
 /**
  * The runs of one repository, as a surface holds them. Expected failures are outcomes; a rejected promise is a defect.

@@ -5,40 +5,40 @@
 import { existsSync } from 'node:fs';
 import { readdir, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { host, work } from '../contracts/index.ts';
-import { NewerStoreError, StoreError } from '../ports/store.ts';
-import type { HaltAuthority } from '../protocol/index.ts';
-import { withAncestors } from '../protocol/halt-order.ts';
-import type { GitIo, Places, StoreReading, VerifyOptions } from '../runtime/embedded/index.ts';
-import { ActivityError } from '../runtime/embedded/activity.ts';
-import { callHost } from '../runtime/embedded/control/host-file.ts';
-import { direct } from '../runtime/embedded/exec.ts';
-import { exposition, Metrics } from '../runtime/embedded/metrics.ts';
-import { placesOf } from '../runtime/embedded/places.ts';
-import { claimedRuns, emptyClaim, workingTrees } from '../runtime/embedded/repository/claims.ts';
-import { unlandedCommits } from '../runtime/embedded/repository/landed.ts';
-import { allocateRun, ensureBranch, locateRepository, openRepository } from '../runtime/embedded/repository/open.ts';
-import { removeRun } from '../runtime/embedded/repository/remove.ts';
-import { verifyLedger } from '../runtime/embedded/store/ledger-check.ts';
-import { proveEntry } from '../runtime/embedded/store/proof.ts';
-import { readStore } from '../runtime/embedded/store/reading.ts';
-import { changedAllowances, NOTHING_SAID, raisedLimits } from './allowances.ts';
-import { asUser } from './as-user.ts';
-import { deadLettersOf, settleLetter } from './dead-letters.ts';
-import { readEvidence, writeWhole } from './evidence.ts';
-import { Halts } from './halts.ts';
-import type { LiveOptions } from './live.ts';
-import type { Machines } from './machines.ts';
-import { storePath as meshStore } from './mesh/store-path.ts';
-import { isFree, type MoneyOfDay, rememberSpent, shareOfDay, spentBy } from './money-of-day.ts';
-import { POLICY_LEDGER, policyStore } from './policy-ledger.ts';
-import { refuse } from './problem.ts';
-import { viewOf } from './projection.ts';
-import { isRestoring } from './restoring.ts';
-import type { ReviewSite } from './review-run.ts';
-import { roomOnDisk, sizeOf } from './room-on-disk.ts';
-import { verifyRun } from './receipts.ts';
-import type { DeadLetterDone, Explanation, Outcome, Problem, RaisedLimit } from './types.ts';
+import type { host, work } from '../../contracts/index.ts';
+import { NewerStoreError, StoreError } from '../../ports/store.ts';
+import type { HaltAuthority } from '../../protocol/index.ts';
+import { withAncestors } from '../../protocol/halt-order.ts';
+import type { GitIo, Places, StoreReading, VerifyOptions } from '../../runtime/embedded/index.ts';
+import { ActivityError } from '../../runtime/embedded/activity.ts';
+import { callHost } from '../../runtime/embedded/control/host-file.ts';
+import { direct } from '../../runtime/embedded/exec.ts';
+import { exposition, Metrics } from '../../runtime/embedded/metrics.ts';
+import { placesOf } from '../../runtime/embedded/places.ts';
+import { claimedRuns, emptyClaim, workingTrees } from '../../runtime/embedded/repository/claims.ts';
+import { unlandedCommits } from '../../runtime/embedded/repository/landed.ts';
+import { allocateRun, ensureBranch, locateRepository, openRepository } from '../../runtime/embedded/repository/open.ts';
+import { removeRun } from '../../runtime/embedded/repository/remove.ts';
+import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
+import { proveEntry } from '../../runtime/embedded/store/proof.ts';
+import { readStore } from '../../runtime/embedded/store/reading.ts';
+import { changedAllowances, NOTHING_SAID, raisedLimits } from '../../assembly/allowances.ts';
+import { asUser } from '../../assembly/as-user.ts';
+import { deadLettersOf, settleLetter } from '../../assembly/dead-letters.ts';
+import { readEvidence, writeWhole } from '../../assembly/evidence.ts';
+import { Halts } from '../../assembly/halts.ts';
+import type { LiveOptions } from '../../assembly/live.ts';
+import type { Machines } from '../../assembly/machines.ts';
+import { storePath as meshStore } from '../../assembly/mesh/store-path.ts';
+import { isFree, type MoneyOfDay, rememberSpent, shareOfDay, spentBy } from '../../assembly/money-of-day.ts';
+import { POLICY_LEDGER, policyStore } from '../../assembly/policy-ledger.ts';
+import { refuse } from '../../assembly/problem.ts';
+import { viewOf } from '../../assembly/projection.ts';
+import { isRestoring } from '../../assembly/restoring.ts';
+import type { ReviewSite } from '../../assembly/review-run.ts';
+import { roomOnDisk, sizeOf } from '../../assembly/room-on-disk.ts';
+import { verifyRun } from '../../assembly/receipts.ts';
+import type { DeadLetterDone, Explanation, Outcome, Problem, RaisedLimit } from '../../assembly/types.ts';
 import type {
   LandOptions,
   LandReport,
@@ -58,16 +58,16 @@ import type {
   RunView,
   StartOptions,
   ReplayReport,
-} from './run.ts';
-import type { DrillReport, HaltReport, HaltRequest, HaltRow, OperatorsReport, ResumeReport } from './halt-types.ts';
-import type { EntryProofReport, FleetLedgers, ForkReport } from './ledger-types.ts';
-import type { Fleet, OpenFleet } from './repo-types.ts';
-import { gaugesOf } from './gauges.ts';
-import { forgetLedger } from './witness.ts';
-import { hostStore, storesOf, verifyFleet } from './witnessed.ts';
-import { agentScopes } from '../work/held.ts';
+} from '../../assembly/run.ts';
+import type { DrillReport, HaltReport, HaltRequest, HaltRow, OperatorsReport, ResumeReport } from '../../assembly/halt-types.ts';
+import type { EntryProofReport, FleetLedgers, ForkReport } from '../../assembly/ledger-types.ts';
+import type { Fleet, OpenFleet } from './types.ts';
+import { gaugesOf } from '../../assembly/gauges.ts';
+import { forgetLedger } from '../../assembly/witness.ts';
+import { hostStore, storesOf, verifyFleet } from '../../assembly/witnessed.ts';
+import { agentScopes } from '../../work/held.ts';
 
-export { schemaLibrary } from '../runtime/embedded/checking.ts'; // loading this is what provides it, as with the whole runtime
+export { schemaLibrary } from '../../runtime/embedded/checking.ts'; // loading this is what provides it, as with the whole runtime
 
 const HOST_ANSWERS_MS = 3000;
 const RUNS_KEPT = 20;
@@ -81,7 +81,7 @@ export const openFleet: OpenFleet = async (cwd) => {
   if (!found.ok) return refuse('missing', found.message, [], found.todo);
   const { top } = found;
   if (isRestoring(top)) {
-    const restored = await (await import('./restore.ts')).finishRestore(top);
+    const restored = await (await import('../../assembly/restore.ts')).finishRestore(top);
     if (!restored.ok) return restored;
   }
   return { ok: true, value: new EmbeddedFleet(io, top) };
@@ -102,7 +102,10 @@ function changedLimits(before: work.Limits, changed: ResumeLimits): work.Limits 
 
 async function openMachines(names: readonly string[], sandbox: work.RunSpec['sandbox']): Promise<Outcome<Machines | null>> {
   if (names.length === 0) return { ok: true, value: null };
-  const [{ Machines: Others }, { VERSION }] = await Promise.all([import('./machines.ts'), import('./sandbox-paths.ts')]);
+  const [{ Machines: Others }, { VERSION }] = await Promise.all([
+    import('../../assembly/machines.ts'),
+    import('../../assembly/sandbox-paths.ts'),
+  ]);
   return Others.open(names, { version: VERSION, sandbox });
 }
 
@@ -126,7 +129,7 @@ class EmbeddedFleet implements Fleet {
   async prepare(request: RunRequest): Promise<Outcome<Prepared>> {
     const opened = await openRepository(this.#io, this.repository);
     if (!opened.ok) return refuse('missing', opened.message, [], opened.todo);
-    const { prepare } = await import('./prepare.ts');
+    const { prepare } = await import('../../assembly/prepare.ts');
     return prepare(this.#io, opened, request);
   }
 
@@ -138,7 +141,7 @@ class EmbeddedFleet implements Fleet {
     await this.prune({ keep: RUNS_KEPT, days: DAYS_KEPT, dryRun: false });
     const run = await allocateRun(this.#io, this.repository, prepared.spec.base);
     await ensureBranch(this.#io, this.repository, run, prepared.spec.base);
-    const { policyOnRecord } = await import('./policy.ts');
+    const { policyOnRecord } = await import('../../assembly/policy.ts');
     const policy = policyOnRecord(this.repository);
     const branch = `refs/heads/skein/${run}`;
     const limits = await this.#withinDay(run, prepared.spec, 0, prepared.costDayMax);
@@ -170,7 +173,7 @@ class EmbeddedFleet implements Fleet {
     });
     if (!live.ok) await this.drop(run, { force: false }); // it holds nothing yet
     // Of earlier runs; the next one, or `skein memory`, tries again.
-    else void import('./run-memory.ts').then(({ rememberRuns }) => rememberRuns(this.repository)).catch(() => 0);
+    else void import('../../assembly/run-memory.ts').then(({ rememberRuns }) => rememberRuns(this.repository)).catch(() => 0);
     return live;
   }
 
@@ -194,7 +197,7 @@ class EmbeddedFleet implements Fleet {
     if (!within.ok) return within;
     const others = await openMachines(machines, view.run.spec.sandbox);
     if (!others.ok) return others;
-    const { policyOnRecord } = await import('./policy.ts');
+    const { policyOnRecord } = await import('../../assembly/policy.ts');
     const policy = policyOnRecord(this.repository);
     const now = withPlaces(within.value, others.value);
     return this.#live({
@@ -220,7 +223,7 @@ class EmbeddedFleet implements Fleet {
   }
 
   async review(run: string, decision: ReviewDecision): Promise<Outcome<RunView>> {
-    const { reviewRun } = await import('./review-run.ts');
+    const { reviewRun } = await import('../../assembly/review-run.ts');
     const { repository } = this;
     const read: ReviewSite['read'] = async () => {
       const stored = await this.#stored(run);
@@ -276,8 +279,8 @@ class EmbeddedFleet implements Fleet {
   }
 
   async #live(options: LiveOptions): Promise<Outcome<LiveRun>> {
-    const { openLive, RunIsLive } = await import('./live.ts');
-    const { CannotStart } = await import('./open-host.ts');
+    const { openLive, RunIsLive } = await import('../../assembly/live.ts');
+    const { CannotStart } = await import('../../assembly/open-host.ts');
     try {
       return { ok: true, value: await openLive(options) };
     } catch (error) {
@@ -351,7 +354,7 @@ class EmbeddedFleet implements Fleet {
   }
 
   async drill(): Promise<Outcome<DrillReport>> {
-    return (await import('./drill.ts')).drill(this.#places);
+    return (await import('../../assembly/drill.ts')).drill(this.#places);
   }
 
   async read(run: string): Promise<Outcome<RunReading>> {
@@ -415,19 +418,21 @@ class EmbeddedFleet implements Fleet {
   }
 
   replay(run: string): Promise<Outcome<ReplayReport>> {
-    return this.#logs(run, async () => (await import('./replayed.ts')).replayRun(this.#places, this.repository, run));
+    return this.#logs(run, async () =>
+      (await import('../../assembly/replayed.ts')).replayRun(this.#places, this.repository, run),
+    );
   }
 
   async explain(run: string, subject: string): Promise<Outcome<Explanation>> {
     if (subject.startsWith('halt/')) return this.#halts.explain(subject);
     if (run === '') return this.#across(subject);
-    const { explainRun } = await import('./explain.ts');
+    const { explainRun } = await import('../../assembly/explain.ts');
     return this.#logs(run, () => explainRun(this.#places, run, subject));
   }
 
   async #across(message: string): Promise<Outcome<Explanation>> {
     const { stores } = storesOf(this.#places, await this.#runsWithStore());
-    const { explainMessage } = await import('./explain.ts');
+    const { explainMessage } = await import('../../assembly/explain.ts');
     try {
       return explainMessage(stores, message);
     } catch (error) {
@@ -442,7 +447,7 @@ class EmbeddedFleet implements Fleet {
   }
 
   async fork(from: string, entry: number): Promise<Outcome<ForkReport>> {
-    const { stateAt, writeFork } = await import('./fork.ts');
+    const { stateAt, writeFork } = await import('../../assembly/fork.ts');
     const state = await this.#logs(from, () => stateAt(this.#places, this.repository, from, entry));
     if (!state.ok) return state;
     const records = state.value;
@@ -549,7 +554,7 @@ class EmbeddedFleet implements Fleet {
   async land(run: string, tasks: readonly string[], options: LandOptions = {}): Promise<Outcome<LandReport>> {
     const stored = await this.#stored(run);
     if (!stored.ok) return stored;
-    const { landRun } = await import('./land-run.ts');
+    const { landRun } = await import('../../assembly/land-run.ts');
     return landRun(
       { io: this.#io, repository: this.repository, places: this.#places, halts: this.#halts },
       stored.value.view,
@@ -565,7 +570,7 @@ class EmbeddedFleet implements Fleet {
   ): Promise<Outcome<PullRequest>> {
     const stored = await this.#stored(run);
     if (!stored.ok) return stored;
-    const { publishRun } = await import('./publish-run.ts');
+    const { publishRun } = await import('../../assembly/publish-run.ts');
     return publishRun({ repository: this.repository, halts: this.#halts }, stored.value.view, text, options);
   }
 

@@ -2,23 +2,23 @@
  * Whether this machine and this repository are fit for what Skein does, and what to do about what is not. It asks the owner of each
  * thing, detects nothing by itself, starts no agent, uses no network and changes nothing in the repository.
  */
-import { StoreError } from '../ports/store.ts';
-import { isInstalled } from '../runtime/embedded/agents/model/choice.ts';
-import { agentsOnPath, loginOf } from '../runtime/embedded/agents/presets.ts';
-import { NO_CHECKS } from '../runtime/embedded/checks/detect.ts';
-import { userPath } from '../runtime/embedded/environment/env.ts';
-import { direct } from '../runtime/embedded/exec.ts';
-import { cacheHome, cloneHome, placesOf } from '../runtime/embedded/places.ts';
-import { gitVersion } from '../runtime/embedded/repository/open.ts';
-import { lookAtStore } from '../runtime/embedded/store/reading.ts';
-import { detectSandbox } from '../runtime/embedded/warden/sandbox.ts';
-import { Halts } from './halts.ts';
-import { unavailableNote } from './prepare.ts';
-import { freeAt, roomOnDisk, sizeOf } from './room-on-disk.ts';
-import type { HaltRow } from './halt-types.ts';
-import type { Outcome, Problem } from './types.ts';
-import type { Prepared, RunRow } from './run.ts';
-import { GONE, storesOf } from './witnessed.ts';
+import { StoreError } from '../../ports/store.ts';
+import { isInstalled } from '../../runtime/embedded/agents/model/choice.ts';
+import { agentsOnPath, loginOf } from '../../runtime/embedded/agents/presets.ts';
+import { NO_CHECKS } from '../../runtime/embedded/checks/detect.ts';
+import { userPath } from '../../runtime/embedded/environment/env.ts';
+import { direct } from '../../runtime/embedded/exec.ts';
+import { cacheHome, cloneHome, placesOf } from '../../runtime/embedded/places.ts';
+import { gitVersion } from '../../runtime/embedded/repository/open.ts';
+import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
+import { detectSandbox } from '../../runtime/embedded/warden/sandbox.ts';
+import { Halts } from '../../assembly/halts.ts';
+import { unavailableNote } from '../../assembly/prepare.ts';
+import { freeAt, roomOnDisk, sizeOf } from '../../assembly/room-on-disk.ts';
+import type { HaltRow } from '../../assembly/halt-types.ts';
+import type { Outcome, Problem } from '../../assembly/types.ts';
+import type { Prepared, RunRow } from '../../assembly/run.ts';
+import { GONE, storesOf } from '../../assembly/witnessed.ts';
 
 export interface Finding {
   readonly about: string;

@@ -1,0 +1,3 @@
+/** One repository as a whole: `openFleet` and the checks behind `skein doctor`. */
+export { openFleet } from './open.ts';
+export { examineHome, examineMachine, examinePlan, EXTRAS, type Finding, missing } from './doctor.ts';
