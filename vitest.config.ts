@@ -14,7 +14,7 @@ const SLOW = [
   'apps/delegation/mutants/mutants.test.ts',
   'apps/delegation/types/truth.test.ts',
   'apps/memory/main.test.ts',
-  'test/backup/backup.test.ts',
+  'test/features/backup/backup.test.ts',
   'test/bad-input/bad-input.test.ts',
   'test/catalogue/catalogue.test.ts',
   'test/goals/goals.test.ts',

@@ -1,7 +1,5 @@
 /** What every feature builds on: opening a host, membership, dead letters, halts and policy. */
-export { operatorKey, Halts } from './halts.ts';
-export { backUp, type BackupReport } from './backup.ts';
-export { restore, type RestoreReport } from './restore.ts';
+export { operatorKey, Halts, openHome } from './halts.ts';
 export type { Left } from './residence.ts';
 export { workFor } from './worker.ts';
 export { type KeptRecords, openKeptRecords } from './kept-records.ts';
@@ -105,6 +103,7 @@ export {
   rekeyMemory,
   type Sharing,
   sharing,
+  AUTHOR,
 } from './memory.ts';
 export { hasMemory } from './memory-place.ts';
 export { type Card, readCard } from './memory-card.ts';
@@ -148,7 +147,7 @@ export type {
   StartOptions,
   ReplayReport,
 } from './run.ts';
-export { GONE, storesOf, hostStore, verifyFleet } from './witnessed.ts';
+export { GONE, storesOf, hostStore, verifyFleet, judged } from './witnessed.ts';
 export { changedAllowances, NOTHING_SAID, raisedLimits } from './allowances.ts';
 export { asUser } from './as-user.ts';
 export { deadLettersOf, settleLetter } from './dead-letters.ts';
@@ -160,7 +159,6 @@ export { isFree, type MoneyOfDay, rememberSpent, shareOfDay, spentBy } from './m
 export { POLICY_LEDGER, policyStore } from './policy-ledger.ts';
 export { refuse } from './problem.ts';
 export { viewOf } from './projection.ts';
-export { isRestoring } from './restoring.ts';
 export type { ReviewSite } from './review-run.ts';
 export { verifyRun } from './receipts.ts';
 export type { EntryProofReport, FleetLedgers, ForkReport } from './ledger-types.ts';

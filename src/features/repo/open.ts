@@ -34,7 +34,7 @@ import { isFree, type MoneyOfDay, rememberSpent, shareOfDay, spentBy } from '../
 import { POLICY_LEDGER, policyStore } from '../../assembly/policy-ledger.ts';
 import { refuse } from '../../assembly/problem.ts';
 import { viewOf } from '../../assembly/projection.ts';
-import { isRestoring } from '../../assembly/restoring.ts';
+import { isRestoring } from '../backup/restoring.ts';
 import type { ReviewSite } from '../../assembly/review-run.ts';
 import { roomOnDisk, sizeOf } from '../../assembly/room-on-disk.ts';
 import { verifyRun } from '../../assembly/receipts.ts';
@@ -81,7 +81,7 @@ export const openFleet: OpenFleet = async (cwd) => {
   if (!found.ok) return refuse('missing', found.message, [], found.todo);
   const { top } = found;
   if (isRestoring(top)) {
-    const restored = await (await import('../../assembly/restore.ts')).finishRestore(top);
+    const restored = await (await import('../backup/restore.ts')).finishRestore(top);
     if (!restored.ok) return restored;
   }
   return { ok: true, value: new EmbeddedFleet(io, top) };

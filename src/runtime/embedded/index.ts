@@ -63,6 +63,8 @@ export {
   verifySignature,
   WITNESS_NAME,
   WitnessFile,
+  readFrom,
+  storeError,
 } from './store/index.ts';
 export {
   type CedarAnswer,
@@ -194,21 +196,6 @@ export {
 export { type CommandStream, commandStream, type TwoWay } from './command-stream.ts';
 export { MachineLine } from './machine-line.ts';
 export { exposition, type Measured, Metrics } from './metrics.ts';
-export {
-  Archive,
-  ArchiveError,
-  ArchiveWriter,
-  beginNewLife,
-  copyDatabase,
-  flushed,
-  type Lock,
-  lockFile,
-  type Found,
-  type Part,
-  partKind,
-  partsIn,
-  synced,
-} from './backup/index.ts';
 export { makeHome } from './home.ts';
 export { type Readiness, serveHealth, type HealthServer } from './health-server.ts';
 export { type Call as ModelCall, type ModelFront, serveModels, type Tally as ModelTally } from './model-servers/front.ts';
@@ -285,3 +272,4 @@ export { secretsIn } from './secrets/classify.ts';
 export { masked, maskedValue } from './secrets/masked-io.ts';
 export { Masker } from './secrets/masker.ts';
 export { refusingSecrets } from './secrets/secret-changes.ts';
+export { transaction } from './transaction.ts';

@@ -14,7 +14,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     return fail(surface, json, usage('--keys needs what sealed them in SKEIN_BACKUP_KEY, which is not set', 'set it').problem);
   const opened = await surface.openFleet(surface.cwd);
   if (!opened.ok) return fail(surface, json, opened.problem);
-  const { restore } = await import('../../../assembly/restore.ts');
+  const { restore } = await import('../../../features/backup/restore.ts');
   const steps = stepsOn(surface, 'restore');
   const options = { file: resolve(surface.cwd, name), replace: flags.on('replace'), passphrase, onStep: steps.onStep };
   const restored = await restore(opened.value.repository, options);

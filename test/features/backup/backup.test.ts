@@ -3,12 +3,13 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, write
 import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
-import { commitOnce } from '../../src/assembly/new-store.ts';
-import { backUp, type BackupReport, restore, type RestoreReport } from '../../src/index.ts';
-import { ArchiveWriter, readStore, SegmentKeys, SqliteRegister } from '../../src/runtime/embedded/index.ts';
-import { ownIdentity } from '../../src/runtime/embedded/process-identity.ts';
-import { Partition } from '../../src/runtime/embedded/store/partition.ts';
-import { CALCULATOR, fleetOf, git, repository, temporary } from '../run/repositories.ts';
+import { commitOnce } from '../../../src/assembly/new-store.ts';
+import { backUp, type BackupReport, restore, type RestoreReport } from '../../../src/index.ts';
+import { ArchiveWriter } from '../../../src/features/backup/io/index.ts';
+import { readStore, SegmentKeys, SqliteRegister } from '../../../src/runtime/embedded/index.ts';
+import { ownIdentity } from '../../../src/runtime/embedded/process-identity.ts';
+import { Partition } from '../../../src/runtime/embedded/store/partition.ts';
+import { CALCULATOR, fleetOf, git, repository, temporary } from '../../run/repositories.ts';
 
 const onStep = (): void => {};
 

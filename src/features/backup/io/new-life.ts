@@ -5,8 +5,8 @@
  * What the copy says of processes, sockets and members is of the original, and goes.
  */
 import { DatabaseSync } from 'node:sqlite';
-import { readFrom, storeError } from '../store/index.ts';
-import { transaction } from '../transaction.ts';
+import { readFrom, storeError } from '../../../runtime/embedded/store/index.ts';
+import { transaction } from '../../../runtime/embedded/transaction.ts';
 
 /** As of one moment, beside whoever writes; what was deleted in the original is not in the copy. Throws `StoreError`. */
 export function copyDatabase(path: string, to: string): void {

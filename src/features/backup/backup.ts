@@ -6,32 +6,28 @@
 import { randomBytes } from 'node:crypto';
 import { copyFileSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { utf8 } from '../kernel/index.ts';
-import { StoreError } from '../ports/index.ts';
+import { utf8 } from '../../kernel/index.ts';
+import { StoreError } from '../../ports/index.ts';
 import {
   ActivityError,
-  ArchiveError,
-  ArchiveWriter,
   bundleRefs,
-  copyDatabase,
   direct,
-  type Found,
   identityOf,
   lookAtStore,
   masterOf,
-  partsIn,
   type Places,
   placesOf,
   readStore,
   readWitness,
   sealAtRest,
   workingTrees,
-} from '../runtime/embedded/index.ts';
-import { refuse } from './problem.ts';
-import { viewOf } from './projection.ts';
-import type { FleetLedgers } from './ledger-types.ts';
-import type { Outcome } from './types.ts';
-import { judged, storesOf } from './witnessed.ts';
+} from '../../runtime/embedded/index.ts';
+import { ArchiveError, ArchiveWriter, copyDatabase, type Found, partsIn } from './io/index.ts';
+import { refuse } from '../../assembly/problem.ts';
+import { viewOf } from '../../assembly/projection.ts';
+import type { FleetLedgers } from '../../assembly/ledger-types.ts';
+import type { Outcome } from '../../assembly/types.ts';
+import { judged, storesOf } from '../../assembly/witnessed.ts';
 
 export const BUNDLE = 'skein.bundle';
 export const KEYS = 'keys.sealed';

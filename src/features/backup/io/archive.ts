@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
 import { type FileHandle, link, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { direct } from '../exec.ts';
+import { direct } from '../../../runtime/embedded/exec.ts';
 
 const BLOCK = 512;
 const CHUNK = 1024 * 1024;

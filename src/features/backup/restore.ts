@@ -6,24 +6,17 @@
  */
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { fromUtf8, utf8 } from '../kernel/index.ts';
-import { KeysError, StoreError } from '../ports/index.ts';
-import { HALTS_ONLY } from '../protocol/index.ts';
+import { fromUtf8, utf8 } from '../../kernel/index.ts';
+import { KeysError, StoreError } from '../../ports/index.ts';
+import { HALTS_ONLY } from '../../protocol/index.ts';
 import {
   ActivityError,
-  Archive,
-  ArchiveError,
-  beginNewLife,
   checkedOutAmong,
   direct,
-  flushed,
-  type Found,
   type GitIo,
   HaltRecordError,
   HaltRegister,
   isOwnRef,
-  type Lock,
-  lockFile,
   lookAtStore,
   makeHome,
   masterOf,
@@ -31,22 +24,31 @@ import {
   notedUnder,
   openAtRest,
   ownRefs,
-  partKind,
-  partsIn,
   placesOf,
   RESTORING,
   setOwnRefs,
-  synced,
   unbundle,
-} from '../runtime/embedded/index.ts';
+} from '../../runtime/embedded/index.ts';
+import {
+  Archive,
+  ArchiveError,
+  beginNewLife,
+  flushed,
+  type Found,
+  type Lock,
+  lockFile,
+  partKind,
+  partsIn,
+  synced,
+} from './io/index.ts';
 import { BUNDLE, type BackupSays, KEYS } from './backup.ts';
-import { Halts, openHome } from './halts.ts';
-import { AUTHOR } from './memory.ts';
-import { refuse } from './problem.ts';
+import { Halts, openHome } from '../../assembly/halts.ts';
+import { AUTHOR } from '../../assembly/memory.ts';
+import { refuse } from '../../assembly/problem.ts';
 import { BESIDE, isRestoring, MARK } from './restoring.ts';
-import type { HaltRow } from './halt-types.ts';
-import type { Outcome } from './types.ts';
-import { GONE, verifyFleet } from './witnessed.ts';
+import type { HaltRow } from '../../assembly/halt-types.ts';
+import type { Outcome } from '../../assembly/types.ts';
+import { GONE, verifyFleet } from '../../assembly/witnessed.ts';
 
 const LOCK = 'restoring.db';
 const FINISHED_MS = 10_000; // a few calls of git, on a slow disk
