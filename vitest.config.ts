@@ -34,7 +34,7 @@ const SLOW = [
   'test/house/test-runner.test.ts',
   'test/inference/run.test.ts',
   'test/model/run.test.ts',
-  'test/ledger/logs.test.ts',
+  'test/features/ledger/logs.test.ts',
   'test/memory/configurations.test.ts',
   'test/memory/places.test.ts',
   'test/memory/runs.test.ts',

@@ -3,7 +3,7 @@ export { openFleet } from './features/repo/open.ts';
 export type * from './assembly/run.ts';
 export type * from './assembly/types.ts';
 export type * from './assembly/halt-types.ts';
-export type * from './assembly/ledger-types.ts';
+export type * from './features/ledger/types.ts';
 export type * from './features/repo/types.ts';
 export { operatorKey } from './assembly/halts.ts';
 export { backUp, type BackupReport } from './features/backup/backup.ts';

@@ -126,7 +126,7 @@ export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } fro
 export { unavailableNote } from './prepare.ts';
 export { freeAt, roomOnDisk, sizeOf } from './room-on-disk.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport } from './halt-types.ts';
-export type { Outcome, Problem, DeadLetterDone, RaisedLimit } from './types.ts';
+export type { Outcome, Problem, DeadLetterDone, RaisedLimit, ExplanationLine } from './types.ts';
 export type {
   Prepared,
   RunRow,
@@ -147,7 +147,6 @@ export type {
   StartOptions,
   ReplayReport,
 } from './run.ts';
-export { GONE, storesOf, hostStore, verifyFleet, judged } from './witnessed.ts';
 export { changedAllowances, NOTHING_SAID, raisedLimits } from './allowances.ts';
 export { asUser } from './as-user.ts';
 export { deadLettersOf, settleLetter } from './dead-letters.ts';
@@ -160,7 +159,11 @@ export { POLICY_LEDGER, policyStore } from './policy-ledger.ts';
 export { refuse } from './problem.ts';
 export { viewOf } from './projection.ts';
 export type { ReviewSite } from './review-run.ts';
-export { verifyRun } from './receipts.ts';
-export type { EntryProofReport, FleetLedgers, ForkReport } from './ledger-types.ts';
+export { verifyRun, haveRecords, inheritedOf, unfounded } from './receipts.ts';
 export { gaugesOf } from './gauges.ts';
 export { forgetLedger } from './witness.ts';
+export { bodyOf, changedOutcomes, gapsOf, logsIn, stepOf, uncovered, unsound, isOfEarlierVersion } from './records.ts';
+export { commitOnce } from './new-store.ts';
+export { rebuiltRun } from './rebuilt-run.ts';
+export { replayed } from './replayed.ts';
+export { hostOf } from './work-host.ts';

@@ -25,9 +25,9 @@ import {
 import { ArchiveError, ArchiveWriter, copyDatabase, type Found, partsIn } from './io/index.ts';
 import { refuse } from '../../assembly/problem.ts';
 import { viewOf } from '../../assembly/projection.ts';
-import type { FleetLedgers } from '../../assembly/ledger-types.ts';
+import type { FleetLedgers } from '../ledger/types.ts';
 import type { Outcome } from '../../assembly/types.ts';
-import { judged, storesOf } from '../../assembly/witnessed.ts';
+import { judged, storesOf } from '../ledger/verify-all.ts';
 
 export const BUNDLE = 'skein.bundle';
 export const KEYS = 'keys.sealed';

@@ -48,7 +48,7 @@ import { refuse } from '../../assembly/problem.ts';
 import { BESIDE, isRestoring, MARK } from './restoring.ts';
 import type { HaltRow } from '../../assembly/halt-types.ts';
 import type { Outcome } from '../../assembly/types.ts';
-import { GONE, verifyFleet } from '../../assembly/witnessed.ts';
+import { GONE, verifyFleet } from '../ledger/verify-all.ts';
 
 const LOCK = 'restoring.db';
 const FINISHED_MS = 10_000; // a few calls of git, on a slow disk

@@ -18,7 +18,7 @@ import { freeAt, roomOnDisk, sizeOf } from '../../assembly/room-on-disk.ts';
 import type { HaltRow } from '../../assembly/halt-types.ts';
 import type { Outcome, Problem } from '../../assembly/types.ts';
 import type { Prepared, RunRow } from '../../assembly/run.ts';
-import { GONE, storesOf } from '../../assembly/witnessed.ts';
+import { GONE, storesOf } from '../ledger/verify-all.ts';
 
 export interface Finding {
   readonly about: string;

@@ -60,11 +60,11 @@ import type {
   ReplayReport,
 } from '../../assembly/run.ts';
 import type { DrillReport, HaltReport, HaltRequest, HaltRow, OperatorsReport, ResumeReport } from '../../assembly/halt-types.ts';
-import type { EntryProofReport, FleetLedgers, ForkReport } from '../../assembly/ledger-types.ts';
+import type { EntryProofReport, FleetLedgers, ForkReport } from '../ledger/types.ts';
 import type { Fleet, OpenFleet } from './types.ts';
 import { gaugesOf } from '../../assembly/gauges.ts';
 import { forgetLedger } from '../../assembly/witness.ts';
-import { hostStore, storesOf, verifyFleet } from '../../assembly/witnessed.ts';
+import { hostStore, storesOf, verifyFleet } from '../ledger/verify-all.ts';
 import { agentScopes } from '../../work/held.ts';
 
 export { schemaLibrary } from '../../runtime/embedded/checking.ts'; // loading this is what provides it, as with the whole runtime
@@ -426,13 +426,13 @@ class EmbeddedFleet implements Fleet {
   async explain(run: string, subject: string): Promise<Outcome<Explanation>> {
     if (subject.startsWith('halt/')) return this.#halts.explain(subject);
     if (run === '') return this.#across(subject);
-    const { explainRun } = await import('../../assembly/explain.ts');
+    const { explainRun } = await import('../ledger/explain.ts');
     return this.#logs(run, () => explainRun(this.#places, run, subject));
   }
 
   async #across(message: string): Promise<Outcome<Explanation>> {
     const { stores } = storesOf(this.#places, await this.#runsWithStore());
-    const { explainMessage } = await import('../../assembly/explain.ts');
+    const { explainMessage } = await import('../ledger/explain.ts');
     try {
       return explainMessage(stores, message);
     } catch (error) {
@@ -447,7 +447,7 @@ class EmbeddedFleet implements Fleet {
   }
 
   async fork(from: string, entry: number): Promise<Outcome<ForkReport>> {
-    const { stateAt, writeFork } = await import('../../assembly/fork.ts');
+    const { stateAt, writeFork } = await import('../ledger/fork.ts');
     const state = await this.#logs(from, () => stateAt(this.#places, this.repository, from, entry));
     if (!state.ok) return state;
     const records = state.value;

@@ -22,7 +22,7 @@ import type {
 } from '../../assembly/run.ts';
 import type { Outcome, Explanation, DeadLetterDone, RaisedLimit } from '../../assembly/types.ts';
 import type { DrillReport, HaltRow, HaltRequest, HaltReport, ResumeReport, OperatorsReport } from '../../assembly/halt-types.ts';
-import type { FleetLedgers, ForkReport, EntryProofReport } from '../../assembly/ledger-types.ts';
+import type { FleetLedgers, ForkReport, EntryProofReport } from '../ledger/types.ts';
 
 /**
  * The runs of one repository, as a surface holds them. Expected failures are outcomes; a rejected promise is a defect.

@@ -4,23 +4,23 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { equalBytes, hex } from '../kernel/index.ts';
-import { StoreError } from '../ports/store.ts';
-import { openNote, parseNote, splitNotes } from '../protocol/checkpoint.ts';
-import { fleetRoot } from '../protocol/witness.ts';
-import type { Places, VerifyOptions } from '../runtime/embedded/index.ts';
-import { sha256 } from '../runtime/embedded/crypto/sha256.ts';
-import { keysBeside, verifySignature } from '../runtime/embedded/store/host-key.ts';
-import { verifyLedger } from '../runtime/embedded/store/ledger-check.ts';
-import { lookAtStore } from '../runtime/embedded/store/reading.ts';
-import { readWitness, WITNESS_NAME } from '../runtime/embedded/store/witness.ts';
-import { hostAddress } from './host-address.ts';
-import { storePath as meshStore } from './mesh/store-path.ts';
-import { POLICY_LEDGER, policyStore } from './policy-ledger.ts';
-import { refuse } from './problem.ts';
-import { verifyRun } from './receipts.ts';
-import type { FleetLedgers } from './ledger-types.ts';
-import type { Outcome } from './types.ts';
+import { equalBytes, hex } from '../../kernel/index.ts';
+import { StoreError } from '../../ports/store.ts';
+import { openNote, parseNote, splitNotes } from '../../protocol/checkpoint.ts';
+import { fleetRoot } from '../../protocol/witness.ts';
+import type { Places, VerifyOptions } from '../../runtime/embedded/index.ts';
+import { sha256 } from '../../runtime/embedded/crypto/sha256.ts';
+import { keysBeside, verifySignature } from '../../runtime/embedded/store/host-key.ts';
+import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
+import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
+import { readWitness, WITNESS_NAME } from '../../runtime/embedded/store/witness.ts';
+import { hostAddress } from '../../assembly/host-address.ts';
+import { storePath as meshStore } from '../../assembly/mesh/store-path.ts';
+import { POLICY_LEDGER, policyStore } from '../../assembly/policy-ledger.ts';
+import { refuse } from '../../assembly/problem.ts';
+import { verifyRun } from '../../assembly/receipts.ts';
+import type { FleetLedgers } from './types.ts';
+import type { Outcome } from '../../assembly/types.ts';
 
 /** Ends a finding about a ledger that is not there. */
 export const GONE = 'was countersigned and is gone';

@@ -2,14 +2,14 @@
  * How something came about: from what was observed to what came of it, with times and who decided. A task or a message of one run;
  * or a message on its way through all hosts of a directory. Read from ledgers and journals, never from a host.
  */
-import type { JournaledLife, JournalInput, LedgerEntry } from '../ports/index.ts';
-import { decodeLedgerHeader, type LedgerHeader } from '../protocol/index.ts';
-import { work } from '../contracts/index.ts';
-import { type Places, readStore, verifyLedger } from '../runtime/embedded/index.ts';
-import { refuse } from './problem.ts';
-import { viewOf } from './projection.ts';
-import { bodyOf, changedOutcomes, gapsOf, logsIn, stepOf, uncovered, unsound } from './records.ts';
-import type { Explanation, ExplanationLine, Outcome } from './types.ts';
+import type { JournaledLife, JournalInput, LedgerEntry } from '../../ports/index.ts';
+import { decodeLedgerHeader, type LedgerHeader } from '../../protocol/index.ts';
+import { work } from '../../contracts/index.ts';
+import { type Places, readStore, verifyLedger } from '../../runtime/embedded/index.ts';
+import { refuse } from '../../assembly/problem.ts';
+import { viewOf } from '../../assembly/projection.ts';
+import { bodyOf, changedOutcomes, gapsOf, logsIn, stepOf, uncovered, unsound } from '../../assembly/records.ts';
+import type { Explanation, ExplanationLine, Outcome } from '../../assembly/types.ts';
 
 const FILES_MAX = 5; // of one change; all of them are in the report
 const TASKS_MAX = 20; // named to somebody who mistyped one

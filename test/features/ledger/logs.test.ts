@@ -14,15 +14,15 @@ import {
   openMemory,
   type Outcome,
   type RunView,
-} from '../../src/index.ts';
-import { viewOf } from '../../src/assembly/projection.ts';
-import { unfounded, verifyRun } from '../../src/assembly/receipts.ts';
-import { hex, type Id } from '../../src/kernel/index.ts';
-import type { RecordWrite, Room } from '../../src/ports/index.ts';
-import { defineContract, KeyChain, succeedKey, Type } from '../../src/protocol/index.ts';
-import { openCrypto, openSeed, readWithEntries } from '../../src/runtime/embedded/index.ts';
-import { identityOf } from '../../src/runtime/embedded/process-identity.ts';
-import { fleetOf, git, repository, request, runToEnd, shell } from '../run/repositories.ts';
+} from '../../../src/index.ts';
+import { viewOf } from '../../../src/assembly/projection.ts';
+import { unfounded, verifyRun } from '../../../src/assembly/receipts.ts';
+import { hex, type Id } from '../../../src/kernel/index.ts';
+import type { RecordWrite, Room } from '../../../src/ports/index.ts';
+import { defineContract, KeyChain, succeedKey, Type } from '../../../src/protocol/index.ts';
+import { openCrypto, openSeed, readWithEntries } from '../../../src/runtime/embedded/index.ts';
+import { identityOf } from '../../../src/runtime/embedded/process-identity.ts';
+import { fleetOf, git, repository, request, runToEnd, shell } from '../../run/repositories.ts';
 
 const FILES = { 'sum.js': '// teh sum\n', 'check.sh': 'grep -q . sum.js\n', 'skein.yaml': 'checks: ["sh check.sh"]\n' };
 
@@ -49,7 +49,7 @@ describe('a proof of one entry', () => {
   }) => {
     await annotate('starts Node ten times');
     const script = join(top, '..', 'check-proof.mjs');
-    const page = readFileSync(new URL('../../docs/reference/ledger.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../../docs/reference/ledger.md', import.meta.url), 'utf8');
     const [, source = ''] = /```js check-proof\.mjs\n([^]*?)```/.exec(page) ?? [];
     expect(source.split('\n').length).toBeLessThanOrEqual(41);
     writeFileSync(script, source);

@@ -3,21 +3,21 @@
  * the ledger of the old run does not bear out.
  */
 import { cp, stat } from 'node:fs/promises';
-import { canonicalJson, type Json } from '../kernel/index.ts';
-import type { JournaledLife, LedgerEntry, StoredWrite } from '../ports/index.ts';
-import { decodeLedgerHeader } from '../protocol/index.ts';
-import { work } from '../contracts/index.ts';
-import { type Places, verifyLedger } from '../runtime/embedded/index.ts';
-import { asUser } from './as-user.ts';
-import { commitOnce } from './new-store.ts';
-import { refuse } from './problem.ts';
-import { viewOf } from './projection.ts';
-import { haveRecords, inheritedOf, unfounded } from './receipts.ts';
-import { rebuiltRun } from './rebuilt-run.ts';
-import { gapsOf, isOfEarlierVersion, logsIn, uncovered, unsound } from './records.ts';
-import { replayed } from './replayed.ts';
-import type { Outcome } from './types.ts';
-import { hostOf } from './work-host.ts';
+import { canonicalJson, type Json } from '../../kernel/index.ts';
+import type { JournaledLife, LedgerEntry, StoredWrite } from '../../ports/index.ts';
+import { decodeLedgerHeader } from '../../protocol/index.ts';
+import { work } from '../../contracts/index.ts';
+import { type Places, verifyLedger } from '../../runtime/embedded/index.ts';
+import { asUser } from '../../assembly/as-user.ts';
+import { commitOnce } from '../../assembly/new-store.ts';
+import { refuse } from '../../assembly/problem.ts';
+import { viewOf } from '../../assembly/projection.ts';
+import { haveRecords, inheritedOf, unfounded } from '../../assembly/receipts.ts';
+import { rebuiltRun } from '../../assembly/rebuilt-run.ts';
+import { gapsOf, isOfEarlierVersion, logsIn, uncovered, unsound } from '../../assembly/records.ts';
+import { replayed } from '../../assembly/replayed.ts';
+import type { Outcome } from '../../assembly/types.ts';
+import { hostOf } from '../../assembly/work-host.ts';
 
 const EARLIER_VERSION = Symbol('replay cannot confirm what an earlier version recorded');
 

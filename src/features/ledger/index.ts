@@ -1,0 +1,3 @@
+/** Verifying, explaining and forking what the ledgers record. */
+export type { FleetLedgers, EntryProofReport, ForkReport } from './types.ts';
+export { judged, storesOf, GONE, verifyFleet, hostStore } from './verify-all.ts';
