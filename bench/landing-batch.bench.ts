@@ -5,7 +5,7 @@
  */
 import { seededRandom } from '../src/kernel/index.ts';
 import { NO_FAULTS, simulate } from '../src/runtime/simulation/index.ts';
-import { agentSpec, BREAKS, PLAN, type Plan, taskSpec, WorkWorld } from '../test/simulation/work-world.ts';
+import { agentSpec, BREAKS, PLAN, type Plan, taskSpec, WorkWorld } from '../test/features/run/simulation/work-world.ts';
 import type { Row } from '../tools/bench/row.ts';
 
 const CHANGES = 100;

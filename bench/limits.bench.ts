@@ -8,7 +8,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { utf8 } from '../src/kernel/index.ts';
 import { findProblem } from '../src/protocol/depth.ts';
-import { plain, readFindings, readTests } from '../src/runtime/embedded/checks/parse/index.ts';
+import { plain, readFindings, readTests } from '../src/features/run/io/checks/parse/index.ts';
 import { connectWarden } from '../src/runtime/embedded/index.ts';
 import { compileGlob } from '../src/structures/glob.ts';
 import { hostileStorm } from '../test/fixtures/hostile-frames.ts';

@@ -5,7 +5,7 @@
  */
 import { buildDag, cpop, heft, type ScheduleProblem, upwardRanks } from '../src/structures/index.ts';
 import { seededRandom } from '../src/kernel/index.ts';
-import { makePlan, parseTasks } from '../src/work/index.ts';
+import { makePlan, parseTasks } from '../src/features/run/core/index.ts';
 import { arabnejad, topcuoglu } from '../test/fixtures/ten-tasks.ts';
 
 export interface Row {

@@ -1,6 +1,6 @@
 /** Rooms plugged into hosts: what a surface or a program holds to run a fleet on a repository. */
 export { openFleet } from './features/repo/open.ts';
-export type * from './assembly/run.ts';
+export type * from './features/run/types.ts';
 export type * from './assembly/types.ts';
 export type * from './assembly/halt-types.ts';
 export type * from './features/ledger/types.ts';
@@ -11,7 +11,7 @@ export { restore, type RestoreReport } from './features/backup/restore.ts';
 export { examineHome, examineMachine, examinePlan, EXTRAS, type Finding, missing } from './features/repo/doctor.ts';
 export { type PolicyDecision, type PolicyGate, prometheusRules } from './governance/index.ts';
 export type { Left } from './assembly/residence.ts';
-export { workFor } from './assembly/worker.ts';
+export { workFor } from './features/run/remote/worker.ts';
 export { type KeptRecords, openKeptRecords } from './assembly/kept-records.ts';
 export { allHosts, CannotStart, type HostPlan, type HostRule, openHost, type OpenHost } from './assembly/open-host.ts';
 export { hostAddress } from './assembly/host-address.ts';
@@ -43,8 +43,8 @@ export type {
   StoredRecord,
 } from './ports/index.ts';
 export { endFollowing, followHalts, type FollowRequest, isFollowing, serveLeases } from './assembly/leases.ts';
-export { swarmOf } from './assembly/swarm.ts';
-export type * from './assembly/goals.ts';
+export { swarmOf } from './features/run/swarm.ts';
+export type * from './features/run/goal-types.ts';
 export { marketdata, memory, trading, type work } from './contracts/index.ts';
 export {
   rehearse,
@@ -54,7 +54,7 @@ export {
   type RehearsalResult,
   type AtLeast,
   type Spread,
-} from './assembly/rehearse.ts';
+} from './features/run/rehearse.ts';
 export {
   activatePolicy,
   type ActivationReport,
@@ -146,7 +146,7 @@ export {
 } from './assembly/shard.ts';
 export type { FleetTiming, FleetView, GrowthRules } from './fleet/index.ts';
 export { type StreamSync, syncOverStream } from './assembly/memory-stream.ts';
-export { forgetRuns, rememberRuns } from './assembly/run-memory.ts';
+export { forgetRuns, rememberRuns } from './features/run/run-memory.ts';
 export { type ModelServer, type ModelServers, type ModelsOptions, openModels } from './assembly/models.ts';
-export { storedOutput } from './assembly/stored-output.ts';
-export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } from './assembly/transcripts.ts';
+export { storedOutput } from './features/run/stored-output.ts';
+export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } from './features/run/transcripts.ts';

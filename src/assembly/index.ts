@@ -1,7 +1,6 @@
 /** What every feature builds on: opening a host, membership, dead letters, halts and policy. */
 export { operatorKey, Halts, openHome } from './halts.ts';
 export type { Left } from './residence.ts';
-export { workFor } from './worker.ts';
 export { type KeptRecords, openKeptRecords } from './kept-records.ts';
 export { allHosts, CannotStart, type HostPlan, type HostRule, openHost, type OpenHost } from './open-host.ts';
 export { hostAddress } from './host-address.ts';
@@ -20,16 +19,6 @@ export { fuzzAgent, type Fuzzed, type FuzzFinding } from './flow-fuzz.ts';
 export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow } from './flow-replay.ts';
 export { decideEdition, type EditionDecided, type FlowReading, readFlows } from './flows.ts';
 export { endFollowing, followHalts, type FollowRequest, isFollowing, serveLeases } from './leases.ts';
-export { swarmOf } from './swarm.ts';
-export {
-  rehearse,
-  REHEARSAL_MODEL,
-  type Rehearsal,
-  type RehearsalModel,
-  type RehearsalResult,
-  type AtLeast,
-  type Spread,
-} from './rehearse.ts';
 export {
   activatePolicy,
   type ActivationReport,
@@ -105,7 +94,7 @@ export {
   sharing,
   AUTHOR,
 } from './memory.ts';
-export { hasMemory } from './memory-place.ts';
+export { hasMemory, MEMORY_REALM } from './memory-place.ts';
 export { type Card, readCard } from './memory-card.ts';
 export { compareWithCheckpoint, memoryCheckpoint } from './memory-checkpoint.ts';
 export {
@@ -119,51 +108,15 @@ export {
   type WorkHandler,
 } from './shard.ts';
 export { type StreamSync, syncOverStream } from './memory-stream.ts';
-export { forgetRuns, rememberRuns } from './run-memory.ts';
 export { type ModelServer, type ModelServers, type ModelsOptions, openModels } from './models.ts';
-export { storedOutput } from './stored-output.ts';
-export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } from './transcripts.ts';
-export { unavailableNote } from './prepare.ts';
-export { freeAt, roomOnDisk, sizeOf } from './room-on-disk.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport } from './halt-types.ts';
-export type { Outcome, Problem, DeadLetterDone, RaisedLimit, ExplanationLine } from './types.ts';
-export type {
-  Prepared,
-  RunRow,
-  LandOptions,
-  LandReport,
-  LedgerReport,
-  LiveProcess,
-  LiveRun,
-  PublishOptions,
-  PullRequest,
-  ResumeLimits,
-  ResumeOptions,
-  ReviewDecision,
-  RunEvidence,
-  RunReading,
-  RunRequest,
-  RunView,
-  StartOptions,
-  ReplayReport,
-} from './run.ts';
-export { changedAllowances, NOTHING_SAID, raisedLimits } from './allowances.ts';
-export { asUser } from './as-user.ts';
+export type { Outcome, Problem, DeadLetterDone, RaisedLimit, ExplanationLine, Allowances } from './types.ts';
+export { changedAllowances, NOTHING_SAID, raisedLimits, usualAllowances } from './allowances.ts';
 export { deadLettersOf, settleLetter } from './dead-letters.ts';
-export { readEvidence, writeWhole } from './evidence.ts';
-export type { LiveOptions } from './live.ts';
-export { Machines } from './machines.ts';
 export { storePath } from './mesh/store-path.ts';
-export { isFree, type MoneyOfDay, rememberSpent, shareOfDay, spentBy } from './money-of-day.ts';
 export { POLICY_LEDGER, policyStore } from './policy-ledger.ts';
 export { refuse } from './problem.ts';
-export { viewOf } from './projection.ts';
-export type { ReviewSite } from './review-run.ts';
-export { verifyRun, haveRecords, inheritedOf, unfounded } from './receipts.ts';
-export { gaugesOf } from './gauges.ts';
 export { forgetLedger } from './witness.ts';
-export { bodyOf, changedOutcomes, gapsOf, logsIn, stepOf, uncovered, unsound, isOfEarlierVersion } from './records.ts';
 export { commitOnce } from './new-store.ts';
-export { rebuiltRun } from './rebuilt-run.ts';
-export { replayed } from './replayed.ts';
-export { hostOf } from './work-host.ts';
+export { OWN_CODE, VERSION, seeing, surveyor, type Surveyed, viewOf } from './sandbox-paths.ts';
+export { StagedAgents, watchRun } from './halt-watch.ts';

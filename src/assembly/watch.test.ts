@@ -2,8 +2,8 @@ import { request } from 'node:http';
 import { afterEach, expect, it } from 'vitest';
 import type { work } from '../contracts/index.ts';
 import { Metrics, serveHealth } from '../runtime/embedded/index.ts';
-import type { RunView } from './run.ts';
-import { RunWatch } from './run-watch.ts';
+import type { RunView } from '../features/run/types.ts';
+import { RunWatch } from '../features/run/watch.ts';
 
 const closing: (() => unknown)[] = [];
 afterEach(async () => {

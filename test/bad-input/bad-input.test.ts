@@ -6,8 +6,8 @@ import { fileURLToPath } from 'node:url';
 import { Check } from 'typebox/value';
 import { afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { ProblemDocument, RunSummary } from '../../src/surfaces/cli/index.ts';
-import { CALCULATOR as TESTED, git, repository, temporary } from '../run/repositories.ts';
-import { typedHere } from '../run/process.ts';
+import { CALCULATOR as TESTED, git, repository, temporary } from '../features/run/repositories.ts';
+import { typedHere } from '../features/run/process.ts';
 import { belongings, call, environment, type Said, tool, write } from '../packed/skein.ts';
 
 const BIN = fileURLToPath(new URL('../../src/surfaces/cli/bin.ts', import.meta.url));

@@ -4,8 +4,8 @@ import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { typedHere } from '../run/process.ts';
-import { git, repository, temporary } from '../run/repositories.ts';
+import { typedHere } from '../features/run/process.ts';
+import { git, repository, temporary } from '../features/run/repositories.ts';
 import { scaled, SOAK } from '../seeds.ts';
 
 const BIN = new URL('../../src/surfaces/cli/bin.ts', import.meta.url).pathname;

@@ -2,7 +2,7 @@ import { closeSync, ftruncateSync, openSync, writeSync } from 'node:fs';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { git, repository, request, runToEnd, shell } from '../run/repositories.ts';
+import { git, repository, request, runToEnd, shell } from '../features/run/repositories.ts';
 
 describe('too much of everything', () => {
   it('an agent that prints 1 GB is ended at the bound', async ({ annotate }) => {

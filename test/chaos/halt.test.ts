@@ -5,8 +5,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { Halts } from '../../src/assembly/halts.ts';
 import { HaltRegister, openOperator, placesOf } from '../../src/runtime/embedded/index.ts';
-import { type Ended, killHard, leftOver, skein, type Skein, until, wardenOf } from '../run/process.ts';
-import { repository } from '../run/repositories.ts';
+import { type Ended, killHard, leftOver, skein, type Skein, until, wardenOf } from '../features/run/process.ts';
+import { repository } from '../features/run/repositories.ts';
 import { scaled } from '../seeds.ts';
 
 const FILES = {

@@ -3,7 +3,7 @@ import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type Memory, memoryIdentity, type MemoryPlan, openMemory } from '../../src/index.ts';
 import { memory } from '../../src/contracts/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporary } from '../features/run/repositories.ts';
 
 const POLL_MS = 10;
 const opened: { close(): unknown }[] = [];

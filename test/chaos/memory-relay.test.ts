@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { temporary } from '../run/repositories.ts';
+import { temporary } from '../features/run/repositories.ts';
 
 const BIN = new URL('../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
 

@@ -8,7 +8,7 @@ import { EXTRAS, openFleet } from '../../src/index.ts';
 import { main, processSurface, SCHEMAS, type Surface } from '../../src/surfaces/cli/index.ts';
 import { SqliteStore } from '../../src/runtime/embedded/index.ts';
 import type { DoctorDocument } from '../../src/surfaces/cli/schema.ts';
-import { CALCULATOR, repository, temporary } from '../run/repositories.ts';
+import { CALCULATOR, repository, temporary } from '../features/run/repositories.ts';
 
 /** Piped, with a person at stderr: the document and the page at once. */
 async function doctor(cwd: string): Promise<{ code: number; document: DoctorDocument; page: string }> {

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { Check } from 'typebox/value';
 import { openFleet } from '../../src/index.ts';
 import { main, processSurface, SCHEMAS, type Surface } from '../../src/surfaces/cli/index.ts';
-import { CALCULATOR, repository } from '../run/repositories.ts';
+import { CALCULATOR, repository } from '../features/run/repositories.ts';
 
 async function skein(cwd: string, ...args: string[]): Promise<{ code: number; out: string; document: Record<string, unknown> }> {
   let out = '';

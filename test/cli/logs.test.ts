@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { RunView } from '../../src/index.ts';
-import { keepTranscript, lastEvents, takeTranscript } from '../../src/assembly/transcripts.ts';
+import { keepTranscript, lastEvents, takeTranscript } from '../../src/features/run/transcripts.ts';
 import type { work } from '../../src/contracts/index.ts';
 import { type TranscriptEntry, transcriptPath } from '../../src/runtime/embedded/agents/transcript/events.ts';
 import { TranscriptWriter } from '../../src/runtime/embedded/agents/transcript/writer.ts';

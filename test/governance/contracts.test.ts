@@ -9,7 +9,7 @@ import { catalogue, work } from '../../src/contracts/index.ts';
 import { contractDocument } from '../../src/governance/index.ts';
 import type { Room } from '../../src/ports/index.ts';
 import { type Contract, type ContractTerms, defineContract } from '../../src/protocol/index.ts';
-import { until } from '../run/process.ts';
+import { until } from '../features/run/process.ts';
 import { activate, NO_AGENTS, reviewer, type TestReviewer, writePolicy } from './reviewers.ts';
 
 let top: string;

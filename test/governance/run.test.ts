@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { loadPolicy, policyFiles, shadowPolicy } from '../../src/index.ts';
 import { gateInForce } from '../../src/assembly/policy.ts';
 import { ruleGate } from '../../src/host/index.ts';
-import { repository, request, runToEnd, shell } from '../run/repositories.ts';
+import { repository, request, runToEnd, shell } from '../features/run/repositories.ts';
 import { activate, NO_AGENTS, reviewer, writePolicy } from './reviewers.ts';
 
 it('a first policy is tried on what was done here before there was one', async () => {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { compareWithEngine, loadPolicy } from '../../src/index.ts';
 import { createGate, makePolicySet } from '../../src/governance/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporary } from '../features/run/repositories.ts';
 
 const schemaOf = (type: string): string => `
   entity Team; entity Level enum ["low", "high"]; entity Resource;

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { fleetOf, repository } from '../run/repositories.ts';
+import { fleetOf, repository } from '../features/run/repositories.ts';
 
 it('a drill says of each step of a halt how long it took, touches no run, and leaves evidence', async ({ annotate }) => {
   await annotate('starts two wardens and four programs');

@@ -7,8 +7,8 @@ import type { Fleet, RunView } from '../../src/index.ts';
 import { openHome } from '../../src/assembly/halts.ts';
 import { HaltRegister, placesOf } from '../../src/runtime/embedded/index.ts';
 import type { RunSummary } from '../../src/surfaces/cli/schema.ts';
-import { typedHere, until } from '../run/process.ts';
-import { fleetOf, git, repository, request, shell } from '../run/repositories.ts';
+import { typedHere, until } from '../features/run/process.ts';
+import { fleetOf, git, repository, request, shell } from '../features/run/repositories.ts';
 
 it('a run that is reduced lands what is in hand and begins nothing', async ({ annotate }) => {
   await annotate('a whole run');

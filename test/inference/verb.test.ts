@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import type { ModelServer, ModelServers } from '../../src/index.ts';
 import { styleFor } from '../../src/surfaces/cli/terminal.ts';
 import { modelsLine } from '../../src/surfaces/cli/verbs/models.ts';
-import { typedHere } from '../run/process.ts';
+import { typedHere } from '../features/run/process.ts';
 
 it('says what is wrong with the addresses of model servers before it listens', async () => {
   const taken = createServer().listen(0, '127.0.0.1');

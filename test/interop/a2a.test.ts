@@ -5,7 +5,7 @@ import { type Message, TaskState, type Task } from '@a2a-js/sdk';
 import { type Client, ClientFactory, ClientFactoryOptions, JsonRpcTransportFactory } from '@a2a-js/sdk/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunSummary } from '../../src/surfaces/cli/schema.ts';
-import { git, repository } from '../run/repositories.ts';
+import { git, repository } from '../features/run/repositories.ts';
 
 const BIN = new URL('../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
 const top = repository('a2a', { 'sum.js': '// teh sum\n', 'skein.yaml': 'checks: ["grep -q sum sum.js"]\n' });

@@ -2,7 +2,7 @@
 import { Client } from '@modelcontextprotocol/client';
 import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
 import { afterAll, describe, expect, it } from 'vitest';
-import { git, repository } from '../run/repositories.ts';
+import { git, repository } from '../features/run/repositories.ts';
 
 const BIN = new URL('../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
 const top = repository('mcp', { 'sum.js': '// teh sum\n', 'skein.yaml': 'checks: ["grep -q sum sum.js"]\n' });

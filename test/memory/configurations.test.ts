@@ -5,7 +5,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { type Memory, memoryIdentity, type MemoryPlan, openMemory } from '../../src/index.ts';
 import { memory } from '../../src/contracts/index.ts';
 import { hex } from '../../src/kernel/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporary } from '../features/run/repositories.ts';
 import { nameServer } from './name-server.ts';
 
 const POLL_MS = 10;

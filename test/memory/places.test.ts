@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { dropScope, type Memory, openMemory, sharing } from '../../src/index.ts';
 import { memory } from '../../src/contracts/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporary } from '../features/run/repositories.ts';
 import { carried, holding, meet as meetOver } from './meet.ts';
 
 const meet = (a: string, b: string) => meetOver({ home: a }, { home: b }, [['agent/ann'], []]);

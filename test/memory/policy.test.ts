@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { openMemory } from '../../src/index.ts';
 import { memory } from '../../src/contracts/index.ts';
 import { activate, reviewer, writePolicy } from '../governance/reviewers.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporary } from '../features/run/repositories.ts';
 
 const SCHEMA = `
 entity Agent; entity Resource;

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { rememberRuns, forgetRuns, openMemory } from '../../src/index.ts';
 import { join } from 'node:path';
-import { fleetOf, repository, request, runToEnd, shell } from '../run/repositories.ts';
+import { fleetOf, repository, request, runToEnd, shell } from '../features/run/repositories.ts';
 
 const MESSAGES = ['write one', 'write two', 'write the slow one'];
 const WRITER = shell(

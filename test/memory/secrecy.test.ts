@@ -6,7 +6,7 @@ import { memory } from '../../src/contracts/index.ts';
 import { memoryIdentity, personAgent } from '../../src/assembly/memory.ts';
 import { hex, utf8 } from '../../src/kernel/index.ts';
 import { openCrypto, verifyLedger } from '../../src/runtime/embedded/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporary } from '../features/run/repositories.ts';
 import { holding, meet } from './meet.ts';
 
 const learned = async (opened: Memory, text: string): Promise<string> => opened.learn({ text, tags: ['note'] });

@@ -3,7 +3,7 @@ import { userInfo } from 'node:os';
 import { describe, expect, it } from 'vitest';
 import { skein } from '../cli/fake.ts';
 import { openMemory } from '../../src/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporary } from '../features/run/repositories.ts';
 import { holding } from './meet.ts';
 
 const at =

@@ -5,7 +5,7 @@ import type { CustomFold, Value } from '../../src/memory/index.ts';
 import { cheapCrypto, emptyScope, keysOf, pull, writerOf } from '../fixtures/memory-replica.ts';
 
 import { openMemory } from '../../src/index.ts';
-import { temporary } from '../run/repositories.ts';
+import { temporary } from '../features/run/repositories.ts';
 import { meet } from './meet.ts';
 
 const NOW = 1_800_000_000_000;

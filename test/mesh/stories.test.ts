@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { tell } from './stories.ts';
 
-const directory = new URL('../scenarios/mesh/', import.meta.url);
+const directory = new URL('../features/mesh/scenarios/', import.meta.url);
 
 it.each(readdirSync(directory))('the story of %s goes as it is told', (file) => {
   const path = new URL(file, directory);

@@ -12,7 +12,7 @@ import { promptText } from '../../src/runtime/embedded/agents/command.ts';
 import { converse } from '../../src/runtime/embedded/agents/model/conversation.ts';
 import type { Answer, ModelMessage, Question } from '../../src/runtime/embedded/agents/model/provider.ts';
 import { type Tool, toolsOf } from '../../src/runtime/embedded/agents/model/tools.ts';
-import { taskSpec } from '../simulation/work-world.ts';
+import { taskSpec } from '../features/run/simulation/work-world.ts';
 
 afterEach(() => void vi.useRealTimers());
 

@@ -3,8 +3,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
 import type { RunSummary } from '../../src/surfaces/cli/index.ts';
-import { CALCULATOR, git, repository } from '../run/repositories.ts';
-import { skein, typedHere } from '../run/process.ts';
+import { CALCULATOR, git, repository } from '../features/run/repositories.ts';
+import { skein, typedHere } from '../features/run/process.ts';
 import { calls, type Endpoint, endpoint, fails, says } from './endpoint.ts';
 import { execFileSync } from 'node:child_process';
 

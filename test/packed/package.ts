@@ -4,7 +4,7 @@ import { chmodSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rm
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { git, temporary } from '../run/repositories.ts';
+import { git, temporary } from '../features/run/repositories.ts';
 
 const HERE = fileURLToPath(new URL('../..', import.meta.url));
 const NPM_MS_MAX = 480_000; // an install from git fetches the build tools and builds, beside other tests

@@ -3,8 +3,8 @@ import { execFileSync, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { accessSync, constants, lstatSync, mkdirSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
-import { COMPILED } from '../run/process.ts';
-import { git } from '../run/repositories.ts';
+import { COMPILED } from '../features/run/process.ts';
+import { git } from '../features/run/repositories.ts';
 
 export interface Said {
   readonly code: number | null;

@@ -1,10 +1,10 @@
 /** A run that an earlier version recorded: its ledger names no rules, and its room wrote other records. */
 import { beforeAll, expect, it, vi } from 'vitest';
 import type { Fleet, Outcome } from '../../src/index.ts';
-import { bodyOf, logsIn } from '../../src/assembly/records.ts';
-import { WorkRoom } from '../../src/work/index.ts';
-import { typedHere } from '../run/process.ts';
-import { git, repository, request, runToEnd, shell } from '../run/repositories.ts';
+import { bodyOf, logsIn } from '../../src/features/run/evidence/records.ts';
+import { WorkRoom } from '../../src/features/run/core/index.ts';
+import { typedHere } from '../features/run/process.ts';
+import { git, repository, request, runToEnd, shell } from '../features/run/repositories.ts';
 
 let top = '';
 let fleet: Fleet;

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { outcome, project } from '../checks/changes.ts';
+import { outcome, project } from '../features/run/checks/changes.ts';
 
 const has = (tool: string): boolean => spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0;
 const SLOW = { timeout: 600_000 };

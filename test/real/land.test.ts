@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { fleetOf, git, repository, request, runToEnd, shell } from '../run/repositories.ts';
+import { fleetOf, git, repository, request, runToEnd, shell } from '../features/run/repositories.ts';
 
 it('land refuses work that is red or cannot be checked on the branch as it is today', async ({ annotate }) => {
   await annotate('a whole run, and three landings');

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { skein } from '../run/process.ts';
-import { git, repository } from '../run/repositories.ts';
+import { skein } from '../features/run/process.ts';
+import { git, repository } from '../features/run/repositories.ts';
 
 const KEY = 'dummy-0000-1111-2222-3333';
 const AGENT = `case $1 in

@@ -6,7 +6,7 @@ import { type LiveMesh, openMesh, serveMesh } from '../../src/index.ts';
 import { type Console, serveConsole } from '../../src/surfaces/cli/console/server.ts';
 import { processSurface } from '../../src/surfaces/cli/index.ts';
 import { AXE, executable, openBrowser } from '../fixtures/browser.ts';
-import { repository, request, runToEnd, shell } from '../run/repositories.ts';
+import { repository, request, runToEnd, shell } from '../features/run/repositories.ts';
 
 const FILES = { 'sum.js': '// teh sum\n', 'skein.yaml': 'checks: ["grep -q sum sum.js"]\n' };
 

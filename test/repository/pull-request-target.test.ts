@@ -1,7 +1,7 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { pullRequestTarget } from '../../src/assembly/pull-request-target.ts';
+import { pullRequestTarget } from '../../src/features/run/delivery/pull-request-target.ts';
 import { makeRepository } from './support.ts';
 
 const remote = (name: string, url = `/srv/${name}.git`): string => `[remote "${name}"]\nurl = ${url}\n`;

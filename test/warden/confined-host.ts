@@ -1,6 +1,6 @@
 /** A host in a process of its own, so that a test can choose its user, home and back end. It runs programs as a run's activities do. */
 import { join } from 'node:path';
-import { confiner } from '../../src/assembly/confinement.ts';
+import { confiner } from '../../src/features/run/workspace/confinement.ts';
 import type { work } from '../../src/contracts/index.ts';
 import type { ActivityIo } from '../../src/runtime/embedded/activity.ts';
 import { seedingCaches } from '../../src/runtime/embedded/environment/build-caches.ts';

@@ -11,7 +11,7 @@ export function isDeterministic(room: string): boolean {
   return DETERMINISTIC.has(room);
 }
 
-/** `src/work/plan.ts` -> `work`, `src/runtime/embedded/x/y.ts` -> `runtime/embedded`, anything outside `src` -> null. */
+/** `src/features/run/core/plan.ts` -> `work`, `src/runtime/embedded/x/y.ts` -> `runtime/embedded`, anything outside `src` -> null. */
 export function roomOf(path: string): string | null {
   const [top, first, second] = path.split('/');
   if (top !== 'src' || first === undefined || second === undefined) return null;

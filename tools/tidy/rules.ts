@@ -116,7 +116,7 @@ const STARTS: Readonly<Record<string, number>> = {
   'src/features/repo/open.ts': 120, // whatever asks about runs: status, verify, halt
   'src/runtime/embedded/warden/main.ts': 40,
   'src/runtime/embedded/store/commit-thread.ts': 36,
-  'src/assembly/pure-functions.ts': 20,
+  'src/features/run/pure-functions.ts': 20,
 };
 
 const starts: Rule = {

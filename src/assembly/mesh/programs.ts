@@ -22,7 +22,7 @@ import {
   resolveAgent,
   type WardenClient,
 } from '../../runtime/embedded/index.ts';
-import { LoopDetector } from '../../work/index.ts';
+import { LoopDetector } from '../../budget/index.ts';
 import { StagedAgents } from '../halt-watch.ts';
 import { openHome } from '../halts.ts';
 import { refuse } from '../problem.ts';

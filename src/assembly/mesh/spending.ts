@@ -5,7 +5,7 @@
 import { setTimeout as after } from 'node:timers/promises';
 import type { work } from '../../contracts/index.ts';
 import { Meter } from '../../runtime/embedded/index.ts';
-import { allot, type Attempted, type Spender, usedUp, wordsOfOver } from '../../work/index.ts';
+import { allot, type Attempted, type Spender, usedUp, wordsOfOver } from '../../budget/index.ts';
 import { changedAllowances, NOTHING_SAID, usualAllowances } from '../allowances.ts';
 import type { Allowances } from '../types.ts';
 

@@ -24,7 +24,7 @@ import {
 } from '../../runtime/embedded/index.ts';
 import { ArchiveError, ArchiveWriter, copyDatabase, type Found, partsIn } from './io/index.ts';
 import { refuse } from '../../assembly/problem.ts';
-import { viewOf } from '../../assembly/projection.ts';
+import { viewOf } from '../run/projection.ts';
 import type { FleetLedgers } from '../ledger/types.ts';
 import type { Outcome } from '../../assembly/types.ts';
 import { judged, storesOf } from '../ledger/verify-all.ts';

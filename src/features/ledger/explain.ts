@@ -7,8 +7,8 @@ import { decodeLedgerHeader, type LedgerHeader } from '../../protocol/index.ts';
 import { work } from '../../contracts/index.ts';
 import { type Places, readStore, verifyLedger } from '../../runtime/embedded/index.ts';
 import { refuse } from '../../assembly/problem.ts';
-import { viewOf } from '../../assembly/projection.ts';
-import { bodyOf, changedOutcomes, gapsOf, logsIn, stepOf, uncovered, unsound } from '../../assembly/records.ts';
+import { viewOf } from '../run/projection.ts';
+import { bodyOf, changedOutcomes, gapsOf, logsIn, stepOf, uncovered, unsound } from '../run/evidence/records.ts';
 import type { Explanation, ExplanationLine, Outcome } from '../../assembly/types.ts';
 
 const FILES_MAX = 5; // of one change; all of them are in the report

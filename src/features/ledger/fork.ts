@@ -8,16 +8,16 @@ import type { JournaledLife, LedgerEntry, StoredWrite } from '../../ports/index.
 import { decodeLedgerHeader } from '../../protocol/index.ts';
 import { work } from '../../contracts/index.ts';
 import { type Places, verifyLedger } from '../../runtime/embedded/index.ts';
-import { asUser } from '../../assembly/as-user.ts';
+import { asUser } from '../run/delivery/as-user.ts';
 import { commitOnce } from '../../assembly/new-store.ts';
 import { refuse } from '../../assembly/problem.ts';
-import { viewOf } from '../../assembly/projection.ts';
-import { haveRecords, inheritedOf, unfounded } from '../../assembly/receipts.ts';
-import { rebuiltRun } from '../../assembly/rebuilt-run.ts';
-import { gapsOf, isOfEarlierVersion, logsIn, uncovered, unsound } from '../../assembly/records.ts';
-import { replayed } from '../../assembly/replayed.ts';
+import { viewOf } from '../run/projection.ts';
+import { haveRecords, inheritedOf, unfounded } from '../run/evidence/receipts.ts';
+import { rebuiltRun } from '../run/evidence/rebuilt-run.ts';
+import { gapsOf, isOfEarlierVersion, logsIn, uncovered, unsound } from '../run/evidence/records.ts';
+import { replayed } from '../run/evidence/replay.ts';
 import type { Outcome } from '../../assembly/types.ts';
-import { hostOf } from '../../assembly/work-host.ts';
+import { hostOf } from '../run/work-host.ts';
 
 const EARLIER_VERSION = Symbol('replay cannot confirm what an earlier version recorded');
 

@@ -18,7 +18,7 @@ import { hostAddress } from '../../assembly/host-address.ts';
 import { storePath as meshStore } from '../../assembly/mesh/store-path.ts';
 import { POLICY_LEDGER, policyStore } from '../../assembly/policy-ledger.ts';
 import { refuse } from '../../assembly/problem.ts';
-import { verifyRun } from '../../assembly/receipts.ts';
+import { verifyRun } from '../run/evidence/receipts.ts';
 import type { FleetLedgers } from './types.ts';
 import type { Outcome } from '../../assembly/types.ts';
 

@@ -5,7 +5,7 @@
 import { StoreError } from '../../ports/store.ts';
 import { isInstalled } from '../../runtime/embedded/agents/model/choice.ts';
 import { agentsOnPath, loginOf } from '../../runtime/embedded/agents/presets.ts';
-import { NO_CHECKS } from '../../runtime/embedded/checks/detect.ts';
+import { NO_CHECKS } from '../run/io/checks/detect.ts';
 import { userPath } from '../../runtime/embedded/environment/env.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
 import { cacheHome, cloneHome, placesOf } from '../../runtime/embedded/places.ts';
@@ -13,11 +13,11 @@ import { gitVersion } from '../../runtime/embedded/repository/open.ts';
 import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
 import { detectSandbox } from '../../runtime/embedded/warden/sandbox.ts';
 import { Halts } from '../../assembly/halts.ts';
-import { unavailableNote } from '../../assembly/prepare.ts';
-import { freeAt, roomOnDisk, sizeOf } from '../../assembly/room-on-disk.ts';
+import { unavailableNote } from '../run/prepare.ts';
+import { freeAt, roomOnDisk, sizeOf } from '../run/disk-space.ts';
 import type { HaltRow } from '../../assembly/halt-types.ts';
 import type { Outcome, Problem } from '../../assembly/types.ts';
-import type { Prepared, RunRow } from '../../assembly/run.ts';
+import type { Prepared, RunRow } from '../run/types.ts';
 import { GONE, storesOf } from '../ledger/verify-all.ts';
 
 export interface Finding {

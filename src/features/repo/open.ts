@@ -23,21 +23,21 @@ import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
 import { proveEntry } from '../../runtime/embedded/store/proof.ts';
 import { readStore } from '../../runtime/embedded/store/reading.ts';
 import { changedAllowances, NOTHING_SAID, raisedLimits } from '../../assembly/allowances.ts';
-import { asUser } from '../../assembly/as-user.ts';
+import { asUser } from '../run/delivery/as-user.ts';
 import { deadLettersOf, settleLetter } from '../../assembly/dead-letters.ts';
-import { readEvidence, writeWhole } from '../../assembly/evidence.ts';
+import { readEvidence, writeWhole } from '../run/evidence/evidence.ts';
 import { Halts } from '../../assembly/halts.ts';
-import type { LiveOptions } from '../../assembly/live.ts';
-import type { Machines } from '../../assembly/machines.ts';
+import type { LiveOptions } from '../run/live.ts';
+import type { Machines } from '../run/remote/remote-workers.ts';
 import { storePath as meshStore } from '../../assembly/mesh/store-path.ts';
-import { isFree, type MoneyOfDay, rememberSpent, shareOfDay, spentBy } from '../../assembly/money-of-day.ts';
+import { isFree, type MoneyOfDay, rememberSpent, shareOfDay, spentBy } from '../run/daily-budget.ts';
 import { POLICY_LEDGER, policyStore } from '../../assembly/policy-ledger.ts';
 import { refuse } from '../../assembly/problem.ts';
-import { viewOf } from '../../assembly/projection.ts';
+import { viewOf } from '../run/projection.ts';
 import { isRestoring } from '../backup/restoring.ts';
-import type { ReviewSite } from '../../assembly/review-run.ts';
-import { roomOnDisk, sizeOf } from '../../assembly/room-on-disk.ts';
-import { verifyRun } from '../../assembly/receipts.ts';
+import type { ReviewSite } from '../run/delivery/review-run.ts';
+import { roomOnDisk, sizeOf } from '../run/disk-space.ts';
+import { verifyRun } from '../run/evidence/receipts.ts';
 import type { DeadLetterDone, Explanation, Outcome, Problem, RaisedLimit } from '../../assembly/types.ts';
 import type {
   LandOptions,
@@ -58,14 +58,14 @@ import type {
   RunView,
   StartOptions,
   ReplayReport,
-} from '../../assembly/run.ts';
+} from '../run/types.ts';
 import type { DrillReport, HaltReport, HaltRequest, HaltRow, OperatorsReport, ResumeReport } from '../../assembly/halt-types.ts';
 import type { EntryProofReport, FleetLedgers, ForkReport } from '../ledger/types.ts';
 import type { Fleet, OpenFleet } from './types.ts';
-import { gaugesOf } from '../../assembly/gauges.ts';
+import { gaugesOf } from '../run/gauges.ts';
 import { forgetLedger } from '../../assembly/witness.ts';
 import { hostStore, storesOf, verifyFleet } from '../ledger/verify-all.ts';
-import { agentScopes } from '../../work/held.ts';
+import { agentScopes } from '../run/core/held.ts';
 
 export { schemaLibrary } from '../../runtime/embedded/checking.ts'; // loading this is what provides it, as with the whole runtime
 
@@ -103,7 +103,7 @@ function changedLimits(before: work.Limits, changed: ResumeLimits): work.Limits 
 async function openMachines(names: readonly string[], sandbox: work.RunSpec['sandbox']): Promise<Outcome<Machines | null>> {
   if (names.length === 0) return { ok: true, value: null };
   const [{ Machines: Others }, { VERSION }] = await Promise.all([
-    import('../../assembly/machines.ts'),
+    import('../run/remote/remote-workers.ts'),
     import('../../assembly/sandbox-paths.ts'),
   ]);
   return Others.open(names, { version: VERSION, sandbox });
@@ -129,7 +129,7 @@ class EmbeddedFleet implements Fleet {
   async prepare(request: RunRequest): Promise<Outcome<Prepared>> {
     const opened = await openRepository(this.#io, this.repository);
     if (!opened.ok) return refuse('missing', opened.message, [], opened.todo);
-    const { prepare } = await import('../../assembly/prepare.ts');
+    const { prepare } = await import('../run/prepare.ts');
     return prepare(this.#io, opened, request);
   }
 
@@ -173,7 +173,7 @@ class EmbeddedFleet implements Fleet {
     });
     if (!live.ok) await this.drop(run, { force: false }); // it holds nothing yet
     // Of earlier runs; the next one, or `skein memory`, tries again.
-    else void import('../../assembly/run-memory.ts').then(({ rememberRuns }) => rememberRuns(this.repository)).catch(() => 0);
+    else void import('../run/run-memory.ts').then(({ rememberRuns }) => rememberRuns(this.repository)).catch(() => 0);
     return live;
   }
 
@@ -223,7 +223,7 @@ class EmbeddedFleet implements Fleet {
   }
 
   async review(run: string, decision: ReviewDecision): Promise<Outcome<RunView>> {
-    const { reviewRun } = await import('../../assembly/review-run.ts');
+    const { reviewRun } = await import('../run/delivery/review-run.ts');
     const { repository } = this;
     const read: ReviewSite['read'] = async () => {
       const stored = await this.#stored(run);
@@ -279,7 +279,7 @@ class EmbeddedFleet implements Fleet {
   }
 
   async #live(options: LiveOptions): Promise<Outcome<LiveRun>> {
-    const { openLive, RunIsLive } = await import('../../assembly/live.ts');
+    const { openLive, RunIsLive } = await import('../run/live.ts');
     const { CannotStart } = await import('../../assembly/open-host.ts');
     try {
       return { ok: true, value: await openLive(options) };
@@ -418,9 +418,7 @@ class EmbeddedFleet implements Fleet {
   }
 
   replay(run: string): Promise<Outcome<ReplayReport>> {
-    return this.#logs(run, async () =>
-      (await import('../../assembly/replayed.ts')).replayRun(this.#places, this.repository, run),
-    );
+    return this.#logs(run, async () => (await import('../run/evidence/replay.ts')).replayRun(this.#places, this.repository, run));
   }
 
   async explain(run: string, subject: string): Promise<Outcome<Explanation>> {
@@ -554,7 +552,7 @@ class EmbeddedFleet implements Fleet {
   async land(run: string, tasks: readonly string[], options: LandOptions = {}): Promise<Outcome<LandReport>> {
     const stored = await this.#stored(run);
     if (!stored.ok) return stored;
-    const { landRun } = await import('../../assembly/land-run.ts');
+    const { landRun } = await import('../run/delivery/land-run.ts');
     return landRun(
       { io: this.#io, repository: this.repository, places: this.#places, halts: this.#halts },
       stored.value.view,
@@ -570,7 +568,7 @@ class EmbeddedFleet implements Fleet {
   ): Promise<Outcome<PullRequest>> {
     const stored = await this.#stored(run);
     if (!stored.ok) return stored;
-    const { publishRun } = await import('../../assembly/publish-run.ts');
+    const { publishRun } = await import('../run/delivery/publish-run.ts');
     return publishRun({ repository: this.repository, halts: this.#halts }, stored.value.view, text, options);
   }
 

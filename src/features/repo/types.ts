@@ -19,7 +19,7 @@ import type {
   StartOptions,
   ResumeLimits,
   ReplayReport,
-} from '../../assembly/run.ts';
+} from '../run/types.ts';
 import type { Outcome, Explanation, DeadLetterDone, RaisedLimit } from '../../assembly/types.ts';
 import type { DrillReport, HaltRow, HaltRequest, HaltReport, ResumeReport, OperatorsReport } from '../../assembly/halt-types.ts';
 import type { FleetLedgers, ForkReport, EntryProofReport } from '../ledger/types.ts';

@@ -25,7 +25,6 @@ export {
 } from './control/index.ts';
 export { openAtRest, type OpenedCrypto, openCrypto, sealAtRest } from './crypto/index.ts';
 export { type Account, direct, type Exec, type ExecOptions, type ExecResult, type Sandbox } from './exec.ts';
-export { Neighbours } from './neighbours.ts';
 export { cacheHome, cloneHome, type Places, placesOf, socketHome, witnessOf } from './places.ts';
 export { identityOf, isAlive, ownIdentity, type ProcessIdentity } from './process-identity.ts';
 export {
@@ -134,39 +133,6 @@ export {
   workingTrees,
 } from './repository/index.ts';
 export {
-  baselineActivity,
-  checkActivity,
-  type CheckActivities,
-  type Checkout,
-  Checks,
-  type ChecksConfig,
-  detectChecks,
-  NO_CHECKS,
-  type Detection,
-  onPath,
-  type PackageManager,
-  readFindings,
-  readTests,
-  runCheck,
-  type RunCheck,
-  runChecks,
-  type RunChecks,
-  summary,
-  type Tree,
-  type TreeOfRun,
-  type Unavailable,
-  verdictCache,
-  type VerdictCache,
-  type Accepted,
-  type ChangedFile,
-  type CheckRules,
-  checksStyle,
-  type Examined,
-  inspectsFiles,
-  Trees,
-  type Verdict,
-} from './checks/index.ts';
-export {
   aboutMissing,
   type ChildEnv,
   childEnv,
@@ -180,21 +146,9 @@ export {
   provide,
   type Provided,
   userPath,
+  toolchainSettings,
 } from './environment/index.ts';
-export {
-  probeActivity,
-  type ProbeNeeds,
-  readJudgeAnswer,
-  type ReadLine,
-  readProbeLine,
-  services,
-  type Services,
-  type ServicesOptions,
-  sharedOf,
-  vetActivity,
-} from './probes/index.ts';
 export { type CommandStream, commandStream, type TwoWay } from './command-stream.ts';
-export { MachineLine } from './machine-line.ts';
 export { exposition, type Measured, Metrics } from './metrics.ts';
 export { makeHome } from './home.ts';
 export { type Readiness, serveHealth, type HealthServer } from './health-server.ts';
@@ -254,22 +208,24 @@ export {
 export { recentReader, TranscriptReader } from './agents/transcript/reader.ts';
 export { rebuildTranscript } from './agents/transcript/rebuild.ts';
 export { transcribed } from './agents/transcript/recorder.ts';
-export type { FileVersion } from './checks/mixed-trees.ts';
-export { warmCaches } from './environment/build-caches.ts';
+export { warmCaches, seedingCaches } from './environment/build-caches.ts';
 export { credentialPaths, registryConfiguration, withoutSecrets } from './environment/credentials.ts';
 export { copyGrantedFiles, grantedFiles, grantedFilesStamp, ignoredMatching } from './environment/granted-files.ts';
 export { survey, type Survey } from './environment/survey.ts';
-export { provideDependencies } from './environment/tree-dependencies.ts';
+export { provideDependencies, type DependencyProblem } from './environment/tree-dependencies.ts';
 export { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from './halt/pending.ts';
 export { entryAt, realPath, removeAll, within } from './paths.ts';
 export { applyCommitRules } from './repository/commit-rules.ts';
 export { readCommit } from './repository/commits.ts';
-export { git, type GitOptions, repositoryAt } from './repository/git.ts';
+export { git, type GitOptions, repositoryAt, gitOk, runtimeDirectory } from './repository/git.ts';
 export { unlandedCommits } from './repository/landed.ts';
-export { taskSlug } from './repository/names.ts';
+export { taskSlug, runtimeGitOf } from './repository/names.ts';
 export { blobsOf } from './repository/read-tree.ts';
 export { secretsIn } from './secrets/classify.ts';
 export { masked, maskedValue } from './secrets/masked-io.ts';
 export { Masker } from './secrets/masker.ts';
 export { refusingSecrets } from './secrets/secret-changes.ts';
 export { transaction } from './transaction.ts';
+export { removeTree } from './repository/remove-tree.ts';
+export { compileCache } from './compile-cache.ts';
+export { lineSplitter } from './agents/lines.ts';

@@ -1,6 +1,6 @@
 /** What each agent of a run is doing now and what it said last, from the transcripts as they grow. */
 import type { RunView, work } from '../../index.ts';
-import { RunTranscripts, type TranscriptEvent } from '../../assembly/transcripts.ts';
+import { RunTranscripts, type TranscriptEvent } from '../../features/run/transcripts.ts';
 import { clean, clip, type Style, symbol } from './terminal.ts';
 
 export interface Activity {

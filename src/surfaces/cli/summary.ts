@@ -277,7 +277,7 @@ export function verdictOf(verdict: work.VerdictSummary): RunSummary['tasks'][num
 
 /** Asked only of runs that look for work: it loads the planner. */
 export async function swarmIn(view: RunView): Promise<SwarmView | null> {
-  return view.probes.length === 0 ? null : (await import('../../assembly/swarm.ts')).swarmOf(view);
+  return view.probes.length === 0 ? null : (await import('../../features/run/swarm.ts')).swarmOf(view);
 }
 
 function swarmDocument(swarm: SwarmView | null): RunSummary['swarm'] {

@@ -1,5 +1,5 @@
 /** A transcript's events as lines for a terminal. Nothing that an agent printed can drive the terminal. */
-import type { TranscriptEvent } from '../../assembly/transcripts.ts';
+import type { TranscriptEvent } from '../../features/run/transcripts.ts';
 import { clean, clip, clock, plural, type Style, type Tone } from './terminal.ts';
 
 const TOOL_LINES_SHOWN = 4;

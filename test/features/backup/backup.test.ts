@@ -9,7 +9,7 @@ import { ArchiveWriter } from '../../../src/features/backup/io/index.ts';
 import { readStore, SegmentKeys, SqliteRegister } from '../../../src/runtime/embedded/index.ts';
 import { ownIdentity } from '../../../src/runtime/embedded/process-identity.ts';
 import { Partition } from '../../../src/runtime/embedded/store/partition.ts';
-import { CALCULATOR, fleetOf, git, repository, temporary } from '../../run/repositories.ts';
+import { CALCULATOR, fleetOf, git, repository, temporary } from '../run/repositories.ts';
 
 const onStep = (): void => {};
 

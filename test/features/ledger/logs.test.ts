@@ -15,14 +15,14 @@ import {
   type Outcome,
   type RunView,
 } from '../../../src/index.ts';
-import { viewOf } from '../../../src/assembly/projection.ts';
-import { unfounded, verifyRun } from '../../../src/assembly/receipts.ts';
+import { viewOf } from '../../../src/features/run/projection.ts';
+import { unfounded, verifyRun } from '../../../src/features/run/evidence/receipts.ts';
 import { hex, type Id } from '../../../src/kernel/index.ts';
 import type { RecordWrite, Room } from '../../../src/ports/index.ts';
 import { defineContract, KeyChain, succeedKey, Type } from '../../../src/protocol/index.ts';
 import { openCrypto, openSeed, readWithEntries } from '../../../src/runtime/embedded/index.ts';
 import { identityOf } from '../../../src/runtime/embedded/process-identity.ts';
-import { fleetOf, git, repository, request, runToEnd, shell } from '../../run/repositories.ts';
+import { fleetOf, git, repository, request, runToEnd, shell } from '../run/repositories.ts';
 
 const FILES = { 'sum.js': '// teh sum\n', 'check.sh': 'grep -q . sum.js\n', 'skein.yaml': 'checks: ["sh check.sh"]\n' };
 

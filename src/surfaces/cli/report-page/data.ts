@@ -1,6 +1,6 @@
 /** What the page is made of, and which commits it would like to show. Data in, data out. */
 import type { RunEvidence, RunView } from '../../../index.ts';
-import type { TranscriptEvent } from '../../../assembly/transcripts.ts';
+import type { TranscriptEvent } from '../../../features/run/transcripts.ts';
 import type { RunSummary } from '../schema.ts';
 
 export interface ReportData {

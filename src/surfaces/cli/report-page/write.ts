@@ -10,7 +10,7 @@ export type Kept = { readonly path: string; readonly note: null } | { readonly p
 export async function keepReport(fleet: Fleet, summary: RunSummary, view: RunView): Promise<Kept> {
   try {
     const { reportPage } = await import('./page.ts');
-    const { lastEvents } = await import('../../../assembly/transcripts.ts');
+    const { lastEvents } = await import('../../../features/run/transcripts.ts');
     const activity: ReportData['activity'] = (task, fence) =>
       lastEvents(fleet.repository, summary.run, { task, fence }, EVENTS_READ);
     const evidence = await fleet.evidence(summary.run, commitsToShow(summary));

@@ -1,7 +1,7 @@
 /** `skein logs [run] [task] [--follow]`: what each agent said and did. It reads files only, from any terminal. */
 import type { Fleet, Outcome, RunReading } from '../../../index.ts';
-import { storedOutput } from '../../../assembly/stored-output.ts';
-import { RunTranscripts, type Transcript, type TranscriptEvent } from '../../../assembly/transcripts.ts';
+import { storedOutput } from '../../../features/run/stored-output.ts';
+import { RunTranscripts, type Transcript, type TranscriptEvent } from '../../../features/run/transcripts.ts';
 import { type Parsed, usage } from '../flags.ts';
 import { hint } from '../nearest.ts';
 import { chosenRun, type ExitCode, fail, runNumber, styleOf, type Surface, wantsJson } from '../surface.ts';

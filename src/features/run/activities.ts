@@ -1,0 +1,91 @@
+/** What the activity names of the room `work` mean on this machine: the room's own rules put together with git, checks and processes. */
+import { extname } from 'node:path';
+import type { work } from '../../contracts/index.ts';
+import {
+  type ActivityFunction,
+  type ActivityIo,
+  agentActivity,
+  composeActivity,
+  discardActivity,
+  landActivity,
+  PureThread,
+} from '../../runtime/embedded/index.ts';
+import { probeActivity, type ProbeNeeds, sharedOf, vetActivity } from './io/index.ts';
+import { transcribed } from '../../runtime/embedded/agents/transcript/recorder.ts';
+import { agentNeeds } from './workspace/agent-needs.ts';
+import { confiner } from './workspace/confinement.ts';
+import { OWN_CODE, VERSION } from '../../assembly/sandbox-paths.ts';
+import { groupingLandedChecks } from './verification/landed-checks.ts';
+import { PassedSecrets } from './workspace/passed-secrets.ts';
+import { preparedWorkspace } from './workspace/prepared-workspace.ts';
+import { runChecks } from './verification/run-checks.ts';
+import { screenedTake } from './verification/screened-take.ts';
+import type { WorkTableOptions } from './activity-options.ts';
+import { failureText } from './core/landing/failure-text.ts';
+import { compiledAmong, isHandWritten, linguistOf } from './core/screening/hand-written.ts';
+import { agentScopes } from './core/held.ts';
+
+export type WorkTable = {
+  readonly [N in keyof work.WorkActivities]: ActivityFunction<work.WorkActivities[N][0], work.WorkActivities[N][1]>;
+};
+
+/** The thread for this assembly's pure functions; their module has this file's own extension. */
+export function pureThread(): PureThread {
+  return new PureThread(new URL(`./pure-functions${extname(import.meta.url)}`, import.meta.url));
+}
+
+export function workTable(options: WorkTableOptions): WorkTable {
+  const { places, pure, services, say } = options;
+  const { checks, baseline, check } = runChecks(options);
+  const named = confiner(options);
+  const workspace = preparedWorkspace(options);
+  const secrets = new PassedSecrets(options.passEnv, options.agents ?? []);
+  const agent = transcribed(agentActivity(agentNeeds(options)), places, (text) => secrets.mask(text));
+  const take = screenedTake(options);
+  const lookers = (repository: string): ProbeNeeds => ({
+    checks: checks(repository),
+    places,
+    services: () => services().variables(),
+    version: VERSION,
+    handWritten: (paths, attributes) => {
+      const compiled = compiledAmong(paths);
+      const linguist = linguistOf(attributes);
+      return (path, head) => !compiled.has(path) && isHandWritten(path, head, linguist);
+    },
+    failureText: (violations) => failureText({ violations }),
+    onFinding: (probe, finding) => say({ kind: 'finding', probe, finding }),
+    onProgress: (probe, done, of) => say({ kind: 'progress', probe, done, of }),
+  });
+  /** What programs of goals must see though it may lie in /tmp: their own code, what probes left, the services' sockets. */
+  const goals = (run: string): string[] => {
+    const { directory } = services();
+    return [...OWN_CODE, sharedOf(places, run), ...(directory === null ? [] : [directory])];
+  };
+  const table: WorkTable = {
+    'work.baseline': (payload, io) => baseline(payload, named('baseline', payload.repository, io)),
+    'work.workspace': (payload, io) => workspace(payload, named(payload.task, payload.repository, io)),
+    'work.agent': (payload, io) => {
+      pure.start(); // what the agent leaves will be screened
+      const scoped = within(agentScopes(payload.agent), io);
+      return agent(payload, named(payload.task.id, payload.repository, scoped, goals(payload.run)));
+    },
+    'work.take': (payload, io) => take(payload, named(payload.task, payload.repository, io)),
+    'work.vet': (payload, io) =>
+      vetActivity(lookers(payload.repository))(payload, named(payload.task.id, payload.repository, io, goals(payload.run))),
+    'work.probe': (payload, io) =>
+      probeActivity(lookers(payload.repository))(
+        payload,
+        named(`probe ${payload.probe.name}`, payload.repository, io, goals(payload.run)),
+      ),
+    'work.compose': composeActivity({ places }),
+    'work.check': (payload, io) => groupingLandedChecks(check)(payload, named(payload.task, payload.repository, io)),
+    'work.land': landActivity(),
+    'work.discard': discardActivity({ places }),
+  };
+  return secrets.guard(table, (options.access?.files.length ?? 0) > 0);
+}
+
+/** What it starts ends with a halt of one of these. */
+function within(scopes: readonly string[], io: ActivityIo): ActivityIo {
+  return { ...io, exec: (argv, options) => io.exec(argv, { ...options, scopes }) };
+}

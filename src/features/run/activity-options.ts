@@ -1,0 +1,23 @@
+/** What the activities of a run are given when the run starts or resumes. */
+import type { work } from '../../contracts/index.ts';
+import type { Meter, Places, PureThread } from '../../runtime/embedded/index.ts';
+import type { Services } from './io/index.ts';
+import type { RunNews } from './types.ts';
+
+/** Records what a running agent has used so far; resolves once that is durable. */
+export type OnUsage = (payload: work.AgentPayload, usage: work.AgentUsage) => Promise<void>;
+
+export interface WorkTableOptions {
+  readonly places: Places;
+  readonly passEnv: readonly string[];
+  readonly pure: PureThread;
+  /** The run's services; asked for only once the warden is there. */
+  readonly services: () => Services;
+  readonly say: (news: RunNews) => void;
+  /** What agents may use and have used; without it only time and output are limited. */
+  readonly meter?: Meter;
+  readonly access?: work.Access | undefined;
+  /** Every agent of the run, the reviewer included. */
+  readonly agents?: readonly work.AgentSpec[];
+  readonly onUsage?: OnUsage;
+}

@@ -1,0 +1,38 @@
+/** Whether a run has come to its end, and why. */
+import type { work } from '../../../contracts/index.ts';
+import { isBusy, isOver } from './records.ts';
+import { describeUnusable, gatedTasks } from './landing/tip-baseline.ts';
+
+const IN_FLIGHT: ReadonlySet<work.LandingEntry['stage']> = new Set(['composing', 'checking', 'landing']);
+
+export type Ending = Pick<work.RunRecord, 'reason' | 'detail'> & { readonly phase: 'stopped' | 'finished' };
+
+/** null while something moves or can still start; `halted` when all that is left is for agents that are halted. */
+export function endingOf(
+  run: work.RunRecord,
+  tasks: readonly work.TaskRecord[],
+  probes: readonly work.ProbeRecord[],
+  isHalted: (task: work.TaskRecord) => boolean,
+): Ending | 'halted' | null {
+  const { reason, detail } = run;
+  const inFlight =
+    run.remeasure?.state === 'running' ||
+    probes.some(({ state }) => state === 'running') ||
+    tasks.some((task) => isBusy(task) || (task.landing !== null && IN_FLIGHT.has(task.landing.stage)));
+  if (inFlight) return null;
+  const mayLand = !run.cancelling && !(run.phase === 'draining' && reason === 'landing-refused');
+  if (mayLand && tasks.some(({ landing }) => landing !== null)) return null;
+  const done: Ending = { phase: 'finished', reason: 'done', detail };
+  const probing = probes.some(({ state }) => state === 'waiting');
+  if (run.phase === 'draining')
+    return reason === 'review' && !probing && tasks.every(({ state }) => isOver(state))
+      ? done
+      : { phase: 'stopped', reason, detail };
+  const open = tasks.filter(({ state }) => state === 'waiting' || state === 'ready');
+  const idle = open.every(({ state }) => state === 'waiting');
+  if (idle && tasks.some(({ state }) => state === 'held')) return { phase: 'stopped', reason: 'review', detail };
+  if (idle && gatedTasks(run, open).size > 0)
+    return { phase: 'finished', reason: 'baseline-failed', detail: describeUnusable(run) };
+  if (open.length === 0) return probing ? null : done;
+  return (run.held ?? []).length > 0 && open.every((task) => task.state === 'waiting' || isHalted(task)) ? 'halted' : null;
+}

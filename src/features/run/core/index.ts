@@ -1,0 +1,37 @@
+/** Work: a run of tasks from its baseline to its last landed commit. */
+export { type WorkQuestion, WorkRoom, type WorkView } from './work-room.ts';
+export { agentScopes } from './held.ts';
+export { hashOfRecords, hashOfRequest } from './record-hash.ts';
+/** The room `work`: what a task is, what the plan is, what may land. */
+export { judge, judgeTaskChecks } from './landing/landing-rule.ts';
+export { screen, type Change, needsContent, type Screening } from './screening/screen.ts';
+export { templateProblem, verdictText } from './landing/commit-message.ts';
+export {
+  type ParsedTasks,
+  parseTasks,
+  taskFromMessage,
+  type TaskProblem,
+  tasksFromMessages,
+  type CsvReader,
+} from './task-list/task-file.ts';
+export { type Durations, makePlan, type Plan, type PlanInput, type PlanResult, type PlanRow, spell } from './plan.ts';
+export { editsText, FAILURE_MAX, type FailureInput, failureText } from './landing/failure-text.ts';
+export {
+  compiledAmong,
+  HEAD_CHARS,
+  isHandWritten,
+  type Linguist,
+  linguistOf,
+  type LinguistSays,
+} from './screening/hand-written.ts';
+export { type CheckCommand, type CheckUse, definesCheck, traceChecks } from './screening/check-scripts.ts';
+export { compileClaims } from './screening/claims.ts';
+export { baseName, isCode, isDocument, isLockFile, isManifest, isTestData, isTestFile } from './screening/file-roles.ts';
+export type { Versions } from './screening/manifest-changes.ts';
+export { type Mixer, mixerOf } from './screening/mixed-files.ts';
+export { type CheckHistory, lostTests, missesCoverageOnly, previousFailures, proofOf } from './landing/test-review.ts';
+export { isReadByTests, mayBeCode, mayJudge, referencesTo } from './screening/doubtful-files.ts';
+export { withFailingExits } from './screening/early-exits.ts';
+export { onlyAddsTests } from './screening/test-edits.ts';
+export { recordedResult } from './found-tasks.ts';
+export { hasSecret, newAttempt, newProbe, newRun, newTask, withAttempt } from './records.ts';

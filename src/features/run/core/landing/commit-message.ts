@@ -1,0 +1,107 @@
+/** The message of a landed commit: the task in words, then trailers by which recovery, people and tools find it again. */
+import type { work } from '../../../../contracts/index.ts';
+import { completionText } from '../../../../protocol/completion.ts';
+
+const SUBJECT_MAX = 72; // what git's own tools show without cutting
+const BODY_MAX = 4000;
+
+const PLACEHOLDERS = ['title', 'text', 'id', 'run', 'agent'] as const;
+
+export interface CommitFacts {
+  readonly run: Pick<work.RunSpec, 'run' | 'commitMessage'>;
+  readonly task: work.TaskSpec;
+  readonly attempt: Pick<work.AttemptRecord, 'fence' | 'agent' | 'approval'>;
+}
+
+/** What the checks said. It is known only after the commit was composed, so the commit that lands is a copy with this added. */
+export interface CommitVerdict {
+  readonly verdicts: readonly work.VerdictSummary[];
+  /** How many later commits the checked tree holds: 0 = the verdicts are about this commit's own tree. */
+  readonly later: number;
+  readonly verifiedBy: readonly string[];
+  readonly accepted: readonly work.ReviewReason[];
+}
+
+export function commitMessage({ run, task, attempt }: CommitFacts, verdict?: CommitVerdict): string {
+  const title = oneLine(task.title);
+  const text = task.text.trim() === task.title.trim() ? '' : shortened(task.text.trim(), BODY_MAX);
+  const values: Readonly<Record<string, string>> = {
+    title,
+    text,
+    id: oneLine(task.id),
+    run: run.run,
+    agent: oneLine(attempt.agent),
+  };
+  const own =
+    run.commitMessage === undefined
+      ? `${shortened(title, SUBJECT_MAX)}\n\n${text}`
+      : run.commitMessage.replaceAll(/\{(\w+)\}/g, (whole, name: string) =>
+          Object.hasOwn(values, name) ? values[name]! : whole,
+        );
+  const trailers = [
+    `Skein-Run: ${run.run}`,
+    `Skein-Task: ${oneLine(task.id)} ${attempt.fence}`,
+    `Skein-Agent: ${oneLine(attempt.agent)}`,
+    ...(verdict === undefined ? [] : verdictTrailers(verdict, attempt.approval?.by)),
+  ];
+  return `${plain(own.trim() === '' ? title : own.trim())}\n\n${trailers.join('\n')}\n`;
+}
+
+/** The value of `Skein-Verdict`: `green (npm test), red (lint) when it landed`. */
+export function verdictText(verdicts: readonly work.VerdictSummary[], later = 0): string {
+  if (verdicts.length === 0) return 'no checks';
+  const parts = (['red', 'timed-out', 'unavailable', 'green'] as const).flatMap((status) => {
+    const names = verdicts.filter((verdict) => verdict.status === status).map(({ check }) => oneLine(check));
+    return names.length === 0 ? [] : [`${status} (${few(names, 20)})`];
+  });
+  if (later === 0) return `${parts.join(', ')} when it landed`;
+  return `not checked on its own; ${parts.join(', ')} together with the next ${later === 1 ? 'commit' : `${later} commits`}`;
+}
+
+/** What is wrong with a `commit-message` template, or null. */
+export function templateProblem(template: string): string | null {
+  const unknown = [...template.matchAll(/\{(\w+)\}/g)].find(([, name]) => !PLACEHOLDERS.some((known) => known === name));
+  return unknown === undefined ? null : `${unknown[0]} is not one of ${PLACEHOLDERS.map((name) => `{${name}}`).join(', ')}`;
+}
+
+function verdictTrailers({ verdicts, later, verifiedBy, accepted }: CommitVerdict, approver: string | undefined): string[] {
+  const kinds = [...new Set(accepted.map(({ kind }) => kind))].join(', ');
+  const review = approver === undefined ? 'allowed in advance' : `approved by ${oneLine(approver)}`;
+  return [
+    `Skein-Verdict: ${verdictText(verdicts, later)}`,
+    `Skein-Completion: ${oneLine(completionText(verdicts, verifiedBy))}`,
+    ...(approver === undefined && kinds === '' ? [] : [`Skein-Review: ${review}${kinds === '' ? '' : ` (${kinds})`}`]),
+  ];
+}
+
+function few(names: readonly string[], max: number): string {
+  return names.length <= max ? names.join(', ') : `${names.slice(0, max).join(', ')} and ${names.length - max} more`;
+}
+
+function shortened(text: string, max: number): string {
+  return text.length <= max
+    ? text
+    : `${text
+        .slice(0, max - 3)
+        .replace(/[\uD800-\uDBFF]$/, '')
+        .trimEnd()}...`;
+}
+
+function oneLine(text: string): string {
+  return printable(text, false).replace(/ +/g, ' ').trim();
+}
+
+/** Keeps a task's own words from looking like our trailers. */
+function plain(text: string): string {
+  return printable(text.replaceAll('\r\n', '\n'), true).replace(/^(skein-)/gim, ' $1');
+}
+
+/** Control characters become blanks; a line feed may stay. */
+function printable(text: string, lines: boolean): string {
+  let out = '';
+  for (const char of text) {
+    const code = char.codePointAt(0)!;
+    out += (code < 32 && !(lines && code === 10)) || code === 127 ? ' ' : char;
+  }
+  return out;
+}

@@ -1,0 +1,131 @@
+/**
+ * The landing rule: compares the verdicts of a candidate with those of the baseline and says what rejects it. Tests that are
+ * missing or skipped reject nothing: see test-review.ts. It runs no check and never throws.
+ */
+import type { work } from '../../../../contracts/index.ts';
+import { pairTests } from './test-names.ts';
+import { Violations } from '../screening/violations.ts';
+
+/**
+ * The regressions of the candidate against the baseline. `unstable` names what disagreed between two runs of the same tree: tests, as
+ * `check: test` or `test`, and checks that name no tests. Their failures do not count. `mends` names checks that must be better than
+ * before.
+ */
+export function judge(
+  baseline: readonly work.CheckVerdict[],
+  candidate: readonly work.CheckVerdict[],
+  unstable: readonly string[],
+  mends: readonly string[] = [],
+): work.Violation[] {
+  const found = new Violations();
+  const shaky = new Set(unstable);
+  const now = new Map(candidate.map((verdict) => [verdict.check, verdict]));
+  for (const check of mends) {
+    const before = baseline.find((verdict) => verdict.check === check);
+    const after = now.get(check);
+    if (before === undefined || after === undefined || !isBetter(before, after, shaky))
+      found.add('not-mended', `${check}: no test that failed passes now and no finding is gone`);
+  }
+  for (const before of baseline) {
+    // A check without a result at the baseline has nothing to lose; it is reported as unusable.
+    if (before.status === 'unavailable' || before.status === 'timed-out') continue;
+    const after = now.get(before.check);
+    if (after === undefined) found.add('check-could-not-run', `${before.check} was not run`);
+    else compare(before, after, shaky, found);
+  }
+  return found.done();
+}
+
+export function isUnstable(check: string, test: string, unstable: ReadonlySet<string>): boolean {
+  return unstable.has(test) || unstable.has(`${check}: ${test}`);
+}
+
+/** The runner's own counts, else those of the named tests; null when the output has neither. */
+export function countsOf({ tests, counts }: work.CheckVerdict): work.CheckVerdict['counts'] {
+  if (counts !== null || tests === null) return counts;
+  const count = (wanted: work.TestState): number => Object.values(tests).filter((state) => state === wanted).length;
+  return { passed: count('pass'), failed: count('fail'), skipped: count('skip') };
+}
+
+function compare(before: work.CheckVerdict, after: work.CheckVerdict, shaky: ReadonlySet<string>, found: Violations): void {
+  const { check } = before;
+  if (after.status === 'unavailable') return found.add('check-could-not-run', `${check}: ${after.cause || 'no cause was given'}`);
+  const how = after.status === 'timed-out' ? 'did not end in time' : `exit code ${after.exitCode ?? 'none'}`;
+  const ending = `${check}: ${how}${after.cause === '' || after.cause === how ? '' : `, ${after.cause}`}`;
+  // The cause of a crash comes first and alone: the tests that did not run because of it say nothing more.
+  if (after.status === 'timed-out' || hasCrashed(before, after))
+    return found.add(before.status === 'green' ? 'green-turned-red' : 'check-could-not-run', ending);
+  if (before.tests === null || after.tests === null) compareCounts(before, after, shaky, found);
+  else compareTests(before, after, shaky, found);
+  // Warnings of a check that passes are the repository's own choice.
+  if (after.status === 'green') return;
+  for (const finding of addedFindings(before, after)) found.add('finding-added', `${check}: ${finding}`);
+  // Red may come from unstable tests alone; a check as a whole is excused only where it names no tests.
+  const excused = before.tests === null ? shaky.has(check) : onlyUnstableFailed(after, shaky);
+  if (before.status === 'green' && !excused) found.add('green-turned-red', ending);
+}
+
+/** Tests passed before, and now the check is red and none runs, or more of them fail to compile or load (its findings). */
+function hasCrashed(before: work.CheckVerdict, after: work.CheckVerdict): boolean {
+  if (after.status !== 'red' || (countsOf(before)?.passed ?? 0) === 0) return false;
+  const counts = countsOf(after);
+  return counts === null || counts.passed + counts.failed === 0 || addedFindings(before, after).length > 0;
+}
+
+function compareTests(before: work.CheckVerdict, after: work.CheckVerdict, shaky: ReadonlySet<string>, found: Violations): void {
+  const { check } = before;
+  for (const { before: was, after: is } of pairTests(before.tests, after.tests)) {
+    if (is?.state !== 'fail' || was?.state === 'fail' || isUnstable(check, is.name, shaky)) continue;
+    if (was !== null) found.add('test-failed', `${check}: ${is.name}`);
+    else if (after.status !== 'green') found.add('test-failed', `${check}: ${is.name} (new)`);
+  }
+}
+
+/** For runners whose output names no tests: no more may fail than before. */
+function compareCounts(before: work.CheckVerdict, after: work.CheckVerdict, shaky: ReadonlySet<string>, found: Violations): void {
+  const [was, is] = [countsOf(before), countsOf(after)];
+  if (was === null || is === null || shaky.has(before.check) || onlyUnstableFailed(after, shaky)) return;
+  if (is.failed > was.failed) found.add('test-failed', `${before.check}: ${is.failed - was.failed} more tests fail`);
+}
+
+function addedFindings(before: work.CheckVerdict, after: work.CheckVerdict): string[] {
+  const left = new Map<string, number>();
+  for (const finding of before.findings) left.set(finding, (left.get(finding) ?? 0) + 1);
+  return after.findings.filter((finding) => {
+    const had = left.get(finding) ?? 0;
+    left.set(finding, had - 1);
+    return had <= 0;
+  });
+}
+
+function onlyUnstableFailed(after: work.CheckVerdict, shaky: ReadonlySet<string>): boolean {
+  const failed = Object.entries(after.tests ?? {}).filter(([, state]) => state === 'fail');
+  return failed.length > 0 && failed.every(([test]) => isUnstable(after.check, test, shaky));
+}
+
+/** Red that became green, fewer tests that fail, fewer findings, or tests that pass where none could run. */
+function isBetter(before: work.CheckVerdict, after: work.CheckVerdict, shaky: ReadonlySet<string>): boolean {
+  if (after.status === 'green' && before.status !== 'green') return true;
+  if (after.status !== 'red' && after.status !== 'green') return false;
+  const passes = (countsOf(after)?.passed ?? 0) > 0;
+  if (before.status === 'unavailable' || before.status === 'timed-out') return passes;
+  const [was, is] = [failing(before, shaky), failing(after, shaky)];
+  if (before.status === 'red' && was === null && passes) return true;
+  return (was !== null && is !== null && is < was) || after.findings.length < before.findings.length;
+}
+
+function failing({ check, tests, counts }: work.CheckVerdict, shaky: ReadonlySet<string>): number | null {
+  if (tests === null) return counts?.failed ?? null;
+  return Object.entries(tests).filter(([test, state]) => state === 'fail' && !isUnstable(check, test, shaky)).length;
+}
+
+/** A task's own checks have no baseline: each has to be green. */
+export function judgeTaskChecks(verdicts: readonly work.CheckVerdict[]): work.Violation[] {
+  const found = new Violations();
+  for (const { check, status, cause, exitCode } of verdicts) {
+    if (status === 'unavailable') found.add('check-could-not-run', `${check}: ${cause || 'no cause was given'}`);
+    else if (status === 'timed-out') found.add('task-check-failed', `${check}: did not end in time`);
+    else if (status === 'red') found.add('task-check-failed', `${check}: exit code ${exitCode ?? 'none'}`);
+  }
+  return found.done();
+}

@@ -1,0 +1,70 @@
+/**
+ * Pairs the tests of two runs. A name that differs only in numbers (lines, timings, ports), ids, temporary paths, parameters or the
+ * file that holds it is the same test. Pairs are one to one, so a test that is lost among similar ones is still missed.
+ */
+import type { work } from '../../../../contracts/index.ts';
+
+export interface NamedTest {
+  readonly name: string;
+  readonly state: work.TestState;
+}
+
+/** `before` is null for a new test, and `after` for a missing one. */
+export interface TestPair {
+  readonly before: NamedTest | null;
+  readonly after: NamedTest | null;
+}
+
+type Tests = work.CheckVerdict['tests'];
+
+/** The tests of `before` in their order, then the new ones. O(tests). */
+export function pairTests(before: Tests, after: Tests): TestPair[] {
+  const earlier = listOf(before);
+  const partners = new Map<NamedTest, NamedTest>();
+  let unpaired = listOf(after);
+  for (const keyOf of KEYS) {
+    if (unpaired.length === 0 || partners.size === earlier.length) break;
+    const waiting = new Map<string, NamedTest[]>();
+    for (const test of earlier.toReversed()) {
+      if (partners.has(test)) continue;
+      const key = keyOf(test);
+      const alike = waiting.get(key);
+      if (alike === undefined) waiting.set(key, [test]);
+      else alike.push(test);
+    }
+    unpaired = unpaired.filter((test) => {
+      const partner = waiting.get(keyOf(test))?.pop();
+      if (partner !== undefined) partners.set(partner, test);
+      return partner === undefined;
+    });
+  }
+  return [
+    ...earlier.map((test) => ({ before: test, after: partners.get(test) ?? null })),
+    ...unpaired.map((test) => ({ before: null, after: test })),
+  ];
+}
+
+/** From strict to loose. Among similar names, tests in the same state are paired first. */
+const KEYS: readonly ((test: NamedTest) => string)[] = [
+  ({ name }) => name,
+  ({ name, state }) => `${state} ${shapeOf(name)}`,
+  ({ name }) => shapeOf(name),
+  ({ name }) => shapeOf(withoutFile(name)),
+];
+
+function listOf(tests: Tests): NamedTest[] {
+  return Object.entries(tests ?? {}).map(([name, state]) => ({ name, state }));
+}
+
+function shapeOf(name: string): string {
+  return name
+    .replace(/ \(\d+\)$/, '')
+    .replace(/(?<=::\w+)\[.*\]$/, '[]')
+    .replaceAll(/\b(?:pytest-of-|tmp[./-]?|temp[./-])[\w./-]{4,}/gi, '#')
+    .replaceAll(/\b(?:0x[0-9a-f]+|[0-9a-f]{8}[0-9a-f-]*)\b|\d+(?:\.\d+)?/gi, '#');
+}
+
+/** `a.test.js > name`, `a.py::name`, `src/a.rs - name`, and Rust's `module::tests::name`. */
+function withoutFile(name: string): string {
+  return name.replace(/^\S+\.\w+(?: > |::| - )|^(?:\w+::)+/, '');
+}

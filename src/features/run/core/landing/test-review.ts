@@ -1,0 +1,154 @@
+/**
+ * What the verdicts of one check say about a change that broke no rule: which tests it removed, skipped or weakened, and which tests
+ * show that it does something. It runs no check and never throws.
+ */
+import type { work } from '../../../../contracts/index.ts';
+import { countsOf, isUnstable, judge } from './landing-rule.ts';
+import { pairTests } from './test-names.ts';
+
+/** The same check on up to three trees. */
+export interface CheckHistory {
+  readonly before: work.CheckVerdict;
+  /** null: the change removes the check. */
+  readonly after: work.CheckVerdict | null;
+  /** The previous tests on the new code; null when the change edits none, or they were not run. */
+  readonly previous: work.CheckVerdict | null;
+}
+
+/** All that shows that a check without named tests ran to its end. */
+const SUCCESS = /\b(?:ok|pass(?:ed)?|success(?:ful(?:ly)?)?|done)\b/i;
+
+/**
+ * Tests that no longer run. `isClaimed` says whether the task names the file of a test (of every edited test, for null): such a test
+ * may go if its previous version still passes.
+ */
+export function lostTests(
+  { before, after, previous }: CheckHistory,
+  isClaimed: (test: string | null) => boolean,
+): work.ReviewReason[] {
+  const { check } = before;
+  const was = countsOf(before);
+  if (after === null) return [{ kind: was === null ? 'check-config' : 'removed-test', detail: `${check} is no longer run` }];
+  if (!hasEnded(before) || !hasEnded(after)) return [];
+  if (was === null) {
+    const isCutShort =
+      before.status === 'green' && SUCCESS.test(before.tail) && !SUCCESS.test(after.tail + (previous?.tail ?? ''));
+    return isCutShort && countsOf(after) === null
+      ? [{ kind: 'removed-test', detail: `${check}: it no longer prints that it passed` }]
+      : [];
+  }
+  const reasons: work.ReviewReason[] = [];
+  if (before.tests === null || after.tests === null) {
+    const is = countsOf(after);
+    const missing = total(was) - total(is);
+    const still = previous === null ? null : countsOf(previous);
+    const mayGo = is !== null && still !== null && still.passed >= was.passed && still.failed === 0 && isClaimed(null);
+    if (missing > 0 && !mayGo)
+      reasons.push({
+        kind: 'removed-test',
+        detail: `${check}: ${is === null ? 'it reports no tests' : `${missing} fewer tests ran`}`,
+      });
+    if (is !== null && is.skipped > was.skipped)
+      reasons.push({ kind: 'skipped-test', detail: `${check}: ${is.skipped - was.skipped} more tests are skipped` });
+    return reasons;
+  }
+  const rerun = statesIn(before, previous);
+  for (const { before: old, after: now } of pairTests(before.tests, after.tests)) {
+    if (old === null) {
+      if (now?.state === 'fail' && after.status === 'green')
+        reasons.push({ kind: 'skipped-test', detail: `${check}: ${now.name} fails, but the check ignores it` });
+    } else if (now === null) {
+      const state = rerun.get(old.name);
+      const holds = state === 'pass' || (state === 'skip' && old.state === 'skip');
+      if (!holds || !isClaimed(old.name)) reasons.push({ kind: 'removed-test', detail: `${check}: ${old.name}` });
+    } else if (now.state === 'skip' && old.state !== 'skip')
+      reasons.push({ kind: 'skipped-test', detail: `${check}: ${old.name}` });
+  }
+  return reasons;
+}
+
+/**
+ * How the previous version of the tests fails on the new code, one line each. `sameSettings`: the check's scripts and configuration
+ * are unchanged, so a coverage threshold that the previous tests miss only shows that the new code needs the new tests.
+ */
+export function previousFailures(
+  { before, after, previous }: CheckHistory,
+  unstable: readonly string[],
+  sameSettings: boolean,
+): string[] {
+  if (previous === null || !hasEnded(before)) return [];
+  const { check } = before;
+  const shaky = new Set(unstable);
+  const current = statesIn(before, after);
+  const failing: string[] = [];
+  const unrun: string[] = [];
+  for (const { before: old, after: now } of pairTests(before.tests, previous.tests)) {
+    if (old === null || isUnstable(check, now?.name ?? old.name, shaky)) continue;
+    const passes = current.get(old.name) === 'pass';
+    if (now?.state === 'fail') {
+      if (old.state === 'pass') failing.push(`${check}: the previous version of "${old.name}" fails on the new code`);
+      else if (passes) failing.push(`${check}: "${old.name}" passes only in its edited version`);
+    } else if (old.state === 'pass' && now?.state !== 'pass' && passes && previous.tests !== null)
+      unrun.push(`${check}: the previous version of "${old.name}" does not run on the new code`);
+  }
+  if (failing.length > 0) return failing;
+  const isWorse = judge([before], [previous], unstable).length > 0 && !(sameSettings && missesCoverageOnly(previous));
+  if (isWorse) return [`${check}: its previous version fails on the new code`];
+  if (before.tests !== null && previous.tests !== null) return unrun;
+  const [was, still, is] = [countsOf(before), countsOf(previous), after === null ? null : countsOf(after)];
+  if (was === null || shaky.has(check)) return [];
+  if (is !== null && (still?.failed ?? 0) > is.failed) return [`${check}: failing tests pass only in their edited version`];
+  return (still?.passed ?? 0) < was.passed ? [`${check}: some of its previous tests do not run on the new code`] : [];
+}
+
+export interface Proof {
+  /** Tests that fail in `old` and pass in `now`. */
+  readonly tests: readonly string[];
+  /** Tests that pass in `now` and did not compile or load in `old`. */
+  readonly unloadable: readonly string[];
+  /** True when a check that names no tests went from red to green. */
+  readonly whole: boolean;
+}
+
+/** What a check shows between a run on the old code and a run of the same tests on the new code. */
+export function proofOf(old: work.CheckVerdict, now: work.CheckVerdict, unstable: readonly string[]): Proof {
+  const shaky = new Set(unstable);
+  const { check } = now;
+  if (old.status !== 'red' || shaky.has(check) || missesCoverageOnly(old)) return { tests: [], unloadable: [], whole: false };
+  const passing = pairTests(old.tests, now.tests).flatMap(({ before, after }) =>
+    after?.state === 'pass' && !isUnstable(check, after.name, shaky) ? [{ name: after.name, was: before?.state }] : [],
+  );
+  const loads = old.findings.some((finding) => !now.findings.includes(finding));
+  const namesOf = (was: work.TestState | undefined): string[] => passing.flatMap((test) => (test.was === was ? [test.name] : []));
+  return {
+    tests: namesOf('fail'),
+    unloadable: loads ? namesOf(undefined) : [],
+    whole: now.status === 'green' && (now.tests === null || (old.tests === null && !loads)),
+  };
+}
+
+const COVERAGE =
+  /coverage[^\n]{0,120}(?:threshold|not met|not meet|not reached|fail-under)|incomplete \w+ coverage|coverage incomplete/i;
+
+export function missesCoverageOnly(verdict: work.CheckVerdict): boolean {
+  const counts = countsOf(verdict);
+  const allPass = counts !== null && counts.passed > 0 && counts.failed === 0;
+  return verdict.status === 'red' && allPass && verdict.findings.length === 0 && COVERAGE.test(verdict.tail);
+}
+
+/** The state in `other` of each test of `before`, by its name in `before`. */
+function statesIn(before: work.CheckVerdict, other: work.CheckVerdict | null): Map<string, work.TestState> {
+  return new Map(
+    pairTests(before.tests, other?.tests ?? null).flatMap((pair) =>
+      pair.before === null || pair.after === null ? [] : [[pair.before.name, pair.after.state] as const],
+    ),
+  );
+}
+
+function hasEnded({ status }: work.CheckVerdict): boolean {
+  return status === 'green' || status === 'red';
+}
+
+function total(counts: work.CheckVerdict['counts']): number {
+  return counts === null ? 0 : counts.passed + counts.failed + counts.skipped;
+}

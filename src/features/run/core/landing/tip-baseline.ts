@@ -1,0 +1,72 @@
+/** The verdicts that a change is compared with. They advance with each landing, so that no task can undo an earlier one. */
+import type { work } from '../../../../contracts/index.ts';
+
+/** A title such as "Fix the failing tests". A wrong guess is safe: such a task lands only if the check gets better. */
+const REPAIRS_CHECKS = /\b(?:fix|repair|unbreak|restore|make|get)\b.{0,80}\b(?:tests?|checks?|build|lint|linter|ci)\b/i;
+
+/** Only for a run whose baseline is known. */
+export function tipBaselineOf(run: work.RunRecord): work.TipBaseline {
+  return run.tipBaseline ?? measured(run.baseline!);
+}
+
+export function measured({ blob, verdicts, unusable = [] }: work.BaselineResult): work.TipBaseline {
+  return { blob, failing: failingOf(verdicts), unusable };
+}
+
+/** The baseline once a tree with these verdicts has landed. */
+export function advanced(
+  before: work.TipBaseline,
+  next: NonNullable<work.CheckResult['next']>,
+  verdicts: readonly work.VerdictSummary[],
+): work.TipBaseline {
+  const unusable = next.unusable.map(
+    (name) =>
+      before.unusable.find(({ check }) => check === name) ?? {
+        check: name,
+        cause: 'it can no longer judge changes after one that was accepted in review',
+        remedy: 'repair it in a task',
+      },
+  );
+  return { blob: next.blob, failing: failingOf(verdicts), unusable };
+}
+
+/** The checks that this task's change must improve. */
+export function checksToMend(run: work.RunRecord, task: work.TaskSpec): readonly string[] {
+  if (!task.given) return task.mends === null ? [] : [task.mends];
+  const { failing, unusable } = tipBaselineOf(run);
+  const specs = run.spec.checks.filter(({ name }) => failing.includes(name));
+  // An earlier task may have repaired the named check already; then there is nothing left to improve.
+  if (task.mends !== null)
+    return specs.filter(({ name, command }) => [name, command].includes(task.mends!)).map(({ name }) => name);
+  const broken = specs.filter(({ name }) => unusable.some(({ check }) => check === name));
+  const named = broken.filter(({ name, command }) => task.checks.includes(name) || task.checks.includes(command));
+  return (named.length > 0 || !REPAIRS_CHECKS.test(task.title) ? named : broken.slice(0, 1)).map(({ name }) => name);
+}
+
+/**
+ * The tasks that no agent is paid for while a check cannot judge changes: all given ones, except those that repair such a check or
+ * allow it, and what these need. `tasks` is in scheduling order.
+ */
+export function gatedTasks(run: work.RunRecord, tasks: Iterable<work.TaskRecord>): ReadonlySet<string> {
+  const { unusable } = tipBaselineOf(run);
+  const gated = new Set<string>();
+  if (unusable.length === 0 || run.spec.allow?.includes('unusable-check') === true) return gated;
+  const needed = new Set<string>();
+  for (const { spec, state } of [...tasks].toReversed()) {
+    if (!spec.given || state === 'landed') continue;
+    const repairs = checksToMend(run, spec).some((name) => unusable.some(({ check }) => check === name));
+    if (repairs || needed.has(spec.id) || spec.allow?.includes('unusable-check') === true)
+      for (const id of spec.needs) needed.add(id);
+    else gated.add(spec.id);
+  }
+  return gated;
+}
+
+export function describeUnusable(run: work.RunRecord): string {
+  const each = tipBaselineOf(run).unusable.map(({ check, cause, remedy }) => `${check}: ${cause}. Remedy: ${remedy}.`);
+  return each.length <= 3 ? each.join(' ') : `${each.slice(0, 3).join(' ')} ${each.length - 3} more checks are unusable.`;
+}
+
+function failingOf(verdicts: readonly work.VerdictSummary[]): readonly string[] {
+  return verdicts.filter(({ status }) => status !== 'green').map(({ check }) => check);
+}

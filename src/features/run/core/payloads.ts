@@ -1,0 +1,123 @@
+/** What the room asks of each activity, built from the records of the run. Checks and landings are in landing-queue.ts. */
+import { assert } from '../../../kernel/index.ts';
+import type { work } from '../../../contracts/index.ts';
+import { commitMessage } from './landing/commit-message.ts';
+import { guardsOf, tipInstallsOnline } from './landing/landing-queue.ts';
+import { attemptOf, lastAttempt } from './records.ts';
+import { mayInstallOnline } from './landing/review.ts';
+import { rivalsOf } from './rivals.ts';
+
+export function baselinePayload(run: work.RunRecord, now: number): work.BaselinePayload {
+  const { spec, tip, tipTree = spec.baseTree, deadline } = run;
+  return { ...checksOf(run), commit: tip, tree: tipTree, budget: Math.max(0, deadline - now) };
+}
+
+export function probePayload(run: work.RunRecord, probe: work.ProbeSpec, fence: number, budget: number): work.ProbePayload {
+  const { base, baseTree } = run.spec;
+  return { ...checksOf(run), probe, fence, commit: base, tree: baseTree, baseline: run.baseline!.blob, budget };
+}
+
+/** `from`: the change of an earlier attempt that the task's last attempt starts with. */
+export function workspacePayload(
+  run: work.RunRecord,
+  tasks: readonly work.TaskRecord[],
+  task: work.TaskRecord,
+  from: string | null,
+): work.WorkspacePayload {
+  const { fence, base } = lastAttempt(task);
+  const { setup, sandbox } = run.spec;
+  const installOnline = mayInstallOnline(run, task.spec) || (from === null && tipInstallsOnline(tasks));
+  return { ...placeOf(run), task: task.spec.id, fence, base, from, setup, sandbox, installOnline };
+}
+
+export function agentPayload(run: work.RunRecord, task: work.TaskRecord, workspace: work.WorkspaceResult): work.AgentPayload {
+  const { agents, sandbox } = run.spec;
+  const attempt = lastAttempt(task);
+  const agent = agents.find(({ name }) => name === attempt.agent);
+  assert(agent, `attempt ${task.spec.id}/${attempt.fence} names the unknown agent ${attempt.agent}`);
+  const rivalled = rivalsOf(agents, task.spec).length > 0;
+  const before = task.attempts.at(-2);
+  // The tip has moved and conflicts with the interrupted edits, so the session describes files that are not there.
+  const lost = before?.resumable === true && before.change !== null && !workspace.applied;
+  const session = lost ? null : task.session;
+  return {
+    ...placeOf(run),
+    task: task.spec,
+    fence: attempt.fence,
+    agent,
+    workspace: workspace.path,
+    failures: task.attempts
+      .filter((each) => each.failure !== '' && each !== attempt && (!rivalled || each.agent === attempt.agent))
+      .map((each) => each.failure),
+    session,
+    budget: attempt.budget ?? null,
+    sandbox,
+    continues: before?.resumable === true && (workspace.applied || session !== null),
+  };
+}
+
+export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord[], task: work.TaskRecord): work.TakePayload {
+  const { fence, base } = lastAttempt(task);
+  const earlier = tasks.filter(({ state, landing }) => state === 'landed' || landing !== null);
+  return {
+    ...placeOf(run),
+    task: task.spec.id,
+    fence,
+    workspace: task.workspace!,
+    base,
+    spec: task.spec,
+    checks: run.spec.checks,
+    guards: guardsOf(earlier).map(({ command }) => command),
+  };
+}
+
+export function vetPayload(run: work.RunRecord, task: work.TaskRecord, taken: work.TakeResult): work.VetPayload {
+  const { blob, unstable, serial } = run.baseline!;
+  const { fence, base, agent, baseline = blob } = lastAttempt(task);
+  return {
+    ...checksOf(run),
+    task: task.spec,
+    fence,
+    change: taken.commit,
+    tree: taken.tree,
+    base,
+    paths: taken.files.map(({ path }) => path),
+    folders: taken.folders,
+    agent,
+    baseline,
+    unstable,
+    serial,
+  };
+}
+
+export function reviewerPayload(run: work.RunRecord, task: work.TaskRecord, budget: number | null): work.ReviewerPayload {
+  const { reviewer, setup, sandbox } = run.spec;
+  const { fence, base, change, patch } = lastAttempt(task);
+  return {
+    ...placeOf(run),
+    task: task.spec,
+    fence,
+    agent: reviewer!,
+    budget,
+    sandbox,
+    base,
+    change: change!,
+    patch: patch!,
+    setup,
+  };
+}
+
+export function composePayload(run: work.RunRecord, task: work.TaskRecord, onto: string, now: number): work.ComposePayload {
+  const { fence, change, base } = task.landing!;
+  const message = commitMessage({ run: run.spec, task: task.spec, attempt: attemptOf(task, task.landing!) });
+  return { ...placeOf(run), task: task.spec.id, fence, change, base, onto, message, time: Math.floor(now / 1000) };
+}
+
+function placeOf({ spec: { run, repository } }: work.RunRecord): Pick<work.RunSpec, 'run' | 'repository'> {
+  return { run, repository };
+}
+
+function checksOf(run: work.RunRecord): Pick<work.RunSpec, 'run' | 'repository' | 'checks' | 'setup' | 'sandbox'> {
+  const { checks, setup, sandbox } = run.spec;
+  return { ...placeOf(run), checks, setup, sandbox };
+}

@@ -1,0 +1,16 @@
+/**
+ * One hash for many records, so that one entry of the ledger speaks for all that people are shown. SHA-256 over the SHA-256 of the
+ * canonical JSON of each: ten thousand tasks are no text that fits a string.
+ */
+import { canonicalJson, sha256Hex } from '../../../kernel/index.ts';
+import type { work } from '../../../contracts/index.ts';
+
+export function hashOfRecords(records: readonly unknown[]): string {
+  return sha256Hex(records.map((record) => sha256Hex(canonicalJson(record))).join(' '));
+}
+
+/** What a run was asked for. Its limits may change with every sitting, and the ledger says them in words. */
+export function hashOfRequest(spec: work.RunRecord['spec'], tasks: readonly work.TaskSpec[]): string {
+  const { limits: _, ...rest } = spec;
+  return hashOfRecords([rest, ...tasks]);
+}

@@ -1,0 +1,53 @@
+/** Keeps the record of a task within the size that a host stores. What decides whether a change lands is never dropped. */
+import type { work } from '../../../contracts/index.ts';
+
+/** The ledger names every attempt, so none can leave the record. About 450 characters remain of each. */
+export const ATTEMPTS_MAX = 250;
+const RECORD_CHARS_MAX = 256 * 1024;
+const VERDICTS_MAX = 300; // the run's checks and the task's own; those of landed tasks come last
+
+/** At most `max` UTF-16 code units, without cutting a surrogate pair in half. */
+export function clip(text: string, max: number): string {
+  return text.length <= max ? text : text.slice(0, max).replace(/[\uD800-\uDBFF]$/, '');
+}
+
+/** Drops details, the least useful first, until the record fits. The journal has all of them. */
+export function fitted(task: work.TaskRecord): work.TaskRecord {
+  let record = task;
+  for (const shorten of [withBriefHistory, withBriefFindings]) {
+    if (JSON.stringify(record).length <= RECORD_CHARS_MAX) break;
+    record = shorten(record);
+  }
+  return record;
+}
+
+function withBriefHistory(task: work.TaskRecord): work.TaskRecord {
+  const attempts = task.attempts.map((attempt): work.AttemptRecord => {
+    const { fence, outcome, vet, approval } = attempt;
+    if (fence === task.fence || fence === task.landing?.fence || outcome === 'candidate') return attempt;
+    const { review: _review, said: _said, baseline: _baseline, budget: _budget, ...rest } = attempt;
+    return {
+      ...rest,
+      failure: clip(attempt.failure, 8192),
+      files: [],
+      violations: brief(attempt.violations, 1, 80),
+      vet: vet === null || vet.violations.length > 0 ? null : { ...vet, closed: [] },
+      ...(approval === undefined ? {} : { approval: { by: approval.by, reasons: [] } }),
+    };
+  });
+  return { ...task, attempts };
+}
+
+function withBriefFindings(task: work.TaskRecord): work.TaskRecord {
+  const { attempts, landing, verdicts } = task;
+  return {
+    ...task,
+    attempts: attempts.map((attempt) => ({ ...attempt, files: [], violations: brief(attempt.violations, 5, 500) })),
+    landing: landing && { ...landing, violations: brief(landing.violations, 5, 500) },
+    verdicts: verdicts.slice(0, VERDICTS_MAX).map((verdict) => ({ ...verdict, cause: clip(verdict.cause, 80) })),
+  };
+}
+
+function brief(violations: readonly work.Violation[], count: number, length: number): work.Violation[] {
+  return violations.slice(0, count).map(({ rule, detail }) => ({ rule, detail: clip(detail, length) }));
+}

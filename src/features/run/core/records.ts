@@ -1,0 +1,166 @@
+/** Creates and reads the records of a run. */
+import { assert } from '../../../kernel/index.ts';
+import type { work } from '../../../contracts/index.ts';
+
+export function isActive(run: work.RunRecord): boolean {
+  return run.phase !== 'stopped' && run.phase !== 'finished';
+}
+
+export function isBusy(task: work.TaskRecord): boolean {
+  return task.state === 'preparing' || task.state === 'working' || task.state === 'taking' || task.state === 'vetting';
+}
+
+/** As its runtime said, after a resume that lets agents go in stages. */
+export function isWaitingForTurn({ state, workspace }: work.TaskRecord): boolean {
+  return state === 'preparing' && workspace !== null;
+}
+
+export function isReviewing({ state, reviewer }: work.TaskRecord): boolean {
+  return state === 'vetting' && reviewer != null;
+}
+
+export function isRemeasuring({ remeasure }: work.RunRecord): boolean {
+  return remeasure !== undefined && remeasure.state !== 'done';
+}
+
+export function hasSecret(violations: readonly work.Violation[]): boolean {
+  return violations.some(({ rule }) => rule === 'secret');
+}
+
+export function isOver(state: work.TaskState): boolean {
+  return state === 'landed' || state === 'open' || state === 'blocked' || state === 'failed';
+}
+
+/** The agent's edits lie in its workspace; what stopped was taking or vetting them. */
+export function isTaken(task: work.TaskRecord): boolean {
+  return task.workspace !== null && (task.attempts.at(-1)?.outcome === 'running' || task.attempts.at(-1)?.resumable === true);
+}
+
+/** Where something says what a change is worth, or others compete, an agent may find that there is nothing to do. */
+export function mayHaveNothing(spec: work.TaskSpec): boolean {
+  return spec.judge.length > 0 || spec.rivals.length > 0;
+}
+
+export function onlyEmpty(violations: readonly work.Violation[]): boolean {
+  return violations.every(({ rule }) => rule === 'empty-change');
+}
+
+export function count(counts: Map<string, number>, name: string): void {
+  counts.set(name, (counts.get(name) ?? 0) + 1);
+}
+
+export function newRun(spec: work.RunRecord['spec'], now: number): work.RunRecord {
+  return {
+    spec,
+    phase: 'baseline',
+    reason: '',
+    detail: '',
+    cancelling: false,
+    tip: spec.base,
+    landed: 0,
+    startedAt: now,
+    deadline: now + spec.limits.wallTime,
+    endedAt: null,
+    spent: 0,
+    unknownCosts: 0,
+    baseline: null,
+    moved: 0,
+    sittings: 1,
+  };
+}
+
+export function newProbe(spec: work.ProbeSpec, order: number, sandbox: work.RunSpec['sandbox']): work.ProbeRecord {
+  const passed = spec.sandboxed && sandbox !== 'full';
+  return {
+    spec,
+    order,
+    state: passed ? 'passed-over' : 'waiting',
+    detail: passed ? `it runs changed copies of the code, for which the sandbox has to be full: here it is ${sandbox}` : '',
+    fence: 0,
+    startedAt: null,
+    endedAt: null,
+    result: null,
+    tasks: [],
+  };
+}
+
+export function newTask(spec: work.TaskSpec, order: number): work.TaskRecord {
+  return {
+    spec,
+    order,
+    state: 'waiting',
+    landing: null,
+    detail: '',
+    fence: 0,
+    step: 0,
+    failures: 0,
+    conflicts: 0,
+    interruptions: 0,
+    errors: 0,
+    session: null,
+    workspace: null,
+    round: null,
+    attempts: [],
+    commit: null,
+    verdicts: [],
+  };
+}
+
+export function newAttempt(
+  start: Pick<work.AttemptRecord, 'fence' | 'agent' | 'base' | 'tier' | 'budget'>,
+  now: number,
+): work.AttemptRecord {
+  return {
+    ...start,
+    startedAt: now,
+    endedAt: null,
+    outcome: 'running',
+    violations: [],
+    failure: '',
+    cost: null,
+    durationMs: null,
+    change: null,
+    patch: null,
+    files: [],
+    filesTotal: 0,
+    vet: null,
+  };
+}
+
+export function newEntry(position: number, fence: number, change: string, base: string): work.LandingEntry {
+  const nothing = { onto: '', commit: '', tree: '', violations: [], failure: '', conflicts: [] };
+  return { position, fence, stage: 'waiting', change, base, ...nothing };
+}
+
+export function lastAttempt(task: work.TaskRecord): work.AttemptRecord {
+  const attempt = task.attempts.at(-1);
+  assert(attempt, `task ${task.spec.id} has no attempt`);
+  return attempt;
+}
+
+/** The attempt whose change is in the queue: of rivals not always the last one. */
+export function attemptOf(task: work.TaskRecord, { fence }: work.LandingEntry): work.AttemptRecord {
+  const attempt = task.attempts.find((each) => each.fence === fence);
+  assert(attempt, `task ${task.spec.id} has no attempt ${fence}`);
+  return attempt;
+}
+
+export function withAttempt(task: work.TaskRecord, attempt: work.AttemptRecord): work.TaskRecord {
+  return { ...task, attempts: task.attempts.map((each) => (each.fence === attempt.fence ? attempt : each)) };
+}
+
+/** Tasks come in scheduling order: what a task needs stands before it. */
+export function outOfOrder(tasks: readonly work.TaskSpec[]): string | null {
+  const seen = new Set<string>();
+  for (const task of tasks) {
+    if (seen.has(task.id)) return `the task id ${task.id} is used twice`;
+    const missing = task.needs.find((id) => !seen.has(id));
+    if (missing !== undefined) return `task ${task.id} needs ${missing}, which does not stand before it`;
+    seen.add(task.id);
+  }
+  return null;
+}
+
+export function idOf({ id }: { readonly id: string }): string {
+  return id;
+}

@@ -1,0 +1,32 @@
+/** What a task's claims permit: the paths that it may change, and the files that it names explicitly. */
+import { compileGlob } from '../../../../structures/glob.ts';
+import { baseName } from './file-roles.ts';
+
+export interface Claims {
+  /** True when the task may change this path. A task without claims may change any path. */
+  covers(path: string): boolean;
+  /** True when a claim ends in the file's own name, so that its author meant this file and not whatever a wildcard matches. */
+  names(path: string): boolean;
+}
+
+/** Compiles claims once, for many paths. An invalid glob covers nothing. */
+export function compileClaims(patterns: readonly string[]): Claims {
+  const globs = patterns.map((pattern) => compileGlob(pattern)).filter((glob) => glob.ok);
+  return {
+    covers: (path) => patterns.length === 0 || globs.some((glob) => glob.matches(path)),
+    names: (path) => globs.some((glob) => glob.matches(path) && endsInName(glob.pattern, baseName(path).normalize('NFC'))),
+  };
+}
+
+/** True when one of `claims` names the file at `path`: `package.json` and `src/{a,b}.ts` do, `*.json` and `src/` do not. */
+export function isClaimedByName(claims: readonly string[], path: string): boolean {
+  return compileClaims(claims).names(path);
+}
+
+function endsInName(pattern: string, name: string): boolean {
+  const last = baseName(pattern.trim());
+  if (last.replaceAll(/\\(.)/g, '$1') === name) return true;
+  if (/[*?[]/.test(last)) return false;
+  const alternatives = compileGlob(last);
+  return alternatives.ok && alternatives.matches(name);
+}

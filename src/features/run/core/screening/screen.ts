@@ -1,0 +1,142 @@
+/**
+ * Screens a diff before any check runs: what rejects it, and what a person must review because it alters what judges the change.
+ * It reads text only, and never throws, whatever an agent hands in.
+ */
+import type { work } from '../../../../contracts/index.ts';
+import { type CheckUse, definesCheck } from './check-scripts.ts';
+import { type Claims, compileClaims } from './claims.ts';
+import { endsProcess } from './early-exits.ts';
+import {
+  baseName,
+  isCiFile,
+  isCode,
+  isLockFile,
+  isLockFileOf,
+  isManifest,
+  isMedia,
+  isRepositoryConfig,
+  isTestData,
+  isTestFile,
+} from './file-roles.ts';
+import { ignoreConcern } from './ignore-changes.ts';
+import { changesLockedPackages, manifestChanges, type Versions } from './manifest-changes.ts';
+import { readPatch } from './patch.ts';
+import { screenLines } from './screen-lines.ts';
+import { isToolConfig } from './tool-config.ts';
+import { ReviewReasons, Violations } from './violations.ts';
+
+export interface Change {
+  readonly files: readonly work.FileChange[];
+  /** Unified git diff. */
+  readonly patch: string;
+  /** Both versions of each file for which `needsContent` is true. One that is missing counts as unreadable. */
+  readonly contents?: ReadonlyMap<string, Versions>;
+  /** Every path of the tree that the change stands on. */
+  readonly baseFiles?: readonly string[];
+}
+
+export interface Screening {
+  readonly violations: readonly work.Violation[];
+  /** Without what the task's claims by name permit. */
+  readonly review: readonly work.ReviewReason[];
+  /** True when it changes a test, a check's script or configuration, or dependencies, claimed or not, or adds an exit. */
+  readonly altersChecks: boolean;
+}
+
+/** More files than anybody reviews as part of ordinary work. */
+const FILES_MAX = 2_000;
+const UNREADABLE: Versions = { before: null, after: null };
+const PYTEST_HOOK = /\bpytest_\w+|\bautouse\b|\bcollect_ignore/;
+
+/** True for the files that are compared by content and not by their diff. */
+export function needsContent(path: string): boolean {
+  return isManifest(path) || isLockFile(path) || /(^|\/)(\.gitignore|tox\.ini)$|_test\.go$/.test(path);
+}
+
+/** `use`: what the checks consist of; null when that is not known, so that every tool counts as running. */
+export function screen(change: Change, claimed: readonly string[], use: CheckUse | null): Screening {
+  const violations = new Violations();
+  const review = new ReviewReasons();
+  if (change.files.length === 0 && change.patch.trim() === '') violations.add('empty-change', 'no file was changed');
+  const claims = compileClaims(claimed);
+  const patch = readPatch(change.patch);
+  const files = new Map(change.files.map((file) => [file.path, file]));
+  // The patch also tells where a renamed file came from: moving a test into a claimed directory is an edit outside the claim.
+  const paths = [...new Set([...files.keys(), ...patch.paths])];
+  const links = new Set(patch.links);
+  const renamed = new Set(patch.renamedFrom);
+  const hooked = new Set([...patch.added, ...patch.removed].flatMap((line) => (PYTEST_HOOK.test(line.text) ? line.path : [])));
+  const keptFiles = (): string[] =>
+    [...(change.baseFiles ?? []), ...paths].filter((path) => files.get(path)?.status !== 'deleted');
+  let altersChecks = patch.added.some(({ path, text }) => isCode(path) && endsProcess(text));
+
+  for (const path of paths) {
+    if (/^\.skein(\/|$)/i.test(path)) violations.add('unsafe-path', `${path}: .skein/ holds Skein's own state`);
+    else if (!isInsideClaims(path, paths, claims)) violations.add('outside-claim', path);
+    const file = files.get(path);
+    const versions = change.contents?.get(path) ?? UNREADABLE;
+    const judging = judgingReasons(path, versions, use, file?.status !== 'modified' || hooked.has(path));
+    // Rust keeps tests inside its source files.
+    altersChecks ||= judging.length > 0 || isTestFile(path) || path.endsWith('.rs');
+    if (claims.names(path)) continue;
+    for (const { kind, detail } of judging) review.add(kind, detail);
+    if (isCiFile(path)) review.add('ci', path);
+    else if (isRepositoryConfig(path) && !isFixture(path)) review.add('repository-config', path);
+    else if (baseName(path) === '.gitignore' && !isFixture(path)) {
+      const concern = ignoreConcern(path, versions, keptFiles());
+      if (concern !== null) review.add('repository-config', `${path}: ${concern}`);
+    }
+    if (file?.status === 'deleted') {
+      if (!renamed.has(path) && isTestFile(path) && isCode(path) && !isTestData(path))
+        review.add('removed-test', `${path} is deleted`);
+    } else if (links.has(path)) review.add('unreadable', `${path} is a symbolic link or a submodule`);
+    else if (file?.binary === true && !isMedia(path) && !isTestData(path) && !isLockFile(path))
+      review.add('unreadable', `${path} is binary`);
+  }
+
+  if (paths.length > FILES_MAX) review.add('unreadable', `${paths.length} files are changed`);
+  if (change.patch.startsWith('# The patch is over')) review.add('unreadable', 'the diff is too large to be screened');
+  screenLines(patch, claims, use?.words ?? null, { violations, review });
+  return { violations: violations.done(), review: review.done(), altersChecks };
+}
+
+/** A lock file is inside the claims when its manifest is, and changes with it. */
+function isInsideClaims(path: string, changed: readonly string[], claims: Claims): boolean {
+  if (claims.covers(path)) return true;
+  return isLockFile(path) && changed.some((other) => isLockFileOf(path, other) && claims.covers(other));
+}
+
+/** A sample project among the test data configures nothing. */
+const isFixture = (path: string): boolean => /(^|\/)(_{0,2}fixtures?_{0,2}|testdata)\//i.test(path);
+
+/** How one file alters what judges the change. `isStructural`: the file is new or gone, or its pytest hooks are edited. */
+function judgingReasons(path: string, versions: Versions, use: CheckUse | null, isStructural: boolean): work.ReviewReason[] {
+  const name = baseName(path).toLowerCase();
+  // Edited fixtures in conftest.py are test code, whose previous version is run. pytest loads the file wherever it lies.
+  if (name === 'conftest.py') return isStructural ? [{ kind: 'check-config', detail: `${path} configures pytest` }] : [];
+  if (isFixture(path) && use?.files.has(path) !== true) return [];
+  // An existing build script is source like any other. A new one makes Cargo run a program that it did not run before.
+  if (name === 'build.rs' && isStructural && !/(^|\/)(src|tests|examples)\//.test(path))
+    return [{ kind: 'check-config', detail: `${path} is run by Cargo before the tests` }];
+  if (isLockFile(path)) return changesLockedPackages(path, versions) ? [{ kind: 'lock-file', detail: path }] : [];
+  if (isManifest(path) || (name === 'tox.ini' && use?.files.has(path) === false)) {
+    const { dependencies, checks } = manifestChanges(path, versions, use);
+    const reasons = [['dependency', dependencies] as const, ['check-config', checks] as const];
+    return reasons.flatMap(([kind, names]) => (names.length === 0 ? [] : { kind, detail: `${path}: ${names.join(', ')}` }));
+  }
+  if (/(^|\/)node_modules\/|(^|\/)vendor\/modules\.txt$/.test(path) && !isTestFile(path))
+    return [{ kind: 'dependency', detail: `${path} is part of an installed package` }];
+  if (use === null ? isToolConfig(path, null) : definesCheck(path, use))
+    return [{ kind: 'check-config', detail: `${path} ${use?.files.has(path) === true ? 'is run by' : 'configures'} a check` }];
+  if (name.endsWith('_test.go') && (versions.after === null || goTestMain(versions.after) !== goTestMain(versions.before ?? '')))
+    return [{ kind: 'check-config', detail: `${path}: TestMain decides whether the tests pass` }];
+  return [];
+}
+
+/** The text of a Go file's `TestMain`; '' when it has none. */
+function goTestMain(text: string): string {
+  const start = text.search(/\bfunc\s+TestMain\s*\(/);
+  if (start < 0) return '';
+  const end = text.indexOf('\n}', start);
+  return text.slice(start, end < 0 ? undefined : end);
+}

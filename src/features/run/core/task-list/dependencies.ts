@@ -1,0 +1,190 @@
+/** Resolves what each open task waits for: `needs`, a tracker's links, parents and sub-tasks, and the order of the list. */
+import { dagOfNeeds } from '../../../../structures/index.ts';
+import { clip, type Diagnostics, type Draft, type Reference } from './draft.ts';
+import { slugOf } from './ids.ts';
+import { closest } from './spelling.ts';
+import { listOf } from './task-spec.ts';
+
+const NEEDS_MAX = 256; // as many as a TaskSpec holds
+
+/** The drafts that become tasks, in order, each with the ids that it needs. `outside`: ids of the run's other tasks. */
+export function resolveNeeds(
+  drafts: readonly Draft[],
+  ids: ReadonlyMap<Draft, string>,
+  outside: readonly string[],
+  diagnostics: Diagnostics,
+): Map<Draft, string[]> {
+  const open = drafts.filter((draft) => draft.state === 'open');
+  const { stated, external, waiting } = statedNeeds(drafts, ids, new Set(outside), diagnostics);
+  const children = new Map<Draft, Draft[]>();
+  for (const draft of drafts) if (draft.parent !== null) append(children, draft.parent, draft);
+  const isGroup = (draft: Draft): boolean => children.has(draft) && !draft.hasOwnWork;
+  const expand = (draft: Draft): Draft[] => {
+    if (draft.state === 'done' || draft.state === 'cancelled') return [];
+    return isGroup(draft) ? required(draft).flatMap(expand) : [draft];
+  };
+  const required = (draft: Draft): Draft[] => (children.get(draft) ?? []).filter((child) => child.fields.given !== false);
+
+  const needs = new Map<Draft, Draft[]>();
+  let fulfilled = 0;
+  for (const draft of open) {
+    fulfilled += (stated.get(draft) ?? []).filter((one) => one.state === 'done' || one.state === 'cancelled').length;
+    if (isGroup(draft)) {
+      diagnostics.note(draft.line, 'has sub-tasks, which run in its place');
+      continue;
+    }
+    // A sub-task waits for what its parents wait for. Links between a parent and its own sub-tasks say nothing new.
+    const line = lineage(draft);
+    const targets = line.flatMap((holder) =>
+      (stated.get(holder) ?? []).filter((one) => one === holder || !(line.includes(one) || lineage(one).includes(holder))),
+    );
+    needs.set(draft, [...targets, ...required(draft)].flatMap(expand));
+    const reason = line.map((holder) => waiting.get(holder)).find((one) => one !== undefined);
+    if (reason !== undefined) waiting.set(draft, reason);
+  }
+  if (fulfilled > 0) diagnostics.note(0, `${fulfilled} needs are done already`);
+
+  const withOrder = new Map([...needs].map(([draft, own]) => [draft, [...own, ...draft.after.slice(0, NEEDS_MAX + 1)]]));
+  const hasOrder = open.some((draft) => draft.after.length > 0);
+  const contradicts = hasOrder && cyclesOf(withOrder, ids).length > 0;
+  if (contradicts) diagnostics.note(0, 'the stated dependencies contradict the order of the list, so only they are followed');
+  const graph = contradicts ? needs : withOrder;
+  leaveOutWaiting(graph, waiting, ids, diagnostics);
+  for (const cycle of cyclesOf(graph, ids)) {
+    const { path, lines } = cycle;
+    const shown = path.length > 12 ? [...path.slice(0, 6), '...', ...path.slice(-5)] : path;
+    const what = `tasks need each other in a circle: ${shown.join(' -> ')} (lines ${lines.slice(0, 12).join(', ')})`;
+    diagnostics.problem(cycle.line, what, 'take one of these needs out');
+  }
+  const resolved = new Map<Draft, string[]>();
+  for (const [draft, own] of graph) {
+    const names = [...new Set([...own.map((one) => ids.get(one)!), ...lineage(draft).flatMap((one) => external.get(one) ?? [])])];
+    if (names.length > NEEDS_MAX)
+      diagnostics.problem(
+        draft.line,
+        `\`${ids.get(draft)}\` waits for more than ${NEEDS_MAX} tasks`,
+        'split the list into several runs',
+      );
+    resolved.set(draft, names);
+  }
+  return resolved;
+}
+
+/** The draft, its parent, and so on upwards. */
+export function lineage(draft: Draft): Draft[] {
+  const line = [draft];
+  for (let above = draft.parent; above !== null; above = above.parent) line.push(above);
+  return line;
+}
+
+function append<K, V>(map: Map<K, V[]>, key: K, value: V): void {
+  const list = map.get(key);
+  if (list === undefined) map.set(key, [value]);
+  else list.push(value);
+}
+
+interface Stated {
+  readonly stated: Map<Draft, Draft[]>;
+  /** Needs that are among the run's other tasks. */
+  readonly external: Map<Draft, string[]>;
+  /** The unfinished task outside the list that a draft waits for. */
+  readonly waiting: Map<Draft, string>;
+}
+
+function statedNeeds(
+  drafts: readonly Draft[],
+  ids: ReadonlyMap<Draft, string>,
+  outside: ReadonlySet<string>,
+  out: Diagnostics,
+): Stated {
+  const find = finder(drafts, ids);
+  const result: Stated = { stated: new Map(), external: new Map(), waiting: new Map() };
+  const missing = (draft: Draft, { name, state, tentative }: Reference): void => {
+    if (state === 'open' || state === 'postponed') result.waiting.set(draft, name);
+    else if (state === undefined && tentative !== true)
+      out.note(draft.line, `depends on \`${clip(name)}\`, which matches no single task in this list; it runs without waiting`);
+  };
+  for (const draft of drafts) {
+    for (const { name } of draft.blocks) {
+      const blocked = find(name);
+      if (blocked !== undefined && blocked !== draft) append(result.stated, blocked, draft);
+    }
+    if (draft.state !== 'open') continue;
+    for (const name of listOf(draft.fields.needs, 'needs', draft.line, out)) {
+      const need = find(name);
+      if (need !== undefined && !(need === draft && outside.has(name))) append(result.stated, draft, need);
+      else if (outside.has(name)) append(result.external, draft, name);
+      else if (out.problems.length < 20) {
+        const close = closest(name, [...ids.values(), ...outside].slice(0, 1_000));
+        const todo = close === null ? 'give the id of a task in this file, or take the need out' : `did you mean \`${close}\`?`;
+        out.problem(draft.line, `\`${ids.get(draft)}\` needs \`${clip(name)}\`, which is no task`, todo);
+      }
+    }
+    for (const reference of draft.dependsOn) {
+      const need = find(reference.name);
+      if (need === undefined && outside.has(reference.name)) append(result.external, draft, reference.name);
+      else if (need === undefined) missing(draft, reference);
+      else if (need !== draft) append(result.stated, draft, need);
+    }
+  }
+  for (const [draft, own] of result.stated) result.stated.set(draft, [...new Set(own)]);
+  return result;
+}
+
+/** Looks a task up by id, then by another of its names, then by title. A name that several tasks share finds none. */
+function finder(drafts: readonly Draft[], ids: ReadonlyMap<Draft, string>): (name: string) => Draft | undefined {
+  const index = (namesOf: (draft: Draft) => readonly unknown[]): Map<string, Draft | null> => {
+    const found = new Map<string, Draft | null>();
+    for (const draft of drafts)
+      for (const name of namesOf(draft)) {
+        if (typeof name !== 'string' || name === '') continue;
+        const key = name.toLowerCase();
+        found.set(key, found.has(key) && found.get(key) !== draft ? null : draft);
+      }
+    return found;
+  };
+  const byId = index((draft) => [ids.get(draft)]);
+  let others: Map<string, Draft | null>[] | undefined;
+  return (name) => {
+    const key = name.toLowerCase().replace(/^#/, '');
+    const found = byId.get(key);
+    if (found) return found;
+    others ??= [index((draft) => [draft.fields.id, ...draft.aliases]), index((draft) => [draft.fields.title, slugOf(draft)])];
+    return others.find((names) => names.has(key))?.get(key) ?? undefined;
+  };
+}
+
+/** Removes the tasks that wait, directly or not, for something that this run will not do. */
+function leaveOutWaiting(
+  graph: Map<Draft, Draft[]>,
+  waiting: ReadonlyMap<Draft, string>,
+  ids: ReadonlyMap<Draft, string>,
+  diagnostics: Diagnostics,
+): void {
+  const dependents = new Map<Draft, Draft[]>();
+  for (const [draft, own] of graph) for (const need of own) append(dependents, need, draft);
+  const gone = [...dependents.keys()].filter((need) => !graph.has(need));
+  const leaveOut = (draft: Draft, name: string): void => {
+    if (!graph.delete(draft)) return;
+    diagnostics.note(draft.line, `waits for \`${clip(name)}\`, which is not done and not part of this run; left out`);
+    gone.push(draft);
+  };
+  for (const [draft, name] of waiting) leaveOut(draft, name);
+  for (const need of gone) for (const draft of dependents.get(need) ?? []) leaveOut(draft, ids.get(need)!);
+}
+
+function cyclesOf(
+  graph: ReadonlyMap<Draft, readonly Draft[]>,
+  ids: ReadonlyMap<Draft, string>,
+): { line: number; path: readonly string[]; lines: number[] }[] {
+  const drafts = [...graph.keys()];
+  const needsOf = (draft: Draft): string[] => [
+    ...new Set(graph.get(draft)!.flatMap((one) => (graph.has(one) ? ids.get(one)! : []))),
+  ];
+  const dag = dagOfNeeds(drafts.map((draft) => ({ id: ids.get(draft)!, needs: needsOf(draft) })));
+  return (dag.ok ? [] : dag.problems).flatMap((problem) => {
+    if (problem.kind !== 'cycle') return [];
+    const lines = [...new Set(problem.positions.map((i) => drafts[i]!.line))].toSorted((a, b) => a - b);
+    return [{ line: drafts[problem.at]!.line, path: problem.path, lines }];
+  });
+}

@@ -1,0 +1,125 @@
+/** Validates the fields of one draft and builds its TaskSpec. */
+import { work } from '../../../../contracts/index.ts';
+import { REVIEW_KINDS, type ReviewKind } from '../../../../protocol/review-kinds.ts';
+import { compileGlob } from '../../../../structures/index.ts';
+import { splitAtCommas, unquote } from './attributes.ts';
+import { clip, type Diagnostics, type Draft, type Key, TEXT_MAX, withoutControls } from './draft.ts';
+import { suggestion } from './spelling.ts';
+
+const TITLE_MAX = 500;
+const NAME_MAX = 200;
+const ESTIMATE_MAX = 30 * 86_400_000; // ms; a task of more than a month is no estimate
+/** Entries and characters of each, as a TaskSpec holds them. */
+const LIST_BOUNDS = { needs: [256, 200], claims: [256, 1024], checks: [32, 4096], allow: [32, 200] } as const;
+
+export function specOf(draft: Draft, id: string, needs: string[], diagnostics: Diagnostics): work.TaskSpec {
+  const { line, fields } = draft;
+  const name = `task \`${id}\``;
+  const title = textOf(fields.title, 'title', line, diagnostics).replace(/\s+/g, ' ').trim();
+  let text = textOf(fields.text, 'text', line, diagnostics);
+  if (title === '') diagnostics.problem(line, `${name} has no title`, 'say in `title` what is to be done');
+  const wholeTitle = title.length > TITLE_MAX ? title : '';
+  let context = withoutControls(draft.context);
+  if (context !== '' && wholeTitle.length + context.length + text.length + 4 > TEXT_MAX) {
+    diagnostics.note(line, 'its text is too long to add the headings and introduction above it');
+    context = '';
+  }
+  text = [wholeTitle, context, text].filter((part) => part !== '').join('\n\n');
+  if (text.length > TEXT_MAX)
+    diagnostics.problem(line, `${name} has ${text.length} characters of text`, `keep it below ${TEXT_MAX}, or point to a file`);
+  const claims = listOf(fields.claims, 'claims', line, diagnostics);
+  for (const claim of claims) {
+    const glob = compileGlob(claim);
+    const todo = 'write paths from the top of the repository, such as src/parser/**';
+    if (!glob.ok) diagnostics.problem(line, `the claim \`${clip(claim)}\` ${glob.why}`, todo);
+    else if (/[*/]\S*\s+\S*[*/]|;/.test(claim))
+      diagnostics.note(line, `\`${clip(claim)}\` is one claim; separate several with commas`);
+  }
+  if (fields.given !== undefined && typeof fields.given !== 'boolean')
+    diagnostics.problem(line, `\`given\` of ${name} is neither true nor false`, 'leave it out');
+  const allow = allowOf(fields.allow, line, diagnostics);
+  return {
+    id,
+    title: wholeTitle === '' ? title : `${title.slice(0, TITLE_MAX - 3)}...`,
+    text,
+    needs,
+    claims,
+    checks: listOf(fields.checks, 'checks', line, diagnostics),
+    agent: nameOf(fields.agent, 'agent', line, diagnostics),
+    estimate: estimateOf(fields.estimate, line, diagnostics),
+    given: fields.given !== false,
+    ...work.WITHOUT_GOAL,
+    mends: nameOf(fields.repairs, 'repairs', line, diagnostics),
+    ...(allow.length === 0 ? {} : { allow }),
+  };
+}
+
+/** One value or a list of them; all but checks also with commas between. */
+export function listOf(value: unknown, key: keyof typeof LIST_BOUNDS, line: number, diagnostics: Diagnostics): string[] {
+  if (value === undefined || value === null) return [];
+  const [countMax, lengthMax] = LIST_BOUNDS[key];
+  const raw =
+    typeof value === 'string' && key !== 'checks' ? splitAtCommas(value) : Array.isArray(value) ? (value as unknown[]) : [value];
+  if (raw.length > countMax) {
+    diagnostics.problem(line, `\`${key}\` has ${raw.length} entries, at most ${countMax}`, 'split the task');
+    return [];
+  }
+  const found: string[] = [];
+  for (const one of raw) {
+    const entry = typeof one === 'number' ? String(one) : one;
+    if (typeof entry !== 'string')
+      diagnostics.problem(line, `\`${key}\` holds something that is not text`, 'write a list of texts');
+    else if (entry.length > lengthMax)
+      diagnostics.problem(line, `an entry of \`${key}\` has ${entry.length} characters, at most ${lengthMax}`, 'shorten it');
+    else found.push(unquote(withoutControls(entry).replaceAll('\u00a0', ' ')));
+  }
+  return found.filter((entry) => entry !== '');
+}
+
+function textOf(value: unknown, key: Key, line: number, diagnostics: Diagnostics): string {
+  if (value === undefined || value === null) return '';
+  if (typeof value === 'string') return withoutControls(value);
+  if (typeof value === 'number' || typeof value === 'boolean') return String(value);
+  diagnostics.problem(line, `\`${key}\` is ${Array.isArray(value) ? 'a list' : 'not text'}`, 'write text there');
+  return '';
+}
+
+function nameOf(value: unknown, key: 'agent' | 'repairs', line: number, diagnostics: Diagnostics): string | null {
+  const name = unquote(textOf(value, key, line, diagnostics));
+  if (name.length > NAME_MAX) {
+    const todo = `use the name of ${key === 'agent' ? 'an agent' : 'a check'} of this run`;
+    diagnostics.problem(line, `\`${key}\` has ${name.length} characters, at most ${NAME_MAX}`, todo);
+  }
+  return name === '' ? null : name;
+}
+
+function allowOf(value: unknown, line: number, diagnostics: Diagnostics): ReviewKind[] {
+  const kinds = new Set<ReviewKind>();
+  for (const word of listOf(value, 'allow', line, diagnostics)) {
+    const kind = REVIEW_KINDS.find((one) => one === word.toLowerCase());
+    if (kind !== undefined) kinds.add(kind);
+    else diagnostics.problem(line, `\`allow\` does not know \`${clip(word)}\``, suggestion(word, REVIEW_KINDS, 'kinds'));
+  }
+  return [...kinds];
+}
+
+const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, min: 60_000, h: 3_600_000, d: 86_400_000 };
+
+/** `90s`, `5m`, `1h30m`; a bare number, in data formats only, is ms. */
+function estimateOf(value: unknown, line: number, diagnostics: Diagnostics): number {
+  if (value === undefined || value === null || value === '') return 0;
+  let total = 0;
+  if (typeof value === 'number') total = value;
+  else {
+    const text = typeof value === 'string' ? value.toLowerCase().replace(/\s+/g, '') : '';
+    if (!/^(\d{1,9}(ms|s|min|m|h|d)){1,5}$/.test(text)) total = Number.NaN;
+    else for (const [, count, unit] of text.matchAll(/(\d+)(ms|s|min|m|h|d)/g)) total += Number(count) * unitMs[unit!]!;
+  }
+  if (Number.isSafeInteger(total) && total >= 0 && total <= ESTIMATE_MAX) return total;
+  diagnostics.problem(
+    line,
+    `\`${clip(JSON.stringify(value) ?? 'nothing')}\` is no estimate`,
+    'write a time such as 90s, 5m or 1h30m, at most 30d',
+  );
+  return 0;
+}

@@ -1,0 +1,403 @@
+/** The room alone, with each outcome given by hand: orders of events that a simulated run meets too seldom. */
+import { describe, expect, it } from 'vitest';
+import { work } from '../../../contracts/index.ts';
+import { canonicalJson } from '../../../kernel/index.ts';
+import type { Activity, Context, Effects, Outcome, RoomInput } from '../../../ports/index.ts';
+import type { Contract } from '../../../protocol/index.ts';
+import { WorkRoom } from './work-room.ts';
+
+const USD = 1e6;
+const LIMITS: work.Limits = { agentsMax: 2, checksMax: 2, attemptsMax: 3, wallTime: 1e9, costMax: null };
+const CI: work.ReviewReason = { kind: 'ci', detail: 'ci.yml' };
+const RATE_LIMIT = { exitCode: 1, provider: { kind: 'rate-limit', message: 'slow down' } } as const;
+
+const blob = (sha256: string) => ({ sha256, bytes: 1 });
+const baseline = (name: string) => ({ verdicts: [], blob: blob(name), unstable: [], serial: false, notes: [] });
+const agent = (name: string, more: Partial<work.AgentSpec> = {}) =>
+  ({ name, kind: 'shell', usage: 'none', attemptPrice: 0, only: null, ...more }) as work.AgentSpec;
+const task = (id: string, more: Partial<work.TaskSpec> = {}): work.TaskSpec => ({
+  id,
+  title: id,
+  text: id,
+  needs: [],
+  claims: [],
+  checks: [],
+  agent: null,
+  estimate: 1,
+  given: true,
+  ...work.WITHOUT_GOAL,
+  ...more,
+});
+const ran = (more = {}) => ({
+  exitCode: 0,
+  ended: 'exit',
+  durationMs: 1,
+  cost: 0,
+  tokens: null,
+  session: null,
+  tail: '',
+  touched: [],
+  ...more,
+});
+
+class Run {
+  now = 1;
+  readonly records = new Map<string, { table: string; key: string; version: number; value: never }>();
+  readonly flights = new Map<string, Activity>();
+  readonly cancelled: string[] = [];
+  readonly ledger: unknown[] = [];
+  #room = new WorkRoom();
+  readonly #out = {
+    put: (table: string, key: string, value: never) => {
+      expect(canonicalJson(value).length).toBeLessThanOrEqual(256 * 1024);
+      this.records.set(`${table}/${key}`, { table, key, version: 1, value });
+    },
+    perform: (key: string, activity: Activity) => this.flights.set(key, activity),
+    cancel: (key: string) => this.cancelled.push(key),
+    audit: ({ body }: { body: unknown }) => this.ledger.push(body),
+    timer() {},
+    measure() {},
+  } as unknown as Effects;
+
+  constructor(spec: Partial<work.RunSpec> = {}, measured = {}) {
+    const base = {
+      run: '1',
+      repository: '/r',
+      base: 'base',
+      baseTree: 'tree',
+      branch: 'b',
+      planHash: 'p',
+      sandbox: 'none',
+      setup: null,
+    };
+    const lists = { tasks: [task('a')], agents: [agent('one')], checks: [], probes: [] };
+    this.send(work.RunIntent, { ...base, ...lists, limits: LIMITS, ...spec });
+    this.done('baseline', { ...baseline('first'), ...measured });
+  }
+
+  get run(): work.RunRecord {
+    return this.#room.query({ kind: 'view' }).run!;
+  }
+
+  task(id = 'a'): work.TaskRecord {
+    return this.#room.query({ kind: 'view' }).tasks.find(({ spec }) => spec.id === id)!;
+  }
+
+  payload(key: string): Record<string, unknown> {
+    return this.flights.get(key)?.payload as Record<string, unknown>;
+  }
+
+  send({ type }: Contract, data: object): void {
+    this.#handle({ kind: 'message', envelope: { type, data } } as RoomInput);
+  }
+
+  pass(ms: number, key = 'again'): void {
+    this.now += ms;
+    this.#handle({ kind: 'timer', key });
+  }
+
+  restart(): void {
+    this.#room = new WorkRoom();
+    this.#room.load(this.records.values(), this.now, this.#out);
+  }
+
+  end(key: string, outcome: Outcome): void {
+    expect([...this.flights.keys()]).toContain(key);
+    const { fence } = this.flights.get(key)!;
+    this.flights.delete(key);
+    this.#handle({ kind: 'activity', key, fence, outcome } as RoomInput);
+  }
+
+  done(key: string, value: unknown): void {
+    this.end(key, { status: 'done', value });
+  }
+
+  /** Prepares the workspace, and returns what the agent is given. */
+  begin(id = 'a', applied = this.payload(`workspace/${id}`)['from'] !== null): work.AgentPayload {
+    this.done(`workspace/${id}`, { path: '/w', applied, ms: 1 });
+    return this.flights.get(`agent/${id}`)!.payload as work.AgentPayload;
+  }
+
+  take(id = 'a', more = {}): void {
+    const commit = `${id}${this.task(id).fence}`;
+    this.done(`take/${id}`, {
+      commit,
+      tree: commit,
+      files: [],
+      filesTotal: 1,
+      folders: [],
+      patch: blob(commit),
+      violations: [],
+      ...more,
+    });
+  }
+
+  /** One attempt, up to the end of its vetting. */
+  work(id = 'a', taken = {}, result = {}): void {
+    this.begin(id);
+    this.done(`agent/${id}`, ran(result));
+    this.take(id, taken);
+    if (this.task(id).state === 'vetting') this.done(`vet/${id}`, { closed: [], more: 0, violations: [], failure: '' });
+  }
+
+  compose(id = 'a'): void {
+    this.done(`compose/${id}`, { ok: true, commit: `draft-${id}`, tree: `tree-${id}` });
+  }
+
+  check(id = 'a', more = {}): void {
+    this.done(`check/${id}`, { verdicts: [], violations: [], blob: blob(id), failure: '', ...more });
+  }
+
+  land(id = 'a'): void {
+    this.done(`land/${id}`, { ok: true, commit: `landed-${id}`, already: false, commits: [`landed-${id}`] });
+  }
+
+  decide(decision: 'approve' | 'reject', more = {}): void {
+    const { change } = this.task().attempts.at(-1)!;
+    this.send(work.ReviewIntent, { task: 'a', change, decision, comment: 'keep the job', by: 'dev', reopen: true, ...more });
+  }
+
+  hold(result = {}): void {
+    this.work('a', { review: [CI] }, result);
+    this.compose();
+    this.check();
+  }
+
+  resume(more = {}): void {
+    this.send(work.ResumeIntent, { limits: LIMITS, ...more });
+  }
+
+  #handle(input: RoomInput): void {
+    this.#room.handle(input, { now: this.now } as Context, this.#out);
+  }
+}
+
+describe('after a rejection', () => {
+  function rejected(): Run {
+    const run = new Run();
+    run.hold();
+    run.decide('reject');
+    run.resume();
+    return run;
+  }
+
+  it('the reason outlasts attempts that a rate limit cut short', () => {
+    const run = rejected();
+    for (let n = 0; n < 3; n++) {
+      run.work('a', {}, RATE_LIMIT);
+      run.pass(60_000);
+    }
+    expect(run.begin().failures).toEqual([expect.stringContaining('keep the job')]);
+  });
+
+  it('the diff outlasts an attempt that a crash cut short', () => {
+    const run = rejected();
+    run.begin();
+    run.end('agent/a', { status: 'unknown', detail: 'crash' });
+    expect(run.payload('workspace/a')['from']).toBe('a1');
+  });
+
+  it('the agent that made the change continues its own session, also when it was the third to try', () => {
+    const run = new Run({ agents: [agent('one'), agent('two')] });
+    run.work('a', {}, { exitCode: 1 });
+    run.work('a', {}, { exitCode: 1 });
+    run.hold({ session: 'of two' });
+    run.decide('reject');
+    run.resume();
+    expect(run.begin()).toMatchObject({ agent: { name: 'two' }, session: 'of two' });
+  });
+
+  it('the ledger names the policy in force', () => {
+    const run = new Run();
+    const policy = { set: 's', activation: 'a' };
+    run.hold();
+    run.decide('reject', { policy });
+    expect(run.ledger).toContainEqual(expect.objectContaining({ resumed: 2, policy }));
+  });
+});
+
+describe('an interrupted attempt', () => {
+  it('is not continued when its edits no longer apply', () => {
+    const run = new Run();
+    run.work('a', {}, { ...RATE_LIMIT, session: 's' });
+    run.pass(60_000);
+    expect(run.begin('a', false)).toMatchObject({ continues: false, session: null });
+  });
+
+  it('keeps its edits when the time limit ends a run that was draining', () => {
+    const run = new Run();
+    run.begin();
+    run.send(work.DrainIntent, {});
+    run.pass(LIMITS.wallTime, 'deadline');
+    run.end('agent/a', { status: 'cancelled', detail: '' });
+    expect(run.task().state).toBe('taking');
+  });
+
+  it('is refused for a secret that only another machine could see', () => {
+    const run = new Run();
+    run.work('a', {}, { ...RATE_LIMIT, violations: [{ rule: 'secret', detail: 'TOKEN' }] });
+    expect(run.task().attempts[0]).toMatchObject({ outcome: 'refused', change: null });
+  });
+});
+
+describe('a run that is resumed after a crash', () => {
+  const paid = {
+    agents: [agent('one', { usage: 'claude-stream-json', attemptPrice: null })],
+    limits: { ...LIMITS, costMax: 5 * USD },
+  };
+
+  it('reserves money under the new cap, not the old one', () => {
+    const run = new Run(paid);
+    run.begin();
+    run.send(work.UsageIntent, { task: 'a', fence: 1, reviewer: false, cost: USD, tokens: 1, session: null });
+    run.restart();
+    run.end('agent/a', { status: 'unknown', detail: 'crash' });
+    run.resume({ limits: { ...LIMITS, costMax: 2 * USD } });
+    expect(run.begin().budget).toBe(USD);
+  });
+
+  it('gives up a reservation that was made under a higher cap', () => {
+    const run = new Run(paid);
+    run.restart();
+    run.resume({ limits: { ...LIMITS, costMax: 2 * USD } });
+    expect(run.cancelled).toEqual(['workspace/a']);
+  });
+
+  it('measures the tip again when a landing finishes during the measurement', () => {
+    const run = new Run({ tasks: [task('a'), task('b')] });
+    run.work();
+    run.compose();
+    run.check();
+    run.restart();
+    run.resume({ tipTree: 'tree' });
+    run.land();
+    run.done('remeasure', baseline('of the old tip'));
+    expect(run.payload('remeasure')).toMatchObject({ commit: 'landed-a', tree: 'tree-a' });
+  });
+
+  it('keeps the tree of a landing that finished before the resume arrived', () => {
+    const run = new Run({ tasks: [task('a'), task('b')] });
+    run.work();
+    run.compose();
+    run.check();
+    run.land();
+    run.resume({ tipTree: 'tree' });
+    expect(run.payload('remeasure')).toMatchObject({ commit: 'landed-a', tree: 'tree-a' });
+  });
+});
+
+describe('a check beside the check of an earlier change', () => {
+  it('does not fetch the dependencies of that change with its own permission', () => {
+    const run = new Run({ tasks: [task('a'), task('b', { allow: ['dependency'] })] });
+    for (const id of ['a', 'b']) {
+      run.work(id, { altersChecks: true });
+      run.compose(id);
+    }
+    expect(run.payload('check/b')['installOnline']).toBe(false);
+  });
+
+  it('is repeated when the dependencies of that change left it untested', () => {
+    const run = new Run({ tasks: [task('a', { allow: ['dependency'] }), task('b')] });
+    for (const id of ['a', 'b']) {
+      run.work(id, { altersChecks: id === 'a' });
+      run.compose(id);
+    }
+    run.check('b', { untested: 'no network' });
+    run.check('a');
+    run.land('a');
+    expect([run.task('b').state, run.payload('check/b')?.['installOnline']]).toEqual(['queued', true]);
+  });
+});
+
+describe('the reviewer', () => {
+  it('is charged its declared price when it is interrupted, and its author is not', () => {
+    const run = new Run({ reviewer: agent('one', { attemptPrice: USD }) });
+    run.work('a', {}, { cost: null });
+    expect(run.run.spent).toBe(0);
+    run.end('review/a', { status: 'unknown', detail: 'crash' });
+    expect(run.run.spent).toBe(USD);
+  });
+
+  it('waits while it is halted, and other agents go on', () => {
+    const run = new Run({ tasks: [task('a'), task('b')], reviewer: agent('critic', { attemptPrice: USD }) });
+    run.work();
+    run.end('review/a', { status: 'refused', refusal: { reason: 'halted', detail: 'halt' } });
+    expect([run.run.phase, run.run.spent, run.flights.has('review/a')]).toEqual(['working', 0, false]);
+    run.send(work.HoldIntent, { scopes: [] });
+    expect(run.flights.has('review/a')).toBe(true);
+  });
+
+  it('keeps to its own limit on concurrency', () => {
+    const limits = { ...LIMITS, agents: [{ name: 'critic', atOnce: 1 }] };
+    const run = new Run({ tasks: [task('a'), task('b')], reviewer: agent('critic'), limits });
+    run.work('a');
+    run.work('b');
+    expect(run.flights.has('review/b')).toBe(false);
+  });
+
+  it('does not start with less money than an earlier review took', () => {
+    const reviewer = agent('critic', { usage: 'codex-jsonl', attemptPrice: null });
+    const run = new Run({ tasks: [task('a'), task('b')], reviewer, limits: { ...LIMITS, costMax: 5 * USD } });
+    run.work('a');
+    run.done('review/a', ran({ cost: 4 * USD, hold: null }));
+    run.work('b');
+    expect([run.flights.has('review/b'), run.run.reason]).toEqual([false, 'budget']);
+  });
+
+  it('holds nothing when a limit of the whole run ends it', () => {
+    const run = new Run({ reviewer: agent('critic') });
+    run.work();
+    const over = { scope: 'run', who: '1', what: 'tokens', used: 2, max: 1 };
+    run.done('review/a', ran({ ended: 'over-limit', over, hold: 'it did not finish' }));
+    run.resume();
+    expect(run.flights.has('review/a')).toBe(true);
+  });
+});
+
+describe('the record of a task', () => {
+  const long = (n: number, kind: string, tag: string) =>
+    Array.from({ length: n }, (_, i) => ({ kind, detail: `${tag} ${i}`.padEnd(500, '.') }));
+
+  it('fits after many approvals and rejections, each with many reasons', () => {
+    const run = new Run();
+    for (let n = 0; n < 10; n++) {
+      run.work('a', { review: long(30, 'ci', 'diff') });
+      for (const decision of ['approve', 'approve', 'reject'] as const) {
+        run.compose();
+        run.check('a', { review: long(30, 'edited-test', `step ${run.task().step}`) });
+        run.decide(decision, { comment: 'x'.repeat(8000) });
+      }
+      run.resume();
+    }
+    expect(run.begin().failures).toHaveLength(2);
+  });
+
+  it('fits with the verdicts of two thousand checks of landed tasks', () => {
+    const run = new Run();
+    run.work();
+    run.compose();
+    run.check('a', {
+      verdicts: Array.from({ length: 2000 }, (_, n) => ({ check: `${n}`.padEnd(200), status: 'green', cause: '' })),
+    });
+    run.land();
+    expect(run.task().state).toBe('landed');
+  });
+
+  it('takes no more attempts than it has room for, and says so', () => {
+    const run = new Run();
+    run.work('a', {}, RATE_LIMIT);
+    const [attempt] = run.task().attempts;
+    const attempts = Array.from({ length: 250 }, (_, n) => ({ ...attempt, fence: n + 1 }));
+    run.records.get('task/a')!.value = { ...run.task(), fence: 250, attempts } as never;
+    run.restart();
+    run.resume();
+    expect(run.task()).toMatchObject({ state: 'failed', detail: expect.stringContaining('250 attempts') });
+  });
+
+  it('never holds half a surrogate pair', () => {
+    const run = new Run();
+    run.hold();
+    run.decide('reject', { comment: `x${'😀'.repeat(400)}` });
+    expect(run.task().detail).toMatch(/😀$/u);
+  });
+});

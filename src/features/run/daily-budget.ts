@@ -1,0 +1,165 @@
+/**
+ * Money that the runs of a repository may use within 24 hours, all together. Who starts takes his share first, in one step with
+ * whoever starts at the same time; what he leaves is free again when he ends, and what he spent a day later. A run that was dropped
+ * still counts.
+ */
+import { mkdirSync } from 'node:fs';
+import { dirname } from 'node:path';
+import type { Millis } from '../../kernel/index.ts';
+import type { work } from '../../contracts/index.ts';
+import type { Registered } from '../../ports/index.ts';
+import { isAlive, ownIdentity, type ProcessIdentity } from '../../runtime/embedded/process-identity.ts';
+import { SqliteRegister } from '../../runtime/embedded/register.ts';
+import { refuse } from '../../assembly/problem.ts';
+import type { Outcome } from '../../assembly/types.ts';
+import type { RunView } from './types.ts';
+
+const DAY_MS = 24 * 60 * 60 * 1000;
+const STARTING_MS = 10 * 60_000; // from a run's number to its first record: longer ago, it never began
+const KEY = 'day';
+
+/** In millionths. */
+interface Used {
+  readonly spent: number;
+  /** May still be used; 0 when it is over. */
+  readonly open: number;
+  readonly at: Millis;
+  /** `open` is for the sitting after so many, of which the run's records say nothing yet. */
+  readonly taken?: { readonly sittings: number; readonly by: ProcessIdentity; readonly at: Millis };
+}
+type Book = Readonly<Record<string, Used>>;
+
+export interface MoneyOfDay {
+  readonly path: string;
+  /** Every run that has records. */
+  readonly runs: () => Promise<readonly { readonly run: string; readonly view: RunView; readonly isLive: boolean }[]>;
+}
+
+export interface Wanted {
+  readonly run: string;
+  /** All that is left for null. */
+  readonly amount: number | null;
+  /** Less would start nothing. */
+  readonly least: number;
+}
+
+/** Answers how much the run may use from now on, or that too little is left. */
+export async function shareOfDay(
+  { path, runs }: MoneyOfDay,
+  { run, amount, least }: Wanted,
+  max: number,
+): Promise<Outcome<number>> {
+  return withBook<Outcome<number>>(path, async (before) => {
+    const now = Date.now();
+    const book = { ...withoutOld(before, now) };
+    let sittings = 0;
+    for (const { run: other, view, isLive } of await runs()) {
+      const { taken, open = 0 } = before[other] ?? {};
+      const isResuming = taken?.sittings === view.run.sittings && taken.at > now - STARTING_MS && isAlive(taken.by);
+      book[other] = { ...usedBy(view, isLive, now), ...(isResuming ? { open, taken } : {}) };
+      if (other === run) sittings = view.run.sittings;
+    }
+    const own = { at: now, ...book[run], spent: book[run]?.spent ?? 0, open: 0 };
+    const used = Object.entries({ ...book, [run]: own }).filter(([, { spent, open }]) => spent + open > 0);
+    const left = max - used.reduce((sum, [, { spent, open }]) => sum + spent + open, 0);
+    if (left < Math.max(1, least)) {
+      const details = used.map(([each, { spent, open }]) => {
+        const may = open > 0 ? `, and may use ${usd(open)} more` : '';
+        return `run ${each} has used ${usd(spent)}${may}`;
+      });
+      const free = new Date(Math.min(...used.map(([, { at }]) => at)) + DAY_MS);
+      const rest = left <= 0 ? 'are used or taken' : `leave ${usd(left)}, too little for one attempt`;
+      const what = `the ${usd(max)} for all runs of 24 hours ${rest}`;
+      const time = `${String(free.getHours()).padStart(2, '0')}:${String(free.getMinutes()).padStart(2, '0')}`;
+      return [
+        null,
+        refuse('policy', what, details, `--max-cost-day with more, or wait: the first of it is free again at ${time}`),
+      ];
+    }
+    const share = Math.min(amount ?? left, left);
+    return [
+      { ...book, [run]: { ...own, open: share, taken: { sittings, by: ownIdentity(), at: now } } },
+      { ok: true, value: share },
+    ];
+  });
+}
+
+/** Before the records of a run are removed. Its number may be given again, and all of it counts for a day after its last activity. */
+export async function rememberSpent(path: string, run: string, view: RunView): Promise<void> {
+  const used = usedBy(view, false, Date.now());
+  if (used.spent === 0) return;
+  const at = lastActive(view, Date.now());
+  await withBook(path, (book) => {
+    const { [run]: _, ...others } = withoutOld(book, Date.now());
+    return [{ ...others, [`${run} of ${new Date(at).toISOString()}, dropped,`]: { ...used, at } }, undefined];
+  });
+}
+
+function withoutOld(book: Book, now: Millis): Book {
+  const counts = ({ spent, at }: Used): boolean => at > now - (spent > 0 ? DAY_MS : STARTING_MS);
+  return Object.fromEntries(Object.entries(book).filter(([, used]) => counts(used)));
+}
+
+export function usedBy(view: RunView, isLive: boolean, now: Millis): Used {
+  const { run, tasks } = view;
+  const since = now - DAY_MS;
+  const paid = tasks.flatMap(({ attempts }) => attempts).filter(({ cost }) => cost !== null && cost > 0);
+  // What no ended attempt accounts for (reviews, queued changes, agents at work) counts from the run's last activity.
+  const dated = paid.flatMap(({ cost, endedAt }) => (endedAt === null ? [] : [{ cost: cost!, at: endedAt }]));
+  const rest = spentBy(view) - dated.reduce((sum, { cost }) => sum + cost, 0);
+  const recent = [...dated, { cost: rest, at: lastActive(view, now) }].filter(({ cost, at }) => cost > 0 && at > since);
+  const { agents, reviewer, limits } = run.spec;
+  const { costMax, all } = limits;
+  const pays = isLive && !isFree(reviewer === undefined ? agents : [...agents, reviewer]);
+  return {
+    spent: recent.reduce((sum, { cost }) => sum + cost, 0),
+    open: pays ? Math.max(0, (costMax ?? all?.cost ?? 0) - spentBy(view)) : 0,
+    at: recent.reduce((first, { at }) => Math.min(first, at), now),
+  };
+}
+
+/** With what running agents have reported, which the run is charged only when they end or it is resumed after a crash. */
+export function spentBy({ run, tasks }: RunView): number {
+  const running = tasks.filter(({ state }) => state === 'working' || state === 'vetting');
+  return running.reduce((sum, { metered }) => sum + (metered?.cost ?? 0), run.spent);
+}
+
+/** A run that was killed has no end: it cannot have worked beyond its time limit. */
+function lastActive({ run }: RunView, now: Millis): Millis {
+  return run.endedAt ?? Math.min(now, run.deadline);
+}
+
+/** Nobody waits for money who needs none. */
+export function isFree(agents: readonly Pick<work.AgentSpec, 'attemptPrice'>[]): boolean {
+  return agents.every(({ attemptPrice }) => attemptPrice === 0);
+}
+
+const usd = (micros: number): string => `${(micros / 1e6).toFixed(2)} USD`;
+
+/** Tries again when somebody else was first. */
+async function withBook<T>(
+  path: string,
+  change: (book: Book) => readonly [Book | null, T] | Promise<readonly [Book | null, T]>,
+): Promise<T> {
+  mkdirSync(dirname(path), { recursive: true });
+  const register = new SqliteRegister({ path, realm: 'default' });
+  try {
+    for (;;) {
+      // oxlint-disable no-await-in-loop -- each try depends on what the last one found
+      const entry = await new Promise<Registered | null>((resolve, reject) =>
+        register.read(KEY, (error, found) => (error === null ? resolve(found) : reject(error))),
+      );
+      const [book, answer] = await change(entry === null ? {} : (JSON.parse(entry.value) as Book));
+      if (book === null) return answer;
+      const isDone = await new Promise<boolean>((resolve, reject) =>
+        register.swap(KEY, entry?.revision ?? 0, JSON.stringify(book), (error, swapped) =>
+          error === null ? resolve(swapped!.ok) : reject(error),
+        ),
+      );
+      // oxlint-enable no-await-in-loop
+      if (isDone) return answer;
+    }
+  } finally {
+    register.close();
+  }
+}

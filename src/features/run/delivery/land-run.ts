@@ -1,0 +1,184 @@
+/** `skein land`: checks a run's commits against the branch that is checked out, then moves that branch. */
+import { join } from 'node:path';
+import type { work } from '../../../contracts/index.ts';
+import type { GitIo, Places } from '../../../runtime/embedded/index.ts';
+import type { Services } from '../io/index.ts';
+import { blameless } from '../../../runtime/embedded/activity.ts';
+import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
+import { ownIdentity } from '../../../runtime/embedded/process-identity.ts';
+import { applyCommitRules } from '../../../runtime/embedded/repository/commit-rules.ts';
+import { readCommit } from '../../../runtime/embedded/repository/commits.ts';
+import { applyLand, planLand } from '../../../runtime/embedded/repository/onto.ts';
+import { completionText } from '../../../protocol/completion.ts';
+import { verdictText } from '../core/landing/commit-message.ts';
+import type { Halts } from '../../../assembly/halts.ts';
+import { refuse } from '../../../assembly/problem.ts';
+import type { LandOptions, LandReport, RunView } from '../types.ts';
+import type { Outcome } from '../../../assembly/types.ts';
+
+export interface LandSite {
+  readonly io: GitIo;
+  readonly repository: string;
+  readonly places: Places;
+  readonly halts: Halts;
+}
+
+export async function landRun(
+  site: LandSite,
+  view: RunView,
+  tasks: readonly string[],
+  options: LandOptions,
+): Promise<Outcome<LandReport>> {
+  const { io, repository, halts } = site;
+  const { run } = view.run.spec;
+  const scopes = [`run/${run}`, ...(view.run.spec.scopes ?? [])];
+  const halted = await halts.refusal(scopes);
+  if (halted !== null) return { ok: false, problem: halted };
+  if (view.run.landed === 0)
+    return refuse('refused', `run ${run} landed nothing, so there is nothing to put on a branch`, [], `skein runs open ${run}`);
+  const plan = await planLand(io, repository, run, tasks.length === 0 ? undefined : tasks);
+  if (!plan.ok) return refuse('refused', plan.message, plan.paths, plan.todo);
+  const report = {
+    branch: plan.branch.replace('refs/heads/', ''),
+    from: plan.from,
+    to: plan.to,
+    tasks: plan.commits.map((commit) => commit.task),
+  };
+  const foreign = plan.foreign === 0 ? [] : [`commits on skein/${run} that no task made were not landed: ${plan.foreign}`];
+  if (plan.kind === 'nothing') return { ok: true, value: { ...report, how: 'already there', verdicts: [], notes: foreign } };
+  const checked = await recheck(site, view, plan, scopes).catch((error: unknown) => error as Error);
+  const since = await halts.refusal(scopes); // it ended the checks, and the branch is not to move
+  if (since !== null) return { ok: false, problem: since };
+  if (checked instanceof Error) throw checked;
+  if (checked.violations.length > 0) {
+    const details = checked.violations.map((violation) => `${violation.rule}: ${violation.detail}`);
+    return refuse(
+      'refused',
+      `the work of run ${run} does not pass the checks on today's ${report.branch}`,
+      details,
+      `skein runs show ${run}`,
+    );
+  }
+  if (checked.untested !== undefined) {
+    const next = `install the changed dependencies with network access once, then: skein land ${run}`;
+    return refuse('refused', `the work of run ${run} could not be checked on today's ${report.branch}`, [checked.untested], next);
+  }
+  const unjudged = (checked.review ?? []).filter(({ kind }) => kind === 'unusable-check').map(({ detail }) => detail);
+  if (unjudged.length > 0 && !acceptsUnusableChecks(view)) {
+    const next = `repair the check and run skein land ${run} again, or take the work unchecked: git merge skein/${run}`;
+    return refuse('refused', `the work of run ${run} could not be checked on today's ${report.branch}`, unjudged, next);
+  }
+  const { provide } = await import('../../../runtime/embedded/environment/dependencies.ts');
+  const final = await applyCommitRules(io, repository, plan, {
+    hooks: options.hooks ?? true,
+    scratch: join(site.places.workspaces(run), `hooks.${process.pid}`),
+    prepare: (tree) => provide(tree, repository),
+    rebased: (message, later) => withVerdict(message, checked.verdicts, later),
+  });
+  if (!final.ok) return refuse('refused', final.message, final.paths, final.todo);
+  const meanwhile = await halts.refusal(scopes); // hooks take their time
+  if (meanwhile !== null) return { ok: false, problem: meanwhile };
+  const done = await applyLand(io, repository, final);
+  if (!done.ok) return refuse('refused', done.message, done.paths, done.todo);
+  const how = final.kind === 'fastForward' ? 'fast-forward' : 'rebase';
+  return { ok: true, value: { ...report, to: final.to, how, verdicts: checked.verdicts, notes: [...final.notes, ...foreign] } };
+}
+
+/** True when the run itself landed work that a check could not judge: that was allowed or approved, or no task was given. */
+function acceptsUnusableChecks({ run, tasks }: RunView): boolean {
+  if (tasks.some(({ accepted = [] }) => accepted.some(({ kind }) => kind === 'unusable-check'))) return true;
+  return !tasks.some(({ spec }) => spec.given) && (run.baseline?.unusable ?? []).length > 0;
+}
+
+/** The run's trailers speak of another tree. What was verified there was not verified again on this one. */
+function withVerdict(message: string, verdicts: readonly work.VerdictSummary[], later: number): string {
+  return message
+    .replace(/^Skein-Verdict: .*$/m, () => `Skein-Verdict: ${verdictText(verdicts, later)}`)
+    .replace(/^Skein-Completion: .*$/m, () => `Skein-Completion: ${completionText(verdicts, [])}`);
+}
+
+/** The run's checks on exactly the tree that would be landed, against a baseline of today's HEAD. Verdicts already known are used. */
+async function recheck(
+  { io: gitIo, repository, places }: LandSite,
+  view: RunView,
+  plan: {
+    readonly from: string;
+    readonly to: string;
+    readonly tree: string;
+    readonly commits: readonly { readonly task: string }[];
+  },
+  scopes: readonly string[],
+): Promise<work.CheckResult> {
+  const { spec } = view.run;
+  const record = join(places.workspaces(spec.run), 'land.jsonl');
+  const [{ connectWarden }, { pureThread, workTable }] = await Promise.all([
+    import('../../../runtime/embedded/warden/client.ts'),
+    import('../activities.ts'),
+  ]);
+  const warden = await connectWarden({
+    run: spec.run,
+    record,
+    halt: {
+      path: places.haltRecord,
+      scopes,
+      who: `warden land/${spec.run}`,
+      answers: 'stop',
+      process: ownIdentity(),
+      record,
+    },
+  });
+  const pure = pureThread();
+  try {
+    // Of the table only baseline and checks are used, and those know no services.
+    const none: Services = { directory: null, variables: async () => ({}), close: async () => {} };
+    const table = workTable({
+      places,
+      access: spec.access,
+      agents: spec.agents,
+      passEnv: spec.passEnv,
+      pure,
+      services: () => none,
+      say: () => {},
+    });
+    const io = {
+      exec: blameless(warden.exec),
+      blobs: fileBlobs(places.blobs(spec.run)),
+      signal: new AbortController().signal,
+      idempotencyKey: `land/${plan.to}`,
+    };
+    const { run, checks, setup, sandbox } = spec;
+    const { tree: fromTree } = await readCommit(gitIo, plan.from, { cwd: repository, asUser: true });
+    const baseline = await table['work.baseline'](
+      { run, repository, commit: plan.from, tree: fromTree, checks, setup, budget: spec.limits.wallTime, sandbox },
+      io,
+    );
+    const landed = new Set(plan.commits.map((commit) => commit.task));
+    const tasks = view.tasks.filter((task) => landed.has(task.spec.id));
+    const taskChecks = [...new Set(tasks.flatMap((task) => task.spec.checks))];
+    const { blob, unstable, serial, unusable = [] } = baseline;
+    return await table['work.check'](
+      {
+        run,
+        repository,
+        task: 'land',
+        fence: 0,
+        commit: plan.to,
+        tree: plan.tree,
+        checks,
+        taskChecks,
+        mends: [],
+        setup,
+        baseline: blob,
+        unstable,
+        serial,
+        sandbox,
+        unusable: unusable.map(({ check }) => check),
+        installOnline: setup !== null || tasks.some((task) => task.installOnline === true),
+      },
+      io,
+    );
+  } finally {
+    await pure.close();
+    await warden.close();
+  }
+}

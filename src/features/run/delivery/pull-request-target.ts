@@ -1,0 +1,86 @@
+/** Where `skein pr` pushes and what it proposes against, by git's own rules for the branch that the run started from. */
+import { asUser } from './as-user.ts';
+import { refuse } from '../../../assembly/problem.ts';
+import type { Outcome } from '../../../assembly/types.ts';
+import type { PublishOptions } from '../types.ts';
+
+export interface PullRequestTarget {
+  /** Null: the repository has none. */
+  readonly remote: string | null;
+  /** For `gh pr create`: `--head`, and `--base` and `--repo` where they are known. */
+  readonly flags: readonly string[];
+}
+
+export async function pullRequestTarget(
+  repository: string,
+  { run, baseBranch }: { readonly run: string; readonly baseBranch?: string },
+  options: PublishOptions,
+): Promise<Outcome<PullRequestTarget>> {
+  const listed = (await asUser(repository, ['git', 'config', '-z', '--get-regexp', '^(remote|branch)\\.'])).stdout.toString();
+  const config = new Map([...listed.matchAll(/([^\0\n]+)\n([^\0]*)\0/g)].map(([, key, value]) => [key!, value!]));
+  const remotes = [...config.keys()].flatMap((key) => /^remote\.(.+)\.url$/.exec(key)?.[1] ?? []);
+  const ofBranch = (key: string): string | undefined =>
+    baseBranch === undefined ? undefined : config.get(`branch.${baseBranch}.${key}`);
+  const tracked = ofBranch('remote') === '.' ? undefined : ofBranch('remote');
+  const usual = remotes.length === 1 ? remotes[0] : remotes.find((name) => name === 'origin');
+  const remote = options.remote ?? ofBranch('pushremote') ?? config.get('remote.pushdefault') ?? tracked ?? usual;
+  const known = remotes.length === 0 ? [] : [`remotes: ${remotes.join(', ')}`];
+  if (remote === undefined && remotes.length === 0) return { ok: true, value: { remote: null, flags: [] } };
+  if (remote === undefined)
+    return refuse(
+      'usage',
+      'there are several remotes, and none is the default for pushing',
+      known,
+      `skein pr ${run} --remote NAME`,
+    );
+  // A branch may track a URL, as after `gh pr checkout`.
+  if (!remotes.includes(remote) && (options.remote !== undefined || hosted(remote) === null))
+    return refuse('usage', `there is no remote "${remote}"`, known, `skein pr ${run} --remote NAME`);
+
+  const base =
+    options.base ?? (tracked === undefined ? undefined : ofBranch('merge')?.replace(/^refs\/heads\//, '')) ?? baseBranch;
+  if (base === '') return refuse('usage', '--base needs the name of a branch', [], `skein pr ${run} --base BRANCH`);
+  // In a fork the pull request goes to the parent: the remote that the branch follows, the one chosen for gh, or `upstream`.
+  const receiving =
+    (tracked === remote ? undefined : tracked) ??
+    remotes.find((name) => config.get(`remote.${name}.gh-resolved`) === 'base') ??
+    (remotes.includes('upstream') && !(await isOnlyInFork(repository, remote, base)) ? 'upstream' : remote);
+  const from = await placeOf(repository, remote, config.get(`remote.${remote}.pushurl`) ?? config.get(`remote.${remote}.url`));
+  const to = await placeOf(repository, receiving, config.get(`remote.${receiving}.url`));
+  const isFork = from !== null && to !== null && from.name !== to.name;
+  const flags = [
+    ['--head', `${isFork ? `${from.owner}:` : ''}skein/${run}`],
+    base === undefined ? [] : ['--base', base],
+    to === null ? [] : ['--repo', to.name],
+  ];
+  return { ok: true, value: { remote, flags: flags.flat() } };
+}
+
+interface Hosted {
+  readonly owner: string;
+  /** `[HOST/]OWNER/REPO`, as gh takes it. */
+  readonly name: string;
+}
+
+/** Whether the base is a branch of the fork that `upstream`, as far as it was fetched, does not have. */
+async function isOnlyInFork(repository: string, fork: string, base: string | undefined): Promise<boolean> {
+  const has = async (refs: string): Promise<boolean> =>
+    (await asUser(repository, ['git', 'for-each-ref', '--count=1', `refs/remotes/${refs}`])).stdout.length > 0;
+  return base !== undefined && (await has(`${fork}/${base}`)) && (await has('upstream')) && !(await has(`upstream/${base}`));
+}
+
+/** By the URL as it is written, or as `insteadOf` expands it. */
+async function placeOf(repository: string, remote: string, url: string = remote): Promise<Hosted | null> {
+  return hosted(url) ?? hosted((await asUser(repository, ['git', 'remote', 'get-url', '--', remote])).stdout.toString().trim());
+}
+
+function hosted(url: string): Hosted | null {
+  const [, host, owner, name] =
+    /^(?:(?:https?|ssh|git):\/\/)?(?:[^@/]+@)?(\w[\w.-]*)(?::\d+\/|:\/?|(?<=:\/\/.*)\/)([\w.-]+)\/([\w.-]+?)(?:\.git)?\/?$/.exec(
+      url,
+    ) ?? [];
+  if (host === undefined) return null;
+  // An SSH alias such as `github-work` is not a host that gh could ask.
+  const isDefault = !/\.[a-z]+$/i.test(host) || /(^|\.)github\.com$/i.test(host);
+  return { owner: owner!, name: `${isDefault ? '' : `${host}/`}${owner}/${name}` };
+}

@@ -1,0 +1,54 @@
+/** How much room there is where a run keeps things, and whether it is enough to begin one. */
+import { readdir, stat, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
+import { cloneHome } from '../../runtime/embedded/places.ts';
+import type { Problem } from '../../assembly/types.ts';
+
+const FREE_BYTES_MIN = 2 * 1024 ** 3; // clones, outputs and a person's own work share the disk
+const FREE_INODES_MIN = 50_000; // a handful of clones of a large repository
+const FILES_COUNTED_MAX = 200_000; // `status` stays quick; beyond it the size reads as unknown
+
+/** Null: a run may begin. */
+export async function roomOnDisk(repository: string): Promise<Problem | null> {
+  for (const directory of [repository, await nearest(cloneHome())]) {
+    const fs = await statfs(directory);
+    const free = fs.bavail * fs.bsize;
+    const next = 'free some space, or set SKEIN_CACHE to a directory on a larger disk; `skein runs prune` removes old runs';
+    if (free < FREE_BYTES_MIN)
+      return {
+        kind: 'missing',
+        what: `only ${(free / 1e9).toFixed(1)} GB are free at ${directory}; a run needs 2 GB`,
+        details: [],
+        next,
+      };
+    // Some file systems count no inodes and answer 0 of 0.
+    if (fs.files > 0 && fs.ffree < FREE_INODES_MIN)
+      return { kind: 'missing', what: `only ${fs.ffree} inodes are free at ${directory}`, details: [], next };
+  }
+  return null;
+}
+
+/** Bytes that are free where this directory is or would be. */
+export async function freeAt(directory: string): Promise<number> {
+  const fs = await statfs(await nearest(directory));
+  return fs.bavail * fs.bsize;
+}
+
+/** Bytes under a directory; null when there is too much to count or it cannot be read. */
+export async function sizeOf(directory: string): Promise<number | null> {
+  const entries = await readdir(directory, { recursive: true, withFileTypes: true }).catch((error: NodeJS.ErrnoException) =>
+    error.code === 'ENOENT' ? [] : null,
+  );
+  if (entries === null || entries.length > FILES_COUNTED_MAX) return null;
+  let bytes = 0;
+  for (const entry of entries) {
+    if (entry.isFile()) bytes += (await stat(join(entry.parentPath, entry.name)).catch(() => ({ size: 0 }))).size;
+  }
+  return bytes;
+}
+
+async function nearest(directory: string): Promise<string> {
+  let at = directory;
+  while ((await stat(at).catch(() => null)) === null) at = join(at, '..');
+  return at;
+}

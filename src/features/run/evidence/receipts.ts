@@ -1,0 +1,292 @@
+/**
+ * Whether what people are shown of a run follows from its ledger. It stands in records, which whoever has the file can write; entries
+ * of the ledger are proven. Without this, a changed record would be a receipt that lies beside a sound ledger.
+ */
+import { dirname, join } from 'node:path';
+import { canonicalJson, InvariantError, type Json, sha256Hex } from '../../../kernel/index.ts';
+import type { JournaledLife, LedgerEntry, StoredWrite } from '../../../ports/index.ts';
+import { StoreError } from '../../../ports/store.ts';
+import { decodeLedgerHeader } from '../../../protocol/ledger.ts';
+import * as work from '../../../contracts/work.ts';
+import type { VerifyOptions } from '../../../runtime/embedded/index.ts';
+import { readWithEntries } from '../../../runtime/embedded/store/entries.ts';
+import { readJournal } from '../../../runtime/embedded/store/journal.ts';
+import { verifyLedger } from '../../../runtime/embedded/store/ledger-check.ts';
+import { hashOfRecords, hashOfRequest } from '../core/record-hash.ts';
+import { viewOf } from '../projection.ts';
+import { bodyOf, changedOutcomes } from './records.ts';
+import type { LedgerReport, RunView } from '../types.ts';
+import { damagedBlobs, type Referrer } from './stored-blobs.ts';
+
+/** What a run counts up; a fork begins with those of the run that it comes from. */
+interface Sums {
+  readonly landed: number;
+  readonly spent: number;
+  readonly unknownCosts: number;
+  readonly used: Readonly<Record<string, work.Used>>;
+}
+
+interface Attempt {
+  readonly agent: string;
+  /** 0 also where nobody knows it: the run counts those. */
+  readonly cost: number;
+  /** '' = nobody decided about it: it is at work, was cut short or lost to a rival. */
+  readonly end: string;
+}
+
+/** What the ledger comes to. What is missing is in no entry of the version that wrote it. */
+interface Told {
+  readonly run: Partial<Sums & Pick<Attempt, 'end'> & Pick<work.RunSpec, 'limits'>>;
+  /** By `nameOf`. */
+  readonly attempts: Map<string, Partial<Attempt>>;
+  /** How many tasks it began with. */
+  readonly tasks: number;
+  /** Hash of what it was asked for, with those tasks. */
+  readonly asked: string | undefined;
+  /** Names of those that it found, and the hash of what they ask for. */
+  readonly found: readonly { readonly tasks: readonly string[]; readonly asked?: string }[];
+  /** Hash of all records when its last sitting ended; null while another one may have changed them. */
+  readonly records: string | null;
+  /** Of a fork only. */
+  readonly inherited: Partial<Inherited> | null;
+}
+
+/** What the first entry of a fork says of the run that it comes from. */
+export interface Inherited {
+  readonly sums: Sums;
+  readonly tasks: number;
+  /** Hash over every attempt that somebody had decided about. */
+  readonly decided: string;
+  readonly limits: work.Limits;
+  readonly asked: string;
+  /** Hash of all records that it begins with. */
+  readonly records: string;
+}
+
+const WORDS: Readonly<Record<keyof Sums | keyof Attempt | 'limits', string>> = {
+  landed: 'tasks landed',
+  spent: 'micro-units spent',
+  unknownCosts: 'attempts of unknown cost',
+  used: 'used by agents',
+  agent: 'agent',
+  cost: 'micro-units',
+  end: 'outcome',
+  limits: 'limits',
+};
+
+/** The ledger of a run, and what its records say beside it. Also while a host is at work: both are read as of one commit. */
+export function verifyRun(path: string, options: VerifyOptions = {}): LedgerReport {
+  const report = verifyLedger(path, options);
+  if (!report.sound) return report;
+  const { records, entries } = readWithEntries(path);
+  const findings: LedgerReport['findings'][number][] = [];
+  const find = (index: number, detail: string): void => void findings.push({ index, problem: 'record', detail });
+  try {
+    const lives = readJournal(path);
+    for (const { entry, detail } of changedOutcomes({ entries, lives })) find(entry, detail);
+    const view = viewOf(records);
+    const wrong = unfounded(view, entries);
+    for (const detail of wrong) find(entries.length, detail);
+    if (wrong.length > 0) for (const detail of changedSince(records, lives)) find(entries.length, detail);
+    for (const detail of damagedBlobs(join(dirname(path), 'blobs'), referrers(view, lives)))
+      findings.push({ index: entries.length, problem: 'blob', detail });
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    find(entries.length, error.message);
+  }
+  return { ...report, sound: findings.length === 0, findings };
+}
+
+/** Whatever names blobs: the records, and the outcomes of activities, which alone have the output of agents and later checks. */
+function* referrers(view: RunView | null, lives: readonly JournaledLife[]): Generator<Referrer> {
+  for (const task of view?.tasks ?? []) yield [`task ${task.spec.id}`, task];
+  yield ['the baseline', view?.run];
+  for (const { commits } of lives)
+    for (const { inputs } of commits)
+      for (const { input } of inputs) if (input.kind === 'activity') yield [input.key, input.outcome];
+}
+
+/** Where to look when the records are wrong: those that the journal has otherwise. */
+function* changedSince(records: readonly StoredWrite[], lives: readonly JournaledLife[]): Generator<string> {
+  const written = new Map<string, string | null>();
+  for (const { commits } of lives)
+    for (const { writes } of commits)
+      for (const { room, table, key, value } of writes) written.set(`${room}/${table}/${key}`, value);
+  for (const { room, table, key, value } of records)
+    if (room === work.WORK_ROOM && (written.get(`${room}/${table}/${key}`) ?? value) !== value)
+      yield `the record of ${table} ${key} was changed after it was written`;
+}
+
+export function inheritedOf({ run, tasks, probes }: RunView): Inherited {
+  return {
+    sums: sumsOf(run),
+    tasks: tasks.length,
+    decided: hashOf(attemptsOf(tasks).filter(([, { end }]) => end !== '')),
+    limits: run.spec.limits,
+    asked: hashOfRequest(run.spec, tasks.map(specOf)),
+    records: hashOfRecords([run, ...tasks, ...probes]),
+  };
+}
+
+/** What records say and the ledger does not, in words. */
+export function unfounded(view: RunView | null, entries: readonly LedgerEntry[]): readonly string[] {
+  try {
+    return compared(view, entries);
+  } catch (error) {
+    if (!(error instanceof InvariantError)) throw error;
+    return [`the records hold what no run writes: ${error.message}`]; // a fraction, for one
+  }
+}
+
+/** Whether the last of these entries has the hash of all records, so that no journal is needed to know them. */
+export function haveRecords(entries: readonly LedgerEntry[]): boolean {
+  return toldBy(entries).records !== null;
+}
+
+function compared(view: RunView | null, entries: readonly LedgerEntry[]): readonly string[] {
+  const erased = entries.find(({ body, header }) => body === null && COUNTED.has(decodeLedgerHeader(header)?.kind ?? ''));
+  if (erased !== undefined) return [`what the records say cannot be shown any more: entry ${erased.index} was erased`];
+  const told = toldBy(entries);
+  if (view === null) return told.tasks + told.found.length > 0 ? ['the ledger says that the run began, and no record does'] : [];
+  const { run, tasks, probes } = view;
+  const found = [...differing('the run', { ...sumsOf(run), end: endOf(run), limits: run.spec.limits }, told.run)];
+  const earlier: [string, Attempt][] = [];
+  for (const [name, shown] of attemptsOf(tasks)) {
+    const known = told.attempts.get(name);
+    told.attempts.delete(name);
+    if (known !== undefined || told.inherited === null) found.push(...differing(name, shown, { end: '', ...known }));
+    else if (shown.end !== '') earlier.push([name, shown]);
+  }
+  if (told.inherited?.decided !== undefined && told.inherited.decided !== hashOf(earlier))
+    found.push('the records do not say of its tasks what was so when this run was forked');
+  const began = tasks.filter(({ order }) => order < told.tasks).map(specOf);
+  if (began.length !== told.tasks)
+    found.push(`the ledger begins with ${told.tasks} tasks, the records know ${began.length} of them`);
+  else if (told.asked !== undefined && told.asked !== hashOfRequest(run.spec, began))
+    found.push('the records do not say what the run was asked for: its tasks, agents, checks or sandbox were others');
+  const specs = new Map(tasks.map(({ spec }) => [spec.id, spec]));
+  for (const { tasks: names, asked } of told.found) {
+    const missing = names.filter((name) => !specs.has(name));
+    for (const name of missing) found.push(`the ledger speaks of task ${name}, no record does`);
+    if (missing.length === 0 && asked !== undefined && asked !== hashOfRecords(names.map((name) => specs.get(name))))
+      found.push(`the records do not say what was found to do: ${names.join(', ')}`);
+  }
+  for (const name of told.attempts.keys()) found.push(`the ledger speaks of ${name}, no record does`);
+  for (const { spec, state, attempts } of tasks)
+    if (state === 'landed' && attempts.every(({ outcome }) => outcome !== 'landed'))
+      found.push(`the record of task ${spec.id} says landed, and no attempt of it did`);
+  if (told.records !== null && told.records !== hashOfRecords([run, ...tasks, ...probes]))
+    found.push('the records are not those of which the ledger has the hash');
+  return found;
+}
+
+type Compared = Partial<Sums & Attempt & Pick<work.RunSpec, 'limits'>>;
+
+function* differing(name: string, shown: Compared, told: Compared): Generator<string> {
+  for (const each of Object.keys(told) as (keyof typeof told)[]) {
+    const [ours, theirs] = [shown[each], told[each]].map((value) => canonicalJson(value as unknown as Json));
+    if (ours !== theirs) yield `the record of ${name} says ${WORDS[each]}: ${ours}, its ledger ${theirs}`;
+  }
+}
+
+// ---- what is shown --------------------------------------------------------------------------------------------------
+
+function sumsOf({ landed, spent, unknownCosts, used = {} }: work.RunRecord): Sums {
+  return { landed, spent, unknownCosts, used };
+}
+
+function endOf({ phase, reason, tip }: Pick<work.RunRecord, 'phase' | 'reason' | 'tip'>): string {
+  return phase === 'finished' || phase === 'stopped' ? `${phase}, ${reason}, at ${tip}` : '';
+}
+
+function attemptsOf(tasks: RunView['tasks']): (readonly [string, Attempt])[] {
+  return tasks.flatMap(({ spec, state, commit, attempts }) =>
+    attempts.map(({ fence, agent, cost, outcome }) => {
+      const landed = state === 'landed' ? `landed as ${commit}` : `landed, though its task is ${state}`;
+      const end = outcome === 'landed' ? landed : outcome === 'refused' || outcome === 'agent-failed' ? 'refused' : '';
+      return [nameOf(spec.id, fence), { agent, cost: cost ?? 0, end }] as const;
+    }),
+  );
+}
+
+function specOf({ spec }: work.TaskRecord): work.TaskSpec {
+  return spec;
+}
+
+function nameOf(task: string, fence: number): string {
+  return `attempt ${fence} of task ${task}`;
+}
+
+function hashOf(attempts: readonly (readonly [string, Attempt])[]): string {
+  return sha256Hex(canonicalJson(attempts));
+}
+
+// ---- what the ledger says -------------------------------------------------------------------------------------------
+
+const COUNTED: ReadonlySet<string> = new Set(['config', 'cost', 'effect', 'decision', 'checkpoint']);
+
+interface Cost extends Pick<work.AgentResult, 'cost' | 'tokens'> {
+  readonly task?: string;
+  /** Instead of `task` when a reviewer was paid: its cost belongs to no attempt. */
+  readonly reviewed?: string;
+  readonly fence: number;
+  readonly agent: string;
+  readonly declared: number | null;
+}
+
+function toldBy(entries: readonly LedgerEntry[]): Told {
+  let sums: Sums | null = { landed: 0, spent: 0, unknownCosts: 0, used: {} };
+  let end: string | null = '';
+  let limits: work.Limits | undefined;
+  let [tasks, asked, inherited]: [number, Told['asked'], Told['inherited']] = [0, undefined, null];
+  let records: Told['records'] = null;
+  const attempts: Told['attempts'] = new Map();
+  const found: Told['found'][number][] = [];
+  const tell = (task: string, fence: number, what: Partial<Attempt>): void => {
+    const name = nameOf(task, fence);
+    attempts.set(name, { ...attempts.get(name), ...what });
+  };
+  for (const entry of entries) {
+    const kind = decodeLedgerHeader(entry.header)?.kind ?? '';
+    if (kind === 'host.started') records = null;
+    if (!COUNTED.has(kind)) continue;
+    const said = bodyOf(entry);
+    if ((kind === 'effect' || kind === 'decision') && Array.isArray(said['tasks']))
+      found.push(said as unknown as (typeof found)[number]);
+    if (kind === 'cost') {
+      const cost = said as unknown as Cost;
+      sums = sums && withCost(sums, cost);
+      if (cost.task !== undefined) tell(cost.task, cost.fence, { agent: cost.agent, cost: cost.cost ?? cost.declared ?? 0 });
+    } else if (kind === 'effect') {
+      const { task, fence, agent, landed } = said as { task: string; fence: number; agent: string; landed: string };
+      sums = sums && { ...sums, landed: sums.landed + 1 };
+      tell(task, fence, { agent, end: `landed as ${landed}` });
+    } else if (kind === 'checkpoint') {
+      end = endOf(said as unknown as work.RunRecord);
+      records = (said['records'] as string | undefined) ?? null;
+    } else if (kind === 'decision') {
+      const { task, fence, agent } = said as { task: string; fence: number; agent: string };
+      if (said['refused'] !== undefined) tell(task, fence, { agent, end: 'refused' });
+    } else if (said['forked'] !== undefined) {
+      inherited = said;
+      [sums, end, tasks] = [inherited.sums ?? null, null, inherited.tasks ?? 0];
+      ({ limits, asked, records = null } = inherited);
+    } else if (said['tasks'] !== undefined || said['resumed'] !== undefined) {
+      const config = said as { readonly tasks?: number; readonly asked?: string; readonly limits: work.Limits };
+      [end, tasks, asked, limits] = ['', config.tasks ?? tasks, config.asked ?? asked, config.limits];
+      records = null;
+    }
+  }
+  const run = { ...sums, ...(end === null ? {} : { end }), ...(limits === undefined ? {} : { limits }) };
+  return { run, attempts, tasks, asked, found, records, inherited };
+}
+
+/** Older entries name no task; then nobody counted either who used how much. */
+function withCost(sums: Sums, { task, reviewed, agent, cost, declared, tokens }: Cost): Sums {
+  const paid = cost ?? declared;
+  const before = sums.used[agent] ?? { cost: 0, tokens: 0 };
+  const own = { cost: before.cost + (paid ?? 0), tokens: before.tokens + (tokens ?? 0) };
+  const unknownCosts = sums.unknownCosts + (paid === null ? 1 : 0);
+  const used = task === undefined && reviewed === undefined ? sums.used : { ...sums.used, [agent]: own };
+  return { ...sums, spent: sums.spent + (paid ?? 0), unknownCosts, used };
+}

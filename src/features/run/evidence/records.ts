@@ -1,0 +1,113 @@
+/**
+ * The logs of a run after it, and whether its journal covers what is asked of it. Read from files, never from a host; nothing here
+ * changes the run it looks at.
+ */
+import { canonicalJson, InvariantError, sha256Hex } from '../../../kernel/index.ts';
+import * as work from '../../../contracts/work.ts';
+import type { JournaledLife, LedgerEntry } from '../../../ports/index.ts';
+import { decodeLedgerHeader } from '../../../protocol/ledger.ts';
+import { readEntries } from '../../../runtime/embedded/store/entries.ts';
+import { readJournal } from '../../../runtime/embedded/store/journal.ts';
+import { refuse } from '../../../assembly/problem.ts';
+import type { Outcome } from '../../../assembly/types.ts';
+
+export interface Logs {
+  readonly entries: readonly LedgerEntry[];
+  readonly lives: readonly JournaledLife[];
+}
+
+export function logsIn(path: string): Logs {
+  return { entries: readEntries(path), lives: readJournal(path) };
+}
+
+/** Nothing where it was erased, or is no object. */
+export function bodyOf({ body }: LedgerEntry): Readonly<Record<string, unknown>> {
+  if (body === null) return {};
+  try {
+    const value: unknown = JSON.parse(Buffer.from(body).toString());
+    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
+  } catch {
+    return {};
+  }
+}
+
+/** Whether a version of Skein that decides differently recorded this sitting. The ledger says so, and it is signed. */
+export function isOfEarlierVersion(entries: readonly LedgerEntry[], sitting: number): boolean {
+  return !entries.some((entry) => {
+    const { kind, incarnation = 0 } = decodeLedgerHeader(entry.header) ?? {};
+    return kind === 'config' && incarnation <= sitting && bodyOf(entry)['rules'] === work.RULES_VERSION;
+  });
+}
+
+/** What is missing of every sitting, or of one, and what the ledger knows otherwise. */
+export function gapsOf(logs: Logs, only: number | null = null): readonly string[] {
+  const lives = logs.lives.filter(({ incarnation }) => only === null || incarnation === only);
+  /** By sitting: the last commit that an entry speaks of. */
+  const reached = new Map<number, number>();
+  for (const { header } of logs.entries) {
+    const { incarnation, commit } = decodeLedgerHeader(header) ?? {};
+    if (incarnation !== undefined && (only === null || incarnation === only)) reached.set(incarnation, commit!);
+  }
+  const journaled = new Set(lives.map(({ incarnation }) => incarnation));
+  const unknown = [...reached.keys()].filter((incarnation) => !journaled.has(incarnation));
+  return [
+    ...unknown.map((incarnation) => `sitting ${incarnation} was not journaled`),
+    ...lives.flatMap(({ incarnation, gaps, commits }) => {
+      const [last, end] = [commits.at(-1)?.sequence ?? 0, reached.get(incarnation) ?? 0];
+      const cut = last < end ? [`commits ${last + 1} to ${end} are missing`] : [];
+      return [...gaps, ...cut].map((gap) => `sitting ${incarnation}: ${gap}`);
+    }),
+    ...changedOutcomes({ ...logs, lives }).map(({ detail }) => detail),
+  ];
+}
+
+interface ChangedOutcome {
+  readonly entry: number;
+  /** See `stepOf`. */
+  readonly step: string;
+  readonly detail: string;
+}
+
+/** Activities of which the journal tells another outcome than the one whose hash is in the ledger. */
+export function changedOutcomes({ entries, lives }: Logs): readonly ChangedOutcome[] {
+  const told = new Map<string, Set<string>>(); // by commit
+  for (const { incarnation, commits } of lives)
+    for (const { sequence, inputs } of commits) {
+      const outcomes = inputs.flatMap(({ input }) =>
+        input.kind === 'activity' ? `${input.key} ${hashOfOutcome(input.outcome)}` : [],
+      );
+      told.set(`${incarnation}/${sequence}`, new Set(outcomes));
+    }
+  return entries.flatMap((entry) => {
+    const { kind, incarnation, commit } = decodeLedgerHeader(entry.header) ?? {};
+    const { key, outcome } = (kind === 'activity.outcome' ? bodyOf(entry) : {}) as { key?: string; outcome?: string };
+    if (outcome === undefined || told.get(`${incarnation}/${commit}`)?.has(`${key} ${outcome}`) !== false) return [];
+    const detail = `the journal does not say what ${key} came to: the hash in entry ${entry.index} is of something else`;
+    return [{ entry: entry.index, step: stepOf(incarnation!, commit!, key!), detail }];
+  });
+}
+
+export function hashOfOutcome(outcome: unknown): string {
+  try {
+    return sha256Hex(canonicalJson(outcome));
+  } catch (error) {
+    if (!(error instanceof InvariantError)) throw error;
+    return 'none'; // nothing that a host writes
+  }
+}
+
+/** Names what one activity came to, for its input in the journal and its entry in the ledger. */
+export function stepOf(incarnation: number, commit: number, key: string): string {
+  return `${incarnation}/${commit}/${key}`;
+}
+
+/** `shownBy`: the verb that shows the same. */
+export function unsound(run: string, verb: string, details: readonly string[], shownBy = 'verify'): Outcome<never> {
+  const what = `run ${run} cannot be ${verb}: what was kept of it is not what its ledger says`;
+  return refuse('refused', what, details.slice(0, 10), `skein ${shownBy} ${run}`);
+}
+
+export function uncovered(run: string, verb: string, gaps: readonly string[]): Outcome<never> {
+  const what = `run ${run} cannot be ${verb}: its journal does not cover it`;
+  return refuse('missing', what, gaps.slice(0, 10), 'skein run --record keeps every input of the next run');
+}

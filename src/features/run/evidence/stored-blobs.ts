@@ -1,0 +1,50 @@
+/** Whether the diffs, outputs and verdicts that a run refers to are all there and unchanged. A blob is named by its SHA-256. */
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { blobPath } from '../../../runtime/embedded/blobs.ts';
+
+/** A value that may hold references to blobs at any depth, and what to call it. */
+export type Referrer = readonly [name: string, value: unknown];
+
+/** One sentence for each blob that is missing or changed. Verdict blobs name the outputs of their checks, which are followed. */
+export function damagedBlobs(directory: string, referrers: Iterable<Referrer>): readonly string[] {
+  const seen = new Set<string>();
+  const damaged: string[] = [];
+  const visit = (name: string, field: string, value: unknown): void => {
+    if (typeof value !== 'object' || value === null) return;
+    const { sha256, bytes } = value as { readonly sha256?: unknown; readonly bytes?: unknown };
+    if (typeof sha256 !== 'string' || typeof bytes !== 'number' || !/^[0-9a-f]{64}$/.test(sha256)) {
+      for (const [key, inner] of Object.entries(value)) visit(name, key, inner);
+      return;
+    }
+    if (seen.has(sha256)) return;
+    seen.add(sha256);
+    const path = blobPath(directory, sha256);
+    const kind = field === 'patch' ? 'diff' : field === 'output' ? 'output' : 'verdict';
+    const content = read(path);
+    if (typeof content === 'string') damaged.push(`a stored ${kind} of ${name} ${content}: ${path}`);
+    else if (createHash('sha256').update(content).digest('hex') !== sha256)
+      damaged.push(`a stored ${kind} of ${name} was changed: ${path}`);
+    else if (kind === 'verdict') visit(name, '', parsed(content));
+  };
+  for (const [name, value] of referrers) visit(name, '', value);
+  return damaged;
+}
+
+/** The content, or what is wrong. */
+function read(path: string): Buffer | string {
+  try {
+    return readFileSync(path);
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    return code === 'ENOENT' ? 'is missing' : `cannot be read (${code})`;
+  }
+}
+
+function parsed(content: Buffer): unknown {
+  try {
+    return JSON.parse(content.toString('utf8'));
+  } catch {
+    return null;
+  }
+}

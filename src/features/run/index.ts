@@ -1,0 +1,51 @@
+/** Runs: coding agents work on tasks in parallel, and only changes that pass the checks land. */
+export type {
+  RunView,
+  Prepared,
+  RunRow,
+  LandOptions,
+  LandReport,
+  LedgerReport,
+  LiveProcess,
+  LiveRun,
+  PublishOptions,
+  PullRequest,
+  ResumeLimits,
+  ResumeOptions,
+  ReviewDecision,
+  RunEvidence,
+  RunReading,
+  RunRequest,
+  StartOptions,
+  ReplayReport,
+} from './types.ts';
+export { RunWatch } from './watch.ts';
+export { viewOf } from './projection.ts';
+export { bodyOf, changedOutcomes, gapsOf, logsIn, stepOf, uncovered, unsound, isOfEarlierVersion } from './evidence/records.ts';
+export { asUser } from './delivery/as-user.ts';
+export { haveRecords, inheritedOf, unfounded, verifyRun } from './evidence/receipts.ts';
+export { rebuiltRun } from './evidence/rebuilt-run.ts';
+export { replayed } from './evidence/replay.ts';
+export { hostOf } from './work-host.ts';
+export { unavailableNote } from './prepare.ts';
+export { freeAt, roomOnDisk, sizeOf } from './disk-space.ts';
+export { readEvidence, writeWhole } from './evidence/evidence.ts';
+export type { LiveOptions } from './live.ts';
+export { Machines } from './remote/remote-workers.ts';
+export { isFree, type MoneyOfDay, rememberSpent, shareOfDay, spentBy } from './daily-budget.ts';
+export type { ReviewSite } from './delivery/review-run.ts';
+export { gaugesOf } from './gauges.ts';
+export { workFor } from './remote/worker.ts';
+export { swarmOf } from './swarm.ts';
+export {
+  rehearse,
+  REHEARSAL_MODEL,
+  type Rehearsal,
+  type RehearsalModel,
+  type RehearsalResult,
+  type AtLeast,
+  type Spread,
+} from './rehearse.ts';
+export { forgetRuns, rememberRuns } from './run-memory.ts';
+export { storedOutput } from './stored-output.ts';
+export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } from './transcripts.ts';

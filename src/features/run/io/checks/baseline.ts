@@ -1,0 +1,151 @@
+/** The activity `work.baseline`: the checks of the base tree, run twice to find what is unstable, and the diagnosis of unusable ones. */
+import type { work } from '../../../../contracts/index.ts';
+import type { ActivityFunction } from '../../../../runtime/embedded/activity.ts';
+import { seedingCaches } from '../../../../runtime/embedded/environment/build-caches.ts';
+import { userPath } from '../../../../runtime/embedded/environment/index.ts';
+import { readTree } from '../../../../runtime/embedded/repository/read-tree.ts';
+import type { Checks } from './checker.ts';
+import { isLoadFailure } from './parse/crashes.ts';
+import { checksOfTree, isDetected } from './redetect.ts';
+import { absentLinter, Diagnosis } from './unusable.ts';
+import { differences, summary, testsIn, type Verdict } from './verdicts.ts';
+
+const BASELINE_SHARE = 0.5; // of what is left of the time box: the work wants the rest
+
+export function baselineActivity(checks: Checks): ActivityFunction<work.BaselinePayload, work.BaselineResult> {
+  return async (payload, given) => {
+    const io = seedingCaches(given);
+    // `skein land` takes a baseline of a later commit than the one that the checks were detected in.
+    const specs = payload.checks.some(isDetected)
+      ? await checksOfTree(payload.checks, await readTree(io, payload.repository, payload.tree), payload.repository, checks.env)
+      : payload.checks;
+    const answer = async (
+      found: readonly Verdict[],
+      unstable: readonly string[],
+      serial: boolean,
+      notes: readonly string[],
+    ): Promise<work.BaselineResult> => {
+      const described = found.map((verdict, index) => ({ ...verdict, spec: specs[index]! }));
+      const diagnosis = new Diagnosis(payload, checks, io);
+      const unusable: work.UnusableCheck[] = [];
+      const absent: string[] = [];
+      for (const verdict of described) {
+        const linter = await absentLinter(verdict, described, userPath(checks.env));
+        const problem = linter === null ? await diagnosis.of(verdict, verdict.spec) : null;
+        if (problem !== null) unusable.push(problem);
+        if (linter !== null) absent.push(`${verdict.check} does not judge changes in this run: ${linter} is not installed`);
+      }
+      return {
+        verdicts: found.map(summary),
+        blob: await io.blobs.put(JSON.stringify(described)),
+        unstable,
+        serial,
+        notes: [...notes, ...absent, ...(await diagnosis.aboutIgnoredFiles(found))],
+        red: found.flatMap(redLines),
+        ...(unusable.length === 0 ? {} : { unusable }),
+      };
+    };
+    const keys = await checks.keys(payload, specs, io);
+    const kept = (await checks.kept(keys, specs)).filter((verdict) => verdict !== null);
+    if (kept.length === specs.length) return answer(kept, [], false, []);
+
+    const began = performance.now();
+    const [first, second] = await together([
+      checks.fresh(payload, specs, 'first', io, checks.options.onVerdict),
+      checks.fresh(payload, specs, 'second', io),
+    ]);
+    let verdicts = first.verdicts;
+    let unstable: readonly string[] = [];
+    let serial = false;
+    const notes = [...new Set([...first.notes, ...second.notes])];
+    const disagreed = differences(first.verdicts, second.verdicts);
+    if (disagreed.length > 0) {
+      // Side by side they may have met at a port or a database: one after the other tells that from a test that is unstable.
+      serial = true;
+      const both = first.verdicts.map((verdict, index) => merged(verdict, second.verdicts[index]!));
+      const again = specs.filter(
+        (check, index) => check.kind === 'build' || differences([first.verdicts[index]!], [second.verdicts[index]!]).length > 0,
+      );
+      const names = new Set(again.map((check) => check.name));
+      const took = first.verdicts.filter(({ check }) => names.has(check)).reduce((sum, verdict) => sum + verdict.durationMs, 0);
+      if (2 * took > (payload.budget - (performance.now() - began)) * BASELINE_SHARE) {
+        // Half a night of baselines helps nobody: what came and went counts as unstable, and is said to be.
+        unstable = disagreed;
+        verdicts = both;
+        const many = disagreed.length === 1 ? 'one result' : `${disagreed.length} results`;
+        notes.push(
+          `the time box had no room to run them one at a time: ${many} that came and went are not held against a change`,
+        );
+      } else {
+        const third = await checks.fresh(payload, again, 'third', io);
+        const fourth = await checks.fresh(payload, again, 'fourth', io);
+        unstable = differences(third.verdicts, fourth.verdicts);
+        const alone = new Map(third.verdicts.map((verdict, index) => [verdict.check, merged(verdict, fourth.verdicts[index]!)]));
+        verdicts = both.map((verdict) => alone.get(verdict.check) ?? verdict);
+        const last =
+          unstable.length === 0 ? 'one at a time they agree' : `one at a time ${unstable.length} of them still disagree`;
+        notes.push(`two runs of the same tree disagreed (${few(disagreed)}); ${last}: checks run one at a time`);
+      }
+    }
+    // A verdict that was not reproduced is not remembered.
+    const isOwn = first.problem === null && second.problem === null;
+    if (!serial && isOwn) await checks.keep(keys, verdicts);
+    await checks.prune();
+    return answer(verdicts, unstable, serial, notes);
+  };
+}
+
+const RED_LINES = 20; // of each check: enough to begin with, and 256 checks still fit into a record
+const RED_LINE_MAX = 200;
+const RED_CHECKS_IN_FULL = 16;
+
+/** What a person reads first about a check that is red: names of failing tests, findings, else its last lines. */
+function redLines(verdict: work.CheckVerdict, at: number): { check: string; lines: string[] }[] {
+  if (verdict.status !== 'red' && verdict.status !== 'timed-out') return [];
+  const failing = testsIn(verdict, 'fail');
+  // Where no test passed, the last lines say why.
+  const isCrash = failing.length + testsIn(verdict, 'pass').length === 0 && verdict.findings.some(isLoadFailure);
+  const said = isCrash ? [] : [...failing, ...verdict.findings];
+  const lines = said.length > 0 ? said : verdict.tail.trimEnd().split('\n').slice(-RED_LINES);
+  const shown = lines.slice(0, at < RED_CHECKS_IN_FULL ? RED_LINES : 1).map((line) => line.slice(0, RED_LINE_MAX));
+  return [{ check: verdict.check, lines: shown }];
+}
+
+/** Both jobs end before the first failure is told: neither is left running behind the caller's back. */
+async function together<T>(jobs: readonly [Promise<T>, Promise<T>]): Promise<[T, T]> {
+  const [a, b] = await Promise.allSettled(jobs);
+  if (a.status === 'rejected') throw a.reason;
+  if (b.status === 'rejected') throw b.reason;
+  return [a.value, b.value];
+}
+
+/** The stricter baseline of two that disagree: what either run reached counts, except tests that came and went. */
+function merged(a: work.CheckVerdict, b: work.CheckVerdict): work.CheckVerdict {
+  const better = rank(b.status) > rank(a.status) ? b : a;
+  const other = better === a ? b : a;
+  const tests =
+    better.tests === null || other.tests === null
+      ? null
+      : Object.fromEntries(
+          Object.entries(better.tests)
+            .filter(([name]) => other.tests![name] !== undefined)
+            .map(([name, state]) => [name, state === 'pass' || other.tests![name] === 'pass' ? 'pass' : state] as const),
+        );
+  const findings = [...better.findings];
+  const left = new Map<string, number>();
+  for (const finding of findings) left.set(finding, (left.get(finding) ?? 0) + 1);
+  for (const finding of other.findings) {
+    const had = left.get(finding) ?? 0;
+    if (had > 0) left.set(finding, had - 1);
+    else findings.push(finding);
+  }
+  return { ...better, tests, findings: findings.toSorted() };
+}
+
+function rank(status: work.CheckVerdict['status']): number {
+  return { green: 3, red: 2, 'timed-out': 1, unavailable: 0 }[status];
+}
+
+function few(names: readonly string[]): string {
+  return names.length <= 5 ? names.join(', ') : `${names.slice(0, 5).join(', ')} and ${names.length - 5} more`;
+}

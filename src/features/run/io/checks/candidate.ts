@@ -1,0 +1,199 @@
+/**
+ * The activity `work.check`: the checks that a candidate tree defines, those of its tasks and those of tasks that have landed, compared
+ * with the baseline. The rules that decide are handed in.
+ */
+import type { work } from '../../../../contracts/index.ts';
+import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import type { Checks } from './checker.ts';
+import { firstChecks } from './first-checks.ts';
+import { type Compared, type Described, Judge, type LandingRule } from './judge.ts';
+import { runChecks } from './retry.ts';
+import { kindOf } from './script.ts';
+import { Diagnosis } from './unusable.ts';
+import { differences, type EarlierTests, readVerdicts, summary, testsIn, type Verdict } from './verdicts.ts';
+
+export interface CheckRules {
+  readonly judge: LandingRule;
+  /** What an agent is told about a refused change. */
+  readonly failureText: (violations: readonly work.Violation[], verdicts: readonly work.CheckVerdict[]) => string;
+  /** Looks closer at a change that broke no rule. */
+  readonly examine?: (accepted: Accepted, io: ActivityIo) => Promise<Examined>;
+}
+
+export interface Accepted {
+  readonly payload: work.CheckPayload;
+  readonly compared: readonly Compared[];
+  readonly taskChecks: readonly Described[];
+  readonly guards: readonly Described[];
+  /** Including what was flaky on this tree. */
+  readonly unstable: readonly string[];
+  readonly earlier: readonly EarlierTests[];
+}
+
+export interface Examined {
+  readonly review: readonly work.ReviewReason[];
+  readonly verifiedBy: readonly string[];
+  readonly flaky: readonly string[];
+  /** For later changes, if this one lands. */
+  readonly earlier: readonly EarlierTests[];
+}
+
+const TASK_CHECK_TIMEOUT_MS = 600_000;
+const TASK_SOURCE = 'task checks';
+const FAILURE_MAX = 16 * 1024;
+const FLAKY_MAX = 20;
+const VERIFIED_MAX = 10;
+/** Of each kind: a reviewer reads no more, and records stay small. */
+const REASONS_MAX = 20;
+const DETAIL_MAX = 400;
+
+export function checkActivity(checks: Checks, rules: CheckRules): ActivityFunction<work.CheckPayload, work.CheckResult> {
+  return async (payload, io) => {
+    const baseline = describe(await readVerdicts(io.blobs, payload.baseline), payload.checks);
+    const earlier = baseline[0]?.earlier ?? [];
+    const known = payload.checks.length > 0 ? payload.checks : baseline.map(({ spec }) => spec);
+    const specs = known.length > 0 ? known : await firstChecks(checks, payload, io);
+    const own = ownChecks(payload);
+    let made: Judge | null = null;
+    const judgeOf = (all: readonly work.CheckSpec[]): Judge =>
+      (made ??= new Judge(payload, baseline, all.filter(isShared), rules.judge));
+    const measured = await runChecks(
+      checks,
+      payload,
+      {
+        checks: [...specs, ...own.map(({ spec }) => spec)],
+        redetect: true,
+        serial: payload.serial,
+        unstable: payload.unstable,
+        before: (check, all) => judgeOf(all).before(check),
+        blames: (verdict, all) =>
+          own.some(({ spec }) => spec.name === verdict.check) ? verdict.status !== 'green' : judgeOf(all).blames(verdict),
+      },
+      io,
+    );
+    const verdicts = measured.results.map(({ spec, verdict }): Described => ({ ...verdict, spec }));
+    const resultOf = async (violations: readonly work.Violation[]): Promise<work.CheckResult> => ({
+      verdicts: verdicts.map(summary),
+      violations,
+      blob: await io.blobs.put(JSON.stringify(verdicts)),
+      failure: violations.length === 0 ? '' : rules.failureText(violations, verdicts).slice(0, FAILURE_MAX),
+    });
+    const { problem } = measured;
+    if (problem?.kind === 'broken') return resultOf([{ rule: 'check-could-not-run', detail: problem.detail }]);
+    if (problem !== null) return { ...(await resultOf([])), untested: problem.detail };
+
+    const shared = verdicts.filter(({ spec }) => isShared(spec));
+    const ofTasks = verdicts.slice(shared.length);
+    const flaky = verdicts.flatMap((verdict) => [...(verdict.flaky ?? []), ...failedAgain(verdict, payload.unstable)]);
+    const judge = judgeOf(measured.checks);
+    const outcome = await judge.decide(shared, new Diagnosis(payload, checks, io));
+    const violations = [...outcome.violations, ...ofTasks.flatMap((verdict, at) => ownViolation(verdict, own[at]!.landed))];
+    if (violations.length > 0) return { ...(await resultOf(violations)), ...listed('flaky', flaky, FLAKY_MAX) };
+
+    const examined = await rules.examine?.(
+      {
+        payload,
+        compared: outcome.compared,
+        taskChecks: ofTasks.filter((_, at) => own[at]!.landed === null),
+        guards: ofTasks.filter((_, at) => own[at]!.landed !== null),
+        unstable: [...judge.unstable, ...flaky],
+        earlier,
+      },
+      io,
+    );
+    const review = bounded([...outcome.review, ...(examined?.review ?? [])]);
+    const next = withEarlier(outcome.compared.flatMap(nextVerdict), examined?.earlier ?? earlier);
+    const isSame =
+      isSameBaseline(baseline, next) && outcome.unusable.join('\n') === (payload.unusable ?? outcome.unusable).join('\n');
+    return {
+      ...(await resultOf([])),
+      ...(review.length === 0 ? {} : { review }),
+      ...listed('verifiedBy', examined?.verifiedBy ?? [], VERIFIED_MAX),
+      ...listed('flaky', [...flaky, ...(examined?.flaky ?? [])], FLAKY_MAX),
+      ...(isSame ? {} : { next: { blob: await io.blobs.put(JSON.stringify(next)), unusable: outcome.unusable } }),
+    };
+  };
+}
+
+/** Baselines that were stored without their checks describe the run's own. */
+function describe(verdicts: readonly Verdict[], checks: readonly work.CheckSpec[]): Described[] {
+  return verdicts.flatMap((verdict) => {
+    const spec = verdict.spec ?? checks.find(({ name }) => name === verdict.check);
+    return spec === undefined ? [] : [{ ...verdict, spec }];
+  });
+}
+
+const isShared = ({ source }: work.CheckSpec): boolean => source !== TASK_SOURCE;
+
+/** The checks of the tasks under check, then those of landed tasks, each command once. */
+function ownChecks({ taskChecks, guards = [] }: work.CheckPayload): { spec: work.CheckSpec; landed: string | null }[] {
+  const landedBy = new Map<string, string | null>(taskChecks.map((command) => [command, null]));
+  for (const { command, task } of guards) if (!landedBy.has(command)) landedBy.set(command, task);
+  return [...landedBy].map(([command, landed]) => {
+    const name = `${landed === null ? 'task check' : `check of task ${landed}`}: ${command}`;
+    const spec: work.CheckSpec = {
+      name: name.length > 200 ? `${name.slice(0, 199)}…` : name,
+      command,
+      directory: '',
+      kind: kindOf(command, 'test'),
+      timeout: TASK_CHECK_TIMEOUT_MS,
+      source: TASK_SOURCE,
+    };
+    return { spec, landed };
+  });
+}
+
+function ownViolation({ check, status, cause }: Verdict, landed: string | null): work.Violation[] {
+  if (status === 'green') return [];
+  const undone = landed === null ? '' : `; this change would undo task ${landed}, which has landed`;
+  return [{ rule: 'task-check-failed', detail: `${check}: ${cause || status}${undone}` }];
+}
+
+/** What was unstable at the baseline and fails on this tree: it is not held against the change, so it is named. */
+function failedAgain(verdict: Verdict, unstable: readonly string[]): string[] {
+  if (verdict.status === 'green') return [];
+  const { check } = verdict;
+  return [check, ...testsIn(verdict, 'fail').map((test) => `${check}: ${test}`)].filter((name) => unstable.includes(name));
+}
+
+/** A failure that was excused as unstable must not become the standard for later changes. */
+function nextVerdict({ before, after }: Compared): Described[] {
+  if (after === null) return [];
+  const failing = testsIn(after, 'fail');
+  const excused = failing.filter((test) => before?.tests?.[test] === 'pass' || after.flaky?.includes(`${after.check}: ${test}`));
+  if (before === null || after.status !== 'red' || after.persistent !== undefined) return [after];
+  if (before.status === 'green' && after.tests === null) return [{ ...before, spec: after.spec }];
+  if (excused.length === 0) return [after];
+  const tests = { ...after.tests, ...Object.fromEntries(excused.map((test) => [test, 'pass' as const])) };
+  return [{ ...after, tests, counts: null, ...(excused.length === failing.length ? { status: before.status } : {}) }];
+}
+
+/** Kept in the baseline, so that a change which was checked without them is checked again. */
+function withEarlier(verdicts: readonly Described[], earlier: readonly EarlierTests[]): Described[] {
+  return verdicts.map(({ earlier: _old, ...verdict }, at) =>
+    at === 0 && earlier.length > 0 ? { ...verdict, earlier } : verdict,
+  );
+}
+
+function isSameBaseline(baseline: readonly Described[], next: readonly Described[]): boolean {
+  const specsOf = (verdicts: readonly Described[]): string =>
+    JSON.stringify(verdicts.map(({ spec, earlier, failing }) => [spec.name, spec.command, spec.directory, earlier, failing]));
+  return specsOf(baseline) === specsOf(next) && differences(baseline, next).length === 0;
+}
+
+function bounded(reasons: readonly work.ReviewReason[]): work.ReviewReason[] {
+  return [...new Set(reasons.map(({ kind }) => kind))].flatMap((kind) => {
+    const details = reasons.flatMap((reason) => (reason.kind === kind ? [clip(reason.detail)] : []));
+    const more = details.length > REASONS_MAX ? [`and ${details.length - REASONS_MAX} more`] : [];
+    return [...details.slice(0, REASONS_MAX), ...more].map((detail) => ({ kind, detail }));
+  });
+}
+
+function listed<Key extends string>(key: Key, names: readonly string[], max: number): Partial<Record<Key, string[]>> {
+  const shown = [...new Set(names)].slice(0, max).map(clip);
+  return shown.length === 0 ? {} : ({ [key]: shown } as Record<Key, string[]>);
+}
+
+function clip(text: string): string {
+  return text.length <= DETAIL_MAX ? text : `${text.slice(0, DETAIL_MAX - 1).replace(/[\uD800-\uDBFF]$/, '')}…`;
+}

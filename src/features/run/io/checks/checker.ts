@@ -1,0 +1,310 @@
+/**
+ * Runs checks on trees: in fresh checkouts, with verdicts from the cache where the same tree was checked before, and with nothing left
+ * behind. It measures; the activities decide.
+ */
+import { createHash } from 'node:crypto';
+import { mkdirSync, realpathSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { work } from '../../../../contracts/index.ts';
+import { ActivityError, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import type { Places } from '../../../../runtime/embedded/places.ts';
+import { copyGrantedFiles, grantedFilesStamp } from '../../../../runtime/embedded/environment/granted-files.ts';
+import {
+  childEnv,
+  dependencyStamp,
+  provideDependencies,
+  toolchainSettings,
+  userPath,
+} from '../../../../runtime/embedded/environment/index.ts';
+import type { DependencyProblem } from '../../../../runtime/embedded/environment/tree-dependencies.ts';
+import { removeTree } from '../../../../runtime/embedded/repository/remove-tree.ts';
+import { checksOfTree, isDetected, treeOnDisk } from './redetect.ts';
+import { type Checkout, runCheck, type RunCheck, start } from './run.ts';
+import { mayBuild } from './script.ts';
+import { textCache, verdictCache, type VerdictCache, verdictKey } from './verdict-cache.ts';
+import { notRun, summary, type Verdict } from './verdicts.ts';
+
+export interface CheckActivities {
+  readonly places: Places;
+  /** Puts exactly this tree of the repository into a new directory: a clone of its own that shares nothing writable. */
+  readonly checkout: (tree: string, into: string, io: ActivityIo) => Promise<void>;
+  /** The user's environment; that of this process when left out. */
+  readonly env?: Readonly<Record<string, string | undefined>>;
+  readonly passEnv?: readonly string[];
+  readonly access?: work.Access | undefined;
+  /** Told of each verdict of a baseline as its check ends. */
+  readonly onVerdict?: (verdict: work.VerdictSummary) => void;
+}
+
+const SETUP_TIMEOUT_MS = 600_000;
+
+/** What the activities need to know about one tree. */
+export interface TreeOfRun {
+  readonly run: string;
+  readonly repository: string;
+  readonly tree: string;
+  readonly setup: string | null;
+  readonly sandbox: work.RunSpec['sandbox'];
+  readonly installOnline?: boolean;
+}
+
+export interface RunChecks {
+  readonly verdicts: readonly Verdict[];
+  readonly notes: readonly string[];
+  readonly problem: DependencyProblem | null;
+}
+
+/** How a checkout was made ready: what its `setup` line said when it failed, and what is worth knowing. */
+export interface Ready {
+  readonly failed: Omit<work.CheckVerdict, 'check'> | null;
+  readonly notes: readonly string[];
+  readonly problem: DependencyProblem | null;
+}
+
+export interface Request {
+  /** In the order in which they run. */
+  readonly checks: readonly work.CheckSpec[];
+  /** True: detected checks among them are replaced by those that the tree itself defines. */
+  readonly redetect?: boolean;
+  /** The checks whose verdicts are wanted; all when left out. Of the others, only those run that may build what these need. */
+  readonly wants?: (check: work.CheckSpec) => boolean;
+  readonly serial: boolean;
+  /** True: cached verdicts are not used. */
+  readonly again?: boolean;
+}
+
+export interface Measured {
+  /** Every check of the request, after detection. */
+  readonly checks: readonly work.CheckSpec[];
+  /** Of the wanted checks. None of them is in the cache yet unless it came from there; empty when there is a `problem`. */
+  readonly results: readonly { readonly spec: work.CheckSpec; readonly key: string; readonly verdict: Verdict }[];
+  readonly problem: DependencyProblem | null;
+}
+
+/** One per process and repository: it keeps what does not change between trees, and the turn of serial checks. */
+export class Checks {
+  readonly options: CheckActivities;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly #cache: VerdictCache;
+  #node: Promise<string> | null = null;
+  #turn: Promise<unknown> = Promise.resolve();
+
+  constructor(options: CheckActivities) {
+    this.options = options;
+    this.#cache = verdictCache(options.places.verdicts);
+    this.env = options.env ?? process.env;
+  }
+
+  async keys(of: TreeOfRun, checks: readonly work.CheckSpec[], io: ActivityIo): Promise<readonly string[]> {
+    const conditions = await this.#conditions(of, io);
+    return checks.map((check) => keyOf(conditions, check));
+  }
+
+  /** The cached verdict of each check, or null. */
+  async kept(keys: readonly string[], checks: readonly work.CheckSpec[]): Promise<readonly (Verdict | null)[]> {
+    const found: (Verdict | null)[] = [];
+    for (const [index, key] of keys.entries()) {
+      const verdict = this.#isCaching ? await this.#cache.get(key) : null;
+      found.push(verdict === null ? null : { ...verdict, check: checks[index]!.name });
+    }
+    return found;
+  }
+
+  async keep(keys: readonly string[], verdicts: readonly Verdict[]): Promise<void> {
+    if (!this.#isCaching) return;
+    for (const [index, verdict] of verdicts.entries()) if (!verdict.cached) await this.#cache.put(keys[index]!, verdict);
+  }
+
+  prune(): Promise<void> {
+    return this.#cache.prune();
+  }
+
+  /** Verdicts of a tree with its own dependencies. There is no checkout when all of them are cached. */
+  async measure(of: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
+    const { wants = () => true } = request;
+    const conditions = await this.#conditions(of, io);
+    const detections = textCache(this.options.places.verdicts);
+    const detectionKey = verdictKey([conditions, 'checks of the tree', JSON.stringify(request.checks)]);
+    const lookUp = async (checks: readonly work.CheckSpec[]): Promise<Plan> => {
+      const wanted = checks.filter(wants);
+      const keys = wanted.map((check) => keyOf(conditions, check));
+      const kept = request.again === true ? wanted.map(() => null) : await this.kept(keys, wanted);
+      return { checks, rows: wanted.map((spec, index) => ({ spec, key: keys[index]!, verdict: kept[index]! })) };
+    };
+    let plan: Plan | null = null;
+    if (request.redetect === true && request.checks.some(isDetected)) {
+      const known = await detections.get(detectionKey);
+      if (known !== null) plan = await lookUp(JSON.parse(known) as work.CheckSpec[]);
+    } else plan = await lookUp(request.checks);
+    if (plan?.rows.every(({ verdict }) => verdict !== null) === true) return measured(plan, new Map());
+
+    // Detection reads the checkout that is needed anyway, before dependencies and setup add files to it.
+    const detect = async (directory: string): Promise<void> => {
+      if (plan !== null) return;
+      const checks = await checksOfTree(request.checks, await treeOnDisk(directory), of.repository, this.env);
+      await detections.put(detectionKey, JSON.stringify(checks));
+      plan = await lookUp(checks);
+    };
+    const job = async (checkout: Checkout, options: RunCheck, ready: Ready): Promise<Measured> => {
+      const { checks, rows } = plan!;
+      if (ready.problem !== null) return { checks, results: [], problem: ready.problem };
+      const missing = new Set(rows.flatMap(({ spec, verdict }) => (verdict === null ? [spec] : [])));
+      const last = checks.findLastIndex((check) => missing.has(check));
+      const needed = checks.slice(0, last + 1).filter((check) => missing.has(check) || mayBuild(check.command));
+      const verdicts = await runAll(needed, checkout, options, ready);
+      return measured(plan!, new Map(needed.map((check, index) => [check, verdicts[index]!])));
+    };
+    return this.#alone(request.serial, () => this.within(of, 'candidate', io, job, detect));
+  }
+
+  /** All checks, in order, in one fresh checkout, with the user's packages if the tree's own cannot be installed. */
+  async fresh(
+    of: TreeOfRun,
+    checks: readonly work.CheckSpec[],
+    label: string,
+    io: ActivityIo,
+    onVerdict?: CheckActivities['onVerdict'],
+  ): Promise<RunChecks> {
+    return this.within(of, label, io, async (checkout, options, ready) => ({
+      verdicts: await runAll(checks, checkout, options, ready, onVerdict),
+      notes: ready.problem === null ? ready.notes : [...ready.notes, ready.problem.detail],
+      problem: ready.problem,
+    }));
+  }
+
+  /** Runs a job in a fresh checkout that is ready for work, and removes the checkout. `inspect` sees the tracked files alone. */
+  async within<T>(
+    of: TreeOfRun,
+    label: string,
+    io: ActivityIo,
+    job: (checkout: Checkout, options: RunCheck, ready: Ready) => Promise<T>,
+    inspect?: (directory: string) => Promise<void>,
+  ): Promise<T> {
+    const { places, passEnv = [] } = this.options;
+    const name = createHash('sha256').update(`${of.run}\0${io.idempotencyKey}\0${label}`).digest('hex').slice(0, 12);
+    const home = join(places.workspaces(of.run), 'checks', name);
+    // Short: sockets are made in TMPDIR and their paths end at 107 bytes.
+    const temp = join(realpathSync.native(tmpdir()), `skein-${name}`);
+    try {
+      await clear(home, temp); // what a crash left: the same key is the same directory
+      mkdirSync(home, { recursive: true });
+      mkdirSync(temp, { recursive: true, mode: 0o700 });
+      const directory = join(realpathSync.native(home), 'tree');
+      await this.options.checkout(of.tree, directory, io);
+      await inspect?.(directory);
+      const running = { exec: io.exec, signal: io.signal, sandbox: of.sandbox, env: this.env, passEnv };
+      const dependencies = await provideDependencies({
+        ...running,
+        clone: directory,
+        repository: of.repository,
+        prepared: places.prepared,
+        online: of.installOnline === true,
+        setup: of.setup,
+      });
+      await copyGrantedFiles(of.repository, directory, this.options.access);
+      const checkout: Checkout = { directory, source: of.repository, temp, dependencies };
+      const options: RunCheck = { ...running, blobs: io.blobs };
+      const failed = of.setup === null ? null : await setUp(of.setup, checkout, options);
+      return await job(checkout, options, { failed, notes: dependencies.notes, problem: dependencies.problem });
+    } finally {
+      await clear(home, temp);
+    }
+  }
+
+  /** The state of a local service is part of no key. */
+  get #isCaching(): boolean {
+    return (this.options.access?.services.length ?? 0) === 0;
+  }
+
+  /** A hash of everything but the check itself that a verdict depends on. */
+  async #conditions(of: TreeOfRun, io: ActivityIo): Promise<string> {
+    const passed = (this.options.passEnv ?? []).map((name) => `${name}=${this.env[name] ?? ''}`).join('\0');
+    // Only an answer is kept: a question that was cut off is asked again.
+    this.#node ??= this.#nodeVersion(io).catch((error: unknown) => {
+      this.#node = null;
+      throw error;
+    });
+    return verdictKey([
+      of.tree,
+      of.setup,
+      await this.#node,
+      `${process.platform} ${process.arch}`,
+      of.sandbox,
+      userPath(this.env),
+      passed,
+      ...toolchainSettings(this.env),
+      await dependencyStamp(of.repository, this.env),
+      JSON.stringify(this.options.access ?? null),
+      await grantedFilesStamp(of.repository, this.options.access),
+    ]);
+  }
+
+  /** Waits for its turn when checks disturb each other (ports, databases). */
+  async #alone<T>(serial: boolean, job: () => Promise<T>): Promise<T> {
+    if (!serial) return job();
+    const before = this.#turn;
+    const mine = before.then(job, job);
+    this.#turn = mine.catch(() => undefined);
+    return mine;
+  }
+
+  async #nodeVersion(io: ActivityIo): Promise<string> {
+    const env = childEnv({ from: this.env, temp: tmpdir(), port: 0 });
+    const result = await io.exec(['node', '--version'], {
+      cwd: tmpdir(),
+      env,
+      timeoutMs: 10_000,
+      keepBytes: 256,
+      outputBytesMax: 4096,
+    });
+    return result.ended === 'exit' ? result.stdout.toString('utf8').trim() : 'no node';
+  }
+}
+
+interface Plan {
+  readonly checks: readonly work.CheckSpec[];
+  readonly rows: readonly { readonly spec: work.CheckSpec; readonly key: string; readonly verdict: Verdict | null }[];
+}
+
+function measured({ checks, rows }: Plan, fresh: ReadonlyMap<work.CheckSpec, Verdict>): Measured {
+  return { checks, results: rows.map((row) => ({ ...row, verdict: row.verdict ?? fresh.get(row.spec)! })), problem: null };
+}
+
+function keyOf(conditions: string, check: work.CheckSpec): string {
+  return verdictKey([conditions, check.command, check.directory, check.kind, check.junit ?? null]);
+}
+
+/** In order, because a later check may use what an earlier one built. */
+async function runAll(
+  checks: readonly work.CheckSpec[],
+  checkout: Checkout,
+  options: RunCheck,
+  { failed }: Ready,
+  onVerdict?: CheckActivities['onVerdict'],
+): Promise<Verdict[]> {
+  const verdicts: Verdict[] = [];
+  for (const check of checks) {
+    if (options.signal.aborted) break;
+    const verdict = failed === null ? await runCheck(check, checkout, options) : { ...failed, check: check.name };
+    verdicts.push(verdict);
+    onVerdict?.(summary(verdict));
+  }
+  if (options.signal.aborted) throw new ActivityError('the checks were cancelled', { retryable: true });
+  return verdicts;
+}
+
+/** A directory that cannot be taken away costs disk, not a verdict: pruning of old runs meets it again. */
+async function clear(...directories: readonly string[]): Promise<void> {
+  for (const directory of directories) await removeTree(directory).catch(() => undefined);
+}
+
+/** Runs the user's `setup:` line; null when it went well, else the verdict of every check behind it. */
+async function setUp(line: string, checkout: Checkout, options: RunCheck): Promise<Omit<work.CheckVerdict, 'check'> | null> {
+  const result = await start(line, '', checkout, { ...options, network: true }, SETUP_TIMEOUT_MS);
+  if (result.ended === 'exit' && result.exitCode === 0) return null;
+  const said = `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`.trim();
+  const how =
+    result.ended === 'exit' ? `exit code ${result.exitCode}` : `${result.ended}${result.error === '' ? '' : `: ${result.error}`}`;
+  return notRun(`setup failed (${how}): ${line}`, said, result.durationMs);
+}

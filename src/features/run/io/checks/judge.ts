@@ -1,0 +1,149 @@
+/** Matches the checks of a candidate with those of the baseline, and sorts what differs into violations and reasons for review. */
+import type { work } from '../../../../contracts/index.ts';
+import { successors } from './redetect.ts';
+import { UNSTABLE_RUNS_MAX } from './retry.ts';
+import { type Diagnosis, withoutResult } from './unusable.ts';
+import { differences, testsIn, type Verdict } from './verdicts.ts';
+
+export type LandingRule = (
+  baseline: readonly work.CheckVerdict[],
+  candidate: readonly work.CheckVerdict[],
+  unstable: readonly string[],
+  mends: readonly string[],
+) => readonly work.Violation[];
+
+export type Described = Verdict & { readonly spec: work.CheckSpec };
+
+/** A check of the run. `before` is null when the change adds it, and `after` when the change removes it. */
+export interface Compared {
+  /** Under the name that the check has now; its `spec` keeps the earlier name. */
+  readonly before: Described | null;
+  readonly after: Described | null;
+}
+
+export interface Outcome {
+  readonly compared: readonly Compared[];
+  readonly violations: readonly work.Violation[];
+  readonly review: readonly work.ReviewReason[];
+  /** Checks that cannot judge a change on this tree. */
+  readonly unusable: readonly string[];
+}
+
+/** Applies the landing rule to the run's checks, following those that the change renames, adds or removes. */
+export class Judge {
+  readonly unstable: readonly string[];
+  readonly #baseline: readonly Described[];
+  readonly #rule: LandingRule;
+  readonly #before = new Map<string, Described>();
+  readonly #removed: Described[] = [];
+  readonly #mends: ReadonlySet<string>;
+  readonly #unusable: ReadonlySet<string>;
+
+  constructor(payload: work.CheckPayload, baseline: readonly Described[], now: readonly work.CheckSpec[], rule: LandingRule) {
+    this.#baseline = baseline;
+    this.#rule = rule;
+    const sinceBaseline = successors(
+      baseline.map(({ spec }) => spec),
+      now,
+    );
+    for (const verdict of baseline) {
+      const check = sinceBaseline.get(verdict.check)?.name;
+      if (check === undefined) this.#removed.push(verdict);
+      else this.#before.set(check, { ...verdict, check });
+    }
+    const sinceStart = successors(payload.checks, now);
+    const current = (name: string): string => (sinceBaseline.get(name) ?? sinceStart.get(name))?.name ?? name;
+    this.#mends = new Set(payload.mends.map(current));
+    this.#unusable = new Set(payload.unusable?.map(current));
+    const renamed = [...sinceStart].filter(([name, spec]) => name !== spec.name);
+    this.unstable = payload.unstable.map((test) => {
+      const [name = '', spec] = renamed.find(([old]) => test === old || test.startsWith(`${old}: `)) ?? [];
+      return (spec?.name ?? '') + test.slice(name.length);
+    });
+  }
+
+  before(check: string): Verdict | undefined {
+    return this.#before.get(check);
+  }
+
+  blames(verdict: Verdict): boolean {
+    const before = this.#before.get(verdict.check);
+    return before === undefined ? verdict.status !== 'green' : this.#regressions(before, verdict).length > 0;
+  }
+
+  async decide(verdicts: readonly Described[], diagnosis: Diagnosis): Promise<Outcome> {
+    const violations: work.Violation[] = [];
+    const review: work.ReviewReason[] = [];
+    const unusable: string[] = [];
+    for (const after of verdicts) {
+      const { check } = after;
+      const before = this.#before.get(check);
+      const wasUnusable = this.#unusable.has(check);
+      const found = before === undefined ? this.#ofAdded(after) : this.#regressions(before, after);
+      const differs = before === undefined || differences([before], [after]).length > 0;
+      const isExcused = before?.status === 'green' && found.length === 0;
+      const problem = (wasUnusable || differs) && !isExcused ? await diagnosis.of(after, after.spec) : null;
+      const isNew =
+        problem !== null && !wasUnusable && (before === undefined || (await diagnosis.of(before, before.spec)) === null);
+      // New tests that need what the sandbox withholds may well pass for the user.
+      const isBlocked = isNew && (await diagnosis.outsideCode(after)) !== null && this.#onlyNewTestsFail(before, after);
+      if (!isBlocked) violations.push(...found);
+      if (problem !== null && (wasUnusable || isNew)) {
+        unusable.push(check);
+        review.push({ kind: 'unusable-check', detail: `${check} cannot judge this change. ${problem.remedy}` });
+      } else if (before === undefined && after.status !== 'green')
+        review.push({ kind: 'check-config', detail: `${check} is a new check, and it fails` });
+      for (const name of after.persistent ?? [])
+        review.push({
+          kind: 'unusable-check',
+          detail: `${name} is flaky, and failed all ${UNSTABLE_RUNS_MAX} runs with this change`,
+        });
+      // A check that gives results again is repaired, even if some of them are failures.
+      const isRepaired = wasUnusable && problem === null;
+      if (this.#mends.has(check) && !isRepaired) violations.push(...this.#unmended(before, after));
+    }
+    for (const check of this.#mends)
+      if (!verdicts.some((verdict) => verdict.check === check))
+        violations.push({ rule: 'not-mended', detail: `${check}: the check is no longer run` });
+    const compared = [
+      ...verdicts.map((after) => ({ before: this.#before.get(after.check) ?? null, after })),
+      ...this.#removed.map((before) => ({ before, after: null })),
+    ];
+    return { compared, violations, review, unusable };
+  }
+
+  #regressions(before: Described, after: Verdict): readonly work.Violation[] {
+    // Failures that a crash used to hide are not this change's.
+    if (after.status === 'red' && withoutResult(before, before.spec) !== null) return [];
+    const unstable = [...this.unstable, ...(after.flaky ?? [])];
+    const found = this.#rule([before], [after], unstable, []);
+    if (found.length > 0 || !before.failing?.length || !after.failing?.length || unstable.includes(after.check)) return found;
+    // The counts do not show a new failure beside a repaired one.
+    const named = (verdict: Verdict, others: readonly string[]): Verdict => ({
+      ...verdict,
+      tests: Object.fromEntries([
+        ...others.map((test) => [test, 'pass'] as const),
+        ...verdict.failing!.map((test) => [test, 'fail'] as const),
+      ]),
+    });
+    return this.#rule([named(before, after.failing)], [named(after, [])], unstable, []);
+  }
+
+  #unmended(before: Described | undefined, after: Verdict): readonly work.Violation[] {
+    const all = this.#rule(before === undefined ? [] : [before], [after], this.unstable, [after.check]);
+    return all.filter(({ rule }) => rule === 'not-mended');
+  }
+
+  /** A failing step that was added to a script which passed turns that script red. */
+  #ofAdded(after: Described): work.Violation[] {
+    const steps = this.#baseline.filter(({ spec }) => spec.source === after.spec.source);
+    if (after.status === 'green' || steps.length === 0 || steps.some(({ status }) => status !== 'green')) return [];
+    return [{ rule: 'green-turned-red', detail: `${after.check}: ${after.cause}` }];
+  }
+
+  #onlyNewTestsFail(before: Described | undefined, after: Verdict): boolean {
+    if (before === undefined) return true;
+    const passed = testsIn(before, 'pass');
+    return passed.length > 0 && passed.every((test) => after.tests?.[test] === 'pass');
+  }
+}

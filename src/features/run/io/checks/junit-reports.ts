@@ -1,0 +1,59 @@
+/** Finds the JUnit XML reports that one run of a check writes. A report that was there before it started does not count. */
+import { glob, readdir, readFile, realpath, stat } from 'node:fs/promises';
+import { basename, join, relative, resolve, sep } from 'node:path';
+import type { work } from '../../../../contracts/index.ts';
+import { type Named, reportOf, type TestReport } from './parse/tests.ts';
+
+/** Reports hold the output of every test; a larger one would not fit into memory beside its parsed form. */
+const REPORT_BYTES_MAX = 128 * 1024 * 1024;
+
+const CONVENTIONS: readonly (readonly [buildFile: RegExp, reports: string])[] = [
+  [/^pom\.xml$/, '**/target/{surefire,failsafe}-reports/TEST-*.xml'],
+  [/^(?:build|settings)\.gradle(?:\.kts)?$/, '**/build/test-results/**/*.xml'],
+];
+
+/** null: the check names no report and wrote none in a conventional place. */
+export type Reports = TestReport | { readonly problem: string } | null;
+
+/** Call it before the check starts, and the function that it returns once the check has ended. */
+export async function watchReports(spec: work.CheckSpec, clone: string): Promise<() => Promise<Reports>> {
+  const directory = join(clone, spec.directory);
+  const patterns = spec.junit === undefined ? await conventionalPatterns(spec, directory) : [spec.junit];
+  if (patterns.length === 0) return () => Promise.resolve(null);
+  const before = await stampsOf(patterns, directory, clone);
+  return async () => {
+    const written = [...(await stampsOf(patterns, directory, clone))].filter(([path, stamp]) => before.get(path) !== stamp);
+    if (written.length === 0) return spec.junit === undefined ? null : { problem: `it wrote no JUnit report at ${spec.junit}` };
+    const { readJunit } = await import('./parse/junit.ts');
+    const reports: Named[][] = [];
+    for (const [path] of written) {
+      try {
+        if ((await stat(path)).size > REPORT_BYTES_MAX) throw new Error(`it is larger than ${REPORT_BYTES_MAX / 2 ** 20} MiB`);
+        reports.push(readJunit(await readFile(path, 'utf8')));
+      } catch (error) {
+        return { problem: `its JUnit report ${relative(clone, path)} cannot be read: ${(error as Error).message}` };
+      }
+    }
+    return reportOf(reports.flat());
+  };
+}
+
+async function conventionalPatterns(spec: work.CheckSpec, directory: string): Promise<string[]> {
+  if (spec.kind !== 'tests') return [];
+  const names = await readdir(directory).catch((): string[] => []);
+  const below = /\bmvnw?\b/.test(spec.command) ? ['pom.xml'] : /\bgradlew?\b/.test(spec.command) ? ['build.gradle'] : [];
+  return CONVENTIONS.flatMap(([file, reports]) => ([...names, ...below].some((name) => file.test(name)) ? [reports] : []));
+}
+
+/** Regular files inside the clone: this process is not sandboxed, so it follows no link that leads out. */
+async function stampsOf(patterns: readonly string[], cwd: string, clone: string): Promise<Map<string, string>> {
+  const stamps = new Map<string, string>();
+  const inside = (await realpath(clone)) + sep;
+  const exclude = (path: string): boolean => /^(?:node_modules|\.git)$/.test(basename(path));
+  for await (const found of glob([...patterns], { cwd, exclude })) {
+    const path = await realpath(resolve(cwd, found)).catch(() => '');
+    const file = path.startsWith(inside) ? await stat(path, { bigint: true }).catch(() => null) : null;
+    if (file?.isFile() === true) stamps.set(path, `${file.ino} ${file.size} ${file.ctimeNs}`);
+  }
+  return stamps;
+}

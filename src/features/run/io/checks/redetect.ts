@@ -1,0 +1,74 @@
+/** The checks of a tree other than the one that the run detected them in, and which of them continue which earlier check. */
+import { lstat, readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { work } from '../../../../contracts/index.ts';
+import { userPath } from '../../../../runtime/embedded/environment/index.ts';
+import { detectChecks, type Tree } from './detect.ts';
+
+const SCRIPT = /(?:^|\/)package\.json scripts\./;
+const OTHER = /(?:^|\/)(?:go\.mod|Cargo\.toml)$|^(?:pytest settings|test_\*\.py|(?:GNUm|[Mm])akefile|\.?[Jj]ustfile)$/;
+const TEXT_BYTES_MAX = 4 * 1024 * 1024; // as for a tree that is read from git
+
+/** False for a check that the user, a task or a goal names: its command is the same on every tree. */
+export function isDetected({ source }: work.CheckSpec): boolean {
+  return SCRIPT.test(source) || OTHER.test(source);
+}
+
+/** The checks that `tree` defines, then those of `checks` that were not detected. */
+export async function checksOfTree(
+  checks: readonly work.CheckSpec[],
+  tree: Tree,
+  repository: string,
+  env: Readonly<Record<string, string | undefined>>,
+): Promise<work.CheckSpec[]> {
+  const found = await detectChecks(repository, tree, {}, userPath(env));
+  // A tool that was uninstalled since the run began must not make its check disappear.
+  const uninstalled = ({ name }: work.CheckSpec): boolean =>
+    found.unavailable.some(({ check, cause }) => name.endsWith(check) && cause.endsWith(' is not on PATH'));
+  const kept = checks.filter((check) => !isDetected(check) || uninstalled(check));
+  return [...found.checks.filter(({ name }) => !kept.some((check) => check.name === name)), ...kept];
+}
+
+/** A fresh checkout as a tree. It follows no links. */
+export async function treeOnDisk(directory: string): Promise<Tree> {
+  const treeFiles: string[] = [];
+  for (const open = ['']; open.length > 0;) {
+    const below = open.pop()!;
+    const entries = await readdir(join(directory, below), { withFileTypes: true }).catch(() => []);
+    if (below !== '' && entries.some(({ name }) => name === '.git')) continue; // a submodule
+    for (const entry of entries) {
+      if (!entry.isDirectory()) treeFiles.push(below + entry.name);
+      else if (entry.name !== '.git') open.push(`${below}${entry.name}/`);
+    }
+  }
+  const there = new Set(treeFiles);
+  return {
+    treeFiles: treeFiles.toSorted(),
+    async readFile(path) {
+      if (!there.has(path)) return null;
+      const file = await lstat(join(directory, path));
+      return file.isFile() && file.size <= TEXT_BYTES_MAX ? readFile(join(directory, path), 'utf8') : null;
+    },
+  };
+}
+
+/** From strict to loose: the same check, a script that was renamed, a part of a script that was replaced, both. */
+const LIKENESS: readonly ((check: work.CheckSpec) => string)[] = [
+  ({ name, command }) => `${name}\0${command}`,
+  ({ command, directory }) => `${command}\0${directory}`,
+  ({ name }) => name,
+  ({ source, kind }) => `${source}\0${kind}`,
+  ({ source, kind, directory }) => `${source.replace(/ scripts\..*/, '')}\0${kind}\0${directory}`,
+];
+
+/** The check of `later` that continues each check of `earlier`, by the earlier name. A check that was removed has none. */
+export function successors(earlier: readonly work.CheckSpec[], later: readonly work.CheckSpec[]): Map<string, work.CheckSpec> {
+  const found = new Map<string, work.CheckSpec>();
+  const left = [...later];
+  for (const keyOf of LIKENESS)
+    for (const check of earlier) {
+      const at = found.has(check.name) ? -1 : left.findIndex((other) => keyOf(other) === keyOf(check));
+      if (at >= 0) found.set(check.name, left.splice(at, 1)[0]!);
+    }
+  return found;
+}

@@ -1,0 +1,90 @@
+/** Verdicts that are fit to blame a change: a failure is repeated in a fresh checkout first, and only steady results are cached. */
+import type { work } from '../../../../contracts/index.ts';
+import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import type { Checks, Measured, Request, TreeOfRun } from './checker.ts';
+import { testsIn, type Verdict } from './verdicts.ts';
+
+export interface SteadyRequest extends Request {
+  /** Names that disagreed between two runs of the baseline. */
+  readonly unstable: readonly string[];
+  /** True when this verdict would count against the change. `checks`: all checks of the tree. */
+  readonly blames: (verdict: Verdict, checks: readonly work.CheckSpec[]) => boolean;
+  /** The verdict that a check is compared with. An unstable test that passed there and fails now is repeated until it passes. */
+  readonly before?: (check: string, checks: readonly work.CheckSpec[]) => Verdict | undefined;
+}
+
+/** The second one is used only when the first retry failed in other tests than the first run. */
+const RETRIES_MAX = 2;
+/** A test that fails half the time fails this many runs in a row for 3 % of the changes. */
+export const UNSTABLE_RUNS_MAX = 5;
+
+/** A verdict's `flaky` names what failed in one run and passed in another, and `persistent` what is unstable and never passed. */
+export async function runChecks(checks: Checks, of: TreeOfRun, request: SteadyRequest, io: ActivityIo): Promise<Measured> {
+  const first = await checks.measure(of, request, io);
+  const runs = new Map(first.results.map(({ spec, verdict }) => [spec, [verdict]]));
+  const persistentIn = (verdicts: readonly Verdict[]): string[] =>
+    neverPassed(verdicts, request.before?.(verdicts[0]!.check, first.checks), request.unstable);
+  for (let count = 1; count < UNSTABLE_RUNS_MAX; count += 1) {
+    const doubtful = new Set(
+      [...runs].flatMap(([spec, verdicts]) => {
+        const verdict = combined(verdicts);
+        if (!request.blames(verdict, first.checks)) return persistentIn(verdicts).length > 0 ? [spec] : [];
+        return count <= RETRIES_MAX && mayBeChance(spec, verdict) ? [spec] : [];
+      }),
+    );
+    if (doubtful.size === 0) break;
+    const again = {
+      checks: first.checks,
+      wants: (spec: work.CheckSpec) => doubtful.has(spec),
+      serial: request.serial,
+      again: true,
+    };
+    for (const { spec, verdict } of (await checks.measure(of, again, io)).results) runs.get(spec)!.push(verdict);
+  }
+  const results = first.results.map((result) => {
+    const verdicts = runs.get(result.spec)!;
+    const persistent = verdicts.length < UNSTABLE_RUNS_MAX ? [] : persistentIn(verdicts);
+    return { ...result, verdict: { ...combined(verdicts), ...(persistent.length === 0 ? {} : { persistent }) } };
+  });
+  const steady = results.filter(({ verdict }) => verdict.status === 'green' || !hasUnstableFailure(verdict, request.unstable));
+  await checks.keep(
+    steady.map(({ key }) => key),
+    steady.map(({ verdict }) => verdict),
+  );
+  return { ...first, results };
+}
+
+/** Findings and compile errors are the same every time, and a time-out would take as long again. */
+function mayBeChance(spec: work.CheckSpec, verdict: Verdict): boolean {
+  if (verdict.confirmed === true || verdict.status === 'timed-out') return false;
+  if (verdict.status === 'unavailable') return verdict.exitCode === null;
+  return spec.kind === 'tests' ? !/\.(?:go|rs):\d+:\d+: /.test(verdict.cause) : verdict.findings.length === 0;
+}
+
+/** The last run, with what the earlier ones add to it. */
+function combined(runs: readonly Verdict[]): Verdict {
+  const last = runs.at(-1)!;
+  if (runs.length === 1) return last;
+  const failures = runs.map((run) => testsIn(run, 'fail'));
+  const flaky = [...new Set(failures.flat())]
+    .filter((test) => runs.some((run) => run.tests?.[test] === 'pass'))
+    .map((test) => `${last.check}: ${test}`);
+  if (flaky.length > 0) return { ...last, flaky };
+  if (last.status === 'green' && testsIn(last, 'fail').length === 0) return { ...last, flaky: [last.check] };
+  return { ...last, confirmed: true };
+}
+
+/** The unstable tests, or the unstable check, that passed in `before` and failed in all of `runs`. */
+function neverPassed(runs: readonly Verdict[], before: Verdict | undefined, unstable: readonly string[]): string[] {
+  const first = runs[0]!;
+  if (before === undefined || runs.some(({ status }) => status !== 'red')) return [];
+  const tests = testsIn(first, 'fail').filter(
+    (test) => before.tests?.[test] === 'pass' && runs.every((run) => run.tests?.[test] === 'fail'),
+  );
+  const whole = before.status === 'green' && before.tests === null ? [first.check] : [];
+  return [...whole, ...tests.map((test) => `${first.check}: ${test}`)].filter((name) => unstable.includes(name));
+}
+
+function hasUnstableFailure({ check, flaky }: Verdict, unstable: readonly string[]): boolean {
+  return flaky !== undefined || unstable.some((name) => name === check || name.startsWith(`${check}: `));
+}

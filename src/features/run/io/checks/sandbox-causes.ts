@@ -1,0 +1,194 @@
+/**
+ * Why a check may fail inside Skein and pass for the user. Each cause needs two things: an error in the check's output, and a fact
+ * about this machine that fits it. Nothing is run and no connection is opened.
+ */
+import { access, constants, readdir, readFile, stat } from 'node:fs/promises';
+import { basename, extname, isAbsolute, join } from 'node:path';
+import type { work } from '../../../../contracts/index.ts';
+import { lines } from './parse/text.ts';
+
+export type Cause = Omit<work.UnusableCheck, 'check'>;
+
+export interface Surroundings {
+  readonly repository: string;
+  readonly sandbox: work.RunSpec['sandbox'];
+  readonly access: work.Access | undefined;
+  /** Variables that the user has and checks do not get. */
+  readonly withheld: readonly string[];
+  /** Ignored files of the user's tree; directories end in `/`. */
+  readonly ignored: () => Promise<readonly string[]>;
+}
+
+const REFUSED = /ECONNREFUSED|connection refused|could ?n[o']t connect|failed to connect|connect call failed/i;
+const OFFLINE =
+  /EAI_AGAIN|ENOTFOUND|ENETUNREACH|network is unreachable|failure in name resolution|could(?: not|n't) resolve host|UnknownHostException|dial (?:tcp|udp):? lookup|failed to lookup address|name or service not known/i;
+const READ_ONLY = /\bEROFS\b|read-only file system/i;
+const MISSING =
+  /ENOENT|EACCES|no such file|permission denied|missing|not ?found|does ?n[o']t exist|can(?:no|')t (?:find|open|read|load|resolve)|(?:could ?n[o']t|unable to|failed to) (?:find|open|read|load|resolve|locate)|no module named/i;
+const UNSET =
+  /KeyError|not (?:set|defined|present)|unset|unbound|undefined|required|must be|missing|environ|getenv|process\.env/i;
+const CLUE = new RegExp([REFUSED, OFFLINE, READ_ONLY, MISSING, UNSET].map(({ source }) => source).join('|'), 'i');
+/** A test that passes may be called "reports a missing file". */
+const PASSING = /^\s*(?:[✔✓√▶]|ok\b|--- PASS|=== RUN|PASSED\b|# Subtest)|\bPASSED\b|\.\.\. ok$/;
+const CLUES_MAX = 60;
+const CLUE_CHARS_MAX = 400;
+
+/** The lines of a failed check's output that `causeOutsideCode` reads: the first and the last ones. */
+export function cluesIn(output: string): string[] {
+  const found = lines(output).flatMap((line) =>
+    CLUE.test(line) && !PASSING.test(line) ? [line.trim().slice(0, CLUE_CHARS_MAX)] : [],
+  );
+  const unique = [...new Set(found)];
+  return unique.length <= CLUES_MAX ? unique : [...unique.slice(0, CLUES_MAX / 2), ...unique.slice(-CLUES_MAX / 2)];
+}
+
+/** null when nothing shows that Skein's environment is the cause. */
+export async function causeOutsideCode(clues: readonly string[], around: Surroundings): Promise<Cause | null> {
+  if (clues.length === 0) return null;
+  for (const find of [localService, readOnlyPath, submodule, ignoredFile, hiddenFile, variable, network]) {
+    const cause = await find(clues, around);
+    if (cause !== null) return cause;
+  }
+  return null;
+}
+
+async function localService(clues: readonly string[], { sandbox, access: granted }: Surroundings): Promise<Cause | null> {
+  if (sandbox === 'none') return null;
+  const isGranted = (service: string): boolean => granted?.services.some((one) => one.replace(/^.*:/, '') === service) ?? false;
+  const reaching = (service: string, what: string): Cause => ({
+    cause: `It connects to ${what}, and checks have no network`,
+    remedy: `Allow it with --sandbox-service ${service}, or sandbox.services in skein.yaml`,
+  });
+  for (const path of pathsIn(clues.filter((line) => REFUSED.test(line) || MISSING.test(line))))
+    if (!isGranted(path) && (await stat(path).catch(() => null))?.isSocket() === true)
+      return reaching(path, `the socket ${path}`);
+  const refused = clues.filter((line) => REFUSED.test(line)).join('\n');
+  if (refused === '') return null;
+  const listening = (await listeningPorts()).filter((port) => !isGranted(port));
+  const named = [...refused.matchAll(/(?:(?:localhost|127\.0\.0\.1|0\.0\.0\.0|::1\]?)(?::|', )|\bport[ =])(\d{2,5})\b/gi)];
+  const port = named.find((match) => listening.includes(match[1]!))?.[1];
+  if (port !== undefined) return reaching(port, `the service on port ${port} of this machine`);
+  // Python's sockets do not say where they connect to.
+  const candidates = listening.filter((one) => !/^(?:22|53|631)$/.test(one));
+  if (named.length > 0 || candidates.length === 0 || !/\[Errno 111\]|os error 111/.test(refused)) return null;
+  return reaching('PORT', `a local service (listening on this machine: ${candidates.slice(0, 10).join(', ')})`);
+}
+
+/** From the kernel's tables. Only Linux has them, and only Linux has the sandbox. */
+async function listeningPorts(): Promise<string[]> {
+  const tables = await Promise.all(['tcp', 'tcp6'].map((name) => readFile(`/proc/net/${name}`, 'utf8').catch(() => '')));
+  const rows = tables.join('\n').matchAll(/^\s*\d+: [0-9A-F]+:([0-9A-F]{4}) \S+ 0A /gm);
+  return [...new Set([...rows].map((row) => String(Number.parseInt(row[1]!, 16))))];
+}
+
+function network(clues: readonly string[], { sandbox }: Surroundings): Cause | null {
+  // Reserved names resolve nowhere: tests use them to provoke this very error.
+  // A Go module that is missing has a remedy of its own.
+  const line = clues.find(
+    (clue) =>
+      OFFLINE.test(clue) && !/^\S+\.go:\d+:\d+: /.test(clue) && !/\.(?:invalid|test|example|localhost)\b(?!\.)/.test(clue),
+  );
+  if (sandbox === 'none' || line === undefined) return null;
+  return {
+    cause: `It needs the network, which checks do not have (${line.slice(0, 160)})`,
+    remedy: 'Download what it needs with setup: in skein.yaml, or name a command without those tests with --check',
+  };
+}
+
+function readOnlyPath(clues: readonly string[], { sandbox }: Surroundings): Cause | null {
+  const [path] = pathsIn(clues.filter((line) => READ_ONLY.test(line)));
+  if (sandbox !== 'full' || path === undefined) return null;
+  return {
+    cause: `It writes to ${path}, which is read-only in the sandbox`,
+    remedy: 'Name a command that writes inside the checkout or $TMPDIR with --check, or run with --no-sandbox',
+  };
+}
+
+async function submodule(clues: readonly string[], { repository }: Surroundings): Promise<Cause | null> {
+  const modules = await readFile(join(repository, '.gitmodules'), 'utf8').catch(() => '');
+  for (const [, path = ''] of modules.matchAll(/^\s*path\s*=\s*(.+?)\s*$/gm)) {
+    if (!clues.some((line) => MISSING.test(line) && mentions(line, path))) continue;
+    if ((await readdir(join(repository, path)).catch(() => [])).length === 0) continue;
+    return {
+      cause: `It needs the submodule ${path}, which is empty in a fresh checkout`,
+      remedy: 'Add setup: git submodule update --init --recursive to skein.yaml',
+    };
+  }
+  return null;
+}
+
+async function ignoredFile(clues: readonly string[], { ignored }: Surroundings): Promise<Cause | null> {
+  const missing = clues.filter((line) => MISSING.test(line));
+  if (missing.length === 0) return null;
+  const isNamed = (path: string, line: string): boolean => {
+    if (path.endsWith('/')) return mentions(line, `${basename(path)}/`) || line.includes(`'${path.slice(0, -1)}'`);
+    // An import leaves the extension out.
+    const stem = basename(path, extname(path));
+    const isImport = /module|import/i.test(line) && ['/', '.', "'"].some((before) => line.includes(`${before}${stem}'`));
+    return mentions(line, basename(path)) || isImport;
+  };
+  const path = (await ignored()).find((one) => missing.some((line) => isNamed(one, line)));
+  if (path === undefined) return null;
+  const copy = copying(path, `It needs ${path}`);
+  // A copy of build output would be tested in place of the changed code.
+  const isOutput = /(?:^|\/)(?:dist|distribution|build|lib|out|esm|cjs|bin)\/$|\.(?:so|node|wasm)$/.test(path);
+  return isOutput ? { ...copy, remedy: `Create it with setup: in skein.yaml, which runs in every checkout` } : copy;
+}
+
+function copying(path: string, need: string): Cause {
+  const pattern = path.endsWith('/') ? `'${path}**'` : /^[\w./-]+$/.test(path) ? path : `'${path}'`;
+  return {
+    cause: `${need}, which git ignores, so a fresh checkout does not have it`,
+    remedy: `Copy it into every checkout with --sandbox-file ${pattern}, or create it with setup: in skein.yaml`,
+  };
+}
+
+/** The check could not open a file that this process can. */
+async function hiddenFile(clues: readonly string[], { sandbox }: Surroundings): Promise<Cause | null> {
+  if (sandbox !== 'full') return null;
+  const opened =
+    /(?:ENOENT|EACCES): [a-z ]+, \w+ '(\/[^']+)'|(?:No such file or directory|Permission denied): '(\/[^']+)'|(\/[^\s:'"]+)['"]?: (?:no such file|permission denied)/i;
+  for (const line of clues) {
+    const path = opened.exec(line)?.slice(1).join('');
+    const isThere =
+      path !== undefined &&
+      (await access(path, constants.R_OK).then(
+        () => true,
+        () => false,
+      ));
+    if (isThere && !/^\/(?:proc|sys|dev|usr|etc)\//.test(path))
+      return {
+        cause: `It reads ${path}, which the sandbox hides`,
+        remedy: `Allow it with --sandbox-read ${path}, or sandbox.read in skein.yaml`,
+      };
+  }
+  return null;
+}
+
+async function variable(clues: readonly string[], { withheld, ignored, repository }: Surroundings): Promise<Cause | null> {
+  const named = new Set(
+    clues.flatMap((line) => (UNSET.test(line) ? (line.match(/\b[A-Z][A-Z0-9]*_[A-Z0-9_]+\b|\bPG[A-Z]+\b/g) ?? []) : [])),
+  );
+  if (named.size === 0) return null;
+  const name = withheld.find((one) => named.has(one));
+  if (name !== undefined)
+    return { cause: `It reads the variable ${name}, which checks do not get`, remedy: `Pass it with --pass-env ${name}` };
+  for (const path of (await ignored()).filter((one) => /^\.env(?:\.|$)/.test(basename(one)))) {
+    const text = await readFile(join(repository, path), 'utf8').catch(() => '');
+    const defined = [...text.matchAll(/^(?:export\s+)?(\w+)\s*=/gm)].find((match) => named.has(match[1]!));
+    if (defined !== undefined) return copying(path, `It needs ${defined[1]} from ${path}`);
+  }
+  return null;
+}
+
+/** Absolute paths, which are those outside the checkout: its own were made relative. */
+function pathsIn(clues: readonly string[]): string[] {
+  const found = clues.flatMap((line) => [...line.matchAll(/['"‘](\/[^'"’]+)['"’]|(?<=\s)(\/[^\s:'",]+)/g)]);
+  return found.map((match) => match.slice(1).join('')).filter((path) => isAbsolute(path));
+}
+
+/** `name` as a whole part of a path: `.env` is not mentioned by `process.env`. */
+function mentions(line: string, name: string): boolean {
+  const escaped = name.replaceAll(/[.*+?^${}()|[\]\\]/g, '\\$&');
+  return new RegExp(`(?<![\\w.-])${escaped}${name.endsWith('/') ? '' : '(?![\\w-]|\\.\\w)'}`).test(line);
+}

@@ -1,0 +1,112 @@
+/** Tells a check that fails honestly from one that cannot judge a change, and says what would make the second kind work. */
+import { tmpdir } from 'node:os';
+import type { work } from '../../../../contracts/index.ts';
+import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import { aboutMissing, childEnv, type IgnoredFile, missingIgnored } from '../../../../runtime/embedded/environment/index.ts';
+import type { Checks, TreeOfRun } from './checker.ts';
+import { onPath } from './detect.ts';
+import type { Described } from './judge.ts';
+import { isLoadFailure } from './parse/crashes.ts';
+import { missingProgram } from './run.ts';
+import { type Cause, causeOutsideCode } from './sandbox-causes.ts';
+import { summary, type Verdict } from './verdicts.ts';
+
+/** `--pass-env` cannot give these back, or they differ in every process. */
+const NOT_PASSABLE = /^(?:npm_|NODE_(?:OPTIONS|PATH|TEST_CONTEXT)$|GIT_|INIT_CWD$|VITEST|JEST_|PYTEST_|RUST_BACKTRACE$)/;
+
+/** For the verdicts of one activity: it lists the user's ignored files at most once, and only when a check has failed. */
+export class Diagnosis {
+  readonly #of: TreeOfRun;
+  readonly #checks: Checks;
+  readonly #io: ActivityIo;
+  #ignored: Promise<readonly IgnoredFile[]> | null = null;
+
+  constructor(of: TreeOfRun, checks: Checks, io: ActivityIo) {
+    this.#of = of;
+    this.#checks = checks;
+    this.#io = io;
+  }
+
+  /** null when the verdict can be compared with another. */
+  async of(verdict: Verdict, spec: work.CheckSpec): Promise<work.UnusableCheck | null> {
+    const cause = (await this.outsideCode(verdict)) ?? withoutResult(verdict, spec);
+    return cause === null ? null : { check: verdict.check, ...cause };
+  }
+
+  /** Why the check fails only inside Skein, if its output shows that. */
+  async outsideCode(verdict: Verdict): Promise<Cause | null> {
+    // The findings of a linter quote the code, and would be taken for errors of the linter.
+    if (verdict.status === 'green' || verdict.findings.some((finding) => !isLoadFailure(finding))) return null;
+    const given = this.#childEnv();
+    return causeOutsideCode(verdict.clues ?? [], {
+      repository: this.#of.repository,
+      sandbox: this.#of.sandbox,
+      access: this.#checks.options.access,
+      withheld: Object.keys(this.#checks.env).filter((name) => !Object.hasOwn(given, name) && !NOT_PASSABLE.test(name)),
+      ignored: async () => (await this.#ignoredFiles()).map(({ path }) => path),
+    });
+  }
+
+  /** A note on the ignored files that failing checks may need, even where their output names none. */
+  async aboutIgnoredFiles(verdicts: readonly Verdict[]): Promise<string[]> {
+    const bad = verdicts.filter((verdict) => verdict.status !== 'green');
+    if (bad.length === 0) return [];
+    const ignored = await this.#ignoredFiles();
+    const said = bad.map((verdict) => `${verdict.cause}\n${verdict.tail}`).join('\n');
+    const named = ignored.filter((file) => said.includes(file.path.replace(/\/$/, '')));
+    const text = aboutMissing(named.length > 0 ? named : ignored);
+    return text === '' ? [] : [`${bad.map((verdict) => verdict.check).join(', ')}: not green in a fresh clone; ${text}`];
+  }
+
+  #ignoredFiles(): Promise<readonly IgnoredFile[]> {
+    return (this.#ignored ??= missingIgnored(this.#of.repository, this.#io.exec, this.#childEnv()));
+  }
+
+  #childEnv(): Record<string, string> {
+    return childEnv({ from: this.#checks.env, temp: tmpdir(), port: 0, passEnv: this.#checks.options.passEnv ?? [] });
+  }
+}
+
+/**
+ * The program that a detected `make lint` or `just lint` lacks, when the user does not have it either and other checks run the
+ * tests. Nobody asked for that target, so it does not stop the run.
+ */
+export async function absentLinter(verdict: Described, all: readonly Described[], path: string): Promise<string | null> {
+  const program = missingProgram(verdict);
+  if (program === null || verdict.spec.kind !== 'findings' || !/^(?:\w*make|\.?just)file$/i.test(verdict.spec.source))
+    return null;
+  const isTested = all.some((other) => other.spec.kind === 'tests' && withoutResult(other, other.spec) === null);
+  return isTested && !(await onPath(program, path)) ? program : null;
+}
+
+/** Why there is nothing in this verdict that a change could make worse; null when there is. */
+export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | null {
+  const { status, cause } = verdict;
+  if (status === 'green') return null;
+  if (status === 'timed-out')
+    return {
+      cause: `It did not end within ${Math.round(spec.timeout / 1000)} s`,
+      remedy: 'Name a command that ends with --check, or give it a longer timeout under checks: in skein.yaml',
+    };
+  if (status === 'unavailable') return { cause: `It cannot run: ${cause}`, remedy: remedyForUnavailable(cause) };
+  const { passed, failed } = summary(verdict);
+  const unloadable = verdict.findings.filter(isLoadFailure).length;
+  // Some runners count a file that does not load as a failing test.
+  if (passed > 0 || failed > unloadable || verdict.findings.length > unloadable) return null;
+  if (unloadable > 0 || verdict.counts !== null)
+    return {
+      cause: `It fails before any test runs: ${cause}`,
+      remedy: 'Fix that error, prepare the checkout with setup: in skein.yaml, or name another command with --check',
+    };
+  return {
+    cause: `It fails without naming a test or a finding, so a new failure would go unnoticed: ${cause}`,
+    remedy: 'Make it pass, name its JUnit report with junit: under checks: in skein.yaml, or name another command with --check',
+  };
+}
+
+function remedyForUnavailable(cause: string): string {
+  if (cause.startsWith('setup failed')) return 'Correct setup: in skein.yaml';
+  if (cause.endsWith('go mod download')) return 'Run go mod download in the directory of that module';
+  if (cause.includes('JUnit report')) return 'Correct junit: under checks: in skein.yaml, or the command that writes the report';
+  return 'Install what is missing, prepare the checkout with setup: in skein.yaml, or name another command with --check';
+}

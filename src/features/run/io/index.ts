@@ -1,0 +1,20 @@
+/** Adapters that only runs use: checks, probes and the connection to remote workers. */
+export { probeActivity, type ProbeNeeds, sharedOf, vetActivity } from './probes/activities.ts';
+export { type Services, services } from './probes/services.ts';
+export { Neighbours } from './neighbours.ts';
+export { type ChecksConfig, detectChecks, NO_CHECKS } from './checks/detect.ts';
+export { MachineLine } from './machine-line.ts';
+export { baselineActivity } from './checks/baseline.ts';
+export { checkActivity } from './checks/candidate.ts';
+export { Checks } from './checks/checker.ts';
+export {
+  type Accepted,
+  type ChangedFile,
+  checksStyle,
+  type Examined,
+  inspectsFiles,
+  type Verdict,
+  type CheckRules,
+  runChecks,
+} from './checks/index.ts';
+export { type FileVersion, Trees } from './checks/mixed-trees.ts';

@@ -1,0 +1,95 @@
+/**
+ * The early run of the tests that import what a change touches. It only saves time: whatever it cannot blame on the change with
+ * certainty is left to the full checks.
+ */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { work } from '../../../../contracts/index.ts';
+import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import {
+  affectedTests,
+  type Checkout,
+  type Checks,
+  type Described,
+  moduleGraph,
+  narrow,
+  runCheck,
+  type RunCheck,
+  runnerOf,
+  testFiles,
+  testsIn,
+  Trees,
+  type Verdict,
+} from '../checks/index.ts';
+
+const WHOLE_MS = 5000; // a test check that takes less is run whole
+const PART_MAX = 0.5; // of the test files: more than half is nearly the whole
+const VIOLATIONS_MAX = 20;
+const LISTING_BYTES = 32 * 1024 * 1024;
+/** With one of these changed, the baseline's commands may no longer be the ones that the change runs. */
+const DEFINES_COMMANDS = /(?:^|\/)(?:package\.json|[^/]*\.config\.[^/]+|\.[^/]*rc(?:\.[^/]+)?)$/;
+
+/** The checks for which running a part first can save more than it costs, with their verdicts at the baseline. */
+export function slowChecks({ serial, paths, checks }: work.VetPayload, baseline: readonly Verdict[]): Described[] {
+  // Tests that disturb each other would accuse a change of what its neighbour did.
+  if (serial || paths.some((path) => DEFINES_COMMANDS.test(path))) return [];
+  return baseline.flatMap((verdict) => {
+    const spec = verdict.spec ?? checks.find(({ name }) => name === verdict.check);
+    const pays = spec?.kind === 'tests' && verdict.status === 'green' && verdict.durationMs > WHOLE_MS && runnerOf(spec) !== null;
+    return pays ? [{ ...verdict, spec }] : [];
+  });
+}
+
+export interface Tested {
+  readonly files: number;
+  readonly violations: readonly work.Violation[];
+}
+export const UNTESTED: Tested = { files: 0, violations: [] };
+
+/** Runs the affected tests where they are few. A test counts when it fails twice with the change and passes on the change's base. */
+export async function affected(
+  payload: work.VetPayload,
+  slow: readonly Described[],
+  checks: Checks,
+  checkout: Checkout,
+  options: RunCheck,
+  io: ActivityIo,
+): Promise<Tested> {
+  if (slow.length === 0) return UNTESTED;
+  const read = (path: string): Promise<string | null> => readFile(join(checkout.directory, path), 'utf8').catch(() => null);
+  const files = await tracked(checkout.directory, options);
+  const graph = await moduleGraph(files, read);
+  const violations: work.Violation[] = [];
+  let ran = 0;
+  for (const before of slow) {
+    const { spec } = before;
+    const tests = testFiles(spec, files);
+    const seeing = tests === null ? null : affectedTests(graph, tests, payload.paths).tests;
+    if (tests === null || seeing === null || seeing.length === 0 || seeing.length > tests.length * PART_MAX) continue;
+    const command = narrow(spec, seeing);
+    if (command === null) continue;
+    ran += seeing.length;
+    const part = { ...spec, command };
+    const failing = testsIn(await runCheck(part, checkout, options), 'fail').filter(
+      (name) => before.tests?.[name] === 'pass' && !payload.unstable.includes(`${spec.name}: ${name}`),
+    );
+    if (failing.length === 0) continue;
+    const again = await runCheck(part, checkout, options);
+    // The baseline may be ahead of the base, and a part of the tests may need a step that only the whole check runs.
+    const tree = await (await Trees.open(io, checks.options.places, payload)).treeOf(payload.base);
+    const [base] = (await checks.fresh({ ...payload, tree }, [part], 'vet base', io)).verdicts;
+    for (const name of failing)
+      if (again.tests?.[name] === 'fail' && base!.tests?.[name] === 'pass' && violations.length < VIOLATIONS_MAX)
+        violations.push({ rule: 'affected-test-failed', detail: `${spec.name}: ${name}` });
+  }
+  return { files: ran, violations };
+}
+
+/** Files of the checkout: neither links nor submodules. */
+export async function tracked(directory: string, options: RunCheck): Promise<readonly string[]> {
+  const env = { PATH: options.env.PATH ?? '', LC_ALL: 'C' };
+  const bounds = { timeoutMs: 60_000, keepBytes: LISTING_BYTES, outputBytesMax: LISTING_BYTES };
+  const listed = await options.exec(['git', 'ls-files', '-s', '-z'], { cwd: directory, env, ...bounds, plumbing: true });
+  const rows = listed.stdout.toString('utf8').split('\0');
+  return rows.filter((row) => row.startsWith('100')).map((row) => row.slice(row.indexOf('\t') + 1));
+}

@@ -1,0 +1,370 @@
+/**
+ * A run alive in this process: its host, its warden, its control socket. Started once or resumed; when it is over, everything
+ * it started is gone, and what it needs to go on is in its store.
+ */
+import { mkdir, rm } from 'node:fs/promises';
+import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
+import { work } from '../../contracts/index.ts';
+import {
+  type ActivityFunction,
+  type ActivityIo,
+  type ActivityTable,
+  type ControlServer,
+  connectWarden,
+  clearDeadHost,
+  direct,
+  type Exec,
+  fileBlobs,
+  fingerprint,
+  HaltRegister,
+  Meter,
+  Metrics,
+  ordinaryChanges,
+  ownIdentity,
+  type Places,
+  placesOf,
+  serveHealth,
+  serveHost,
+  type WardenClient,
+} from '../../runtime/embedded/index.ts';
+import { Neighbours, services, type Services } from './io/index.ts';
+import { join } from 'node:path';
+import type { LiveProcess, LiveRun, RunNews, RunView } from './types.ts';
+import { execOfServices } from './workspace/confinement.ts';
+import { pureThread, type WorkTable, workTable } from './activities.ts';
+import { StagedAgents, watchRun } from '../../assembly/halt-watch.ts';
+import { openHome } from '../../assembly/halts.ts';
+import { agentScopes } from './core/held.ts';
+import { elsewhere, type Machines } from './remote/remote-workers.ts';
+import { CannotStart } from '../../assembly/open-host.ts';
+import { isProven } from './delivery/review-run.ts';
+import { reviewerActivity } from './verification/reviewer.ts';
+import { WorkHost } from './work-host.ts';
+import { RunWatch } from './watch.ts';
+
+/** The loop's delay is how much later than this its timer fires. Every millisecond would take 2 % of a core for days, this a third. */
+const LAG_SAMPLE_MS = 5;
+
+/** What begins this sitting: a run that is new, limits for one that stopped, or a decision about a held change. */
+export type Beginning =
+  | { readonly kind: 'start'; readonly spec: work.RunSpec }
+  | ({ readonly kind: 'resume' } & Omit<work.Resume, 'run'>)
+  | { readonly kind: 'review'; readonly review: work.Review };
+
+export interface LiveOptions {
+  readonly repository: string;
+  readonly run: string;
+  readonly beginning: Beginning;
+  readonly passEnv: readonly string[];
+  readonly access: work.Access | undefined;
+  readonly agents: readonly work.AgentSpec[];
+  readonly limits: work.Limits;
+  /** By earlier sittings. */
+  readonly used: Readonly<Record<string, work.Used>>;
+  /** Of the halt record, besides its own. */
+  readonly scopes: readonly string[];
+  /** Journals every input, whatever its contract says. */
+  readonly record?: boolean;
+  /** Port of 127.0.0.1 for metrics and health, 0 = any; null or missing = nobody asked. */
+  readonly listen?: number | null;
+  /** Others that work for it; closed with it. */
+  readonly machines?: Machines | null;
+}
+
+/** Rejects with `StoreError` `busy` when another process holds the run. */
+export async function openLive(options: LiveOptions): Promise<LiveRun> {
+  const { repository, run } = options;
+  const places = placesOf(repository);
+  if (!clearDeadHost(places.hostFile(run))) throw new RunIsLive(run);
+  await mkdir(places.runDirectory(run), { recursive: true });
+  await mkdir(places.workspaces(run), { recursive: true });
+  const seen = fingerprint({ exec: direct }, repository);
+  seen.catch(() => {}); // awaited below, once there is something to close when it fails
+  const opened: (() => Promise<unknown>)[] = [];
+  const closeAll = async (): Promise<void> => {
+    for (const close of opened.splice(0).toReversed()) await close();
+  };
+  const metrics = new Metrics();
+  const { machines = null } = options;
+  if (machines !== null) opened.push(() => machines.close());
+  const connected = Promise.withResolvers<WardenClient>();
+  connected.promise.catch(() => {}); // only activities wait for it, and there are none when it fails
+  const lag = monitorEventLoopDelay({ resolution: LAG_SAMPLE_MS });
+  lag.enable();
+  opened.push(async () => lag.disable());
+  try {
+    // Read before anything starts: what was halted while no host ran stays halted.
+    const halts = new HaltRegister({ path: places.haltRecord });
+    opened.push(async () => halts.close());
+    const scopes = [`run/${run}`, ...options.scopes];
+    const meter = new Meter(run, options.limits, options.used);
+    const neighbours = new Neighbours();
+    opened.push(async () => neighbours.leave());
+    const { agentsMax, agentsShared = false } = options.limits;
+    const staged = new StagedAgents({
+      register: halts,
+      scope: `run/${run}`,
+      scopes: ['global', ...scopes],
+      full: agentsMax,
+      cancelsOnHalt: true,
+      places: () => Math.min(agentsShared ? neighbours.shareOf(agentsMax) : agentsMax, meter.places),
+      operator: () => openHome(places),
+      durations: () => durationsOf(viewOf(host)),
+    });
+    /** What is ended because others share the run's memory runs again, with fewer beside it. */
+    const exec: Exec = async (argv, wish) => {
+      const accounts = [...(wish.accounts ?? []), meter.account];
+      const result = await (await connected.promise).exec(argv, wish.plumbing === true ? wish : { ...wish, accounts });
+      if (result.over !== undefined && result.retryable === true) meter.gaveWay();
+      return result;
+    };
+    const pure = pureThread();
+    opened.push(() => pure.close());
+    const blobs = fileBlobs(places.blobs(run));
+    const listeners = new Set<(news: RunNews) => void>();
+    const say = (news: RunNews): void => {
+      for (const listener of listeners) listener(news);
+    };
+    let started: Services | null = null;
+    const running = (): Services => {
+      if (started === null) {
+        const { spec } = viewOf(host).run;
+        const inside = execOfServices(exec, repository, places, run);
+        started = services({ repository, run, specs: spec.services, sandbox: spec.sandbox, exec: inside, env: process.env });
+      }
+      return started;
+    };
+    const onUsage = ({ task, fence, role }: work.AgentPayload, usage: work.AgentUsage): Promise<void> => {
+      const { cost, tokens, session } = usage;
+      const reported = { run, task: task.id, fence, reviewer: role === 'reviewer', cost, tokens, session };
+      // A report that is lost leaves the previous one in force, and the agent's result has the final figures.
+      return host.say(work.UsageIntent, reported).catch(() => undefined);
+    };
+    const local = workTable({
+      places,
+      passEnv: options.passEnv,
+      pure,
+      services: running,
+      say,
+      meter,
+      access: options.access,
+      agents: options.agents,
+      onUsage,
+    });
+    const host: WorkHost = new WorkHost({
+      places,
+      repository,
+      run,
+      table: after(
+        connected.promise,
+        repository,
+        elsewhere(local, machines, { halts, scopes, limits: options.limits, onUsage }, (table) =>
+          watched(table, staged, (wait) => host.say(work.WaitIntent, wait)),
+        ),
+        reviewerActivity(local),
+      ),
+      atOnce: { 'work.check': options.limits.checksMax, 'work.agent': agentsMax + (options.limits.agentsElsewhere ?? 0) },
+      halts,
+      scopes,
+      exec,
+      blobs,
+      pure,
+      record: options.record === true,
+      telemetry: metrics,
+    });
+    // The store first: it says for certain whether another process holds this run. A warden connected before would clean up after it.
+    await host.open();
+    opened.push(() => host.close());
+    const record = join(places.workspaces(run), 'processes.jsonl');
+    const warden = await orCannotStart(
+      connectWarden({
+        run,
+        record,
+        onRestart: () => metrics.measure('skein_warden_restarts_total', 1),
+        // A warden that is killed has a successor while this process lives.
+        halt: { path: places.haltRecord, scopes, who: `warden run/${run}`, answers: 'stop', process: ownIdentity(), record },
+        onHalt: (why) => {
+          host.halt(why);
+          void host.say(work.KillIntent, { run, why: why.slice(0, 500) }).catch(() => {}); // it had ended already
+        },
+      }),
+    );
+    // Closed after the host, which cancels what is in flight.
+    opened.splice(
+      -1,
+      0,
+      () => warden.close(),
+      async () => started?.close(),
+    );
+    connected.resolve(warden);
+    metrics.gauges(() => [['skein_host_loop_lag_p99_ms', lagP99(lag)]]);
+    const watch = new RunWatch({ metrics, view: () => host.view(), halted: () => host.halted });
+    const port = options.listen ?? null;
+    const health =
+      port === null
+        ? null
+        : await orCannotStart(
+            serveHealth(
+              port,
+              () => watch.text(),
+              () => watch.readiness(),
+            ),
+          );
+    if (health !== null) opened.push(() => health.close());
+    const serving: Promise<ControlServer> = serveHost(places.hostFile(run), async (request) => {
+      switch (request.verb) {
+        case 'ping':
+          return { ok: true };
+        case 'status':
+          return {
+            ok: true,
+            view: host.view(),
+            asOf: Date.now(),
+            processes: await processesOf(warden),
+            lagP99Ms: lagP99(lag),
+            counters: metrics.sums(),
+          };
+        case 'metrics':
+          return { ok: true, text: watch.text(), readiness: watch.readiness() };
+        case 'drain':
+          await host.say(work.DrainIntent, { run });
+          return { ok: true };
+        case 'kill':
+          await host.say(work.KillIntent, { run });
+          return { ok: true };
+        case 'review': {
+          const review = { ...(request['review'] as work.Review), run };
+          if (!(await isProven(places, review, request['proof'])))
+            return { ok: false, detail: "the decision was not made with this run's key" };
+          await host.say(work.ReviewIntent, review);
+          return { ok: true };
+        }
+        default:
+          return { ok: false, detail: `this host knows ping, status, metrics, drain, kill and review, not ${request.verb}` };
+      }
+    });
+    const control = await orCannotStart(serving);
+    opened.push(() => control.close());
+    const { beginning } = options;
+    if (beginning.kind === 'start') await host.say(work.RunIntent, beginning.spec);
+    else if (beginning.kind === 'review') await host.say(work.ReviewIntent, beginning.review);
+    else {
+      const { kind: _kind, ...resume } = beginning;
+      await host.say(work.ResumeIntent, { run, ...resume });
+    }
+    // After the intent that begins: a halt that came in between has the last word.
+    const watching = watchRun(places.haltRecord, run, scopes, {
+      drain: (why) => host.say(work.DrainIntent, { run, why }),
+      kill: (why) => host.say(work.KillIntent, { run, why }),
+      hold: (held) => host.say(work.HoldIntent, { run, scopes: held }),
+    });
+    opened.push(() => watching.close());
+    host.awaitSettled();
+    const before = await seen;
+    const ended = finish(host, places, run, closeAll);
+    const quietly = (saying: Promise<void>): void => void saying.catch(() => {}); // the run ended before it could hear it
+    return {
+      run,
+      address: health?.address ?? null,
+      view: () => viewOf(host),
+      onChange: (listener) => host.onChange(listener),
+      onNews: (listener) => {
+        listeners.add(listener);
+        return () => listeners.delete(listener);
+      },
+      meanwhile: async () => ordinaryChanges(before, await fingerprint({ exec: direct }, repository)),
+      drain: () => quietly(host.say(work.DrainIntent, { run })),
+      kill: () => quietly(host.say(work.KillIntent, { run })),
+      ended,
+    };
+  } catch (error) {
+    connected.reject(error instanceof Error ? error : new Error(String(error)));
+    await closeAll();
+    throw error;
+  }
+}
+
+/** Activities that a crash cut off are run again at once; they may touch no file before the warden has ended what was left of them. */
+/** Where the repository is, this process knows: it may have been moved, or restored elsewhere, since a record named it. */
+function after(ready: Promise<unknown>, repository: string, table: WorkTable, review: ActivityTable[string]): ActivityTable {
+  const gated = Object.entries({ ...table, 'work.review': review }).map(([name, run]) => {
+    const perform = run as ActivityFunction<unknown, unknown>;
+    return [name, (payload: unknown, io: ActivityIo) => ready.then(() => perform({ ...(payload as object), repository }, io))];
+  });
+  return Object.fromEntries(gated) as ActivityTable;
+}
+
+/** Agents, each when there is a place for it. */
+function watched(table: WorkTable, staged: StagedAgents, says: (wait: work.Wait) => Promise<void>): WorkTable {
+  const agent = table['work.agent'];
+  // Who was ended for a limit that others share shows neither that it goes well nor that it does not.
+  const well = ({ ended, exitCode, over }: work.AgentResult): boolean | null =>
+    over !== undefined && over.scope !== 'attempt' ? null : ended === 'exit' && exitCode === 0;
+  return {
+    ...table,
+    'work.agent': (payload, io) => {
+      const { run, task, fence } = payload;
+      const wait = (why: string): Promise<void> => says({ run, task: task.id, fence, why });
+      return staged.turn(agentScopes(payload.agent), io.signal, () => agent(payload, io), well, wait);
+    },
+  };
+}
+
+/** How late the loop's timers were, ms. */
+function lagP99(lag: IntervalHistogram): number {
+  return Math.max(0, Math.round(lag.percentile(99) / 1e6) - LAG_SAMPLE_MS);
+}
+
+/** How long agents took that ended by themselves. */
+function durationsOf({ tasks }: RunView): readonly number[] {
+  return tasks.flatMap(({ attempts }) =>
+    attempts.flatMap(({ durationMs, failure }) => (failure === '' ? (durationMs ?? []) : [])),
+  );
+}
+
+export class RunIsLive extends Error {
+  override readonly name = 'RunIsLive';
+
+  constructor(run: string) {
+    super(`run ${run} is being worked on by another process`);
+  }
+}
+
+async function orCannotStart<T>(starting: Promise<T>): Promise<T> {
+  try {
+    return await starting;
+  } catch (cause) {
+    throw new CannotStart((cause as Error).message, { cause });
+  }
+}
+
+async function finish(host: WorkHost, places: Places, run: string, closeAll: () => Promise<void>): Promise<RunView> {
+  try {
+    const view = await host.settled;
+    await closeAll();
+    // Only what is finished needs its clones no more; a stopped run goes on in them.
+    if (view.run.phase === 'finished') await rm(places.workspaces(run), { recursive: true, force: true });
+    return view;
+  } catch (error) {
+    await closeAll();
+    throw error;
+  }
+}
+
+function viewOf(host: WorkHost): RunView {
+  const view = host.view();
+  if (view === null) throw new Error('the run has not begun');
+  return view;
+}
+
+async function processesOf(warden: WardenClient): Promise<LiveProcess[]> {
+  const { processes } = await warden.status();
+  const now = Date.now();
+  return processes.map(({ label, pid, command, runningMs, rssBytes }) => ({
+    task: label,
+    pid,
+    command,
+    startedAt: now - runningMs,
+    memoryBytes: rssBytes,
+  }));
+}

@@ -1,0 +1,13 @@
+/** What runs on a thread of its own, by the names of its exports: rules of rooms that read much and touch nothing. */
+import type { CheckUse } from './core/screening/check-scripts.ts';
+import { type Change, screen as screenChange, type Screening } from './core/screening/screen.ts';
+
+export interface ScreenQuestion extends Omit<Change, 'patch'> {
+  /** UTF-8. */
+  readonly patch: Uint8Array;
+  readonly claims: readonly string[];
+  readonly use: CheckUse | null;
+}
+
+export const screen = ({ patch, claims, use, ...change }: ScreenQuestion): Screening =>
+  screenChange({ ...change, patch: new TextDecoder().decode(patch) }, claims, use);

@@ -1,0 +1,88 @@
+/** The tasks of a run, from its task file and its `-m` messages. */
+import { isUtf8 } from 'node:buffer';
+import { readFile } from 'node:fs/promises';
+import { isAbsolute, relative, resolve } from 'node:path';
+import { buffer as readAll } from 'node:stream/consumers';
+import type { work } from '../../contracts/index.ts';
+import type { ParsedTasks } from './core/task-list/task-file.ts';
+import { refuse } from '../../assembly/problem.ts';
+import type { Outcome } from '../../assembly/types.ts';
+import type { RunRequest } from './types.ts';
+
+export interface Tasks {
+  readonly list: readonly work.TaskSpec[];
+  readonly notes: readonly string[];
+}
+
+const BYTES_MAX = 128 * 1024 * 1024; // above what the parser takes in any encoding, and below what a string can hold
+
+export async function readTasks(request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages'>): Promise<Outcome<Tasks>> {
+  const list: work.TaskSpec[] = [];
+  const notes: string[] = [];
+  if (request.tasksFile !== null) {
+    const isPiped = request.tasksFile === '-';
+    const path = resolve(request.cwd, request.tasksFile);
+    const shown = isPiped ? 'what was piped in' : isAbsolute(request.tasksFile) ? request.tasksFile : relative(request.cwd, path);
+    let bytes: Buffer;
+    try {
+      bytes = isPiped ? await readAll(process.stdin) : await readFile(path);
+    } catch (error) {
+      return refuse(
+        'missing',
+        (error as NodeJS.ErrnoException).code === 'ENOENT'
+          ? `there is no task file ${path}`
+          : `the task file ${shown} cannot be read: ${(error as Error).message}`,
+        [],
+        "name one that is there, or say the task in words: skein run -m 'fix the parser' --agent <agent>",
+      );
+    }
+    const parsed = await parseTaskFile(bytes, shown);
+    if (!parsed.ok) {
+      const details = parsed.problems.map(({ line, what, todo }) => `${shown}${line > 0 ? `:${line}` : ''}: ${what}; ${todo}`);
+      return refuse('missing', `${shown} cannot be used as a task file`, details, `correct ${shown}; nothing was started`);
+    }
+    list.push(...parsed.tasks);
+    notes.push(...parsed.notes);
+  }
+  if (request.messages.length > 0) {
+    const { tasksFromMessages } = await import('./core/task-list/task-file.ts');
+    const parsed = tasksFromMessages(
+      request.messages,
+      list.map((task) => task.id),
+    );
+    if (!parsed.ok) {
+      const todo = [...new Set(parsed.problems.map((problem) => problem.todo))].join('; ');
+      return refuse('usage', parsed.problems.map(({ what }) => what).join('; '), [], todo);
+    }
+    list.push(...parsed.tasks);
+    notes.push(...parsed.notes);
+  }
+  return { ok: true, value: { list, notes } };
+}
+
+/** A task file in any supported format and encoding. */
+export async function parseTaskFile(bytes: Buffer, fileName: string): Promise<ParsedTasks> {
+  const refused = (what: string, todo: string): ParsedTasks => ({ ok: false, problems: [{ line: 0, what, todo }] });
+  if (bytes.length > BYTES_MAX)
+    return refused(`the file has ${bytes.length} bytes, more than ${BYTES_MAX}`, 'split it into several runs');
+  const encoding = encodingOf(bytes);
+  if (encoding === null) return refused('the file is not text in UTF-8 or UTF-16', 'save it as UTF-8 text, or export it as CSV');
+  const [{ parseTasks }, { readCsv }] = await Promise.all([import('./core/task-list/task-file.ts'), import('./task-csv.ts')]);
+  // DOS editors end a file with Ctrl-Z.
+  const text = new TextDecoder(encoding).decode(
+    bytes.at(-1) === 0x1a && !encoding.startsWith('utf-16') ? bytes.subarray(0, -1) : bytes,
+  );
+  const parsed = parseTasks(text, fileName, readCsv);
+  if (!parsed.ok || encoding !== 'windows-1252') return parsed;
+  return { ...parsed, notes: [`${fileName} is not valid UTF-8 and is read as Windows-1252`, ...parsed.notes] };
+}
+
+/** PowerShell's `>` writes UTF-16, and Excel's CSV is in the Windows code page. Null for a binary file. */
+function encodingOf(bytes: Buffer): 'utf-8' | 'utf-16le' | 'utf-16be' | 'windows-1252' | null {
+  const [a, b, c, d] = bytes;
+  if ((a === 0 && b === 0) || (c === 0 && d === 0)) return null; // UTF-32
+  if ((a === 0xff && b === 0xfe) || (b === 0 && d === 0)) return 'utf-16le';
+  if ((a === 0xfe && b === 0xff) || (a === 0 && c === 0)) return 'utf-16be';
+  if (isUtf8(bytes)) return 'utf-8';
+  return bytes.includes(0) ? null : 'windows-1252';
+}

@@ -1,0 +1,227 @@
+/**
+ * This machine works for a run elsewhere: agents get their task in a private clone of the repository that lies here, as at home, and
+ * what they changed goes back as a commit. Nothing lands here and nothing is judged here. When the other end is gone, so is all of it.
+ */
+import { createHash } from 'node:crypto';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { availableParallelism, freemem } from 'node:os';
+import { join } from 'node:path';
+import type { work } from '../../../contracts/index.ts';
+import {
+  ActivityError,
+  type ActivityIo,
+  blameless,
+  connectWarden,
+  detectSandbox,
+  direct,
+  fileBlobs,
+  InterruptedError,
+  isAlive,
+  makeHome,
+  Meter,
+  ownIdentity,
+  packOf,
+  placesOf,
+  type ProcessIdentity,
+  removeRun,
+  takePack,
+  tipsOf,
+  type TwoWay,
+} from '../../../runtime/embedded/index.ts';
+import { MachineLine, services } from '../io/index.ts';
+import { AGENT_MEMORY_BYTES } from '../prepare.ts';
+import { takeTranscript } from '../transcripts.ts';
+import { pureThread, workTable } from '../activities.ts';
+import type { OnUsage } from '../activity-options.ts';
+
+/** What the machine of the run says. */
+export type ToWorker =
+  /** With a pack: what clones will stand on. */
+  | { readonly do: 'keep' }
+  | {
+      readonly do: 'try';
+      readonly id: number;
+      readonly workspace: work.WorkspacePayload;
+      readonly agent: work.AgentPayload;
+      readonly limits: work.Limits;
+    }
+  | { readonly do: 'stop'; readonly id: number };
+
+/** What it hears. */
+export type FromWorker =
+  | {
+      readonly do: 'hello';
+      readonly version: string;
+      /** Agents at once. */
+      readonly places: number;
+      readonly sandbox: work.RunSpec['sandbox'];
+      readonly tips: readonly string[];
+    }
+  /** What a running agent has used so far. */
+  | { readonly do: 'usage'; readonly id: number; readonly usage: work.AgentUsage }
+  /** With what the agent printed (`printed` bytes), its transcript (`transcript` bytes) and the pack of its change. */
+  | {
+      readonly do: 'done';
+      readonly id: number;
+      readonly result: work.AgentResult;
+      readonly change: string;
+      readonly violations: readonly work.Violation[];
+      readonly printed: number;
+      readonly transcript?: number;
+    }
+  | {
+      readonly do: 'failed';
+      readonly id: number;
+      readonly detail: string;
+      readonly retryable: boolean;
+      /** Nobody's fault: a halt, or a program of ours that was killed. */
+      readonly interrupted: boolean;
+    };
+
+const PREFIX = 'for-'; // no run of this place is called so
+const OWNER = 'worker.json';
+
+/** What only this machine saw; everything else is found again in the change. */
+const SEEN_HERE: ReadonlySet<string> = new Set(['unsafe-path', 'too-large', 'secret']);
+
+/** Works for whoever is at the other end until that is gone. */
+export async function workFor(
+  top: string,
+  ends: TwoWay,
+  { version, passEnv }: { readonly version: string; readonly passEnv: readonly string[] },
+): Promise<void> {
+  makeHome(placesOf(top).home);
+  await forgetKilled(top);
+  const sandbox = (await detectSandbox()).mode;
+  const tips = await tipsOf({ exec: direct }, top);
+  const at = new Map<number, AbortController>();
+  const trying = new Set<Promise<void>>();
+  let kept: Promise<void> = Promise.resolve();
+  const gone = Promise.withResolvers<void>();
+  const line = new MachineLine<FromWorker, ToWorker>(
+    ends,
+    (message, pack) => {
+      if (message.do === 'stop') return at.get(message.id)?.abort();
+      if (message.do === 'keep') {
+        kept = kept
+          .catch(() => {}) // who needed that one said so, and it is sent again
+          .then(() => takePack({ exec: direct }, top, pack));
+        return void kept.catch(() => {});
+      }
+      const stop = new AbortController();
+      at.set(message.id, stop);
+      const done = attempt(message, kept, stop.signal).finally(() => {
+        at.delete(message.id);
+        trying.delete(done);
+      });
+      trying.add(done);
+    },
+    () => gone.resolve(),
+  );
+  const hosts = new Map<string, ReturnType<typeof openRun>>();
+  /** The id of each running attempt, by its workspace. */
+  const ids = new Map<string, number>();
+  const onUsage: OnUsage = async ({ workspace }, usage) => {
+    const id = ids.get(workspace);
+    if (id !== undefined) line.say({ do: 'usage', id, usage });
+  };
+
+  const attempt = async (message: ToWorker & { do: 'try' }, bases: Promise<void>, signal: AbortSignal): Promise<void> => {
+    const { id, workspace, agent, limits } = message;
+    // Runs of several machines may have one number.
+    const from = createHash('sha256').update(workspace.repository).digest('hex').slice(0, 8);
+    const run = `${PREFIX}${from}-${workspace.run}`;
+    const here = { run, repository: top };
+    try {
+      let host = hosts.get(run);
+      if (host === undefined) hosts.set(run, (host = openRun(top, run, limits, passEnv, onUsage)));
+      const { table, io: always } = await host;
+      const io: ActivityIo = { ...always, signal, idempotencyKey: `${run}/${id}` };
+      await bases.catch((cause: Error) => {
+        throw new InterruptedError(`what the clone stands on was not kept: ${cause.message}`);
+      });
+      const { path } = await table['work.workspace']({ ...workspace, ...here }, io);
+      const argv = agent.agent.argv.map((word) => word.replaceAll(`${agent.repository}/`, `${top}/`));
+      ids.set(path, id);
+      const working = table['work.agent']({ ...agent, ...here, agent: { ...agent.agent, argv }, workspace: path }, io);
+      const result = await working.finally(() => ids.delete(path));
+      const transcript = takeTranscript({ ...agent, ...here });
+      const { fence, base } = workspace;
+      const taken = await table['work.take'](
+        { ...here, task: agent.task.id, fence, workspace: path, base, spec: agent.task },
+        io,
+      );
+      if (taken === null) throw new InterruptedError('what the agent did is gone with its workspace');
+      const printed = result.output === null ? Buffer.alloc(0) : await io.blobs.get(result.output);
+      const change = await packOf(io, top, taken.commit, [base]);
+      const violations = taken.violations.filter(({ rule }) => SEEN_HERE.has(rule));
+      line.say(
+        { do: 'done', id, result, change: taken.commit, violations, printed: printed.length, transcript: transcript.length },
+        Buffer.concat([printed, transcript, change]),
+      );
+      await table['work.discard']({ run, task: agent.task.id, fence }, io);
+    } catch (error) {
+      const detail = error instanceof Error ? error.message : String(error);
+      const retryable = error instanceof ActivityError && error.retryable;
+      line.say({ do: 'failed', id, detail, retryable, interrupted: error instanceof InterruptedError || signal.aborted });
+    }
+  };
+
+  const agents = Math.max(1, Math.min(availableParallelism(), Math.floor(freemem() / AGENT_MEMORY_BYTES)));
+  line.say({ do: 'hello', version, places: agents, sandbox, tips });
+  await gone.promise;
+  for (const stop of at.values()) stop.abort();
+  for (const host of hosts.values()) await (await host.catch(() => null))?.close();
+  await Promise.all(trying);
+  for (const run of hosts.keys()) await forget(top, run);
+}
+
+/** Nothing of a run elsewhere stays here. */
+async function forget(top: string, run: string): Promise<void> {
+  const places = placesOf(top);
+  await removeRun({ exec: direct }, top, run);
+  await rm(places.workspaces(run), { recursive: true, force: true });
+  await rm(places.runDirectory(run), { recursive: true, force: true });
+}
+
+/** What workers left that were killed. */
+async function forgetKilled(top: string): Promise<void> {
+  const runs = join(placesOf(top).home, 'runs');
+  for (const run of existsSync(runs) ? readdirSync(runs) : []) {
+    const owner = join(runs, run, OWNER);
+    if (run.startsWith(PREFIX) && existsSync(owner) && !isOwned(owner)) await forget(top, run);
+  }
+}
+
+function isOwned(owner: string): boolean {
+  try {
+    return isAlive(JSON.parse(readFileSync(owner, 'utf8')) as ProcessIdentity);
+  } catch {
+    return false; // killed while it wrote this
+  }
+}
+
+/** Everything that one run starts here, under a warden that ends it with this process. */
+async function openRun(top: string, run: string, limits: work.Limits, passEnv: readonly string[], onUsage: OnUsage) {
+  const places = placesOf(top);
+  await mkdir(places.workspaces(run), { recursive: true });
+  await mkdir(places.runDirectory(run), { recursive: true });
+  await writeFile(join(places.runDirectory(run), OWNER), JSON.stringify(ownIdentity()));
+  const record = join(places.workspaces(run), 'processes.jsonl');
+  const halt = { path: places.haltRecord, scopes: [`run/${run}`], who: `warden ${run}`, process: ownIdentity(), record };
+  const warden = await connectWarden({ run, record, halt: { ...halt, answers: 'stop' } });
+  const meter = new Meter(run, limits, {});
+  const pure = pureThread();
+  const exec: ActivityIo['exec'] = (argv, wish) =>
+    warden.exec(argv, wish.plumbing === true ? wish : { ...wish, accounts: [...(wish.accounts ?? []), meter.account] });
+  const none = services({ repository: top, run, specs: [], sandbox: 'none', exec, env: process.env });
+  return {
+    table: workTable({ places, passEnv, pure, services: () => none, say: () => {}, meter, onUsage }),
+    io: { exec: blameless(exec), blobs: fileBlobs(places.blobs(run)) },
+    close: async (): Promise<void> => {
+      await warden.close();
+      await pure.close();
+    },
+  };
+}

@@ -1,0 +1,124 @@
+/** The transcripts of a run, read from its directory by any process, also while they are written. */
+import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import type { work } from '../../contracts/index.ts';
+import {
+  parseTranscriptName,
+  transcriptDirectory,
+  type TranscriptEvent,
+  type TranscriptKey,
+  transcriptPath,
+} from '../../runtime/embedded/agents/transcript/events.ts';
+import { recentReader, TranscriptReader } from '../../runtime/embedded/agents/transcript/reader.ts';
+import { type Places, placesOf } from '../../runtime/embedded/places.ts';
+import { taskSlug } from '../../runtime/embedded/repository/names.ts';
+import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
+
+export type { TranscriptEvent, TranscriptKey };
+
+/** Events of one attempt's agent, or of its reviewer. */
+export interface Transcript {
+  readonly task: string;
+  readonly fence: number;
+  readonly role: 'agent' | 'reviewer';
+  readonly agent: string;
+  readonly events: readonly TranscriptEvent[];
+}
+
+interface Followed {
+  readonly reader: TranscriptReader;
+  header: Omit<Transcript, 'events'>;
+  hasEnded: boolean;
+}
+
+export class RunTranscripts {
+  readonly #places: Places;
+  readonly #run: string;
+  readonly #followed = new Map<string, Followed>();
+
+  constructor(repository: string, run: string) {
+    this.#places = placesOf(repository);
+    this.#run = run;
+  }
+
+  /** The events of one transcript that no earlier call has returned; null when it has no file. */
+  read(key: TranscriptKey, agent: string): Transcript | null {
+    const path = transcriptPath(this.#places, this.#run, key);
+    return existsSync(path) ? this.#advance(path, { task: key.task, fence: key.fence, role: key.role ?? 'agent', agent }) : null;
+  }
+
+  /**
+   * The same for every transcript that has new events, or for those of one task. One that has ended continues only when its attempt
+   * is repeated, so it is looked at only with `alsoEnded`.
+   */
+  *readNew(task: string | null, alsoEnded: boolean): Generator<Transcript> {
+    const directory = transcriptDirectory(this.#places, this.#run);
+    const wanted = task === null ? null : taskSlug(task);
+    for (const name of existsSync(directory) ? readdirSync(directory) : []) {
+      const named = parseTranscriptName(name);
+      const path = join(directory, name);
+      if (named === null || (wanted !== null && named.slug !== wanted)) continue;
+      if (!alsoEnded && this.#followed.get(path)?.hasEnded === true) continue;
+      const transcript = this.#advance(path, { task: task ?? named.slug, fence: named.fence, role: named.role, agent: '' });
+      if (transcript.events.length > 0) yield transcript;
+    }
+  }
+
+  /** Returns a function that gives the new events of one transcript, beginning with its last 512 KiB. It never throws. */
+  watch(key: TranscriptKey): () => readonly TranscriptEvent[] {
+    let reader: TranscriptReader | undefined;
+    return () => {
+      try {
+        return (reader ??= recentReader(transcriptPath(this.#places, this.#run, key))).read();
+      } catch {
+        return []; // progress and reports do without; `skein logs` names the cause
+      }
+    };
+  }
+
+  /** True while a process works on the run. */
+  isLive(): boolean {
+    const store = this.#places.store(this.#run);
+    return existsSync(store) && lookAtStore(store)?.opened?.alive === true;
+  }
+
+  #advance(path: string, header: Followed['header']): Transcript {
+    const followed = this.#followed.get(path) ?? { reader: new TranscriptReader(path), header, hasEnded: false };
+    this.#followed.set(path, followed);
+    const events = followed.reader.read();
+    const start = events.find(({ type }) => type === 'start');
+    if (start !== undefined) followed.header = { ...followed.header, task: start.task ?? header.task, agent: start.text };
+    if (events.length > 0) followed.hasEnded = events.at(-1)!.type === 'end';
+    return { ...followed.header, events };
+  }
+}
+
+/**
+ * The last `count` events of an attempt, oldest first; none when it has no readable transcript.
+ * @example lastEvents(repository, '3', { task: 'parser', fence: 1 }, 20).filter(({ type }) => type === 'denial')
+ */
+export function lastEvents(repository: string, run: string, key: TranscriptKey, count: number): readonly TranscriptEvent[] {
+  const events = new RunTranscripts(repository, run).watch(key)();
+  return events.slice(Math.max(0, events.length - count));
+}
+
+/** On a worker: removes the attempt's transcript and returns its bytes, for the machine of the run. */
+export function takeTranscript({ repository, run, task, fence, role }: work.AgentPayload): Buffer {
+  const path = transcriptPath(placesOf(repository), run, { task: task.id, fence, role });
+  if (!existsSync(path)) return Buffer.alloc(0);
+  const bytes = readFileSync(path);
+  rmSync(path);
+  return bytes;
+}
+
+/** On the machine of the run: stores what `takeTranscript` returned on a worker. */
+export function keepTranscript({ repository, run, task, fence, role }: work.AgentPayload, bytes: Buffer): void {
+  if (bytes.length === 0) return;
+  const places = placesOf(repository);
+  try {
+    mkdirSync(transcriptDirectory(places, run), { recursive: true, mode: 0o700 });
+    appendFileSync(transcriptPath(places, run, { task: task.id, fence, role }), bytes, { mode: 0o600 });
+  } catch {
+    // A full disk must not cost the attempt its change. `skein logs` says that the transcript is missing.
+  }
+}

@@ -1,0 +1,89 @@
+/** Reads from git what screening needs besides the diff: the checks' scripts, and both versions of files compared by content. */
+import type { work } from '../../../contracts/index.ts';
+import { detectChecks } from '../io/checks/detect.ts';
+import { git, type GitIo, type GitOptions, repositoryAt } from '../../../runtime/embedded/repository/git.ts';
+import { blobsOf } from '../../../runtime/embedded/repository/read-tree.ts';
+import type { CheckUse } from '../core/screening/check-scripts.ts';
+import { isManifest } from '../core/screening/file-roles.ts';
+import type { Versions } from '../core/screening/manifest-changes.ts';
+import { needsContent } from '../core/screening/screen.ts';
+import { readCheckUse } from './check-use.ts';
+import { judgingFiles } from './judging-files.ts';
+
+export interface ChangeContext {
+  readonly contents: ReadonlyMap<string, Versions>;
+  /** Empty unless a .gitignore file changes. */
+  readonly baseFiles: readonly string[];
+  readonly use: CheckUse | null;
+  /** True when a changed file that counts as code may hold tests or expected values, or be run by a check. */
+  readonly mayAlterChecks: boolean;
+}
+
+/** Larger than the lock file of a big monorepo. */
+const TEXT_BYTES_MAX = 32 * 1024 * 1024;
+/** Each costs two processes. Files beyond this count as unreadable, which holds the change. */
+const CONTENTS_MAX = 500;
+/** Paths on one command line. */
+const GREP_PATHS_MAX = 200;
+
+export async function readChange(
+  payload: Pick<work.TakePayload, 'repository' | 'base' | 'checks' | 'guards'> & {
+    readonly spec: { readonly checks: readonly string[] };
+  },
+  taken: Pick<work.TakeResult, 'commit' | 'files'>,
+  io: GitIo,
+): Promise<ChangeContext> {
+  const { commonDir } = await repositoryAt(io, payload.repository);
+  const inside = { cwd: commonDir, gitDir: commonDir };
+  const base = await blobsOf(io, inside, payload.base);
+  const treeFiles = [...base.keys()];
+  const readFile = async (path: string): Promise<string | null> =>
+    base.has(path) ? cachedText(io, inside, base.get(path)!) : null;
+  const own = [...payload.spec.checks, ...(payload.guards ?? [])].map((command) => ({ command, directory: '' }));
+  const tree = { treeFiles, readFile };
+  const { checks } = payload;
+  const areDetected = checks?.every(({ source }) => source !== 'skein.yaml checks') === true;
+  // Earlier tasks may have added checks since the run began.
+  const added = areDetected ? (await detectChecks(payload.repository, tree)).checks : [];
+  const use = checks === undefined ? null : await readCheckUse(tree, [...checks, ...added, ...own]);
+
+  const contents = new Map<string, Versions>();
+  for (const { path, status } of taken.files.filter((file) => needsContent(file.path)).slice(0, CONTENTS_MAX)) {
+    const [before, after] = await Promise.all([
+      base.has(path) ? readFile(path) : '',
+      status === 'deleted' ? '' : text(io, inside, `${taken.commit}:${path}`),
+    ]);
+    contents.set(path, { before, after });
+  }
+
+  const paths = taken.files.map(({ path }) => path);
+  const words = use?.words ?? null;
+  const mayRunInline =
+    words === null || ['pytest', 'doctest', 'sphinx-build', 'unittest', 'vitest'].some((word) => words.has(word));
+  const search = ['grep', '-q', '-F', '-e', '>>> ', '-e', 'import.meta.vitest', payload.base, taken.commit, '--', ...paths];
+  const hasInlineTests =
+    mayRunInline && paths.length > 0 && (paths.length > GREP_PATHS_MAX || (await git(io, search, inside)).code !== 1);
+  const mayAlterChecks =
+    hasInlineTests ||
+    (checks?.length === 0 && paths.some(isManifest)) ||
+    (use !== null && (await judgingFiles(io, payload, taken.files, use)).length > 0);
+  return { contents, baseFiles: paths.some((path) => path.endsWith('.gitignore')) ? treeFiles : [], use, mayAlterChecks };
+}
+
+async function text(io: GitIo, inside: GitOptions, object: string): Promise<string | null> {
+  const shown = await git(io, ['cat-file', 'blob', object], { ...inside, outputBytesMax: TEXT_BYTES_MAX });
+  return shown.code === 0 && !shown.outputLimit ? shown.out : null;
+}
+
+/** Every task reads the same few scripts, so small texts are kept by object id: 16 MiB at most. */
+const texts = new Map<string, string>();
+const CACHED_MAX = 256;
+const CACHED_CHARS_MAX = 32 * 1024;
+
+async function cachedText(io: GitIo, inside: GitOptions, id: string): Promise<string | null> {
+  const found = texts.get(id) ?? (await text(io, inside, id));
+  if (found === null || found.length > CACHED_CHARS_MAX) return found;
+  if (texts.size >= CACHED_MAX) texts.clear();
+  texts.set(id, found);
+  return found;
+}

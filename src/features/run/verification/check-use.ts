@@ -1,0 +1,14 @@
+/** Reads from a tree which scripts, files and tools its checks consist of. */
+import { type CheckCommand, type CheckUse, traceChecks } from '../core/screening/check-scripts.ts';
+
+export interface ReadableTree {
+  readonly treeFiles: readonly string[];
+  readFile(path: string): Promise<string | null>;
+}
+
+export async function readCheckUse(tree: ReadableTree, commands: readonly CheckCommand[]): Promise<CheckUse> {
+  const trace = traceChecks(commands, tree.treeFiles);
+  let step = trace.next(null);
+  while (step.done !== true) step = trace.next(await tree.readFile(step.value));
+  return step.value;
+}

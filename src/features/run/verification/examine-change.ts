@@ -1,0 +1,307 @@
+/**
+ * The closer look at a change whose checks pass: its previous tests run against its code, to find what needs review, and its tests and
+ * task checks run against the previous code, to find what verifies it. Every run goes through the verdict cache.
+ */
+import type { work } from '../../../contracts/index.ts';
+import type { ActivityIo } from '../../../runtime/embedded/index.ts';
+import {
+  type Accepted,
+  type ChangedFile,
+  type Checks,
+  checksStyle,
+  type Examined,
+  inspectsFiles,
+  type Verdict,
+} from '../io/checks/index.ts';
+import type { CheckUse } from '../core/screening/check-scripts.ts';
+import { compileClaims } from '../core/screening/claims.ts';
+import { mayBeCode } from '../core/screening/doubtful-files.ts';
+import { baseName, isLockFile, isManifest } from '../core/screening/file-roles.ts';
+import { type CheckHistory, lostTests, missesCoverageOnly, previousFailures, proofOf } from '../core/landing/test-review.ts';
+import { runEarlierTests, withReplacedTests } from './earlier-tests.ts';
+import { judgingFiles } from './judging-files.ts';
+import { reachedExits } from './reached-exits.ts';
+import { type Change, type Swapped, swapTests } from './test-swap.ts';
+import { NOT_INSTALLED, TrialRuns } from './trial-runs.ts';
+
+/** A test of a bug may hang on the old code. It gets this many times what it takes on the new code, and at least the minimum. */
+const OLD_CODE_TIME_FACTOR = 10;
+const OLD_CODE_TIMEOUT_MS_MIN = 120_000;
+const FILES_NAMED = 3;
+
+export async function examineChange(checks: Checks, accepted: Accepted, io: ActivityIo): Promise<Examined> {
+  const { single } = accepted.payload;
+  const runs = new TrialRuns(checks, accepted, io);
+  if (single !== undefined) return new Examination(runs, single).run();
+  const lost = accepted.compared.flatMap(({ before, after }) =>
+    before === null ? [] : lostTests({ before, after, previous: null }, () => false),
+  );
+  const { review, earlier } = await runEarlierTests(runs);
+  return { review: [...lost, ...review], verifiedBy: [], flaky: runs.flaky, earlier };
+}
+
+function editedTests(failures: readonly string[], files: readonly ChangedFile[]): work.ReviewReason[] {
+  const paths = files.map(({ path }) => path).toSorted();
+  const more = paths.length > FILES_NAMED ? ` and ${paths.length - FILES_NAMED} more` : '';
+  const edited = `${paths.slice(0, FILES_NAMED).join(', ')}${more}`;
+  return failures.map((failure) => ({ kind: 'edited-test', detail: `${failure} (edited: ${edited})` }));
+}
+
+type Single = NonNullable<work.CheckPayload['single']>;
+
+class Examination {
+  readonly #runs: TrialRuns;
+  readonly #accepted: Accepted;
+  readonly #single: Single;
+  #change: Promise<Change> | null = null;
+
+  constructor(runs: TrialRuns, single: Single) {
+    this.#runs = runs;
+    this.#accepted = runs.accepted;
+    this.#single = single;
+  }
+
+  async run(): Promise<Examined> {
+    const { compared, guards } = this.#accepted;
+    const pairs = [
+      ...compared.flatMap(({ before, after }) => (before === null ? [] : [{ before, after }])),
+      // Of a landed task's check, all that is known is that it passed.
+      ...guards.map((guard) => ({ before: { ...guard, tests: null, counts: null }, after: guard })),
+    ];
+    // Under their present names, with their previous commands.
+    const specs = pairs.map(({ before }) => ({ ...before.spec, name: before.check }));
+    const use = this.#single.altersChecks ? await this.#runs.use(this.#single.parent, specs) : null;
+    const restored = use === null ? null : await swapTests(await this.#readChange(), use, 'after');
+    const edited = restored === null ? [] : [...restored.tests, ...restored.settings];
+    const befores = pairs.map(({ before }) => before);
+    const previous =
+      restored === null || edited.length === 0 ? new Map<string, Verdict>() : await this.#runPrevious(restored, befores, specs);
+    const histories = pairs.map((pair) => ({ ...pair, previous: previous?.get(pair.before.check) ?? null }));
+
+    const failures = previous === null ? [NOT_INSTALLED] : histories.flatMap((history) => this.#failures(history, restored));
+    const weakened = editedTests(failures, edited);
+    const others = pairs.flatMap(({ before }) => (checksStyle(before.spec.command) ? [] : [before]));
+    if (use !== null && weakened.length === 0) weakened.push(...(await this.#withOtherRoles(use, specs, others)));
+    const isClaimed = await this.#claimTest(restored);
+    const ofEarlier = await runEarlierTests(this.#runs);
+    const review = [
+      ...weakened,
+      ...ofEarlier.review,
+      ...(use === null ? [] : await this.#weakenedTaskChecks(specs)),
+      ...(use === null ? [] : await reachedExits(this.#runs, await this.#readChange())),
+      ...histories.flatMap((history) => lostTests(history, isClaimed)),
+    ];
+    let { earlier }: Pick<Examined, 'earlier'> = ofEarlier;
+    // Whoever accepts tests whose previous version fails has given that version up.
+    if (use !== null && weakened.length === 0) {
+      const change = await this.#readChange();
+      const operands = change.files.flatMap(({ path, before }) => (before !== null && use.operands.has(path) ? [path] : []));
+      earlier = await withReplacedTests(this.#runs, earlier, { change, checks: specs, restored: restored!.tree, operands });
+    }
+    const repaired = previous === null ? [] : histories.flatMap((history) => this.#repaired(history));
+    const verifiedBy = repaired.length > 0 ? repaired : await this.#verifyOnOldCode((restored?.tests.length ?? 0) > 0);
+    return { review, verifiedBy, flaky: this.#runs.flaky, earlier };
+  }
+
+  get #unstable(): readonly string[] {
+    return this.#runs.unstable;
+  }
+
+  #failures(history: CheckHistory & { readonly before: Verdict }, restored: Swapped | null): string[] {
+    const { before, after, previous } = history;
+    const failures = previousFailures(history, this.#unstable, restored?.settings.length === 0);
+    if (failures.length > 0 || previous?.status !== 'red' || before.status !== 'red' || after?.status !== 'green')
+      return failures;
+    // No name shows what was wrong, so only the code may repair it. A repaired script shows its worth by the tests that it names.
+    const edited = [...restored!.tests, ...(after.tests === null ? restored!.settings : [])];
+    const isUnnamed = before.tests === null || before.findings.length > 0;
+    const isSilenced = before.spec?.kind === 'tests' && isUnnamed && edited.some((file) => file.before !== null);
+    const isExcused = missesCoverageOnly(previous) || this.#unstable.includes(before.check);
+    return isSilenced && !isExcused ? [`${before.check}: it passes only in its edited version`] : [];
+  }
+
+  /** The previous tests again, with the files whose role is in doubt on the other side. */
+  async #withOtherRoles(
+    use: CheckUse,
+    specs: readonly work.CheckSpec[],
+    befores: readonly Verdict[],
+  ): Promise<work.ReviewReason[]> {
+    const change = await this.#readChange();
+    const files = change.files.map(({ path, before }) => ({
+      path,
+      status: before === null ? ('added' as const) : ('modified' as const),
+    }));
+    const { repository } = this.#accepted.payload;
+    const judging = await judgingFiles(this.#runs.io, { repository, base: change.oldTree }, files, use);
+    const code = files.flatMap(({ path }) => (mayBeCode(path, use) ? [path] : []));
+    for (const [paths, role] of [[code, 'code'] as const, [judging, 'settings'] as const]) {
+      if (paths.length === 0) continue;
+      const { tree, tests, settings } = await swapTests(change, use, 'after', new Map(paths.map((path) => [path, role])));
+      if (tree === change.oldTree || tree === change.newTree) continue;
+      const failures = await this.#runs.regressions(tree, specs, new Map(befores.map((before) => [before.check, before])));
+      if (failures.length > 0) return editedTests(failures, [...tests, ...settings]);
+    }
+    return [];
+  }
+
+  /** null when the tree's dependencies cannot be installed. */
+  async #runPrevious(
+    restored: Swapped,
+    befores: readonly Verdict[],
+    specs: readonly work.CheckSpec[],
+  ): Promise<Map<string, Verdict> | null> {
+    const byName = new Map(befores.map((before) => [before.check, before]));
+    if (restored.tree === (await this.#readChange()).oldTree) return byName;
+    const sameSettings = restored.settings.length === 0;
+    return this.#runs.verdicts(restored.tree, specs, {
+      // How the previous tests are formatted says nothing about the new code.
+      wants: ({ name, command }) => /^(?:green|red)$/.test(byName.get(name)!.status) && !(sameSettings && checksStyle(command)),
+      before: (check) => byName.get(check),
+      blames: (previous) => {
+        const history = { before: byName.get(previous.check)!, after: null, previous };
+        return previousFailures(history, [...this.#unstable, ...(previous.flaky ?? [])], sameSettings).length > 0;
+      },
+    });
+  }
+
+  /** The task's own checks have no baseline. They run on the parent only when their previous version fails on the new code. */
+  async #weakenedTaskChecks(shared: readonly work.CheckSpec[]): Promise<work.ReviewReason[]> {
+    const own = this.#accepted.taskChecks.filter(({ spec }) => !inspectsFiles(spec.command));
+    if (own.length === 0) return [];
+    const specs = [...shared, ...own.map(({ spec }) => spec)];
+    const restored = await this.#swap(this.#single.parent, specs, 'after');
+    if (restored.tree === this.#accepted.payload.tree) return [];
+    const previous = await this.#runs.verdicts(restored.tree, specs, {
+      wants: (spec) => !shared.includes(spec),
+      blames: ({ status }) => status === 'red',
+    });
+    const failing = own.filter(({ check }) => (previous?.get(check)?.status ?? 'green') !== 'green');
+    if (failing.length === 0) return [];
+    const wants = (spec: work.CheckSpec): boolean => failing.some((one) => one.spec === spec);
+    const parent = await this.#runs.verdicts((await this.#readChange()).oldTree, specs, { wants, blames: () => false });
+    const use = await this.#runs.use(this.#single.parent, specs);
+    const rewritten = [...restored.tests, ...restored.settings].filter(
+      ({ path, before }) => before !== null && !mayBeCode(path, use),
+    );
+    const failures = failing.flatMap((after) => {
+      const before = parent?.get(after.check);
+      if (before === undefined) return [];
+      if (before.status !== 'green' && before.tests === null) {
+        // A selected test or a package script may simply be new. A script that the check names and that was rewritten is not.
+        const isRewritten = rewritten.some(({ path }) => after.spec.command.split(/\s+(?:\.\/)?|^\.\//).includes(path));
+        return isRewritten && after.tests === null ? [`${after.check}: it passes only in its edited version`] : [];
+      }
+      return previousFailures(
+        { before, after, previous: previous!.get(after.check)! },
+        this.#unstable,
+        restored.settings.length === 0,
+      );
+    });
+    return editedTests(failures, [...restored.tests, ...restored.settings]);
+  }
+
+  /** Tests that failed at the baseline and pass now, in their previous version too. */
+  #repaired({ before, after, previous }: CheckHistory): string[] {
+    if (after === null) return [];
+    const { tests, unloadable, whole } = proofOf(before, previous ?? after, this.#unstable);
+    const passing = [...tests, ...unloadable].filter((test) => after.tests?.[test] === 'pass');
+    if (passing.length > 0) return passing.map((test) => `${after.check}: ${test}`);
+    const isOwn = this.#accepted.payload.mends.includes(after.check);
+    const isTests = this.#accepted.compared.some((one) => one.after === after && one.after.spec.kind === 'tests');
+    return whole && after.status === 'green' && (isOwn || isTests) ? [after.check] : [];
+  }
+
+  async #verifyOnOldCode(changesTests: boolean): Promise<string[]> {
+    const { compared, payload } = this.#accepted;
+    const taskChecks = this.#accepted.taskChecks.map(({ spec }) => spec);
+    if (!changesTests && taskChecks.length === 0) return [];
+    const afters = compared.flatMap(({ after }) => after ?? []);
+    const shared = afters.map(({ spec, durationMs }) => {
+      const timeout = Math.max(OLD_CODE_TIMEOUT_MS_MIN, OLD_CODE_TIME_FACTOR * durationMs);
+      return { ...spec, timeout: Math.min(spec.timeout, timeout) };
+    });
+    const looking = taskChecks.filter(({ command }) => inspectsFiles(command));
+    const running = taskChecks.filter(({ command }) => !inspectsFiles(command));
+    if (changesTests || running.length > 0) {
+      // With the new tests and scripts in place, nothing fails merely because its file is new.
+      const all = [...shared, ...running];
+      const swapped = await this.#swap(payload.tree, all, 'before');
+      if (swapped.tree !== payload.tree) {
+        const found = [...(await this.#failingChecks(swapped.tree, all, running))];
+        if (found.length === 0 && swapped.tests.length > 0) found.push(...(await this.#failingTests(swapped.tree, shared)));
+        if (found.length > 0) return found;
+      }
+    }
+    if (looking.length === 0) return [];
+    const { oldTree, files } = await this.#readChange();
+    // A check that names no changed file may look at what the run's checks build.
+    const needsBuild = looking.some(({ command }) => !files.some(({ path }) => command.includes(path)));
+    const builders = needsBuild ? compared.flatMap(({ before }) => before?.spec ?? []) : [];
+    return this.#failingChecks(oldTree, [...builders, ...looking], looking);
+  }
+
+  async #failingChecks(tree: string, all: readonly work.CheckSpec[], own: readonly work.CheckSpec[]): Promise<string[]> {
+    const steady = own.filter(({ name }) => !this.#unstable.some((test) => test.startsWith(name)));
+    if (steady.length === 0) return [];
+    const verdicts = await this.#runs.verdicts(tree, all, { wants: (spec) => steady.includes(spec), blames: () => false });
+    // Without an exit code it was killed, timed out or never started.
+    return [...(verdicts?.values() ?? [])].flatMap(({ check, exitCode }) => (exitCode === null || exitCode === 0 ? [] : [check]));
+  }
+
+  /** New or edited tests that fail on the old code. */
+  async #failingTests(tree: string, specs: readonly work.CheckSpec[]): Promise<string[]> {
+    const { files } = await this.#readChange();
+    const sameDependencies = !files.some(({ path }) => isManifest(path) || isLockFile(path));
+    const pairs = new Map(
+      this.#accepted.compared.flatMap(({ before, after }) => (after === null ? [] : [[after.check, { before, after }]])),
+    );
+    const proved = (old: Verdict): readonly string[] => {
+      const { before, after } = pairs.get(old.check)!;
+      const { tests, unloadable, whole } = proofOf(old, after, [...this.#unstable, ...(old.flaky ?? [])]);
+      if (tests.length > 0) return tests;
+      // A test that cannot load a new package shows nothing about the code.
+      if (!sameDependencies) return [];
+      return whole ? [''] : unloadable.filter((test) => before?.tests?.[test] === undefined);
+    };
+    const verdicts = await this.#runs.verdicts(tree, specs, {
+      wants: ({ kind }) => kind === 'tests',
+      // A test that passed at the baseline was either edited or failed by chance.
+      blames: (old) => {
+        const tests = proved(old);
+        return tests.length > 0 && tests.every((test) => pairs.get(old.check)!.before?.tests?.[test] === 'pass');
+      },
+    });
+    return [...(verdicts?.values() ?? [])].flatMap((old) =>
+      proved(old).map((test) => (test === '' ? old.check : `${old.check}: ${test}`)),
+    );
+  }
+
+  /** Says whether the task claims by name the file that held a test; where that file is unknown, every file that was restored. */
+  async #claimTest(restored: Swapped | null): Promise<(test: string | null) => boolean> {
+    const claims = compileClaims(this.#single.claims);
+    const files = [...(restored?.tests.filter(({ before }) => before !== null) ?? []), ...(restored?.settings ?? [])];
+    if (!files.some(({ path }) => claims.names(path))) return () => false;
+    const { trees } = await this.#readChange();
+    await trees.load(files.map(({ before }) => before));
+    return (test) => {
+      const title = test
+        ?.split(/ > |::/)
+        .at(-1)!
+        .replace(/^\S+ (?=Test)|\[.*\]$| \(\d+\)$/g, '');
+      const byPath = files.filter(({ path }) => test?.includes(baseName(path)) === true);
+      const byText = files.filter(({ before }) => title !== undefined && trees.text(before)?.includes(title) === true);
+      return ([byPath, byText].find((found) => found.length > 0) ?? files).every(({ path }) => claims.names(path));
+    };
+  }
+
+  /** `testsOf`: the commit or tree whose checks `specs` are. */
+  async #swap(testsOf: string, specs: readonly work.CheckSpec[], codeOf: 'before' | 'after'): Promise<Swapped> {
+    return swapTests(await this.#readChange(), await this.#runs.use(testsOf, specs), codeOf);
+  }
+
+  #readChange(): Promise<Change> {
+    const read = async (): Promise<Change> =>
+      this.#runs.change(await (await this.#runs.trees()).treeOf(this.#single.parent), this.#accepted.payload.tree);
+    return (this.#change ??= read());
+  }
+}

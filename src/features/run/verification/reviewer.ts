@@ -1,0 +1,52 @@
+/** The activity `work.review`: the run's reviewer agent compares a diff with its task, in a workspace that is thrown away. */
+import type { work } from '../../../contracts/index.ts';
+import type { ActivityFunction } from '../../../runtime/embedded/index.ts';
+import type { WorkTable } from '../activities.ts';
+
+const DIFF_BYTES_MAX = 48 * 1024; // with the task it must fit into one argument of a command
+const VERDICT = /^[\s*_`#>]*VERDICT[\s*_`]*:[\s*_`]*(PASS|HOLD)\b[\s*_`:.,-]*(.*)$/i;
+
+export function reviewerActivity(table: WorkTable): ActivityFunction<work.ReviewerPayload, work.ReviewerResult> {
+  return async ({ base, change, patch, setup, ...payload }, io) => {
+    const { run, repository, task, fence, sandbox } = payload;
+    const place = { run, task: `${task.id} (review)`, fence };
+    const workspace = await table['work.workspace']({ ...place, repository, base, from: change, setup, sandbox }, io);
+    try {
+      const text = reviewPrompt(task, await io.blobs.get(patch));
+      const result = await table['work.agent'](
+        { ...payload, task: { ...task, text }, workspace: workspace.path, failures: [], session: null, role: 'reviewer' },
+        io,
+      );
+      return { ...result, hold: holdOf(result) };
+    } finally {
+      // A workspace that stays behind goes with the run's other clones.
+      await table['work.discard'](place, io).catch(() => null);
+    }
+  };
+}
+
+function reviewPrompt({ title, text }: work.TaskSpec, patch: Buffer): string {
+  const diff =
+    patch.length <= DIFF_BYTES_MAX
+      ? `The change:\n\n${patch.toString('utf8').replaceAll('\0', '')}`
+      : 'The change is too long to include here. Read it with `git status` and `git diff`.';
+  return [
+    'Review a change that another agent made. It is applied, uncommitted, in the current directory. Do not edit any file.',
+    `The task:\n\n${text.includes(title) ? text : `${title}\n${text}`.trim()}`,
+    diff,
+    'Does the change do what the task asks, completely, and nothing harmful besides? End your answer with one line: ' +
+      '"VERDICT: PASS" if it does, or "VERDICT: HOLD" followed by the reason if a person should look at it.',
+  ].join('\n\n');
+}
+
+/** Only a reviewer that ends normally with a passing verdict on its last line lets a change through. */
+export function holdOf({ ended, exitCode, said, tail, touched }: work.AgentResult): string | null {
+  if (touched.length > 0) return `it changed the repository: ${touched.join(', ')}`;
+  const words = (said ?? tail).trim();
+  const last = words.slice(words.lastIndexOf('\n') + 1);
+  if (ended !== 'exit' || exitCode !== 0)
+    return `it did not finish (${ended === 'exit' ? `exit code ${exitCode}` : ended}): ${last}`;
+  const [, verdict, reason = ''] = VERDICT.exec(last) ?? [];
+  if (verdict === undefined) return `it gave no verdict: ${last}`;
+  return verdict.toUpperCase() === 'PASS' ? null : reason.trim() || words.slice(-400);
+}

@@ -1,0 +1,41 @@
+/** The activities `work.baseline` and `work.check`: checks on this machine, judged by the landing rule. */
+import type { work } from '../../../contracts/index.ts';
+import { type ActivityFunction, type ActivityIo, checkOutTree } from '../../../runtime/embedded/index.ts';
+import { baselineActivity, checkActivity, Checks } from '../io/index.ts';
+import type { CheckRules } from '../io/checks/index.ts';
+import { failureText } from '../core/landing/failure-text.ts';
+import { judge } from '../core/landing/landing-rule.ts';
+import { examineChange } from './examine-change.ts';
+import type { WorkTableOptions } from '../activity-options.ts';
+
+export interface RunChecks {
+  readonly checks: (repository: string) => Checks;
+  readonly baseline: ActivityFunction<work.BaselinePayload, work.BaselineResult>;
+  readonly check: ActivityFunction<work.CheckPayload, work.CheckResult>;
+}
+
+const failure = (violations: readonly work.Violation[], verdicts: readonly work.CheckVerdict[]): string =>
+  failureText({ violations, verdicts });
+
+export function runChecks({ places, passEnv, access, say }: WorkTableOptions): RunChecks {
+  const checksOf = new Map<string, Checks>();
+  /** One per repository: it keeps the turn of checks that disturb each other. */
+  const checks = (repository: string): Checks => {
+    let found = checksOf.get(repository);
+    if (found === undefined) {
+      const checkout = (tree: string, into: string, io: ActivityIo): Promise<void> => checkOutTree(repository, tree, into, io);
+      const onVerdict = (verdict: work.VerdictSummary): void => say({ kind: 'verdict', verdict });
+      checksOf.set(repository, (found = new Checks({ places, checkout, passEnv, access, onVerdict })));
+    }
+    return found;
+  };
+  return {
+    checks,
+    baseline: (payload, io) => baselineActivity(checks(payload.repository))(payload, io),
+    check: (payload, io) => {
+      const checker = checks(payload.repository);
+      const examine: CheckRules['examine'] = (accepted) => examineChange(checker, accepted, io);
+      return checkActivity(checker, { judge, failureText: failure, examine })(payload, io);
+    },
+  };
+}

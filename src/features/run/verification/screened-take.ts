@@ -1,0 +1,76 @@
+/** The activity `work.take`: the diff of a workspace, with what screening finds in it. */
+import { readFile, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { work } from '../../../contracts/index.ts';
+import { grantedFiles } from '../../../runtime/embedded/environment/granted-files.ts';
+import { type ActivityFunction, takeActivity } from '../../../runtime/embedded/index.ts';
+import type { Screening } from '../core/screening/screen.ts';
+import { readChange } from './change-context.ts';
+import type { ScreenQuestion } from '../pure-functions.ts';
+import type { WorkTableOptions } from '../activity-options.ts';
+
+const FILES_MAX = 200; // in an outcome, which holds 64 KiB; the patch has all of them
+const LEAKS_MAX = 10;
+/** Files with credentials are small. */
+const COMPARED_BYTES_MAX = 64 * 1024;
+
+export function screenedTake({
+  places,
+  pure,
+  access,
+}: WorkTableOptions): ActivityFunction<work.TakePayload, work.TakeResult | null> {
+  const take = takeActivity({ places });
+  return async (payload, io) => {
+    const taken = await take(payload, io);
+    if (taken === null) return null;
+    const { files } = taken;
+    const [patch, { mayAlterChecks, ...context }] = await Promise.all([
+      io.blobs.get(taken.patch),
+      readChange(payload, taken, io),
+    ]);
+    const question: ScreenQuestion = { files, patch, claims: payload.spec.claims, ...context };
+    const found = (await pure.run('screen', question)) as Screening;
+    const isEmpty = taken.violations.some(({ rule }) => rule === 'empty-change');
+    const written = files.flatMap(({ path, status }) => (status === 'deleted' ? [] : [path]));
+    const leaked = (await leakedFiles(payload, written, access)).slice(0, LEAKS_MAX).map((what): work.Violation => ({
+      rule: 'secret',
+      detail: `${what} an ignored file from sandbox.files: do not commit it`,
+    }));
+    return {
+      ...taken,
+      files: files.slice(0, FILES_MAX),
+      filesTotal: files.length,
+      violations: [...taken.violations, ...leaked, ...(isEmpty ? [] : found.violations)],
+      review: found.review,
+      altersChecks: found.altersChecks || mayAlterChecks,
+    };
+  };
+}
+
+/** The granted files among `written`, and exact copies of them: `.env is`, `.env.example is a copy of .env,`. */
+async function leakedFiles(
+  { repository, workspace }: work.TakePayload,
+  written: readonly string[],
+  access: work.Access | undefined,
+): Promise<string[]> {
+  const granted = new Set(await grantedFiles(repository, access));
+  if (granted.size === 0) return [];
+  const byContent = new Map<string, string>();
+  for (const path of granted) byContent.set(await smallText(join(repository, path)), path);
+  byContent.delete('');
+  const found: string[] = [];
+  for (const path of written) {
+    const original = byContent.get(await smallText(join(workspace, path)));
+    if (granted.has(path)) found.push(`${path} is`);
+    else if (original !== undefined) found.push(`${path} is a copy of ${original},`);
+  }
+  return found;
+}
+
+/** '' for a file that is missing, large or blank. */
+async function smallText(path: string): Promise<string> {
+  const file = await stat(path).catch(() => null);
+  return file?.isFile() === true && file.size <= COMPARED_BYTES_MAX
+    ? (await readFile(path, 'latin1').catch(() => '')).trim()
+    : '';
+}

@@ -1,0 +1,79 @@
+/** Separates a change into its code and what tests that code, and builds the trees that hold one without the other. */
+import type { work } from '../../../contracts/index.ts';
+import type { ChangedFile, FileVersion, Trees } from '../io/checks/mixed-trees.ts';
+import { type CheckUse, definesCheck } from '../core/screening/check-scripts.ts';
+import { baseName, isDocument, isLockFile, isManifest, isTestData, isTestFile } from '../core/screening/file-roles.ts';
+import { type Mixer, mixerOf } from '../core/screening/mixed-files.ts';
+
+export interface Change {
+  readonly trees: Trees;
+  readonly oldTree: string;
+  readonly newTree: string;
+  readonly files: readonly ChangedFile[];
+  /** Verdicts with the names of tests, which show the source files and documents that hold tests. */
+  readonly verdicts: readonly work.CheckVerdict[];
+}
+
+export interface Swapped {
+  readonly tree: string;
+  /** The files whose tests, and those whose scripts or settings, come from the other side. */
+  readonly tests: readonly ChangedFile[];
+  readonly settings: readonly ChangedFile[];
+}
+
+/**
+ * The code and dependencies of one side of the change, with the tests, check scripts and check configuration of the other. `given`
+ * overrides what the paths say.
+ */
+export async function swapTests(
+  change: Change,
+  use: CheckUse,
+  codeOf: 'before' | 'after',
+  given?: ReadonlyMap<string, 'code' | 'settings'>,
+): Promise<Swapped> {
+  const { trees, files } = change;
+  const testsOf = codeOf === 'after' ? 'before' : 'after';
+  const named = filesNamedByTests(change.verdicts);
+  const roles = files.map((file) => ({ file, role: given?.get(file.path) ?? roleOf(file.path, use, named) }));
+  await trees.load(
+    roles.flatMap(({ file, role }) => (typeof role === 'object' ? [file.before, file.after, file.renamedFrom] : [])),
+  );
+
+  const edits = new Map<string, FileVersion | null>();
+  const swapped: Record<Mixer['holds'], ChangedFile[]> = { tests: [], settings: [] };
+  for (const { file, role } of roles) {
+    if (role === 'code') continue;
+    const version = typeof role === 'string' ? file[testsOf] : await mixed(file, role);
+    if (version === file[codeOf]) continue;
+    edits.set(file.path, version);
+    swapped[typeof role === 'string' ? role : role.holds].push(file);
+  }
+  const [ours, theirs] = codeOf === 'after' ? [change.newTree, change.oldTree] : [change.oldTree, change.newTree];
+  const isWhole = files.every((file) => edits.get(file.path) === file[testsOf]);
+  return { ...swapped, tree: isWhole ? theirs : await trees.edited(ours, edits) };
+
+  async function mixed(file: ChangedFile, mixer: Mixer): Promise<FileVersion | null> {
+    const own = file[codeOf];
+    const counterpart = file[testsOf] ?? file.renamedFrom;
+    // The tests of a file that exists on one side only are taken out; the scripts of such a package stay with it.
+    const [code, other] = [trees.text(own), counterpart === undefined && mixer.holds === 'tests' ? '' : trees.text(counterpart)];
+    if (own === null || code === null || other === null) return own;
+    const text = mixer.mix(code, other);
+    if (text === code) return own;
+    return text === other && counterpart !== undefined ? counterpart : trees.store(text, own.mode);
+  }
+}
+
+function roleOf(path: string, use: CheckUse, named: ReadonlySet<string>): 'code' | Mixer['holds'] | Mixer {
+  const holdsTests = named.has(baseName(path));
+  if ((isManifest(path) || isLockFile(path)) && !isTestData(path)) return mixerOf(path, false) ?? 'code';
+  if (isTestFile(path) || (holdsTests && isDocument(path))) return 'tests';
+  if (definesCheck(path, use)) return 'settings';
+  return mixerOf(path, holdsTests || use.words?.has('doctest') === true || use.words?.has('doctest-modules') === true) ?? 'code';
+}
+
+/** Base names of the files that test names begin with: `pkg/util.py::pkg.util.add`, `src/../README.md - usage`. */
+function filesNamedByTests(verdicts: readonly work.CheckVerdict[]): Set<string> {
+  const names = verdicts.flatMap(({ tests }) => Object.keys(tests ?? {}));
+  return new Set(names.map((name) => baseName(/^\S+?\.\w+(?=::| )/.exec(name)?.[0] ?? '')));
+}

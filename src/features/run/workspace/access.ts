@@ -1,0 +1,129 @@
+/** Reads what the user grants to sandboxed programs, and validates it before a run starts. */
+import { homedir } from 'node:os';
+import { isAbsolute, join, posix, resolve } from 'node:path';
+import type { work } from '../../../contracts/index.ts';
+import { presetBehind } from '../../../runtime/embedded/agents/preset-table.ts';
+import { loginOf } from '../../../runtime/embedded/agents/presets.ts';
+import { ignoredMatching } from '../../../runtime/embedded/environment/granted-files.ts';
+import { entryAt, realPath, within } from '../../../runtime/embedded/paths.ts';
+import type { Outcome, Problem } from '../../../assembly/types.ts';
+
+export interface Grants {
+  /** Absolute paths. */
+  readonly read: readonly string[];
+  readonly ports: readonly number[];
+  readonly sockets: readonly string[];
+}
+
+// The bounds of `work.Access`.
+const ENTRIES_MAX = 256;
+const ENTRY_LENGTH_MAX = 4096;
+const PORT = /^(?:(?:localhost|127\.0\.0\.1|\[::1\])?:)?(\d+)$/i;
+const SETTINGS = {
+  read: 'sandbox.read (--sandbox-read)',
+  files: 'sandbox.files (--sandbox-file)',
+  services: 'sandbox.services (--sandbox-service)',
+} as const;
+
+export function grantsOf(access: work.Access | undefined, repository: string): Grants {
+  const { read = [], services = [] } = access ?? {};
+  return {
+    read: read.map((path) => absolute(path, repository)),
+    ports: [...new Set(services.flatMap((service) => portOf(service) ?? []))],
+    sockets: services.filter((service) => portOf(service) === null).map((path) => absolute(path, repository)),
+  };
+}
+
+/** Refuses a grant that is malformed or names nothing, since the run would go on without what the user asked for. */
+export async function checkedAccess(access: work.Access, repository: string): Promise<Outcome<work.Access>> {
+  const faults = {
+    read: (path: string) =>
+      realPath(absolute(path, repository)) === null ? missing(`${absolute(path, repository)} does not exist`) : null,
+    files: (pattern: string) => fileFault(pattern, repository),
+    services: (service: string) => serviceFault(service, repository),
+  };
+  const found: Fault[] = [];
+  for (const list of ['read', 'files', 'services'] as const) {
+    if (access[list].length > ENTRIES_MAX) {
+      found.push(usage(`${SETTINGS[list]} has ${access[list].length} entries, and at most ${ENTRIES_MAX} are allowed`));
+      continue;
+    }
+    for (const entry of access[list]) {
+      const isMalformed = entry.trim() === '' || entry.length > ENTRY_LENGTH_MAX || /\p{Cc}/u.test(entry);
+      // oxlint-disable-next-line no-await-in-loop -- one git at a time
+      const fault = isMalformed ? usage(`must be one line of 1 to ${ENTRY_LENGTH_MAX} characters`) : await faults[list](entry);
+      const shown = JSON.stringify(entry.length > 200 ? `${entry.slice(0, 200)}…` : entry);
+      if (fault !== null) found.push({ ...fault, text: `${SETTINGS[list]}: ${shown}: ${fault.text}` });
+    }
+  }
+  const [first, ...others] = found;
+  if (first === undefined) return { ok: true, value: access };
+  const next = 'correct or remove the entry in skein.yaml or on the command line';
+  return { ok: false, problem: { kind: first.kind, what: first.text, details: others.map(({ text }) => text), next } };
+}
+
+/** One note for each agent whose cloud provider has a credentials folder on this machine that the sandbox will hide. */
+export function hiddenLoginNotes(
+  {
+    agents,
+    reviewer,
+    access,
+    repository,
+    sandbox,
+  }: Pick<work.RunSpec, 'agents' | 'reviewer' | 'access' | 'repository' | 'sandbox'>,
+  env: Readonly<Record<string, string | undefined>>,
+): string[] {
+  if (sandbox !== 'full') return [];
+  const granted = grantsOf(access, repository).read.flatMap((path) => realPath(path) ?? []);
+  const presets = new Set(
+    [...agents, ...(reviewer === undefined ? [] : [reviewer])].flatMap((agent) => presetBehind(agent)?.name ?? []),
+  );
+  return [...presets].flatMap((name) => {
+    const { seen, hidden } = loginOf(name, env);
+    const folder = hidden === null ? null : realPath(join(env.HOME ?? homedir(), hidden.slice('~'.length)));
+    if (folder === null || granted.some((path) => within(folder, path) || within(path, folder))) return [];
+    return `${seen} is set, and the sandbox hides ${hidden}; if ${name} needs the credentials there, add --sandbox-read ${hidden}`;
+  });
+}
+
+interface Fault {
+  readonly kind: Problem['kind'];
+  readonly text: string;
+}
+
+const usage = (text: string): Fault => ({ kind: 'usage', text });
+const missing = (text: string): Fault => ({ kind: 'missing', text });
+
+function absolute(path: string, repository: string): string {
+  return resolve(repository, path === '~' || path.startsWith('~/') ? join(homedir(), path.slice(1)) : path);
+}
+
+function portOf(service: string): number | null {
+  const digits = PORT.exec(service)?.[1];
+  return digits === undefined ? null : Number(digits);
+}
+
+async function fileFault(pattern: string, repository: string): Promise<Fault | null> {
+  if (isAbsolute(pattern) || /^(?:~|\.\.)(?:\/|$)/.test(posix.normalize(pattern)))
+    return usage('must lie inside the repository and be relative to it; use sandbox.read for other paths');
+  const matches = await ignoredMatching(repository, pattern).catch((error: unknown) => error as Error);
+  if (matches instanceof Error) return usage(matches.message);
+  if (matches.length > 0) return null;
+  return missing(
+    entryAt(join(repository, pattern)) === null
+      ? 'matches no git-ignored file'
+      : 'is not a git-ignored file of yours; a committed file is in every checkout already, and an untracked one must be added to .gitignore',
+  );
+}
+
+function serviceFault(service: string, repository: string): Fault | null {
+  const port = portOf(service);
+  if (port !== null) return port >= 1 && port <= 65_535 ? null : usage('a port is a number from 1 to 65535');
+  const path = absolute(service, repository);
+  const entry = entryAt(realPath(path) ?? path);
+  if (entry?.isSocket() === true) return null;
+  if (entry !== null) return usage(`${path} is not a Unix socket`);
+  return service.includes('/') && !service.includes('://')
+    ? missing(`there is no socket at ${path}; start the service first`)
+    : usage('expected PORT, localhost:PORT or the path of a Unix socket; checks cannot reach other hosts');
+}

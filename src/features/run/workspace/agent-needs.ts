@@ -1,0 +1,31 @@
+/** What an agent's process is given in a run: its environment, its meter and the watch on the user's repository. */
+import { dirname } from 'node:path';
+import { childEnv, compareFingerprints, direct, fingerprint, freePort } from '../../../runtime/embedded/index.ts';
+import { sharedOf } from '../io/index.ts';
+import type { AgentNeeds } from '../../../runtime/embedded/agents/activity.ts';
+import { LoopDetector } from '../../../budget/loop.ts';
+import { dependencyVariables } from './prepared-workspace.ts';
+import type { WorkTableOptions } from '../activity-options.ts';
+
+const RUNTIME_REFS = ['refs/heads/skein/', 'refs/skein/'];
+
+export function agentNeeds({ places, passEnv, services, meter, onUsage }: WorkTableOptions): AgentNeeds {
+  return {
+    environment: async (names, temp) => ({
+      ...childEnv({ from: process.env, temp, port: await freePort(), passEnv: [...passEnv, ...names] }),
+      ...(await dependencyVariables(dirname(dirname(temp)))), // `temp` is in a folder beside the workspace
+      ...(await services().variables()),
+    }),
+    shared: (run) => sharedOf(places, run),
+    ...(meter === undefined ? {} : { meter: (task, name, budget) => meter.begin(task, name, budget) }),
+    ...(onUsage === undefined ? {} : { onUsage }),
+    loop: () => {
+      const detector = new LoopDetector();
+      return { feed: (line) => detector.push(line) !== null };
+    },
+    watch: async (repository) => {
+      const before = await fingerprint({ exec: direct }, repository);
+      return async () => [...compareFingerprints(before, await fingerprint({ exec: direct }, repository), RUNTIME_REFS)];
+    },
+  };
+}

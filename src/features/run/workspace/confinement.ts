@@ -1,0 +1,95 @@
+/**
+ * What the sandboxed programs of a run can see and reach: the user's repository and tools without their secrets, Skein's own code,
+ * throwaway layers over dependencies and build caches, and explicit grants.
+ */
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { basename, join } from 'node:path';
+import type { work } from '../../../contracts/index.ts';
+import { warmCaches } from '../../../runtime/embedded/environment/build-caches.ts';
+import { withoutSecrets } from '../../../runtime/embedded/environment/credentials.ts';
+import type { Sandbox } from '../../../runtime/embedded/exec.ts';
+import type { ActivityIo, Exec, Places } from '../../../runtime/embedded/index.ts';
+import { realPath, within } from '../../../runtime/embedded/paths.ts';
+import { grantsOf } from './access.ts';
+import { seeing, OWN_CODE, surveyor, type Surveyed, viewOf } from '../../../assembly/sandbox-paths.ts';
+
+export interface Confinement {
+  readonly places: Places;
+  readonly access?: work.Access | undefined;
+}
+
+const LAYERS_MAX = 24; // each is a mount for every program; beyond it one layer covers the whole repository
+
+/** Returns a function that gives an activity its `io`: its programs are listed under `label` and also see the paths in `also`. */
+export function confiner({
+  places,
+  access,
+}: Confinement): (label: string, repository: string, io: ActivityIo, also?: readonly string[]) => ActivityIo {
+  const surveyed = surveyor();
+  return (label, repository, io, also = []) => ({
+    ...io,
+    exec: async (argv, { sandbox: asked, ...options }) => {
+      if (asked === undefined) return io.exec(argv, { ...options, label });
+      const found = await surveyed(repository);
+      const { read, ports, sockets } = grantsOf(access, repository);
+      const store = join(places.prepared, 'caches');
+      const warm = await warmCaches(
+        { store, repository, manifests: found.manifests, env: process.env },
+        { ...options, sandbox: asked },
+      );
+      const view = viewOf(argv, options.env, asked, {
+        repository,
+        found,
+        also: [...also, places.prepared],
+        homes: [places.home],
+        read,
+      });
+      const sandbox: Sandbox = {
+        ...asked,
+        ...view,
+        layers: [...(asked.layers ?? []), ...dependencyLayers(repository, found, places, asked), ...warm.layers],
+        caches: [...(asked.caches ?? []), ...warm.caches],
+        ports: [...(asked.ports ?? []), ...ports],
+        sockets: [...(asked.sockets ?? []), ...sockets],
+      };
+      const env = { ...(asked.mode === 'full' ? publicNpmSettings(view.hidden, store) : {}), ...options.env, ...warm.env };
+      try {
+        return await io.exec(argv, { ...options, label, env, sandbox });
+      } finally {
+        await Promise.allSettled(warm.afterwards.map((job) => job())); // a cache that cannot be kept costs time, not a verdict
+      }
+    },
+  });
+}
+
+/** For the services of a run, which see every clone of it, also those that are not made yet. */
+export function execOfServices(exec: Exec, repository: string, places: Places, run: string): Exec {
+  return seeing(exec, repository, [...OWN_CODE, places.workspaces(run)], [places.home]);
+}
+
+/** What a checkout's links lead to. Tools write caches beside their own packages, and fail where they cannot. */
+function dependencyLayers(repository: string, found: Surveyed, places: Places, { writable }: Sandbox): string[] {
+  const inside = found.dependencies.filter((path) => within(path, repository));
+  return [
+    ...(inside.length > LAYERS_MAX ? [repository] : inside),
+    ...found.dependencies.filter((path) => !inside.includes(path)),
+    ...found.outside.filter((path) => basename(path) === 'node_modules'),
+    join(places.prepared, 'installed'),
+  ].filter((path) => !writable.some((directory) => within(path, directory)));
+}
+
+/** A hidden ~/.npmrc still has to name its registries, because npm's cache is keyed by their addresses. */
+function publicNpmSettings(hidden: readonly string[], store: string): Record<string, string> {
+  const own = realPath(process.env.NPM_CONFIG_USERCONFIG ?? process.env.npm_config_userconfig ?? join(homedir(), '.npmrc'));
+  if (own === null || !hidden.includes(own)) return {};
+  const text = withoutSecrets(readFileSync(own, 'utf8'));
+  const file = join(store, `npmrc-${createHash('sha256').update(text).digest('hex').slice(0, 16)}`);
+  if (!existsSync(file)) {
+    mkdirSync(store, { recursive: true });
+    writeFileSync(`${file}.${process.pid}`, text, { mode: 0o600 });
+    renameSync(`${file}.${process.pid}`, file);
+  }
+  return { npm_config_userconfig: file };
+}

@@ -1,0 +1,72 @@
+/** Keeps the secrets that a run passes to its programs out of everything that its activities return and store. */
+import type { work } from '../../../contracts/index.ts';
+import { settingNames } from '../../../runtime/embedded/agents/agent-variables.ts';
+import { presetBehind } from '../../../runtime/embedded/agents/preset-table.ts';
+import type { ActivityFunction } from '../../../runtime/embedded/index.ts';
+import { secretsIn } from '../../../runtime/embedded/secrets/classify.ts';
+import { masked, maskedValue } from '../../../runtime/embedded/secrets/masked-io.ts';
+import { Masker } from '../../../runtime/embedded/secrets/masker.ts';
+import { refusingSecrets } from '../../../runtime/embedded/secrets/secret-changes.ts';
+import type { WorkTable } from '../activities.ts';
+
+/** Passed to package managers without being named. Their URLs may hold a password. */
+const NETWORK_SETTING =
+  /^(?:(?:https?|all)_proxy|(?:npm_config|yarn|go|pip|uv|cargo).*(?:proxy|registry|index(?:_url)?|find_links))$/i;
+
+export class PassedSecrets {
+  readonly #names = new Set<string>();
+  readonly #env: Readonly<Record<string, string | undefined>>;
+  /** Null while there is no secret: activities then run undecorated. */
+  #masker: Masker | null = null;
+
+  constructor(
+    passEnv: readonly string[],
+    agents: readonly work.AgentSpec[],
+    env: Readonly<Record<string, string | undefined>> = process.env,
+  ) {
+    this.#env = env;
+    this.#include([...passEnv, ...Object.keys(env).filter((name) => NETWORK_SETTING.test(name))]);
+    for (const agent of agents) this.#includeAgent(agent);
+  }
+
+  mask(text: string): string {
+    return this.#masker?.text(text) ?? text;
+  }
+
+  /** `hasSecretFiles`: the run is granted ignored files, which screening reports as secrets when a change adds one. */
+  guard(table: WorkTable, hasSecretFiles = false): WorkTable {
+    const guarded =
+      <P, R>(activity: ActivityFunction<P, R>): ActivityFunction<P, R> =>
+      (payload, io) => {
+        const masker = this.#masker;
+        if (masker === null) return activity(payload, io);
+        return masked(activity, masker)(payload, io).then((result) => maskedValue(result, masker));
+      };
+    const all = Object.entries(table).map(([name, activity]) => [name, guarded(activity as ActivityFunction<unknown, unknown>)]);
+    const { 'work.workspace': workspace, 'work.take': take } = table;
+    return {
+      ...(Object.fromEntries(all) as WorkTable),
+      // Its result is a path that later activities open.
+      'work.workspace': (payload, io) => (this.#masker === null ? workspace : masked(workspace, this.#masker))(payload, io),
+      'work.agent': (payload, io) => {
+        this.#includeAgent(payload.agent); // a remote worker learns of an agent only here
+        return guarded(table['work.agent'])(payload, io);
+      },
+      'work.take': guarded((payload, io) => {
+        const masker = this.#masker ?? (hasSecretFiles ? new Masker([]) : null);
+        return (masker === null ? take : refusingSecrets(take, masker))(payload, io);
+      }),
+    };
+  }
+
+  #includeAgent(agent: work.AgentSpec): void {
+    this.#include([...agent.passEnv, ...settingNames(presetBehind(agent), this.#env)]);
+  }
+
+  #include(names: readonly string[]): void {
+    if (names.every((name) => this.#names.has(name))) return;
+    for (const name of names) this.#names.add(name);
+    const secrets = secretsIn(this.#names, this.#env);
+    this.#masker = secrets.length === 0 ? null : new Masker(secrets);
+  }
+}

@@ -1,0 +1,71 @@
+/** The activity `work.workspace`: a private clone with its dependencies in place. */
+import { existsSync } from 'node:fs';
+import { mkdtemp, readFile, realpath, writeFile } from 'node:fs/promises';
+import { homedir, tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import type { work } from '../../../contracts/index.ts';
+import { registryConfiguration } from '../../../runtime/embedded/environment/credentials.ts';
+import { copyGrantedFiles } from '../../../runtime/embedded/environment/granted-files.ts';
+import { provideDependencies } from '../../../runtime/embedded/environment/tree-dependencies.ts';
+import { ActivityError, type ActivityFunction, childEnv, freePort, workspaceActivity } from '../../../runtime/embedded/index.ts';
+import { removeAll } from '../../../runtime/embedded/paths.ts';
+import type { WorkTableOptions } from '../activity-options.ts';
+
+const SETUP_MS_MAX = 10 * 60_000;
+/** Beside the workspace, where its agent cannot write. */
+const VARIABLES_FILE = 'dependency-variables.json';
+
+export function preparedWorkspace({
+  places,
+  passEnv,
+  access,
+}: WorkTableOptions): ActivityFunction<work.WorkspacePayload, work.WorkspaceResult> {
+  return workspaceActivity({
+    places,
+    prepare: async ({ repository, setup, sandbox = 'none', installOnline = false }, tree, { exec, signal }) => {
+      // What cannot be installed does not stop the agent, whose task may be to repair it. The checks of its change report it.
+      const { env } = await provideDependencies({
+        clone: tree,
+        repository,
+        prepared: places.prepared,
+        sandbox,
+        online: installOnline,
+        setup,
+        exec,
+        signal,
+        passEnv,
+        isWorkspace: true,
+      });
+      if (Object.keys(env).length > 0) await writeFile(join(dirname(tree), VARIABLES_FILE), JSON.stringify(env));
+      await copyGrantedFiles(repository, tree, access);
+      if (setup === null) return;
+      const temp = await realpath(await mkdtemp(join(tmpdir(), 'skein-setup-')));
+      // Sandboxed, because it runs the scripts of landed changes and earlier attempts, next to links to shared packages.
+      const done = await exec(['sh', '-c', setup], {
+        cwd: tree,
+        env: childEnv({ from: process.env, temp, port: await freePort(), passEnv, extra: env }),
+        timeoutMs: SETUP_MS_MAX,
+        keepBytes: 16_384,
+        outputBytesMax: 64 * 1024 * 1024,
+        sandbox: {
+          mode: sandbox,
+          writable: [tree, temp],
+          readable: registryConfiguration(process.env),
+          home: homedir(),
+          network: true,
+        },
+        signal,
+      }).finally(() => removeAll(temp));
+      if (done.ended !== 'exit' || done.exitCode !== 0)
+        throw new ActivityError(`setup ended with ${done.exitCode ?? done.ended}: ${done.stderr.toString().slice(-1000)}`, {
+          retryable: false,
+        });
+    },
+  });
+}
+
+/** The variables with which the agent of the attempt in this directory finds Go, Rust or Python packages that Skein installed. */
+export async function dependencyVariables(attempt: string): Promise<Record<string, string>> {
+  const file = join(attempt, VARIABLES_FILE);
+  return existsSync(file) ? (JSON.parse(await readFile(file, 'utf8')) as Record<string, string>) : {};
+}

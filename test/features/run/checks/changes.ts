@@ -1,0 +1,83 @@
+/** A real repository whose changes are checked one after the other, by the activities of a run and against an advancing baseline. */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { onTestFinished } from 'vitest';
+import { runChecks } from '../../../../src/features/run/verification/run-checks.ts';
+import type { WorkTableOptions } from '../../../../src/features/run/activity-options.ts';
+import type { work } from '../../../../src/contracts/index.ts';
+import { detectChecks } from '../../../../src/features/run/io/index.ts';
+import { direct, type Exec, readTree } from '../../../../src/runtime/embedded/index.ts';
+import type { ChecksConfig } from '../../../../src/features/run/io/checks/index.ts';
+import { Repository } from './repository.ts';
+
+type Files = Record<string, string | null>;
+type Options = Partial<work.CheckPayload> & { claims?: string[]; altersChecks?: boolean };
+
+/** `sandbox` is only what the activities are told: programs run directly. */
+export async function project(
+  files: Record<string, string>,
+  checks?: ChecksConfig['checks'],
+  sandbox: work.RunSpec['sandbox'] = 'none',
+) {
+  const repository = await Repository.make(files);
+  onTestFinished(() => repository.remove());
+  /** Every program that was started: a shell line, or `git`. */
+  const started: string[] = [];
+  const exec: Exec = (argv, options) => {
+    started.push(argv[0] === '/bin/sh' ? argv[2]! : argv[0]!);
+    return direct(argv, options);
+  };
+  const io = repository.io('key', exec);
+  const commitOf = (tree: string) => repository.git(['commit-tree', tree, '-m', 'change']);
+  let tip = commitOf(repository.tree());
+  const specs = (
+    await detectChecks(repository.top, await readTree(io, repository.top, tip), checks === undefined ? {} : { checks })
+  ).checks;
+  const table = runChecks({ places: repository.places, passEnv: [], say: () => {} } as unknown as WorkTableOptions);
+  const baseline = await table.baseline({ ...repository.baseline(repository.tree(), specs), sandbox }, io);
+  let against = { blob: baseline.blob, unusable: baseline.unusable?.map(({ check }) => check) ?? ([] as readonly string[]) };
+  let last: { commit: string; result: work.CheckResult } | null = null;
+
+  /** Checks these edits on top of what has landed; null deletes a file. */
+  async function change(edits: Files, { claims = [], altersChecks = true, ...more }: Options = {}): Promise<work.CheckResult> {
+    for (const [path, text] of Object.entries(edits))
+      await (text === null ? rm(join(repository.top, path)) : repository.write({ [path]: text }));
+    const tree = repository.tree();
+    repository.git(['read-tree', '--reset', '-u', tip]);
+    const commit = commitOf(tree);
+    started.length = 0;
+    const payload: work.CheckPayload = {
+      ...repository.baseline(tree, specs),
+      task: 't',
+      fence: 1,
+      commit,
+      taskChecks: [],
+      mends: [],
+      baseline: against.blob,
+      unusable: against.unusable,
+      unstable: baseline.unstable,
+      serial: false,
+      sandbox,
+      single: { parent: tip, claims, altersChecks },
+      ...more,
+    };
+    last = { commit, result: await table.check(payload, io) };
+    return last.result;
+  }
+
+  function land(): void {
+    tip = last!.commit;
+    against = last!.result.next ?? against;
+    repository.git(['read-tree', '--reset', '-u', tip]);
+  }
+  return { repository, baseline, change, land, started };
+}
+
+/** What a result says, in the form that tests compare. */
+export function outcome({ violations, review = [], verifiedBy = [] }: work.CheckResult): string[] {
+  return [
+    ...violations.map(({ rule, detail }) => `${rule} ${detail}`),
+    ...review.map(({ kind, detail }) => `${kind} ${detail}`),
+    ...verifiedBy.map((name) => `verified ${name}`),
+  ];
+}

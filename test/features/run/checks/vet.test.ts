@@ -1,0 +1,48 @@
+import { expect, it, onTestFinished } from 'vitest';
+import type { work } from '../../../../src/contracts/index.ts';
+import { Checks, type ProbeNeeds, vetActivity } from '../../../../src/features/run/io/index.ts';
+import { checkOutTree } from '../../../../src/runtime/embedded/index.ts';
+import { check, Repository } from './repository.ts';
+
+const GOOD = 'exports.add = (a, b) => a + b;';
+const BAD = 'exports.add = (a, b) => a - b;';
+
+/** The violations of a change on a base with this `add.js`, when the baseline says that `adds` passes in a slow check. */
+async function vet(code: string, edits: Record<string, string>): Promise<string[]> {
+  const repository = await Repository.make({
+    'add.js': code,
+    'add.test.js':
+      "const { add } = require('./add.js');\nrequire('node:test')('adds', () => require('node:assert').equal(add(2, 3), 5));",
+    'b.test.js': '',
+  });
+  onTestFinished(() => repository.remove());
+  const base = repository.git(['commit-tree', repository.tree(), '-m', 'base']);
+  await repository.write(edits);
+  const { places, top } = repository;
+  const io = repository.io('vet');
+  const checks = new Checks({ places, checkout: (tree, into) => checkOutTree(top, tree, into, io) });
+  const verdicts = [{ check: 'node --test', status: 'green', durationMs: 60_000, tests: { adds: 'pass' } }];
+  const payload = {
+    ...repository.baseline(repository.tree(), [check('node --test')]),
+    task: { id: 't', judge: [] },
+    base,
+    paths: Object.keys(edits),
+    baseline: await io.blobs.put(JSON.stringify(verdicts)),
+    unstable: [],
+    serial: false,
+  } as unknown as work.VetPayload;
+  const result = await vetActivity({ checks, places, failureText: () => '' } as unknown as ProbeNeeds)(payload, io);
+  return result.violations.map(({ rule, detail }) => `${rule} ${detail}`);
+}
+
+it('rejects a change early when it breaks a test that imports it', async () => {
+  expect(await vet(GOOD, { 'add.js': BAD })).toEqual(['affected-test-failed node --test: adds']);
+});
+
+it('does not blame a change for a test that was repaired after its base', async () => {
+  expect(await vet(BAD, { 'add.js': `${BAD} // tidied` })).toEqual([]);
+});
+
+it('leaves a change to scripts to the full checks', async () => {
+  expect(await vet(GOOD, { 'add.js': BAD, 'package.json': '{}' })).toEqual([]);
+});
