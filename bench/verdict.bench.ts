@@ -6,7 +6,7 @@ import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { Compiler, type PackageScope } from '../apps/delegation/types/compiler.ts';
+import { Compiler, type PackageScope } from '../src/features/run/goals/types/compiler.ts';
 import { quantile } from '../tools/bench/figures.ts';
 import type { Row } from '../tools/bench/row.ts';
 

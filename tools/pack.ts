@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 
 rmSync('dist', { recursive: true, force: true });
-execFileSync('node_modules/.bin/tsc', ['-b', 'src/surfaces/cli', 'apps/delegation'], { stdio: 'inherit' });
+execFileSync('node_modules/.bin/tsc', ['-b', 'src/surfaces/cli', 'src', 'src/features/run/goals'], { stdio: 'inherit' });
 
 const { exports } = JSON.parse(readFileSync('package.json', 'utf8')) as {
   readonly exports: Readonly<Record<string, string | { readonly types?: string }>>;

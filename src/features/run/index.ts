@@ -49,3 +49,4 @@ export {
 export { forgetRuns, rememberRuns } from './run-memory.ts';
 export { storedOutput } from './stored-output.ts';
 export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } from './transcripts.ts';
+export type { Goal, GoalPack, GoalPlan, GoalScene } from './goal-types.ts';

@@ -18,3 +18,13 @@ export {
   runChecks,
 } from './checks/index.ts';
 export { type FileVersion, Trees } from './checks/mixed-trees.ts';
+export {
+  type ModuleGraph,
+  narrow,
+  plain,
+  readTests,
+  runnerOf,
+  moduleGraph,
+  testFiles,
+  affectedTests,
+} from './checks/for-programs.ts';

@@ -1,7 +1,7 @@
 /** `--goal codemod <rule>`: an ast-grep rule file, a rule in it (`rules.yml#id`), or a jscodeshift transform. Never unasked. */
 import { access } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
-import type { Goal } from 'skein';
+import type { Goal } from '../../goal-types.ts';
 import { programArgv } from '../programs/entry.ts';
 import { agentOf, NOTHING, probeOf } from '../programs/plan.ts';
 

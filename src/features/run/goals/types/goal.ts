@@ -3,7 +3,7 @@
  * options already complain about. Both are the same programs with other options.
  */
 import { fileURLToPath } from 'node:url';
-import type { Goal, GoalPlan, GoalScene } from 'skein';
+import type { Goal, GoalPlan, GoalScene } from '../../goal-types.ts';
 
 const entry = (name: string): string => fileURLToPath(new URL(`./${name}${import.meta.url.slice(-3)}`, import.meta.url));
 /** Their programs by their names: two goals in one run need two of each, because an agent is of one goal. */

@@ -2,7 +2,7 @@
  * Skein's own goal pack: what a repository asks for by itself, and what its owner may ask for on top. Agents without a model do the
  * work; compilers, linters and the repository's own tests judge it. Built on nothing but the published package.
  */
-import type { GoalPack } from 'skein';
+import type { GoalPack } from '../goal-types.ts';
 import { codemod } from './codemod/goal.ts';
 import { health } from './health/goal.ts';
 import { fixable, lint } from './lint/goal.ts';

@@ -1,6 +1,6 @@
 /** Runs of one test check, and what can be read from them: who passed, how long each test took. */
 import { join } from 'node:path';
-import { narrow, plain, readTests, runnerOf } from 'skein/checks';
+import { narrow, plain, readTests, runnerOf } from '../../io/checks/for-programs.ts';
 import { type ChildEnd, runChild } from '../programs/child.ts';
 import { plainModule } from '../programs/entry.ts';
 import type { Check } from '../programs/probe.ts';

@@ -1,5 +1,5 @@
 /** The goal about what tests notice. Changed programs run here: only a full sandbox, or a person who says so, lets them. */
-import type { Goal } from 'skein';
+import type { Goal } from '../../goal-types.ts';
 import { programArgv } from '../programs/entry.ts';
 import { NOTHING, probeOf } from '../programs/plan.ts';
 

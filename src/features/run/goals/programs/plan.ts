@@ -1,5 +1,6 @@
 /** What most goals add to a run, as data. */
-import type { GoalPlan, work } from 'skein';
+import type { work } from '../../../../contracts/index.ts';
+import type { GoalPlan } from '../../goal-types.ts';
 
 export const NOTHING: GoalPlan = { probes: [], agents: [], checks: [], services: [], notes: [] };
 

@@ -4,7 +4,7 @@
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { narrow, testFiles } from 'skein/checks';
+import { narrow, testFiles } from '../../io/checks/for-programs.ts';
 import { notIgnored } from '../programs/linted.ts';
 import { type Check, claimOf, counted, inDirectory, openProbe, type Probe, quote, seconds, taskOf } from '../programs/probe.ts';
 import { isSource, seesTypesAlone } from '../programs/sources.ts';

@@ -6,7 +6,7 @@
 import { cp, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { availableParallelism, tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { affectedTests, type ModuleGraph, moduleGraph, narrow, runnerOf, testFiles } from 'skein/checks';
+import { affectedTests, type ModuleGraph, moduleGraph, narrow, runnerOf, testFiles } from '../../io/checks/for-programs.ts';
 import { runChild } from '../programs/child.ts';
 import { plainModule } from '../programs/entry.ts';
 import type { Check } from '../programs/probe.ts';

@@ -1,5 +1,5 @@
 /** The goal about the checks themselves: findings and measures, no tasks. Timing wants a quiet machine, so that part comes last. */
-import type { Goal } from 'skein';
+import type { Goal } from '../../goal-types.ts';
 import { programArgv } from '../programs/entry.ts';
 import { NOTHING, probeOf } from '../programs/plan.ts';
 

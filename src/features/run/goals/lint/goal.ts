@@ -1,5 +1,5 @@
 /** The goals about the repository's own linter: what it can repair is asked for by having it; everything else is opt-in. */
-import type { Goal, GoalPlan, GoalScene } from 'skein';
+import type { Goal, GoalPlan, GoalScene } from '../../goal-types.ts';
 import { programArgv } from '../programs/entry.ts';
 import { agentOf, NOTHING, probeOf } from '../programs/plan.ts';
 import { lintCommand } from './command.ts';

@@ -5,7 +5,7 @@
 import { readFileSync, writeSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { work } from 'skein';
+import type { work } from '../../../../contracts/index.ts';
 
 export type Question = work.ProbeQuestion;
 export type Check = work.CheckSpec;

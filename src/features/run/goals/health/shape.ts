@@ -1,7 +1,7 @@
 /**
  * What a repository is: packages, languages, size, import graph, checks that it lacks. It reads files and starts nothing.
  */
-import { moduleGraph, type ModuleGraph } from 'skein/checks';
+import { moduleGraph, type ModuleGraph } from '../../io/checks/for-programs.ts';
 import { notIgnored } from '../programs/linted.ts';
 import { counted, openProbe, type Probe, quote } from '../programs/probe.ts';
 import { CODE, isSource } from '../programs/sources.ts';

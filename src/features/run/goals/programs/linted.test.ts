@@ -44,7 +44,7 @@ describe('files that a linter ignores are not looked at', () => {
 
   it('ESLint is asked itself', async () => {
     const top = repository({ 'eslint.config.mjs': "export default [{ ignores: ['**/gen/'] }];", 'package.json': '{}' });
-    symlinkSync(resolve(import.meta.dirname, '../../../node_modules'), join(top, 'node_modules'));
+    symlinkSync(resolve(import.meta.dirname, '../../../../../node_modules'), join(top, 'node_modules'));
     expect(await notIgnored(top, '', FILES)).toEqual(['src/a.js', 'pkg/x.js']);
   });
 });

@@ -3,7 +3,7 @@
  * and side by side. It runs the checks, and only them, in its private checkout, one thing at a time.
  */
 import { join } from 'node:path';
-import { narrow } from 'skein/checks';
+import { narrow } from '../../io/checks/for-programs.ts';
 import { runChild } from '../programs/child.ts';
 import { type Check, counted, inDirectory, openProbe, type Probe, quote, seconds } from '../programs/probe.ts';
 import { seesTypesAlone } from '../programs/sources.ts';

@@ -1,5 +1,5 @@
 /** Import cycles that exist when the program runs: modules that need each other while they are loaded. */
-import type { ModuleGraph } from 'skein/checks';
+import type { ModuleGraph } from '../../io/checks/for-programs.ts';
 
 export interface Cycles {
   /** The shortest one, its first module again at the end; empty = none. */
