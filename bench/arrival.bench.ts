@@ -2,9 +2,18 @@
  * Claims: of the slots of classes A to E, over everybody invited and with 1 % of the agents dead, at least 99.9 % commit within
  * 10 ms of T with at most 5 % extra sends, at 30,000 and at 1,000,000 agents; predictions hold as often as they say; planning is
  * nearly free. Baselines in the same run and on the same draws: the formula of the first design (half a round trip, fixed times,
- * plus the deviation) and our own best estimate, both without a gate at T; one object for each send. The truth is src/assembly/mesh-simulation/truth.ts.
+ * plus the deviation) and our own best estimate, both without a gate at T; one object for each send. The truth is src/features/mesh/simulation/truth.ts.
  */
-import { CLASSES, Estimator, planArrival, Registry, SEED_SERVICE_MS, SHAPE, TAUS, Topology } from '../src/mesh/index.ts';
+import {
+  CLASSES,
+  Estimator,
+  planArrival,
+  Registry,
+  SEED_SERVICE_MS,
+  SHAPE,
+  TAUS,
+  Topology,
+} from '../src/features/mesh/core/index.ts';
 import { quantile } from '../tools/bench/figures.ts';
 import type { Row } from '../tools/bench/row.ts';
 import { Fleet, type Round, TAU, WINDOW_MS } from './arrival/fleet.ts';

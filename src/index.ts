@@ -90,12 +90,12 @@ export {
   SIMULATION,
   simulationCrypto,
 } from './assembly/simulate.ts';
-export { STRATEGIES as MESH_STRATEGIES } from './assembly/mesh/cascade.ts';
-export { callMesh, meshIsLive, serveMesh } from './assembly/mesh/control.ts';
+export { STRATEGIES as MESH_STRATEGIES } from './features/mesh/cascade.ts';
+export { callMesh, meshIsLive, serveMesh } from './features/mesh/control.ts';
 export { meshPlace } from './assembly/place.ts';
-export { Desk, type DeskAnswer, type DeskRequest, type MeshLive, type MeshTop } from './assembly/mesh/desk.ts';
-export { escalatedText, type Line as MeshLine, panel as meshPanel } from './assembly/mesh/lines.ts';
-export { programsFor, type Programs } from './assembly/mesh/programs.ts';
+export { Desk, type DeskAnswer, type DeskRequest, type MeshLive, type MeshTop } from './features/mesh/commands.ts';
+export { escalatedText, type Line as MeshLine, panel as meshPanel } from './features/mesh/format.ts';
+export { programsFor, type Programs } from './features/mesh/programs.ts';
 export {
   type AskOptions,
   type Begun,
@@ -107,13 +107,14 @@ export {
   type Told,
   type Where,
   type WorkOptions,
-} from './assembly/mesh/live-mesh.ts';
-export type { Kpi, Kpis } from './assembly/mesh/kpis.ts';
-export { ARRIVAL as MESH_ARRIVAL, AGENT_STATES, type ClassPicture, type OperationPicture } from './assembly/mesh/picture.ts';
-export type { MeshReport, Moment, Said } from './assembly/mesh/report.ts';
-export { type AgentCall, type AgentProgram, identityOf, isAlive, type ProcessIdentity } from './runtime/embedded/index.ts';
-export type { Calibration, Incident, Job, MeshStatus, OnCallPerson } from './mesh/index.ts';
-export { restoreBackup } from './assembly/mesh/backup.ts';
+} from './features/mesh/live-mesh.ts';
+export type { Kpi, Kpis } from './features/mesh/kpis.ts';
+export { ARRIVAL as MESH_ARRIVAL, AGENT_STATES, type ClassPicture, type OperationPicture } from './features/mesh/picture.ts';
+export type { MeshReport, Moment, Said } from './features/mesh/report.ts';
+export type { AgentCall, AgentProgram } from './features/mesh/io/index.ts';
+export { identityOf, isAlive, type ProcessIdentity } from './runtime/embedded/index.ts';
+export type { Calibration, Incident, Job, MeshStatus, OnCallPerson } from './features/mesh/core/index.ts';
+export { restoreBackup } from './features/mesh/backup.ts';
 export {
   dropScope,
   forgetMemory,

@@ -13,8 +13,8 @@ import {
   TAUS,
   Topology,
   winnerOf,
-} from '../../src/mesh/index.ts';
-import { type Draw, Truth, TRUTH } from '../../src/assembly/mesh-simulation/truth.ts';
+} from '../../src/features/mesh/core/index.ts';
+import { type Draw, Truth, TRUTH } from '../../src/features/mesh/simulation/truth.ts';
 
 /** A late slot costs the others' time; waiting ready costs a slot that is there anyway. */
 export const TAU = criticalTau(32, 1);

@@ -1,7 +1,7 @@
 /** The same share through the rooms themselves: orchestrator, coordinators and hosts of agents on a simulated network, T chosen by them. */
-import { type MeshWorldOptions, runMesh } from '../../src/assembly/mesh-simulation/world.ts';
+import { type MeshWorldOptions, runMesh } from '../../src/features/mesh/simulation/world.ts';
 import type { mesh } from '../../src/contracts/index.ts';
-import { SHAPE } from '../../src/mesh/index.ts';
+import { SHAPE } from '../../src/features/mesh/core/index.ts';
 import { quantile } from '../../tools/bench/figures.ts';
 import type { Row } from '../../tools/bench/row.ts';
 

@@ -54,28 +54,7 @@ export {
   SIMULATION,
   simulationCrypto,
 } from './simulate.ts';
-export { STRATEGIES } from './mesh/cascade.ts';
-export { callMesh, meshIsLive, serveMesh } from './mesh/control.ts';
 export { meshPlace } from './place.ts';
-export { Desk, type DeskAnswer, type DeskRequest, type MeshLive, type MeshTop } from './mesh/desk.ts';
-export { escalatedText, type Line, panel } from './mesh/lines.ts';
-export { programsFor, type Programs } from './mesh/programs.ts';
-export {
-  type AskOptions,
-  type Begun,
-  type Cascade,
-  LiveMesh,
-  type MeshFigures,
-  type MeshOptions,
-  openMesh,
-  type Told,
-  type Where,
-  type WorkOptions,
-} from './mesh/live-mesh.ts';
-export type { Kpi, Kpis } from './mesh/kpis.ts';
-export { ARRIVAL, AGENT_STATES, type ClassPicture, type OperationPicture } from './mesh/picture.ts';
-export type { MeshReport, Moment, Said } from './mesh/report.ts';
-export { restoreBackup } from './mesh/backup.ts';
 export {
   dropScope,
   forgetMemory,
@@ -113,7 +92,7 @@ export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, Re
 export type { Outcome, Problem, DeadLetterDone, RaisedLimit, ExplanationLine, Allowances } from './types.ts';
 export { changedAllowances, NOTHING_SAID, raisedLimits, usualAllowances } from './allowances.ts';
 export { deadLettersOf, settleLetter } from './dead-letters.ts';
-export { storePath } from './mesh/store-path.ts';
+export { storePath, storeDirectory } from './mesh-store-path.ts';
 export { POLICY_LEDGER, policyStore } from './policy-ledger.ts';
 export { refuse } from './problem.ts';
 export { forgetLedger } from './witness.ts';

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { openMesh } from '../../src/index.ts';
-import { SHAPE } from '../../src/mesh/index.ts';
-import { askAll, divided } from '../mesh/liars.ts';
+import { SHAPE } from '../../src/features/mesh/core/index.ts';
+import { askAll, divided } from '../features/mesh/liars.ts';
 import { scaled } from '../seeds.ts';
 
 const SMALL = { sectors: 10, clustersPerSector: 10, agentsPerCluster: 30 };

@@ -4,10 +4,10 @@
  * delays have heavy tails all the time. What is reported is held against the books.
  */
 import { expect, test } from 'vitest';
-import { inTime, MeshWorld, runMesh } from '../../src/assembly/mesh-simulation/world.ts';
+import { inTime, MeshWorld, runMesh } from '../../src/features/mesh/simulation/world.ts';
 import { mesh } from '../../src/contracts/index.ts';
-import { type Shape, SHAPE } from '../../src/mesh/index.ts';
-import { around, saying } from '../mesh/planted.ts';
+import { type Shape, SHAPE } from '../../src/features/mesh/core/index.ts';
+import { around, saying } from '../features/mesh/planted.ts';
 import { SOAK } from '../seeds.ts';
 
 const WINDOW_MS = 50;

@@ -15,7 +15,7 @@ import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
 import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
 import { readWitness, WITNESS_NAME } from '../../runtime/embedded/store/witness.ts';
 import { hostAddress } from '../../assembly/host-address.ts';
-import { storePath as meshStore } from '../../assembly/mesh/store-path.ts';
+import { storePath as meshStore } from '../../assembly/mesh-store-path.ts';
 import { POLICY_LEDGER, policyStore } from '../../assembly/policy-ledger.ts';
 import { refuse } from '../../assembly/problem.ts';
 import { verifyRun } from '../run/evidence/receipts.ts';

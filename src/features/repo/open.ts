@@ -29,7 +29,7 @@ import { readEvidence, writeWhole } from '../run/evidence/evidence.ts';
 import { Halts } from '../../assembly/halts.ts';
 import type { LiveOptions } from '../run/live.ts';
 import type { Machines } from '../run/remote/remote-workers.ts';
-import { storePath as meshStore } from '../../assembly/mesh/store-path.ts';
+import { storePath as meshStore } from '../../assembly/mesh-store-path.ts';
 import { isFree, type MoneyOfDay, rememberSpent, shareOfDay, spentBy } from '../run/daily-budget.ts';
 import { POLICY_LEDGER, policyStore } from '../../assembly/policy-ledger.ts';
 import { refuse } from '../../assembly/problem.ts';

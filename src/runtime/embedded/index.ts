@@ -189,13 +189,6 @@ export {
   type Present,
   watchHalts,
 } from './halt/index.ts';
-export { AgentHosts, type AgentHostsOptions } from './mesh/agent-hosts.ts';
-export type { InHand } from './mesh/agent-rows.ts';
-export { contextText, nextContext, type ToldAgain } from './mesh/context.ts';
-export type { HostFigures } from './mesh/host-thread.ts';
-export { meshAddress, MESH_REALM, meshHostName } from './mesh/membership.ts';
-export type { Mix, Traffic, TrafficRoom } from './mesh/traffic.ts';
-export { type AgentCall, type AgentProgram, usualMs, type WorkName } from './mesh/work.ts';
 export { settingNames } from './agents/agent-variables.ts';
 export { presetBehind } from './agents/preset-table.ts';
 export {

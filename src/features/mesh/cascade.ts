@@ -1,0 +1,55 @@
+/**
+ * Strategies as people choose them: which there are for each verb, and in words how an operation went, phase by phase. What each of
+ * them does is decided by the room.
+ */
+import type { mesh } from '../../contracts/index.ts';
+import { strategyOf } from './core/index.ts';
+import { count, type Line } from './format.ts';
+import type { Cascade } from './live-mesh.ts';
+import { spanText } from './spans.ts';
+
+const CASCADES: readonly Cascade[] = ['pipelined', 'parallel', 'wave', 'priority-first'];
+
+/** The first is what the verb does by itself. */
+export const STRATEGIES: Readonly<Record<string, readonly mesh.Begin['strategy'][]>> = {
+  broadcast: CASCADES,
+  ask: ['gather', ...CASCADES],
+  delegate: ['direct', 'pipeline', ...CASCADES],
+};
+
+export function isCascade(strategy: string | undefined): strategy is Cascade {
+  return CASCADES.includes(strategy as Cascade);
+}
+
+/** The phase after which nobody else was told; null: it went to its end, or never began. */
+export function stoppedAfter({ phases }: mesh.Result, strategy: Cascade = 'pipelined'): string | null {
+  return phases.length < strategyOf({ strategy }).phases.length ? (phases.at(-1)?.name ?? null) : null;
+}
+
+/** How many did it in all, and each phase; where it stopped, the phases say all. */
+export function cascadeLines(result: mesh.Result, did: string, strategy: Cascade): readonly Line[] {
+  const { phases, took_ms: took } = result;
+  if (phases.length === 0 || stoppedAfter(result, strategy) !== null) return phaseLines(result);
+  const sum = (of: (phase: mesh.Phase) => number): string => count(phases.reduce((total, phase) => total + of(phase), 0));
+  const [reached, all] = [sum(({ committed }) => committed), sum(({ invited }) => invited)];
+  return [{ text: `${reached} of ${all} ${did}, after ${spanText(took)}`, tone: 'strong' }, ...phaseLines(result)];
+}
+
+/** One line for each: who it was for, how many of them committed in time, how many had to, and how long it took. */
+export function phaseLines({ phases }: mesh.Result): readonly Line[] {
+  const rows = phases.map(({ name, committed, invited, minimum, took_ms: took }) =>
+    invited === 0
+      ? [name, 'nobody there']
+      : [
+          name,
+          `${count(committed)} of ${count(invited)}`,
+          minimum === undefined ? '' : `${minimum / 10} % wanted`,
+          spanText(took),
+        ],
+  );
+  const widths = [0, 1, 2].map((at) => Math.max(...rows.map((row) => row[at]?.length ?? 0)));
+  return rows.map((row, i) => ({
+    text: `  ${row.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join('  ')}`,
+    tone: phases[i]!.status === 'SUCCESS' ? 'dim' : 'conflict',
+  }));
+}

@@ -1,0 +1,54 @@
+/** The way from any terminal to the mesh that is alive on this machine: its control socket, one request and one answer. */
+import { callHost, clearDeadHost, type ControlServer, placesOf, serveHost } from '../../runtime/embedded/index.ts';
+import { refuse } from '../../assembly/problem.ts';
+import type { Outcome } from '../../assembly/types.ts';
+import { Desk, type DeskAnswer, type DeskRequest } from './commands.ts';
+import { type LiveMesh, taskMs, untilT } from './live-mesh.ts';
+import { spanText } from './spans.ts';
+
+const ANSWER_MS_MAX = 90_000; // an operation has a minute
+
+/** Where a mesh is served, from before it is up: nobody can start a second one here meanwhile. */
+export interface MeshServer extends ControlServer {
+  up(live: LiveMesh): void;
+}
+
+/** Answers requests until it is closed; until the mesh is `up` it says that it is starting. */
+export async function serveMesh(place: string, onDown: () => void): Promise<MeshServer> {
+  const began = performance.now();
+  let desk: Desk | null = null;
+  const server = await serveHost(hostFileOf(place), async (request) => {
+    if (request.verb === 'down') {
+      setImmediate(onDown);
+      const text = desk === null ? 'the mesh goes down as soon as it is up' : 'the mesh goes down; what is durable is kept';
+      return { ok: true, answer: { ok: true, says: [{ text }] } satisfies DeskAnswer };
+    }
+    if (desk === null)
+      return {
+        ok: false,
+        detail: `a mesh is starting here, for ${spanText(performance.now() - began)} now: ask again in a moment`,
+      };
+    return { ok: true, answer: await desk.answer(request) };
+  });
+  return { ...server, up: (live) => void (desk = new Desk(live)) };
+}
+
+/** Whether a mesh lives here; what a killed one left is removed. */
+export function meshIsLive(place: string): boolean {
+  return !clearDeadHost(hostFileOf(place));
+}
+
+export async function callMesh(place: string, request: DeskRequest): Promise<Outcome<DeskAnswer>> {
+  const task = ['delegate', 'say'].includes(request.verb) ? (request.stages?.length ?? 1) * taskMs(request.minutes) : 0;
+  const reply = await callHost(hostFileOf(place), { ...request }, ANSWER_MS_MAX + untilT(request.at) + task);
+  if (reply.kind === 'answer')
+    return reply.answer.ok
+      ? { ok: true, value: reply.answer['answer'] as DeskAnswer }
+      : refuse('refused', reply.answer.detail, [], 'skein status mesh');
+  const what = reply.kind === 'no-answer' ? reply.detail.replace('the host', 'the mesh') : 'no mesh is running here';
+  return refuse('missing', what, [], 'skein mesh up');
+}
+
+function hostFileOf(place: string): string {
+  return placesOf(place).hostFile('mesh');
+}

@@ -1,0 +1,407 @@
+/**
+ * The room `mesh-agents`: the agents of one host as rows. Each prepares as soon as it hears, waits at the gate, and commits at T on the
+ * host's own clock. Owns who is told what and when they report: one message for each operation and millisecond. What an agent
+ * does, and for how long, is its crew's. Durable: `home` (whose agents these are). Soft: what is under way.
+ *
+ *   prepare ─▶ work ─▶ ready ┄┄ parked ┄┄▶ T: committed          ready after T: committed then, too late to count
+ */
+import { mesh } from '../../../contracts/index.ts';
+import { base64, type Millis } from '../../../kernel/index.ts';
+import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
+import type { Contract, Envelope } from '../../../protocol/index.ts';
+import { hostPart, type MeshLayout, Places } from './places.ts';
+
+/** Rows of one report: the coordinator folds them in half a millisecond. */
+const REPORTED_AT_ONCE = 1_024;
+/** Without a beat for so long this host may have been given up: its agents begin nothing more. Shorter than what makes others adopt them. */
+const LEASE_MS = 20_000;
+const UNDER_WAY_MAX = 256;
+/** After T + window: who is not ready by then is not waited for. */
+const LINGER_MS = 5_000;
+
+/** What an agent makes of an instruction. All spans in microseconds. */
+export interface Work {
+  forwardUs: number;
+  waitUs: number;
+  serviceUs: number;
+  /** Until its word is at the host again. */
+  backUs: number;
+  /** By how much it misses T when it commits. */
+  gateUs: number;
+  conflict: Omit<mesh.Conflict, 'agent'> | null;
+  answer: string | null;
+}
+
+export interface Crew {
+  /** False: it is dead, nothing comes. Fills `into` otherwise. */
+  work(agent: number, order: mesh.Prepare, now: Millis, into: Work): boolean;
+  isAlive(agent: number, now: Millis): boolean;
+  queueDepth(agent: number): number;
+  /** First 32 bits of the hash of its context; 0: none. */
+  contextOf(agent: number): number;
+  /** Starts it anew with this context; false: it could not be. */
+  restore(agent: number, context: number, now: Millis): boolean;
+  /** An agent did what was asked, at T or when it could: once for each time it does. */
+  committed?(agent: number, order: mesh.Prepare, standsFor: number, at: Millis): void;
+}
+
+export interface AgentRoomOptions {
+  readonly layout: MeshLayout;
+  readonly me: string;
+  readonly crew: Crew;
+}
+
+interface Seat {
+  /** Who told it, and hears of it. */
+  readonly coordinator: string;
+  readonly agent: number;
+  readonly owner: number;
+  readonly readyAt: Millis;
+  readonly work: Work;
+  isDown: boolean;
+  /** Its second coordinator hears of it too; it does nothing twice. */
+  readonly isEcho: boolean;
+}
+
+interface UnderWay {
+  readonly order: mesh.Prepare;
+  readonly seats: Map<number, Seat>;
+  readonly echoes: Map<number, Seat>;
+  readonly ready: Reports;
+  readonly commits: Reports;
+  epoch: number;
+  target: Millis;
+  hasCommitted: boolean;
+}
+
+export class AgentRoom implements Room {
+  readonly name = 'mesh-agents';
+  readonly recordVersion = 1;
+  readonly contracts: readonly Contract[] = [
+    mesh.PrepareIntent,
+    mesh.RetimeIntent,
+    mesh.RecountIntent,
+    mesh.BeatState,
+    mesh.RestoreIntent,
+    mesh.AdoptIntent,
+  ];
+  readonly #places: Places;
+  readonly #host: number;
+  readonly #crew: Crew;
+  readonly #underWay = new Map<string, UnderWay>();
+  readonly #beats: { at: Millis; heard: Millis }[];
+  #agents: Uint32Array;
+  #sequence = 0;
+  #toldDepth: Uint16Array;
+  #toldContext: Uint32Array;
+
+  constructor({ layout, me, crew }: AgentRoomOptions) {
+    this.#places = new Places(layout);
+    this.#host = layout.hosts.indexOf(me);
+    this.#crew = crew;
+    this.#agents = this.#places.agentsOn(this.#host);
+    this.#beats = layout.regions.map(() => ({ at: 0, heard: 0 }));
+    this.#toldDepth = new Uint16Array(this.#agents.length).fill(65_535);
+    this.#toldContext = new Uint32Array(this.#agents.length);
+  }
+
+  load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
+    for (const { value } of records) this.#adopt(value as readonly number[]);
+    for (const beat of this.#beats) beat.heard = now;
+    this.#sequence = now; // grows over restarts
+    out.timer('state', now + 1 + (this.#host % 100));
+  }
+
+  handle(input: RoomInput, { now }: Context, out: Effects): void {
+    if (input.kind === 'timer') {
+      if (input.key === 'state') return this.#report(now, out);
+      return this.#step(input.key, now, out);
+    }
+    if (input.kind === 'message') this.#message(input.envelope, now, out);
+  }
+
+  /** Agents here, and operations under way. */
+  query(): { readonly agents: number; readonly underWay: number } {
+    return { agents: this.#agents.length, underWay: this.#underWay.size };
+  }
+
+  #message({ type, data, source }: Envelope, now: Millis, out: Effects): void {
+    switch (type) {
+      case mesh.PrepareIntent.type:
+        return this.#prepare(data as mesh.Prepare, source, now, out);
+      case mesh.RetimeIntent.type:
+        return this.#retime(data as mesh.Retime, now, out);
+      case mesh.RecountIntent.type:
+        return this.#recount(data as mesh.Recount, source, now, out);
+      case mesh.BeatState.type: {
+        const beat = this.#beats[(data as mesh.Beat).coordinator];
+        if (beat !== undefined) [beat.at, beat.heard] = [(data as mesh.Beat).at, now];
+        return;
+      }
+      case mesh.RestoreIntent.type:
+        return this.#restore(data as mesh.Restore, source, now, out);
+      case mesh.AdoptIntent.type: {
+        const { runs } = data as mesh.Adopt;
+        this.#adopt(runs);
+        out.put('home', 'runs', runs);
+        return this.#report(now, out);
+      }
+    }
+  }
+
+  // ---- an operation -------------------------------------------------------------------------------------------------
+
+  #prepare(order: mesh.Prepare, coordinator: string, now: Millis, out: Effects): void {
+    if (this.#beats.every(({ heard }) => now - heard > LEASE_MS)) return;
+    let running = this.#underWay.get(order.operation);
+    if (running === undefined) {
+      if (this.#underWay.size >= UNDER_WAY_MAX) return; // silence is heard as such, and a standby is told
+      const { epoch, target } = order;
+      const tables = { seats: new Map(), echoes: new Map(), ready: new Reports(), commits: new Reports() };
+      running = { order, ...tables, epoch, target, hasCommitted: false };
+      this.#underWay.set(order.operation, running);
+    }
+    const { runs, stands_for: standsFor } = order;
+    const conflicts: mesh.Conflict[] = [];
+    let at = 0;
+    for (let run = 0; run < runs.length; run += 2)
+      for (let agent = runs[run]!; agent < runs[run]! + runs[run + 1]!; agent++) {
+        const owner = standsFor?.[at++] ?? agent;
+        const key = owner * 1_048_576 + agent;
+        const known = running.seats.get(key);
+        if (known !== undefined) {
+          this.#echo(running, key, known, hostPart(coordinator), now);
+          continue;
+        }
+        const work: Work = { forwardUs: 0, waitUs: 0, serviceUs: 0, backUs: 0, gateUs: 0, conflict: null, answer: null };
+        if (!this.#crew.work(agent, order, now, work)) continue;
+        const took = (work.forwardUs + work.waitUs + work.serviceUs) / 1_000;
+        const seat: Seat = {
+          coordinator: hostPart(coordinator),
+          agent,
+          owner,
+          readyAt: now + took,
+          work,
+          isDown: false,
+          isEcho: false,
+        };
+        running.seats.set(key, seat);
+        running.ready.add(Math.ceil(seat.readyAt + work.backUs / 1_000), seat);
+        if (work.conflict !== null) conflicts.push({ agent, ...work.conflict });
+        else if (running.hasCommitted) this.#commit(running, seat);
+      }
+    for (let from = 0; from < conflicts.length; from += 256) {
+      const data: mesh.Conflicts = { operation: order.operation, conflicts: conflicts.slice(from, from + 256) };
+      out.send({ contract: mesh.ConflictEvent, data, audience: hostPart(coordinator), subject: order.operation });
+    }
+    this.#step(order.operation, now, out);
+  }
+
+  #step(operation: string, now: Millis, out: Effects): void {
+    const running = this.#underWay.get(operation);
+    if (running === undefined) return;
+    if (!running.hasCommitted && now >= running.target) {
+      running.hasCommitted = true;
+      for (const seat of running.seats.values()) this.#commit(running, seat);
+      for (const seat of running.echoes.values()) this.#commit(running, seat);
+    }
+    for (const seats of running.ready.due(now)) this.#sayPrepared(running, seats, out);
+    for (const seats of running.commits.due(now)) this.#sayCommitted(running, seats, out);
+    const over = running.target + running.order.window_ms + LINGER_MS;
+    if (now >= over) {
+      this.#underWay.delete(operation);
+      return out.timer(operation, null);
+    }
+    const next = Math.min(running.hasCommitted ? over : running.target, running.ready.next, running.commits.next);
+    out.timer(operation, Math.max(now, next));
+  }
+
+  /** Told by both parents of its cluster: it does it once, and both hear of it. */
+  #echo(running: UnderWay, key: number, seat: Seat, coordinator: string, now: Millis): void {
+    if (seat.coordinator === coordinator || running.echoes.has(key)) return;
+    const echo: Seat = { ...seat, coordinator, isEcho: true };
+    running.echoes.set(key, echo);
+    running.ready.add(Math.max(now, Math.ceil(seat.readyAt + seat.work.backUs / 1_000)), echo);
+    if (running.hasCommitted) this.#commit(running, echo);
+  }
+
+  #commit(running: UnderWay, seat: Seat): void {
+    if (!this.#crew.isAlive(seat.agent, running.target)) seat.isDown = true;
+    if (seat.isDown || seat.work.conflict !== null) return;
+    const at = Math.max(running.target + seat.work.gateUs / 1_000, seat.readyAt);
+    running.commits.add(Math.ceil(at + seat.work.backUs / 1_000), seat);
+    if (!seat.isEcho) this.#crew.committed?.(seat.agent, running.order, seat.owner, at);
+  }
+
+  #retime(
+    { operation, epoch, action, target, agents = [], stands_for: owners = [] }: mesh.Retime,
+    now: Millis,
+    out: Effects,
+  ): void {
+    const running = this.#underWay.get(operation);
+    if (running === undefined || running.hasCommitted) return; // too late: what was committed under the old epoch does not count
+    if (action === 'ABORT') {
+      this.#underWay.delete(operation);
+      return out.timer(operation, null);
+    }
+    if (action === 'SLIDE') {
+      if (epoch <= running.epoch) return;
+      [running.epoch, running.target] = [epoch, target];
+    } else
+      for (const [i, agent] of agents.entries()) {
+        const seat = running.seats.get(owners[i]! * 1_048_576 + agent);
+        if (seat !== undefined) seat.isDown = true;
+      }
+    this.#step(operation, now, out);
+  }
+
+  /** What it said of these may be lost. */
+  #recount({ operation, owners }: mesh.Recount, source: string, now: Millis, out: Effects): void {
+    const running = this.#underWay.get(operation);
+    if (running !== undefined && !running.hasCommitted) return;
+    const [asked, idle, asker] = [new Set(owners), new Set(owners), hostPart(source)];
+    for (const seat of running === undefined ? [] : [...running.seats.values(), ...running.echoes.values()]) {
+      if (!seat.isDown) idle.delete(seat.owner);
+      if (!asked.has(seat.owner) || seat.coordinator !== asker || seat.isDown || seat.work.conflict !== null) continue;
+      if (seat.readyAt <= now) running!.commits.add(now, seat);
+    }
+    if (idle.size > 0) {
+      const data: mesh.Committed = { operation, epoch: 0, agents: [], off_us: [], nothing: [...idle] };
+      out.send({ contract: mesh.CommittedEvent, data, audience: asker, subject: operation, priority: 2 });
+    }
+    this.#step(operation, now, out);
+  }
+
+  #sayPrepared({ order, epoch }: UnderWay, seats: readonly Seat[], out: Effects): void {
+    const conflicts = seats.flatMap(({ work }, i) => (work.conflict === null ? [] : [i]));
+    const hasAnswers = seats.some(({ work }) => work.answer !== null);
+    const data: mesh.Prepared = {
+      operation: order.operation,
+      epoch,
+      agents: seats.map(({ agent }) => agent),
+      ...standsForOf(seats),
+      forward_us: seats.map(({ work }) => Math.round(work.forwardUs)),
+      wait_us: seats.map(({ work }) => Math.round(work.waitUs)),
+      service_us: seats.map(({ work }) => Math.round(work.serviceUs)),
+      bound_us: 0, // they go by the clock of this host
+      ...(conflicts.length > 0 ? { conflicts } : {}),
+      ...(hasAnswers ? { answers: seats.map(({ work }) => work.answer ?? '') } : {}),
+    };
+    out.send({ contract: mesh.PreparedEvent, data, audience: seats[0]!.coordinator, subject: order.operation, priority: 2 });
+  }
+
+  #sayCommitted({ order, epoch, target }: UnderWay, seats: readonly Seat[], out: Effects): void {
+    const off = ({ work, readyAt }: Seat): number => Math.round(Math.max(work.gateUs, (readyAt - target) * 1_000));
+    const data: mesh.Committed = {
+      operation: order.operation,
+      epoch,
+      agents: seats.map(({ agent }) => agent),
+      ...standsForOf(seats),
+      off_us: seats.map(off),
+    };
+    out.send({ contract: mesh.CommittedEvent, data, audience: seats[0]!.coordinator, subject: order.operation, priority: 2 });
+  }
+
+  // ---- in between ---------------------------------------------------------------------------------------------------
+
+  #report(now: Millis, out: Effects): void {
+    const agents = this.#agents;
+    const alive = new Uint8Array(Math.ceil(agents.length / 8));
+    const rows = { index: [] as number[], depth: [] as number[], age_ms: [] as number[], context: [] as number[] };
+    for (let i = 0; i < agents.length; i++) {
+      const agent = agents[i]!;
+      if (!this.#crew.isAlive(agent, now)) continue;
+      alive[i >>> 3]! |= 1 << (i & 7);
+      const depth = this.#crew.queueDepth(agent);
+      const context = this.#crew.contextOf(agent);
+      if ((depth === this.#toldDepth[i] && context === this.#toldContext[i]) || rows.index.length === mesh.ROWS_MAX) continue;
+      this.#toldDepth[i] = depth;
+      this.#toldContext[i] = context;
+      rows.index.push(i);
+      rows.depth.push(depth);
+      rows.age_ms.push(0);
+      rows.context.push(context);
+    }
+    const bits = base64(alive);
+    this.#sequence += 1;
+    for (const [region, audience] of this.#places.layout.regions.entries()) {
+      const { at, heard } = this.#beats[region]!;
+      const data: mesh.HostState = {
+        host: this.#host,
+        sequence: this.#sequence,
+        at: now,
+        beat_at: at,
+        beat_heard: heard,
+        agents: agents.length,
+        wake_late_us: 0,
+        alive: bits,
+        ...rows,
+      };
+      out.send({ contract: mesh.HostStateReport, data, audience, subject: 'host', priority: 3, ttl: 5_000 });
+    }
+    out.timer('state', now + this.#places.beatMs(this.#host));
+  }
+
+  #restore({ id, agents, context, reload = false }: mesh.Restore, source: string, now: Millis, out: Effects): void {
+    const [restored, failed]: [number[], number[]] = [[], []];
+    for (const agent of agents) {
+      const isWell = (!reload && this.#crew.isAlive(agent, now)) || this.#crew.restore(agent, context, now);
+      (isWell ? restored : failed).push(agent);
+    }
+    const data: mesh.Restored = { id, agents: restored, context: restored.map((agent) => this.#crew.contextOf(agent)), failed };
+    out.send({ contract: mesh.RestoredEvent, data, audience: hostPart(source), subject: id });
+  }
+
+  #adopt(runs: readonly number[]): void {
+    const agents: number[] = [];
+    for (let run = 0; run < runs.length; run += 2) for (let i = 0; i < runs[run + 1]!; i++) agents.push(runs[run]! + i);
+    this.#agents = Uint32Array.from(agents);
+    this.#toldDepth = new Uint16Array(agents.length).fill(65_535); // all of them are news
+    this.#toldContext = new Uint32Array(agents.length);
+  }
+}
+
+/** Who is to be reported when, to whom. Sorted when it is asked after something new came: most comes all at once. */
+class Reports {
+  readonly #seats = new Map<Millis, Seat[]>();
+  /** The next one last. */
+  #ticks: Millis[] = [];
+  #isSorted = true;
+
+  get next(): Millis {
+    if (!this.#isSorted) this.#ticks = this.#ticks.toSorted((a, b) => b - a);
+    this.#isSorted = true;
+    return this.#ticks.at(-1) ?? Infinity;
+  }
+
+  add(at: Millis, seat: Seat): void {
+    const seats = this.#seats.get(at);
+    if (seats !== undefined) return void seats.push(seat);
+    this.#seats.set(at, [seat]);
+    this.#ticks.push(at);
+    this.#isSorted = false;
+  }
+
+  /** Takes out what is due: each report for one coordinator, none too large. */
+  due(now: Millis): readonly (readonly Seat[])[] {
+    const reports: Seat[][] = [];
+    const open = new Map<string, Seat[]>();
+    while (this.next <= now) {
+      const at = this.#ticks.pop()!;
+      for (const seat of this.#seats.get(at)!) {
+        let report = open.get(seat.coordinator);
+        if (report === undefined || report.length === REPORTED_AT_ONCE) {
+          reports.push((report = []));
+          open.set(seat.coordinator, report);
+        }
+        report.push(seat);
+      }
+      this.#seats.delete(at);
+    }
+    return reports;
+  }
+}
+
+function standsForOf(seats: readonly Seat[]): { stands_for?: number[] } {
+  return seats.some(({ agent, owner }) => agent !== owner) ? { stands_for: seats.map(({ owner }) => owner) } : {};
+}

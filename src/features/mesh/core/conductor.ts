@@ -1,0 +1,845 @@
+/**
+ * Operations from what was asked to the result: phases one after another, T for each, what the coordinators count, GO, SLIDE or ABORT before T,
+ * and the verdict. Owns the runs under way. It talks to coordinators only, so an operation costs it the same whatever the number of
+ * agents. The orchestrator conducts the whole mesh, a coordinator its own sectors when the orchestrator is away.
+ * Durable: `run`, from the answer to its asker until the result is said; one that a restart cut off is said to be ABORTED.
+ *
+ *   begin ─▶ allowed? ─▶ T chosen ─▶ instruct ─▶ (silent coordinator: its neighbour) ─▶ T - tree: GO · SLIDE · ABORT ─▶ T ─▶ last commits ─▶ next phase
+ */
+import { mesh } from '../../../contracts/index.ts';
+import type { Json, Millis } from '../../../kernel/index.ts';
+import type { Effects } from '../../../ports/index.ts';
+import { HORIZON_MS, PATIENT_WINDOW_MS } from './arrival.ts';
+import { CLASSES, HUMAN, PRIOR_SERVICE_MS, PRIOR_UNIT_SHARE, unitsOf } from './classes.ts';
+import { criticalTau } from './estimator.ts';
+import { allowedIn, type Mode, RESTRICTIONS } from './modes.ts';
+import type { Places } from './places.ts';
+import { decideBeforeT, type QuorumRule, trinaryQuorum } from './quorum.ts';
+
+/** Under way at a time; more are answered at once that they have to wait their turn. */
+export const RUNS_MAX = 64;
+/** Of tasks for one agent, which may take minutes each and keep nobody else waiting. A coordinator has 150 KB for each. */
+const TASKS_MAX = 256;
+const WAITING_MAX = 256;
+/** A second new T would cost the root more than its 256 bytes. */
+const SLIDES_MAX = 1;
+/** Of one that waits. */
+const LATE_COST = 32;
+/** Between the last count that is looked at and T, beside the tree: one tally and a turn of a host. */
+const DECIDE_EARLY = 15;
+const ANSWERS_MAX = 32;
+const EXCUSED_MS_MAX = 2_000;
+/** The levels of a wave have a second or two: on a busy machine T is later than that, and nobody is late for it. */
+const LEVEL_MS_MAX = 5_000;
+const LATE_KEPT = 0.8;
+/** What a coordinator takes to plan and tell one agent more, where they are so many that T has to wait for it. */
+const PLANNING_MS = 0.003;
+const PLANNED_AT_ONCE = 10_000;
+/** So long a coordinator may take until it counts somebody, where T is far enough. */
+const HEARD_MS_MAX = 500;
+
+interface PhaseRule {
+  readonly name: string;
+  readonly where: mesh.Where;
+  readonly needs: mesh.Begin['needs'];
+  readonly minimum: number;
+  /** How far from T a commit may be. */
+  readonly windowMs: number;
+  /** From the beginning of the phase to the last instant at which a commit counts. */
+  readonly timeoutMs: number;
+}
+
+interface Strategy {
+  readonly phases: readonly PhaseRule[];
+  /** A phase that fails ends it with this; null: noted, and on to the next. */
+  readonly failsAs: readonly ('FAILED_AT_SECTOR' | 'PARTIAL' | null)[];
+  readonly endsAs: 'SUCCESS' | 'COMPLETE';
+}
+
+interface Current {
+  readonly id: string;
+  readonly rule: PhaseRule;
+  readonly began: Millis;
+  readonly order: mesh.Instruct;
+  /** By whose sectors, and who speaks for them. */
+  readonly tallies: Map<string, mesh.Tally>;
+  /** Whose tallies are waited for. */
+  readonly asked: Map<number, mesh.Instruct>;
+  epoch: number;
+  target: Millis;
+  /** When T was moved last: until everybody can have answered, a tally for the old one says nothing. */
+  turnedAt: Millis;
+  slides: number;
+  stage: 'hear' | 'decide' | 'gather';
+  /** When it wanted to be called next. */
+  wakes: Millis;
+  /** When the last answers are looked at; later than that once at most. */
+  due: Millis;
+  isExcused: boolean;
+  forecast: number;
+  aborted: string;
+}
+
+interface Run {
+  readonly begin: mesh.Begin;
+  readonly asker: string;
+  readonly startedAt: Millis;
+  readonly strategy: Strategy;
+  readonly phases: mesh.Phase[];
+  readonly answers: Map<string, { count: number; example: number }>;
+  /** Of phases that were no success: what to do about each. */
+  readonly advice: string[];
+  current: Current | null;
+  /** Of a pipeline: what the stage before said. */
+  carried: string | null;
+}
+
+/** What a conductor is told by whoever keeps an eye on the mesh. */
+export interface View {
+  readonly places: Places;
+  /** Its own number as a coordinator; -1: it is none. What it says to itself is never lost. */
+  readonly own: number;
+  /** Coordinators that it conducts, those alive first; the others are asked for nothing. */
+  regions(now: Millis): { readonly alive: readonly number[]; readonly silent: readonly number[] };
+  mode(): Mode;
+  isFrozen(target: string): boolean;
+  /** Sectors that are isolated, where they are so many that nothing new begins anywhere; else 0. */
+  isolated(): number;
+  healthySectors(now: Millis): readonly number[];
+  /** The lead that a share of the agents of these classes, or of these sectors, does not exceed, ms; null: nobody measured one yet. */
+  leadMs(classes: readonly number[], sectors: readonly number[] | undefined, share: number): number | null;
+  /** The coordinator whose agent is the best for it; -1: nobody is known to have it. */
+  best(capability: string): number;
+  /** The clock of a coordinator minus ours. */
+  offsetMs(region: number, now: Millis): number;
+}
+
+export class Conductor {
+  readonly #view: View;
+  readonly #runs = new Map<string, Run>();
+  readonly #waiting: { readonly begin: mesh.Begin; readonly asker: string; readonly until: Millis }[] = [];
+  lastCascadeAt: Millis | null = null;
+  /** By how much it was called late, the worst of the last times: the next T waits for a busy machine. */
+  #lateMs = 0;
+  /** Since the start. */
+  readonly counts: { done: number; failed: number } = { done: 0, failed: 0 };
+
+  constructor(view: View) {
+    this.#view = view;
+  }
+
+  get underWay(): readonly {
+    readonly operation: string;
+    readonly phase: string;
+    readonly target: Millis;
+    readonly ready: number;
+  }[] {
+    return [...this.#runs.values()].map(({ begin, current }) => ({
+      operation: begin.operation,
+      phase: current?.rule.name ?? '',
+      target: current?.target ?? 0,
+      ready: current === null ? 0 : sumOf(current).ready,
+    }));
+  }
+
+  load(value: Json, now: Millis, out: Effects): void {
+    const { operation } = value as { operation: string; asker: string };
+    this.#cutOff.set(operation, value as { operation: string; asker: string });
+    out.timer(`cut/${operation}`, now);
+  }
+  readonly #cutOff = new Map<string, { readonly operation: string; readonly asker: string }>();
+
+  /** `until`: it is refused if it could not begin by then. */
+  begin(begin: mesh.Begin, asker: string, now: Millis, out: Effects, until: Millis = now + (begin.waits_ms ?? Infinity)): void {
+    const { operation } = begin;
+    if (this.#isUnderWay(operation))
+      return this.#refuse(begin, asker, `operation ${operation} is already under way: ask for its result, or take a new id`, out);
+    const refusal = this.#view.regions(now).alive.length === 0 ? 'waits' : this.#refusal(begin, now);
+    if (refusal === 'waits' || (refusal === null && this.#isFull(begin))) {
+      if (this.#waiting.length >= WAITING_MAX)
+        return this.#refuse(begin, asker, `${WAITING_MAX} operations are waiting already: try again later`, out);
+      this.#waiting.push({ begin, asker, until });
+      if (until < Infinity) out.timer(`wait/${operation}`, until);
+      return;
+    }
+    if (refusal !== null) return this.#refuse(begin, asker, refusal, out);
+    const run: Run = {
+      begin,
+      asker,
+      startedAt: now,
+      strategy: strategyOf(begin),
+      phases: [],
+      answers: new Map(),
+      advice: [],
+      current: null,
+      carried: null,
+    };
+    this.#runs.set(operation, run);
+    out.put('run', operation, { operation, asker });
+    this.#startPhase(run, now, out);
+  }
+
+  #isFull(begin: mesh.Begin): boolean {
+    const alike = [...this.#runs.values()].filter((run) => isTask(run.begin) === isTask(begin)).length;
+    return alike >= (isTask(begin) ? TASKS_MAX : RUNS_MAX);
+  }
+
+  #isUnderWay(operation: string): boolean {
+    return this.#runs.has(operation) || this.#waiting.some((each) => each.begin.operation === operation);
+  }
+
+  /** The mesh is better, or there is room: those that wait are looked at again, in their order. */
+  takeUp(now: Millis, out: Effects): void {
+    // Somebody was told to wait: a mesh that got worse is no reason to take that back.
+    if (this.#view.isFrozen('mesh') || this.#view.regions(now).alive.length === 0) return;
+    for (const waiting of this.#waiting.splice(0))
+      if (this.#refusal(waiting.begin, now) === null || this.#view.mode() === 'FULL')
+        this.begin(waiting.begin, waiting.asker, now, out, waiting.until);
+      else this.#waiting.push(waiting);
+  }
+
+  /** Its asker does not wait longer: begun after that, nobody would know of it. */
+  #giveUp(operation: string, out: Effects): void {
+    const at = this.#waiting.findIndex(({ begin }) => begin.operation === operation);
+    const [given] = at === -1 ? [] : this.#waiting.splice(at, 1);
+    if (given === undefined) return; // it began
+    const mode = this.#view.mode();
+    const { scatterMax } = RESTRICTIONS[mode];
+    const isLarge = sizeOf(given.begin.where ?? {}, given.begin, this.#view.places) > scatterMax;
+    const urgent = isLarge
+      ? `ask at most ${scatterMax} agents and say that it is urgent (--to sector/3 --priority 2)`
+      : 'say that it is urgent (--priority 2)';
+    const why =
+      mode === 'FULL'
+        ? `${this.#runs.size} operations are under way: try again later`
+        : `this could not begin while the mesh is in mode ${mode}: heal it, or ${urgent}`;
+    this.#refuse(given.begin, given.asker, why, out);
+  }
+
+  tally(tally: mesh.Tally, now: Millis, out: Effects): void {
+    const run = this.#runs.get(runIdOf(tally.operation));
+    const current = run?.current;
+    if (run === undefined || current?.id !== tally.operation) return;
+    const key = `${tally.coordinator}/${tally.by}`;
+    const known = current.tallies.get(key);
+    if (known !== undefined && known.sequence >= tally.sequence) return;
+    const offset = this.#on(tally.by, 0, now);
+    // It missed that T was moved: what is committed for the old one does not count. Perhaps it can still be told.
+    const isOld = tally.epoch < current.epoch;
+    if (isOld && tally.by !== this.#view.own && now < current.target && now >= current.turnedAt + 2 * this.#view.places.treeMs)
+      this.#turn(current, 'SLIDE', now, out);
+    const committed = isOld ? 0 : tally.committed;
+    const [readyAt, heardAt] = [tally.ready_at - offset, tally.heard_at - offset];
+    current.tallies.set(key, { ...tally, committed, ready_at: readyAt, heard_at: heardAt });
+    const sum = sumOf(current);
+    const { invited, abstained } = sum;
+    // Before T nobody has committed; but where nobody will, nobody waits for it.
+    const isAll =
+      current.stage === 'gather' ? sum.committed + sum.outside + sum.conflict + abstained >= invited : abstained >= invited;
+    if (isAll && [...current.asked.keys()].every((region) => heardOf(current, region))) this.#endPhase(run, current, now, out);
+  }
+
+  /** `run/<id>`, `cut/<id>` and `wait/<id>`. */
+  timer(key: string, now: Millis, out: Effects): void {
+    const id = key.slice(key.indexOf('/') + 1);
+    if (key.startsWith('wait/')) return this.#giveUp(id, out);
+    const cut = this.#cutOff.get(id);
+    if (key.startsWith('cut/') && cut !== undefined) {
+      this.#cutOff.delete(id);
+      const why =
+        'the orchestrator was restarted while it ran; what agents committed is done: look before you ask again under a new id';
+      return this.#say(id, cut.asker, { status: 'ABORTED', why, tookMs: 0 }, out);
+    }
+    const run = this.#runs.get(id);
+    if (run?.current === null || run === undefined) return;
+    const { current } = run;
+    this.#lateMs = Math.max(Math.min(now - current.wakes, EXCUSED_MS_MAX), Math.floor(LATE_KEPT * this.#lateMs)); // whole: T is recorded
+    switch (current.stage) {
+      case 'hear':
+        return this.#hear(run, current, now, out);
+      case 'decide':
+        return this.#decide(run, current, now, out);
+      case 'gather': {
+        // A coordinator that misses some asks its hosts again, and says until when.
+        const heardAt = sumOf(current).heardAt + 2 * this.#view.places.treeMs;
+        if (heardAt > current.due && now < heardAt) {
+          current.due = heardAt;
+          return this.#wake(run, current, heardAt, out);
+        }
+        if (quorumOf(current).decision === 'PROCEED') return this.#endPhase(run, current, now, out);
+        // Whoever is parked commits, and a busy machine says so late: for that there is time until the phase is over.
+        const until = current.began + current.rule.timeoutMs;
+        if (sumOf(current).unheard > 0 && now < until)
+          return this.#wake(run, current, Math.min(until, now + 2 * this.#view.places.treeMs), out);
+        // The last answers may still be in the inbox of whoever looks late: before it is too few, once more.
+        if (current.isExcused || now >= until) return this.#endPhase(run, current, now, out);
+        current.isExcused = true;
+        const patience = Math.max(now - current.due, 2 * this.#view.places.treeMs);
+        this.#wake(run, current, now + Math.min(patience, EXCUSED_MS_MAX), out);
+      }
+    }
+  }
+
+  // ---- before it begins ---------------------------------------------------------------------------------------------
+
+  /** null: go ahead. */
+  #refusal(begin: mesh.Begin, now: Millis): string | null {
+    const { target, where = {}, priority = 1, approved_by: approvedBy = null, window_ms: windowMs } = begin;
+    if (this.#view.isFrozen('mesh'))
+      return 'the mesh is frozen: nothing new begins until `skein mesh thaw`, or `skein resume halt/N` where it was halted';
+    const isolated = this.#view.isolated();
+    if (isolated > 0 && approvedBy === null)
+      return `the breaker of the mesh is open: ${isolated} sectors answer nothing. Find the cause and heal them, or let a person say yes (--yes)`;
+    if (target !== undefined && target <= now)
+      return `T was ${now - target < 60_000 ? `${now - target} ms` : `${Math.round((now - target) / 60_000)} min`} ago: leave T out, and the first T at which enough are ready is taken`;
+    if (target !== undefined && target - now > HORIZON_MS)
+      return `T is ${Math.round((target - now) / 60_000)} minutes away, at most ${HORIZON_MS / 60_000}: put it into a calendar and ask then`;
+    if (windowMs === 0) return 'a window of 0 ms is met by no clock: give it at least 1';
+    const senseless = senselessIn(begin) ?? this.#unknownIn(begin);
+    if (senseless !== null) return senseless;
+    const { classOf } = this.#view.places.topology;
+    if (where.classes?.includes('F') === true || where.agents?.some((agent) => classOf[agent] === HUMAN) === true)
+      return 'class F are people, who have minutes and not milliseconds: `skein delegate "..." --capability judgment` asks who is on call';
+    const agents = sizeOf(where, begin, this.#view.places);
+    if (
+      RESTRICTIONS[this.#view.mode()].healthySectorsOnly &&
+      where.sectors === undefined &&
+      this.#view.healthySectors(now).length === 0
+    )
+      return 'no sector has 95 % of its agents, and others get no work: heal them first, or name one (--to sector/3)';
+    if (agents === 0) return `nobody is invited by ${JSON.stringify(where)}: name sectors, clusters or agents that exist`;
+    const isMeshWide = agents > this.#view.places.topology.agents / 2;
+    const allowed = allowedIn(this.#view.mode(), { priority, agents, isMeshWide, approvedBy });
+    if (allowed.ok) return null;
+    return allowed.waits ? 'waits' : allowed.why;
+  }
+
+  /** What no class of agents was ever made for. */
+  #unknownIn({ needs = [], stages = [] }: mesh.Begin): string | null {
+    const known = new Set(this.#view.places.skills.flatMap((each) => each.map(({ capability }) => capability)));
+    const unknown = [...needs, ...stages.flat()].find(({ capability }) => !known.has(capability));
+    return unknown === undefined ? null : `no agent has ${unknown.capability}: they have ${[...known].join(', ')}`;
+  }
+
+  #refuse({ operation }: mesh.Begin, asker: string, why: string, out: Effects): void {
+    this.#say(operation, asker, { status: 'REFUSED', why, tookMs: 0 }, out);
+  }
+
+  // ---- one phase ----------------------------------------------------------------------------------------------------
+
+  #startPhase(run: Run, now: Millis, out: Effects): void {
+    const { begin, strategy, phases, carried } = run;
+    const rule = strategy.phases[phases.length]!;
+    const { treeMs } = this.#view.places;
+    const restriction = RESTRICTIONS[this.#view.mode()];
+    const timeoutMs = rule.timeoutMs * restriction.patience;
+    const { windowMs } = rule;
+    const where =
+      restriction.healthySectorsOnly && rule.where.sectors === undefined
+        ? { ...rule.where, sectors: [...this.#view.healthySectors(now)] }
+        : rule.where;
+    const { weight = 0, tokens = 0 } = begin;
+    const isFree = begin.target === undefined && begin.timeout_ms === undefined;
+    const most = isFree ? Math.max(timeoutMs, LEVEL_MS_MAX) + this.#planningMs(rule.where, begin) : timeoutMs;
+    const target = begin.target ?? this.#chooseTarget(rule, begin, now, most - windowMs);
+    const id = `${begin.operation}#${phases.length}`;
+    const payload = carried === null ? begin.payload : { ...(begin.payload as object), before: carried };
+    const order: mesh.Instruct = {
+      operation: id,
+      epoch: 0,
+      target,
+      window_ms: windowMs,
+      tau: Math.round(1_000 * criticalTau(begin.late_cost ?? LATE_COST, 1)),
+      weight,
+      tokens,
+      verb: begin.verb,
+      payload,
+      where,
+      priority: begin.priority ?? 1,
+      ...(rule.needs === undefined ? {} : { needs: rule.needs }),
+    };
+    const { alive, silent } = this.#view.regions(now);
+    const samples = this.#samples(order, alive);
+    const current: Current = {
+      id,
+      rule: isFree ? { ...rule, timeoutMs: Math.max(rule.timeoutMs, 2 * (target - now)) } : rule,
+      began: now,
+      order,
+      tallies: new Map(),
+      asked: new Map(
+        [...samples].map(([region, sample]) => [
+          region,
+          sample === null ? order : { ...order, where: { ...order.where, sample } },
+        ]),
+      ),
+      epoch: 0,
+      target,
+      turnedAt: now,
+      slides: 0,
+      stage: 'hear',
+      wakes: now,
+      due: Infinity,
+      isExcused: false,
+      forecast: 0,
+      aborted: '',
+    };
+    run.current = current;
+    for (const [region, each] of current.asked) this.#instruct([region], each, now, out);
+    if (silent.length > 0 && where.sample === undefined) this.#handOver(current, silent, now, out);
+    // Who has not counted anything by then is taken for lost; with a T too near for that there is nothing to be done about it.
+    const patience = Math.max(4 * treeMs, Math.min((target - now) / 3, HEARD_MS_MAX)) + this.#planningMs(where, begin);
+    this.#wake(run, current, Math.min(now + Math.floor(patience), this.#decideAt(current)), out);
+  }
+
+  /** Whom to instruct, and for how many of a sample: all of it goes where the best one is, larger ones are spread. */
+  #samples({ where, needs }: mesh.Instruct, alive: readonly number[]): ReadonlyMap<number, number | null> {
+    const { sample } = where;
+    if (sample === undefined) return new Map(alive.map((region) => [region, null]));
+    const concerned = this.#concerned(where, alive);
+    const best = needs?.[0] === undefined ? -1 : this.#view.best(needs[0].capability);
+    if (sample === 1) return new Map([[concerned.includes(best) ? best : concerned[0]!, 1]]);
+    const count = (i: number): number => Math.floor(sample / concerned.length) + (i < sample % concerned.length ? 1 : 0);
+    return new Map(concerned.flatMap((region, i) => (count(i) === 0 ? [] : [[region, count(i)] as const])));
+  }
+
+  /** Of these coordinators the ones who have somebody that is meant. */
+  #concerned({ sectors, clusters = [], agents = [] }: mesh.Where, alive: readonly number[]): readonly number[] {
+    const { places } = this.#view;
+    const { clusterOf, sectorOf } = places.topology;
+    const meant = sectors ?? [...clusters, ...agents.map((agent) => clusterOf[agent]!)].map((cluster) => sectorOf[cluster]!);
+    const concerned = alive.filter((region) => meant.some((sector) => places.regionOf(sector) === region));
+    return concerned.length === 0 ? alive : concerned;
+  }
+
+  #instruct(regions: readonly number[], order: mesh.Instruct, now: Millis, out: Effects): void {
+    const { layout } = this.#view.places;
+    for (const region of regions)
+      out.send({
+        contract: mesh.InstructIntent,
+        data: { ...order, target: this.#on(region, order.target, now) },
+        audience: layout.regions[region]!,
+        subject: '', // the operation is in what is said
+        priority: Math.max(2, order.priority) as 2 | 3,
+      });
+  }
+
+  /** An instant of ours on the clock of a coordinator. */
+  #on(region: number, at: Millis, now: Millis): Millis {
+    return Math.round(at + this.#view.offsetMs(region, now));
+  }
+
+  /** First T at which the wanted share fits, with the time that the decision takes; more than 99 % need time for their standbys too. */
+  #chooseTarget(rule: PhaseRule, begin: mesh.Begin, now: Millis, most: Millis): Millis {
+    const { where } = rule;
+    const isPatient = rule.windowMs >= PATIENT_WINDOW_MS; // what is ready later counts too
+    const share = (begin.share ?? (isPatient ? PATIENT_SHARE : rule.minimum)) / 1_000;
+    const classes = CLASSES.flatMap((each, i) => ((where.classes?.includes(each) ?? i !== HUMAN) ? [i] : []));
+    // Leads hold as often as their quantile says: what has to be ready in the end is less than what fits.
+    const sectors = where.classes === undefined ? where.sectors : undefined;
+    const measured = this.#view.leadMs(classes, sectors, Math.min(share + 0.6 * (1 - share), 0.999));
+    const heavier = (each: number): number => PRIOR_SERVICE_MS[each]! * PRIOR_UNIT_SHARE[each]! * unitsOf(begin)[each]!;
+    const lead =
+      (measured ?? Math.max(...classes.map((each) => 3 * PRIOR_SERVICE_MS[each]!))) + Math.max(...classes.map(heavier));
+    const { treeMs } = this.#view.places;
+    const needed =
+      this.#planningMs(where, begin) + 3 * treeMs + 2 * this.#lateMs + DECIDE_EARLY + lead * (share > 0.99 ? 2.3 : 1.05);
+    return now + Math.ceil(Math.min(needed, Math.max(most, 2 * treeMs)));
+  }
+
+  #planningMs(where: mesh.Where, begin: mesh.Begin): Millis {
+    return PLANNING_MS * Math.max(0, sizeOf(where, begin, this.#view.places) - PLANNED_AT_ONCE);
+  }
+
+  #decideAt({ target }: Current): Millis {
+    return target - this.#view.places.treeMs - DECIDE_EARLY;
+  }
+
+  /** Whoever said nothing so far is taken for lost: the second parents of its clusters do its part. An agent that hears twice acts once. */
+  #hear(run: Run, current: Current, now: Millis, out: Effects): void {
+    const silent = [...current.asked].filter(([region]) => !heardOf(current, region));
+    // Nobody else can do it, or all are silent: what was said may be lost, and whoever heard it does nothing twice.
+    if (silent.length === current.asked.size || current.order.where.sample !== undefined)
+      for (const [region, order] of silent) {
+        if (region !== this.#view.own) this.#instruct([region], order, now, out);
+      }
+    else if (silent.length > 0)
+      this.#handOver(
+        current,
+        silent.map(([region]) => region),
+        now,
+        out,
+      );
+    current.stage = 'decide';
+    this.#wake(run, current, Math.max(now, this.#decideAt(current)), out);
+  }
+
+  #handOver(current: Current, silent: readonly number[], now: Millis, out: Effects): void {
+    const others = this.#view.regions(now).alive.filter((region) => !silent.includes(region));
+    for (const region of silent) {
+      const order = { ...current.order, stands_in_for: region };
+      current.asked.set(region, order);
+      this.#instruct(others, order, now, out);
+    }
+  }
+
+  #decide(run: Run, current: Current, now: Millis, out: Effects): void {
+    const sum = sumOf(current);
+    // Who was not ready yet is counted on as often as its lead was promised to hold.
+    current.forecast = Math.round(sum.ready + (current.order.tau / 1_000) * sum.transit);
+    const { treeMs } = this.#view.places;
+    // A T that somebody gave stays, and so does one that nobody waits for.
+    const slidesMax = run.begin.target === undefined && current.rule.windowMs < PATIENT_WINDOW_MS ? SLIDES_MAX : 0;
+    const verdict = decideBeforeT(
+      { ...sum, transit: sum.transit + sum.late }, // who is late for this T is on the way as well
+      {
+        now,
+        target: current.target,
+        treeMs,
+        boundMs: 1,
+        slides: current.slides,
+        slidesMax,
+        readyAt: Math.min(sum.readyAt + treeMs + DECIDE_EARLY + 2 * this.#lateMs, current.began + current.rule.timeoutMs),
+      },
+      ruleOf(current.rule),
+    );
+    // Not enough to be sure, and no time left: what is ready goes ahead and is counted. Only conflicts stop it.
+    const { decision } = verdict;
+    if (decision === 'ABORT' && verdict.quorum.decision === 'RESOLVE_CONFLICTS') {
+      current.aborted = verdict.why;
+      this.#turn(current, 'ABORT', now, out);
+      return this.#endPhase(run, current, now, out);
+    }
+    if (decision === 'SLIDE' && verdict.to > current.target + 1) {
+      current.slides += 1;
+      current.epoch += 1;
+      current.target = verdict.to;
+      this.#turn(current, 'SLIDE', now, out);
+      this.#wake(run, current, Math.max(now + 1, this.#decideAt(current)), out);
+      return;
+    }
+    current.stage = 'gather';
+    current.due = Math.max(sum.heardAt, current.target + current.order.window_ms) + 2 * treeMs;
+    this.#wake(run, current, current.due, out);
+  }
+
+  #wake({ begin }: Run, current: Current, at: Millis, out: Effects): void {
+    current.wakes = at;
+    out.timer(`run/${begin.operation}`, at);
+  }
+
+  #turn(current: Current, action: mesh.Turn['action'], now: Millis, out: Effects): void {
+    const { id, epoch, target } = current;
+    current.turnedAt = now;
+    for (const [region, audience] of this.#view.places.layout.regions.entries()) {
+      const data: mesh.Turn = { operation: id, epoch, action, target: this.#on(region, target, now) };
+      out.send({ contract: mesh.TurnIntent, data, audience, subject: '', priority: 3 });
+    }
+  }
+
+  #endPhase(run: Run, current: Current, now: Millis, out: Effects): void {
+    const { begin, strategy, phases } = run;
+    const { whys, answers, unheard, outside, ...counted } = sumOf(current);
+    const { invited, ready, conflict, transit, late, abstained, committed, extra } = counted;
+    const sum = { invited, ready, conflict, transit, late, abstained, committed, extra };
+    const quorum = quorumOf(current);
+    // Not every place has agents of every class.
+    const isEmpty = invited === 0 && strategy.endsAs === 'COMPLETE';
+    const status = current.aborted !== '' ? 'ABORTED' : quorum.decision === 'PROCEED' || isEmpty ? 'SUCCESS' : 'PARTIAL';
+    phases.push({
+      name: current.rule.name,
+      status,
+      target: current.target,
+      took_ms: now - current.began,
+      minimum: current.rule.minimum,
+      ...sum,
+      forecast: current.forecast,
+      why: [current.aborted || (status === 'SUCCESS' ? '' : quorum.reason), ...whys].filter((each) => each !== '').join('; '),
+    });
+    // A pipeline says what its last stage said.
+    if (begin.strategy === 'pipeline' && answers.length > 0) run.answers.clear();
+    for (const { answer, count, example } of answers) {
+      const known = run.answers.get(answer);
+      if (known !== undefined) known.count += count;
+      else if (run.answers.size < ANSWERS_MAX) run.answers.set(answer, { count, example });
+    }
+    run.current = null;
+    run.carried = begin.strategy === 'pipeline' ? (answers[0]?.answer ?? '') : null;
+    if (status !== 'SUCCESS') {
+      // What is known to be the cause says more than what the counts suggest.
+      const known = outside > abstained ? [] : whys;
+      const decision = status === 'ABORTED' ? 'RESOLVE_CONFLICTS' : quorum.decision; // nobody else can have done it
+      const advice = known.join('; ') || adviceOn(decision, { ...sum, unheard, outside }, current);
+      run.advice.push(strategy.phases.length === 1 ? advice : `${current.rule.name}: ${advice}`);
+    }
+    const failsAs = status === 'SUCCESS' ? null : strategy.failsAs[phases.length - 1]!;
+    if (failsAs === null && phases.length < strategy.phases.length) {
+      if (!this.#view.isFrozen('mesh')) return this.#startPhase(run, now, out);
+      return this.#finish(
+        run,
+        'PARTIAL',
+        `the mesh was frozen after phase ${current.rule.name}: thaw it and ask again`,
+        quorum,
+        now,
+        out,
+      );
+    }
+    this.#finish(run, failsAs ?? strategy.endsAs, run.advice.join('; '), quorum, now, out);
+  }
+
+  #finish(
+    run: Run,
+    status: mesh.Result['status'],
+    why: string,
+    quorum: ReturnType<typeof trinaryQuorum>,
+    now: Millis,
+    out: Effects,
+  ): void {
+    const { begin, phases, answers } = run;
+    if (sizeOf(begin.where ?? {}, begin, this.#view.places) > this.#view.places.topology.agents / 2) this.lastCascadeAt = now;
+    this.counts[status === 'SUCCESS' || status === 'COMPLETE' ? 'done' : 'failed'] += 1;
+    this.#runs.delete(begin.operation);
+    out.timer(`run/${begin.operation}`, null);
+    this.#say(begin.operation, run.asker, { status, why, tookMs: now - run.startedAt, quorum, phases, answers }, out);
+    if (this.#waiting.length > 0) this.takeUp(now, out);
+  }
+
+  #say(operation: string, asker: string, result: Said, out: Effects): void {
+    const { status, why, tookMs, quorum, phases = [], answers = [] } = result;
+    const data: mesh.Result = {
+      operation,
+      status,
+      recommendation: why,
+      took_ms: tookMs,
+      phases: [...phases],
+      decision: quorum?.decision ?? 'RETRY',
+      confidence: Math.round(1e3 * (quorum?.confidence ?? 0)),
+      answers: [...answers]
+        .map(([answer, each]) => ({
+          answer,
+          ...each,
+        }))
+        .toSorted((a, b) => b.count - a.count),
+    };
+    // Somebody who took the id of a running one is answered; its own result is still to come.
+    if (!this.#isUnderWay(operation)) {
+      out.put('run', operation, null);
+      out.put('result', operation, data);
+    }
+    if (asker !== '') out.send({ contract: mesh.ResultEvent, data, audience: asker, subject: operation });
+  }
+}
+
+interface Said {
+  readonly status: mesh.Result['status'];
+  readonly why: string;
+  readonly tookMs: number;
+  readonly quorum?: ReturnType<typeof trinaryQuorum>;
+  readonly phases?: readonly mesh.Phase[];
+  readonly answers?: Iterable<readonly [string, { readonly count: number; readonly example: number }]>;
+}
+
+/** Half of the window around T where nobody says otherwise. */
+export const WINDOW_MS = 50;
+/** Where somebody waits for answers and not for an instant. */
+const ANSWER_WINDOW_MS = 500;
+/** Where one agent has a task: it takes as long as it takes. */
+const TASK_WINDOW_MS = 25_000;
+const PATIENT_SHARE = 900;
+
+/** Who is invited in which order, and what a phase that fails means. Source: seed 3 (3.2, 3.3); pipelined is ours. */
+export function strategyOf(begin: Pick<mesh.Begin, 'strategy'> & Partial<mesh.Begin>): Strategy {
+  const { where = {}, needs, minimum, timeout_ms: timeout, window_ms: window } = begin;
+  const phase = (name: string, more: mesh.Where, least: number, timeoutMs: number, windowMs = WINDOW_MS): PhaseRule => ({
+    name,
+    where: {
+      ...where,
+      ...more,
+    },
+    needs,
+    minimum: minimum ?? least,
+    windowMs: window ?? windowMs,
+    timeoutMs: timeout ?? timeoutMs + Math.max(0, (window ?? 0) - windowMs), // a wider window leaves as much time until T
+  });
+  switch (begin.strategy) {
+    case 'gather':
+      return { phases: [phase('agents', {}, 950, 5_000, ANSWER_WINDOW_MS)], failsAs: ['PARTIAL'], endsAs: 'SUCCESS' };
+    case 'pipelined':
+      return { phases: [phase('agents', {}, 950, 5_000)], failsAs: ['PARTIAL'], endsAs: 'SUCCESS' };
+    case 'parallel':
+      return { phases: [phase('agents', {}, 900, 5_000, 1_000)], failsAs: ['PARTIAL'], endsAs: 'SUCCESS' };
+    case 'wave':
+      return {
+        phases: [
+          phase('coordinators', { role: 'coordinator' }, 980, 1_000, 200),
+          phase('leads', { role: 'lead' }, 950, 1_000, 200),
+          phase('agents', { role: 'member' }, 950, 2_000, 200),
+        ],
+        failsAs: ['FAILED_AT_SECTOR', 'PARTIAL', 'PARTIAL'],
+        endsAs: 'SUCCESS',
+      };
+    case 'priority-first': {
+      const order = [
+        ['D', 990],
+        ['C', 980],
+        ['B', 950],
+        ['A', 900],
+        ['E', 850],
+      ] as const;
+      const phases = order.map(([each, least]) => phase(`class ${each}`, { classes: [each] }, least, 5_000));
+      return { phases, failsAs: phases.map(() => null), endsAs: 'COMPLETE' };
+    }
+    case 'direct': {
+      const sample = where.agents === undefined && where.sample === undefined ? { sample: 1 } : {};
+      return { phases: [phase('agent', sample, 1_000, 30_000, TASK_WINDOW_MS)], failsAs: ['PARTIAL'], endsAs: 'SUCCESS' };
+    }
+    case 'pipeline': {
+      const stages = begin.stages ?? [];
+      const phases = stages.map((each, i) => ({
+        ...phase(`stage ${i + 1}`, { sample: 1 }, 1_000, 30_000, TASK_WINDOW_MS),
+        needs: each,
+      }));
+      return { phases, failsAs: phases.map(() => 'PARTIAL' as const), endsAs: 'SUCCESS' };
+    }
+  }
+}
+
+/** What would be left out of an operation by its strategy, in words; null: nothing. */
+function senselessIn(begin: mesh.Begin): string | null {
+  const { strategy, where = {}, needs, stages, target } = begin;
+  if (strategy === 'pipeline' && stages === undefined)
+    return 'a pipeline needs `stages`: what each has to be able to do, in order';
+  if (strategy !== 'pipeline' && stages !== undefined) return `only a pipeline has stages, and this is ${strategy}`;
+  if (strategy === 'pipeline' && needs !== undefined)
+    return 'the stages of a pipeline say what each has to be able to do: no more is needed';
+  const isOrdered = strategy === 'wave' || strategy === 'priority-first';
+  if (isOrdered && (needs !== undefined || Object.keys(where).some((each) => each !== 'sectors')))
+    return `${strategy} has an order of its own, for everybody or for whole sectors: take parallel for some of them`;
+  const { length } = strategyOf(begin).phases;
+  if (target !== undefined && length > 1) return `${strategy} has ${length} phases, each with a T of its own: leave T out`;
+  return null;
+}
+
+/** For one agent at a time. */
+function isTask({ strategy }: Pick<mesh.Begin, 'strategy'>): boolean {
+  return strategy === 'direct' || strategy === 'pipeline';
+}
+
+function ruleOf({ minimum }: PhaseRule): QuorumRule {
+  return { readyMin: minimum / 1_000, conflictMax: 0.05, transitMax: 0.1 };
+}
+
+/** About how many agents that is: for what a mode allows. */
+function sizeOf(where: mesh.Where, begin: mesh.Begin, { topology }: Places): number {
+  const { agentsPerCluster, clustersPerSector, sectors } = topology.shape;
+  let size = topology.agents;
+  if (where.classes !== undefined) {
+    const counts = new Float64Array(CLASSES.length);
+    for (let agent = 0; agent < topology.agents; agent += 1) counts[topology.classOf[agent]!]! += 1;
+    size = CLASSES.reduce((sum, each, i) => sum + (where.classes!.includes(each) ? counts[i]! : 0), 0);
+  }
+  if (where.sectors !== undefined)
+    size = Math.min(size, where.sectors.filter((sector) => sector < sectors).length * clustersPerSector * agentsPerCluster);
+  if (where.clusters !== undefined)
+    size = Math.min(size, where.clusters.filter((cluster) => cluster < topology.clusters).length * agentsPerCluster);
+  if (where.agents !== undefined) size = Math.min(size, where.agents.filter((agent) => agent < topology.agents).length);
+  if (where.role !== undefined) size = Math.min(size, where.role === 'lead' ? topology.clusters : sectors);
+  if (where.sample !== undefined) size = Math.min(size, where.sample);
+  return isTask(begin) ? Math.min(size, Math.max(1, where.agents?.length ?? 1)) : size;
+}
+
+/** At the end: who committed, over all who were invited. */
+function quorumOf(current: Current): ReturnType<typeof trinaryQuorum> {
+  const { invited, committed, conflict, late, abstained } = sumOf(current);
+  // A late joiner may have made it after all.
+  const transit = Math.max(0, invited - committed - conflict - late - abstained);
+  const tally = { invited, ready: committed, conflict: Math.min(conflict, invited - committed), transit };
+  return trinaryQuorum(tally, ruleOf(current.rule));
+}
+
+function runIdOf(phase: string): string {
+  return phase.slice(0, phase.lastIndexOf('#'));
+}
+
+type Sum = Omit<mesh.Phase, 'name' | 'status' | 'target' | 'took_ms' | 'minimum' | 'forecast' | 'why'> & {
+  readonly readyAt: Millis;
+  readonly heardAt: Millis;
+  readonly unheard: number;
+  readonly outside: number;
+  readonly whys: readonly string[];
+  readonly answers: readonly { readonly answer: string; readonly count: number; readonly example: number }[];
+};
+
+function heardOf({ tallies }: Current, region: number): boolean {
+  for (const { coordinator } of tallies.values()) if (coordinator === region) return true;
+  return false;
+}
+
+function sumOf({ tallies }: Current): Sum {
+  const sum = { invited: 0, ready: 0, conflict: 0, transit: 0, late: 0, abstained: 0, committed: 0, extra: 0 };
+  let [readyAt, heardAt, unheard, outside] = [0, 0, 0, 0];
+  const whys = new Set<string>();
+  const answers: mesh.Tally['answers'] & {} = [];
+  /** Of those who stand in for a coordinator. */
+  const others = new Map<number, { invited: number; reached: number }>();
+  const reachedBy = ({ ready, committed }: mesh.Tally): number => ready + committed;
+  for (const tally of tallies.values()) {
+    if (tally.by === tally.coordinator) continue;
+    const { invited, reached } = others.get(tally.coordinator) ?? { invited: 0, reached: 0 };
+    others.set(tally.coordinator, { invited: invited + tally.invited, reached: reached + reachedBy(tally) });
+  }
+  for (const tally of tallies.values()) {
+    // A coordinator that was taken for lost and is not speaks for itself, unless those who stand in for it reached more.
+    const own = tallies.get(`${tally.coordinator}/${tally.coordinator}`);
+    const { invited, reached } = others.get(tally.coordinator) ?? { invited: 0, reached: 0 };
+    const isOwn = own !== undefined && reachedBy(own) >= reached;
+    if (isOwn !== (tally === own)) {
+      const left = tally === own ? Math.max(0, own.invited - invited) : 0;
+      sum.invited += left;
+      sum.transit += left;
+      continue;
+    }
+    for (const key of Object.keys(sum) as (keyof typeof sum)[]) sum[key] += tally[key];
+    readyAt = Math.max(readyAt, tally.ready_at);
+    heardAt = Math.max(heardAt, tally.heard_at);
+    unheard += tally.unheard ?? 0;
+    outside += tally.outside ?? 0;
+    if (tally.why !== undefined) whys.add(tally.why);
+    if (tally.answers !== undefined) answers.push(...tally.answers);
+  }
+  return { ...sum, readyAt, heardAt, unheard, outside, whys: [...whys], answers };
+}
+
+function adviceOn(
+  decision: 'PROCEED' | 'WAIT' | 'RESOLVE_CONFLICTS' | 'RETRY',
+  {
+    invited,
+    late,
+    abstained,
+    conflict,
+    transit,
+    unheard,
+    outside,
+  }: Pick<Sum, 'invited' | 'late' | 'abstained' | 'conflict' | 'transit' | 'unheard' | 'outside'>,
+  { rule, order }: Current,
+): string {
+  if (invited === 0) return 'nobody was invited: look at `skein status mesh`, and at what agents can do';
+  if (decision === 'RESOLVE_CONFLICTS') return `${conflict} of ${invited} heard it and cannot: \`skein mesh conflicts\` says why`;
+  if (order.window_ms >= PATIENT_WINDOW_MS && transit + late > abstained)
+    return 'somebody is still at it: `skein top` shows who; asked again, it would be done twice';
+  const most = Math.max(late, abstained, conflict, transit, unheard, outside);
+  if (outside > 0 && outside === most)
+    return `${outside} of ${invited} did it more than ${order.window_ms} ms from T, as on a busy machine: ask again, or with a larger window`;
+  if (unheard > 0 && unheard === most)
+    return `${unheard} of ${invited} were ready, and ${rule.timeoutMs} ms were not enough to hear of them: they did it, so look before you ask again`;
+  switch (decision) {
+    case 'PROCEED':
+      return '';
+    case 'RETRY':
+    case 'WAIT':
+      if (transit > Math.max(late, abstained))
+        return `${transit} of ${invited} were still at it when T came: wait for them, or give a later T`;
+      return abstained > late
+        ? `${abstained} of ${invited} are down or behind an open breaker: heal them, then retry`
+        : `retry with a later T: ${late} of ${invited} could not be ready by then`;
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * Conflicts are information: what an agent heard and could not fit into what it knows. Owns their log, which only grows, how urgent each is,
+ * who must hear of it, and what is done about it. It answers with steps as data; the coordinator takes them.
+ * Durable: `conflict` (never changed), `settled` (how it ended, one for each). Source: seed 3 (5.1).
+ */
+import type { mesh } from '../../../contracts/index.ts';
+import { assert, type Json, type Millis } from '../../../kernel/index.ts';
+
+export type ConflictType = mesh.Conflict['type'];
+
+export interface ConflictRecord extends Omit<mesh.Conflict, 'capability'> {
+  readonly id: string;
+  readonly at: Millis;
+  readonly operation: string;
+  readonly priority: number;
+  /** 0: when there is time. */
+  readonly resolveBy: Millis;
+  readonly capability: string | null;
+}
+
+export interface Settled {
+  readonly id: string;
+  readonly at: Millis;
+  /** A strategy, or the name of a person. */
+  readonly by: string;
+  readonly how: string;
+}
+
+/** What is done about a conflict of each type, in the words of the log. */
+export const STRATEGY: Readonly<Record<ConflictType, string>> = {
+  CONTEXT_DIVERGENCE: 'branch-and-reconcile',
+  DATA_CONTRADICTION: 'provenance-trace',
+  TEMPORAL_PARADOX: 'clock-reconciliation',
+  CAPABILITY_MISMATCH: 're-route',
+  HASH_MISMATCH: 'integrity-reload',
+};
+
+const DEEP = 10;
+const MANY = 100;
+/** By priority: when there is time, 1 h, 10 min, 1 min, at once. */
+const RESOLVE_WITHIN: readonly Millis[] = [0, 3_600_000, 600_000, 60_000, 1];
+const CRITICAL = 4;
+const PAGE_MAX = 200;
+
+/** 0 background .. 4 critical. */
+export function priorityOf(type: ConflictType, extent: number): number {
+  switch (type) {
+    case 'CONTEXT_DIVERGENCE':
+      return extent > DEEP ? 3 : 2;
+    case 'DATA_CONTRADICTION':
+      return extent > MANY ? 3 : 2;
+    case 'CAPABILITY_MISMATCH':
+      return 1;
+    case 'TEMPORAL_PARADOX':
+    case 'HASH_MISMATCH':
+      return 4;
+  }
+}
+
+export interface ConflictQuery {
+  readonly since?: Millis;
+  readonly until?: Millis;
+  readonly agent?: number;
+  readonly type?: ConflictType;
+  readonly open?: boolean;
+  /** At most 200; the newest first. */
+  readonly limit?: number;
+  /** Of the page before. */
+  readonly before?: string;
+}
+
+export interface ConflictPage {
+  readonly conflicts: readonly (ConflictRecord & { readonly settled: Settled | null })[];
+  /** Of the log, with and without an end. */
+  readonly total: number;
+  readonly open: number;
+  /** For the next page; null: this was the last. */
+  readonly next: string | null;
+}
+
+export class ConflictLog {
+  /** In the order of their ids, which is that of time. */
+  readonly #records: ConflictRecord[] = [];
+  readonly #settled = new Map<string, Settled>();
+  readonly #open = new Map<string, ConflictRecord>();
+
+  load(table: string, value: Json): void {
+    if (table === 'settled') return this.#settle(value as unknown as Settled);
+    const record = value as unknown as ConflictRecord;
+    this.#records.push(record);
+    this.#open.set(record.id, record);
+  }
+
+  get open(): ReadonlyMap<string, ConflictRecord> {
+    return this.#open;
+  }
+
+  /** `number`: a counter that tells conflicts of one instant apart. */
+  add(conflict: mesh.Conflict, operation: string, now: Millis, number: number): ConflictRecord {
+    const id = `${String(now).padStart(14, '0')}-${String(number).padStart(6, '0')}`;
+    const priority = priorityOf(conflict.type, conflict.extent);
+    const within = RESOLVE_WITHIN[priority]!;
+    const record: ConflictRecord = {
+      ...conflict,
+      id,
+      at: now,
+      operation,
+      priority,
+      resolveBy: within === 0 ? 0 : now + within,
+      capability: conflict.capability ?? null,
+    };
+    const last = this.#records.at(-1);
+    assert(last === undefined || last.id < id, `conflict ${id} comes after ${last?.id}: the log only grows`);
+    this.#records.push(record);
+    this.#open.set(id, record);
+    return record;
+  }
+
+  settle(id: string, by: string, how: string, now: Millis): Settled | null {
+    if (!this.#open.has(id)) return null;
+    const settled = { id, at: now, by, how };
+    this.#settle(settled);
+    return settled;
+  }
+
+  /** Open ones that are critical or whose time is over: how many, and the most urgent of them; null: none. */
+  escalated(now: Millis): { readonly count: number; readonly first: ConflictRecord } | null {
+    let [count, first] = [0, null as ConflictRecord | null];
+    for (const each of this.#open.values()) {
+      if (each.priority < CRITICAL && (each.resolveBy === 0 || each.resolveBy > now)) continue;
+      count += 1;
+      const more = first === null ? 1 : each.priority - first.priority || first.resolveBy - each.resolveBy;
+      if (more > 0) first = each;
+    }
+    return first === null ? null : { count, first };
+  }
+
+  since(at: Millis): number {
+    return this.#records.length - this.#firstFrom(at);
+  }
+
+  query({ since = 0, until = Infinity, agent, type, open, limit = 50, before }: ConflictQuery): ConflictPage {
+    const most = Math.min(limit, PAGE_MAX);
+    const found: (ConflictRecord & { readonly settled: Settled | null })[] = [];
+    let next: string | null = null;
+    for (let i = this.#records.length - 1; i >= 0; i--) {
+      const record = this.#records[i]!;
+      if (record.at < since) break;
+      if (record.at > until || (before !== undefined && record.id >= before)) continue;
+      if ((agent !== undefined && record.agent !== agent) || (type !== undefined && record.type !== type)) continue;
+      if (open !== undefined && this.#open.has(record.id) !== open) continue;
+      if (found.length === most) {
+        next = found.at(-1)!.id;
+        break;
+      }
+      found.push({ ...record, settled: this.#settled.get(record.id) ?? null });
+    }
+    return { conflicts: found, total: this.#records.length, open: this.#open.size, next };
+  }
+
+  #settle(settled: Settled): void {
+    this.#settled.set(settled.id, settled);
+    this.#open.delete(settled.id);
+  }
+
+  #firstFrom(at: Millis): number {
+    let [low, high] = [0, this.#records.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.#records[middle]!.at < at) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}

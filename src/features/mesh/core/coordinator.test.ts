@@ -1,0 +1,48 @@
+import { expect, test } from 'vitest';
+import type { mesh } from '../../../contracts/index.ts';
+import type { Json } from '../../../kernel/index.ts';
+import type { Effects } from '../../../ports/index.ts';
+import { Coordinator } from './coordinator.ts';
+import { Places } from './places.ts';
+
+const places = new Places({
+  shape: { sectors: 2, clustersPerSector: 1, agentsPerCluster: 30 },
+  root: 'host:m/root',
+  regions: ['host:m/root'],
+  hosts: ['host:m/1'],
+});
+const { topology } = places;
+const sensors = (coordinator: Coordinator): number => coordinator.registry.capable([{ capability: 'sensor' }]).length;
+
+test('what a class is excluded from holds for newcomers and after a restart, until it is included again', () => {
+  const records = new Map<string, readonly [table: string, key: string, value: Json]>();
+  const out = {
+    put: (table: string, key: string, value: Json | null) =>
+      value === null ? records.delete(`${table}/${key}`) : records.set(`${table}/${key}`, [table, key, value]),
+  } as unknown as Effects;
+  const started = (): Coordinator => {
+    const coordinator = new Coordinator(places, 0, () => false);
+    for (const record of records.values()) coordinator.load(...record);
+    for (let agent = 0; agent < topology.agents; agent++) coordinator.registry.heard(agent, 1);
+    return coordinator;
+  };
+  const say = (coordinator: Coordinator, action: mesh.Operate['action']): unknown =>
+    coordinator.operate({ action, target: 'class/E', capability: 'sensor', by: 'ada' }, 1, out);
+
+  const coordinator = started();
+  const all = sensors(coordinator);
+  expect(all).toBeGreaterThan(0);
+  say(coordinator, 'exclude');
+  const first = topology.agents;
+  topology.add(30, 4, 'new');
+  places.changed();
+  coordinator.grown(first, 1);
+  for (let agent = first; agent < topology.agents; agent++) coordinator.registry.heard(agent, 1);
+  expect(sensors(coordinator)).toBe(0);
+  expect(sensors(started())).toBe(0);
+  expect(started().excluded).toEqual(['E from sensor']);
+  say(coordinator, 'include');
+  expect(coordinator.excluded).toEqual([]);
+  expect(sensors(coordinator)).toBe(all + 30);
+  expect(sensors(started())).toBe(all + 30);
+});

@@ -1,0 +1,286 @@
+/**
+ * The room `mesh-jobs`: work that takes minutes and more. Owns each job from its assignment to its one answer, who is on call, and
+ * whom to ask next. Programs are activities, so that gate, halts and crashes mean for them what they mean everywhere; people have
+ * until a time to answer, and after half of what is left the next one is asked as well.
+ * Durable: `job`, `person`.
+ *
+ *   assign ─▶ running, a program ─────────────────────────▶ done · failed · cancelled · expired
+ *          └▶ waiting for a window ─▶ asked ─ answer ─▶ done        └ nobody in time ─▶ expired
+ */
+import { mesh } from '../../../contracts/index.ts';
+import type { Json, Millis } from '../../../kernel/index.ts';
+import type { Context, Effects, Outcome, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
+import type { Contract } from '../../../protocol/index.ts';
+import { isOnCall, nextOnCall } from './on-call.ts';
+
+export const JOB_ROOM = 'mesh-jobs';
+export const JOB_ACTIVITY = 'mesh-jobs.run';
+export const TELL_ACTIVITY = 'mesh-jobs.tell';
+const OPEN_MAX = 4_096;
+const ENDED_KEPT = 1_000;
+const TELL_MS = 30_000;
+/** A program that is ended for being late needs a moment. */
+const LATE_MS = 60_000;
+const ANSWER_CHARS_MAX = 4_000;
+
+export interface Job {
+  readonly job: number;
+  readonly text: string;
+  readonly capability: string;
+  readonly state: 'running' | 'waiting' | 'asked' | 'done' | 'failed' | 'expired' | 'cancelled';
+  /** Whose program it is; null: it is for a person. */
+  readonly agent: number | null;
+  /** All who are on call are asked at once. */
+  readonly everybody: boolean;
+  /** People, in the order in which they were asked. */
+  readonly asked: readonly string[];
+  readonly at: Millis;
+  readonly answer_by: Millis;
+  readonly ended_at: Millis | null;
+  /** While a person is asked: why it may not know of it. */
+  readonly answer: string;
+  /** Who answered. */
+  readonly by: string;
+  /** Micro-units; null: unknown. */
+  readonly cost: number | null;
+}
+
+/** To the activity that runs the program of an agent. */
+export interface JobPayload {
+  readonly job: number;
+  readonly agent: number;
+  readonly capability: string;
+  readonly text: string;
+}
+/** To the activity that lets a person know of a question. */
+export interface TellPayload {
+  readonly job: number;
+  readonly person: string;
+  readonly text: string;
+}
+export interface JobResult {
+  readonly ok: boolean;
+  readonly answer: string;
+  readonly cost: number | null;
+}
+
+export type JobQuestion =
+  | { readonly ask: 'job'; readonly job: number }
+  /** The newest first. */
+  | { readonly ask: 'jobs'; readonly open: boolean; readonly limit: number }
+  | { readonly ask: 'people'; readonly now: Millis };
+export type OnCallPerson = mesh.OnCall & { readonly isOnCall: boolean; readonly next: Millis | null };
+
+export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readonly Job[] | readonly OnCallPerson[]> {
+  readonly name: string = JOB_ROOM;
+  readonly recordVersion = 1;
+  readonly contracts: readonly Contract[] = [mesh.OnCallIntent, mesh.AssignIntent, mesh.AnswerIntent, mesh.CancelIntent];
+  readonly #jobs = new Map<number, Job>();
+  readonly #people = new Map<string, mesh.OnCall>();
+  #open = 0;
+
+  load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
+    for (const { table, value } of records)
+      if (table === 'person') this.#people.set((value as mesh.OnCall).name, value as mesh.OnCall);
+      else this.#jobs.set((value as unknown as Job).job, value as unknown as Job);
+    for (const job of this.#jobs.values()) {
+      if (job.ended_at !== null) continue;
+      this.#open += 1;
+      // A question is looked at anew. A program's outcome comes by itself, but not into a mesh that was restored from a backup.
+      out.timer(keyOf(job), job.agent === null ? now : job.answer_by + LATE_MS);
+    }
+  }
+
+  handle(input: RoomInput, { now }: Context, out: Effects): void {
+    if (input.kind === 'timer') return this.#look(this.#jobs.get(numberOf(input.key)), now, out);
+    if (input.kind === 'activity' && input.key.startsWith('tell/')) return this.#told(input.key, input.outcome, out);
+    if (input.kind === 'activity') return this.#ended(this.#jobs.get(numberOf(input.key)), input.outcome, now, out);
+    const { type, data } = input.envelope;
+    switch (type) {
+      case mesh.OnCallIntent.type:
+        return this.#onCall(data as mesh.OnCall, now, out);
+      case mesh.AssignIntent.type:
+        return this.#assign(data as mesh.Assign, now, out);
+      case mesh.AnswerIntent.type: {
+        const { job: number, answer, by } = data as mesh.Answer;
+        const job = this.#jobs.get(number);
+        if (job === undefined || job.agent !== null || job.ended_at !== null)
+          return out.answer({ refused: job === undefined ? `there is no job ${number}` : `job ${number} waits for no person` });
+        this.#end(job, 'done', answer, by, now, out);
+        return out.answer({ job: number });
+      }
+      case mesh.CancelIntent.type: {
+        const job = this.#jobs.get((data as { job: number }).job);
+        if (job === undefined || job.ended_at !== null) return out.answer({ refused: 'it is over, or never was' });
+        if (job.agent !== null) out.cancel(keyOf(job)); // its outcome ends the job
+        else this.#end(job, 'cancelled', 'taken back', '', now, out);
+        return out.answer({ job: job.job });
+      }
+    }
+  }
+
+  query(question: JobQuestion): Job | null | readonly Job[] | readonly OnCallPerson[] {
+    switch (question.ask) {
+      case 'job':
+        return this.#jobs.get(question.job) ?? null;
+      case 'jobs':
+        return [...this.#jobs.values()]
+          .filter(({ ended_at: endedAt }) => !question.open || endedAt === null)
+          .slice(-question.limit)
+          .toReversed();
+      case 'people':
+        return [...this.#people.values()].map((person) => {
+          const next = nextOnCall(person, question.now);
+          return { ...person, isOnCall: isOnCall(person, question.now), next: next === Infinity ? null : next };
+        });
+    }
+  }
+
+  #onCall(person: mesh.OnCall, now: Millis, out: Effects): void {
+    const isOff = person.windows.length === 0;
+    if (isOff) this.#people.delete(person.name);
+    else this.#people.set(person.name, person);
+    out.put('person', person.name, isOff ? null : person);
+    out.answer({ name: person.name, people: this.#people.size });
+    for (const job of this.#jobs.values()) if (job.state === 'waiting') this.#look(job, now, out);
+  }
+
+  #assign(said: mesh.Assign, now: Millis, out: Effects): void {
+    const { text, capability, agent = null, everybody = false, scopes, answer_by: answerBy } = said;
+    if (this.#open >= OPEN_MAX) return out.answer({ refused: `${OPEN_MAX} jobs are open already: skein mesh jobs` });
+    // Everybody's clock is where whoever asks now has it.
+    for (const [name, person] of this.#people) this.#people.set(name, { ...person, offset_min: said.offset_min });
+    const number = (this.#jobs.size === 0 ? 0 : Math.max(...this.#jobs.keys())) + 1;
+    const job: Job = {
+      job: number,
+      text,
+      capability,
+      state: agent === null ? 'waiting' : 'running',
+      agent,
+      everybody,
+      asked: [],
+      at: now,
+      answer_by: answerBy,
+      ended_at: null,
+      answer: '',
+      by: '',
+      cost: null,
+    };
+    if (agent === null && this.#next(job, now).at >= answerBy)
+      return out.answer({ refused: `nobody is on call for ${capability} in time` });
+    this.#open += 1;
+    if (agent === null) this.#look(job, now, out);
+    else {
+      this.#put(job, out);
+      const payload: JobPayload = { job: number, agent, capability, text };
+      const times = { fence: 1, attempt: 1, deadline: answerBy } as const;
+      out.perform(keyOf(job), { name: JOB_ACTIVITY, kind: 'once', payload, ...times, scopes });
+    }
+    out.answer({ job: number });
+  }
+
+  /** Who is asked next, and when; Infinity: nobody is left. */
+  #next({ capability, asked }: Job, now: Millis): { readonly person: mesh.OnCall | null; readonly at: Millis } {
+    let [person, at, least] = [null as mesh.OnCall | null, Infinity, Infinity];
+    for (const each of this.#people.values()) {
+      if (asked.includes(each.name) || !each.capabilities.includes(capability)) continue;
+      const from = isOnCall(each, now) ? now : nextOnCall(each, now);
+      const busy = [...this.#jobs.values()].filter((job) => job.state === 'asked' && job.asked.includes(each.name)).length;
+      if (from < at || (from === at && busy < least)) [person, at, least] = [each, from, busy];
+    }
+    return { person, at };
+  }
+
+  /** A job for people: whom to ask now, and when to look again. */
+  #look(job: Job | undefined, now: Millis, out: Effects): void {
+    if (job === undefined || job.ended_at !== null) return;
+    if (job.agent !== null) return this.#end(job, 'expired', 'nobody knows what became of it', '', now, out);
+    const { answer_by: answerBy } = job;
+    if (now >= answerBy) {
+      const whom = job.asked.length === 0 ? 'nobody was on call' : `${job.asked.join(', ')} did not answer`;
+      return this.#end(job, 'expired', `${whom} in time`, '', now, out);
+    }
+    const { person, at } = this.#next(job, now);
+    if (person === null || at > now) {
+      this.#put(job, out);
+      return out.timer(keyOf(job), Math.min(at, answerBy));
+    }
+    const asked: Job = { ...job, state: 'asked', asked: [...job.asked, person.name] };
+    if (person.consents.includes(job.capability))
+      return this.#end(asked, 'done', 'yes', `${person.name}, by standing consent`, now, out);
+    this.#put(asked, out);
+    out.timer(keyOf(job), job.everybody ? now : Math.ceil(now + (answerBy - now) / 2));
+    const payload: TellPayload = { job: job.job, person: person.name, text: job.text };
+    const times = { fence: 1, attempt: 1, deadline: now + TELL_MS } as const;
+    out.perform(`tell/${job.job}/${person.name}`, { name: TELL_ACTIVITY, kind: 'once', payload, ...times, scopes: [] });
+  }
+
+  /** A question that did not reach its person is shown as one. */
+  #told(key: string, outcome: Outcome, out: Effects): void {
+    const [, number, person] = key.split('/') as [string, string, string];
+    const job = this.#jobs.get(Number(number));
+    const { ok, answer } = outcome.status === 'done' ? (outcome.value as JobResult) : { ok: false, answer: outcome.status };
+    if (!ok && job?.state === 'asked')
+      this.#put({ ...job, answer: `${person} may not know of it: ${answer.slice(0, 500)}` }, out);
+  }
+
+  #ended(job: Job | undefined, outcome: Outcome, now: Millis, out: Effects): void {
+    if (job === undefined || job.ended_at !== null) return;
+    const by = `agent/${job.agent}`;
+    switch (outcome.status) {
+      case 'done': {
+        const { ok, answer, cost } = outcome.value as JobResult;
+        return this.#end({ ...job, cost }, ok ? 'done' : 'failed', answer, by, now, out);
+      }
+      case 'unknown':
+        return this.#end(
+          job,
+          'failed',
+          'the mesh went down while it ran: look at what it left before you ask again',
+          by,
+          now,
+          out,
+        );
+      case 'refused':
+        return this.#end(job, 'failed', outcome.refusal.detail, by, now, out);
+      case 'cancelled':
+        return this.#end(
+          job,
+          'cancelled',
+          'its program was ended: by a halt, with its agent, or because it was taken back',
+          by,
+          now,
+          out,
+        );
+      case 'failed':
+        return this.#end(job, 'failed', outcome.detail, by, now, out);
+      case 'timed-out':
+        return this.#end(job, 'expired', 'its program was not done in time', by, now, out);
+    }
+  }
+
+  #end(job: Job, state: Job['state'], answer: string, by: string, now: Millis, out: Effects): void {
+    const over: Job = { ...job, state, answer: answer.slice(0, ANSWER_CHARS_MAX), by, ended_at: now };
+    this.#open -= 1;
+    this.#put(over, out);
+    out.timer(keyOf(job), null);
+    const { text: _, answer: __, ...summary } = over;
+    out.audit({ kind: 'decision', body: summary });
+    if (this.#jobs.size - this.#open > ENDED_KEPT)
+      for (const old of this.#jobs.values()) {
+        if (old.ended_at === null) continue;
+        this.#jobs.delete(old.job);
+        out.put('job', recordOf(old), null);
+        break;
+      }
+  }
+
+  #put(job: Job, out: Effects): void {
+    this.#jobs.set(job.job, job);
+    out.put('job', recordOf(job), job as unknown as Json);
+  }
+}
+
+const keyOf = ({ job }: Job): string => `job/${job}`;
+const numberOf = (key: string): number => Number(key.slice('job/'.length));
+const recordOf = ({ job }: Job): string => String(job).padStart(12, '0');

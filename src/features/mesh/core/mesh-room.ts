@@ -1,0 +1,718 @@
+/**
+ * The room `mesh`: on one host it is the orchestrator, on some it coordinates sectors, on a single machine both. Owns what concerns the mesh as
+ * a whole: its mode, what is frozen, how it grew, and who may speak. A coordinator that hears no orchestrator goes on by itself and
+ * refuses only what is for more than its own sectors; what it had to say waits in its outbox until somebody is there again.
+ * Durable, beside what its parts list: `frozen`, `growth`, `home`, `day`, `result` (the last operations), `backup`. Soft: modes, summaries.
+ *
+ *   orchestrator ── pulse, instruct, turn, operate ──▶ coordinators ── beat, prepare, retime, restore ──▶ hosts of agents
+ *                ◀── tally, state, escalated ─────────             ◀── prepared, committed, state, conflict ──
+ */
+import { mesh } from '../../../contracts/index.ts';
+import { assert, canonicalJson, type Millis } from '../../../kernel/index.ts';
+import type { Context, Effects, RecordWrite, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
+import type { Contract, Envelope } from '../../../protocol/index.ts';
+import type { HealthCounts, Need } from '../../../structures/index.ts';
+import type { Accuracy } from './accuracy.ts';
+import { anomaliesOf, type Anomaly } from './anomaly.ts';
+import { clusterSketch, feasibleMs, leadSketch, type planArrival } from './arrival.ts';
+import { isMeshOpen } from './breakers.ts';
+import { CLASSES } from './classes.ts';
+import { ClockBound, type ClockEstimate } from './clock-bound.ts';
+import { Conductor, type View } from './conductor.ts';
+import type { ConflictPage, ConflictQuery, ConflictRecord } from './conflicts.ts';
+import { Coordinator } from './coordinator.ts';
+import { TAUS } from './estimator.ts';
+import type { Sample } from './history.ts';
+import { type Mode, modeOf, RESTRICTIONS } from './modes.ts';
+import { type MeshLayout, Places, runsOf } from './places.ts';
+import type { Incident } from './recovery.ts';
+import type { AgentRow, Routed } from './registry.ts';
+import { Availability, type Service } from './service.ts';
+
+const PULSE_MS = 1_000;
+const LATE_MS = 250;
+const SILENT_MS = 3_500;
+const HEALTHY_SHARE = 0.95;
+const RESULTS_KEPT = 256;
+const ESCALATED_KEPT = 256;
+const SLOWEST = 10;
+/** Agents in one record of a backup: some 100 kB. */
+const MEASURED_AT_ONCE = 4_096;
+
+export interface MeshRoomOptions {
+  readonly layout: MeshLayout;
+  /** The audience of this host. */
+  readonly me: string;
+  /** A stopwatch around `planArrival`, where somebody wants to know what it takes. */
+  readonly plan?: typeof planArrival;
+}
+
+export type MeshQuestion =
+  | { readonly ask: 'status' }
+  | { readonly ask: 'sector'; readonly sector: number }
+  | { readonly ask: 'agent'; readonly agent: number; readonly now: Millis }
+  | ({ readonly ask: 'conflicts' } & ConflictQuery)
+  | { readonly ask: 'incidents'; readonly limit: number }
+  | { readonly ask: 'escalated' }
+  | { readonly ask: 'result'; readonly operation: string }
+  | {
+      readonly ask: 'route';
+      readonly needs: readonly Need[];
+      readonly limit: number;
+      readonly cluster?: number;
+      readonly now: Millis;
+    }
+  | { readonly ask: 'calibration' }
+  | { readonly ask: 'accuracy' }
+  /** Of the registry, as records for a backup. */
+  | { readonly ask: 'measured' }
+  /** How much of the time it was there, and how long it took to have it back. */
+  | { readonly ask: 'service' }
+  /** Of one sector, a sample a minute. */
+  | { readonly ask: 'history'; readonly sector: number; readonly minutes: number }
+  /** What an operator's word would do, in numbers; nothing is done. */
+  | { readonly ask: 'plan'; readonly operate: mesh.Operate; readonly now: Millis };
+
+export interface MeshStatus {
+  readonly agents: number;
+  readonly active: number;
+  readonly degraded: number;
+  readonly offline: number;
+  readonly quarantined: number;
+  readonly sectors: number;
+  readonly healthySectors: number;
+  readonly meanImpedanceMs: number;
+  readonly conflictsHour: number;
+  readonly anomalies: number;
+  readonly unstable: number;
+  readonly mode: Mode;
+  readonly restrictions: readonly string[];
+  readonly frozen: readonly string[];
+  /** Capabilities that an operator keeps classes from: `D from inference`. */
+  readonly excluded: readonly string[];
+  readonly openSectors: readonly number[];
+  readonly openClusters: number;
+  readonly lastCascadeAt: Millis | null;
+  readonly underWay: Conductor['underWay'];
+  /** Coordinators that are silent; of a coordinator without its orchestrator: since when. */
+  readonly silentRegions: readonly number[];
+  readonly aloneSince: Millis | null;
+  /** Open conflicts that are critical or whose time is over, and the most urgent of them; null: none. */
+  readonly escalated: mesh.Urgent | null;
+  /** In the last month: how long it was up, and how long with 95 % of its agents. */
+  readonly served: { readonly upMs: number; readonly fullMs: number };
+}
+
+export interface SectorStatus {
+  readonly sector: number;
+  readonly coordinator: number;
+  readonly backup: number;
+  readonly active: number;
+  readonly members: number;
+  readonly quarantined: number;
+  readonly meanImpedanceMs: number;
+  readonly breaker: string;
+  readonly clusters: readonly {
+    readonly cluster: number;
+    readonly lead: number;
+    readonly active: number;
+    readonly members: number;
+    readonly breaker: string;
+    readonly isFrozen: boolean;
+    /** The lead that 95 % of its agents do not exceed. */
+    readonly p95Ms: number;
+  }[];
+  /** Open conflicts of its agents that its coordinator has to see to: priority 3 and more. */
+  readonly urgent: readonly ConflictRecord[];
+  /** Those with the largest impedance. */
+  readonly slowest: readonly { readonly agent: number; readonly impedanceMs: number; readonly queueDepth: number }[];
+}
+
+export interface AgentStatus extends AgentRow {
+  /** The clock of its host minus ours, and how well that is known. */
+  readonly clock: ClockEstimate;
+  readonly anomalies: readonly Anomaly[];
+  readonly skills: readonly Need[];
+  readonly goneSince: Millis | null;
+}
+
+export interface Calibration {
+  readonly agentClass: string;
+  readonly tau: number;
+  readonly covered: number;
+  readonly predictions: number;
+}
+
+export type MeshAnswer =
+  | MeshStatus
+  | SectorStatus
+  | AgentStatus
+  | ConflictPage
+  | Routed
+  | readonly Incident[]
+  | readonly mesh.Escalated[]
+  | readonly Calibration[]
+  | Accuracy
+  | readonly Sample[]
+  | readonly RecordWrite[]
+  | Service
+  | Readonly<Record<string, number>>
+  | mesh.Result
+  | null;
+
+interface Region {
+  state: mesh.RegionState | null;
+  /** By sector: told less often than the rest. */
+  readonly sectorLeads: Map<number, readonly number[]>;
+  heardAt: Millis;
+  readonly clock: ClockBound;
+}
+
+export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
+  readonly name = 'mesh';
+  readonly recordVersion = 1;
+  readonly contracts: readonly Contract[] = [
+    mesh.BeginIntent,
+    mesh.InstructIntent,
+    mesh.TurnIntent,
+    mesh.PreparedEvent,
+    mesh.CommittedEvent,
+    mesh.TallyEvent,
+    mesh.PulseState,
+    mesh.HostStateReport,
+    mesh.HostEndedEvent,
+    mesh.HeartbeatState,
+    mesh.AcknowledgeEvent,
+    mesh.RegionStateReport,
+    mesh.ConflictEvent,
+    mesh.EscalatedEvent,
+    mesh.RestoredEvent,
+    mesh.OperateIntent,
+    mesh.GrowIntent,
+    mesh.MovedEvent,
+    mesh.BackedUpEvent,
+  ];
+  readonly #places: Places;
+  readonly #me: string;
+  readonly #isRoot: boolean;
+  readonly #coordinator: Coordinator | null;
+  readonly #conductor: Conductor;
+  readonly #regions: Region[];
+  readonly #frozen = new Set<string>();
+  /** As the orchestrator says. */
+  #frozenAbove: ReadonlySet<string> = new Set();
+  #modeAbove: Mode = 'FULL';
+  #mode: Mode = 'FULL';
+  #pulseAt: Millis = 0;
+  #pulseDue: Millis = Infinity;
+  #aloneSince: Millis | null = null;
+  #growths = 0;
+  readonly #availability = new Availability();
+  #backedUpAt: Millis | null = null;
+  readonly #escalated: mesh.Escalated[] = [];
+  readonly #results = new Map<string, mesh.Result>();
+
+  constructor({ layout, me, plan }: MeshRoomOptions) {
+    this.#places = new Places(layout);
+    this.#me = me;
+    this.#isRoot = layout.root === me;
+    const region = layout.regions.indexOf(me);
+    assert(
+      this.#isRoot || region !== -1,
+      `${me} is neither the root of this mesh nor one of its ${layout.regions.length} coordinators`,
+    );
+    this.#regions = layout.regions.map(() => ({ state: null, sectorLeads: new Map(), heardAt: 0, clock: new ClockBound() }));
+    const isFrozen = (target: string): boolean => this.#frozen.has(target) || this.#frozenAbove.has(target);
+    this.#coordinator = region === -1 ? null : new Coordinator(this.#places, region, isFrozen, plan);
+    const view: View = {
+      places: this.#places,
+      own: region,
+      regions: (now) => this.#regionsAt(now, region),
+      mode: () => this.#modeNow(),
+      isFrozen,
+      isolated: () => this.#isolated(),
+      healthySectors: () => this.#healthySectors(),
+      leadMs: (classes, sectors, share) => this.#leadMs(classes, sectors, share),
+      best: (capability) => this.#best(capability),
+      offsetMs: (number, now) => this.#regions[number]!.clock.at(now)?.offsetMs ?? 0,
+    };
+    this.#conductor = new Conductor(view);
+  }
+
+  load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
+    const all = [...records];
+    // The mesh has its size again before anybody is looked up in it.
+    const growths = all.filter(({ table }) => table === 'growth').map(({ value }) => value as unknown as mesh.Grow);
+    for (const growth of growths.toSorted((a, b) => a.number - b.number)) this.#applyGrowth(growth, now);
+    for (const { table, key, value } of all) {
+      if (table === 'frozen') this.#frozen.add(key);
+      else if (table === 'result') this.#results.set(key, value as unknown as mesh.Result);
+      else if (table === 'day') this.#availability.load(value);
+      else if (table === 'backup') this.#backedUpAt = value as Millis;
+      else if (table === 'run') this.#conductor.load(value, now, out);
+      else if (table !== 'growth') this.#coordinator?.load(table, key, value);
+      if (table === 'measured') out.put(table, key, null); // once: the next start measures anew
+    }
+    for (const region of this.#regions) region.heardAt = now;
+    this.#pulseAt = now;
+    this.#availability.start(now);
+    this.#coordinator?.start(now, out);
+    out.timer('pulse', now + 1);
+  }
+
+  handle(input: RoomInput, context: Context, out: Effects): void {
+    const kept = this.#keeping(out);
+    if (input.kind === 'message') return this.#message(input.envelope, context, kept);
+    if (input.kind !== 'timer') return;
+    const { key } = input;
+    if (key === 'pulse') return this.#pulse(context.now, kept);
+    if (/^(run|cut|wait)\//.test(key)) return this.#conductor.timer(key, context.now, kept);
+    this.#coordinator?.timer(key, context, kept);
+    // The orchestrator hears it as a message; a coordinator without one has its own word only.
+    if (key === 'report' && !this.#isRoot && this.#coordinator?.state) this.#hearRegion(this.#coordinator.state, context.now);
+  }
+
+  #message({ type, data, source }: Envelope, context: Context, out: Effects): void {
+    const { now } = context;
+    const coordinator = this.#coordinator;
+    switch (type) {
+      case mesh.BeginIntent.type:
+        return this.#begin(data as mesh.Begin, source, now, out);
+      case mesh.TallyEvent.type:
+        return this.#conductor.tally(data as mesh.Tally, now, out);
+      case mesh.OperateIntent.type:
+        return this.#operate(data as mesh.Operate, source, now, out);
+      case mesh.RegionStateReport.type:
+        return this.#hearRegion(data as mesh.RegionState, now);
+      case mesh.EscalatedEvent.type:
+        this.#escalated.push(data as mesh.Escalated);
+        if (this.#escalated.length > ESCALATED_KEPT) this.#escalated.shift();
+        return;
+      case mesh.BackedUpEvent.type:
+        this.#backedUpAt = (data as mesh.BackedUp).at;
+        return out.put('backup', 'last', this.#backedUpAt);
+      case mesh.PulseState.type:
+        return this.#hearPulse(data as mesh.Pulse, now);
+      case mesh.GrowIntent.type:
+        return this.#grow(data as mesh.Grow, now, out);
+    }
+    if (coordinator === null) return;
+    switch (type) {
+      case mesh.InstructIntent.type:
+        return coordinator.instruct(data as mesh.Instruct, source, now, out);
+      case mesh.TurnIntent.type:
+        return coordinator.turn(data as mesh.Turn, now, out);
+      case mesh.PreparedEvent.type:
+        return coordinator.prepared(data as mesh.Prepared, source, now, out);
+      case mesh.CommittedEvent.type:
+        return coordinator.committed(data as mesh.Committed, source, now, out);
+      case mesh.HostStateReport.type:
+        return coordinator.hostState(data as mesh.HostState, source, now, out);
+      case mesh.HeartbeatState.type:
+        return coordinator.heartbeat(data as mesh.Heartbeat, source, now);
+      case mesh.AcknowledgeEvent.type:
+        return coordinator.acknowledged(data as mesh.Acknowledge, source, now);
+      case mesh.HostEndedEvent.type:
+        return coordinator.hostEnded(data as mesh.HostEnded, now, out);
+      case mesh.ConflictEvent.type:
+        return coordinator.conflict(data as mesh.Conflicts, now, out);
+      case mesh.RestoredEvent.type:
+        return coordinator.restored(data as mesh.Restored, context, out);
+      case mesh.MovedEvent.type:
+        return coordinator.moved(data as mesh.Moved, out);
+    }
+  }
+
+  /** Results are kept for whoever asks later: the last ones. */
+  #keeping(out: Effects): Effects {
+    return {
+      ...out,
+      put: (table, key, value) => {
+        out.put(table, key, value);
+        if (table !== 'result' || value === null) return;
+        this.#results.set(key, value as unknown as mesh.Result);
+        if (this.#results.size <= RESULTS_KEPT) return;
+        const oldest = this.#results.keys().next().value!;
+        this.#results.delete(oldest);
+        out.put('result', oldest, null);
+      },
+    };
+  }
+
+  // ---- the mesh as a whole ------------------------------------------------------------------------------------------
+
+  #pulse(now: Millis, out: Effects): void {
+    const late = now - this.#pulseDue;
+    if (late > LATE_MS) {
+      // What others said meanwhile is still in the inbox.
+      for (const region of this.#regions) region.heardAt += late;
+      this.#pulseAt += late;
+    }
+    this.#pulseDue = now + PULSE_MS;
+    out.timer('pulse', this.#pulseDue);
+    if (!this.#isRoot) {
+      if (now - this.#pulseAt >= SILENT_MS) this.#aloneSince ??= this.#pulseAt;
+      return;
+    }
+    const was = this.#mode;
+    this.#mode = this.#modeNow();
+    this.#availability.count(this.#mode === 'FULL', now, out);
+    if (this.#mode !== was) out.measure('skein_mesh_mode_changes_total', 1);
+    this.#conductor.takeUp(now, out);
+    this.#sayPulse(now, out);
+  }
+
+  /** Alone, a coordinator goes by its own sectors. */
+  #modeNow(): Mode {
+    const { active, agents } = this.#totals();
+    // Before the first reports nobody is known to be missing.
+    if (this.#isRoot) return this.#regions.every(({ state }) => state !== null) ? modeOf(active / agents) : this.#mode;
+    return this.#aloneSince === null ? this.#modeAbove : modeOf(active / agents);
+  }
+
+  #sayPulse(now: Millis, out: Effects): void {
+    const data: mesh.Pulse = { at: now, mode: this.#mode, frozen: [...this.#frozen] };
+    for (const audience of this.#places.layout.regions)
+      if (audience !== this.#me)
+        out.send({ contract: mesh.PulseState, data, audience, subject: 'pulse', priority: 3, ttl: 5_000 });
+  }
+
+  #hearPulse({ at, mode, frozen }: mesh.Pulse, now: Millis): void {
+    this.#pulseAt = now;
+    if (this.#coordinator !== null) Object.assign(this.#coordinator.pulse, { at, heard: now });
+    this.#aloneSince = null;
+    this.#modeAbove = mode;
+    this.#frozenAbove = new Set(frozen);
+  }
+
+  #hearRegion(state: mesh.RegionState, now: Millis): void {
+    const region = this.#regions[state.coordinator];
+    if (region === undefined || (region.state !== null && region.state.at > state.at)) return;
+    region.state = state;
+    region.heardAt = now;
+    for (const [i, leads] of (state.sector_leads ?? []).entries()) region.sectorLeads.set(state.sectors[i]!, leads);
+    const { pulse_at: sent, pulse_heard: received, at: answered } = state;
+    if (sent > 0) region.clock.hear({ sent, received, answered, returned: now });
+  }
+
+  #regionsAt(now: Millis, own: number): { readonly alive: readonly number[]; readonly silent: readonly number[] } {
+    if (!this.#isRoot) return { alive: [own], silent: [] };
+    const numbers = [...this.#regions.keys()];
+    // Without its clock nobody can be told a time.
+    const isAlive = (region: number): boolean => {
+      const { heardAt, state, clock } = this.#regions[region]!;
+      return state !== null && now - heardAt < SILENT_MS && (region === own || clock.at(now) !== null);
+    };
+    return { alive: numbers.filter(isAlive), silent: numbers.filter((region) => !isAlive(region)) };
+  }
+
+  #begin(begin: mesh.Begin, source: string, now: Millis, out: Effects): void {
+    const asker = source.startsWith('host:') || source.startsWith('agent:') ? source : '';
+    const known = this.#results.get(begin.operation);
+    if (known !== undefined) {
+      // Asked again, and not done again.
+      if (asker !== '') out.send({ contract: mesh.ResultEvent, data: known, audience: asker, subject: begin.operation });
+      return;
+    }
+    const refused = this.#mayNot(begin, source) ?? (this.#isRoot ? null : this.#beyondMe(begin, now));
+    if (refused === null) return this.#conductor.begin(begin, asker, now, out);
+    const data: mesh.Result = {
+      operation: begin.operation,
+      status: 'REFUSED',
+      recommendation: refused,
+      decision: 'RETRY',
+      confidence: 0,
+      took_ms: 0,
+      phases: [],
+      answers: [],
+    };
+    out.put('result', begin.operation, data);
+    if (asker !== '') out.send({ contract: mesh.ResultEvent, data, audience: asker, subject: begin.operation });
+  }
+
+  /** An agent may look and talk; to have others decide, act or record it needs a capability of that name. */
+  #mayNot({ verb }: mesh.Begin, source: string): string | null {
+    const agent = /^agent:[^/]+\/(\d+)$/.exec(source)?.[1];
+    if (agent === undefined || !['decide', 'act', 'record'].includes(verb)) return null;
+    const skills = this.#coordinator?.registry.skillsOf(Number(agent)) ?? [];
+    if (skills.some(({ capability }) => capability === verb)) return null;
+    return `agent ${agent} lacks the capability \`${verb}\`: its lead does not pass on what it may not ask for`;
+  }
+
+  #beyondMe({ where = {} }: mesh.Begin, now: Millis): string | null {
+    const { topology } = this.#places;
+    const own = (sector: number): boolean => this.#places.layout.regions[this.#places.regionOf(sector)] === this.#me;
+    const sectors = [
+      ...(where.sectors ?? []),
+      ...(where.clusters ?? []).map((cluster) => topology.sectorOf[cluster] ?? -1),
+      ...(where.agents ?? []).map((agent) => topology.sectorOf[topology.clusterOf[agent] ?? -1] ?? -1),
+    ];
+    if (sectors.length > 0 && sectors.every(own)) return null;
+    const heard = this.#aloneSince === null ? 'ask it' : `it was last heard ${Math.round((now - this.#pulseAt) / 1_000)} s ago`;
+    return `this is for more than the sectors of this coordinator, which needs the orchestrator: ${heard}, or name sectors of this one`;
+  }
+
+  // ---- an operator --------------------------------------------------------------------------------------------------
+
+  #operate(said: mesh.Operate, source: string, now: Millis, out: Effects): void {
+    const { action, target } = said;
+    if (this.#isRoot) {
+      if (action === 'freeze' || action === 'thaw') {
+        if (action === 'freeze') this.#frozen.add(target);
+        else for (const each of this.#frozen) if (target === 'mesh' || each === target) this.#thaw(each, out);
+        if (action === 'freeze') out.put('frozen', target, { at: now, by: said.by });
+        this.#sayPulse(now, out);
+        if (action === 'thaw') this.#conductor.takeUp(now, out);
+        return out.answer({ frozen: [...this.#frozen] });
+      }
+      if (action === 'add') return this.#add(said, now, out);
+      for (const audience of this.#places.layout.regions)
+        if (audience !== this.#me) out.send({ contract: mesh.OperateIntent, data: said, audience, subject: target, priority: 3 });
+    } else if (!source.startsWith(this.#places.layout.root) && action !== 'heal')
+      return out.answer({ refused: 'ask the orchestrator' });
+    out.answer(this.#coordinator?.operate(said, now, out) ?? {});
+  }
+
+  #thaw(target: string, out: Effects): void {
+    this.#frozen.delete(target);
+    out.put('frozen', target, null);
+  }
+
+  #add({ count = 1, agent_class: agentClass = 'A', where = 'new' }: mesh.Operate, now: Millis, out: Effects): void {
+    const { topology, layout } = this.#places;
+    const data: mesh.Grow = {
+      number: this.#growths + 1,
+      first_agent: topology.agents,
+      count,
+      agent_class: CLASSES.indexOf(agentClass),
+      where,
+    };
+    const clusters = topology.clusters;
+    this.#grow(data, now, out);
+    for (const audience of layout.regions)
+      if (audience !== this.#me) out.send({ contract: mesh.GrowIntent, data, audience, subject: 'grow' });
+    for (const [host, audience] of layout.hosts.entries()) {
+      const number = `grow/${data.number}/${host}/${now}`;
+      out.send({
+        contract: mesh.AdoptIntent,
+        data: { number, runs: runsOf(this.#places.agentsOn(host)) },
+        audience,
+        subject: number,
+      });
+    }
+    out.answer({ firstAgent: data.first_agent, agents: count, newClusters: topology.clusters - clusters });
+  }
+
+  #grow(growth: mesh.Grow, now: Millis, out: Effects): void {
+    if (growth.number <= this.#growths) return;
+    assert(growth.number === this.#growths + 1, `growth ${growth.number} came after ${this.#growths}: one is missing`);
+    this.#applyGrowth(growth, now);
+    out.put('growth', String(growth.number).padStart(8, '0'), growth);
+  }
+
+  #applyGrowth({ number, first_agent: first, count, agent_class: agentClass, where }: mesh.Grow, now: Millis): void {
+    this.#places.topology.add(count, agentClass, where);
+    this.#places.changed();
+    this.#growths = number;
+    this.#coordinator?.grown(first, now);
+  }
+
+  // ---- what is known ------------------------------------------------------------------------------------------------
+
+  query(question: MeshQuestion): MeshAnswer {
+    const coordinator = this.#coordinator;
+    switch (question.ask) {
+      case 'status':
+        return this.#status();
+      case 'result':
+        return this.#results.get(question.operation) ?? null;
+      case 'escalated':
+        return this.#escalated.toReversed();
+      case 'sector':
+        return coordinator === null ? null : this.#sector(coordinator, question.sector);
+      case 'agent': {
+        if (coordinator === null || !(question.agent >= 0 && question.agent < coordinator.registry.size)) return null;
+        const { registry, recovery } = coordinator;
+        const row = registry.read(question.agent, question.now);
+        const clock = coordinator.clockOf(this.#places.hostOf(row.cluster), question.now);
+        const anomalies = anomaliesOf(coordinator.estimator, question.agent);
+        return { ...row, clock, anomalies, skills: registry.skillsOf(question.agent), goneSince: recovery.since(question.agent) };
+      }
+      case 'conflicts':
+        return coordinator?.conflicts.query(question) ?? null;
+      case 'incidents':
+        return coordinator?.recovery.incidents(question.limit) ?? null;
+      case 'route': {
+        if (coordinator === null) return null;
+        const { needs, limit, cluster, now } = question;
+        const { clusterOf } = this.#places.topology;
+        const isRoutable = coordinator.breakers.routable(now);
+        const isWanted = (agent: number): boolean => isRoutable(agent) && (cluster === undefined || clusterOf[agent] === cluster);
+        return coordinator.registry.route(needs, limit, { isWanted });
+      }
+      case 'history': {
+        const index = coordinator?.state?.sectors.indexOf(question.sector) ?? -1;
+        return coordinator === null || index === -1 ? null : coordinator.history.of(index, question.minutes);
+      }
+      case 'plan':
+        return coordinator?.plan(question.operate, question.now) ?? null;
+      case 'service': {
+        const { over: outages = [], open = [] } = coordinator?.outages ?? {};
+        const at = this.#pulseDue - PULSE_MS;
+        const lost = coordinator?.recovery.lostInDay(at) ?? 0;
+        return { at, days: this.#availability.days, outages, open, lost, backedUpAt: this.#backedUpAt };
+      }
+      case 'measured': {
+        if (coordinator === null) return null;
+        const { registry } = coordinator;
+        return Array.from({ length: Math.ceil(registry.size / MEASURED_AT_ONCE) }, (_, i) => ({
+          room: this.name,
+          table: 'measured',
+          key: String(i * MEASURED_AT_ONCE),
+          version: this.recordVersion,
+          value: canonicalJson(registry.measured(i * MEASURED_AT_ONCE, MEASURED_AT_ONCE)),
+        }));
+      }
+      case 'accuracy':
+        return coordinator?.accuracy.read() ?? null;
+      case 'calibration':
+        return coordinator === null
+          ? null
+          : CLASSES.slice(0, 5).flatMap((agentClass, i) =>
+              TAUS.map((tau) => ({ agentClass, ...coordinator.estimator.coverage(i, tau) })),
+            );
+    }
+  }
+
+  /** What coordinators said last; of the one that lives here what it knows now: who was just healed is not refused work. */
+  #states(): readonly mesh.RegionState[] {
+    const own = this.#coordinator;
+    return this.#regions.flatMap(({ state }, region) =>
+      state === null ? [] : [region === own?.me ? { ...state, ...own.health() } : state],
+    );
+  }
+
+  #totals(): { active: number; degraded: number; offline: number; quarantined: number; agents: number } {
+    const sum = { active: 0, degraded: 0, offline: 0, quarantined: 0, agents: 0 };
+    for (const state of this.#states())
+      for (const key of ['active', 'degraded', 'offline', 'quarantined'] as const)
+        for (const count of state[key]) sum[key] += count;
+    sum.agents = Math.max(1, sum.active + sum.degraded + sum.offline + sum.quarantined);
+    // Slow is not gone: it counts for the mode.
+    return { ...sum, active: sum.active + sum.degraded };
+  }
+
+  #healthySectors(): readonly number[] {
+    const healthy: number[] = [];
+    for (const state of this.#states())
+      for (const [i, sector] of state.sectors.entries()) {
+        const [up, down] = [state.active[i]! + state.degraded[i]!, state.offline[i]! + state.quarantined[i]!];
+        if (up >= HEALTHY_SHARE * (up + down) && !state.open_sectors.includes(sector)) healthy.push(sector);
+      }
+    return healthy;
+  }
+
+  #isolated(): number {
+    const open = this.#states().reduce((sum, state) => sum + state.open_sectors.length, 0);
+    return isMeshOpen(open, this.#places.topology.shape.sectors) ? open : 0;
+  }
+
+  #leadMs(classes: readonly number[], sectors: readonly number[] | undefined, share: number): number | null {
+    const sketch = leadSketch();
+    const take = (entries: readonly number[] = []): void => {
+      for (let i = 0; i < entries.length; i += 2) sketch.take(entries[i]!, entries[i + 1]!);
+    };
+    for (const { state, sectorLeads } of this.#regions)
+      if (sectors === undefined) for (const each of classes) take(state?.leads[each]);
+      else for (const sector of sectors) take(sectorLeads.get(sector));
+    return feasibleMs(sketch, share);
+  }
+
+  /** The coordinator of the best agent for it, mesh-wide; -1: nobody is known to have it. */
+  #best(capability: string): number {
+    let [region, score] = [-1, Infinity];
+    for (const [number, { state }] of this.#regions.entries()) {
+      const best = state?.best.find((each) => each.capability === capability);
+      if (best !== undefined && best.score < score) [region, score] = [number, best.score];
+    }
+    return region;
+  }
+
+  #status(): MeshStatus {
+    const { active, degraded, ...rest } = this.#totals();
+    const states = this.#regions.flatMap(({ state }) => (state === null ? [] : [state]));
+    const sum = (of: (state: mesh.RegionState) => number): number => states.reduce((total, state) => total + of(state), 0);
+    const impedances = states.flatMap((state) => state.impedance_ms.filter((each) => each > 0));
+    const mode = this.#modeNow();
+    const newest = Math.max(0, ...this.#regions.map(({ heardAt }) => heardAt));
+    return {
+      ...rest,
+      active: active - degraded,
+      degraded,
+      agents: this.#places.topology.agents,
+      sectors: this.#places.topology.shape.sectors,
+      healthySectors: this.#healthySectors().length,
+      meanImpedanceMs: impedances.reduce((total, each) => total + each, 0) / Math.max(1, impedances.length),
+      conflictsHour: sum((state) => state.conflicts_hour),
+      anomalies: sum((state) => state.anomalies),
+      unstable: sum((state) => state.unstable),
+      mode,
+      restrictions: RESTRICTIONS[mode].says,
+      frozen: [...this.#frozen, ...this.#frozenAbove],
+      excluded: [...new Set(states.flatMap((state) => state.excluded ?? []))],
+      openSectors: states.flatMap((state) => state.open_sectors),
+      openClusters: sum((state) => state.open_clusters.length),
+      lastCascadeAt: this.#conductor.lastCascadeAt,
+      underWay: this.#conductor.underWay,
+      silentRegions: [...this.#regions.keys()].filter((region) => newest - this.#regions[region]!.heardAt >= SILENT_MS),
+      aloneSince: this.#aloneSince,
+      escalated: this.#escalatedAt(newest),
+      served: this.#availability.total,
+    };
+  }
+
+  #escalatedAt(now: Millis): mesh.Urgent | null {
+    const own = this.#coordinator;
+    const all = this.#regions.flatMap(({ state }, region) => (region === own?.me ? own.escalated(now) : state?.escalated) ?? []);
+    const [first] = all.toSorted((a, b) => b.priority - a.priority || a.resolve_by - b.resolve_by);
+    return first === undefined ? null : { ...first, count: all.reduce((sum, { count }) => sum + count, 0) };
+  }
+
+  #sector(coordinator: Coordinator, sector: number): SectorStatus | null {
+    const { registry, breakers, estimator } = coordinator;
+    const { topology } = this.#places;
+    if (!(sector >= 0 && sector < topology.shape.sectors)) return null;
+    const now = this.#regions[this.#places.regionOf(sector)]!.heardAt;
+    const clusters = topology.clustersOf(sector);
+    const agents = clusters.flatMap((cluster) => topology.members(cluster));
+    const counts = registry.countsOfSector(sector);
+    const up = ({ active, degraded }: HealthCounts): number => active + degraded; // slow is not gone
+    return {
+      sector,
+      coordinator: topology.coordinator[sector]!,
+      backup: topology.backupCoordinator[sector]!,
+      active: up(counts),
+      members: agents.length,
+      quarantined: counts.quarantined,
+      meanImpedanceMs: coordinator.surveyed?.meanImpedanceMs(sector) ?? 0,
+      breaker: breakers.sector(sector, now),
+      clusters: clusters.map((cluster) => ({
+        cluster,
+        lead: topology.lead[cluster]!,
+        active: up(registry.counts(cluster)),
+        members: topology.members(cluster).length,
+        breaker: breakers.cluster(cluster, now),
+        isFrozen: estimator.isFrozen(cluster),
+        p95Ms: feasibleMs(clusterSketch(registry, cluster), 0.95) ?? 0,
+      })),
+      urgent: [...coordinator.conflicts.open.values()].filter(
+        ({ agent, priority }) => priority >= 3 && topology.sectorOf[topology.clusterOf[agent]!] === sector,
+      ),
+      slowest: agents
+        .filter((agent) => registry.state[agent]! <= 1 && topology.classOf[agent] !== 5)
+        .toSorted((a, b) => registry.impedanceMs[b]! - registry.impedanceMs[a]!)
+        .slice(0, SLOWEST)
+        .map((agent) => ({ agent, impedanceMs: registry.impedanceMs[agent]!, queueDepth: registry.queueDepth[agent]! })),
+    };
+  }
+}

@@ -1,0 +1,36 @@
+/** When people may be asked: windows of the week in their local time, as it is now. Pure arithmetic; the room keeps who they are. */
+import type { mesh } from '../../../contracts/index.ts';
+import type { Millis } from '../../../kernel/index.ts';
+
+const MINUTE_MS = 60_000;
+const DAY_MS = 1_440 * MINUTE_MS;
+const THURSDAY = 4; // the first day that is counted from
+
+type Person = Pick<mesh.OnCall, 'windows' | 'offset_min'>;
+
+export function isOnCall({ windows, offset_min: offset }: Person, now: Millis): boolean {
+  const { day, minute } = localOf(now, offset);
+  return windows.some(({ days, from, to }) => {
+    if (from < to) return days.includes(day) && minute >= from && minute < to;
+    return (days.includes(day) && minute >= from) || (days.includes((day + 6) % 7) && minute < to);
+  });
+}
+
+/** The beginning of the next window after `now`; Infinity: there is none. */
+export function nextOnCall({ windows, offset_min: offset }: Person, now: Millis): Millis {
+  const { day } = localOf(now, offset);
+  const midnight = Math.floor((now + offset * MINUTE_MS) / DAY_MS) * DAY_MS - offset * MINUTE_MS;
+  let next = Infinity;
+  for (const { days, from } of windows)
+    for (const each of days)
+      for (const week of [0, 7]) {
+        const at = midnight + (((each - day + 7) % 7) + week) * DAY_MS + from * MINUTE_MS;
+        if (at > now && at < next) next = at;
+      }
+  return next;
+}
+
+function localOf(now: Millis, offset: number): { readonly day: number; readonly minute: number } {
+  const local = now + offset * MINUTE_MS;
+  return { day: (Math.floor(local / DAY_MS) + THURSDAY) % 7, minute: Math.floor((local % DAY_MS) / MINUTE_MS) };
+}

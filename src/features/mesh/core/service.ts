@@ -1,0 +1,130 @@
+/**
+ * How much of the time the mesh did its service, and how long it took to have it back: by day how long it was up and how long with 95 % of its
+ * agents, and the outages of sectors and clusters that are over. Owns these counts; it decides nothing. Durable: `day`, `outage`.
+ */
+import type { Json, Millis } from '../../../kernel/index.ts';
+import type { Effects } from '../../../ports/index.ts';
+
+const DAY_MS = 86_400_000;
+const DAYS_KEPT = 31;
+const OUTAGES_KEPT = 256;
+/** What a crash may take of a day's count, as long as nothing changes. */
+const KEEP_EVERY_MS = 60_000;
+/** A mesh that is starting has no outage yet. */
+const STARTING_MS = 10_000;
+export const SERVING_PERMILLE = 950;
+
+export interface ServiceDay {
+  /** Since 1970, UTC. */
+  readonly day: number;
+  up_ms: number;
+  full_ms: number;
+}
+
+/** Of one kind that ended together: what had one cause is one outage. */
+export interface Outage {
+  readonly at: Millis;
+  readonly kind: 'sector' | 'cluster';
+  readonly count: number;
+  readonly longest_ms: number;
+}
+
+export interface Service {
+  readonly at: Millis;
+  readonly days: readonly ServiceDay[];
+  /** The oldest first. */
+  readonly outages: readonly Outage[];
+  /** Still down, and since when. */
+  readonly open: readonly { readonly where: string; readonly since: Millis }[];
+  /** Agents that were gone in the last 24 h, most of them for a second. */
+  readonly lost: number;
+  /** When a backup of it was written last, also by a mesh before this one. */
+  readonly backedUpAt: Millis | null;
+}
+
+export class Availability {
+  readonly #days = new Map<number, ServiceDay>();
+  #at: Millis | null = null;
+  #startedAt: Millis = 0;
+  #keptAt: Millis = 0;
+  #wasFull = true;
+
+  load(value: Json): void {
+    const day = value as unknown as ServiceDay;
+    this.#days.set(day.day, { ...day });
+  }
+
+  start(now: Millis): void {
+    this.#startedAt = now;
+  }
+
+  get days(): readonly ServiceDay[] {
+    return [...this.#days.values()];
+  }
+
+  get total(): { readonly upMs: number; readonly fullMs: number } {
+    let [upMs, fullMs] = [0, 0];
+    for (const day of this.#days.values()) [upMs, fullMs] = [upMs + day.up_ms, fullMs + day.full_ms];
+    return { upMs, fullMs };
+  }
+
+  /** Once a second. What was before the first is nobody's time. */
+  count(isFull: boolean, now: Millis, out: Effects): void {
+    const before = this.#at;
+    if (before === null && !isFull && now - this.#startedAt < STARTING_MS) return;
+    this.#at = now;
+    if (before === null) return;
+    const number = Math.floor(now / DAY_MS);
+    const day = this.#days.get(number) ?? { day: number, up_ms: 0, full_ms: 0 };
+    this.#days.set(number, day);
+    day.up_ms += now - before;
+    if (isFull) day.full_ms += now - before;
+    if (isFull === this.#wasFull && now - this.#keptAt < KEEP_EVERY_MS) return;
+    [this.#keptAt, this.#wasFull] = [now, isFull];
+    out.put('day', String(number), { ...day });
+    for (const old of this.#days.keys())
+      if (old <= number - DAYS_KEPT) {
+        this.#days.delete(old);
+        out.put('day', String(old), null);
+      }
+  }
+}
+
+export class Outages {
+  readonly #since = new Map<string, Millis>();
+  readonly #over: Outage[] = [];
+
+  load(value: Json): void {
+    this.#over.push(value as unknown as Outage);
+  }
+
+  get over(): readonly Outage[] {
+    return this.#over;
+  }
+
+  get open(): Service['open'] {
+    return [...this.#since].map(([where, since]) => ({ where, since }));
+  }
+
+  /** Who is down now, of all that were looked at. */
+  look(down: ReadonlySet<string>, now: Millis, out: Effects): void {
+    const ended = { sector: [] as number[], cluster: [] as number[] };
+    for (const [where, since] of this.#since)
+      if (!down.has(where)) {
+        this.#since.delete(where);
+        ended[where.startsWith('sector') ? 'sector' : 'cluster'].push(now - since);
+      }
+    for (const where of down) if (!this.#since.has(where)) this.#since.set(where, now);
+    for (const kind of ['sector', 'cluster'] as const) {
+      if (ended[kind].length === 0) continue;
+      const outage: Outage = { at: now, kind, count: ended[kind].length, longest_ms: Math.max(...ended[kind]) };
+      this.#over.push(outage);
+      out.put('outage', keyOf(outage), { ...outage });
+      if (this.#over.length > OUTAGES_KEPT) out.put('outage', keyOf(this.#over.shift()!), null);
+    }
+  }
+}
+
+function keyOf({ at, kind }: Outage): string {
+  return `${String(at).padStart(16, '0')}/${kind}`;
+}

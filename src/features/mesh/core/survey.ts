@@ -1,0 +1,103 @@
+/**
+ * What a coordinator says upward about all its agents together: their leads as a sketch for each class, the mean impedance of each
+ * sector, and who is the best for each capability. Owns one walk through them, a slice at a time, so that no input takes long.
+ */
+import type { mesh } from '../../../contracts/index.ts';
+import type { QuantileSketch } from '../../../structures/index.ts';
+import { clusterSketch, leadSketch } from './arrival.ts';
+import type { Breakers } from './breakers.ts';
+import { CLASSES, HUMAN } from './classes.ts';
+import type { Places } from './places.ts';
+import { ACTIVE, OFFLINE, type Registry } from './registry.ts';
+
+/** In one input: a fifth of a millisecond once it is compiled, and one before. */
+const SLICE_AGENTS = 4_096;
+const BEST_MAX = 64;
+/** Of sectors whose clusters are merged in one input. */
+const SECTORS_AT_ONCE = 8;
+
+export class Survey {
+  readonly #places: Places;
+  readonly #registry: Registry;
+  readonly #breakers: Breakers;
+  readonly #agents: Uint32Array;
+  #next = 0;
+  readonly #sketches: readonly QuantileSketch[] = CLASSES.map(leadSketch);
+  readonly #sums: Float64Array;
+  readonly #counts: Float64Array;
+  readonly #best = new Map<string, { capability: string; agent: number; score: number }>();
+  readonly #worst = CLASSES.map(() => Infinity); // of the best ones for what a class can do
+  /** Still to be merged. */
+  readonly #sectors: number[] = [];
+  /** By sector of the region that was named; null: none was. */
+  readonly sectorLeads: number[][] | null;
+
+  /** `region`: also a sketch for each of its sectors. */
+  constructor(places: Places, registry: Registry, breakers: Breakers, agents: Uint32Array, region: number | null) {
+    this.#places = places;
+    this.#registry = registry;
+    this.#breakers = breakers;
+    this.#agents = agents;
+    const { sectors } = places.topology.shape;
+    [this.#sums, this.#counts] = [new Float64Array(sectors), new Float64Array(sectors)];
+    this.sectorLeads = region === null ? null : [];
+    for (let sector = 0; sector < sectors; sector++) if (places.regionOf(sector) === region) this.#sectors.push(sector);
+  }
+
+  /** The next agents, and then sectors. True: there are no more. */
+  walk(now: number): boolean {
+    const { classOf, clusterOf, sectorOf } = this.#places.topology;
+    const { state, impedanceMs } = this.#registry;
+    const isRoutable = this.#breakers.routable(now);
+    if (this.#next === this.#agents.length) return this.#mergeSectors();
+    const until = Math.min(this.#agents.length, this.#next + SLICE_AGENTS);
+    for (; this.#next < until; this.#next++) {
+      const agent = this.#agents[this.#next]!;
+      if (state[agent]! >= OFFLINE) continue;
+      const agentClass = classOf[agent]!;
+      this.#sketches[agentClass]!.add(Math.ceil(impedanceMs[agent]!));
+      if (state[agent] !== ACTIVE) continue;
+      if (agentClass !== HUMAN) {
+        const sector = sectorOf[clusterOf[agent]!]!;
+        this.#sums[sector]! += impedanceMs[agent]!;
+        this.#counts[sector]! += 1;
+      }
+      // Most agents are no candidates at a glance.
+      if (this.#registry.score[agent]! < this.#worst[agentClass]!) this.#compare(agent, agentClass, isRoutable);
+    }
+    return until === this.#agents.length && this.#sectors.length === 0;
+  }
+
+  /** A cluster's sketch is what its lead says upward; its sector is the sum of them. */
+  #mergeSectors(): boolean {
+    for (const sector of this.#sectors.splice(0, SECTORS_AT_ONCE)) {
+      const all = leadSketch();
+      for (const cluster of this.#places.topology.clustersOf(sector)) all.merge(clusterSketch(this.#registry, cluster));
+      this.sectorLeads!.push([...all.entries()].flat());
+    }
+    return this.#sectors.length === 0;
+  }
+
+  #compare(agent: number, agentClass: number, isRoutable: (agent: number) => boolean): void {
+    if (!isRoutable(agent)) return;
+    const score = this.#registry.score[agent]!;
+    const scoreOf = (capability: string): number => this.#best.get(capability)?.score ?? Infinity;
+    for (const { capability } of this.#registry.skillsOf(agent))
+      if (score < scoreOf(capability)) this.#best.set(capability, { capability, agent, score });
+    this.#worst[agentClass] = Math.max(...this.#places.skills[agentClass]!.map(({ capability }) => scoreOf(capability)));
+  }
+
+  /** By class: bucket, count, bucket, count. */
+  get leads(): number[][] {
+    return this.#sketches.map((sketch) => [...sketch.entries()].flat());
+  }
+
+  get best(): mesh.RegionState['best'] {
+    return [...this.#best.values()].slice(0, BEST_MAX);
+  }
+
+  /** Of the active agents of a sector that are no people. */
+  meanImpedanceMs(sector: number): number {
+    return this.#counts[sector] === 0 ? 0 : this.#sums[sector]! / this.#counts[sector]!;
+  }
+}

@@ -1,0 +1,277 @@
+/**
+ * What a live mesh says, in sentences and figures: its panel, how an operation went, who is at what. Pure; owns the words and no
+ * figure.
+ */
+import type { mesh } from '../../contracts/index.ts';
+import type { AgentStatus, ConflictPage, ConflictRecord, Incident, Job, MeshStatus, Sample } from './core/index.ts';
+import type { InHand } from './io/index.ts';
+import type { DeskAnswer } from './commands.ts';
+import type { Kpis } from './kpis.ts';
+import type { LiveMesh, MeshFigures, Told } from './live-mesh.ts';
+import { spanText as ms } from './spans.ts';
+
+/** `alarm` only for what is refused, open or halted; `conflict` is information. */
+export interface Line {
+  readonly text: string;
+  readonly tone?: 'plain' | 'strong' | 'dim' | 'conflict' | 'alarm';
+}
+
+/** Named one by one; more of them are a number. */
+export const SHOWN = 5;
+
+const whole: Intl.NumberFormat = new Intl.NumberFormat('en');
+export const count = (value: number): string => whole.format(Math.round(value));
+const percent = (part: number, of: number): string =>
+  of === 0 ? '0 %' : part === of ? '100 %' : `${(Math.floor((1_000 * part) / of) / 10).toFixed(1)} %`;
+export const many = (value: number, one: string, more = `${one}s`): string => `${count(value)} ${value === 1 ? one : more}`;
+
+export function refused(text: string, next: string): DeskAnswer {
+  return { ok: false, says: [{ text, tone: 'alarm' }], next };
+}
+
+export function jobLines(jobs: readonly Job[], now: number): readonly Line[] {
+  return jobs.map((job) => {
+    const { state, agent, asked, at, ended_at: endedAt, answer_by: answerBy, by } = job;
+    const who = agent === null ? asked.at(-1) : `agent ${agent}`;
+    const said: Readonly<Record<Job['state'], string>> = {
+      running: `${who} at it for ${ms(now - at)}`,
+      waiting: `waits until somebody is on call for ${job.capability}`,
+      asked: `${asked.join(' and ')} asked, until ${timeText(answerBy)}`,
+      done: `done by ${by} in ${ms((endedAt ?? now) - at)}`,
+      failed: `failed after ${ms((endedAt ?? now) - at)}, ${who}`,
+      expired: 'not answered in time',
+      cancelled: 'taken back or halted',
+    };
+    const tone = state === 'failed' || state === 'expired' ? 'alarm' : endedAt === null ? 'plain' : 'dim';
+    const unsure = state === 'asked' && job.answer !== '' ? ` (${job.answer.split('\n')[0]!})` : '';
+    return { text: `job ${job.job}  ${said[state]}: ${job.text.split('\n')[0]!.slice(0, 80)}${unsure}`, tone };
+  });
+}
+
+/** Today as `14:30`, else `Mon 09:00`: on the clock of whoever started the mesh. */
+export function timeText(at: number): string {
+  const isToday = new Date(at).toDateString() === new Date().toDateString();
+  const day = isToday ? '' : `${new Date(at).toLocaleDateString('en', { weekday: 'short' })} `;
+  return day + new Date(at).toTimeString().slice(0, 5);
+}
+
+/** The panel of the first design, line by line. */
+export function panel(status: MeshStatus, now: number): readonly Line[] {
+  const {
+    agents,
+    active,
+    degraded,
+    sectors,
+    healthySectors,
+    meanImpedanceMs,
+    conflictsHour,
+    mode,
+    restrictions,
+    frozen,
+    excluded,
+    openClusters,
+    lastCascadeAt,
+    served: { upMs, fullMs },
+  } = status;
+  const up = active + degraded;
+  const row = (name: string, text: string, tone?: Line['tone']): Line => ({
+    text: `${name.padEnd(18)}${text}`,
+    ...(tone === undefined ? {} : { tone }),
+  });
+  return [
+    row('agents', `${count(up)} of ${count(agents)} active (${percent(up, agents)})`, up < 0.95 * agents ? 'alarm' : 'strong'),
+    row(
+      'sectors',
+      `${healthySectors} of ${sectors} healthy${openClusters > 0 ? `, ${many(openClusters, 'cluster')} behind an open breaker` : ''}`,
+      healthySectors < sectors ? 'strong' : 'dim',
+    ),
+    row('mean impedance', ms(meanImpedanceMs), 'dim'),
+    row('conflicts', `${count(conflictsHour)} in the last hour`, conflictsHour > 0 ? 'conflict' : 'dim'),
+    row('served', upMs === 0 ? 'nothing yet' : `${percent(fullMs, upMs)} of ${ms(upMs)} with 95 % of its agents`, 'dim'),
+    row('mode', mode, mode === 'FULL' ? 'dim' : 'alarm'),
+    ...restrictions.map((text) => row('', text, 'dim')),
+    ...(frozen.length > 0 ? [row('frozen', frozen.join(', '), 'strong')] : []),
+    ...(excluded.length > 0 ? [row('excluded', `class ${excluded.join(', ')}`, 'strong')] : []),
+    row('last cascade', lastCascadeAt === null ? 'none yet' : `${ms(now - lastCascadeAt)} ago`, 'dim'),
+  ];
+}
+
+export function alertLines(alerts: LiveMesh['alerts']): readonly Line[] {
+  // Of one rule the first says what it is about.
+  return [...Map.groupBy(alerts, ({ rule }) => rule)].map(([rule, [first, ...others]]) => {
+    const more = others.length === 0 ? '' : `, and ${others.length} more like it`;
+    return { text: `${'alert'.padEnd(18)}${rule}: ${first!.detail}${more}`, tone: 'alarm' };
+  });
+}
+
+type Escalated = Pick<MeshStatus, 'escalated'>;
+
+/** Of conflicts that no rule settled in time: how many and what the most urgent is about, then the command that ends it. */
+export function escalatedText({ escalated }: Escalated, now: number): readonly string[] {
+  if (escalated === null) return [];
+  const { count: all, agent, type, at, resolve_by: due, expected, received } = escalated;
+  const first = `${many(all, 'conflict')}, ${all === 1 ? '' : 'first '}agent ${agent}`;
+  const late = due <= at + 1 ? 'to be settled at once' : `overdue for ${ms(now - due)}`;
+  return [`${first}, ${late}, open for ${ms(now - at)}: ${type}, ${expected} against ${received}`, settlingCommand(escalated)];
+}
+
+export function escalatedLines(status: Escalated, now: number): readonly Line[] {
+  return escalatedText(status, now).map((text, i) => ({
+    text: `${(i === 0 ? 'escalated' : '').padEnd(18)}${text}`,
+    tone: i === 0 ? 'alarm' : 'plain',
+  }));
+}
+
+/** What differs from its hash is loaded anew; everything else takes somebody's word. */
+export function settlingCommand({ id, agent, type }: Pick<ConflictRecord, 'id' | 'agent' | 'type'>): string {
+  return type === 'HASH_MISMATCH' ? `skein heal agent/${agent}` : `skein mesh resolve ${id} "who is right, and why"`;
+}
+
+/** Whoever was asked may look here, and whoever waits sees for whom. */
+export function askedLines(asked: readonly Job[]): readonly Line[] {
+  return asked.slice(0, SHOWN).map((job) => ({
+    text: `${'waits for'.padEnd(18)}${job.asked.join(' or ')} until ${timeText(job.answer_by)}: ${job.text.split('\n')[0]!.slice(0, 60)}  skein mesh answer ${job.job} "..."`,
+    tone: 'strong',
+  }));
+}
+
+export function busy(
+  { rootLagP99Ms, hosts, memoryBytes, acknowledged, shed }: MeshFigures,
+  inHand: readonly InHand[],
+): readonly Line[] {
+  const lags = hosts.map(({ lagP99Ms }) => ms(lagP99Ms)).join(', ');
+  return [
+    { text: `loops late by      ${ms(rootLagP99Ms)} at the root, ${lags} at the hosts (p99)`, tone: 'dim' },
+    { text: `memory             ${Math.round(memoryBytes / 1e6)} MB, all threads`, tone: 'dim' },
+    { text: `acknowledgements   ${count(acknowledged)} since the start`, tone: 'dim' },
+    ...(shed === 0 ? [] : [{ text: `turned away        ${many(shed, 'message')} in a flood`, tone: 'alarm' } as const]),
+    ...inHand.map(({ agent, text, waitingOn, sinceMs }) => ({
+      text: `agent ${String(agent).padEnd(12)} ${text.slice(0, 40)}, waiting on ${waitingOn}, ${ms(sinceMs)}`,
+    })),
+  ];
+}
+
+export function arrivalLines({ result, picture }: Told): readonly Line[] {
+  if (picture === null) return [];
+  const invited = sum(result, (phase) => phase.invited);
+  const { committed, inWindow, windowMs, offUs, target, at, conflicts } = picture;
+  return [
+    {
+      text: `${count(inWindow)} of ${count(invited)} knew it within ${windowMs} ms of T (${percent(inWindow, invited)})`,
+      tone: 'strong',
+    },
+    {
+      text: `told ${ms(target - at)} before T; ${count(committed)} acknowledged${offUs === null ? '' : `, half of them ${ms(offUs.p50 / 1_000)} after T, 99 % within ${ms(offUs.p99 / 1_000)}`}`,
+      tone: 'dim',
+    },
+    ...(conflicts > 0
+      ? [
+          {
+            text: `${many(conflicts, 'agent')} could not take it: \`skein mesh conflicts\` says why`,
+            tone: 'conflict',
+          } as const,
+        ]
+      : []),
+  ];
+}
+
+/** Agents who are there and do not know what all are to know. */
+export function behindLines(behind: number): readonly Line[] {
+  if (behind === 0) return [];
+  return [
+    {
+      text: `${many(behind, 'agent')} did not hear all that was said yet: told as soon as possible, and not counted until then`,
+      tone: 'conflict',
+    },
+  ];
+}
+
+/** What whoever began anew hears of the past, and what not. */
+export function toldAgainLines({ said: { kept, leftOut }, behind }: Pick<LiveMesh, 'said' | 'behind'>): readonly Line[] {
+  if (kept.length === 0) return [];
+  const older =
+    leftOut === 0
+      ? ''
+      : `; ${count(leftOut)} before ${kept.length === 1 ? 'it is' : 'them are'} no longer kept, and they never hear those`;
+  return [
+    { text: `who began anew is told ${many(kept.length, 'broadcast')} again${older}`, tone: 'dim' },
+    ...behindLines(behind),
+  ];
+}
+
+export function kpiLines(kpis: Kpis): readonly Line[] {
+  const width = (of: (kpi: Kpis['rows'][number]) => string): number => 2 + Math.max(...kpis.rows.map((each) => of(each).length));
+  const [names, values] = [width(({ name }) => name), width(({ value }) => value)];
+  return kpis.rows.map(({ name, value, target, met }) => ({
+    text: `${name.padEnd(names)}${value.padEnd(values)}${target}`,
+    tone: met === false ? 'strong' : 'dim',
+  }));
+}
+
+export function agentLines(row: AgentStatus): readonly Line[] {
+  const { agent, agentClass, cluster, sector, state, impedanceMs, impedanceScore, forwardMs, reverseMs, serviceMs } = row;
+  const { queueDepth, reliability, skills, anomalies, clock, context, observations } = row;
+  const asked =
+    reliability === null ? 'nothing was asked of it in the last hour' : `${percent(reliability, 1)} answered in the last hour`;
+  return [
+    { text: `agent ${agent}, class ${agentClass}, of cluster ${cluster} in sector ${sector}: ${state}`, tone: 'strong' },
+    {
+      text: `needs ${ms(impedanceMs)} to be ready (impedance score ${impedanceScore}), after ${many(observations, 'measurement')}`,
+    },
+    {
+      text: `there ${ms(forwardMs)}, its work ${ms(serviceMs)}, back ${ms(reverseMs)}, ${count(queueDepth)} in its queue; clock within ${ms(clock.boundMs)}`,
+      tone: 'dim',
+    },
+    { text: `${asked}; knows ${context.toString(16).padStart(8, '0')}`, tone: 'dim' },
+    { text: `can do ${skills.map(({ capability }) => capability).join(', ') || 'nothing'}`, tone: 'dim' },
+    ...anomalies.map((each): Line => ({
+      text: each === 'spike' ? 'slower than twice its usual self' : 'nobody can predict it',
+      tone: 'conflict',
+    })),
+  ];
+}
+
+export function urgentLine({ agent, type, priority, resolveBy }: ConflictRecord): Line {
+  return { text: `agent ${agent}: ${type}, priority ${priority}, to be settled by ${timeText(resolveBy)}`, tone: 'conflict' };
+}
+
+/** Of the last hour, when there is something to compare. `active`: the share that is there now. */
+export function trendLines(samples: readonly Sample[], now: number, active: number): readonly Line[] {
+  const [first] = samples;
+  if (first === undefined || samples.length === 1) return [];
+  const fewest = Math.min(1_000 * active, ...samples.map(({ activePermille }) => activePermille));
+  const text = `${ms(now - first.at)} ago its mean impedance was ${ms(first.impedanceMs)}; since then never less than ${percent(fewest, 1_000)} active`;
+  return [{ text, tone: 'dim' }];
+}
+
+/** The newest first; an open one with the name by which a person settles it. */
+export function conflictLines({ conflicts, open, total, next }: ConflictPage): readonly Line[] {
+  if (total === 0) return [{ text: 'no conflict so far', tone: 'dim' }];
+  const lines = conflicts.map(({ id, at, agent, type, priority, resolveBy, expected, received, settled }): Line => {
+    const end =
+      settled === null
+        ? `open, priority ${priority}${resolveBy > at + 1 ? `, until ${timeText(resolveBy)}` : ''}  ${id}`
+        : `${settled.by}: ${settled.how}`;
+    const text = `${timeText(at)}  agent ${agent}  ${type}  ${expected} against ${received}  ${end}`;
+    return { text, tone: settled === null ? 'conflict' : 'dim' };
+  });
+  const more = next === null ? '' : `, older ones: --before ${next}`;
+  return [...lines, { text: `${many(total, 'conflict')} so far, ${count(open)} open${more}`, tone: 'dim' }];
+}
+
+export function incidentLines(incidents: readonly Incident[]): readonly Line[] {
+  if (incidents.length === 0) return [{ text: 'no incident in the last week', tone: 'dim' }];
+  return incidents.map(({ at, failure, where, agents, done, escalated, times = 1 }) => ({
+    text: `${timeText(at)}  ${where}  ${failure}, ${many(agents, 'agent')}: ${done}${times > 1 ? `, ${times} times in a day` : ''}`,
+    tone: escalated ? 'strong' : 'dim',
+  }));
+}
+
+function sum({ phases }: mesh.Result, of: (phase: mesh.Phase) => number): number {
+  return phases.reduce((total, phase) => total + of(phase), 0);
+}
+
+export function incidentText(incidents: readonly Incident[]): string {
+  const kinds = Map.groupBy(incidents, ({ failure }) => failure);
+  return [...kinds].map(([failure, each]) => `${failure} ${each.length}`).join(', ');
+}

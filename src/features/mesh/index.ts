@@ -1,0 +1,22 @@
+/** The mesh: thousands of agents that act at a common target time. */
+export { STRATEGIES } from './cascade.ts';
+export { callMesh, meshIsLive, serveMesh } from './control.ts';
+export { Desk, type DeskAnswer, type DeskRequest, type MeshLive, type MeshTop } from './commands.ts';
+export { escalatedText, type Line, panel } from './format.ts';
+export { programsFor, type Programs } from './programs.ts';
+export {
+  type AskOptions,
+  type Begun,
+  type Cascade,
+  LiveMesh,
+  type MeshFigures,
+  type MeshOptions,
+  openMesh,
+  type Told,
+  type Where,
+  type WorkOptions,
+} from './live-mesh.ts';
+export type { Kpi, Kpis } from './kpis.ts';
+export { ARRIVAL, AGENT_STATES, type ClassPicture, type OperationPicture } from './picture.ts';
+export type { MeshReport, Moment, Said } from './report.ts';
+export { restoreBackup } from './backup.ts';

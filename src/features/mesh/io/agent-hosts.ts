@@ -1,0 +1,349 @@
+/**
+ * The hosts of a live mesh on this machine: a thread for each, with its agents as rows, and the hub of the bus that they share with
+ * the root. Starts them, ends them, and does to them on purpose what machines do by accident. A thread that dies, or whose loop hangs,
+ * is told to whoever opened it and started anew under its next incarnation; what its agents know is in memory that outlives it.
+ */
+import { once } from 'node:events';
+import { mkdirSync } from 'node:fs';
+import { extname, join } from 'node:path';
+import { setTimeout as after } from 'node:timers/promises';
+import { Worker } from 'node:worker_threads';
+import { embeddedClock } from '../../../runtime/embedded/clock.ts';
+import { openCrypto } from '../../../runtime/embedded/crypto/index.ts';
+import { machineMs } from './machine-time.ts';
+import { socketHome } from '../../../runtime/embedded/places.ts';
+import { SocketHub } from '../../../runtime/embedded/socket-hub.ts';
+import { type AgentColumns, agentColumns } from './agent-columns.ts';
+import type { HostFigures, HostStart, LocalAnswer, LocalOrder } from './host-thread.ts';
+import type { InHand } from './agent-rows.ts';
+import { admitAll, identityOf, meshAddress } from './membership.ts';
+import { type Mix, type TrafficRoom, Sink, type Traffic, type Undelivered } from './traffic.ts';
+import type { WorkName } from './work.ts';
+
+/** A clock that was set is followed so soon, and a loop that hangs is looked for so often. */
+const LOOK_MS = 250;
+/** Five beats missed. The agents were taken for lost after three; what holds a loop for so long will not let go of it. */
+const HUNG_MS = 5_000;
+/** Programs of halted agents have so long to end by themselves: with what comes before and after it, a halt takes less than a second. */
+const HALTED_MS = 500;
+/** Between a death and the next start: none at first, then more and more for one that keeps dying. */
+const AGAIN_MS = 500;
+const AGAIN_MS_MAX = 30_000;
+/** Whoever lived for so long did not die of its start. */
+const STEADY_MS = 60_000;
+const ANSWER_MS_MAX = 5_000;
+/** For measured traffic, beside the time that it is meant to take. */
+const TRAFFIC_MS_MAX = 30_000;
+/** Of a thread, for what it has just made: with more V8 waits longer and then walks through the whole heap, for many ms at a time. */
+const YOUNG_MB = 24;
+/** A room that is full has turns enough to work on meanwhile. */
+const FULL_MS = 1;
+
+export interface AgentHostsOptions {
+  /** By host: the dense numbers of its agents, as they are now. */
+  readonly agentsOn: (host: number) => Uint32Array;
+  readonly hosts: number;
+  /** Shared, by number; as long as the mesh may grow. */
+  readonly classOf: Uint8Array;
+  readonly work: WorkName;
+  readonly onUndelivered: (undelivered: Undelivered) => void;
+  /** Its thread is gone, and the next one is on its way. */
+  readonly onEnded: (ended: HostEnded) => void;
+}
+
+export interface HostEnded {
+  readonly host: number;
+  readonly why: string;
+  /** Whose program held its loop; null: nobody's, or nobody knows. */
+  readonly agent: number | null;
+}
+
+type Distributed<T> = T extends unknown ? Omit<T, 'ask'> : never;
+type Answer = Extract<LocalAnswer, { readonly ask: number }>;
+
+/** The threads of one host, one after another. */
+interface Line {
+  readonly host: number;
+  readonly start: Omit<HostStart, 'agents' | 'incarnation'>;
+  worker: Worker | null;
+  isUp: boolean;
+  incarnation: number;
+  startedAt: number;
+  /** In a row, soon after their start. */
+  deaths: number;
+  beats: number;
+  beatAt: number;
+  again: NodeJS.Timeout | null;
+  readonly waiting: Map<number, (answer: Answer | null) => void>;
+  /** Why it was ended for a halt; '': it was not. */
+  halted: string;
+}
+
+export class AgentHosts {
+  readonly bus: SocketHub;
+  readonly columns: AgentColumns;
+  readonly #options: AgentHostsOptions;
+  readonly #lines: readonly Line[];
+  readonly #looking: NodeJS.Timeout;
+  #lookedAt = performance.now();
+  #asked = 0;
+  /** Of the traffic that is measured now. */
+  #sink: Sink | null = null;
+  #isClosing = false;
+
+  private constructor(options: AgentHostsOptions, bus: SocketHub, starts: readonly Line['start'][], settle: () => void) {
+    this.#options = options;
+    this.bus = bus;
+    this.columns = starts[0]!.columns;
+    this.#lines = starts.map((start, host) => ({
+      host,
+      start,
+      worker: null,
+      isUp: false,
+      incarnation: 0,
+      startedAt: 0,
+      deaths: 0,
+      beats: 0,
+      beatAt: 0,
+      again: null,
+      waiting: new Map(),
+      halted: '',
+    }));
+    this.#looking = setInterval(() => {
+      settle();
+      this.#lookForHung();
+    }, LOOK_MS);
+    this.#looking.unref();
+  }
+
+  /** Resolves when every host is on the bus and its gate is awake. */
+  static async open(options: AgentHostsOptions): Promise<AgentHosts> {
+    const { hosts, agentsOn, classOf, work } = options;
+    const { crypto } = await openCrypto();
+    const clock = embeddedClock();
+    const ahead = new Float64Array(new SharedArrayBuffer(8));
+    // The finest reading of many: host time is whole ms, and its tick just after a change is the least late.
+    const read = (): number => clock.now() - machineMs();
+    const settle = (): void => {
+      const seen = read();
+      // Only ever forward, like host time itself.
+      if (seen > ahead[0]!) ahead[0] = seen;
+    };
+    ahead[0] = read();
+    for (const until = machineMs() + 3; machineMs() < until;) settle();
+    const members = admitAll(hosts, crypto, clock.now());
+    mkdirSync(socketHome(), { recursive: true, mode: 0o700 });
+    const path = join(socketHome(), `mesh-${process.pid}-${(opened += 1)}.sock`);
+    const bus = new SocketHub({
+      identity: identityOf(members[0]!, crypto),
+      path,
+      now: () => clock.now(),
+      onUndelivered: ({ type }, { reason, detail }) => all.#undelivered({ type, reason, detail, count: 1 }),
+    });
+    await bus.listen();
+    const columns = agentColumns(classOf.length);
+    const starts = Array.from({ length: hosts }, (_, host) => {
+      for (const agent of agentsOn(host)) columns.alive[agent] = 1;
+      const pulse = new Int32Array(new SharedArrayBuffer(12));
+      return { index: host + 1, admitted: members[host + 1]!, socket: path, columns, pulse, classOf, work, ahead };
+    });
+    const all = new AgentHosts(options, bus, starts, settle);
+    try {
+      await Promise.all(all.#lines.map((line) => all.#start(line)));
+      return all;
+    } catch (error) {
+      await all.close();
+      throw error;
+    }
+  }
+
+  /** These agents stop answering and forget what they knew. */
+  kill(agents: Uint32Array): void {
+    const { alive, context, done } = this.columns;
+    for (const agent of agents) alive[agent] = context[agent] = done[agent] = 0;
+  }
+
+  /** From now on these begin and commit nothing, what they have in hand comes to nothing, and a thread in which a program of theirs
+   *  goes on is ended. Answers who has a program at work: it is over when `goesOn` says so. */
+  halt(agents: Uint32Array): Uint32Array {
+    for (const agent of agents) Atomics.store(this.columns.held, agent, 1);
+    for (const { worker } of this.#lines) worker?.postMessage({ do: 'halted' } satisfies LocalOrder);
+    const busy = agents.filter((agent) => this.goesOn(agent));
+    if (busy.length > 0) setTimeout(() => this.#endHalted(), HALTED_MS).unref();
+    return busy;
+  }
+
+  release(agents: Uint32Array): void {
+    for (const agent of agents) this.columns.held[agent] = 0;
+  }
+
+  /** A program of this agent is at work. */
+  goesOn(agent: number): boolean {
+    return Atomics.load(this.columns.calls, agent) !== 0;
+  }
+
+  /** Somebody may have committed whose halt was not seen yet. Over in a moment, and never for one who was halted before. */
+  get isCommitting(): boolean {
+    return this.#lines.some(({ start }) => Atomics.load(start.pulse, 2) !== 0);
+  }
+
+  /** On purpose: the thread of a host ends, or never comes back to its loop. */
+  fail(host: number, how: 'exit' | 'hang'): void {
+    this.#lines[host]?.worker?.postMessage({ do: 'fail', how } satisfies LocalOrder);
+  }
+
+  /** What agents are at, the longest first. */
+  async inHand(max: number): Promise<readonly InHand[]> {
+    const answers = await this.#askAll({ do: 'in-hand', max });
+    return answers
+      .flatMap(({ inHand }) => inHand ?? [])
+      .toSorted((a, b) => b.sinceMs - a.sinceMs)
+      .slice(0, max);
+  }
+
+  /** For measurements: so many single messages from agents of all hosts, taken here and checked, or handled by `room`; 0 a second is as
+   *  fast as it goes. */
+  async traffic(mix: Mix, count: number, perSecond: number, room: TrafficRoom | null): Promise<Traffic> {
+    const hosts = this.#lines.length;
+    const to = `${meshAddress(0)}/traffic-${(this.#asked += 1)}`; // what comes too late for one is not taken for the next one's
+    const withinMs = TRAFFIC_MS_MAX + (perSecond === 0 ? 0 : (1_000 * count) / perSecond);
+    const sink = (this.#sink = new Sink(count, room));
+    this.bus.attach(to, (envelope, _pull, received = envelope) => {
+      const isTaken = sink.take(received);
+      if (!isTaken) setTimeout(() => this.bus.resume(to), FULL_MS);
+      return isTaken;
+    });
+    for (const { host, worker } of this.#lines) {
+      const own = Math.floor(((host + 1) * count) / hosts) - Math.floor((host * count) / hosts);
+      const order: LocalOrder = { do: 'traffic', mix, count: own, perSecond: perSecond / hosts, to, withinMs };
+      worker?.postMessage(order);
+    }
+    const late = new AbortController();
+    await Promise.race([sink.all, after(withinMs, undefined, { signal: late.signal }).catch(() => {})]);
+    late.abort();
+    this.bus.detach(to);
+    this.#sink = null;
+    return sink.traffic;
+  }
+
+  async figures(): Promise<readonly HostFigures[]> {
+    return (await this.#askAll({ do: 'figures' })).flatMap(({ figures }) => figures ?? []);
+  }
+
+  async close(): Promise<void> {
+    this.#isClosing = true;
+    clearInterval(this.#looking);
+    const gone = this.#lines.map(async ({ worker, again }) => {
+      if (again !== null) clearTimeout(again);
+      if (worker === null) return;
+      const exited = once(worker, 'exit');
+      worker.postMessage({ do: 'close' } satisfies LocalOrder);
+      const late = setTimeout(() => void worker.terminate(), ANSWER_MS_MAX); // one that hangs hears nothing
+      await exited;
+      clearTimeout(late);
+    });
+    await Promise.all(gone);
+    await this.bus.close();
+  }
+
+  /** The next thread of a host. Resolves when it is on the bus; rejects when it ended before. */
+  #start(line: Line): Promise<void> {
+    line.incarnation += 1;
+    line.start.pulse.fill(0);
+    const workerData: HostStart = {
+      ...line.start,
+      agents: this.#options.agentsOn(line.host),
+      incarnation: line.incarnation,
+    };
+    const worker = new Worker(new URL(`./host-thread${extname(import.meta.url)}`, import.meta.url), {
+      workerData,
+      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB },
+    });
+    line.worker = worker;
+    line.startedAt = performance.now();
+    line.beats = 0;
+    line.halted = '';
+    let said = '';
+    worker.on('error', (error) => (said = error instanceof Error ? error.message : String(error))); // `exit` follows
+    return new Promise((resolve, reject) => {
+      worker.on('message', (answer: LocalAnswer) => {
+        if (answer === 'ready') {
+          [line.isUp, line.beatAt] = [true, performance.now()];
+          return resolve();
+        }
+        if ('undelivered' in answer) answer.undelivered.forEach((each) => this.#undelivered(each));
+        else line.waiting.get(answer.ask)?.(answer);
+      });
+      worker.once('exit', (code) => {
+        const { isUp, beatAt, incarnation } = line;
+        [line.worker, line.isUp, line.start.pulse[2]] = [null, false, 0];
+        for (const agent of this.#options.agentsOn(line.host)) this.columns.calls[agent] = 0;
+        for (const answer of line.waiting.values()) answer(null);
+        const hung = isUp && performance.now() - beatAt > HUNG_MS;
+        const cause = line.halted || said;
+        const why = cause !== '' ? cause : hung ? `its loop hung for ${HUNG_MS / 1_000} s` : `its thread ended with ${code}`;
+        if (!isUp) reject(new Error(why));
+        if (!this.#isClosing && (isUp || incarnation > 1)) this.#ended(line, why);
+      });
+    });
+  }
+
+  #undelivered(undelivered: Undelivered): void {
+    this.#options.onUndelivered(undelivered);
+    this.#sink?.refuse(undelivered);
+  }
+
+  #ended(line: Line, why: string): void {
+    const holding = line.halted === '' ? line.start.pulse[1]! : 0; // whoever was halted did nothing wrong
+    line.deaths = performance.now() - line.startedAt > STEADY_MS ? 1 : line.deaths + 1;
+    this.#options.onEnded({ host: line.host, why, agent: holding === 0 ? null : holding - 1 });
+    const wait = line.deaths === 1 ? 0 : Math.min(AGAIN_MS_MAX, AGAIN_MS * 2 ** (line.deaths - 2));
+    line.again = setTimeout(() => {
+      line.again = null;
+      this.#start(line).catch(() => {}); // it ended again, and was told so
+    }, wait);
+  }
+
+  #endHalted(): void {
+    for (const line of this.#lines) {
+      const agent = this.#options.agentsOn(line.host).find((each) => this.columns.held[each] !== 0 && this.goesOn(each));
+      if (agent === undefined) continue;
+      line.halted = `it was ended by a halt: the program of agent/${agent} went on`;
+      void line.worker?.terminate();
+    }
+  }
+
+  /** Ends threads that no longer come back to their loops. Whoever looks late itself has seen no beat for that long. */
+  #lookForHung(): void {
+    const now = performance.now();
+    const late = Math.max(0, now - this.#lookedAt - 2 * LOOK_MS);
+    this.#lookedAt = now;
+    for (const line of this.#lines) {
+      const beats = Atomics.load(line.start.pulse, 0);
+      if (beats !== line.beats) [line.beats, line.beatAt] = [beats, now];
+      else line.beatAt += late;
+      if (line.isUp && now - line.beatAt > HUNG_MS) void line.worker?.terminate();
+    }
+  }
+
+  /** Who hangs or is not there is left out of the answer. */
+  async #askAll(order: Distributed<Extract<LocalOrder, { readonly ask: number }>>): Promise<readonly Answer[]> {
+    const asked = this.#lines.flatMap(({ worker, waiting }) => {
+      if (worker === null) return [];
+      const ask = (this.#asked += 1);
+      const answered = new Promise<Answer | null>((resolve) => {
+        const timer = setTimeout(() => waiting.get(ask)?.(null), ANSWER_MS_MAX);
+        waiting.set(ask, (answer) => {
+          clearTimeout(timer);
+          waiting.delete(ask);
+          resolve(answer);
+        });
+      });
+      worker.postMessage({ ...order, ask });
+      return [answered];
+    });
+    return (await Promise.all(asked)).filter((answer) => answer !== null);
+  }
+}
+
+let opened = 0;

@@ -1,0 +1,332 @@
+/**
+ * Entry of a thread that is a host of agents: their rows, its end of the bus, its gate, and a heartbeat for all of them once a
+ * second. What its parent says beside the bus is for the machine only: faults on purpose, figures, the end.
+ */
+import { monitorEventLoopDelay } from 'node:perf_hooks';
+import { parentPort, workerData } from 'node:worker_threads';
+import { host as between, mesh } from '../../../contracts/index.ts';
+import { base64, idSource } from '../../../kernel/index.ts';
+import { type Contract, type Envelope, makeEnvelope } from '../../../protocol/index.ts';
+import { schemaLibrary } from '../../../runtime/embedded/checking.ts';
+import { openCrypto } from '../../../runtime/embedded/crypto/index.ts';
+import { machineMs } from './machine-time.ts';
+import { SocketSpoke } from '../../../runtime/embedded/socket-spoke.ts';
+import { Gate } from './gate.ts';
+import { hashKey, KeyTable, QuantileSketch } from '../../../structures/index.ts';
+import type { AgentColumns } from './agent-columns.ts';
+import { AgentRows, agentsOf, BOUND_US, type InHand } from './agent-rows.ts';
+import { type Admitted, meshAddress, identityOf } from './membership.ts';
+import { addTo, kindsOf, type Mix, type Undelivered } from './traffic.ts';
+import { type AgentProgram, workOf, type WorkName } from './work.ts';
+
+export interface HostStart {
+  readonly index: number;
+  readonly admitted: Admitted;
+  readonly socket: string;
+  /** The agents of this host, by number: heartbeats count them in this order. */
+  readonly agents: Uint32Array;
+  /** Goes up with each thread that takes the place of one that died. */
+  readonly incarnation: number;
+  readonly columns: AgentColumns;
+  /** Shared: beats of this loop, the agent whose program has it now, plus one, and commits that are under way. */
+  readonly pulse: Int32Array;
+  /** Shared, by number, for the whole mesh; filled further when it grows. */
+  readonly classOf: Uint8Array;
+  readonly work: WorkName;
+  /** Shared: host time minus machine time in ms, as the root has it. All threads of a machine have one clock. */
+  readonly ahead: Float64Array;
+}
+
+/** From the parent. */
+export type LocalOrder =
+  /** On purpose: what machines do by accident. */
+  | { readonly do: 'fail'; readonly how: 'exit' | 'hang' }
+  /** Some agents are halted now. */
+  | { readonly do: 'halted' }
+  | { readonly do: 'in-hand'; readonly ask: number; readonly max: number }
+  | { readonly do: 'figures'; readonly ask: number }
+  /** So many single messages of agents here, as fast as it goes (0) or so many a second, for `withinMs` at most. */
+  | {
+      readonly do: 'traffic';
+      readonly mix: Mix;
+      readonly count: number;
+      readonly perSecond: number;
+      readonly to: string;
+      readonly withinMs: number;
+    }
+  | { readonly do: 'close' };
+
+/** Since the last time that somebody asked. */
+export interface HostFigures {
+  readonly lagP99Ms: number;
+  readonly gateLateP99Us: number;
+  readonly gateLateMaxUs: number;
+  readonly sent: number;
+  readonly received: number;
+  readonly refused: number;
+}
+export type LocalAnswer =
+  | 'ready'
+  | { readonly ask: number; readonly inHand?: readonly InHand[]; readonly figures?: HostFigures }
+  /** Since the last time that there were any. */
+  | { readonly undelivered: readonly Undelivered[] };
+
+const HEARTBEAT_MS = 1_000;
+const SOON_MS = 5;
+const LAG_SAMPLE_MS = 5;
+const WAKE_LATE_KEPT = 0.7;
+/** Orders of a minute: a copy that comes after a new connection is not carried out twice. */
+const KNOWN_MAX = 65_536;
+/** Messages of one turn: a frame. */
+const AT_ONCE = 256;
+
+const start = workerData as HostStart;
+const port = parentPort!;
+const me = meshAddress(start.index);
+const now = (): number => machineMs() + start.ahead[0]!;
+schemaLibrary(); // now, and not with the first message
+const { crypto } = await openCrypto();
+const { call, ...work } = await workOf(start.work, (agent) => start.classOf[agent]!, me);
+const ids = idSource(start.admitted.host, start.incarnation);
+const bornAt = now();
+const lag = monitorEventLoopDelay({ resolution: LAG_SAMPLE_MS });
+lag.enable();
+/** Of the last beats only: a host that was busy once is not busy for ever. */
+const beatLag = monitorEventLoopDelay({ resolution: LAG_SAMPLE_MS });
+beatLag.enable();
+let wakeLateUs = 0;
+let gateLate = new QuantileSketch(5, 32);
+let [sent, received, refused] = [0, 0, 0];
+/** By type and reason; told to the parent with the next beat. */
+const undelivered = new Map<string, Undelivered>();
+
+const spoke = new SocketSpoke({
+  identity: identityOf(start.admitted, crypto, start.incarnation),
+  hub: meshAddress(0),
+  path: start.socket,
+  now: () => Math.floor(now()),
+  onUndelivered: ({ type }, refusal) => addTo(undelivered, { type, ...refusal, count: 1 }),
+});
+
+function say<T>(contract: Contract<T>, audience: string, data: T, priority: 0 | 1 | 2): void {
+  sent += 1;
+  spoke.send(
+    makeEnvelope(contract, data, { id: ids.next(), source: me, audience, subject: '', time: Math.floor(now()), priority }),
+  );
+}
+
+const committing = start.pulse.subarray(2);
+const gate = new Gate({ held: start.columns.held, committing }, (fired) => {
+  gateLate.add(Math.max(0, fired.lateUs));
+  rows.fired(fired.id);
+  beatSoon(); // what agents know now: whoever is healed next gets it
+});
+const rows: AgentRows = new AgentRows({
+  agents: start.agents,
+  columns: start.columns,
+  work: { ...work, call: call === null ? null : named(call) },
+  committing,
+  now,
+  say: ({ contract, to, data }) => say(contract as Contract<typeof data>, to, data, 1),
+  gate,
+  soon: (turn) => void setImmediate(turn),
+  later: (turn, ms) => void setTimeout(turn, ms),
+  machineAhead: () => -start.ahead[0]!,
+});
+
+/** Whoever finds this loop hanging sees whose program it was. */
+function named(program: AgentProgram): AgentProgram {
+  return (asked) => {
+    start.pulse[1] = asked.agent + 1;
+    try {
+      return program(asked);
+    } finally {
+      start.pulse[1] = 0;
+    }
+  };
+}
+
+const known = new KeyTable(KNOWN_MAX);
+const place = new Int32Array(2);
+function isNew({ id, time, ttl }: Envelope): boolean {
+  hashKey([start.index, 1], id, place);
+  return known.add(place[0]!, place[1]!, time + ttl, Math.floor(now())) === 'added';
+}
+
+/** By coordinator: its last beat, and when that came. */
+const beats = new Map<string, { readonly at: number; readonly heard: number }>();
+let coordinators = 0;
+function take(envelope: Envelope): void {
+  received += 1;
+  const { data, source, time, ttl } = envelope;
+  acknowledge(envelope);
+  if (time + ttl < now() || !isNew(envelope)) return;
+  switch (envelope.type) {
+    case mesh.PrepareIntent.type:
+      // Said to the thread before this one, which may have died of it: its agents are silent, and standbys are told.
+      if ((data as mesh.Prepare).sent < bornAt) return;
+      if (!mesh.PrepareIntent.check(data) || !rows.prepare(data, hostPart(source), now())) refused += 1;
+      return;
+    case mesh.RetimeIntent.type:
+      if (mesh.RetimeIntent.check(data)) rows.retime(data);
+      return;
+    case mesh.RecountIntent.type:
+      if (mesh.RecountIntent.check(data)) rows.recount(data, hostPart(source));
+      return;
+    case mesh.RestoreIntent.type:
+      if (!mesh.RestoreIntent.check(data)) return;
+      rows.restore(data);
+      beatSoon();
+      return say(
+        mesh.RestoredEvent,
+        hostPart(source),
+        { id: data.id, agents: data.agents, context: data.agents.map((agent) => rows.context[agent]!), failed: [] },
+        0,
+      );
+    case mesh.BeatState.type:
+      if (!mesh.BeatState.check(data)) return;
+      beats.set(hostPart(source), { at: data.at, heard: Math.floor(now()) });
+      if (beats.size > coordinators) heartbeat(); // it does not know yet that anybody is here
+      coordinators = beats.size;
+      return;
+    case mesh.AdoptIntent.type:
+      if (!mesh.AdoptIntent.check(data)) return;
+      rows.adopt(agentsOf(data.runs));
+      toldDepth = new Uint16Array(0);
+      heartbeat();
+      return;
+    case between.Ack.type:
+      return; // nothing here waits for it
+    default:
+      refused += 1;
+  }
+}
+
+/** A durable message stays in its sender's outbox until it hears this. */
+function acknowledge({ type, id, source }: Envelope): void {
+  if (type === mesh.RestoreIntent.type || type === mesh.AdoptIntent.type)
+    say(between.Ack, hostPart(source), { acks: [{ id, refusal: null, result: null }] }, 0);
+}
+
+/** `host:realm/host/room` without the room. */
+function hostPart(source: string): string {
+  return source.split('/', 2).join('/');
+}
+
+let sequence = Math.floor(now()); // grows over restarts
+let toldDepth = new Uint16Array(0);
+let toldContext = new Uint32Array(0);
+
+/** After something that others want to know before the next second, until all of it is said. */
+let isBeatSoon = false;
+function beatSoon(): void {
+  if (isBeatSoon) return;
+  isBeatSoon = true;
+  setTimeout(() => {
+    isBeatSoon = false;
+    if (heartbeat()) beatSoon();
+  }, SOON_MS);
+}
+
+/** Once a second, for all agents here: who is alive, and the rows that changed. True: there are more of them than one message takes. */
+function heartbeat(): boolean {
+  const { agents, alive: isAlive, depth, context } = rows;
+  const alive = new Uint8Array(Math.ceil(agents.length / 8));
+  const changed = { index: [] as number[], depth: [] as number[], age_ms: [] as number[], context: [] as number[] };
+  if (toldDepth.length !== agents.length) {
+    toldDepth = new Uint16Array(agents.length).fill(0xffff); // all of them are news
+    toldContext = new Uint32Array(agents.length);
+  }
+  for (let i = 0; i < agents.length; i++) {
+    const agent = agents[i]!;
+    if (isAlive[agent] === 0) continue;
+    alive[i >>> 3]! |= 1 << (i & 7);
+    if ((depth[agent] === toldDepth[i] && context[agent] === toldContext[i]) || changed.index.length === mesh.ROWS_MAX) continue;
+    toldDepth[i] = depth[agent]!;
+    toldContext[i] = context[agent]!;
+    changed.index.push(i);
+    changed.depth.push(depth[agent]!);
+    changed.age_ms.push(0);
+    changed.context.push(context[agent]!);
+  }
+  const bits = base64(alive);
+  sequence += 1;
+  for (const [coordinator, { at, heard }] of beats) {
+    const data: mesh.HostState = {
+      host: start.index - 1,
+      sequence,
+      at: Math.floor(now()),
+      beat_at: at,
+      beat_heard: heard,
+      agents: agents.length,
+      wake_late_us: wakeLateUs,
+      clock_bound_us: BOUND_US,
+      alive: bits,
+      ...changed,
+    };
+    say(mesh.HostStateReport, coordinator, data, 0);
+  }
+  return changed.index.length === mesh.ROWS_MAX;
+}
+
+async function traffic({ mix, count, perSecond, to, withinMs }: Extract<LocalOrder, { do: 'traffic' }>): Promise<void> {
+  const began = now();
+  const kinds = kindsOf(mix);
+  for (let told = 0; told < count && now() < began + withinMs;) {
+    const due = perSecond === 0 ? count : Math.min(count, Math.ceil(((now() - began) * perSecond) / 1_000));
+    for (const until = Math.min(due, told + AT_ONCE); told < until && !spoke.pressured(to); told++) {
+      const { contract, data } = kinds.next().value;
+      say(contract, to, data(told, rows.agents[told % rows.agents.length]!, Math.floor(now())), 2);
+    }
+    // oxlint-disable-next-line no-await-in-loop -- the loop has other things to do between two frames
+    await new Promise((resolve) => void (told >= due || spoke.pressured(to) ? setTimeout(resolve, 1) : setImmediate(resolve)));
+  }
+}
+
+port.on('message', (order: LocalOrder) => {
+  switch (order.do) {
+    case 'fail':
+      if (order.how === 'exit') process.exit(1);
+      for (;;);
+    case 'halted':
+      return rows.halted();
+    case 'in-hand':
+      return port.postMessage({ ask: order.ask, inHand: rows.inHand(order.max) } satisfies LocalAnswer);
+    case 'figures': {
+      const figures: HostFigures = {
+        lagP99Ms: Math.max(0, lag.percentile(99) / 1e6 - LAG_SAMPLE_MS),
+        gateLateP99Us: gateLate.quantile(990_000) ?? 0,
+        gateLateMaxUs: gateLate.quantile(1_000_000) ?? 0,
+        sent,
+        received,
+        refused,
+      };
+      lag.reset();
+      gateLate = new QuantileSketch(5, 32);
+      [sent, received, refused] = [0, 0, 0];
+      return port.postMessage({ ask: order.ask, figures } satisfies LocalAnswer);
+    }
+    case 'traffic':
+      return void traffic(order);
+    case 'close':
+      clearInterval(beating);
+      spoke.close();
+      void gate.close().then(() => port.close());
+  }
+});
+
+spoke.attach(me, (envelope) => {
+  take(envelope);
+  return true;
+});
+const beating = setInterval(() => {
+  Atomics.add(start.pulse, 0, 1);
+  const lateUs = Math.round(beatLag.percentile(99) / 1e3 - LAG_SAMPLE_MS * 1e3);
+  wakeLateUs = Math.max(0, lateUs, Math.round(WAKE_LATE_KEPT * wakeLateUs));
+  beatLag.reset();
+  heartbeat();
+  if (undelivered.size > 0) port.postMessage({ undelivered: [...undelivered.values()] } satisfies LocalAnswer);
+  undelivered.clear();
+}, HEARTBEAT_MS);
+await gate.ready;
+port.postMessage('ready' satisfies LocalAnswer);

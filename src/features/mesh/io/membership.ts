@@ -1,0 +1,69 @@
+/**
+ * Who belongs to a live mesh: its root and the hosts of its agents, each with a key of its own, all let in by an authority that
+ * lives as long as the mesh does and is never written down. A thread gets its own seed and the public records, nothing else.
+ */
+import { randomBytes } from 'node:crypto';
+import { host as between, mesh } from '../../../contracts/index.ts';
+import {
+  admitMember,
+  type Contract,
+  ContractRegistry,
+  type Crypto,
+  HostKeys,
+  KeyChain,
+  KeyRing,
+} from '../../../protocol/index.ts';
+import type { SocketIdentity } from '../../../runtime/embedded/socket-link.ts';
+
+export const MESH_REALM = 'mesh';
+const DAY = 24 * 60 * 60 * 1000;
+
+/** What one member is told at its start. Structured-cloneable. */
+export interface Admitted {
+  /** 12 hexadecimal digits. */
+  readonly host: string;
+  readonly seed: Uint8Array;
+  readonly authority: { readonly name: string; readonly publicKey: Uint8Array };
+  readonly records: readonly Uint8Array[];
+  readonly at: number;
+}
+
+/** Host 0 is the root. In a frame the name of zeros is whoever reads it, so nobody has it. */
+export function meshHostName(index: number): string {
+  return (index + 1).toString(16).padStart(12, '0');
+}
+
+export function meshAddress(index: number): string {
+  return `host:${MESH_REALM}/${meshHostName(index)}`;
+}
+
+/** Admissions for hosts 0 to `hosts`. A mesh that is up for longer than its keys live is started anew: a month. */
+export function admitAll(hosts: number, crypto: Crypto, now: number): readonly Admitted[] {
+  const name = `operator:${MESH_REALM}/root`;
+  const authority = new KeyChain(randomBytes(32), crypto).key(name, 0);
+  const indexes = Array.from({ length: hosts + 1 }, (_, index) => index);
+  const seeds = indexes.map(() => new Uint8Array(randomBytes(32)));
+  const records = indexes.map((index) => {
+    const member = meshAddress(index);
+    const key = new KeyChain(seeds[index]!, crypto).key(member, 0);
+    return admitMember({ member, from: now - 1, until: now + 30 * DAY, key }, authority);
+  });
+  const trusted = { name, publicKey: authority.publicKey };
+  return indexes.map((index) => ({ host: meshHostName(index), seed: seeds[index]!, authority: trusted, records, at: now }));
+}
+
+export function identityOf({ host, seed, authority, records, at }: Admitted, crypto: Crypto, incarnation = 1): SocketIdentity {
+  const ring = new KeyRing([authority], crypto);
+  for (const record of records) {
+    const refused = ring.apply(record, at);
+    if (refused !== null) throw new Error(`a host of the mesh was not let in: ${refused.detail}`);
+  }
+  const keys = new HostKeys(`host:${MESH_REALM}/${host}`, seed, ring, crypto);
+  const contracts = new ContractRegistry();
+  for (const each of [...Object.values(mesh), between.Ack]) if (isContract(each)) contracts.add(each);
+  return { realm: MESH_REALM, host, incarnation, crypto, ring, signer: (member, now) => keys.signer(member, now), contracts };
+}
+
+function isContract(value: unknown): value is Contract {
+  return typeof value === 'object' && value !== null && 'hash' in value && 'check' in value;
+}

@@ -1,0 +1,252 @@
+/**
+ * The figures by which a mesh is judged, worked out from its ledger: one entry for each operation says how many were invited, ready,
+ * committed in the window and in conflict, in all and by cluster. A figure without entries is unknown, never good.
+ */
+import type { Accuracy, Calibration, Job, Service } from './core/index.ts';
+import type { Cost } from './root-cost.ts';
+import { spanText } from './spans.ts';
+
+export interface OperationEntry {
+  readonly operation: string;
+  readonly at: number;
+  readonly status: string;
+  readonly took: number;
+  readonly invited: number;
+  readonly ready: number;
+  readonly committed: number;
+  readonly conflict: number;
+  readonly extra: number;
+  /** Of clusters in which somebody did not commit: number, invited, committed. */
+  readonly clusters: readonly (readonly [cluster: number, invited: number, committed: number])[];
+  /** Who did not commit in the window, where they were few. */
+  readonly missed: readonly number[];
+  /** Asked, and never heard. */
+  readonly silent: number;
+  /** Ready as it was known before T. */
+  readonly forecast: number;
+  /** From asking to T, and from being prepared to T on average, ms. */
+  readonly lead: number;
+  readonly held: number;
+  /** T was given by whoever asked. */
+  readonly given: boolean;
+  /** Each has a T of its own; an older entry does not say how many there were. */
+  readonly phases?: number;
+  /** What it cost the root; an older entry has none of it. */
+  readonly cost?: Cost;
+}
+
+export interface Kpi {
+  readonly name: string;
+  readonly value: string;
+  readonly target: string;
+  /** null: nothing to judge by. */
+  readonly met: boolean | null;
+}
+
+export interface Kpis {
+  readonly operations: number;
+  readonly rows: readonly Kpi[];
+  /** That committed least of what they were asked for. */
+  readonly weakest: readonly { readonly cluster: number; readonly invited: number; readonly committed: number }[];
+}
+
+const MESH_WIDE = 0.5;
+const CHRONIC_MIN = 20;
+/** Sends; the clock of a thread's CPU ticks in ms. */
+const PLANNED_MIN = 100_000;
+/** Of a class, until chance is no longer seen: what was measured at the start is not what work will be like. */
+const PREDICTIONS_MIN = 20_000;
+/** One second is a thousandth of a quarter of an hour. */
+const SERVED_MS_MIN = 3_600_000;
+/** How operations are called by which the mesh only measures itself: nobody waits for them. */
+export const MEASURE = 'measure';
+
+export interface Measured {
+  readonly entries: readonly OperationEntry[];
+  readonly agents: number;
+  readonly service: Service;
+  readonly accuracy: Accuracy;
+  readonly calibration: readonly Calibration[];
+  /** By host: how well its clock is known, ms. */
+  readonly clockBoundsMs: readonly number[];
+  readonly jobs: readonly Job[];
+}
+
+export function kpisOf({ entries, agents, service, accuracy, calibration, clockBoundsMs, jobs }: Measured): Kpis {
+  const asked = entries.filter(({ invited, operation }) => invited > 0 && !operation.startsWith(MEASURE));
+  const sum = (of: (entry: OperationEntry) => number): number => asked.reduce((total, entry) => total + of(entry), 0);
+  const invited = sum((entry) => entry.invited);
+  const share = (name: string, part: number, of: number, least: number, target: string, isMost = false): Kpi => {
+    if (of === 0) return { name, value: 'unknown yet', target, met: null };
+    const value = (100 * part) / of;
+    return { name, value: `${value.toFixed(2)} %`, target, met: isMost ? value <= least : value >= least };
+  };
+  // Times and costs are promised for one T, not for a strategy that somebody chose to have several.
+  const cascades = asked.filter(({ invited: all, given, phases = 1 }) => all >= MESH_WIDE * agents && !given && phases === 1);
+  const span = (name: string, values: readonly number[], most: number): Kpi => {
+    const value = values.toSorted((a, b) => a - b)[Math.min(values.length - 1, Math.floor(0.95 * values.length))];
+    const target = `<= ${most.toLocaleString('en')} ms`;
+    if (value === undefined) return { name, value: 'unknown yet', target, met: null };
+    return { name, value: `${value} ms of ${values.length}`, target, met: value <= most };
+  };
+  const byCluster = new Map<number, { invited: number; committed: number }>();
+  for (const { clusters } of asked)
+    for (const [cluster, of, committed] of clusters) {
+      const known = byCluster.get(cluster) ?? { invited: 0, committed: 0 };
+      byCluster.set(cluster, { invited: known.invited + of, committed: known.committed + committed });
+    }
+  const good = asked.filter(({ status }) => status === 'SUCCESS' || status === 'COMPLETE').length;
+  return {
+    operations: asked.length,
+    rows: [
+      share('operations that reached quorum', good, asked.length, 99, '>= 99 %'),
+      share(
+        'agents ready at T, over invited',
+        sum((entry) => entry.committed),
+        invited,
+        99.9,
+        '>= 99.9 % in the window',
+      ),
+      share(
+        'answers in conflict',
+        sum((entry) => entry.conflict),
+        invited,
+        1,
+        '<= 1 %',
+        true,
+      ),
+      share(
+        'extra sends',
+        sum((entry) => entry.extra),
+        invited,
+        5,
+        '<= 5 %',
+        true,
+      ),
+      share(
+        'asked and never heard',
+        sum((entry) => entry.silent),
+        invited,
+        0.05,
+        '<= 0.05 %',
+        true,
+      ),
+      share(
+        'ready as counted before T, off by',
+        sum((entry) => Math.abs(entry.forecast - entry.committed)),
+        invited,
+        0.5,
+        '<= 0.5 %',
+        true,
+      ),
+      chronic(asked, agents),
+      span(
+        'cascade, p95',
+        cascades.map(({ took }) => took),
+        1_000,
+      ),
+      span(
+        'from asking all to T, p95',
+        cascades.map(({ lead }) => lead),
+        1_200,
+      ),
+      span(
+        'ready and waiting for T, p95',
+        cascades.map(({ held }) => held),
+        500,
+      ),
+      share('clocks known within 5 ms', clockBoundsMs.filter((bound) => bound <= 5).length, clockBoundsMs.length, 90, '>= 90 %'),
+      promised(calibration),
+      ...predicted(accuracy),
+      ...rootCosts(cascades),
+      available(service),
+      recovered(service, 'cluster', 5),
+      recovered(service, 'sector', 15),
+      ...people(jobs),
+    ],
+    weakest: [...byCluster]
+      .map(([cluster, each]) => ({ cluster, ...each }))
+      .toSorted((a, b) => a.committed / a.invited - b.committed / b.invited)
+      .slice(0, 10),
+  };
+}
+
+/** Who misses T in more than one of twenty operations. A mesh that was asked less often knows nobody so well. */
+function chronic(asked: readonly OperationEntry[], agents: number): Kpi {
+  const [name, target] = ['agents late again and again', '<= 1 %'];
+  if (asked.length < CHRONIC_MIN) return { name, value: 'unknown yet', target, met: null };
+  const missed = new Map<number, number>();
+  for (const entry of asked) for (const agent of entry.missed) missed.set(agent, (missed.get(agent) ?? 0) + 1);
+  const late = [...missed.values()].filter((times) => times > 0.05 * asked.length).length;
+  return { name, value: `${((100 * late) / agents).toFixed(2)} %`, target, met: late <= 0.01 * agents };
+}
+
+/** A prediction at .95 holds 95 times of a hundred, or it promises too much or waits too long. */
+function promised(calibration: readonly Calibration[]): Kpi {
+  const off = calibration
+    .filter(({ predictions }) => predictions >= PREDICTIONS_MIN)
+    .map(({ tau, covered }) => 100 * Math.abs(covered - tau));
+  const [name, target] = ['predictions, furthest from promised', '<= 1 point'];
+  if (off.length === 0) return { name, value: 'unknown yet', target, met: null };
+  const most = Math.max(...off);
+  return { name, value: `${most.toFixed(1)} points`, target, met: most <= 1 };
+}
+
+/** null: nobody measured it. */
+function atMost(name: string, value: number | null, most: number, unit: string, target = `<= ${most} ${unit}`): Kpi {
+  if (value === null) return { name, value: 'unknown yet', target, met: null };
+  return { name, value: `${Math.round(10 * value) / 10} ${unit}`, target, met: value <= most };
+}
+
+function predicted({ near, coldStart, recovery }: Accuracy): readonly Kpi[] {
+  const [name, target] = ['class A within 50 ms of its prediction', '>= 98 %'];
+  return [
+    near === null
+      ? { name, value: 'unknown yet', target, met: null }
+      : { name, value: `${(100 * near).toFixed(2)} %`, target, met: near >= 0.98 },
+    atMost('new agents, until 95 % are ready as planned', coldStart, 5, 'observations'),
+    atMost('after a change, until as many are as planned', recovery, 3, 'observations'),
+  ];
+}
+
+/** Of operations for most of the mesh: what they cost does not depend on who is named. */
+function rootCosts(cascades: readonly OperationEntry[]): readonly Kpi[] {
+  const costs = cascades.flatMap(({ cost }) => (cost === undefined ? [] : [cost]));
+  const said = costs.map((cost) => cost.said).toSorted((a, b) => a - b)[Math.floor(0.95 * costs.length)] ?? null;
+  const sends = costs.reduce((sum, cost) => sum + cost.sends, 0);
+  const plannedMs = costs.reduce((sum, { planned }) => sum + planned, 0) / 1_000;
+  const planning = sends < PLANNED_MIN ? null : (30_000 * plannedMs) / sends;
+  return [
+    atMost('planning 30,000 sends, CPU', planning, 5, 'ms', '<= 5 ms with standbys'),
+    atMost('said by the root for one operation, p95', said, 256, 'bytes', '<= 256 bytes and the payload'),
+  ];
+}
+
+/** In minutes and hours, apart from everything that is measured in ms. */
+function people(jobs: readonly Job[]): readonly Kpi[] {
+  const asked = jobs.filter(({ agent, state }) => agent === null && (state === 'done' || state === 'expired'));
+  if (asked.length === 0) return [];
+  const took = asked
+    .flatMap(({ state, at, ended_at: endedAt }) => (state === 'done' ? [endedAt! - at] : []))
+    .toSorted((a, b) => a - b);
+  const half = took.length === 0 ? '' : `, half within ${spanText(took[took.length >> 1]!)}`;
+  const value = `${took.length} of ${asked.length}${half}`;
+  return [{ name: 'people who answered in time', value, target: '>= 90 %', met: took.length >= 0.9 * asked.length }];
+}
+
+function available({ days }: Service): Kpi {
+  const [name, target] = ['time with 95 % of agents active', '>= 99.9 %'];
+  const up = days.reduce((sum, each) => sum + each.up_ms, 0);
+  if (up === 0) return { name, value: 'unknown yet', target, met: null };
+  const value = (100 * days.reduce((sum, each) => sum + each.full_ms, 0)) / up;
+  return { name, value: `${value.toFixed(2)} % of ${spanText(up)}`, target, met: up < SERVED_MS_MIN ? null : value >= 99.9 };
+}
+
+/** From when it was noticed until 95 % were back; one that is still down counts until now. */
+function recovered({ outages, open, at }: Service, kind: 'cluster' | 'sector', minutes: number): Kpi {
+  const [name, target] = [`${kind} back after an outage, longest`, `<= ${minutes} min`];
+  const still = open.filter(({ where }) => where.startsWith(kind)).map(({ since }) => at - since);
+  const longest = Math.max(-1, ...still, ...outages.filter((each) => each.kind === kind).map((each) => each.longest_ms));
+  if (longest === -1) return { name, value: 'no outage', target, met: null };
+  return { name, value: spanText(longest) + (still.length > 0 ? ', still down' : ''), target, met: longest <= minutes * 60_000 };
+}

@@ -1,0 +1,446 @@
+/**
+ * What the mesh looks like to people, shown from the messages that pass its root: the state and the impedance of every agent, who
+ * was told when, and when who committed. Everything in it was measured. Owns no decision and is asked by none; it is fed by
+ * `Observed`, which hands the room's inputs and sends on unchanged.
+ */
+import { mesh } from '../../contracts/index.ts';
+import { fromBase64 } from '../../kernel/index.ts';
+import type { Places } from './core/index.ts';
+import type { Context, Draft, Effects, Room, RoomInput, StoredRecord } from '../../ports/index.ts';
+import type { Contract } from '../../protocol/index.ts';
+import { QuantileSketch } from '../../structures/index.ts';
+import type { OperationEntry } from './kpis.ts';
+import type { RootCost } from './root-cost.ts';
+
+/** As one byte holds it: the lowest three bits; impedance in the other five, a step for each 22 %, from 1 ms. */
+export const AGENT_STATES = ['ready', 'transit', 'conflict', 'frozen', 'lost', 'person'] as const;
+const [READY, TRANSIT, CONFLICT, FROZEN, LOST, PERSON] = [0, 1, 2, 3, 4, 5];
+/** Of the logarithm of an impedance: 31 steps up to 0.5 s and beyond. */
+const STEP = 0.2;
+const HUMAN = 5;
+const CLASSES = 6;
+/** Operations whose picture is kept. */
+const KEPT = 32;
+/** Agents of a class that are shown one by one in the formation. */
+const DOTS = 48;
+const AGENTS_NAMED = 1_024;
+/** Clusters named in the entry of an operation. */
+const SHORT_MAX = 1_000;
+/** More of them at once have one cause, and it is not theirs. */
+const MISSED_MAX = 256;
+/** Of the arrival: half a millisecond, from 10 ms before T to 50 ms after it; the last one is everything later. */
+export const ARRIVAL = { fromMs: -10, toMs: 50, stepMs: 0.5 } as const;
+const BINS = (ARRIVAL.toMs - ARRIVAL.fromMs) / ARRIVAL.stepMs + 1;
+
+export interface Dot {
+  readonly agent: number;
+  /** Before T, ms. */
+  readonly toldMs: number;
+  readonly readyMs: number | null;
+}
+
+export interface ClassPicture {
+  readonly agentClass: number;
+  readonly told: number;
+  readonly ready: number;
+  /** Between being told and being ready, ms. */
+  readonly tookMs: { readonly p50: number; readonly p95: number } | null;
+  readonly dots: readonly Dot[];
+}
+
+export interface OperationPicture {
+  readonly operation: string;
+  readonly verb: string;
+  readonly text: string;
+  readonly at: number;
+  readonly target: number;
+  readonly windowMs: number;
+  /** Also who was frozen, late or gone; until the result is there those who were told. */
+  readonly invited: number;
+  /** Messages to hosts and their agents; one more for each standby. */
+  readonly told: number;
+  readonly prepared: number;
+  readonly committed: number;
+  /** Who committed; of many the first. */
+  readonly agents: readonly number[];
+  readonly inWindow: number;
+  readonly conflicts: number;
+  readonly arrival: readonly number[];
+  readonly offUs: { readonly p50: number; readonly p99: number; readonly max: number } | null;
+  readonly classes: readonly ClassPicture[];
+}
+
+/** Counted while it runs: 30,000 commits are looked at once each and nothing is sorted in the end. */
+interface Drawn extends Omit<OperationPicture, 'committed' | 'conflicts' | 'offUs' | 'classes' | 'target' | 'invited'> {
+  invited: number | null;
+  target: number;
+  told: number;
+  prepared: number;
+  /** Agents whose slot met one: an agent and its standby are one. */
+  readonly conflicts: Set<number>;
+  inWindow: number;
+  readonly arrival: number[];
+  readonly agents: number[];
+  /** Microseconds after T; between being told and being ready, by class. */
+  readonly offUs: QuantileSketch;
+  readonly tookUs: readonly QuantileSketch[];
+  readonly toldOf: number[];
+  readonly dots: Map<number, { agentClass: number; told: number; ready: number | null }>;
+  /** By agent: told, and how somebody committed its slot; an agent and its standby are one. */
+  readonly slots: Uint8Array;
+  /** Of all who are prepared, ms until T. */
+  heldMs: number;
+}
+
+const [TOLD, OUTSIDE, INSIDE] = [1, 2, 3];
+
+/** Up to 18 minutes, within 0.8 %. */
+const microseconds = (): QuantileSketch => new QuantileSketch(6, 30);
+
+export class Picture {
+  state: Uint8Array;
+  impedanceMs: Float32Array;
+  readonly #places: Places;
+  readonly #operations = new Map<string, Drawn>();
+  /** By agent; set by whoever froze. */
+  frozen: Uint8Array = new Uint8Array(0);
+  /** Acknowledgements of agents, and messages that carried them. */
+  acknowledged = 0;
+  messages = 0;
+  /** Somebody who was gone, began anew, or was slow with what all are to know can hear what comes next. */
+  onBack: () => void = () => {};
+
+  constructor(places: Places) {
+    this.#places = places;
+    this.state = new Uint8Array(0);
+    this.impedanceMs = new Float32Array(0);
+    this.grow(places.topology.agents);
+  }
+
+  grow(agents: number): void {
+    const from = this.state.length;
+    const state = new Uint8Array(agents);
+    const impedanceMs = new Float32Array(agents);
+    state.set(this.state);
+    impedanceMs.set(this.impedanceMs);
+    const { classOf } = this.#places.topology;
+    for (let agent = from; agent < agents; agent++) state[agent] = classOf[agent] === HUMAN ? PERSON : LOST;
+    [this.state, this.impedanceMs] = [state, impedanceMs];
+  }
+
+  get lost(): number {
+    return this.state.reduce((sum, each) => (each === LOST ? sum + 1 : sum), 0);
+  }
+
+  isLost(agent: number): boolean {
+    return this.state[agent] === LOST;
+  }
+
+  /** State and impedance of each agent in one byte. */
+  bytes(): Uint8Array {
+    return this.state.map((state, agent) => {
+      const shown = this.frozen[agent] === 1 && state !== LOST ? FROZEN : state;
+      return shown | (Math.min(31, Math.max(0, Math.round(Math.log(Math.max(1, this.impedanceMs[agent]!)) / STEP))) << 3);
+    });
+  }
+
+  get operations(): readonly OperationPicture[] {
+    return [...this.#operations.values()].toReversed().map(pictureOf);
+  }
+
+  operation(id: string): OperationPicture | null {
+    const found = [...this.#operations.values()].findLast(({ operation }) => operation === id || operation.startsWith(`${id}#`));
+    return found === undefined ? null : pictureOf(found);
+  }
+
+  sent(contract: Contract, data: unknown): void {
+    if (contract === mesh.PrepareIntent) this.#told(data as mesh.Prepare);
+    else if (contract === mesh.RestoreIntent) this.#restored((data as mesh.Restore).agents);
+    else if (contract === mesh.RetimeIntent) {
+      const { operation, action, target } = data as mesh.Retime;
+      const shown = this.#operations.get(operation);
+      if (shown !== undefined && action === 'SLIDE') shown.target = target;
+    } else if (contract === mesh.ResultEvent) {
+      const result = data as mesh.Result;
+      for (const [n, phase] of result.phases.entries()) {
+        const shown = this.#operations.get(`${result.operation}#${n}`);
+        if (shown !== undefined) shown.invited = phase.invited;
+      }
+    }
+  }
+
+  received(type: string, data: unknown, now: number): void {
+    this.messages += 1;
+    if (type === mesh.PreparedEvent.type) this.#prepared(data as mesh.Prepared, now);
+    else if (type === mesh.CommittedEvent.type) this.#committed(data as mesh.Committed);
+    else if (type === mesh.HostStateReport.type) this.#hostState(data as mesh.HostState);
+    else if (type === mesh.HostEndedEvent.type)
+      for (const agent of this.#places.agentsOn((data as mesh.HostEnded).host)) this.state[agent] = LOST;
+    else if (type === mesh.RestoredEvent.type) this.#restored((data as mesh.Restored).agents);
+  }
+
+  /** Whoever begins anew is not there until its host says so after that. */
+  #restored(agents: readonly number[]): void {
+    for (const agent of agents) this.state[agent] = LOST;
+  }
+
+  #told({ operation, verb, payload, sent, target, window_ms: windowMs, runs, stands_for: standsFor }: mesh.Prepare): void {
+    const { classOf, agents } = this.#places.topology;
+    let shown = this.#operations.get(operation);
+    if (shown === undefined) {
+      shown = {
+        operation,
+        verb,
+        text: typeof payload === 'object' && payload !== null && 'text' in payload ? String(payload.text) : '',
+        at: sent,
+        target,
+        windowMs,
+        invited: null,
+        told: 0,
+        prepared: 0,
+        conflicts: new Set(),
+        inWindow: 0,
+        arrival: Array.from({ length: BINS }, () => 0),
+        agents: [],
+        offUs: microseconds(),
+        tookUs: Array.from({ length: CLASSES }, microseconds),
+        toldOf: Array.from({ length: CLASSES }, () => 0),
+        dots: new Map(),
+        slots: new Uint8Array(agents),
+        heldMs: 0,
+      };
+      this.#operations.set(operation, shown);
+      if (this.#operations.size > KEPT) this.#operations.delete(this.#operations.keys().next().value!);
+    }
+    for (let run = 0; run < runs.length; run += 2)
+      for (let agent = runs[run]!; agent < runs[run]! + runs[run + 1]!; agent++) {
+        shown.told += 1;
+        if (standsFor !== undefined) continue;
+        if (this.state[agent] !== LOST) this.state[agent] = TRANSIT;
+        if (shown.slots[agent] === 0) shown.slots[agent] = TOLD;
+        const agentClass = classOf[agent]!;
+        const told = (shown.toldOf[agentClass]! += 1);
+        // Spread over the class: its agents are numbered one after another.
+        if (told % 199 === 1 && told / 199 < DOTS) shown.dots.set(agent, { agentClass, told: sent, ready: null });
+      }
+  }
+
+  #prepared(
+    {
+      operation,
+      agents,
+      stands_for: standsFor,
+      conflicts = [],
+      forward_us: forward,
+      wait_us: wait,
+      service_us: service,
+    }: mesh.Prepared,
+    now: number,
+  ): void {
+    this.acknowledged += agents.length;
+    const { classOf } = this.#places.topology;
+    const shown = this.#operations.get(operation);
+    const isConflict = new Set(conflicts);
+    for (let i = 0; i < agents.length; i++) {
+      const agent = agents[i]!;
+      const tookUs = Math.max(0, forward[i]! + wait[i]! + service[i]!);
+      this.state[agent] = isConflict.has(i) ? CONFLICT : READY;
+      this.impedanceMs[agent] = tookUs / 1_000;
+      if (shown === undefined) continue;
+      if (!isConflict.has(i)) shown.tookUs[classOf[agent]!]!.add(tookUs);
+      const dot = shown.dots.get(agent);
+      if (dot !== undefined) dot.ready = dot.told + tookUs / 1_000;
+    }
+    if (shown === undefined) return;
+    shown.prepared += agents.length - conflicts.length;
+    shown.heldMs += (agents.length - conflicts.length) * Math.max(0, shown.target - now);
+    for (const i of conflicts) shown.conflicts.add(standsFor?.[i] ?? agents[i]!);
+  }
+
+  #committed({ operation, agents, off_us: off, stands_for: standsFor }: mesh.Committed): void {
+    this.acknowledged += agents.length;
+    const shown = this.#operations.get(operation);
+    if (shown === undefined) return;
+    for (let i = 0; i < agents.length; i++) {
+      const owner = standsFor?.[i] ?? agents[i]!;
+      if (shown.slots[owner]! > TOLD) continue;
+      shown.slots[owner] = OUTSIDE;
+      const offMs = off[i]! / 1_000;
+      shown.offUs.add(Math.max(0, off[i]!));
+      shown.arrival[Math.max(0, Math.min(BINS - 1, Math.floor((offMs - ARRIVAL.fromMs) / ARRIVAL.stepMs)))]! += 1;
+      if (shown.agents.length < AGENTS_NAMED) shown.agents.push(agents[i]!);
+      if (Math.abs(offMs) > shown.windowMs) continue;
+      shown.inWindow += 1;
+      shown.slots[owner] = INSIDE;
+    }
+    if (shown.verb === 'sync' && off.some((each) => each > 1_000 * shown.windowMs)) this.onBack();
+  }
+
+  /** Where somebody was told and did not commit in the window, who that was where they are few, how many met a conflict, and how long
+   *  the others had waited. */
+  summary(operation: string): Seen {
+    const { clusterOf, clusters } = this.#places.topology;
+    const [told, short] = [new Uint16Array(clusters), new Uint16Array(clusters)];
+    const missed: number[] = [];
+    let [heldMs, prepared, conflict] = [0, 0, 0];
+    for (const each of this.#operations.values()) {
+      if (!each.operation.startsWith(`${operation}#`)) continue;
+      [heldMs, prepared, conflict] = [heldMs + each.heldMs, prepared + each.prepared, conflict + each.conflicts.size];
+      for (let agent = 0; agent < each.slots.length; agent++) {
+        const slot = each.slots[agent]!;
+        if (slot === 0) continue;
+        told[clusterOf[agent]!]! += 1;
+        if (slot === INSIDE) continue;
+        short[clusterOf[agent]!]! += 1;
+        if (missed.length <= MISSED_MAX) missed.push(agent);
+      }
+    }
+    const found = Array.from(short.keys()).filter((cluster) => short[cluster]! > 0);
+    return {
+      clusters: found.slice(0, SHORT_MAX).map((cluster) => [cluster, told[cluster]!, told[cluster]! - short[cluster]!]),
+      missed: missed.length > MISSED_MAX ? [] : missed,
+      conflict,
+      held: prepared === 0 ? 0 : Math.round(heldMs / prepared),
+    };
+  }
+
+  #hostState({ host, alive }: mesh.HostState): void {
+    const agents = this.#places.agentsOn(host);
+    const { classOf } = this.#places.topology;
+    const bits = fromBase64(alive);
+    if (bits === null || bits.length * 8 < agents.length) return;
+    let isBack = false;
+    for (let i = 0; i < agents.length; i++) {
+      const agent = agents[i]!;
+      const isAlive = (bits[i >>> 3]! & (1 << (i & 7))) !== 0;
+      if (!isAlive) this.state[agent] = LOST;
+      else if (this.state[agent] === LOST) {
+        this.state[agent] = classOf[agent] === HUMAN ? PERSON : READY;
+        isBack = true;
+      }
+    }
+    if (isBack) this.onBack();
+  }
+}
+
+function pictureOf(drawn: Drawn): OperationPicture {
+  const { operation, verb, text, at, target, windowMs, told: all, prepared, conflicts, inWindow, arrival, agents } = drawn;
+  const { offUs, tookUs, toldOf, dots } = drawn;
+  return {
+    operation,
+    verb,
+    text,
+    at,
+    target,
+    windowMs,
+    invited: drawn.invited ?? all,
+    told: all,
+    prepared,
+    conflicts: conflicts.size,
+    inWindow,
+    arrival,
+    agents,
+    committed: offUs.count,
+    offUs: offUs.count === 0 ? null : { p50: share(offUs, 0.5), p99: share(offUs, 0.99), max: share(offUs, 1) },
+    classes: toldOf.flatMap((told, agentClass) => {
+      if (told === 0) return [];
+      const took = tookUs[agentClass]!;
+      const own = [...dots].filter(([, dot]) => dot.agentClass === agentClass);
+      return {
+        agentClass,
+        told,
+        ready: took.count,
+        tookMs: took.count === 0 ? null : { p50: share(took, 0.5) / 1_000, p95: share(took, 0.95) / 1_000 },
+        dots: own.map(([agent, dot]) => ({
+          agent,
+          toldMs: target - dot.told,
+          readyMs: dot.ready === null ? null : target - dot.ready,
+        })),
+      };
+    }),
+  };
+}
+
+function share(of: QuantileSketch, part: number): number {
+  return of.quantile(1_000_000 * part) ?? 0;
+}
+
+/** Of an entry, what only somebody sees who looks at agents. */
+type Seen = Pick<OperationEntry, 'clusters' | 'missed' | 'conflict' | 'held'>;
+
+/** The room as it is, with somebody who looks on. It also takes the results that the room says to this host. */
+export class Observed<Q, A> implements Room<RoomInput, Q, A> {
+  readonly name: string;
+  readonly recordVersion: number;
+  readonly contracts: readonly Contract[];
+  readonly #room: Room<RoomInput, Q, A>;
+  /** Operations whose T somebody chose: what they took says nothing about the mesh. */
+  readonly #given = new Set<string>();
+  readonly #picture: Picture;
+  readonly #cost: RootCost;
+
+  constructor(room: Room<RoomInput, Q, A>, picture: Picture, cost: RootCost) {
+    this.#room = room;
+    this.#picture = picture;
+    this.#cost = cost;
+    this.name = room.name;
+    this.recordVersion = room.recordVersion;
+    this.contracts = [...room.contracts, mesh.ResultEvent];
+  }
+
+  load(records: Iterable<StoredRecord>, now: number, out: Effects): void {
+    this.#room.load(records, now, out);
+  }
+
+  handle(input: RoomInput, context: Context, out: Effects): void {
+    if (input.kind === 'message') {
+      const { type, data } = input.envelope;
+      if (type === mesh.ResultEvent.type) return; // whoever asked hears of it when it is durable
+      if (type === mesh.BeginIntent.type && (data as mesh.Begin).target !== undefined)
+        this.#given.add((data as mesh.Begin).operation);
+      this.#picture.received(type, data, context.now);
+    }
+    this.#room.handle(input, context, {
+      ...out,
+      send: <T>(draft: Draft<T>) => {
+        this.#picture.sent(draft.contract, draft.data);
+        if (draft.contract === mesh.InstructIntent || draft.contract === mesh.TurnIntent)
+          this.#cost.said(draft, input.kind === 'message');
+        if (draft.contract === mesh.ResultEvent) {
+          const result = draft.data as mesh.Result;
+          const seen = this.#picture.summary(result.operation);
+          const given = this.#given.delete(result.operation);
+          const cost = { ...this.#cost.of(result.operation) };
+          out.audit({ kind: 'decision', body: { ...summaryOf(result, context.now), ...seen, cost, given } });
+        }
+        out.send(draft);
+      },
+    });
+  }
+
+  query(question: Q): A {
+    return this.#room.query(question);
+  }
+}
+
+/** One entry of the ledger for each operation: what KPIs are worked out from. */
+function summaryOf(
+  { operation, status, took_ms: took, phases }: mesh.Result,
+  at: number,
+): Omit<OperationEntry, keyof Seen | 'cost' | 'given'> {
+  const sum = (of: (phase: mesh.Phase) => number): number => phases.reduce((total, phase) => total + of(phase), 0);
+  return {
+    operation,
+    at,
+    status,
+    took,
+    phases: phases.length,
+    invited: sum((each) => each.invited),
+    ready: sum((each) => each.ready),
+    committed: sum((each) => each.committed),
+    extra: sum((each) => each.extra),
+    silent: sum((each) => each.transit),
+    forecast: sum((each) => each.forecast),
+    lead: phases[0] === undefined ? 0 : phases[0].target - (at - took),
+  };
+}

@@ -1,0 +1,70 @@
+/** What a page about a mesh is made of: figures that were measured, as data. */
+import { loadavg } from 'node:os';
+import { base64 } from '../../kernel/index.ts';
+import type { Calibration, Incident, MeshStatus } from './core/index.ts';
+import type { Kpis } from './kpis.ts';
+import type { OperationPicture } from './picture.ts';
+
+/** The mesh at one instant, for a map on which an agent never changes its place. */
+export interface Moment {
+  readonly name: string;
+  readonly at: number;
+  /** Base 64; by sector, cluster of the sector and place in the cluster: state and impedance in a byte, 255 where nobody is. */
+  readonly cells: string;
+  readonly clustersPerSector: number;
+  readonly agentsPerCluster: number;
+  /** By state, in the order of `AGENT_STATES`. */
+  readonly counts: readonly number[];
+}
+
+/** Something that was said to the mesh, and what it answered. */
+export interface Said {
+  readonly at: number;
+  readonly tookMs: number;
+  readonly command: string;
+  readonly says: readonly string[];
+  readonly ok: boolean;
+}
+
+export interface MeshReport {
+  readonly at: number;
+  readonly startedAt: number;
+  readonly hosts: number;
+  readonly work: string;
+  readonly status: MeshStatus;
+  readonly moments: readonly Moment[];
+  /** The newest first. */
+  readonly operations: readonly OperationPicture[];
+  readonly calibration: readonly Calibration[];
+  readonly incidents: readonly Incident[];
+  readonly kpis: Kpis;
+  readonly story: readonly Said[];
+  /** Of the machine while this was measured: a spread without the load beside it says nothing. */
+  readonly load: number;
+}
+
+interface Places {
+  readonly sectors: number;
+  readonly agentsPerCluster: number;
+  clustersOf(sector: number): readonly number[];
+  members(cluster: number): readonly number[];
+}
+
+export function momentOf(name: string, bytes: Uint8Array, places: Places): Moment {
+  const sectors = Array.from({ length: places.sectors }, (_, sector) => places.clustersOf(sector));
+  const clustersPerSector = Math.max(...sectors.map((clusters) => clusters.length));
+  const { agentsPerCluster } = places;
+  const cells = new Uint8Array(places.sectors * clustersPerSector * agentsPerCluster).fill(255);
+  const counts = [0, 0, 0, 0, 0, 0];
+  for (const [sector, clusters] of sectors.entries())
+    for (const [i, cluster] of clusters.entries())
+      for (const [place, agent] of places.members(cluster).entries()) {
+        cells[(sector * clustersPerSector + i) * agentsPerCluster + place] = bytes[agent]!;
+        counts[bytes[agent]! & 7]! += 1;
+      }
+  return { name, at: Date.now(), cells: base64(cells), clustersPerSector, agentsPerCluster, counts };
+}
+
+export function machineLoad(): number {
+  return loadavg()[0]!;
+}

@@ -1,0 +1,360 @@
+/**
+ * A whole mesh on virtual time: the rooms of the mesh on simulated hosts, and agents that behave as the model of the truth says. Owns
+ * the hosts, what happens to them, and the books that what the rooms report is held against: who really committed when.
+ *
+ *   orchestrator ─ coordinators ─ hosts of agents      network, clocks, crashes: runtime/simulation      delays, work, deaths: truth
+ */
+import { mesh } from '../../../contracts/index.ts';
+import type { Millis } from '../../../kernel/index.ts';
+import {
+  AgentRoom,
+  type Crew,
+  type MeshLayout,
+  MeshRoom,
+  type MeshStatus,
+  mixOf,
+  type Shape,
+  SHAPE,
+  Topology,
+  type Work,
+} from '../core/index.ts';
+import type { Room } from '../../../ports/index.ts';
+import { type Contract, makeEnvelope } from '../../../protocol/index.ts';
+import {
+  type Faults,
+  NO_FAULTS,
+  Oscillator,
+  type Scenario,
+  SimHost,
+  SimNetwork,
+  simulate,
+  type Simulation,
+  type SimulationResult,
+} from '../../../runtime/simulation/index.ts';
+import { type Draw, Truth, TRUTH } from './truth.ts';
+
+export interface MeshWorldOptions {
+  readonly seed: string;
+  readonly shape?: Shape;
+  readonly regions?: number;
+  readonly hosts?: number;
+  /** Of the hosts those that are far away. */
+  readonly remote?: readonly number[];
+  readonly lasts: Millis;
+  readonly faults?: Partial<Faults>;
+  readonly treeMs?: Millis;
+  /** Whether a dead agent comes back when its host restarts it; else it is gone as long as the model says. */
+  readonly restorable?: boolean;
+  /** By host: offset in ms and drift in ppm. */
+  readonly clocks?: readonly { readonly offset: Millis; readonly ppm: number }[];
+  /** Remembers who committed for whom, to find one that does it twice. */
+  readonly keepsSeats?: boolean;
+  /** Nobody dies by itself: for stories in which somebody else decides that. */
+  readonly calm?: boolean;
+  readonly trace?: boolean;
+  readonly eventsMax?: number;
+  /** What happens: puts things on the timeline. */
+  script(world: MeshWorld): void;
+  readonly plant?: MeshPlant;
+}
+
+/** Where a test puts a bug, or an agent that lies. */
+export interface MeshPlant {
+  room?(room: MeshRoom): Room;
+  agents?(room: AgentRoom): Room;
+  crew?(crew: Crew): Crew;
+  work?(agent: number, order: mesh.Prepare, into: Work): void;
+}
+
+/** What really happened in one operation. */
+export interface Books {
+  /** By slot: its first commit, on the clock of the orchestrator; 0: none. Later ones of the same slot: slot and instant. */
+  readonly at: Float64Array;
+  readonly more: [slot: number, at: number][];
+  /** Commits beyond the first of a slot: its agent and its standby both did it. */
+  doubles: number;
+  /** Commits of one agent for one slot beyond the first. */
+  repeated: number;
+  readonly seats: Set<number>;
+  told: number;
+}
+
+const REALM = 'mesh';
+const GPU = 3;
+
+export function runMesh(options: MeshWorldOptions): { readonly result: SimulationResult; readonly world: MeshWorld } {
+  let world: MeshWorld | null = null;
+  const result = simulate(
+    {
+      seed: options.seed,
+      storm: options.lasts,
+      quiet: 1,
+      afterglow: 1,
+      trace: options.trace === true,
+      faults: {
+        ...NO_FAULTS,
+        messageDelayMax: 3,
+        ...options.faults,
+      },
+      eventsMax: options.eventsMax ?? 5e7,
+    },
+    (simulation) => (world = new MeshWorld(simulation, options)),
+  );
+  return { result, world: world! };
+}
+
+export class MeshWorld implements Scenario {
+  readonly simulation: Simulation;
+  readonly truth: Truth;
+  readonly topology: Topology;
+  readonly layout: MeshLayout;
+  readonly books: Map<string, Books> = new Map();
+  readonly contexts: Uint32Array;
+  readonly hosts: Map<string, SimHost> = new Map();
+  readonly network: SimNetwork;
+  /** Of the network, from now on, in place of those of the run. */
+  faults: Partial<Faults> = {};
+  readonly #rooms = new Map<string, MeshRoom>();
+  readonly #oscillators = new Map<string, Oscillator>();
+  readonly #options: MeshWorldOptions;
+  readonly #revived: Uint8Array;
+  readonly #deafUntil: Float64Array;
+  /** Until then nobody can restart it. */
+  readonly #brokenUntil: Float64Array;
+  #asked = 0;
+  #over = false;
+
+  constructor(simulation: Simulation, options: MeshWorldOptions) {
+    const { shape = SHAPE, regions = 2, hosts = 4, remote = [], treeMs = 20, clocks = [] } = options;
+    this.simulation = simulation;
+    this.#options = options;
+    const { timeline } = simulation;
+    const counts = mixOf(shape.sectors * shape.clustersPerSector * shape.agentsPerCluster);
+    this.topology = new Topology(shape, counts);
+    this.truth = new Truth(this.topology, options.seed);
+    // Room for as many again: who joins behaves like somebody who is there.
+    const most = 2 * this.topology.agents;
+    this.contexts = new Uint32Array(most).fill(0xc0ffee);
+    this.#revived = new Uint8Array(most);
+    this.#brokenUntil = new Float64Array(most);
+    this.#deafUntil = new Float64Array(most);
+    const name = (kind: string, n: number): string => `host:${REALM}/${kind}${n.toString(16).padStart(10, '0')}`;
+    this.layout = {
+      shape,
+      classCounts: counts,
+      root: name('aa', 0),
+      treeMs,
+      regions: Array.from({ length: regions }, (_, n) => name('bb', n)),
+      hosts: Array.from({ length: hosts }, (_, n) => name('cc', n)),
+      remote,
+    };
+    const { root } = this.layout;
+    this.network = new SimNetwork({
+      timeline,
+      random: simulation.random.stream('network'),
+      faults: () => ({ ...simulation.faults, ...this.faults }),
+      onLost: (why, from, to) => simulation.record('lost', why, from, to),
+    });
+    const { layout } = this;
+    for (const [n, me] of [root, ...layout.regions].entries()) {
+      this.#host(me, clocks[n], () => {
+        const room = new MeshRoom({ layout, me });
+        this.#rooms.set(me, room);
+        return options.plant?.room?.(room) ?? room;
+      });
+    }
+    for (const [n, me] of layout.hosts.entries())
+      this.#host(me, clocks[1 + layout.regions.length + n], () => {
+        const crew = this.#crew(me);
+        const room = new AgentRoom({ layout, me, crew: options.plant?.crew?.(crew) ?? crew });
+        return options.plant?.agents?.(room) ?? room;
+      });
+    for (const host of this.hosts.values()) host.start();
+    this.truth.deaths = options.calm !== true;
+    this.truth.nextRound();
+    const round = (): void => {
+      this.truth.nextRound();
+      timeline.after(TRUTH.roundMs, round);
+    };
+    timeline.after(TRUTH.roundMs, round);
+    options.script(this);
+    timeline.at(options.lasts - 1, () => (this.#over = true));
+  }
+
+  // ---- for scripts --------------------------------------------------------------------------------------------------
+
+  after(ms: Millis, what: () => void): void {
+    this.simulation.timeline.after(ms, what);
+  }
+
+  /** Nothing more is to come: the run ends here. */
+  finish(): void {
+    this.#over = true;
+  }
+
+  /** Host time of the orchestrator. */
+  now(): Millis {
+    return this.#oscillators.get(this.layout.root)!.now();
+  }
+
+  clock(audience: string): Oscillator {
+    return this.#oscillators.get(audience)!;
+  }
+
+  room(audience: string = this.layout.root): MeshRoom {
+    return this.#rooms.get(audience)!;
+  }
+
+  status(): MeshStatus {
+    return this.room().query({ ask: 'status' }) as MeshStatus;
+  }
+
+  begin(
+    begin: Omit<mesh.Begin, 'operation' | 'verb' | 'payload'> & Partial<mesh.Begin>,
+    then?: (result: mesh.Result) => void,
+    at: string = this.layout.root,
+  ): string {
+    const operation = begin.operation ?? `o${(this.#asked += 1)}`;
+    this.say(mesh.BeginIntent, { operation, verb: 'decide', payload: null, ...begin }, at);
+    const look = (): void => {
+      const result = this.room(at).query({ ask: 'result', operation }) as mesh.Result | null;
+      if (result === null) return this.after(20, look);
+      then?.(result);
+    };
+    if (then !== undefined) this.after(20, look);
+    return operation;
+  }
+
+  say<T>(contract: Contract<T>, data: T, audience: string, source = 'operator:mesh/1'): void {
+    const id = (this.#asked += 1).toString(16).padStart(32, '0') as Parameters<typeof makeEnvelope>[2]['id'];
+    this.hosts.get(audience)!.send(makeEnvelope(contract, data, { id, source, time: this.now(), subject: 'mesh', audience }));
+  }
+
+  cut(a: string, b: string): void {
+    this.network.cut(a, b);
+    this.network.cut(b, a);
+  }
+
+  mend(a: string, b: string): void {
+    this.network.mend(a, b);
+    this.network.mend(b, a);
+  }
+
+  /** Dead, and nobody can restart them for so long. */
+  kill(agents: Iterable<number>, forMs: Millis): void {
+    for (const agent of agents) this.#brokenUntil[agent] = this.simulation.now + forMs;
+  }
+
+  /** Alive by their heartbeats, and deaf to what they are told. */
+  deafen(agents: Iterable<number>, forMs: Millis): void {
+    for (const agent of agents) this.#deafUntil[agent] = this.simulation.now + forMs;
+  }
+
+  /** Shares over invited, from the books and not from what was reported: slots whose commit was within `windowMs` of T. */
+  hits({ operation, phases }: mesh.Result, windowMs: number): { readonly hits: number; readonly doubles: number } {
+    let hits = 0;
+    let doubles = 0;
+    for (const [n, { target }] of phases.entries()) {
+      const books = this.books.get(`${operation}#${n}`);
+      if (books === undefined) continue;
+      hits += inTime(books, target, windowMs);
+      doubles += books.doubles;
+    }
+    return { hits, doubles };
+  }
+
+  // ---- the scenario -------------------------------------------------------------------------------------------------
+
+  calm(): void {}
+
+  settled(): boolean {
+    return this.#over;
+  }
+
+  end(): void {}
+
+  #host(me: string, clock: { readonly offset: Millis; readonly ppm: number } | undefined, room: () => Room): void {
+    const { simulation } = this;
+    const oscillator = new Oscillator(simulation.timeline, clock?.offset ?? 0, clock?.ppm ?? 0);
+    this.#oscillators.set(me, oscillator);
+    const host = me.slice(me.indexOf('/') + 1);
+    const options = { simulation, realm: REALM, host, rooms: [room], table: new Map(), oscillator, bus: this.network.port(me) };
+    this.hosts.set(me, new SimHost(options));
+  }
+
+  #isUp(agent: number): boolean {
+    const until = this.#brokenUntil[agent]!;
+    if (until !== 0) return false; // until it is restarted
+    return !this.truth.isDown(agent % this.truth.agents) || this.#revived[agent] === 1;
+  }
+
+  #crew(me: string): Crew {
+    const { truth, contexts } = this;
+    const draw: Draw = { forwardMs: 0, waitMs: 0, serviceMs: 0 };
+    const oscillator = this.#oscillators.get(me)!;
+    return {
+      work: (agent, order, _now, into) => {
+        if (!this.#isUp(agent) || this.#deafUntil[agent]! > this.simulation.now) return false;
+        const like = agent % truth.agents;
+        truth.draw(like, this.topology.classOf[like] === GPU ? order.tokens : order.weight, draw);
+        into.forwardUs = draw.forwardMs * 1_000;
+        into.waitUs = draw.waitMs * 1_000;
+        into.serviceUs = draw.serviceMs * 1_000;
+        into.backUs = truth.reverseMs[like]! * 1_000;
+        into.gateUs = truth.gateErrorMs(like) * 1_000;
+        if (order.verb === 'observe') into.answer = contexts[agent]!.toString(16);
+        this.#options.plant?.work?.(agent, order, into);
+        this.#booksOf(order.operation).told += 1;
+        return true;
+      },
+      isAlive: (agent) => this.#isUp(agent),
+      queueDepth: (agent) => truth.depth[agent % truth.agents]!,
+      contextOf: (agent) => contexts[agent]!,
+      restore: (agent, context) => {
+        if (this.#options.restorable === false && truth.isDown(agent)) return false;
+        if (this.#brokenUntil[agent]! > this.simulation.now) return false;
+        this.#brokenUntil[agent] = 0;
+        this.#revived[agent] = 1;
+        if (context !== 0) contexts[agent] = context;
+        return true;
+      },
+      committed: (agent, order, owner, at) => {
+        const books = this.#booksOf(order.operation);
+        const seat = owner * 1_048_576 + agent;
+        if (books.seats.has(seat)) books.repeated += 1;
+        else if (books.at[owner] !== 0) books.doubles += 1;
+        if (this.#options.keepsSeats === true) books.seats.add(seat);
+        // T is an instant of the orchestrator's clock: what a host's is off by is an error too.
+        const real = at - oscillator.now() + this.now();
+        if (books.at[owner] === 0) books.at[owner] = real;
+        else books.more.push([owner, real]);
+      },
+    };
+  }
+
+  #booksOf(operation: string): Books {
+    let books = this.books.get(operation);
+    if (books === undefined)
+      this.books.set(
+        operation,
+        (books = {
+          at: new Float64Array(this.topology.agents),
+          more: [],
+          doubles: 0,
+          repeated: 0,
+          seats: new Set(),
+          told: 0,
+        }),
+      );
+    return books;
+  }
+}
+
+/** Slots in which somebody committed so near to T. */
+export function inTime({ at, more }: Books, target: Millis, windowMs: number): number {
+  let count = 0;
+  const isHit = (each: number): boolean => Math.abs(each - target) <= windowMs;
+  for (const each of at) if (isHit(each)) count += 1;
+  const second = new Set(more.filter(([slot, each]) => isHit(each) && !isHit(at[slot]!)).map(([slot]) => slot));
+  return count + second.size;
+}

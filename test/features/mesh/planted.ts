@@ -1,0 +1,76 @@
+/** Bugs that are only ever here: what is wrong, which checker sees it, and the first seed of a storm that shows it. */
+import type { MeshPlant } from '../../../src/features/mesh/simulation/world.ts';
+import { mesh } from '../../../src/contracts/index.ts';
+import type { Draft, Effects, Room } from '../../../src/ports/index.ts';
+
+export const PLANTED: readonly (readonly [bug: string, checker: string, seed: number, plant: MeshPlant])[] = [
+  [
+    'hosts that say T whenever they committed',
+    'honest',
+    5,
+    {
+      agents: (room) =>
+        around(
+          room,
+          saying<mesh.Committed>(mesh.CommittedEvent.type, (data) => ({ off_us: data.off_us.map(() => 0) })),
+        ),
+    },
+  ],
+  [
+    'a coordinator that hears of no new T and says it did',
+    'honest',
+    1,
+    {
+      room: (room) =>
+        around(
+          room,
+          saying<mesh.Tally>(mesh.TallyEvent.type, () => ({ epoch: 1_000 })),
+          mesh.TurnIntent.type,
+        ),
+    },
+  ],
+  [
+    'agents that act twice at T',
+    'once',
+    0,
+    {
+      crew: (crew) => ({
+        ...crew,
+        committed: (...how) => {
+          crew.committed?.(...how);
+          crew.committed?.(...how);
+        },
+      }),
+    },
+  ],
+  ['a log that is not written down', 'log', 9, { room: (room) => around(room, forgetting('conflict')) }],
+  ['an orchestrator that writes no run down', 'answered', 2, { room: (room) => around(room, forgetting('run')) }],
+];
+
+/** The same room with other effects, and deaf to one kind of message. */
+export function around(room: Room, change: (out: Effects) => Effects, deafTo = ''): Room {
+  return {
+    name: room.name,
+    recordVersion: room.recordVersion,
+    contracts: room.contracts,
+    load: (records, now, out) => room.load(records, now, out),
+    handle: (input, context, out) => {
+      if (input.kind !== 'message' || input.envelope.type !== deafTo) room.handle(input, context, change(out));
+    },
+    query: (question) => room.query(question),
+  };
+}
+
+export function saying<T>(type: string, change: (data: T) => Partial<T>): (out: Effects) => Effects {
+  return (out) => ({
+    ...out,
+    send: <D>(draft: Draft<D>) =>
+      out.send(
+        draft.contract.type === type ? { ...draft, data: { ...draft.data, ...change(draft.data as unknown as T) } } : draft,
+      ),
+  });
+}
+
+function forgetting(forgotten: string): (out: Effects) => Effects {
+  return (out) => ({ ...out, put: (table, key, value) => (table === forgotten ? undefined : out.put(table, key, value)) });
+}
