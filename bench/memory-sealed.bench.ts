@@ -5,7 +5,15 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { seededRandom } from '../src/kernel/index.ts';
-import { GroupKeys, type LocalDot, openScope, openWriter, type Scope, takeDelta, wholeDelta } from '../src/memory/index.ts';
+import {
+  GroupKeys,
+  type LocalDot,
+  openScope,
+  openWriter,
+  type Scope,
+  takeDelta,
+  wholeDelta,
+} from '../src/features/memory/core/index.ts';
 import type { Crypto } from '../src/protocol/index.ts';
 import { openCrypto } from '../src/runtime/embedded/index.ts';
 import { HybridClock } from '../src/structures/index.ts';

@@ -22,9 +22,10 @@ import {
   SyncSession,
   takeDelta,
   wholeDelta,
-} from '../src/memory/index.ts';
+} from '../src/features/memory/core/index.ts';
 import type { Crypto, KeyPair } from '../src/protocol/index.ts';
-import { openCrypto, readEngram, recall, SqliteQuery } from '../src/runtime/embedded/index.ts';
+import { openCrypto, SqliteQuery } from '../src/runtime/embedded/index.ts';
+import { readEngram, recall } from '../src/features/memory/io/index.ts';
 import { HybridClock } from '../src/structures/index.ts';
 import { median, quantile } from '../tools/bench/figures.ts';
 import type { Row } from '../tools/bench/row.ts';

@@ -131,10 +131,10 @@ export {
   rekeyMemory,
   type Sharing,
   sharing,
-} from './assembly/memory.ts';
-export { hasMemory } from './assembly/memory-place.ts';
-export { type Card, readCard } from './assembly/memory-card.ts';
-export { compareWithCheckpoint, memoryCheckpoint } from './assembly/memory-checkpoint.ts';
+} from './features/memory/open.ts';
+export { hasMemory } from './features/memory/location.ts';
+export { type Card, readCard } from './features/memory/card.ts';
+export { compareWithCheckpoint, memoryCheckpoint } from './features/memory/checkpoint.ts';
 export {
   type Entity,
   type NeedAnswer,
@@ -146,7 +146,7 @@ export {
   type WorkHandler,
 } from './assembly/shard.ts';
 export type { FleetTiming, FleetView, GrowthRules } from './fleet/index.ts';
-export { type StreamSync, syncOverStream } from './assembly/memory-stream.ts';
+export { type StreamSync, syncOverStream } from './features/memory/stream-sync.ts';
 export { forgetRuns, rememberRuns } from './features/run/run-memory.ts';
 export { type ModelServer, type ModelServers, type ModelsOptions, openModels } from './assembly/models.ts';
 export { storedOutput } from './features/run/stored-output.ts';

@@ -39,6 +39,7 @@ export {
   type ShadowReport,
   testPolicy,
   type TestReport,
+  gateInForce,
 } from './policy.ts';
 export { acceptCapability, type CapabilityFile, grantCapability } from './capabilities.ts';
 export { type PolicyCase, readCases } from './policy-cases.ts';
@@ -56,27 +57,6 @@ export {
 } from './simulate.ts';
 export { meshPlace } from './place.ts';
 export {
-  dropScope,
-  forgetMemory,
-  isOfAnother,
-  Memory,
-  type MemoryIdentity,
-  memoryIdentity,
-  type MemoryPlan,
-  MemoryRefused,
-  type MemoryStats,
-  openMemory,
-  personAgent,
-  type Placing,
-  rekeyMemory,
-  type Sharing,
-  sharing,
-  AUTHOR,
-} from './memory.ts';
-export { hasMemory, MEMORY_REALM } from './memory-place.ts';
-export { type Card, readCard } from './memory-card.ts';
-export { compareWithCheckpoint, memoryCheckpoint } from './memory-checkpoint.ts';
-export {
   type Entity,
   type NeedAnswer,
   type NeedOptions,
@@ -86,7 +66,6 @@ export {
   type ShardWork,
   type WorkHandler,
 } from './shard.ts';
-export { type StreamSync, syncOverStream } from './memory-stream.ts';
 export { type ModelServer, type ModelServers, type ModelsOptions, openModels } from './models.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport } from './halt-types.ts';
 export type { Outcome, Problem, DeadLetterDone, RaisedLimit, ExplanationLine, Allowances } from './types.ts';

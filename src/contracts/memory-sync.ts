@@ -1,4 +1,4 @@
-/** How replicas of a scope become equal, as hosts say it to each other. What the bytes mean is written in `src/memory/session.ts`. */
+/** How replicas of a scope become equal, as hosts say it to each other. What the bytes mean is written in `src/features/memory/core/session.ts`. */
 import type { Static } from 'typebox';
 import { type Contract, defineContract, Type } from '../protocol/index.ts';
 import { ScopeName } from './memory.ts';

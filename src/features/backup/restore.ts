@@ -43,7 +43,7 @@ import {
 } from './io/index.ts';
 import { BUNDLE, type BackupSays, KEYS } from './backup.ts';
 import { Halts, openHome } from '../../assembly/halts.ts';
-import { AUTHOR } from '../../assembly/memory.ts';
+import { AUTHOR } from '../memory/open.ts';
 import { refuse } from '../../assembly/problem.ts';
 import { BESIDE, isRestoring, MARK } from './restoring.ts';
 import type { HaltRow } from '../../assembly/halt-types.ts';

@@ -11,8 +11,8 @@ import { join } from 'node:path';
 import { memory, type work } from '../../contracts/index.ts';
 import { placesOf, readStore } from '../../runtime/embedded/index.ts';
 import type { Durations } from './core/index.ts';
-import type { Memory } from '../../assembly/memory.ts';
-import { hasMemory, MEMORY_REALM } from '../../assembly/memory-place.ts';
+import type { Memory } from '../memory/open.ts';
+import { hasMemory, MEMORY_REALM } from '../memory/location.ts';
 import { viewOf } from './projection.ts';
 import type { RunView } from './types.ts';
 
@@ -71,7 +71,7 @@ export function factsOf({ run, tasks }: RunView): readonly RunFact[] {
 /** Runs until now are not remembered again, although their records are still here. */
 export async function forgetRuns(repository: string): Promise<void> {
   const { home } = placesOf(repository);
-  (await import('../../assembly/memory.ts')).forgetMemory({ home });
+  (await import('../memory/open.ts')).forgetMemory({ home });
   const last = Math.max(0, ...(await runNumbers(home)));
   if (last === 0) return;
   await mkdir(join(home, 'memory'), { recursive: true, mode: 0o700 });
@@ -112,7 +112,7 @@ export async function rememberRuns(repository: string): Promise<number> {
   const { lastRun } = await rememberedFacts(repository);
   const runs = (await finishedRuns(repository, lastRun)).filter(({ view }) => factsOf(view).length > 0);
   if (runs.length === 0) return 0;
-  const { openMemory } = await import('../../assembly/memory.ts');
+  const { openMemory } = await import('../memory/open.ts');
   const opened = await openMemory({ home, agent: SPEAKER });
   try {
     // oxlint-disable-next-line no-await-in-loop -- later runs correct earlier ones
@@ -143,7 +143,7 @@ async function rememberedFacts(repository: string): Promise<{ readonly facts: re
   const { home } = placesOf(repository);
   const forgotten = Number(await readFile(forgottenIn(home), 'utf8').catch(() => '0'));
   if (!hasMemory(home)) return { facts: [], lastRun: forgotten }; // and nothing of it is loaded
-  const { committedRecords } = await import('../../assembly/memory.ts');
+  const { committedRecords } = await import('../memory/open.ts');
   const engrams = committedRecords({ home })
     .filter(({ table }) => table === memory.ENGRAM_TABLE)
     .map(({ value }) => JSON.parse(value) as memory.EngramRecord)

@@ -155,7 +155,6 @@ export { type Readiness, serveHealth, type HealthServer } from './health-server.
 export { type Call as ModelCall, type ModelFront, serveModels, type Tally as ModelTally } from './model-servers/front.ts';
 export { PureThread } from './pure.ts';
 export { SqliteRegister, type SqliteRegisterOptions } from './register.ts';
-export { readEngram, recall, type Similar } from './recall.ts';
 export { SqliteQuery, type SqliteQueryOptions } from './query.ts';
 export { MachineBus, type MachineBusOptions } from './machine-bus.ts';
 export { Members, type MembersOptions, type SharedRegister } from './members.ts';

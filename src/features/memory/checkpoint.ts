@@ -1,0 +1,41 @@
+/**
+ * A signed statement of what a memory holds, as one word, for who wants to know whether another place holds the same, or held it when
+ * the word was given. Made from what is committed: nobody waits for it, and the memory may be open meanwhile.
+ */
+import { canonicalJson, type Json } from '../../kernel/index.ts';
+import { MemoryRoom } from './core/index.ts';
+import type { Effects } from '../../ports/index.ts';
+import { openCrypto } from '../../runtime/embedded/index.ts';
+import { committedRecords, memoryIdentity, type MemoryPlan } from './open.ts';
+
+/** other-frontier: one of the two knows operations that the other one does not. */
+export type Compared = 'same' | 'other-state' | 'other-frontier' | 'forged';
+
+/** Null where there is no such scope. */
+export async function memoryCheckpoint(plan: MemoryPlan, scope: string): Promise<string | null> {
+  const made = (await loaded(plan)).query({ ask: 'checkpoint', scope });
+  return made instanceof Uint8Array ? Buffer.from(made).toString('base64url') : null;
+}
+
+export async function compareWithCheckpoint(plan: MemoryPlan, scope: string, word: string): Promise<Compared | null> {
+  const of = new Uint8Array(Buffer.from(word, 'base64url'));
+  return (await loaded(plan)).query({ ask: 'checkpoint', scope, of }) as Compared | null;
+}
+
+async function loaded(plan: MemoryPlan): Promise<MemoryRoom> {
+  const { address: host, keys, secret } = await memoryIdentity(plan);
+  const { crypto } = await openCrypto();
+  const room = new MemoryRoom({ crypto, keys, host, secret });
+  const records = committedRecords(plan).map(({ table, key, version, value }) => ({
+    table,
+    key,
+    version,
+    value: JSON.parse(value) as Json,
+  }));
+  const place = ({ table, key }: { readonly table: string; readonly key: string }): string => canonicalJson([table, key]);
+  records.sort((a, b) => (place(a) < place(b) ? -1 : 1));
+  const nothing = (): void => {}; // it is looked at, and nothing follows from it
+  const effects = { put: nothing, send: nothing, timer: nothing, perform: nothing, cancel: nothing } satisfies Partial<Effects>;
+  room.load(records, Date.now(), { ...effects, answer: nothing, audit: nothing, bury: nothing, measure: nothing });
+  return room;
+}

@@ -1,0 +1,142 @@
+/**
+ * Who may read and write which scope. A scope is known by its name, which says whose it is:
+ *
+ *   instance/<agent>/<instance>   one conversation or process; never leaves its host
+ *   agent/<agent>                 all instances of one agent, on the hosts that hold it too
+ *   collective/<id>               the members of a federation; observers read, relays hold it and read nothing
+ *   control/<id>                  who is in that federation; written by its leader
+ *   universal                     everybody; a proposal until it is certified
+ *
+ * What no line allows is denied.
+ */
+import type { memory } from '../../../contracts/index.ts';
+
+/** Records of the table `scope`: who holds it beside this host, and who is in it. */
+export interface ScopeSettings {
+  readonly replicas: readonly memory.Replica[];
+  /** Keys of hosts that wrote to it too and are met by others. */
+  readonly authors?: readonly string[];
+  /** It never leaves this region; null: it may be anywhere. */
+  readonly region: string | null;
+  /** Of a federation; null where the name says whose it is. */
+  readonly members: readonly memory.FederationMember[] | null;
+  /** How many of the hosts hold it, by `placed`; null: all. */
+  readonly factor: number | null;
+  /** One host writes, and the next one when it is away. */
+  readonly primary: boolean;
+  /** New memories go into scopes of their own, `<name>|<part>`, which have the same settings. */
+  readonly partition: memory.Partition | null;
+  /** Who left. What they had said by then stands under their names. */
+  readonly former: readonly Former[];
+  /** Its payloads are for who was given a key. */
+  readonly sealed: boolean;
+}
+
+export interface Former {
+  readonly agent: string;
+  readonly key: string;
+  /** Operations of this key that count, by epoch, where no member speaks by it any more; of other epochs none. */
+  readonly cuts: Readonly<Record<string, number>>;
+}
+
+export const ALONE: ScopeSettings = {
+  replicas: [],
+  region: null,
+  members: null,
+  factor: null,
+  primary: false,
+  partition: null,
+  former: [],
+  sealed: false,
+};
+
+const READS = new Set<memory.FederationRole>(['leader', 'member', 'observer']);
+const WRITES = new Set<memory.FederationRole>(['leader', 'member']);
+
+export interface Speaker {
+  /** `agent:<realm>/<path>`, as the envelope says. */
+  readonly name: string;
+  readonly path: string;
+  readonly instance: string;
+  /** A person or program that answers for this host: sees and may do everything on it. */
+  readonly operator: boolean;
+}
+
+export function speakerOf(source: string, instance: string | undefined, operators: ReadonlySet<string>): Speaker {
+  const path = source.slice(source.indexOf('/') + 1);
+  return { name: source, path, instance: instance ?? 'main', operator: operators.has(source) };
+}
+
+/** The whole name of a scope that somebody may have named from where he stands. */
+export function wholeName(scope: string, { path, instance }: Speaker): string {
+  if (scope === 'instance') return `instance/${path}/${instance}`;
+  return scope === 'agent' ? `agent/${path}` : scope;
+}
+
+/** A part of a scope is whose the scope is: `collective/alpha|semantic`. */
+export function wholeOf(scope: string): string {
+  const at = scope.indexOf('|');
+  return at === -1 ? scope : scope.slice(0, at);
+}
+
+export function isLocal(scope: string): boolean {
+  return scope.startsWith('instance/');
+}
+
+export function mayRead(speaker: Speaker, scope: string, { members }: ScopeSettings): boolean {
+  if (speaker.operator || wholeOf(scope) === 'universal') return true;
+  if (members !== null) return members.some(({ agent, role }) => agent === speaker.name && READS.has(role));
+  return wholeOf(scope) === `agent/${speaker.path}` || scope === `instance/${speaker.path}/${speaker.instance}`;
+}
+
+export function mayWrite(speaker: Speaker, scope: string, settings: ScopeSettings): boolean {
+  if (scope.startsWith('control/')) return false;
+  if (settings.members === null) return mayRead(speaker, scope, settings) && !scope.startsWith('collective/');
+  return settings.members.some(({ agent, role }) => agent === speaker.name && WRITES.has(role));
+}
+
+/** Whether a host may hold a scope: it is listed, or a member lives there, and its region is the right one. */
+export function mayHold(host: string, scope: string, { replicas, region, members }: ScopeSettings): 'yes' | 'no' | 'region' {
+  if (isLocal(scope)) return 'no';
+  const holder = replicas.find((each) => each.host === host) ?? members?.find((each) => each.host === host);
+  if (holder === undefined) return 'no';
+  return region === null || holder.region === region ? 'yes' : 'region';
+}
+
+/** All hosts that may. */
+export function holdersOf(scope: string, { replicas, region, members }: ScopeSettings): readonly string[] {
+  const places = new Map<string, string | null>();
+  for (const { host, region: at } of [...replicas, ...(members ?? [])]) if (!places.has(host)) places.set(host, at);
+  return isLocal(scope) ? [] : [...places].flatMap(([host, at]) => (region === null || at === region ? [host] : []));
+}
+
+/** Keys that may write here beside the host's own. */
+export function mayAuthor(key: string, scope: string, settings: ScopeSettings): boolean {
+  const { members, former } = settings;
+  if (isLocal(scope)) return false;
+  // The id of a federation ends with the key of who founded it, so that nobody else can write who is in it.
+  if (scope.startsWith('control/')) return scope.endsWith(`~${key.slice(0, 16)}`);
+  if (members !== null) {
+    return former.some((each) => each.key === key) || members.some((each) => each.key === key && WRITES.has(each.role));
+  }
+  return writesTo(key, settings);
+}
+
+function writesTo(key: string, { replicas, authors = [] }: ScopeSettings): boolean {
+  return replicas.some((each) => each.key === key) || authors.includes(key);
+}
+
+/** How many operations of a log count. */
+export function counted(key: string, epoch: number, { members, former }: ScopeSettings): number {
+  const left = former.filter((each) => each.key === key);
+  if (left.length === 0 || members?.some((each) => each.key === key && WRITES.has(each.role)) === true) return Infinity;
+  return Math.max(...left.map(({ cuts }) => cuts[epoch] ?? 0));
+}
+
+/** Whether a key may speak for this name in the scope. */
+export function maySpeakFor(key: string, named: string, scope: string, settings: ScopeSettings): boolean {
+  const { members, former } = settings;
+  if (members !== null) return [...members, ...former].some((each) => each.key === key && each.agent === named);
+  if (scope.startsWith('agent/')) return named.endsWith(wholeOf(scope).slice('agent'.length));
+  return writesTo(key, settings);
+}

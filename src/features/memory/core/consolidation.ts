@@ -1,0 +1,118 @@
+/**
+ * Makes one memory of what was said or seen again and again: it follows from all of them, so it has no more authority than the least
+ * of them, and they are put away. In steps, because a scope holds more memories than can be looked at in one turn. Soft: a crash ends it.
+ */
+import { memory } from '../../../contracts/index.ts';
+import { mayWrite, wholeName } from './access.ts';
+import { LargeMap } from '../../../structures/index.ts';
+import { gistOf } from './engram.ts';
+import type { Engrams } from './engrams.ts';
+import { type Data, type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
+import type { Scopes } from './scopes.ts';
+
+const STEPS = 20; // memories that are read in one turn: half a millisecond
+const SOURCES_PER_STEP = 8; // it is seen how far each of them counts
+const PUT_AWAY = 3; // as many steps as it takes: it is written, and shown anew
+const SOURCES_MAX = 16; // all of them are read when what follows from them is written
+const SEEN_MAX = 200_000;
+
+interface Job {
+  readonly turn: { at: Turn };
+  readonly steps: Generator<number, void>;
+}
+
+export class Consolidation implements Part {
+  readonly name = 'consolidation';
+  readonly #scopes: Scopes;
+  readonly #engrams: Engrams;
+  readonly #jobs: Map<string, Job> = new Map();
+
+  constructor(scopes: Scopes, engrams: Engrams) {
+    this.#scopes = scopes;
+    this.#engrams = engrams;
+  }
+
+  get handles(): readonly Handling[] {
+    return [on(memory.ConsolidateIntent, (data, heard) => this.#begin(data, heard))];
+  }
+
+  #begin({ scope: named = 'agent' }: Data<typeof memory.ConsolidateIntent>, heard: Heard): memory.MemoryAnswer {
+    const { speaker, envelope, now, out } = heard;
+    const name = wholeName(named, speaker);
+    if (!mayWrite(speaker, name, this.#scopes.settings(name))) return no('denied', `${speaker.name} may not write to ${name}`);
+    const denied = this.#engrams.rights.refusal(heard, name);
+    if (denied !== null) return denied;
+    if (this.#scopes.get(name) === null) return no('not-found', `there is nothing in ${name}`);
+    const key = `${this.name}/${name}`;
+    if (!this.#jobs.has(key)) {
+      const turn = { at: heard as Turn };
+      this.#jobs.set(key, { turn, steps: this.#run(name, { speaker, envelope }, turn) });
+      out.timer(key, now);
+    }
+    return { ok: true, scope: name };
+  }
+
+  timer(key: string, at: Turn): void {
+    const job = this.#jobs.get(key);
+    if (job === undefined) return;
+    job.turn.at = at;
+    for (let left = STEPS; left > 0;) {
+      const step = job.steps.next();
+      if (step.done === true) return void this.#jobs.delete(key);
+      left -= step.value;
+    }
+    at.out.timer(key, at.now + 1);
+  }
+
+  *#run(name: string, heard: Pick<Heard, 'speaker' | 'envelope'>, turn: Job['turn']): Generator<number, void> {
+    const alike = new LargeMap<string, string[]>();
+    const groups: string[][] = [];
+    const note = (engram: memory.EngramRecord): void => {
+      const said = gistOf(engram);
+      let ids = alike.get(said);
+      if (ids === undefined || ids.length === SOURCES_MAX) alike.set(said, (ids = []));
+      ids.push(engram.id);
+      if (ids.length === 2) groups.push(ids);
+    };
+    const scope = this.#scopes.get(name)!;
+    for (const record of scope.scope.fold.records()) {
+      if (alike.size >= SEEN_MAX) break;
+      const engram = scope.engram(record);
+      yield 1 + Math.ceil((engram?.sources.length ?? 0) / SOURCES_PER_STEP);
+      if (engram === null || engram.archived || engram.contested || engram.relation?.startsWith('trust:') === true) continue;
+      if (engram.document !== null) continue; // what it says is more than its text
+      if (engram.type === 'semantic' || engram.type === 'episodic') note(engram);
+    }
+    for (const ids of groups) {
+      const sources: memory.EngramRecord[] = [];
+      for (const id of ids) {
+        const source = this.#engrams.readable(id, heard.speaker);
+        if (source?.archived === false) sources.push(source);
+        yield 1;
+      }
+      if (sources.length < 2) continue;
+      yield STEPS; // in a turn of its own: all of them are read once more
+      const joined = this.#join(name, sources, { ...turn.at, ...heard });
+      if (joined === null) return;
+      yield STEPS;
+      for (const { id } of sources) {
+        yield PUT_AWAY;
+        this.#scopes.use(name, turn.at.out).archive(id, true, turn.at.now);
+      }
+      note({ ...sources[0]!, id: joined }); // hundreds become one in several steps
+    }
+  }
+
+  /** The id of what follows from all of them; null where nothing can be written any more. */
+  #join(name: string, all: readonly memory.EngramRecord[], heard: Heard): string | null {
+    const { text, subject, relation, object, validFrom, validTo } = all[0]!;
+    const tags = [...new Set(all.flatMap((each) => each.tags))].slice(0, 16);
+    const confidence = Math.max(...all.map((each) => each.confidence));
+    const sources = all.map(({ id }) => id);
+    const fact = { text, subject, relation, object, validFrom, validTo };
+    const links = all.flatMap((each) => each.links).slice(0, 64); // as many as anybody may say at once; the sources have the rest
+    const said = { type: 'semantic', ...fact, tags, links, confidence, sources } as const;
+    const learned = this.#engrams.learn(heard, name, said);
+    return learned.ok ? learned.id! : null;
+  }
+}

@@ -1,0 +1,264 @@
+/**
+ * What becomes of conflicts that no rule settled: they are kept as records, told to who listens, put to a handler where there is one,
+ * and to a person where the rule says `escalate`. One host does it: the one that the register names, or, where hosts share none, the
+ * first in an order that all of them compute from the conflict's id. When its time is over and nothing was said, the next one does.
+ * An answer is an operation like any other, so two at once do no harm.
+ */
+import { memory } from '../../../contracts/index.ts';
+import { type Millis, sha256Hex } from '../../../kernel/index.ts';
+import type { Effects, Outcome, StoredRecord } from '../../../ports/index.ts';
+import { mayRead, mayWrite, type ScopeSettings } from './access.ts';
+import type { MemoryConfig } from './config.ts';
+import { type FoundConflict, takenSide } from './conflicts.ts';
+import { saying } from './engram.ts';
+import type { EngramScope } from './engram-scope.ts';
+import { type Handling, type Heard, no, on, type Part, register, type Turn } from './part.ts';
+import type { Rights } from './rights.ts';
+import type { Scopes } from './scopes.ts';
+
+export const CONFLICT_TABLE = 'conflict';
+/** Payload: the conflict. Value: a verdict, `{ ask }` to put this question to a person, or null: both sides stay. */
+export const CONFLICT_ACTIVITY = 'memory.on-conflict';
+
+export class Disputes implements Part {
+  readonly name = 'conflict';
+  readonly #scopes: Scopes;
+  readonly #config: MemoryConfig;
+  readonly #host: string;
+  readonly #own: Uint8Array;
+  readonly #rights: Rights;
+  readonly #open: Map<string, memory.Conflict> = new Map();
+  /** Keys of the register by which this host asks. */
+  readonly #held: Map<string, string> = new Map();
+
+  constructor(scopes: Scopes, config: MemoryConfig, host: string, own: Uint8Array, rights: Rights) {
+    this.#rights = rights;
+    this.#scopes = scopes;
+    this.#config = config;
+    this.#host = host;
+    this.#own = own;
+  }
+
+  get handles(): readonly Handling[] {
+    return [on(memory.ResolveIntent, (data, heard) => this.#answer(data, heard))];
+  }
+
+  load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
+    if (table !== CONFLICT_TABLE) return;
+    const conflict = value as unknown as memory.Conflict;
+    this.#open.set(key, conflict);
+    if (this.#asks(conflict.kind))
+      out.timer(`${this.name}/${key}`, Math.max(now, conflict.question?.until ?? now + this.#config.askFor));
+  }
+
+  conflicts(): Iterable<memory.Conflict> {
+    return this.#open.values();
+  }
+
+  /** What appeared and what ended in a scope. */
+  found(scope: EngramScope, opened: readonly FoundConflict[], closed: readonly string[], turn: Turn): void {
+    const { out, now } = turn;
+    for (const each of closed) this.#close(each, 'memory', 'resolved', turn);
+    for (const each of opened) {
+      if (this.#open.has(each.id)) continue; // a host that died looks again
+      out.measure('skein_memory_conflicts_total', 1);
+      const rule = this.#config.conflicts[each.kind];
+      if (rule !== 'fork' && rule !== 'escalate') {
+        out.measure('skein_memory_conflicts_resolved_total', 1);
+        continue;
+      }
+      const conflict = this.#shown(scope, each);
+      this.#put(conflict, out);
+      for (const audience of this.#config.listeners) {
+        out.send({ contract: memory.ConflictEvent, data: conflict, audience, subject: scope.name });
+      }
+      if (!this.#asks(each.kind)) continue;
+      const place = this.#config.arbiter === 'register' ? 0 : placeOf(this.#host, each.id, this.#scopes.settings(scope.name));
+      if (place === 0) this.#contend(conflict, turn);
+      else out.timer(`${this.name}/${each.id}`, now + this.#config.askFor * place);
+    }
+  }
+
+  /** What was resolved just before this host died is no conflict any more. */
+  lookAgain(scope: EngramScope, turn: Turn): void {
+    const open = new Set([...scope.conflicts()].map(({ id }) => id));
+    for (const { id, scope: name } of this.#open.values()) {
+      if (name === scope.name && !open.has(id)) this.#close(id, 'memory', 'resolved', turn);
+    }
+  }
+
+  /** The time for an answer is over: both stay. Or that of who was to ask is, and no word came: then we do. */
+  timer(key: string, turn: Turn): void {
+    const id = key.slice(this.name.length + 1);
+    const conflict = this.#open.get(id);
+    if (conflict === undefined) return this.#letGo(id, turn);
+    if (conflict.question === null) this.#contend(conflict, turn);
+    else this.#put({ ...conflict, question: null }, turn.out);
+  }
+
+  outcome(key: string, outcome: Outcome, turn: Turn): void {
+    const [, id = '', election] = key.split('/');
+    const conflict = this.#open.get(id);
+    const value = outcome.status === 'done' ? outcome.value : null;
+    if (conflict === undefined) return;
+    if (election !== undefined) {
+      if (value === this.#host) return this.#ask(conflict, turn);
+      this.#held.delete(id);
+      turn.out.timer(`${this.name}/${id}`, turn.now + this.#config.askFor);
+    } else if (memory.ResolveIntent.check({ conflict: id, verdict: value })) {
+      this.#resolve(conflict, value as memory.Verdict, this.#host, turn);
+    } else if (typeof (value as { ask?: unknown } | null)?.ask === 'string') {
+      this.#question(conflict, (value as { ask: string }).ask, turn);
+    }
+  }
+
+  #asks(kind: memory.ConflictKind): boolean {
+    return this.#config.handler || this.#config.conflicts[kind] === 'escalate';
+  }
+
+  /** Asks if it is this host that is to. */
+  #contend(conflict: memory.Conflict, turn: Turn): void {
+    if (this.#config.arbiter === 'ledger') return this.#ask(conflict, turn);
+    const round = Math.floor(turn.now / this.#config.askFor);
+    const key = `memory/conflict/${conflict.id}/${round}`;
+    this.#held.set(conflict.id, key);
+    turn.out.perform(`${this.name}/${conflict.id}/election`, register({ key, value: this.#host }, turn.now));
+  }
+
+  #ask(conflict: memory.Conflict, turn: Turn): void {
+    const { now, out } = turn;
+    if (this.#config.conflicts[conflict.kind] === 'escalate') this.#question(conflict, null, turn);
+    if (!this.#config.handler) return;
+    out.perform(`${this.name}/${conflict.id}`, {
+      name: CONFLICT_ACTIVITY,
+      kind: 'idempotent',
+      payload: this.#open.get(conflict.id)!,
+      fence: now,
+      attempt: 1,
+      deadline: now + this.#config.askFor,
+    });
+  }
+
+  #question(conflict: memory.Conflict, text: string | null, { now, out }: Turn): void {
+    const until = now + this.#config.askFor;
+    const asked = { ...conflict, question: questionOf(conflict, text, until) };
+    this.#put(asked, out);
+    for (const audience of this.#config.listeners) {
+      out.send({ contract: memory.ConflictEvent, data: asked, audience, subject: conflict.scope });
+    }
+    out.timer(`${this.name}/${conflict.id}`, until);
+  }
+
+  #answer({ conflict: id, verdict }: { conflict: string; verdict: memory.Verdict }, heard: Heard): memory.MemoryAnswer {
+    const { speaker } = heard;
+    const conflict = this.#open.get(id);
+    const settings = conflict === undefined ? null : this.#scopes.settings(conflict.scope);
+    if (conflict === undefined || !mayRead(speaker, conflict.scope, settings!)) {
+      return no('not-found', `there is no open conflict ${id}: it was resolved, or is not for ${speaker.name}`);
+    }
+    if (!mayWrite(speaker, conflict.scope, settings!)) return no('denied', `${speaker.name} only reads ${conflict.scope}`);
+    const denied = this.#rights.refusal(heard, conflict.scope);
+    if (denied !== null) return denied;
+    return this.#resolve(conflict, verdict, speaker.name, heard);
+  }
+
+  /** Writes the verdict over what was seen. */
+  #resolve(conflict: memory.Conflict, verdict: memory.Verdict, by: string, { now, out }: Turn): memory.MemoryAnswer {
+    const scope = this.#scopes.use(conflict.scope, out);
+    const found = [...scope.conflicts()].find(({ id }) => id === conflict.id);
+    if (found === undefined) return no('not-found', `conflict ${conflict.id} was resolved meanwhile`);
+    const taken = takenSide(found, verdict, this.#own);
+    const engrams = new Set(found.sides.map(({ engram }) => engram));
+    const [first] = engrams;
+    const all = 'text' in verdict ? verdict.text : found.sides.toReversed().map(saying).join('\n');
+    const merges = 'text' in verdict || ('take' in verdict && verdict.take === 'merge');
+    if (taken === null && !merges) {
+      if (!('take' in verdict) || verdict.take !== 'both') {
+        return no('invalid', `conflict ${conflict.id} has no such side: it has ${found.sides.length}, counted from 0`);
+      }
+      // Said in the scope itself, so that no other replica asks again.
+      for (const id of engrams) scope.change(id, [{ field: 'kept', add: found.id }], now);
+      this.#close(conflict.id, by, 'both', { now, out });
+      return { ok: true, scope: scope.name };
+    }
+    const side = found.sides.find((each) => each.dot === taken?.dot);
+    const winner = side?.engram ?? first!;
+    const author = taken?.author ?? by;
+    const text = (taken?.text ?? all).slice(0, memory.TEXT_CHARS_MAX);
+    const confidence = taken?.confidence ?? Math.min(...found.sides.map((each) => each.confidence));
+    // A fact says what was decided, not what one side took it for.
+    const objects = new Set(found.sides.flatMap(({ object: each }) => each ?? []));
+    const said = taken?.object ?? (objects.size === 0 ? null : 'text' in verdict ? verdict.text : [...objects].join(', '));
+    const object = said === null ? {} : { object: said.slice(0, OBJECT_CHARS_MAX) };
+    if (engrams.size === 1 || merges) scope.resolve(winner, { author, text, confidence, ...object }, now);
+    for (const id of engrams) if (id !== winner) scope.archive(id, true, now);
+    // Somebody who knew nothing of this may have put it away for another one: the last word counts, and one answer always stays.
+    if (engrams.size > 1) scope.archive(winner, false, now);
+    const how = 'take' in verdict ? verdict.take : 'side' in verdict ? `side ${verdict.side}` : 'new words';
+    this.#close(conflict.id, by, how, { now, out });
+    return { ok: true, id: winner, scope: scope.name };
+  }
+
+  #close(id: string, by: string, how: string, { now, out }: Pick<Turn, 'now' | 'out'>): void {
+    const conflict = this.#open.get(id);
+    if (conflict === undefined) return;
+    this.#open.delete(id);
+    out.put(CONFLICT_TABLE, id, null);
+    // Hosts that see it later than its end would ask again if the register did not remember it for a while.
+    out.timer(`${this.name}/${id}`, this.#held.has(id) ? now + this.#config.askFor : null);
+    out.measure('skein_memory_conflicts_resolved_total', 1);
+    for (const audience of this.#config.listeners) {
+      const data = { conflict: id, scope: conflict.scope, by, how };
+      out.send({ contract: memory.ResolvedEvent, data, audience, subject: conflict.scope });
+    }
+  }
+
+  #letGo(id: string, { now, out }: Turn): void {
+    const held = this.#held.get(id);
+    if (held !== undefined) out.perform(`${this.name}/${id}/end`, register({ key: held, value: null }, now));
+    this.#held.delete(id);
+  }
+
+  #put(conflict: memory.Conflict, out: Effects): void {
+    this.#open.set(conflict.id, conflict);
+    out.put(CONFLICT_TABLE, conflict.id, conflict);
+  }
+
+  #shown(scope: EngramScope, { id, kind, about, sides }: FoundConflict): memory.Conflict {
+    return {
+      id,
+      scope: scope.name,
+      kind,
+      about: about.slice(0, 1024),
+      sides: sides.map((each) => ({
+        id: each.engram,
+        author: each.author,
+        text: saying(each).slice(0, SIDE_CHARS_MAX),
+        confidence: each.confidence,
+        at: each.at,
+        local: each.key.every((byte, i) => byte === this.#own[i]),
+      })),
+      question: null,
+    };
+  }
+}
+
+const OBJECT_CHARS_MAX = 200; // as in its contract
+const SIDE_CHARS_MAX = 2048; // sixteen of them fit a record, whatever JSON makes of their characters
+
+function questionOf({ about, sides }: memory.Conflict, said: string | null, until: Millis): memory.Conflict['question'] {
+  const text = said ?? `${sides.length} memories contradict each other about ${about}. Which one holds?`;
+  return {
+    text: text.slice(0, 2048),
+    options: sides.length === 2 ? ['Local', 'Remote', 'Both'] : ['Newest', 'Merge', 'Both'],
+    until,
+  };
+}
+
+/** The place of this host in the order of those that could ask. */
+function placeOf(host: string, conflict: string, { replicas, members }: ScopeSettings): number {
+  const own = sha256Hex(`${conflict} ${host}`);
+  const others = new Set([...replicas, ...(members ?? [])].map((each) => each.host));
+  others.delete(host);
+  return [...others].filter((each) => sha256Hex(`${conflict} ${each}`) < own).length;
+}

@@ -1,0 +1,426 @@
+/**
+ * What one memory is as fields of a record, and what a record shows as an engram. Everything a reader sees is derived from live
+ * writes: which of several answers is shown, whether it is contested, since when. A write says who it is by; a key that may not
+ * speak for that name is shown as the key.
+ */
+import { memory } from '../../../contracts/index.ts';
+import { base64, canonicalJson, hex, sha256Hex, utf8 } from '../../../kernel/index.ts';
+import { DOT_LOG, type LocalDot } from './fold.ts';
+import { FIELD_DELETED } from './operation.ts';
+import type { Scope } from './scope.ts';
+import type { FieldTerms } from './terms.ts';
+import type { Value } from './value.ts';
+import { byTime, type FieldView, type LiveItem, type RecordView } from './view.ts';
+import type { Change } from './writer.ts';
+
+/** The fold of documents that several edit at once: updates of Yjs 13, merged. Whoever has it hands it in by this name. */
+export const YJS = 'yjs 13: mergeUpdatesV2 of the live writes';
+const DOCUMENT_CHARS_MAX = 196_608; // below what a record holds
+const EVENTS_CHARS_MAX = 163_840; // the same
+const EVENTS_BESIDE_DOCUMENT_CHARS_MAX = 24_576;
+const RECORD_CHARS_MAX = 250_000; // the same, for all of an engram
+const VALUES_MAX = 16; // answers that are shown: a conflict names no more
+
+/** Append only: an operation says the position. */
+export const ENGRAM_FIELDS: readonly FieldTerms[] = [
+  { name: 'type', kind: 'lww' },
+  { name: 'author', kind: 'lww' },
+  { name: 'text', kind: 'mvr' },
+  { name: 'subject', kind: 'lww' },
+  { name: 'relation', kind: 'lww' },
+  { name: 'object', kind: 'mvr' },
+  { name: 'status', kind: 'lww' },
+  { name: 'confidence', kind: 'lww' },
+  { name: 'authority', kind: 'lww' },
+  { name: 'validFrom', kind: 'lww' },
+  { name: 'validTo', kind: 'lww' },
+  { name: 'tags', kind: 'aw-set' },
+  /** `[kind, id]` */
+  { name: 'links', kind: 'aw-set' },
+  { name: 'sources', kind: 'aw-set' },
+  /** `[id, at, text, author]`: an account, not a fact; two authors may tell it differently. */
+  { name: 'events', kind: 'aw-set' },
+  { name: 'succeeded', kind: 'counter' },
+  { name: 'failed', kind: 'counter' },
+  { name: 'origin', kind: 'lww' },
+  { name: 'expires', kind: 'lww' },
+  /** `[id, first]`: the version of a skill that this one improves, and the one that all began with. */
+  { name: 'refines', kind: 'lww' },
+  /** Conflicts that somebody looked at and let stand. */
+  { name: 'kept', kind: 'aw-set' },
+  /** `[key, signature]`: who agreed to what a universal memory says. */
+  { name: 'votes', kind: 'aw-set' },
+  /** `read`: it was shared to be known, not to be changed. */
+  { name: 'permission', kind: 'lww' },
+  { name: 'document', kind: { custom: YJS } },
+];
+
+function maskOf(...names: readonly string[]): number {
+  return ENGRAM_FIELDS.reduce((mask, { name }, field) => (names.includes(name) ? mask | (1 << field) : mask), 0);
+}
+
+/** What is written of an engram; null ends a field. */
+export interface EngramDraft {
+  readonly type?: memory.MemoryType;
+  readonly author: string;
+  readonly text?: string;
+  readonly subject?: string | null;
+  readonly relation?: string | null;
+  readonly object?: string | null;
+  readonly status?: memory.EpistemicStatus;
+  readonly confidence?: number;
+  readonly authority?: number;
+  readonly validFrom?: number | null;
+  readonly validTo?: number | null;
+  readonly origin?: string;
+  readonly expires?: number;
+  readonly permission?: 'read' | 'write';
+  readonly refines?: readonly [improved: string, first: string];
+  readonly tags?: readonly string[];
+  readonly links?: readonly memory.Link[];
+  readonly sources?: readonly string[];
+  readonly events?: readonly memory.EpisodeEvent[];
+  readonly document?: Uint8Array;
+}
+
+const SINGLE = ['type', 'author', 'text', 'subject', 'relation', 'object', 'status', 'confidence', 'authority'] as const;
+const LATER = ['validFrom', 'validTo', 'origin', 'expires', 'refines', 'permission', 'document'] as const;
+export const CHANGES_PER_WRITE = 28; // a mask has 32 bits; what is more goes into operations of its own
+
+/** Changes of as many operations as they take; the first creates the record, if there is none yet. */
+export function changesOf(draft: EngramDraft, creates = false): readonly (readonly Change[])[] {
+  const changes: Change[] = [];
+  for (const field of [...SINGLE, ...LATER]) {
+    const value = draft[field];
+    if (value !== undefined && !(creates && value === null)) changes.push({ field, set: value });
+  }
+  for (const tag of draft.tags ?? []) changes.push({ field: 'tags', add: tag });
+  for (const { kind, to } of draft.links ?? []) changes.push({ field: 'links', add: [kind, to] });
+  for (const source of draft.sources ?? []) changes.push({ field: 'sources', add: source });
+  for (const { id, at, text, author = draft.author } of draft.events ?? []) {
+    changes.push({ field: 'events', add: [id, at, text, author] });
+  }
+  const parts: Change[][] = [];
+  for (let i = 0; i < changes.length; i += CHANGES_PER_WRITE) parts.push(changes.slice(i, i + CHANGES_PER_WRITE));
+  return parts;
+}
+
+export function idOf(scope: Scope, dot: LocalDot): string {
+  const log = scope.logs[Math.floor(dot / DOT_LOG)]!;
+  return `${log.tag}.${(dot % DOT_LOG).toString(36)}`;
+}
+
+/** Null where this replica does not know the log, or the id is none. */
+export function dotOfId(scope: Scope, id: string): LocalDot | null {
+  const point = id.indexOf('.');
+  const log = point === -1 ? null : scope.logOf(id.slice(0, point));
+  const at = Number.parseInt(id.slice(point + 1), 36);
+  return log === null || !Number.isSafeInteger(at) ? null : log.index * DOT_LOG + at;
+}
+
+/** One of the answers that are live. */
+export interface Answered {
+  /** `<log>.<sequence>` of the operation. */
+  readonly dot: string;
+  readonly key: Uint8Array;
+  readonly author: string;
+  readonly text: string;
+  readonly object: string | null;
+  readonly confidence: number;
+  readonly at: number;
+}
+
+/** How one of several live answers is shown: `fork` shows the newest and says that it is contested; `custom` is pure, and the
+ *  same on every replica. */
+export type Choice =
+  | 'newest'
+  | 'highest-confidence'
+  | 'merge'
+  | 'fork'
+  | { readonly custom: (answers: readonly Answered[]) => string };
+
+export interface Reading {
+  /** Whether enough of those who may agreed to this statement; `votes` as they are in the record. */
+  readonly certified: (scope: Scope, statement: Uint8Array, votes: readonly Value[]) => boolean;
+  /** Who this key may speak for; null: for nobody of that name. */
+  readonly speaker: (key: Uint8Array, named: string) => string | null;
+  /** How far the word of an author counts at most, the same on every replica: else they would choose differently. */
+  readonly ceiling: (author: string) => number;
+}
+
+/** The answers that a record gives, newest first; more than one where concurrent writes say different things. */
+export function answersOf(scope: Scope, view: RecordView, reading: Reading): readonly Answered[] {
+  const texts = view.fields.get('text')?.items ?? [];
+  const objects = view.fields.get('object')?.items ?? [];
+  const answers = new Map<string, Answered>();
+  for (const item of [...texts, ...objects].toSorted((a, b) => byTime(b, a))) {
+    const dot = dotText(item);
+    if (answers.has(dot)) continue;
+    const same = (field: string): Value | undefined => of(view.fields.get(field), item);
+    const number = (field: string): number => whole(same(field) ?? shown(view, field), 1000);
+    const named = texted(same('author') ?? shown(view, 'author'));
+    const isName = named !== '' && named.length <= memory.WHO_CHARS_MAX;
+    const speaker = isName ? reading.speaker(item.log.name.author, named) : null;
+    const author = speaker ?? `key/${hex(item.log.name.author.subarray(0, 8))}`;
+    const object = same('object') ?? shown(view, 'object');
+    answers.set(dot, {
+      dot,
+      key: item.log.name.author,
+      author,
+      text: texted(same('text') ?? shown(view, 'text')),
+      object: object === null ? null : texted(object),
+      // However sure somebody is: never more than what he follows from, or is believed, lets him be.
+      confidence: Math.min(number('confidence'), number('authority'), reading.ceiling(author)),
+      at: item.log.stamp(item.sequence).ms,
+    });
+  }
+  const distinct: Answered[] = [];
+  for (const each of answers.values()) {
+    if (!distinct.some(({ text, object }) => text === each.text && object === each.object)) distinct.push(each);
+  }
+  return distinct;
+}
+
+export interface Derived {
+  readonly view: RecordView;
+  /** Newest first. */
+  readonly answers: readonly Answered[];
+  /** The record as others read it. */
+  readonly engram: memory.EngramRecord;
+}
+
+type Choices = (type: memory.MemoryType, fact: boolean) => Choice;
+
+/** The answer that is shown, and the others. Null where it is deleted, or unreadable. */
+function answered(scope: Scope, view: RecordView | null, choice: Choices, reading: Reading) {
+  if (view === null) return null;
+  const type = memoryType(shown(view, 'type'));
+  const answers = answersOf(scope, view, reading);
+  if (answers.length === 0) return null; // erased, or not an engram
+  const subject = orNull(shown(view, 'subject'));
+  const relation = orNull(shown(view, 'relation'));
+  const chosen = choice(type, subject !== null && relation !== null);
+  const best =
+    chosen === 'highest-confidence' ? answers.toSorted((a, b) => b.confidence - a.confidence || b.at - a.at)[0]! : answers[0]!;
+  const authority = Math.min(whole(shown(view, 'authority'), 1000), reading.ceiling(best.author));
+  return { view, type, answers, subject, relation, chosen, best, authority };
+}
+
+/** What decides which answer is shown, and what that stands on. */
+const STANDING =
+  maskOf('type', 'author', 'text', 'subject', 'relation', 'object', 'confidence', 'authority', 'sources') | (1 << FIELD_DELETED);
+
+/** Whose it is, how far it counts by itself, and what it follows from: a fraction of deriving it. */
+export function standingOf(
+  scope: Scope,
+  record: LocalDot,
+  choice: Choices,
+  reading: Reading,
+): { readonly author: string; readonly authority: number; readonly sources: readonly string[] } | null {
+  const said = answered(scope, scope.read(record, STANDING), choice, reading);
+  if (said === null) return null;
+  const { view: read, best, authority } = said;
+  return { author: best.author, authority, sources: elements(read, 'sources').map(texted) };
+}
+
+/** Null where it is deleted, or unreadable. */
+export function deriveEngram(scope: Scope, record: LocalDot, choice: Choices, reading: Reading): Derived | null {
+  const said = answered(scope, scope.read(record), choice, reading);
+  if (said === null) return null;
+  const { view, type, answers, subject, relation, chosen, best, authority } = said;
+  const others = answers.filter((each) => each !== best);
+  const text = typeof chosen === 'object' ? chosen.custom(answers) : chosen === 'merge' ? merged(answers) : best.text;
+  let [oldest, newest] = [Infinity, 0];
+  for (const { items } of view.fields.values()) {
+    for (const { log, sequence } of items) {
+      const { ms } = log.stamp(sequence);
+      oldest = Math.min(oldest, ms);
+      newest = Math.max(newest, ms);
+    }
+  }
+  const document = documentOf(view);
+  const engram: memory.EngramRecord = {
+    id: idOf(scope, record),
+    scope: scope.terms.name,
+    type,
+    text,
+    subject,
+    relation,
+    object: best.object,
+    tags: elements(view, 'tags').map(texted),
+    author: best.author,
+    status: statusOf(view, { text, subject, relation, object: best.object }),
+    confidence: best.confidence,
+    authority,
+    at: createdAt(scope, record) ?? oldest,
+    changed: newest,
+    validFrom: timeOrNull(shown(view, 'validFrom')),
+    validTo: timeOrNull(shown(view, 'validTo')),
+    links: elements(view, 'links').flatMap((each) =>
+      Array.isArray(each) ? [{ kind: texted(each[0] ?? ''), to: texted(each[1] ?? '') }] : [],
+    ),
+    sources: elements(view, 'sources').map(texted),
+    contested: chosen === 'fork' && others.length > 0,
+    values: others.length === 0 ? [] : [best, ...others].map((each) => saying(each)),
+    archived: view.archived,
+    proposed:
+      scope.terms.name === 'universal' && !reading.certified(scope, statementOf(scope, record, best), elements(view, 'votes')),
+    origin: orNull(shown(view, 'origin')),
+    events: latest(eventsOf(view), document === null ? EVENTS_CHARS_MAX : EVENTS_BESIDE_DOCUMENT_CHARS_MAX),
+    succeeded: whole(shown(view, 'succeeded'), Number.MAX_SAFE_INTEGER),
+    failed: whole(shown(view, 'failed'), Number.MAX_SAFE_INTEGER),
+    expires: timeOrNull(shown(view, 'expires')),
+    document,
+  };
+  return { view, answers, engram };
+}
+
+/** As much of it as a record holds: what stands beside its text gives way first. Only many who write at once come that far, or somebody
+ *  who keeps to no contract. */
+export function fitting(engram: memory.EngramRecord): memory.EngramRecord {
+  if (fits(engram)) return engram;
+  const values = engram.values.slice(0, VALUES_MAX).map((each) => each.slice(0, 2048));
+  const less = { ...engram, values };
+  const { scope, author, text } = less;
+  return fits(less) ? less : { ...shortened(less, 64), scope, author, text, events: [], document: null };
+}
+
+function fits(engram: memory.EngramRecord): boolean {
+  // In JSON a character takes six at most.
+  return charsOf(engram) * 6 <= RECORD_CHARS_MAX || canonicalJson(engram).length <= RECORD_CHARS_MAX;
+}
+
+function charsOf(value: unknown): number {
+  if (typeof value === 'string') return value.length;
+  if (typeof value !== 'object' || value === null) return 4;
+  return Object.values(value).reduce<number>((sum, each) => sum + 4 + charsOf(each), 0);
+}
+
+/** Every text, and every list. */
+function shortened<T>(value: T, most: number): T {
+  if (typeof value === 'string') return value.slice(0, most) as T;
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.slice(0, most).map((each) => shortened(each as unknown, most)) as T;
+  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, shortened(each as unknown, most)])) as T;
+}
+
+/** What is agreed to when a universal memory is: these words of this operation. */
+export function statementOf(scope: Scope, record: LocalDot, { dot, text, object }: Answered): Uint8Array {
+  const said = canonicalJson(['skein memory universal 1', idOf(scope, record), dot, text, object]);
+  return scope.options.crypto.hash(utf8(said));
+}
+
+export function saying({ text, object }: Pick<Answered, 'text' | 'object'>): string {
+  return object === null ? text : `${object}: ${text}`;
+}
+
+export function refines(view: RecordView): { readonly improved: string; readonly first: string } | null {
+  const [improved, first] = elements(view, 'refines');
+  return typeof improved === 'string' && typeof first === 'string' ? { improved, first } : null;
+}
+
+export function shown(view: RecordView, field: string): Value {
+  return view.fields.get(field)?.value ?? null;
+}
+
+export function elements(view: RecordView, field: string): readonly Value[] {
+  const value = shown(view, field);
+  return Array.isArray(value) ? (value as readonly Value[]) : [];
+}
+
+/** Of the same event in an episode the accounts of all authors stay, in the order in which it is said to have happened. */
+function eventsOf(view: RecordView): readonly memory.EpisodeEvent[] {
+  return elements(view, 'events')
+    .flatMap((each) => (Array.isArray(each) ? [each as readonly Value[]] : []))
+    .map(([id, at, text, author]) => ({
+      id: texted(id ?? ''),
+      at: whole(at ?? 0, Number.MAX_SAFE_INTEGER),
+      text: texted(text ?? ''),
+      author: texted(author ?? ''),
+    }))
+    .toSorted((a, b) => a.at - b.at || (a.id < b.id ? -1 : a.id > b.id ? 1 : a.author < b.author ? -1 : 1));
+}
+
+/** As many of the last ones as fit; the log has them all. */
+function latest(events: readonly memory.EpisodeEvent[], charsMax: number): readonly memory.EpisodeEvent[] {
+  let [from, left] = [events.length, charsMax];
+  while (from > 0 && (left -= canonicalJson({ ...events[from - 1]! }).length + 1) >= 0) from -= 1;
+  return events.slice(from);
+}
+
+/** Null also where it has grown too large for a record, or this host cannot merge what several wrote. */
+function documentOf(view: RecordView): string | null {
+  const bytes = shown(view, 'document');
+  const text = bytes instanceof Uint8Array && view.fields.get('document')?.contested !== true ? base64(bytes) : null;
+  return text === null || text.length > DOCUMENT_CHARS_MAX ? null : text;
+}
+
+function merged(answers: readonly Answered[]): string {
+  return answers
+    .toReversed()
+    .map(({ text }) => text)
+    .join('\n')
+    .slice(0, memory.TEXT_CHARS_MAX);
+}
+
+/** What the operation of an item said in another field. */
+function of(field: FieldView | undefined, { log, sequence }: LiveItem): Value | undefined {
+  return field?.items.find((each) => each.log === log && each.sequence === sequence)?.value;
+}
+
+function dotText({ log, sequence }: LiveItem): string {
+  return `${log.tag}.${sequence.toString(36)}`;
+}
+
+export function createdAt(scope: Scope, record: LocalDot): number | null {
+  const log = scope.logs[Math.floor(record / DOT_LOG)]!;
+  const sequence = record % DOT_LOG;
+  return sequence < log.length ? log.stamp(sequence).ms : null;
+}
+
+const TYPES = new Set<unknown>(['instant', 'episodic', 'semantic', 'procedural']);
+const STATUSES = new Set<unknown>(['verified', 'observed', 'inferred', 'reported', 'assumed']);
+
+// What others write is of any form: it is shown as something that every reader can take.
+function memoryType(value: Value): memory.MemoryType {
+  return TYPES.has(value) ? (value as memory.MemoryType) : 'semantic';
+}
+
+/** `[status, words]` is what somebody found who checked just these words: of any others it says nothing. */
+function statusOf(view: RecordView, said: Said): memory.EpistemicStatus {
+  const value = shown(view, 'status');
+  const [found, words] = Array.isArray(value) ? (value as readonly Value[]) : [value, null];
+  if (!STATUSES.has(found!)) return 'assumed';
+  if (words === null ? found !== 'verified' : words === wordsOf(said)) return found as memory.EpistemicStatus;
+  return elements(view, 'sources').length > 0 ? 'inferred' : 'observed';
+}
+
+type Said = Pick<memory.EngramRecord, 'text' | 'subject' | 'relation' | 'object'>;
+
+/** The same for memories that say the same about the same time, however it is written. */
+export function gistOf({ text, subject, relation, object, validFrom, validTo }: memory.EngramRecord): string {
+  const words = text.toLowerCase().replaceAll(/\s+/g, ' ').trim();
+  return JSON.stringify([words, subject, relation, object, validFrom, validTo]);
+}
+
+/** What a check is about. */
+export function wordsOf({ text, subject, relation, object }: Said): string {
+  return sha256Hex(canonicalJson([text, subject, relation, object]));
+}
+
+function texted(value: Value): string {
+  const text = typeof value === 'string' ? value : value === null ? '' : JSON.stringify(value);
+  return text.slice(0, memory.TEXT_CHARS_MAX);
+}
+
+function orNull(value: Value): string | null {
+  return typeof value === 'string' && value !== '' ? value : null;
+}
+
+function whole(value: Value, most: number): number {
+  return typeof value === 'number' ? Math.min(most, Math.max(0, Math.trunc(value))) : 0;
+}
+
+function timeOrNull(value: Value): number | null {
+  return typeof value === 'number' && value >= 0 ? Math.trunc(value) : null;
+}

@@ -1,0 +1,358 @@
+/**
+ * What an agent does with its own memories: learns, experiences, attends, revises, puts away, takes back, makes known, and says
+ * whether what somebody said holds. Who speaks is stamped by the host; a memory never has more authority than what it follows from.
+ */
+import { memory } from '../../../contracts/index.ts';
+import { fromBase64, type Json, type Millis } from '../../../kernel/index.ts';
+import type { Effects, StoredRecord } from '../../../ports/index.ts';
+import { authorityOf } from '../../../trust/index.ts';
+import { isLocal, mayRead, mayWrite, type Speaker, wholeName, wholeOf } from './access.ts';
+import type { MemoryConfig } from './config.ts';
+import { type EngramDraft, gistOf, wordsOf, YJS } from './engram.ts';
+import type { EngramScope } from './engram-scope.ts';
+import { type Data, type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
+import { partOf } from './placement.ts';
+import type { Rights } from './rights.ts';
+import type { Scopes } from './scopes.ts';
+import type { Written } from './writer.ts';
+
+const KEEP: Millis = 600_000;
+const DOOMED_TABLE = 'doomed';
+const INSTANT_MAX = 64; // what one instance attends to at once; a person holds seven
+
+/** As it comes: which instance speaks was looked at already. */
+type Said = Omit<EngramDraft, 'author' | 'document'> & { readonly instance?: string; readonly document?: string };
+
+export class Engrams implements Part {
+  readonly name = 'engram';
+  readonly rights: Rights;
+  readonly #scopes: Scopes;
+  readonly #config: MemoryConfig;
+  readonly #host: string;
+  readonly #writerOf: (scope: string, now: Millis) => string | null;
+  /** Instant memories of each instance, oldest first. */
+  readonly #instants: Map<string, string[]> = new Map();
+  /** What is to be erased, and for whom. */
+  readonly #doomed: Map<string, Speaker> = new Map();
+
+  constructor(
+    scopes: Scopes,
+    config: MemoryConfig,
+    host: string,
+    rights: Rights,
+    writerOf: (scope: string, now: Millis) => string | null,
+  ) {
+    this.rights = rights;
+    this.#scopes = scopes;
+    this.#config = config;
+    this.#host = host;
+    this.#writerOf = writerOf;
+  }
+
+  /** Something is still to be erased. */
+  get erasing(): boolean {
+    return this.#doomed.size > 0;
+  }
+
+  get handles(): readonly Handling[] {
+    return [
+      on(memory.LearnIntent, ({ type = 'semantic', scope, ...said }, heard) =>
+        this.learn(heard, scope ?? this.#config.defaultScopes[type], { ...said, type }),
+      ),
+      on(memory.ExperienceIntent, (data, heard) => this.#experience(data, heard)),
+      on(memory.AttendIntent, ({ text, keep = KEEP, links }, heard) => this.attend(heard, text, heard.now + keep, links)),
+      on(memory.ReviseIntent, ({ id, ...said }, heard) =>
+        this.#change(id, heard, (scope, draft) => scope.update(id, draft, heard.now), said),
+      ),
+      on(memory.RetractIntent, ({ id }, heard) => this.#own(id, heard, (scope) => scope.retract(id, heard.now))),
+      on(memory.EraseIntent, (data, heard) => this.#erase(data, heard)),
+      on(memory.ArchiveIntent, ({ id, archived = true }, heard) =>
+        this.#change(id, heard, (scope) => scope.archive(id, archived, heard.now), {}),
+      ),
+      on(memory.PromoteIntent, (data, heard) => this.#promote(data, heard)),
+      on(memory.RefineIntent, (data, heard) => this.#refine(data, heard)),
+      on(memory.TriedIntent, ({ skill, succeeded }, heard) =>
+        this.#change(
+          skill,
+          heard,
+          (scope) => scope.change(skill, [{ field: succeeded ? 'succeeded' : 'failed', count: 1 }], heard.now),
+          {},
+        ),
+      ),
+      on(memory.VerifyIntent, (data, heard) => this.#verify(data, heard)),
+    ];
+  }
+
+  load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
+    if (table === DOOMED_TABLE) {
+      this.#doomed.set(key, value as unknown as Speaker);
+      out.timer(`${this.name}/${key}`, now);
+    }
+    if (table !== memory.ENGRAM_TABLE) return;
+    const { id, scope, expires } = value as unknown as memory.EngramRecord;
+    if (expires !== null) this.#expect(id, scope, Math.max(now, expires), out);
+  }
+
+  timer(key: string, turn: Turn): void {
+    const { now, out } = turn;
+    const id = key.slice(this.name.length + 1);
+    const scope = this.#scopes.of(id);
+    const speaker = this.#doomed.get(id);
+    if (speaker !== undefined) {
+      this.#doomed.delete(id);
+      out.put(DOOMED_TABLE, id, null);
+      const sources = scope?.read(id)?.sources ?? [];
+      if (scope !== null) this.#scopes.use(scope.name, out).erase(id, now);
+      this.#eraseSources(sources, speaker, turn);
+      return;
+    }
+    if (scope === null) return;
+    this.#scopes.use(scope.name, out).retract(id, now);
+    const left = (this.#instants.get(scope.name) ?? []).filter((each) => each !== id);
+    if (left.length === 0) this.#instants.delete(scope.name);
+    else this.#instants.set(scope.name, left);
+  }
+
+  /** Instant memories of an instance, newest first. */
+  attended(scope: string): readonly memory.EngramRecord[] {
+    const ids = this.#instants.get(scope) ?? [];
+    return ids.toReversed().flatMap((id) => this.#scopes.get(scope)?.read(id) ?? []);
+  }
+
+  /** Writes a new memory for who speaks, where he may. */
+  learn(heard: Heard, named: string, said: Said): memory.MemoryAnswer {
+    return isVerdict(said.relation) ? no('invalid', VERDICTS) : this.#learn(heard, named, said);
+  }
+
+  #learn(heard: Heard, named: string, said: Said): memory.MemoryAnswer {
+    const { speaker, now, out } = heard;
+    const name = wholeName(named, speaker);
+    const refused = this.#refuse(speaker, name, heard);
+    if (refused !== null) return refused;
+    const draft = this.#draft(said, speaker);
+    if ('ok' in draft) return draft;
+    const status = said.status ?? ((said.sources?.length ?? 0) > 0 ? 'inferred' : 'observed');
+    const { type = 'semantic', text = '', subject = null, tags = [] } = said;
+    const part = partOf(wholeOf(name), this.#scopes.settings(name).partition, { type, text, subject, tags }, now);
+    const scope = this.#scopes.use(part, out);
+    return answerOf(scope, scope.create({ confidence: 1000, status, ...draft }, now));
+  }
+
+  #refuse(speaker: Speaker, name: string, heard: Heard): memory.MemoryAnswer | null {
+    const { out, now } = heard;
+    const settings = this.#scopes.settings(name);
+    if (!mayWrite(speaker, name, settings)) return no('denied', `${speaker.name} may not write to ${name}`);
+    const denied = this.rights.refusal(heard, name);
+    if (denied !== null) return denied;
+    const writer = settings.primary ? this.#writerOf(name, now) : this.#host;
+    if (writer === null) return no('unavailable', `it is not settled yet which host writes ${name}: say it again in a moment`);
+    if (writer !== this.#host) return no('unavailable', `${name} is written on ${writer}: say it there`);
+    if (settings.region === null || settings.region === this.#config.region) return null;
+    out.audit({ kind: 'decision', body: { memory: 'region-refused', scope: name, region: settings.region, by: speaker.name } });
+    return no('region', `${name} stays in ${settings.region}, and this host is in ${this.#config.region ?? 'no region'}`);
+  }
+
+  /** What is said, with who says it and the authority that its sources leave it. */
+  #draft(said: Said, speaker: Speaker): EngramDraft | (memory.MemoryAnswer & { readonly ok: false }) {
+    if (said.status === 'verified') {
+      return no('invalid', 'nobody verifies what he says himself: somebody else does, by memory.intent.verify.v1');
+    }
+    const authorities: number[] = [];
+    for (const id of said.sources ?? []) {
+      const authority = this.#open(id, speaker)?.authorityOf(id) ?? null;
+      if (authority === null) return no('not-found', `source ${id} is not here, or not for ${speaker.name}`);
+      authorities.push(authority);
+    }
+    const { document: text, ...plain } = said;
+    const document = text === undefined ? undefined : fromBase64(text);
+    if (document === null) return no('invalid', 'the document is no base 64');
+    return {
+      ...plain,
+      ...(document === undefined ? {} : { document }),
+      author: speaker.name,
+      authority: authorityOf(Math.min(said.authority ?? 1000, this.#config.ceilings[speaker.name] ?? 1000), authorities),
+    };
+  }
+
+  /** Null where it is not here, or not for who asks: nobody learns which. */
+  readable(id: string, speaker: Speaker): memory.EngramRecord | null {
+    return this.#open(id, speaker)?.read(id) ?? null;
+  }
+
+  isReadable(id: string, speaker: Speaker): boolean {
+    return this.#open(id, speaker)?.has(id) === true;
+  }
+
+  #open(id: string, speaker: Speaker): EngramScope | null {
+    const scope = this.#scopes.of(id);
+    return scope !== null && mayRead(speaker, scope.name, this.#scopes.settings(scope.name)) ? scope : null;
+  }
+
+  #change(id: string, heard: Heard, write: (scope: EngramScope, draft: EngramDraft) => Written, said: Said): memory.MemoryAnswer {
+    const { speaker, out } = heard;
+    const known = this.readable(id, speaker);
+    if (known === null) return no('not-found', `there is no memory ${id} for ${speaker.name}`);
+    if (isVerdict(said.relation) || (isVerdict(known.relation) && Object.keys(said).length > 0)) return no('invalid', VERDICTS);
+    const { name } = this.#scopes.of(id)!;
+    const refused = this.#refuse(speaker, name, heard);
+    if (refused !== null) return refused;
+    if (this.#scopes.of(id)!.permissionOf(id) === 'read' && Object.keys(said).length > 0) {
+      return no('denied', `${id} was shared to be read: learn what you know yourself, with it as a source`);
+    }
+    // Who cannot merge would put his own in the place of all others.
+    if (said.document !== undefined && !this.#scopes.folds(YJS)) {
+      return no('invalid', 'this host cannot merge documents: open its memory with yjs');
+    }
+    const draft = this.#draft(said, speaker);
+    if ('ok' in draft) return draft;
+    const scope = this.#scopes.use(name, out);
+    return answerOf(scope, write(scope, draft));
+  }
+
+  /** For the author, a leader of the federation, and who answers for this host. */
+  #own(id: string, heard: Heard, write: (scope: EngramScope) => Written): memory.MemoryAnswer {
+    const { speaker } = heard;
+    const engram = this.readable(id, speaker);
+    if (engram === null) return no('not-found', `there is no memory ${id} for ${speaker.name}`);
+    if (!this.#owns(engram, speaker)) {
+      return no('denied', `${id} is of ${engram.author}: say what you know instead, or ask a leader`);
+    }
+    return this.#change(id, heard, write, {});
+  }
+
+  #owns({ author, scope }: memory.EngramRecord, speaker: Speaker): boolean {
+    const { members } = this.#scopes.settings(scope);
+    const leads = members?.some(({ agent, role }) => agent === speaker.name && role === 'leader') ?? false;
+    return author === speaker.name || leads || speaker.operator;
+  }
+
+  #erase({ id, reason = '' }: Data<typeof memory.EraseIntent>, heard: Heard): memory.MemoryAnswer {
+    const { speaker, now, out } = heard;
+    const sources = this.readable(id, speaker)?.sources ?? [];
+    const answer = this.#own(id, heard, (scope) => {
+      out.audit({ kind: 'decision', body: { memory: 'erased', id, by: speaker.name, reason } });
+      return scope.erase(id, now);
+    });
+    if (!answer.ok) return answer;
+    const kept = this.#eraseSources(sources, speaker, heard);
+    return kept.length === 0 ? answer : { ...answer, kept };
+  }
+
+  /** What a memory was consolidated from says the same and goes too, each in a turn of its own. Answers with those that stay, because
+   *  they are in use or of somebody else. */
+  #eraseSources(sources: readonly string[], speaker: Speaker, { now, out }: Turn): readonly string[] {
+    const older = sources.flatMap((each) => this.readable(each, speaker) ?? []);
+    if (sources.length < 2 || new Set(older.map(gistOf)).size !== 1) return [];
+    const goes = older.filter(
+      (each) => each.archived && this.#owns(each, speaker) && !this.#scopes.get(each.scope)!.isSource(each.id),
+    );
+    for (const { id } of goes) {
+      this.#doomed.set(id, speaker);
+      out.put(DOOMED_TABLE, id, speaker as unknown as Json);
+      out.timer(`${this.name}/${id}`, now);
+    }
+    return older.filter((each) => !goes.includes(each)).map(({ id }) => id);
+  }
+
+  #experience(
+    { scope, episode, events, text, ...said }: Data<typeof memory.ExperienceIntent>,
+    heard: Heard,
+  ): memory.MemoryAnswer {
+    if (episode !== undefined) {
+      const more = { ...said, events, ...(text === undefined ? {} : { text }) };
+      return this.#change(episode, heard, (into, draft) => into.update(episode, draft, heard.now), more);
+    }
+    const what = { ...said, events, type: 'episodic', text: text ?? events[0]!.text } as const;
+    return this.learn(heard, scope ?? this.#config.defaultScopes.episodic, what);
+  }
+
+  attend(heard: Heard, text: string, expires: Millis, links: readonly memory.Link[] = []): memory.MemoryAnswer {
+    const answer = this.learn(heard, 'instance', { type: 'instant', text, links, expires });
+    if (answer.ok) this.#expect(answer.id!, answer.scope!, expires, heard.out);
+    return answer;
+  }
+
+  #expect(id: string, scope: string, at: Millis, out: Effects): void {
+    const ids = [...(this.#instants.get(scope) ?? []), id];
+    this.#instants.set(scope, ids);
+    out.timer(`${this.name}/${id}`, at);
+    // The oldest makes room: it ends now.
+    if (ids.length > INSTANT_MAX) out.timer(`${this.name}/${ids[0]!}`, 0);
+  }
+
+  /** A copy with its origin, never a move: logs and rights belong to a scope. */
+  #promote({ id, scope }: Data<typeof memory.PromoteIntent>, heard: Heard): memory.MemoryAnswer {
+    const from = this.readable(id, heard.speaker);
+    if (from === null) return no('not-found', `there is no memory ${id} for ${heard.speaker.name}`);
+    const denied = this.rights.refusal(heard, from.scope);
+    if (denied !== null) return denied;
+    const to = wholeName(scope, heard.speaker);
+    if (isLocal(to)) return no('invalid', 'a memory is promoted to a wider scope, not into an instance');
+    const region = this.#scopes.settings(from.scope).region;
+    if (region !== null && this.#scopes.settings(to).region !== region) {
+      heard.out.audit({ kind: 'decision', body: { memory: 'region-refused', id, scope: to, region, by: heard.speaker.name } });
+      return no('region', `${id} stays in ${region}, and ${to} may be held elsewhere`);
+    }
+    return this.learn(heard, to, copyOf(from));
+  }
+
+  #refine({ skill, ...said }: Data<typeof memory.RefineIntent>, heard: Heard): memory.MemoryAnswer {
+    const before = this.readable(skill, heard.speaker);
+    if (before?.type !== 'procedural') return no('not-found', `there is no skill ${skill} for ${heard.speaker.name}`);
+    const first = this.#scopes.of(skill)!.firstOf(skill);
+    const { subject, relation, object, tags } = before;
+    const what = { subject, relation, object, tags, ...said, type: 'procedural', refines: [skill, first] } as const;
+    return this.learn(heard, before.scope, what);
+  }
+
+  /** Evidence is a memory like any other: by somebody else than the author, and once for each claim. */
+  #verify({ id, holds, check }: Data<typeof memory.VerifyIntent>, heard: Heard): memory.MemoryAnswer {
+    const { speaker, now, out } = heard;
+    const claim = this.readable(id, speaker);
+    if (claim === null) return no('not-found', `there is no memory ${id} for ${speaker.name}`);
+    if (claim.author === speaker.name) return no('denied', `${id} is your own: somebody else has to check it`);
+    const relation = holds ? TRUST_HOLDS : TRUST_FAILS;
+    const verdict = { type: 'semantic', text: check, subject: claim.author, relation, object: id } as const;
+    const answer = this.#learn(heard, claim.scope, verdict);
+    if (!answer.ok) return answer;
+    const status = holds ? 'verified' : 'assumed';
+    if (claim.status !== status) {
+      const scope = this.#scopes.use(claim.scope, out);
+      scope.change(id, [{ field: 'status', set: [status, wordsOf(claim)] }], now);
+    }
+    return answer;
+  }
+}
+
+export const TRUST_HOLDS = 'trust:holds';
+export const TRUST_FAILS = 'trust:fails';
+const VERDICTS = 'whether something holds is said by memory.intent.verify.v1, of a memory that somebody else wrote';
+
+export function isVerdict(relation: string | null | undefined): boolean {
+  return relation === TRUST_HOLDS || relation === TRUST_FAILS;
+}
+
+/** How far an agent trusts another one itself, in thousandths: subject the other, object the number. */
+export const TRUST_VOUCH = 'trust:vouch';
+
+/** What a copy in another scope says, and where it is from. An instance stays unnamed outside. */
+export function copyOf(from: memory.EngramRecord): Said {
+  const { id, scope, type, text, subject, relation, object, confidence, validFrom, validTo, tags, links, events, document } =
+    from;
+  const origin = isLocal(scope) ? id : `${scope}#${id}`;
+  const kept = type === 'instant' ? 'semantic' : type;
+  const said = { type: kept, text, subject, relation, object, confidence, validFrom, validTo, tags, links, events };
+  return { ...said, ...(document === null ? {} : { document }), origin, sources: [id] };
+}
+
+export function answerOf(scope: EngramScope, written: Written): memory.MemoryAnswer {
+  if (written.ok) return { ok: true, id: scope.idOf(written.record), scope: scope.name, token: scope.idOf(written.dot) };
+  return no(REASONS[written.reason] ?? 'invalid', written.message);
+}
+
+const REASONS: Readonly<Partial<Record<string, memory.MemoryRefusal>>> = {
+  'no-record': 'not-found',
+  frozen: 'frozen',
+  sealed: 'unavailable',
+  quota: 'over-quota',
+};

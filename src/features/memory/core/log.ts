@@ -1,0 +1,687 @@
+/**
+ * The log of one author in one epoch of one scope: operations one after the other, each hashed onto the one before it, the last
+ * one signed. A signature therefore covers all before it, and a batch costs one. Nothing unverified is in it.
+ *
+ *   chain(0) = H("skein memory log 1" scope author epoch)      chain(i+1) = H(chain(i) header(i) H(payload(i)))
+ *
+ * An epoch begins whenever an author opens the scope: numbers given twice after a restore from a backup would be equivocation.
+ */
+import { assert, concat, equalBytes, hex, utf8 } from '../../../kernel/index.ts';
+import type { Crypto, KeyPair } from '../../../protocol/index.ts';
+import type { FoldedLog, KeptRecord } from './fold.ts';
+import type { GroupKeys } from './group-keys.ts';
+import { ByteReader, type ByteWriter } from './lanes.ts';
+import { AUTHOR_BYTES, EPOCH_MAX, KINDS, type LogName, OperationReader, SEQUENCE_MAX } from './operation.ts';
+
+export const SIGNATURE_BYTES = 64;
+const MARK_BYTES = 16_384; // a segment can end at a signature that old: what is kept of them, and the least that a cut sends
+const REFERENCES_MAX = 65_536; // logs that one log names
+
+/** A signature that a segment may end at; `length` operations are before it, and hash to `chain`. */
+export interface Mark {
+  readonly length: number;
+  readonly chain: Uint8Array;
+  readonly signature: Uint8Array;
+}
+
+/** A part of a log as it travels. `bytes` holds headers and payloads, and 32 bytes of hash for payloads that are stripped. */
+export interface Segment {
+  readonly name: LogName;
+  readonly from: number;
+  readonly count: number;
+  /** Sequences without payload, ascending. */
+  readonly stripped: readonly number[];
+  readonly bytes: Uint8Array;
+  readonly signature: Uint8Array;
+}
+
+/** What stays of operations that are cut. */
+export interface Rows {
+  readonly kept: Uint32Array;
+  readonly masks: Uint32Array;
+  /** Sequences whose payload goes all the same. */
+  readonly bare: ReadonlySet<number>;
+  /** Logs that they named for the first time. */
+  readonly names: number;
+}
+
+export interface Appended {
+  /** Logs that were named for the first time, in order. */
+  readonly names: readonly LogName[];
+  /** Sequences of the operations that erase. */
+  readonly erases: readonly number[];
+}
+
+export type LogRefusal = 'bytes' | 'signature' | 'full' | 'gap' | 'frozen' | 'quota';
+
+/** What is held of an author in a scope. */
+export interface Usage {
+  operations: number;
+  bytes: number;
+  /** Logs that nobody had heard of when he named them. */
+  invented: number;
+}
+
+export function use(usage: Usage, operations: number, bytes: number): void {
+  usage.operations += operations;
+  usage.bytes += bytes;
+}
+
+export class Log implements FoldedLog {
+  readonly name: LogName;
+  readonly index: number;
+  /** Eight bytes of the first chain value: who it is, between replicas. */
+  readonly low: number;
+  readonly high: number;
+  readonly first: Uint8Array;
+  /** The same eight bytes as the ids of its records begin. */
+  readonly tag: string;
+  length = 0;
+  /** Operations before this one were cut; what of them was live then is in rows of its own: `kept`, with the items that were. */
+  base = 0;
+  kept: Uint32Array = new Uint32Array(0);
+  keptMasks: Uint32Array = new Uint32Array(0);
+  /** How many other logs they named: those that are named later are named again to who begins here. */
+  keptNames = 0;
+  /** All members have so many, and the same: a fork that is found later parts from there. */
+  settled = 0;
+  /** How many of them count in the state. */
+  folded = 0;
+  /** The first sequence of which the author signed two versions; it and what follows never counts. */
+  frozenAt: number | null = null;
+  /** So many count at most: its author was revoked. */
+  limit: number = Infinity;
+  /** After the last operation; its bytes change with each. */
+  chain: Uint8Array;
+  bytes: Uint8Array = NOTHING;
+  /** By row: where each begins, and where the last one ends. */
+  starts: Uint32Array = new Uint32Array(9);
+  /** Stamps and the first eight bytes of the chain after each. */
+  ms: Float64Array = new Float64Array(8);
+  counts: Uint16Array = new Uint16Array(8);
+  lows: Int32Array = new Int32Array(8);
+  highs: Int32Array = new Int32Array(8);
+  /** Logs of the scope by the numbers that this log gives them; 0 is itself. */
+  readonly logs: number[];
+  readonly numbers: Map<number, number>;
+  readonly stripped: Set<number> = new Set();
+  /** Sequences that an operation with the authority to do so erases, seen or not. */
+  readonly erasing: Set<number> = new Set();
+  readonly marks: Mark[] = [];
+  /** Records by the sequence of their creation from `base` on, as far as the log is folded; older ones and those to come. */
+  records: (KeptRecord | null)[] = [];
+  early: Map<number, KeptRecord> = new Map();
+  /** What stands for it in the sketch of heads. */
+  headLow = 0;
+  headHigh = 0;
+  headKnown = false;
+  /** Shared with the other logs of the author. */
+  usage: Usage = { operations: 0, bytes: 0, invented: 0 };
+  /** Sequences whose payload came or went since the log was last stored. */
+  readonly rewritten: Set<number> = new Set();
+  /** Of a sealed scope; null where everybody who holds it reads it. */
+  readonly keys: GroupKeys | null;
+  readonly #changed: Set<Log>;
+  readonly #crypto: Crypto;
+  readonly #operation = new OperationReader();
+
+  /** `changed`: where it names itself when there is more of it to store. */
+  constructor(
+    name: LogName,
+    index: number,
+    scope: Uint8Array,
+    primitives: Crypto,
+    changed: Set<Log>,
+    keys: GroupKeys | null = null,
+  ) {
+    this.keys = keys;
+    this.#changed = changed;
+    this.name = name;
+    this.index = index;
+    this.#crypto = primitives;
+    this.first = firstOf(name, scope, primitives);
+    this.tag = tagOf(this.first);
+    this.chain = this.first.slice();
+    const view = new DataView(this.first.buffer, this.first.byteOffset);
+    this.low = view.getInt32(0);
+    this.high = view.getInt32(4);
+    this.logs = [index];
+    this.numbers = new Map([[index, 0]]);
+  }
+
+  /** How many operations a signature covers: these can be sent on. */
+  get signed(): number {
+    return this.marks.at(-1)?.length ?? 0;
+  }
+
+  /** How many may count at most. */
+  get foldable(): number {
+    return Math.min(this.length, this.limit, this.frozenAt ?? Infinity);
+  }
+
+  get end(): number {
+    return this.starts[this.row(this.length)]!;
+  }
+
+  /** Where the arrays have an operation; -1 where it was cut. */
+  row(sequence: number): number {
+    const { base, kept } = this;
+    if (sequence >= base) return sequence - base + kept.length;
+    let [from, to] = [0, kept.length];
+    while (from < to) {
+      const middle = (from + to) >>> 1;
+      if (kept[middle]! < sequence) from = middle + 1;
+      else to = middle;
+    }
+    return kept[from] === sequence ? from : -1;
+  }
+
+  stamp(sequence: number): { readonly ms: number; readonly count: number } {
+    if (sequence < 0) return { ms: 0, count: 0 };
+    const row = this.row(sequence);
+    return { ms: this.ms[row]!, count: this.counts[row]! };
+  }
+
+  /** The first eight bytes of the chain after an operation, as two numbers. */
+  lowAt(sequence: number): number {
+    return this.lows[this.row(sequence)]!;
+  }
+
+  highAt(sequence: number): number {
+    return this.highs[this.row(sequence)]!;
+  }
+
+  startOf(sequence: number): number {
+    return this.starts[this.row(sequence)]!;
+  }
+
+  endOf(sequence: number): number {
+    return this.starts[this.row(sequence) + 1]!;
+  }
+
+  /** Reads the header of an operation that is in the log. */
+  read(sequence: number, into: OperationReader): void {
+    const from = ownReader;
+    const row = this.row(sequence);
+    from.bytes = this.bytes;
+    from.at = this.starts[row]!;
+    from.end = this.starts[row + 1]!;
+    // The header counts from the operation before. Where that was cut the reader's stamp means nothing; `stamp` has it.
+    const first = sequence === 0 || row < this.kept.length;
+    const whole = into.header(
+      from,
+      first ? 0 : this.ms[row - 1]!,
+      first ? (sequence === 0 ? 0 : -1) : this.counts[row - 1]!,
+      Infinity,
+    );
+    assert(whole, `operation ${sequence} of a log was kept although it cannot be read`);
+  }
+
+  /** Puts a reader at the values of the operation that `read` has just read. False where they are sealed for others, or are none. */
+  values(sequence: number, operation: OperationReader, into: ByteReader): boolean {
+    const end = this.endOf(sequence);
+    into.bytes = this.bytes;
+    into.at = operation.payload;
+    into.end = end;
+    if (!operation.sealed || this.stripped.has(sequence)) return true;
+    const place = { first: this.first, sequence, ...this.stamp(sequence) };
+    const bytes = this.keys?.unseal(place, this.bytes.subarray(operation.payload, end)) ?? null;
+    if (bytes === null) return false;
+    into.bytes = bytes;
+    into.at = 0;
+    into.end = bytes.length;
+    // The chain covers what was sealed: whether its author sealed values is seen here.
+    const whole = operation.walkValues(into);
+    into.at = 0;
+    into.bad = false;
+    return whole;
+  }
+
+  /** One's own operation, header first. Not sent before it is signed. */
+  write(operation: Uint8Array, payload: number, stamp: { readonly ms: number; readonly count: number }): void {
+    const { length } = this;
+    assert(length < SEQUENCE_MAX, 'a log is full: begin a new epoch');
+    this.#reserve(1, operation.length);
+    this.bytes.set(operation, this.end);
+    const hash = this.#crypto.hash(operation.subarray(payload), spare);
+    this.chain = step(this.chain, operation, 0, payload, hash, this.#crypto, this.chain);
+    this.#keep(length, this.end + operation.length, stamp.ms, stamp.count, this.chain);
+    this.length += 1;
+  }
+
+  /** Signs all that was written. */
+  sign(keys: KeyPair): void {
+    if (this.signed === this.length) return;
+    this.#mark(this.#crypto.sign(keys.secretKey, this.#statement(this.length, this.chain)));
+  }
+
+  /** Takes what follows its end, whole or not at all. One signature, two hashes an operation. */
+  append(segment: Segment, skip = 0): { readonly refused: LogRefusal } | Appended {
+    if (this.frozenAt !== null && this.length >= this.frozenAt) return { refused: 'frozen' };
+    const count = segment.count - skip;
+    const start = this.end;
+    if (this.length + count > SEQUENCE_MAX || start + segment.bytes.length > 0xffff_ffff) return { refused: 'full' };
+    this.#reserve(count, segment.bytes.length);
+    const at = skip === 0 ? 0 : this.#skipped(segment, skip);
+    this.bytes.set(segment.bytes.subarray(at), start);
+    const from = new ByteReader(this.bytes, start, start + segment.bytes.length - at);
+    let chain: Uint8Array = this.chain.slice();
+    let { ms, count: ticks } = this.stamp(this.length - 1);
+    const names: LogName[] = [];
+    const operation = this.#operation;
+    let nextStripped = segment.stripped.findIndex((each) => each >= this.length);
+    const stripped: number[] = [];
+    const erases: number[] = [];
+    for (let i = 0; i < count; i++) {
+      const sequence = this.length + i;
+      if (!operation.header(from, ms, ticks, this.logs.length + names.length)) return { refused: 'bytes' };
+      for (const name of operation.names) names.push(name);
+      if (KINDS[operation.kind] === 'erase') erases.push(sequence);
+      // Nothing that can be read by others ever is in a sealed scope, whoever wrote it.
+      if (operation.sealed !== (this.keys !== null && operation.payloadLength > 0)) return { refused: 'bytes' };
+      let hash: Uint8Array;
+      if (nextStripped !== -1 && segment.stripped[nextStripped] === sequence) {
+        stripped.push(sequence);
+        nextStripped += 1;
+        hash = from.raw(32);
+        if (from.bad) return { refused: 'bytes' };
+      } else {
+        if (!operation.walk(from)) return { refused: 'bytes' };
+        if (operation.sealed) this.keys!.used.add(operation.key);
+        hash = this.#crypto.hash(this.bytes.subarray(operation.payload, from.at), spare);
+      }
+      chain = step(chain, this.bytes, operation.start, operation.payload, hash, this.#crypto, chain);
+      ({ ms, count: ticks } = operation);
+      this.#keep(sequence, from.at, ms, ticks, chain);
+    }
+    if (from.at !== from.end || this.logs.length + names.length > REFERENCES_MAX) return { refused: 'bytes' };
+    const length = this.length + count;
+    if (!this.#crypto.verify(this.name.author, this.#statement(length, chain, { ms, count: ticks }), segment.signature)) {
+      return { refused: 'signature' };
+    }
+    this.length = length;
+    this.chain = chain;
+    for (const each of stripped) this.stripped.add(each);
+    this.#mark(segment.signature.slice());
+    return { names, erases };
+  }
+
+  /** What follows `from` in segments as short as signatures allow, so that who takes them can cut there too; about `bytesMax`. */
+  segments(from: number, bytesMax: number): readonly Segment[] {
+    const segments: Segment[] = [];
+    let left = bytesMax;
+    for (let at = from; left > 0;) {
+      const segment = this.segment(at, MARK_BYTES);
+      if (segment === null) break;
+      segments.push(segment);
+      at += segment.count;
+      left -= segment.bytes.length;
+    }
+    return segments;
+  }
+
+  /** What follows `from`, up to a signature: the last one that stays within `bytesMax`, else the next one. */
+  segment(from: number, bytesMax: number): Segment | null {
+    let mark: Mark | null = null;
+    for (let i = firstAfter(this.marks, from); i < this.marks.length; i++) {
+      const each = this.marks[i]!;
+      if (mark !== null && this.startOf(each.length) - this.startOf(from) > bytesMax) break;
+      mark = each;
+    }
+    return mark === null ? null : this.between(from, mark.length, mark.signature);
+  }
+
+  /** The operations [from, to) as they are now; the signature is that of the last of them. */
+  between(from: number, to: number, signature: Uint8Array): Segment {
+    return {
+      name: this.name,
+      from,
+      count: to - from,
+      stripped: [...this.stripped].filter((each) => each >= from && each < to).toSorted((a, b) => a - b),
+      bytes: this.bytes.subarray(this.startOf(from), this.startOf(to)),
+      signature,
+    };
+  }
+
+  /** The chain before an operation: hashes again what is after the last signature before it, which only a dispute is worth. */
+  chainBefore(sequence: number): Uint8Array {
+    const mark = this.marks[firstAfter(this.marks, sequence) - 1];
+    let chain = mark?.chain ?? this.first;
+    for (let i = mark?.length ?? 0; i < sequence; i++) {
+      this.read(i, this.#operation);
+      chain = step(chain, this.bytes, this.startOf(i), this.#operation.payload, this.payloadHash(i), this.#crypto);
+    }
+    return chain;
+  }
+
+  /** As it was written, or 32 bytes of its hash where it was stripped. */
+  payload(sequence: number): Uint8Array {
+    this.read(sequence, this.#operation);
+    return this.bytes.subarray(this.#operation.payload, this.endOf(sequence));
+  }
+
+  payloadHash(sequence: number): Uint8Array {
+    const bytes = this.payload(sequence);
+    return this.stripped.has(sequence) ? bytes.slice() : this.#crypto.hash(bytes);
+  }
+
+  /** Drops payloads and keeps their hashes. O(length), however many. */
+  strip(...sequences: readonly number[]): void {
+    const hashes = new Map<number, Uint8Array>();
+    const isHere = (each: number): boolean => !this.stripped.has(each) && this.row(each) !== -1; // who erases may not have cut it
+    for (const each of sequences) if (isHere(each)) hashes.set(each, this.payloadHash(each));
+    for (const each of hashes.keys()) this.stripped.add(each);
+    if (hashes.size > 0) this.#replace(hashes);
+  }
+
+  /** Gives a stripped operation its payload back, where it is the right one. */
+  fill(sequence: number, payload: Uint8Array): boolean {
+    if (!this.stripped.has(sequence) || !equalBytes(this.#crypto.hash(payload), this.payloadHash(sequence))) return false;
+    this.stripped.delete(sequence);
+    this.#replace(new Map([[sequence, payload]]));
+    return true;
+  }
+
+  /** Starts an empty log behind what was cut. False where the author did not sign it so. */
+  begin(mark: Mark, stamp: { readonly ms: number; readonly count: number }): boolean {
+    const statement = this.#statement(mark.length, mark.chain, stamp);
+    if (!this.#crypto.verify(this.name.author, statement, mark.signature)) return false;
+    this.marks.push(mark);
+    Object.assign(this, {
+      base: mark.length,
+      length: mark.length,
+      folded: mark.length,
+      settled: mark.length,
+      chain: mark.chain.slice(),
+    });
+    this.#changed.add(this);
+    return true;
+  }
+
+  /** Drops what is before a signature, but for these sequences: ascending, the last one before it among them. */
+  cut(mark: Mark, { kept, masks, bare, names }: Rows): void {
+    const at = mark.length;
+    assert(at <= this.folded, 'a log is cut behind what is folded');
+    const hashes = new Map([...bare].flatMap((each) => (this.stripped.has(each) ? [] : [[each, this.payloadHash(each)]])));
+    const rows = [...kept].map((sequence) => this.row(sequence));
+    const [from, to] = [this.row(at), this.row(this.length)];
+    const starts = rows.map((row) => this.starts[row]!);
+    const ends = rows.map((row) => this.starts[row + 1]!);
+    const size = ends.reduce((sum, end, i) => sum + end - starts[i]!, 0);
+    const count = rows.length + to - from;
+    const bytes = new Uint8Array(size + hashes.size * 32 + this.starts[to]! - this.starts[from]! + 256);
+    const next = { starts: new Uint32Array(count + 9), ms: new Float64Array(count + 8), counts: new Uint16Array(count + 8) };
+    const chains = { lows: new Int32Array(count + 8), highs: new Int32Array(count + 8) };
+    let end = 0;
+    for (const [i, row] of rows.entries()) {
+      const hash = hashes.get(kept[i]!);
+      if (hash !== undefined) this.read(kept[i]!, this.#operation);
+      const whole = this.bytes.subarray(this.starts[row], hash === undefined ? this.starts[row + 1] : this.#operation.payload);
+      bytes.set(whole, end);
+      end += whole.length;
+      if (hash !== undefined) {
+        bytes.set(hash, end);
+        end += hash.length;
+      }
+      next.starts[i + 1] = end;
+      next.ms[i] = this.ms[row]!;
+      next.counts[i] = this.counts[row]!;
+      chains.lows[i] = this.lows[row]!;
+      chains.highs[i] = this.highs[row]!;
+    }
+    const moved = end - this.starts[from]!;
+    bytes.set(this.bytes.subarray(this.starts[from], this.starts[to]), end);
+    for (let row = from; row < to; row++) next.starts[rows.length + row - from + 1] = this.starts[row + 1]! + moved;
+    next.ms.set(this.ms.subarray(from, to), rows.length);
+    next.counts.set(this.counts.subarray(from, to), rows.length);
+    chains.lows.set(this.lows.subarray(from, to), rows.length);
+    chains.highs.set(this.highs.subarray(from, to), rows.length);
+    end = this.starts[to]! + moved;
+    for (const [i, record] of this.records.slice(0, at - this.base).entries()) {
+      if (record !== null) this.early.set(this.base + i, record);
+    }
+    this.records = this.records.slice(at - this.base);
+    const stay = new Set(kept);
+    for (const each of hashes.keys()) {
+      this.stripped.add(each);
+      this.erasing.add(each);
+    }
+    for (const each of this.stripped) if (each < at && !stay.has(each)) this.stripped.delete(each);
+    for (const each of this.erasing) if (each < at && !stay.has(each)) this.erasing.delete(each);
+    this.marks.splice(0, this.marks.length, mark, ...this.marks.filter(({ length }) => length > at));
+    use(this.usage, count - this.row(this.length), end - this.end);
+    Object.assign(this, {
+      ...next,
+      ...chains,
+      bytes,
+      kept,
+      keptMasks: masks,
+      keptNames: this.keptNames + names,
+      base: at,
+      settled: Math.max(at, this.settled),
+    });
+    this.#changed.add(this);
+  }
+
+  /** Gives operations other payloads, in one pass. */
+  #replace(payloads: ReadonlyMap<number, Uint8Array>): void {
+    this.#changed.add(this);
+    const places = [...payloads].map(([sequence, payload]) => {
+      this.rewritten.add(sequence);
+      this.read(sequence, this.#operation);
+      const row = this.row(sequence);
+      return { row, from: this.#operation.payload, to: this.starts[row + 1]!, payload };
+    });
+    places.sort((a, b) => a.row - b.row);
+    const { end } = this;
+    const by = places.reduce((sum, { from, to, payload }) => sum + payload.length - (to - from), 0);
+    use(this.usage, 0, by);
+    this.#reserve(0, Math.max(0, by));
+    const start = places[0]!.from;
+    if (tail.length < end - start) tail = new Uint8Array(end - start);
+    tail.set(this.bytes.subarray(start, end));
+    let at = start;
+    const keep = (from: number, to: number): void => {
+      this.bytes.set(tail.subarray(from - start, to - start), at);
+      at += to - from;
+    };
+    const last = this.row(this.length);
+    for (const [i, { row, to, payload }] of places.entries()) {
+      const next = places[i + 1];
+      this.bytes.set(payload, at);
+      at += payload.length;
+      const moved = at - to;
+      keep(to, next?.from ?? end);
+      for (let each = row + 1; each <= (next?.row ?? last); each++) this.starts[each]! += moved;
+    }
+    if (by < 0) this.bytes.fill(0, end + by, end);
+    tail.fill(0, 0, end - start); // some of it may be what is to be forgotten
+  }
+
+  /** Where a segment stands after the operations that the log has too. */
+  #skipped(segment: Segment, count: number): number {
+    return segmentOffsets(segment, this.stamp(segment.from - 1), count)!.at(-1)!;
+  }
+
+  #mark(signature: Uint8Array): void {
+    this.#changed.add(this);
+    const before = this.marks.at(-2);
+    // The last one is always kept; those before it only so far apart that a segment cut there is worth sending.
+    if (before !== undefined && this.end - this.startOf(before.length) < MARK_BYTES) this.marks.pop();
+    this.marks.push({ length: this.length, chain: this.chain.slice(), signature });
+  }
+
+  #statement(length: number, chain: Uint8Array, stamp = this.stamp(length - 1)): Uint8Array {
+    return headStatement(this.first, length, chain, stamp.ms, stamp.count);
+  }
+
+  #keep(sequence: number, end: number, ms: number, count: number, chain: Uint8Array): void {
+    const row = this.row(sequence);
+    this.starts[row + 1] = end;
+    this.ms[row] = ms;
+    this.counts[row] = count;
+    this.lows[row] = (chain[0]! << 24) | (chain[1]! << 16) | (chain[2]! << 8) | chain[3]!;
+    this.highs[row] = (chain[4]! << 24) | (chain[5]! << 16) | (chain[6]! << 8) | chain[7]!;
+  }
+
+  /** So many bytes of it are still to come: room for all of them is made once. */
+  expect(bytes: number): void {
+    this.#reserve(Math.ceil((bytes * this.length) / this.end), bytes);
+  }
+
+  #reserve(operations: number, bytes: number): void {
+    const needed = this.end + bytes;
+    if (needed > this.bytes.length) {
+      const larger = new Uint8Array(Math.ceil(needed * 1.5)); // what is not written to yet costs nothing
+      larger.set(this.bytes.subarray(0, this.end));
+      this.bytes = larger;
+    }
+    const count = this.row(this.length) + operations;
+    if (count > this.ms.length) {
+      const capacity = Math.ceil(count * 1.5);
+      this.starts = grown(new Uint32Array(capacity + 1), this.starts);
+      this.ms = grown(new Float64Array(capacity), this.ms);
+      this.counts = grown(new Uint16Array(capacity), this.counts);
+      this.lows = grown(new Int32Array(capacity), this.lows);
+      this.highs = grown(new Int32Array(capacity), this.highs);
+    }
+  }
+}
+
+/** The position of the first mark that is longer than `length`. */
+function firstAfter(marks: readonly Mark[], length: number): number {
+  let [from, to] = [0, marks.length];
+  while (from < to) {
+    const middle = (from + to) >>> 1;
+    if (marks[middle]!.length > length) to = middle;
+    else from = middle + 1;
+  }
+  return from;
+}
+
+function grown<T extends { set(from: T): void }>(to: T, from: T): T {
+  to.set(from);
+  return to;
+}
+
+const ownReader = new ByteReader(new Uint8Array(0)); // of what was checked when it was kept
+const spare = new Uint8Array(32);
+const NOTHING = new Uint8Array(0); // of the many logs that are only named
+let tail = new Uint8Array(0); // of a log, while a payload in front of it gets another length
+let scratch = new Uint8Array(1024);
+/** Views of it by length: making one costs a tenth of a hash. */
+let views: Uint8Array[] = [];
+
+/** The chain after an operation whose header is `bytes[start..payload]`; `into`: where it may be put. */
+export function step(
+  chain: Uint8Array,
+  bytes: Uint8Array,
+  start: number,
+  payload: number,
+  payloadHash: Uint8Array,
+  primitives: Crypto,
+  into?: Uint8Array,
+): Uint8Array {
+  const header = payload - start;
+  const length = header + 64;
+  if (scratch.length < length) {
+    scratch = new Uint8Array(length + 1024);
+    views = [];
+  }
+  scratch.set(chain);
+  if (header < 48) for (let i = 0; i < header; i++) scratch[32 + i] = bytes[start + i]!;
+  else scratch.set(bytes.subarray(start, payload), 32);
+  scratch.set(payloadHash, 32 + header);
+  if (length > 256) return primitives.hash(scratch.subarray(0, length), into);
+  return primitives.hash((views[length] ??= scratch.subarray(0, length)), into);
+}
+
+/** The offsets of the first operations of a segment, and where the last of them ends; null where it cannot be read. */
+export function segmentOffsets(
+  segment: Segment,
+  before: { readonly ms: number; readonly count: number },
+  count: number,
+): readonly number[] | null {
+  const from = new ByteReader(segment.bytes);
+  const operation = new OperationReader();
+  const offsets = [0];
+  const stripped = new Set(segment.stripped);
+  let { ms, count: ticks } = before;
+  for (let i = 0; i < count; i++) {
+    // Logs that were named before the segment are not known here; whether they are is checked when it is appended.
+    if (!operation.header(from, ms, ticks, Infinity)) return null;
+    if (stripped.has(segment.from + i)) from.skip(32);
+    else if (!operation.walk(from)) return null;
+    if (from.bad) return null;
+    offsets.push(from.at);
+    ({ ms, count: ticks } = operation);
+  }
+  return offsets;
+}
+
+const LOG_DOMAIN = utf8('skein memory log 1');
+const HEAD_DOMAIN = utf8('skein memory head 1');
+
+/** `scope`: the hash of its terms, 32 bytes. */
+export function firstOf(name: LogName, scope: Uint8Array, primitives: Crypto): Uint8Array {
+  assert(name.author.length === AUTHOR_BYTES, `an author is a key of ${AUTHOR_BYTES} bytes, not ${name.author.length}`);
+  assert(name.epoch >= 0 && name.epoch <= EPOCH_MAX, `there is no epoch ${name.epoch}`);
+  const epoch = new Uint8Array(4);
+  new DataView(epoch.buffer).setUint32(0, name.epoch);
+  return primitives.hash(concat(LOG_DOMAIN, scope, name.author, epoch));
+}
+
+/** What an author signs: that its log has so many operations and this chain. */
+export function headStatement(first: Uint8Array, length: number, chain: Uint8Array, ms: number, count: number): Uint8Array {
+  const numbers = new Uint8Array(14);
+  const view = new DataView(numbers.buffer);
+  view.setUint32(0, length);
+  view.setFloat64(4, ms);
+  view.setUint16(12, count);
+  return concat(HEAD_DOMAIN, first, numbers, chain);
+}
+
+export function writeSegment(to: ByteWriter, { name, from, count, stripped, bytes, signature }: Segment): void {
+  to.raw(name.author);
+  to.whole(name.epoch);
+  to.whole(from);
+  to.whole(count);
+  to.whole(stripped.length);
+  let last = from;
+  for (const each of stripped) {
+    to.whole(each - last);
+    last = each;
+  }
+  to.whole(bytes.length);
+  to.raw(bytes);
+  to.raw(signature);
+}
+
+export function readSegment(from: ByteReader): Segment | null {
+  const author = from.raw(AUTHOR_BYTES).slice();
+  const epoch = from.whole();
+  const start = from.whole();
+  const count = from.whole();
+  const strippedCount = from.whole();
+  if (from.bad || epoch > EPOCH_MAX || count === 0 || start + count > SEQUENCE_MAX) return null;
+  if (strippedCount > count || strippedCount > from.end - from.at) return null;
+  const stripped: number[] = [];
+  let last = start;
+  for (let i = 0; i < strippedCount; i++) {
+    const by = from.whole();
+    if (i > 0 && by === 0) return null;
+    last += by;
+    stripped.push(last);
+  }
+  if (last >= start + count) return null;
+  const length = from.whole();
+  if (count > length) return null; // an operation is at least a byte: no room is made for more
+  const bytes = from.raw(length);
+  const signature = from.raw(SIGNATURE_BYTES);
+  return from.bad ? null : { name: { author, epoch }, from: start, count, stripped, bytes, signature };
+}
+
+/** A log as the ids of its records begin. */
+export function tagOf(first: Uint8Array): string {
+  return hex(first.subarray(0, 8));
+}

@@ -1,0 +1,174 @@
+/**
+ * Questions to memory. An index outside finds; the room says beforehand what the speaker may see and looks at every answer again.
+ * Soft: who asked. After a crash nobody waits for the answer any more.
+ */
+import { memory } from '../../../contracts/index.ts';
+import type { Millis } from '../../../kernel/index.ts';
+import type { Outcome } from '../../../ports/index.ts';
+import { mayRead, type Speaker, wholeName } from './access.ts';
+import { buildContext } from './context.ts';
+import type { Engrams } from './engrams.ts';
+import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
+import type { Replicas } from './replicas.ts';
+import type { Scopes } from './scopes.ts';
+import type { TrustBook } from './trust-book.ts';
+
+const ASKED_MAX = 1024; // questions at once: the index answers in milliseconds
+const PATIENCE: Millis = 30_000;
+const CONTEXT_FOUND = 100;
+const GAPS_MAX = 16; // as the contract has it
+const GAP_CHARS_MAX = 512;
+
+interface Asked {
+  readonly heard: Pick<Heard, 'speaker' | 'envelope'>;
+  readonly request: memory.RecallRequest;
+  /** What is to be built of the answer; null: the answer itself is wanted. */
+  readonly tokens: number | null;
+  /** Whole names of what is searched. */
+  readonly scopes: readonly string[];
+  /** Why other scopes are not. */
+  readonly gaps: readonly string[];
+}
+
+export class Recalls implements Part {
+  readonly name = 'recall';
+  readonly #scopes: Scopes;
+  readonly #engrams: Engrams;
+  readonly #trust: TrustBook;
+  readonly #replicas: Replicas;
+  readonly #asked: Map<string, Asked> = new Map();
+
+  constructor(scopes: Scopes, engrams: Engrams, trust: TrustBook, replicas: Replicas) {
+    this.#replicas = replicas;
+    this.#scopes = scopes;
+    this.#engrams = engrams;
+    this.#trust = trust;
+  }
+
+  get handles(): readonly Handling[] {
+    return [
+      on(memory.RecallIntent, (request, heard) => this.#ask(request, null, heard)),
+      on(memory.ContextIntent, ({ tokens, ...request }, heard) =>
+        this.#ask({ ...request, limit: CONTEXT_FOUND, hops: 1 }, tokens, heard),
+      ),
+    ];
+  }
+
+  /** What waited for operations that came: looks whether it can go on. */
+  proceed(turn: Turn): void {
+    for (const [key, asked] of this.#asked) {
+      if (asked.request.after === undefined || !this.#covers(asked.request.after)) continue;
+      turn.out.timer(key, null);
+      const { after: _, ...request } = asked.request;
+      const next = { ...asked, request };
+      this.#asked.set(key, next);
+      this.#gather(key, next, turn);
+    }
+  }
+
+  timer(key: string, { out }: Turn): void {
+    const asked = this.#asked.get(key);
+    if (asked === undefined) return;
+    this.#asked.delete(key);
+    const gap = `what ${asked.request.after} stands for has not reached this host within ${PATIENCE / 1000} s`;
+    this.#reply(asked, { found: [], gaps: [gap] }, out);
+  }
+
+  outcome(key: string, outcome: Outcome, { out }: Turn): void {
+    const asked = this.#asked.get(key);
+    if (asked === undefined) return;
+    this.#asked.delete(key);
+    if (outcome.status !== 'done' || !memory.RecalledEvent.check(outcome.value)) {
+      const why =
+        outcome.status === 'done' ? 'its answer is none' : outcome.status === 'refused' ? outcome.refusal.detail : outcome.status;
+      this.#reply(asked, { found: [], gaps: [`memory could not be searched (${why}): ask again`] }, out);
+      return;
+    }
+    const { speaker } = asked.heard;
+    const found = outcome.value.found.filter(({ id }) => this.#engrams.isReadable(id, speaker));
+    this.#reply(asked, { ...outcome.value, found }, out);
+  }
+
+  #ask(request: memory.RecallRequest, tokens: number | null, heard: Heard): memory.MemoryAnswer {
+    const { ctx, out, now, speaker } = heard;
+    if (this.#asked.size >= ASKED_MAX) return no('unavailable', `${ASKED_MAX} questions are open: ask again in a moment`);
+    const scopes: string[] = [];
+    const gaps: string[] = [];
+    for (const scope of request.scopes?.map((each) => wholeName(each, speaker)) ?? this.#readable(speaker)) {
+      if (!mayRead(speaker, scope, this.#scopes.settings(scope))) return no('denied', `${speaker.name} may not read ${scope}`);
+      const denied = this.#engrams.rights.refusal(heard, scope);
+      if (denied === null) scopes.push(scope);
+      else if (request.scopes !== undefined) return denied;
+      else gaps.push(denied.message.slice(0, GAP_CHARS_MAX));
+    }
+    const asked = { heard, request, tokens, scopes, gaps: gaps.slice(0, GAPS_MAX) };
+    const key = `${this.name}/${ctx.nextId()}`;
+    this.#asked.set(key, asked);
+    const { after } = request;
+    if (after === undefined || this.#covers(after)) this.#gather(key, asked, { ctx, out, now });
+    else out.timer(key, now + PATIENCE);
+    return { ok: true };
+  }
+
+  #covers(token: string): boolean {
+    return this.#scopes.of(token)?.covers(token) === true;
+  }
+
+  /** Hears first what other hosts know, where that was asked for. */
+  #gather(key: string, asked: Asked, turn: Turn): void {
+    const { request, heard } = asked;
+    const shared = request.level === undefined ? [] : this.#scopesOf(asked).filter((each) => this.#replicas.shared(each));
+    if (shared.length === 0) return this.#search(key, asked, turn);
+    let left = shared.length;
+    const gaps: string[] = [];
+    for (const scope of shared) {
+      this.#replicas.barrier(scope, request.level!, PATIENCE, turn, (reached, held, of, then) => {
+        if (!reached) gaps.push(`${scope} was heard from ${held} of ${of} hosts only`);
+        left -= 1;
+        if (left > 0 || !this.#asked.has(key)) return;
+        if (gaps.length === 0) return this.#search(key, asked, then);
+        this.#asked.delete(key);
+        this.#reply({ ...asked, heard }, { found: [], gaps: gaps.slice(0, 16) }, then.out);
+      });
+    }
+  }
+
+  #scopesOf({ scopes }: Asked): readonly string[] {
+    return scopes.flatMap((each) => this.#scopes.withParts(each));
+  }
+
+  #search(key: string, asked: Asked, { out, now }: Turn): void {
+    const { request, heard } = asked;
+    const { speaker } = heard;
+    const scopes = this.#scopesOf(asked);
+    const payload: memory.RecallSearch = { request, scopes, trust: this.#trust.table(speaker.name, now), now };
+    out.perform(key, {
+      name: memory.RECALL_ACTIVITY,
+      kind: 'idempotent',
+      payload,
+      fence: 1,
+      attempt: 1,
+      deadline: now + PATIENCE,
+    });
+  }
+
+  #readable(speaker: Speaker): readonly string[] {
+    // Who is in a federation is no memory of an agent, and nothing to put before a model.
+    const shared = [...this.#scopes.shared()].filter(
+      (name) => !name.startsWith('control/') && mayRead(speaker, name, this.#scopes.settings(name)),
+    );
+    return [wholeName('instance', speaker), wholeName('agent', speaker), 'universal', ...shared];
+  }
+
+  #reply({ heard, tokens, gaps }: Asked, { found, gaps: more }: memory.Recalled, out: Turn['out']): void {
+    const recalled = { found, gaps: [...gaps, ...more].slice(0, GAPS_MAX) };
+    const { envelope, speaker } = heard;
+    const to = { audience: envelope.source, subject: envelope.subject, correlation: envelope.id };
+    if (tokens === null) {
+      out.send({ contract: memory.RecalledEvent, data: recalled, ...to });
+      return;
+    }
+    const attended = this.#engrams.attended(wholeName('instance', speaker));
+    out.send({ contract: memory.ContextEvent, data: buildContext(tokens, attended, recalled.found), ...to });
+  }
+}

@@ -1,0 +1,257 @@
+/**
+ * The room `memory`: what the agents of one host know, in scopes that other hosts hold too.
+ *
+ *   message ─▶ part ─▶ operations in a scope ─┐
+ *   another replica ─▶ operations ────────────┴─▶ fold ─▶ engrams that changed ─▶ records, trust, conflicts ─▶ whoever listens
+ *
+ * Durable: operations (`log`), the engrams they fold to (`engram`) and what of them is still to be derived (`unshown`), who holds which
+ * scope (`scope`) and how much of it (`held`), open conflicts, shares and questions. Soft: who waits for a recall, and all indexes. The index of words is outside: it reads the table `engram`.
+ * Source: seed 2, with the corrections that causality decides before clocks and that trust is applied at reading.
+ */
+import { memory } from '../../../contracts/index.ts';
+import { assert, type Millis, utf8 } from '../../../kernel/index.ts';
+import type { Context, Draft, Effects, Gate, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
+import type { Contract, Crypto, Envelope, KeyPair } from '../../../protocol/index.ts';
+import { speakerOf } from './access.ts';
+import { Certificates, certifier } from './certificates.ts';
+import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
+import { configProblem, DEFAULTS, type MemoryConfig } from './config.ts';
+import { Consolidation } from './consolidation.ts';
+import { Disputes } from './disputes.ts';
+import { Engrams } from './engrams.ts';
+import { Federations, type FederationView } from './federations.ts';
+import { KeyBoxes } from './group-keys.ts';
+import type { Handling, Part, Turn } from './part.ts';
+import { Primaries } from './primaries.ts';
+import { Recalls } from './recalls.ts';
+import { Replicas, type Trouble } from './replicas.ts';
+import { Rights } from './rights.ts';
+import { Scopes } from './scopes.ts';
+import { type Offer, offerKey, Shares } from './shares.ts';
+import { Speech } from './speech.ts';
+import { type PeerState, Syncs } from './syncs.ts';
+import { TrustBook } from './trust-book.ts';
+import type { CustomFold } from './view.ts';
+
+export interface MemoryOptions {
+  readonly crypto: Crypto;
+  /** Signs what the agents of this host say. */
+  readonly keys: KeyPair;
+  /** `host:<realm>/<host>` */
+  readonly host: string;
+  /** The same on all hosts of a realm, and known to nobody else. */
+  readonly secret?: Uint8Array;
+  /** The policy of who owns this host, asked about each intent and scope. */
+  readonly gate?: Gate;
+  readonly config?: Partial<MemoryConfig>;
+  /** Custom folds by their names; `YJS` merges documents. */
+  readonly folds?: ReadonlyMap<string, CustomFold>;
+}
+
+export type MemoryQuestion =
+  | { readonly ask: 'engram'; readonly id: string }
+  /** The next hundred after `after`. */
+  | { readonly ask: 'conflicts' | 'scopes' | 'peers' | 'offers'; readonly after?: string }
+  /** Who cannot be believed, or takes too much: at most a hundred. */
+  | { readonly ask: 'troubles' }
+  | { readonly ask: 'federations' }
+  /** What goes on by itself: readers do not know everything yet, or see what is being erased, or logs are being cut. */
+  | { readonly ask: 'busy' }
+  /** A checkpoint of this scope, or how it stands to one of elsewhere. O(memories): for who loads the records into a room of his own. */
+  | { readonly ask: 'checkpoint'; readonly scope: string; readonly of?: Uint8Array };
+
+export type MemoryReply =
+  | Uint8Array
+  | ReturnType<typeof compareCheckpoint>
+  | 'showing'
+  | 'cutting'
+  | memory.EngramRecord
+  | null
+  | readonly memory.Conflict[]
+  | readonly string[]
+  | readonly PeerState[]
+  | readonly Offer[]
+  | readonly Trouble[]
+  | readonly FederationView[];
+
+const PAGE = 100;
+const MORE = 'more'; // a turn of its own for what others said: taking it in is enough for one
+
+export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> {
+  readonly name: string = memory.MEMORY_ROOM;
+  readonly recordVersion = 1;
+  readonly contracts: readonly Contract[];
+  readonly #scopes: Scopes;
+  readonly #disputes: Disputes;
+  readonly #engrams: Engrams;
+  readonly #shares: Shares;
+  readonly #federations: Federations;
+  readonly #recalls: Recalls;
+  readonly #replicas: Replicas;
+  readonly #syncs: Syncs;
+  readonly #parts: readonly Part[];
+  readonly #handles: ReadonlyMap<string, Handling>;
+  readonly #operators: ReadonlySet<string>;
+  readonly #host: string;
+  readonly #keys: KeyPair;
+  /** When the timer for more is set. */
+  #due: Millis | null = null;
+
+  constructor({
+    crypto: primitives,
+    keys,
+    host,
+    secret = utf8('nobody else holds a scope'),
+    gate,
+    config = {},
+    folds = new Map(),
+  }: MemoryOptions) {
+    const full = { ...DEFAULTS, ...config };
+    const problem = configProblem(full);
+    assert(problem === null, `memory cannot be set up so: ${problem}`);
+    const ceiling = (author: string): number => full.ceilings[author] ?? 1000;
+    const certified = certifier(full, keys.publicKey);
+    const rules = { conflicts: full.conflicts, functional: new Set(full.functional), ceiling, certified };
+    this.#host = host;
+    this.#keys = keys;
+    this.#operators = new Set([host, ...full.operators]);
+    const rights = new Rights(gate ?? null);
+    const boxes = new KeyBoxes(primitives, keys);
+    this.#scopes = new Scopes({
+      crypto: primitives,
+      keys,
+      secret,
+      boxes,
+      residents: full.operators.filter((each) => each.startsWith('agent:')),
+      voters: full.voters,
+      quota: full.quota,
+      rules,
+      folds,
+    });
+    this.#disputes = new Disputes(this.#scopes, full, host, keys.publicKey, rights);
+    const primaries = full.arbiter === 'register' ? new Primaries(host, full.syncEvery) : null;
+    this.#syncs = new Syncs(this.#scopes, host, full.syncEvery, rights, primaries);
+    const engrams = (this.#engrams = new Engrams(this.#scopes, full, host, rights, (scope, now) =>
+      this.#syncs.writerOf(scope, now),
+    ));
+    const federations = (this.#federations = new Federations(this.#scopes, this.#syncs, full, host, keys.publicKey, boxes));
+    this.#shares = new Shares(this.#scopes, engrams, federations);
+    const trust = new TrustBook(full, federations, this.#scopes);
+    this.#replicas = new Replicas(this.#scopes, full, this.#syncs, host);
+    this.#recalls = new Recalls(this.#scopes, engrams, trust, this.#replicas);
+    this.#parts = [
+      engrams,
+      federations,
+      trust,
+      this.#disputes,
+      this.#recalls,
+      this.#syncs,
+      this.#replicas,
+      new Consolidation(this.#scopes, engrams),
+      this.#shares,
+      new Speech(engrams, federations),
+      new Certificates(this.#scopes, full, primitives, keys),
+      ...(primaries === null ? [] : [primaries]),
+    ];
+    const handles = this.#parts.flatMap((each) => each.handles);
+    this.#handles = new Map(handles.map((each) => [each.contract.type, each]));
+    this.contracts = handles.map(({ contract }) => contract);
+  }
+
+  load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
+    const all = [...records];
+    const damaged = this.#scopes.load(all, now, out);
+    if (damaged.length > 0) out.measure('skein_memory_damaged_records_total', damaged.length);
+    const engrams: memory.EngramRecord[] = [];
+    for (const record of all) {
+      if (record.table === memory.ENGRAM_TABLE) engrams.push(record.value as unknown as memory.EngramRecord);
+      for (const part of this.#parts) part.load?.(record, now, out);
+    }
+    for (const part of this.#parts) part.changed?.({ engrams, gone: [] }, null);
+    this.#goOn(now, out);
+  }
+
+  handle(input: RoomInput, ctx: Context, out: Effects): void {
+    const turn = { now: ctx.now, ctx, out: byHost(out, this.#host) };
+    if (input.kind === 'message') {
+      const envelope = fromHost(input.envelope);
+      const { instance } = envelope.data as { readonly instance?: string };
+      const speaker = speakerOf(envelope.source, instance, this.#operators);
+      const answer = this.#handles.get(envelope.type)!.handle(envelope.data as never, { ...turn, speaker, envelope });
+      if (answer !== null) out.answer(answer);
+    } else {
+      const part = this.#parts.find(({ name }) => input.key.startsWith(`${name}/`));
+      if (input.kind === 'timer') part?.timer?.(input.key, turn);
+      else part?.outcome?.(input.key, input.outcome, turn);
+    }
+    const more = input.kind === 'timer' && input.key === MORE;
+    if (more) this.#due = null;
+    this.#settle(turn, more);
+  }
+
+  query(question: MemoryQuestion): MemoryReply {
+    if (question.ask === 'engram') return this.#scopes.of(question.id)?.read(question.id) ?? null;
+    if (question.ask === 'troubles') return this.#replicas.troubles().slice(0, PAGE);
+    if (question.ask === 'checkpoint') return this.#checkpoint(question.scope, question.of);
+    if (question.ask === 'busy')
+      return this.#scopes.behind || this.#engrams.erasing ? 'showing' : this.#replicas.busy ? 'cutting' : null;
+    if (question.ask === 'federations') return this.#federations.views().slice(0, PAGE);
+    const { after = '' } = question;
+    if (question.ask === 'peers') return this.#syncs.peers(after, PAGE);
+    if (question.ask === 'scopes') return page(this.#scopes.names(), after, (each) => each);
+    if (question.ask === 'offers') return page(this.#shares.offers(), after, offerKey);
+    return page(this.#disputes.conflicts(), after, ({ id }) => id);
+  }
+
+  #checkpoint(name: string, of: Uint8Array | undefined): MemoryReply {
+    const scope = this.#scopes.get(name)?.scope;
+    if (scope === undefined) return null;
+    if (of === undefined) return encodeCheckpoint(makeCheckpoint(scope, this.#keys));
+    const checkpoint = decodeCheckpoint(of);
+    return checkpoint === null ? 'forged' : compareCheckpoint(scope, checkpoint);
+  }
+
+  /** What operations changed, whoever wrote them, reaches everybody who keeps a view of it. */
+  #settle(turn: Turn, more: boolean): void {
+    const all = this.#scopes.flush(turn.now, turn.out, more);
+    for (const { scope, engrams, gone, opened, closed, moved, whole } of all) {
+      for (const part of this.#parts) part.changed?.({ engrams, gone }, turn);
+      if (moved) {
+        this.#syncs.moved(scope, turn);
+        this.#replicas.moved(scope.name, turn);
+      }
+      if (opened.length + closed.length > 0) this.#disputes.found(scope, opened, closed, turn);
+      if (whole) this.#disputes.lookAgain(scope, turn);
+    }
+    if (all.length > 0) this.#recalls.proceed(turn);
+    this.#goOn(turn.now, turn.out);
+  }
+
+  #goOn(now: Millis, out: Effects): void {
+    const next = this.#scopes.next(now);
+    // What waits is not put off by what comes meanwhile.
+    if (next === null || (this.#due !== null && this.#due <= next)) return;
+    this.#due = next;
+    out.timer(MORE, next);
+  }
+}
+
+/** Programs that speak as agents hear at an address of their host: by its own name an agent is found wherever it lives. */
+function byHost(out: Effects, host: string): Effects {
+  const at = ({ audience, ...draft }: Draft): Draft => ({
+    ...draft,
+    audience: audience.startsWith('agent:') ? `${host}/${audience}` : audience,
+  });
+  return { ...out, send: (draft) => out.send(at(draft as Draft)) };
+}
+
+function page<T>(all: Iterable<T>, after: string, keyOf: (each: T) => string): readonly T[] {
+  const left = [...all].filter((each) => keyOf(each) > after);
+  return left.toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)).slice(0, PAGE);
+}
+
+/** A room of another host speaks as `host:<realm>/<host>/<room>`; who holds a scope and who is answered is the host. */
+function fromHost(envelope: Envelope): Envelope {
+  const host = /^host:[^/]+\/[^/]+(?=\/)/.exec(envelope.source);
+  return host === null ? envelope : { ...envelope, source: host[0] };
+}

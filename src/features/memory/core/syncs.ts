@@ -1,0 +1,348 @@
+/**
+ * Keeps the scopes of this host equal to those of its peers: soon after something changed, and every so often in case a message
+ * was lost. One session for each peer, which gets to see exactly the scopes that it may hold. Durable: who holds a scope (`scope`)
+ * and how the last sync with each peer ended (`peer`). Soft: the sessions; a cut one begins again.
+ */
+import { memory, memorySync } from '../../../contracts/index.ts';
+import { base64, fromBase64, type Json, type Millis } from '../../../kernel/index.ts';
+import type { Effects, StoredRecord } from '../../../ports/index.ts';
+import { holdersOf, isLocal, mayHold, wholeName } from './access.ts';
+import type { EngramScope } from './engram-scope.ts';
+import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
+import { placed } from './placement.ts';
+import type { Primaries } from './primaries.ts';
+import type { Rights } from './rights.ts';
+import type { Scope } from './scope.ts';
+import type { Scopes } from './scopes.ts';
+import { type Heard as SessionHeard, type SyncResult, SyncSession } from './session.ts';
+
+export const PEER_TABLE = 'peer';
+const SEARCH = 'sync/search/';
+const SOON: Millis = 50; // what is written together goes together
+const BEGUN_MAX = 32; // syncs that are begun, or scopes that are looked at, in one turn
+const LOOKS = 5000; // records in one turn: a quarter of a millisecond
+const MESSAGE_BYTES_MAX = 196_608; // in base 64 what a string of a message may hold
+const LATE = 3; // intervals without a sync: the other one is away
+
+/** How it stands between this host and a peer about one scope. */
+export interface PeerState {
+  readonly peer: string;
+  readonly scope: string;
+  readonly outcome: SyncResult['outcome'];
+  readonly detail: string;
+  /** When the two were last known to be equal; 0: never. */
+  readonly equalAt: Millis;
+  /** When this host heard first that the other one holds the scope. */
+  readonly since: Millis;
+  readonly syncs: number;
+  readonly failures: number;
+  /** Operations, since this host knows the peer. */
+  readonly received: number;
+  readonly sent: number;
+}
+
+export interface SyncHealth {
+  readonly status: 'healthy' | 'degraded' | 'unhealthy';
+  /** Empty where it is healthy. */
+  readonly reason: string;
+}
+
+export class Syncs implements Part {
+  readonly name = 'sync';
+  readonly rights: Rights;
+  readonly #scopes: Scopes;
+  readonly #host: string;
+  readonly #interval: Millis;
+  readonly #primaries: Primaries | null;
+  readonly #sessions = new Map<string, SyncSession>();
+  readonly #peers = new Map<string, PeerState>();
+  /** Scopes that changed since the last look. */
+  readonly #moved = new Set<string>();
+  /** The one that was looked at last, and who of its peers still waits. */
+  #meets: { readonly scope: string; readonly peers: string[] } = { scope: '', peers: [] };
+  /** By peer and scope: who wants to hear how it ends; `next`: the one after that which is under way, which may not hold all. */
+  readonly #asked = new Map<string, { readonly by: Set<string>; next: boolean; received: number; sent: number }>();
+  /** By peer and scope: who asked for what does not leave its region, and whether that was written down. */
+  readonly #elsewhere: Map<string, boolean> = new Map();
+  /** A timer lets all hosts meet every so often. */
+  #meeting = false;
+  /** Hears how every sync ended. */
+  ended: (peer: string, result: SyncResult, turn: Turn) => void = () => {};
+
+  /** `primaries`: of hosts that share a register. */
+  constructor(scopes: Scopes, host: string, interval: Millis, rights: Rights, primaries: Primaries | null) {
+    this.#primaries = primaries;
+    this.rights = rights;
+    this.#scopes = scopes;
+    this.#host = host;
+    this.#interval = interval;
+  }
+
+  get handles(): readonly Handling[] {
+    return [
+      on(memorySync.SessionEvent, ({ bytes }, heard) => this.#hear(heard.envelope.source, bytes, heard)),
+      on(memorySync.SyncIntent, (data, heard) => this.#ask(data, heard)),
+      on(memory.ReplicateIntent, (data, heard) => this.#replicate(data, heard)),
+    ];
+  }
+
+  load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
+    if (table === PEER_TABLE) this.#peers.set(key, value as unknown as PeerState);
+    else if (table === 'scope') out.timer(`${this.name}/all`, now + SOON); // after a pause the others know more
+  }
+
+  timer(key: string, turn: Turn): void {
+    if (key.startsWith(SEARCH)) {
+      const peer = key.slice(SEARCH.length);
+      const session = this.#sessions.get(peer);
+      if (session !== undefined) this.#take(peer, session.search(turn.now), turn);
+      return;
+    }
+    if (key === `${this.name}/all`) {
+      for (const scope of this.#scopes.names()) this.#moved.add(scope);
+      const lag = [...this.#peers.values()].map(({ peer, scope }) => this.silence(peer, scope, turn.now));
+      if (lag.length > 0) turn.out.measure('skein_memory_replication_lag_ms', Math.max(...lag));
+      turn.out.timer(key, turn.now + this.#interval);
+    }
+    for (let left = BEGUN_MAX; left > 0; left--) {
+      const peer = this.#meets.peers.shift();
+      const [scope] = peer === undefined ? this.#moved : [];
+      if (peer !== undefined) this.begin(peer, this.#meets.scope, turn);
+      else if (scope === undefined) return;
+      else {
+        this.#moved.delete(scope);
+        this.#meets = { scope, peers: [...this.peersOf(scope)] };
+      }
+    }
+    turn.out.timer(`${this.name}/moved`, turn.now + 1);
+  }
+
+  /** Something new stands in this scope, whoever wrote it. */
+  moved({ name }: EngramScope, { out, now }: Turn): void {
+    if (this.peersOf(name).length === 0) return;
+    if (!this.#meeting) out.timer(`${this.name}/all`, now + this.#interval);
+    this.#meeting = true;
+    if (this.#moved.size === 0) out.timer(`${this.name}/moved`, now + SOON);
+    this.#moved.add(name);
+  }
+
+  peers(after: string, limit: number): readonly PeerState[] {
+    const keys = [...this.#peers.keys()].filter((each) => each > after).toSorted();
+    return keys.slice(0, limit).map((each) => this.#peers.get(each)!);
+  }
+
+  /** What is not said stays as it was. */
+  #replicate({ scope, replicas, strategy, ...said }: memory.Replicate, heard: Heard): memory.MemoryAnswer {
+    const { speaker, out, now } = heard;
+    const name = wholeName(scope, speaker);
+    if (!speaker.operator) {
+      return no('denied', `${speaker.name} does not decide who holds ${name}: its operator does`);
+    }
+    if (isLocal(name)) return no('denied', `${name} never leaves its host: promote what others should know`);
+    const denied = this.rights.refusal(heard, name);
+    if (denied !== null) return denied;
+    const settings = this.#scopes.settings(name);
+    if (settings.members !== null) return no('invalid', `${name} is held by the members of its federation`);
+    const next = { ...settings, ...said, replicas, ...(strategy === undefined ? {} : { primary: strategy === 'primary' }) };
+    const { region } = next;
+    const outside = region === null ? undefined : replicas.find((each) => each.region !== region);
+    if (outside !== undefined) {
+      out.audit({ kind: 'decision', body: { memory: 'region-refused', scope: name, region, host: outside.host } });
+      return no('region', `${name} stays in ${region}, and ${outside.host} is in ${outside.region ?? 'no region'}`);
+    }
+    this.#scopes.configure(name, next, now, out);
+    out.timer(`${this.name}/all`, now + SOON);
+    this.placed(name, heard);
+    return { ok: true, scope: name };
+  }
+
+  /** It was said how the hosts of this scope share it. */
+  placed(name: string, { now, out }: Pick<Turn, 'now' | 'out'>): void {
+    if (this.#scopes.settings(name).primary) this.#primaries?.watch(name, now, out);
+  }
+
+  #ask({ scope, peer }: { readonly scope?: string; readonly peer?: string }, heard: Heard): memory.MemoryAnswer {
+    let begun = 0;
+    for (const name of scope === undefined ? this.#scopes.names() : [scope]) {
+      for (const each of this.peersOf(name)) {
+        if (peer !== undefined && peer !== each) continue;
+        const key = `${each} ${name}`;
+        const asked = this.#asked.get(key) ?? { by: new Set<string>(), next: false, received: 0, sent: 0 };
+        asked.by.add(heard.envelope.source);
+        asked.next = !this.begin(each, name, heard);
+        this.#asked.set(key, asked);
+        begun += 1;
+      }
+    }
+    if (begun > 0) return { ok: true };
+    return no(
+      'not-found',
+      `${peer ?? 'no other host'} holds ${scope ?? 'a scope of this host'}: say so with memory.intent.replicate`,
+    );
+  }
+
+  #hear(peer: string, text: string, turn: Turn): null {
+    const bytes = fromBase64(text);
+    if (bytes === null) return null;
+    turn.out.measure('skein_memory_received_bytes_total', bytes.length);
+    this.#take(peer, this.#session(peer, turn).hear(bytes, turn.now), turn);
+    return null;
+  }
+
+  #take(peer: string, heard: SessionHeard, turn: Turn): void {
+    for (const [key, told] of this.#elsewhere) {
+      if (told) continue;
+      this.#elsewhere.set(key, true);
+      const scope = key.slice(key.indexOf(' ') + 1);
+      const { region } = this.#scopes.settings(scope);
+      turn.out.audit({ kind: 'decision', body: { memory: 'region-refused', scope, region, host: peer } });
+    }
+    for (const each of heard.changed) this.#scopes.use(each, turn.out);
+    for (const each of heard.results) this.#ended(peer, each, turn);
+    this.#send(peer, heard.send, turn.out);
+    if (heard.roundTrip !== null) turn.out.measure('skein_memory_round_trip_ms', heard.roundTrip);
+    if (heard.broken !== null) this.#broken(peer, heard.broken, turn.out);
+    if (this.#sessions.get(peer)?.searching === true) turn.out.timer(`${SEARCH}${peer}`, turn.now + 1);
+  }
+
+  #broken(peer: string, detail: string, out: Turn['out']): void {
+    this.#sessions.delete(peer);
+    out.measure('skein_memory_sync_failures_total', 1);
+    for (const [key, state] of this.#peers) {
+      if (state.peer !== peer || state.detail === detail) continue;
+      const refused = { ...state, outcome: 'refused', detail, failures: state.failures + 1 } as const;
+      this.#peers.set(key, refused);
+      out.put(PEER_TABLE, key, refused);
+    }
+  }
+
+  /** The scope was begun anew from what this peer gave. */
+  beginAgain(peer: string, scope: string, turn: Turn): void {
+    for (const session of this.#sessions.values()) session.forget(scope);
+    this.begin(peer, scope, turn);
+  }
+
+  /** False where the two are at it already; then they do it once more. */
+  begin(peer: string, scope: string, turn: Turn): boolean {
+    const { out, now } = turn;
+    const key = `${peer} ${scope}`;
+    if (!this.#peers.has(key)) {
+      const nothing = { syncs: 0, failures: 0, received: 0, sent: 0, equalAt: 0 };
+      const state = { peer, scope, outcome: 'unequal', detail: 'has not answered yet', since: now, ...nothing } as const;
+      this.#peers.set(key, state);
+      out.put(PEER_TABLE, key, state);
+    }
+    const messages = this.#session(peer, turn).sync(scope, now);
+    this.#send(peer, messages, out);
+    return messages.length > 0;
+  }
+
+  #send(peer: string, messages: readonly Uint8Array[], out: Turn['out']): void {
+    for (const bytes of messages) {
+      if (bytes.length > MESSAGE_BYTES_MAX) continue; // one memory as large is refused when it is learned
+      out.measure('skein_memory_sent_bytes_total', bytes.length);
+      out.send({
+        contract: memorySync.SessionEvent,
+        data: { bytes: base64(bytes) },
+        audience: peer,
+        subject: memory.MEMORY_ROOM,
+      });
+    }
+  }
+
+  #session(peer: string, { out, now }: Turn): SyncSession {
+    let session = this.#sessions.get(peer);
+    if (session === undefined) {
+      const mine = (name: string): Scope | null => {
+        const allowed = mayHold(peer, name, this.#scopes.settings(name));
+        const key = `${peer} ${name}`;
+        if (allowed === 'region' && !this.#elsewhere.has(key)) this.#elsewhere.set(key, false);
+        return allowed === 'yes' ? (this.#scopes.get(name)?.scope ?? null) : null;
+      };
+      session = new SyncSession(mine, { ordered: false, looks: LOOKS });
+      this.#sessions.set(peer, session);
+      this.#send(peer, [session.hello(this.#host), session.ping(now)], out);
+    }
+    return session;
+  }
+
+  #ended(peer: string, result: SyncResult, turn: Turn): void {
+    const { scope, outcome, detail, received, sent, began } = result;
+    const { out, now } = turn;
+    const key = `${peer} ${scope}`;
+    const known = this.#peers.get(key);
+    const equal = outcome === 'clean' || outcome === 'merged';
+    const state: PeerState = {
+      peer,
+      scope,
+      outcome,
+      detail,
+      equalAt: equal ? now : (known?.equalAt ?? 0),
+      since: known?.since ?? now,
+      syncs: (known?.syncs ?? 0) + 1,
+      failures: (known?.failures ?? 0) + (equal ? 0 : 1),
+      received: (known?.received ?? 0) + received,
+      sent: (known?.sent ?? 0) + sent,
+    };
+    this.#peers.set(key, state);
+    const asked = this.#asked.get(key);
+    // That nothing happened again is not worth a commit.
+    if (asked !== undefined || received + sent > 0 || known?.outcome !== outcome)
+      out.put(PEER_TABLE, key, state as unknown as Json);
+    out.measure('skein_memory_syncs_total', 1);
+    out.measure('skein_memory_sync_ms', now - began);
+    out.measure('skein_memory_synced_operations_total', received + sent);
+    if (!equal) out.measure('skein_memory_sync_failures_total', 1);
+    this.ended(peer, result, turn);
+    if (asked === undefined) return;
+    asked.received += received;
+    asked.sent += sent;
+    if (asked.next && outcome !== 'refused') {
+      asked.next = false;
+      return;
+    }
+    this.#asked.delete(key);
+    const conflicts = [...(this.#scopes.get(scope)?.conflicts() ?? [])].length;
+    const both = equal && asked.received > 0 && asked.sent > 0;
+    const all = { received: asked.received, sent: asked.sent, outcome: both ? 'merged' : outcome } as const;
+    const data = { peer, scope, detail, ...all, conflicts, took: now - began };
+    for (const audience of asked.by) out.send({ contract: memorySync.SyncedEvent, data, audience, subject: scope });
+  }
+
+  /** How long nothing shows that this peer has what is here. */
+  silence(peer: string, scope: string, now: Millis): Millis {
+    const { equalAt = 0, since = now } = this.#peers.get(`${peer} ${scope}`) ?? {};
+    return now - Math.max(equalAt, since);
+  }
+
+  /** Hosts that hold a scope beside this one. */
+  peersOf(name: string): readonly string[] {
+    const settings = this.#scopes.settings(name);
+    const all = holdersOf(name, settings).filter((host) => host !== this.#host);
+    if (settings.factor === null) return all;
+    return placed(name, [...all, this.#host])
+      .slice(0, settings.factor)
+      .filter((host) => host !== this.#host);
+  }
+
+  /** Where a scope with a primary is written now: where the register says, null as long as it does not; without one on the first of its
+   *  hosts that was heard lately. */
+  writerOf(name: string, now: Millis): string | null {
+    if (this.#primaries !== null) return this.#primaries.writerOf(name, now);
+    const here = (host: string): boolean => host === this.#host || this.silence(host, name, now) <= LATE * this.#interval;
+    return placed(name, [...this.peersOf(name), this.#host]).find(here)!;
+  }
+}
+
+/** What an operator wants to know at a glance. `interval`: how often the hosts meet. */
+export function syncHealth(peers: readonly PeerState[], now: Millis, interval: Millis): SyncHealth {
+  const late = peers.filter(
+    ({ equalAt, since, outcome }) => outcome === 'refused' || now - Math.max(equalAt, since) > LATE * interval,
+  );
+  const first = late[0];
+  if (first === undefined) return { status: 'healthy', reason: '' };
+  const since = first.equalAt === 0 ? 'was never equal' : `was last equal ${Math.round((now - first.equalAt) / 1000)} s ago`;
+  const why = `${first.scope} at ${first.peer} ${since}${first.detail === '' ? '' : `: ${first.detail}`}`;
+  const reason = late.length === 1 ? why : `${late.length} of ${peers.length} replicas are behind; ${why}`;
+  return { status: late.length === peers.length ? 'unhealthy' : 'degraded', reason };
+}

@@ -1,0 +1,165 @@
+/**
+ * What a reader sees of a record: for each field the value and whether it is contested, both derived from the live writes at the
+ * moment of reading, and never written back. Equal values of different authors are one value with more than one witness.
+ */
+import { compareBytes, equalBytes } from '../../../kernel/index.ts';
+import { compareStamps } from '../../../structures/index.ts';
+import { DOT_LOG, type LiveRecord } from './fold.ts';
+import { ByteReader } from './lanes.ts';
+import type { Log } from './log.ts';
+import { ACTIONS, FIELD_ARCHIVED, FIELD_DELETED, OperationReader } from './operation.ts';
+import type { FieldKind, ScopeTerms } from './terms.ts';
+import { readValue, skipValue, type Value } from './value.ts';
+
+export const SIBLINGS_MAX = 16; // more different values than a person can weigh: somebody has to be asked
+
+/** A live write. `value` is undefined where its payload was withheld. */
+export interface LiveItem {
+  readonly log: Log;
+  readonly sequence: number;
+  readonly item: number;
+  readonly field: number;
+  readonly action: number;
+  readonly value: Value | undefined;
+  /** The value as it was written; equal values have equal bytes. */
+  readonly bytes: Uint8Array;
+}
+
+export interface FieldView {
+  /** mvr: the latest of the values; sets: their elements by their bytes; null where nothing is written. */
+  readonly value: Value;
+  /** Different values, latest first; one where all agree. */
+  readonly values: readonly Value[];
+  /** More than one, in a field that keeps them all. */
+  readonly contested: boolean;
+  /** More values than `SIBLINGS_MAX`. */
+  readonly crowded: boolean;
+  /** The live writes, by time; whose they are and what they say. */
+  readonly items: readonly LiveItem[];
+}
+
+export interface RecordView {
+  readonly archived: boolean;
+  readonly fields: ReadonlyMap<string, FieldView>;
+}
+
+/** A pure, deterministic fold over live values, sorted by time; its answer is shown and never stored. */
+export type CustomFold = (values: readonly Value[]) => Value;
+
+const operation = new OperationReader();
+
+export const EVERY_FIELD = -1;
+
+/** By time. What is sealed for others is left out. */
+export function liveItems({ live }: Pick<LiveRecord, 'live'>, logs: readonly Log[], wanted: number = EVERY_FIELD): LiveItem[] {
+  const operations: { readonly log: Log; readonly sequence: number; readonly mask: number }[] = [];
+  for (let i = 0; i < live.length; i += 2) {
+    operations.push({ log: logs[Math.floor(live[i]! / DOT_LOG)]!, sequence: live[i]! % DOT_LOG, mask: live[i + 1]! });
+  }
+  const items: LiveItem[] = [];
+  if (operations.length > 1) operations.sort(byTime);
+  for (const { log, sequence, mask } of operations) {
+    log.read(sequence, operation);
+    if (!says(operation, mask, wanted)) continue;
+    const withheld = log.stripped.has(sequence);
+    const from = new ByteReader(log.bytes);
+    if (!log.values(sequence, operation, from)) continue;
+    for (let item = 0; item < operation.changes; item++) {
+      const field = operation.fields[item]!;
+      const action = operation.actions[item]!;
+      const start = from.at;
+      if (((mask >>> item) & (wanted >>> field) & 1) === 0) {
+        if (action !== ACTIONS.delete && !withheld) skipValue(from);
+        continue;
+      }
+      const value = action === ACTIONS.delete ? null : withheld ? undefined : readValue(from);
+      items.push({ log, sequence, item, field, action, value, bytes: from.bytes.subarray(start, from.at) });
+    }
+  }
+  return items;
+}
+
+/** Whether one of these items is about a field that is wanted. */
+function says({ changes, fields }: OperationReader, mask: number, wanted: number): boolean {
+  for (let item = 0; item < changes; item++) if (((mask >>> item) & (wanted >>> fields[item]!) & 1) === 1) return true;
+  return false;
+}
+
+/** Null where it is deleted, or nothing of it is live. */
+export function viewOf(items: readonly LiveItem[], terms: ScopeTerms, folds: ReadonlyMap<string, CustomFold>): RecordView | null {
+  const byField = new Map<number, LiveItem[]>();
+  let [written, deleted, archived] = [false, false, false];
+  for (const each of items) {
+    const { field, action } = each;
+    if (field === FIELD_DELETED) deleted ||= action === ACTIONS.delete;
+    else if (field === FIELD_ARCHIVED) archived = action === ACTIONS.set ? each.value === true : archived;
+    const known = terms.fields[field];
+    if (known === undefined) continue;
+    written = true;
+    if (!belongs(known.kind, action)) continue;
+    const own = byField.get(field);
+    if (own === undefined) byField.set(field, [each]);
+    else own.push(each);
+  }
+  if (!written || (deleted && terms.deleteWins === true)) return null;
+  const fields = new Map<string, FieldView>();
+  for (const [field, own] of byField) {
+    const { name, kind } = terms.fields[field]!;
+    fields.set(name, fieldView(own, kind, folds));
+  }
+  return { archived, fields };
+}
+
+function belongs(kind: FieldKind, action: number): boolean {
+  if (kind === 'counter') return action === ACTIONS.count;
+  if (kind === 'aw-set') return action === ACTIONS.add;
+  if (kind === 'rw-set') return action === ACTIONS.add || action === ACTIONS.remove;
+  return action === ACTIONS.set;
+}
+
+function fieldView(items: readonly LiveItem[], kind: FieldKind, folds: ReadonlyMap<string, CustomFold>): FieldView {
+  const calm = { contested: false, crowded: false, items };
+  if (kind === 'counter') {
+    const sum = items.reduce((total, { value }) => (typeof value === 'number' ? total + value : total), 0);
+    return { value: sum, values: [sum], ...calm };
+  }
+  if (kind === 'aw-set' || kind === 'rw-set') {
+    const sorted = items.toSorted((a, b) => compareBytes(a.bytes, b.bytes));
+    const list: Value[] = [];
+    for (let i = 0; i < sorted.length;) {
+      const { bytes, value } = sorted[i]!;
+      let isRemoved = false;
+      for (; i < sorted.length && equalBytes(sorted[i]!.bytes, bytes); i++) isRemoved ||= sorted[i]!.action === ACTIONS.remove;
+      if (!isRemoved && value !== undefined) list.push(value);
+    }
+    return { value: list, values: [list], ...calm };
+  }
+  if (items.length === 1 && typeof kind === 'string') {
+    const { value } = items[0]!; // as most are
+    return { value: value ?? null, values: value === undefined ? [] : [value], ...calm };
+  }
+  const distinct: LiveItem[] = [];
+  for (const each of items.toReversed()) {
+    if (each.value !== undefined && !distinct.some((other) => equalBytes(other.bytes, each.bytes))) distinct.push(each);
+  }
+  const values = distinct.map(({ value }) => value!);
+  const fold = typeof kind === 'object' ? folds.get(kind.custom) : undefined;
+  if (fold !== undefined) {
+    const value = fold(values.toReversed());
+    return { value, values: [value], ...calm };
+  }
+  const contested = kind !== 'lww' && values.length > 1;
+  return { value: values[0] ?? null, values, contested, crowded: values.length > SIBLINGS_MAX, items };
+}
+
+type Placed = Pick<LiveItem, 'log' | 'sequence'>;
+
+/** By stamp, then author, then epoch: the same on every replica. */
+export function byTime(a: Placed, b: Placed): number {
+  if (a.log === b.log) return a.sequence - b.sequence;
+  return compareStamps(a.log.stamp(a.sequence), b.log.stamp(b.sequence)) || compareLogs(a.log, b.log);
+}
+
+export function compareLogs(a: Log, b: Log): number {
+  return a === b ? 0 : compareBytes(a.name.author, b.name.author) || a.name.epoch - b.name.epoch;
+}

@@ -1,0 +1,166 @@
+import { describe, expect, it } from 'vitest';
+import { memory } from '../../../../contracts/index.ts';
+import { canonicalJson } from '../../../../kernel/index.ts';
+import { SqliteQuery } from '../../../../runtime/embedded/query.ts';
+import { readEngram, recall } from './ranking.ts';
+
+const NOW = 1_800_000_000_000;
+const HOUR = 3_600_000;
+
+function engram(n: number, text: string, more: Partial<memory.EngramRecord> = {}): memory.EngramRecord {
+  const nothing = {
+    subject: null,
+    relation: null,
+    object: null,
+    validFrom: null,
+    validTo: null,
+    origin: null,
+    expires: null,
+    document: null,
+  };
+  const none = { tags: [], links: [], sources: [], values: [], events: [], succeeded: 0, failed: 0 };
+  const time = { at: NOW - HOUR * n, changed: NOW - HOUR * n };
+  return {
+    ...nothing,
+    ...none,
+    ...time,
+    id: `${n.toString(16).padStart(16, '0')}.0`,
+    scope: 'agent/ann',
+    type: 'semantic',
+    text,
+    author: 'agent:a/ann',
+    status: 'observed',
+    confidence: 800,
+    authority: 1000,
+    contested: false,
+    archived: false,
+    proposed: false,
+    ...more,
+  };
+}
+
+function indexed(...engrams: readonly memory.EngramRecord[]) {
+  const query = new SqliteQuery({ read: readEngram });
+  const writes = engrams.map((each) => ({
+    room: 'memory',
+    table: 'engram',
+    key: each.id,
+    version: 1,
+    value: canonicalJson(each),
+  }));
+  query.apply([...writes, { room: 'memory', table: 'log', key: 'x', version: 1, value: '"parser"' }], true);
+  return async (request: memory.RecallRequest, more: Partial<memory.RecallSearch> = {}) =>
+    recall(query, { request, scopes: ['agent/ann'], trust: { '*': 1000 }, now: NOW, ...more });
+}
+
+describe('what is remembered', () => {
+  const parser = engram(1, 'the parser hangs on nested quotes');
+  const timeout = engram(2, 'a timeout of the parser means that the cache is cold', {
+    links: [{ kind: 'because-of', to: parser.id }],
+  });
+  const cache = engram(3, 'warm the cache before the first request', {
+    links: [{ kind: 'helps', to: timeout.id }],
+    confidence: 300,
+  });
+
+  it('says what a fact says where its words do not', async () => {
+    const fact = { subject: 'node version', relation: 'is', object: '24' };
+    const ask = indexed(engram(1, 'as package.json says', fact), engram(2, 'needs node version 24', fact));
+    const { found, gaps } = await ask({ text: 'node need' });
+    expect(found.map(({ text }) => text).toSorted()).toEqual([
+      'needs node version 24',
+      'node version is 24: as package.json says',
+    ]);
+    expect(gaps).toEqual([]);
+  });
+
+  it('comes with the words that it has, and what nobody knows is named', async () => {
+    const { found, gaps } = await indexed(parser, timeout, cache)({ text: 'parser timeout kubernetes' });
+    expect(found.map(({ id }) => id)).toEqual([timeout.id, parser.id]);
+    expect(found[0]!.why).toBe('says "parser" and "timeout" · observed · 2 hours ago');
+    expect(gaps).toEqual(['nothing is known about "kubernetes"']);
+  });
+
+  it('is not found by the words with which anybody asks, unless there are no others', async () => {
+    const ask = indexed(parser, cache);
+    const { found, gaps } = await ask({ text: 'What is the deploy target?' });
+    expect([found, gaps]).toEqual([[], ['nothing is known about "deploy" and "target"']]);
+    expect((await ask({ text: 'the' })).found).not.toEqual([]);
+  });
+
+  it('says whose word it is where somebody took it over', async () => {
+    const taken = { status: 'reported', origin: 'agent:a/ben#0000000000000001.0' } as const;
+    const { found } = await indexed(engram(1, 'the parser is fine', taken))({ text: 'parser' });
+    expect(found[0]!.why).toBe('says "parser" · reported by ben · 60 minutes ago');
+    expect(found[0]!.from).toBe('agent:a/ben');
+  });
+
+  it.each([
+    { text: `the parser ${'x'.repeat(memory.TEXT_CHARS_MAX)}` },
+    { status: 'reported', origin: `agent:a/${'x'.repeat(300)}` },
+    { values: Array.from({ length: 99 }, () => 'x'.repeat(9_999)), contested: true },
+  ] as const)('is an answer whatever a member of the federation wrote (%#)', async (hostile) => {
+    const answer = await indexed(engram(1, 'the parser is fine', hostile))({ text: 'parser' });
+    expect(answer.found).toHaveLength(1);
+    expect(memory.RecalledEvent.explain(answer)).toEqual([]);
+  });
+
+  it('is followed along its links, both ways, as far as was asked', async () => {
+    const ask = indexed(parser, timeout, cache);
+    const one = await ask({ text: 'nested', hops: 1 });
+    expect(one.found.map(({ why }) => why.split(' · ')[0])).toEqual([
+      'says "nested"',
+      'points to "the parser hangs on nested quotes" (because-of)',
+    ]);
+    expect((await ask({ text: 'nested', hops: 2 })).found.map(({ id }) => id)).toEqual([parser.id, timeout.id, cache.id]);
+  });
+
+  it('is weighed by the trust in its author when it is read, and says how many fell below', async () => {
+    const theirs = engram(4, 'the parser is fine', { author: 'agent:a/bob' });
+    const ask = indexed(parser, theirs);
+    const { found, gaps } = await ask({ text: 'parser', confidenceMin: 500 }, { trust: { '*': 1000, 'agent:a/bob': 500 } });
+    expect(found).toMatchObject([{ id: parser.id, confidence: 800 }]);
+    expect(gaps).toEqual(['1 more would fit and is below a confidence of 500']);
+  });
+
+  it('counts for more where independent agents say it, and not where one says it twice', async () => {
+    const said = (n: number, author: string) => engram(n, 'the parser is slow', { author, confidence: 500 });
+    const alone = indexed(said(1, 'agent:a/ann'), said(2, 'agent:a/ann'));
+    expect((await alone({ text: 'parser' })).found.map(({ confidence }) => confidence)).toEqual([500, 500]);
+    const both = indexed(said(1, 'agent:a/ann'), said(2, 'agent:a/bob'));
+    const { found } = await both({ text: 'parser', confidenceMin: 600 });
+    expect(found.map(({ confidence, why }) => [confidence, why.split(' · ')[1]])).toEqual([
+      [750, '2 agents say so'],
+      [750, '2 agents say so'],
+    ]);
+  });
+
+  it('is only what the speaker may see, is still true, and was not put away', async () => {
+    const hidden = engram(5, 'the parser of others', { scope: 'agent/bob' });
+    const old = engram(6, 'the parser was slow', { validTo: NOW - HOUR });
+    const away = engram(7, 'the parser has no owner', { archived: true });
+    const ask = indexed(hidden, old, away);
+    expect((await ask({ text: 'parser' })).gaps).toEqual([
+      '1 more would fit and is not true at that time',
+      '1 more would fit and is archived',
+    ]);
+    expect((await ask({ text: 'parser', validAt: NOW - 2 * HOUR, archived: true })).found).toHaveLength(2);
+  });
+
+  it('also comes by meaning, where something that knows it was plugged in', async () => {
+    const query = new SqliteQuery({ read: readEngram });
+    const value = canonicalJson(parser);
+    query.apply([{ room: 'memory', table: 'engram', key: parser.id, version: 1, value }], true);
+    const search = { request: { text: 'grammar' }, scopes: ['agent/ann'], trust: {}, now: NOW };
+    expect((await recall(query, search)).found).toEqual([]);
+    const { found } = await recall(query, search, { near: async () => [parser.id] });
+    expect(found.map(({ why }) => why)).toEqual(['means something similar · observed · 60 minutes ago']);
+  });
+
+  it('is nothing yet, and says where', async () => {
+    expect(await indexed()({ text: '' })).toEqual({ found: [], gaps: ['nothing is remembered yet in agent/ann'] });
+    expect((await indexed(parser)({ text: 'parser', tags: ['ci'] })).gaps).toEqual([
+      'nothing in agent/ann with the tag "ci" fits',
+    ]);
+  });
+});

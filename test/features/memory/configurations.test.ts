@@ -1,0 +1,174 @@
+/** Agents on hosts of their own that share a home: real stores, keys, sockets, register and DNS. */
+import { setServers } from 'node:dns';
+import { setTimeout as after } from 'node:timers/promises';
+import { afterEach, describe, expect, it } from 'vitest';
+import { type Memory, memoryIdentity, type MemoryPlan, openMemory } from '../../../src/index.ts';
+import { memory } from '../../../src/contracts/index.ts';
+import { hex } from '../../../src/kernel/index.ts';
+import { temporary } from '../run/repositories.ts';
+import { nameServer } from './name-server.ts';
+
+const POLL_MS = 10;
+const opened: { close(): unknown }[] = [];
+afterEach(async () => {
+  for (const each of opened.splice(0).toReversed()) await each.close();
+});
+
+async function open(home: string, host: string, agent: string, more: Partial<MemoryPlan> = {}): Promise<Memory> {
+  const one = await openMemory({ home, host, agent: `agent:memory/${agent}`, peers: 'machine', ...more });
+  opened.push(one);
+  return one;
+}
+
+/** What becomes true by itself; the test's own time ends the wait. */
+async function until<T>(look: () => Promise<T | undefined | false> | T | undefined | false): Promise<T> {
+  for (;;) {
+    const seen = await look();
+    if (seen !== undefined && seen !== false) return seen;
+    await after(POLL_MS);
+  }
+}
+
+const said = (of: Memory, text: string) => of.engrams().find((each) => each.text === text && !each.archived);
+
+describe('one agent with many instances', () => {
+  it('knows everywhere what one of them learned, as soon as it changes', async ({ annotate }) => {
+    await annotate('opens two hosts');
+    const home = temporary('instances');
+    const config = { syncEvery: 30_000 };
+    const all = [await open(home, 'one', 'ann', { config }), await open(home, 'two', 'ann', { config })];
+    for (const each of all)
+      await each.replicate(
+        'agent/ann',
+        all.map(({ identity }) => identity),
+      );
+    await all[0]!.learn({ text: 'tests need a database' });
+    await all[0]!.learn({ text: 'asked in this conversation', type: 'episodic' });
+    await until(() => said(all[1]!, 'tests need a database'));
+    expect(said(all[1]!, 'asked in this conversation')).toBeUndefined();
+    expect(all[1]!.metrics()['skein_memory_received_bytes_total']).toBeGreaterThan(0);
+    const { text, tokens } = await all[1]!.buildContext({ tokens: 64, text: 'database' });
+    expect(text).toMatch(/^Known\n- tests need a database \(agent:memory\/ann, observed, \d+ %\)\n$/);
+    expect(tokens).toBeLessThanOrEqual(64);
+  });
+});
+
+describe('a scope of several hosts', () => {
+  it('stays in its region, in parts, with one writer at a time, who hears when the others have what he wrote', async ({
+    annotate,
+  }) => {
+    await annotate('opens two hosts');
+    const home = temporary('placed');
+    const more = { config: { region: 'eu' } };
+    const all = [await open(home, 'one', 'ann', more), await open(home, 'two', 'ann', more)];
+    const placing = { region: 'eu', strategy: 'primary', partition: { by: 'type' } } as const;
+    const identities = all.map(({ identity: { address, keys } }) => ({ address, keys, region: 'eu' }));
+    for (const each of all) expect(await each.replicate('agent/ann', identities, placing)).toMatchObject({ ok: true });
+    const learn = async (each: Memory) => ({ each, answer: await each.say(memory.LearnIntent, { text: 'the disk is full' }) });
+    const { each: writer, answer } = await until(async () => {
+      const tried = await Promise.all(all.map(learn));
+      return tried.find((one) => one.answer.ok) ?? false;
+    });
+    expect(answer).toMatchObject({ scope: 'agent/ann|semantic' });
+    const { id = '' } = answer as { readonly id?: string };
+    expect(await writer.held(id, 'all')).toEqual({ token: id, reached: true, held: 2, of: 2 });
+    const other = all.find((each) => each !== writer)!;
+    // Held is in its log; what follows from it is worked out in steps.
+    expect((await until(() => said(other, 'the disk is full'))).id).toBe(id);
+    await expect(other.learn({ text: 'x' })).rejects.toThrow('is written on');
+    const elsewhere = identities.map((each) => ({ ...each, region: 'us' }));
+    expect(await writer.replicate('agent/ann', elsewhere, placing)).toMatchObject({ ok: false, reason: 'region' });
+    await expect(writer.federate('far', [], undefined, { region: 'us' })).rejects.toThrow('would stay in us');
+  });
+});
+
+describe('a federation of agents', () => {
+  it('is found by DNS, believes its members by their reputation, and they share, tell and ask', async ({ annotate }) => {
+    await annotate('opens two hosts and a name server');
+    const home = temporary('federation');
+    const ann = await open(home, 'one', 'ann');
+    const dns = await nameServer('agents.internal', ['v=spf1 -all', `skein-host=${ann.identity.address}`]);
+    opened.push(dns);
+    setServers([dns.at]);
+    const config = { discovery: { domain: 'agents.internal' }, syncEvery: 60_000 };
+    const ben = await open(home, 'two', 'ben', { config, onAsked: (from, question) => `${question} Node 24, ${from.slice(-3)}` });
+    const { id, scope } = await ann.federate('project-agents', [ben.agent], {
+      model: 'reputation',
+      initial: 666,
+      decay: 977,
+      boost: 20,
+      penalty: 200,
+      bucket: 86_400_000,
+    });
+    const cid = await open(home, 'two-b', 'cid', { config });
+    await expect(cid.join(id)).rejects.toThrow('agent:memory/cid is not invited');
+    await ben.join(id);
+
+    const claim = await ann.learn({ text: 'the cache is always warm', scope });
+    await until(() => said(ben, 'the cache is always warm'));
+    const worth = async (): Promise<number> => (await ben.recall({ text: 'cache', scopes: [scope] })).found[0]!.confidence;
+    expect(await worth()).toBe(666);
+    await ben.say(memory.VerifyIntent, { id: claim, holds: false, check: 'curl -I, twice' });
+    expect(await worth()).toBe(466);
+
+    expect(await ann.ask(ben.agent, 'Which Node?')).toBe('Which Node? Node 24, ann');
+    expect(await ben.ask(ann.agent, 'And why?', 50)).toBeNull();
+    await ann.tell(ben.agent, 'the build moved');
+    await ann.broadcast(id, 'freeze at noon');
+    await until(() => said(ben, 'the build moved') && said(ben, 'freeze at noon'));
+
+    const secret = await ann.learn({ text: 'ask zoe@example.org for the key' });
+    await ann.share([secret], ben.agent, { transform: { personal: true } });
+    const [offer] = await until(async () => (await ben.offers()).length > 0 && ben.offers());
+    await ben.accept(offer!, 300);
+    expect(said(ben, 'ask [redacted] for the key')).toMatchObject({ status: 'reported', authority: 300, author: ben.agent });
+    await expect(ann.share([secret], 'agent:memory/dan')).rejects.toThrow('nobody here knows where agent:memory/dan is');
+  });
+});
+
+describe('hosts that share a register', () => {
+  it('certify one of two universal answers by quorum, and ask one handler about a conflict', async ({ annotate }) => {
+    await annotate('opens three hosts');
+    const home = temporary('register');
+    const names = ['one', 'two', 'three'];
+    const identities = await Promise.all(names.map((host) => memoryIdentity({ home, host })));
+    const voters = identities.map(({ keys }) => hex(keys.publicKey));
+    const asked: string[] = [];
+    const resolved: string[] = [];
+    const all: Memory[] = [];
+    for (const host of names) {
+      const onConflict = ({ about }: memory.Conflict) => {
+        asked.push(about);
+        return { take: 'highest-confidence' } as const;
+      };
+      all.push(
+        await open(home, host, 'ann', {
+          config: { voters, quorum: 2 },
+          onConflict,
+          onResolved: ({ how }) => void resolved.push(how),
+        }),
+      );
+    }
+    for (const each of all) await each.replicate('universal', identities);
+    const policy = { scope: 'universal', subject: 'deploys at night', relation: 'are' };
+    const ids = [await all[0]!.learn({ ...policy, text: 'never' }), await all[1]!.learn({ ...policy, text: 'always' })];
+    const states = (each: Memory) => ids.map((id) => each.engrams().find((one) => one.id === id)?.proposed);
+    await until(() => all.every((each) => new Set(states(each)).size === 2 && !states(each).includes(undefined)));
+    expect(new Set(all.map((each) => states(each).join())).size).toBe(1);
+
+    const fact = { scope: 'universal', subject: 'node version', relation: 'is', text: 'as measured' };
+    await Promise.all([
+      all[0]!.learn({ ...fact, object: '24', confidence: 900 }),
+      all[1]!.learn({ ...fact, object: '22', confidence: 300 }),
+    ]);
+    const holds = (each: Memory) => each.engrams().filter(({ subject, archived }) => subject === 'node version' && !archived);
+    await until(
+      async () =>
+        (await Promise.all(all.map((each) => each.conflicts()))).flat().length === 0 &&
+        asked.length > 0 &&
+        all.every((each) => holds(each).every(({ object }) => object === '24') && holds(each).length === 1),
+    );
+    expect(asked).toEqual(['node version is']);
+    await until(() => resolved.includes('highest-confidence'));
+  });
+});

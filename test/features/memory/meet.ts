@@ -1,0 +1,54 @@
+/** Two memories over a unix socket, as two processes would have it. */
+import { once } from 'node:events';
+import { readdirSync, readFileSync } from 'node:fs';
+import { connect, createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { Transform } from 'node:stream';
+import { type Memory, type MemoryPlan, type Sharing, type StreamSync, syncOverStream } from '../../../src/index.ts';
+
+/** Every byte that went over a line of this process. */
+export const carried: Buffer[] = [];
+
+function both(socket: Socket) {
+  const tap = new Transform({
+    transform(chunk: Buffer, _, done) {
+      carried.push(chunk);
+      done(null, chunk);
+    },
+  });
+  return { readable: socket.pipe(tap), writable: socket };
+}
+
+export async function meet(
+  a: MemoryPlan,
+  b: MemoryPlan,
+  shares: readonly [readonly string[] | Sharing, readonly string[] | Sharing],
+  settles?: (opened: Memory) => Promise<boolean>,
+): Promise<StreamSync> {
+  const path = join(a.home, 'line');
+  const served = Promise.withResolvers<StreamSync>();
+  const server = createServer((socket) => served.resolve(syncOverStream(both(socket), b, shares[1], 'serves')));
+  server.listen(path);
+  await once(server, 'listening');
+  const asked = await syncOverStream(both(connect(path)), a, shares[0], 'asks', settles);
+  await served.promise;
+  server.close();
+  return asked;
+}
+
+/** Files below a directory that hold a text, as it is, in base 64 at any offset, or in any case. */
+export function holding(directory: string, text: string): readonly string[] {
+  const forms = [0, 1, 2].map((by) => {
+    const coded = Buffer.from(`${'.'.repeat(by)}${text}`)
+      .toString('base64')
+      .replace(/=+$/, '');
+    return coded.slice(by === 0 ? 0 : by + 1, -2);
+  });
+  return readdirSync(directory, { recursive: true, withFileTypes: true })
+    .filter((each) => each.isFile())
+    .map((each) => join(each.parentPath, each.name))
+    .filter((path) => {
+      const bytes = readFileSync(path, 'latin1');
+      return bytes.toLowerCase().includes(text) || forms.some((each) => bytes.includes(each));
+    });
+}
