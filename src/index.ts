@@ -25,11 +25,11 @@ export {
   type NextHandler,
   openFlow,
   type Turn,
-} from './assembly/flow.ts';
-export { fuzzAgent, type Fuzzed, type FuzzFinding } from './assembly/flow-fuzz.ts';
-export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow } from './assembly/flow-replay.ts';
-export { decideEdition, type EditionDecided, type FlowReading, readFlows } from './assembly/flows.ts';
-export type { FlowMessage, FlowStatus, Release, SaidOutside } from './flow/index.ts';
+} from './features/flow/open.ts';
+export { fuzzAgent, type Fuzzed, type FuzzFinding } from './features/flow/fuzz.ts';
+export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow } from './features/flow/replay.ts';
+export { decideEdition, type EditionDecided, type FlowReading, readFlows } from './features/flow/inspect.ts';
+export type { FlowMessage, FlowStatus, Release, SaidOutside } from './features/flow/core/index.ts';
 /** What a host's own rooms and messages are made of. */
 export { type Contract, defineContract, type Envelope, Type } from './protocol/index.ts';
 export type {

@@ -4,20 +4,6 @@ export type { Left } from './residence.ts';
 export { type KeptRecords, openKeptRecords } from './kept-records.ts';
 export { allHosts, CannotStart, type HostPlan, type HostRule, openHost, type OpenHost } from './open-host.ts';
 export { hostAddress } from './host-address.ts';
-export {
-  type Agent,
-  agent,
-  type AgentTerms,
-  type Flow,
-  type FlowOptions,
-  GiveUp,
-  type NextHandler,
-  openFlow,
-  type Turn,
-} from './flow.ts';
-export { fuzzAgent, type Fuzzed, type FuzzFinding } from './flow-fuzz.ts';
-export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow } from './flow-replay.ts';
-export { decideEdition, type EditionDecided, type FlowReading, readFlows } from './flows.ts';
 export { endFollowing, followHalts, type FollowRequest, isFollowing, serveLeases } from './leases.ts';
 export {
   activatePolicy,
@@ -78,3 +64,4 @@ export { forgetLedger } from './witness.ts';
 export { commitOnce } from './new-store.ts';
 export { OWN_CODE, VERSION, seeing, surveyor, type Surveyed, viewOf } from './sandbox-paths.ts';
 export { StagedAgents, watchRun } from './halt-watch.ts';
+export { askHost, changeStored } from './host-commands.ts';

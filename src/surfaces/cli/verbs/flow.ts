@@ -1,8 +1,8 @@
 /** `skein flow`: how the flows of programs do, at work or not; one of them whole; its messages again; and what becomes of a next edition. */
 import { join, resolve } from 'node:path';
-import type { Agent } from '../../../assembly/flow.ts';
-import type { Fuzzed } from '../../../assembly/flow-fuzz.ts';
-import { decideEdition, type FlowReading, readFlows } from '../../../assembly/flows.ts';
+import type { Agent } from '../../../features/flow/open.ts';
+import type { Fuzzed } from '../../../features/flow/fuzz.ts';
+import { decideEdition, type FlowReading, readFlows } from '../../../features/flow/inspect.ts';
 import { meshPlace } from '../../../assembly/place.ts';
 import type { Outcome } from '../../../index.ts';
 import { type Parsed, usage } from '../flags.ts';
@@ -78,7 +78,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
 
 /** What a module exports, or the agent of it that was named. */
 async function chosenAgents(file: string, flags: Parsed, surface: Surface, example: string): Promise<Outcome<readonly Agent[]>> {
-  const { agentsIn } = await import('../../../assembly/flow-replay.ts');
+  const { agentsIn } = await import('../../../features/flow/replay.ts');
   let agents: readonly Agent[];
   try {
     agents = await agentsIn(resolve(surface.cwd, file));
@@ -101,7 +101,7 @@ async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, j
     return fail(surface, json, usage('--messages is a whole number from 1 to 10000000', `${example} --messages 2000`).problem);
   const chosen = await chosenAgents(file, flags, surface, example);
   if (!chosen.ok) return fail(surface, json, chosen.problem);
-  const { fuzzAgent } = await import('../../../assembly/flow-fuzz.ts');
+  const { fuzzAgent } = await import('../../../features/flow/fuzz.ts');
   const seed = flags.text('seed') ?? '1';
   const agents: Fuzzed[] = [];
   // oxlint-disable-next-line no-await-in-loop -- in one order, so that a seed is a seed
@@ -135,7 +135,7 @@ async function replay(
   const given = await chosenAgents(file, flags, surface, example);
   if (!given.ok) return fail(surface, json, given.problem);
   const chosen = given.value;
-  const { replayFlow } = await import('../../../assembly/flow-replay.ts');
+  const { replayFlow } = await import('../../../features/flow/replay.ts');
   const next = flags.on('next');
   const again = await replayFlow({ home, name, agents: chosen, next });
   const { messages, differing, missing, first } = again;

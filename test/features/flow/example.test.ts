@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 
-const TOP = join(import.meta.dirname, '../..');
+const TOP = join(import.meta.dirname, '../../..');
 
 it('the flow of the reference says what it shows, and its dead letters are found by the command line', async ({ annotate }) => {
   await annotate('starts five real processes');

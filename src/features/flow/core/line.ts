@@ -2,8 +2,8 @@
  * The work before one agent: which message may begin now. In order for each key, within the agent's places, and not while its breaker
  * is open. Soft: rebuilt from the room's items. Keeps no time and starts nothing.
  */
-import { PassingMap } from '../kernel/index.ts';
-import { Bulkhead, type BreakerRules, CircuitBreaker } from '../structures/index.ts';
+import { PassingMap } from '../../../kernel/index.ts';
+import { Bulkhead, type BreakerRules, CircuitBreaker } from '../../../structures/index.ts';
 import type { FlowAgent } from './plan.ts';
 
 /** Of what is called by an agent: a model, a venue. One message that nobody can handle uses up its tries before this opens. */

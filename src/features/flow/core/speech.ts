@@ -1,5 +1,5 @@
 /** What agents hear and what they say: both sides of the border are held to the same contracts, by the same rule. */
-import { canonicalJson, type Id, type Json, type Millis } from '../kernel/index.ts';
+import { canonicalJson, type Id, type Json, type Millis } from '../../../kernel/index.ts';
 import type { FlowAgent } from './plan.ts';
 
 export interface FlowMessage {

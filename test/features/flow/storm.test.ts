@@ -4,8 +4,8 @@
  * led to is there once, or it is a dead letter. SKEIN_SEEDS raises the number of seeds.
  */
 import { expect, it } from 'vitest';
-import { type AgentPayload, type FlowAgent, FlowRoom, type Said } from '../../src/flow/index.ts';
-import type { Outcome, Room } from '../../src/ports/index.ts';
+import { type AgentPayload, type FlowAgent, FlowRoom, type Said } from '../../../src/features/flow/core/index.ts';
+import type { Outcome, Room } from '../../../src/ports/index.ts';
 import {
   type ActivityStep,
   describeRun,
@@ -15,8 +15,8 @@ import {
   simulate,
   type Simulation,
   type SimulationResult,
-} from '../../src/runtime/simulation/index.ts';
-import { changed } from '../simulation/spine/planted.ts';
+} from '../../../src/runtime/simulation/index.ts';
+import { changed } from '../../simulation/spine/planted.ts';
 import { type Data, of, Place, Till } from './simulated.ts';
 
 const SEEDS = Math.ceil(Number(process.env['SKEIN_SEEDS'] ?? 300) / 15);

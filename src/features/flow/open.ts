@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { types } from 'node:util';
-import { flow as contracts, host as own } from '../contracts/index.ts';
+import { flow as contracts, host as own } from '../../contracts/index.ts';
 import {
   type AgentPayload,
   findUnsaid,
@@ -19,13 +19,13 @@ import {
   type Said,
   type SaidOutside,
   WHOLE,
-} from '../flow/index.ts';
-import { type Json, sha256Hex } from '../kernel/index.ts';
-import type { Contract } from '../protocol/index.ts';
-import { ActivityError, type ActivityIo, type ActivityTable, Metrics } from '../runtime/embedded/index.ts';
-import { FLOW_REALM } from './flows.ts';
-import { hostAddress } from './host-address.ts';
-import { CannotStart, type HostPlan, openHost, type OpenHost } from './open-host.ts';
+} from './core/index.ts';
+import { type Json, sha256Hex } from '../../kernel/index.ts';
+import type { Contract } from '../../protocol/index.ts';
+import { ActivityError, type ActivityIo, type ActivityTable, Metrics } from '../../runtime/embedded/index.ts';
+import { FLOW_REALM } from './inspect.ts';
+import { hostAddress } from '../../assembly/host-address.ts';
+import { CannotStart, type HostPlan, openHost, type OpenHost } from '../../assembly/open-host.ts';
 
 const AT_ONCE = 8; // what it waits for is asked by so many at once
 const AT_ONCE_PLAIN = 256; // of a function that waits for nothing only one is at work: the others are made durable meanwhile

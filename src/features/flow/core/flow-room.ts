@@ -9,11 +9,11 @@
  *                                                        ▲              ├ failed ─▶ again, later ─▶ dead letter after the last try
  *                                                        └──────────────┘ halted ─▶ waits; a risky intent is a dead letter
  */
-import { flow } from '../contracts/index.ts';
-import { assert, canonicalJson, type Id, type Json, type Millis, PassingMap } from '../kernel/index.ts';
-import type { Activity, Context, Effects, Outcome, Room, RoomInput, StoredRecord, Tried } from '../ports/index.ts';
-import { type Contract, type Envelope, makeEnvelope, type Refusal } from '../protocol/index.ts';
-import { nextRetry } from '../structures/index.ts';
+import { flow } from '../../../contracts/index.ts';
+import { assert, canonicalJson, type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
+import type { Activity, Context, Effects, Outcome, Room, RoomInput, StoredRecord, Tried } from '../../../ports/index.ts';
+import { type Contract, type Envelope, makeEnvelope, type Refusal } from '../../../protocol/index.ts';
+import { nextRetry } from '../../../structures/index.ts';
 import { Canary, type Release } from './canary.ts';
 import { Line } from './line.ts';
 import { FLOW_ROOM, type FlowAgent, type FlowPlan, misfits, WHOLE } from './plan.ts';

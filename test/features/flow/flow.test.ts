@@ -16,8 +16,8 @@ import {
   openFlow,
   replayFlow,
   Type,
-} from '../../src/index.ts';
-import { decideEdition } from '../../src/assembly/flows.ts';
+} from '../../../src/index.ts';
+import { decideEdition } from '../../../src/features/flow/inspect.ts';
 
 const closed = { additionalProperties: false } as const;
 const of = (type: string, terms = {}) =>

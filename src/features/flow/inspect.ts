@@ -4,17 +4,17 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import * as hosts from '../contracts/host.ts';
-import { type Decided, decideRelease, type Release } from '../flow/canary.ts';
-import { FLOW_ROOM } from '../flow/plan.ts';
-import { type FlowStatus, readStatus } from '../flow/status.ts';
-import { canonicalJson, type Json } from '../kernel/index.ts';
-import { StoreError, type StoredWrite } from '../ports/store.ts';
-import { lookAtStore, readStore } from '../runtime/embedded/store/reading.ts';
-import { hostAddress } from './host-address.ts';
-import { askHost, changeStored } from './host-commands.ts';
-import { refuse } from './problem.ts';
-import type { Outcome } from './types.ts';
+import * as hosts from '../../contracts/host.ts';
+import { type Decided, decideRelease, type Release } from './core/canary.ts';
+import { FLOW_ROOM } from './core/plan.ts';
+import { type FlowStatus, readStatus } from './core/status.ts';
+import { canonicalJson, type Json } from '../../kernel/index.ts';
+import { StoreError, type StoredWrite } from '../../ports/store.ts';
+import { lookAtStore, readStore } from '../../runtime/embedded/store/reading.ts';
+import { hostAddress } from '../../assembly/host-address.ts';
+import { askHost, changeStored } from '../../assembly/host-commands.ts';
+import { refuse } from '../../assembly/problem.ts';
+import type { Outcome } from '../../assembly/types.ts';
 
 export const FLOW_REALM = 'flow';
 

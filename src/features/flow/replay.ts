@@ -5,13 +5,13 @@
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { aroundDifference } from '../host/index.ts';
-import { type AgentPayload, FLOW_ROOM, type Said } from '../flow/index.ts';
-import { canonicalJson, sha256Hex } from '../kernel/index.ts';
-import { readJournal } from '../runtime/embedded/index.ts';
-import type { Agent } from './flow.ts';
-import { FLOW_REALM } from './flows.ts';
-import { hostAddress } from './host-address.ts';
+import { aroundDifference } from '../../host/index.ts';
+import { type AgentPayload, FLOW_ROOM, type Said } from './core/index.ts';
+import { canonicalJson, sha256Hex } from '../../kernel/index.ts';
+import { readJournal } from '../../runtime/embedded/index.ts';
+import type { Agent } from './open.ts';
+import { FLOW_REALM } from './inspect.ts';
+import { hostAddress } from '../../assembly/host-address.ts';
 
 export interface FlowReplayed {
   /** Messages that went through these agents again. */

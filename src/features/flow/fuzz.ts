@@ -3,10 +3,10 @@
  * makes it fail, or come to something else the second time, as the fewest messages that show it. The same seed is the same messages.
  * Nothing is said, kept or sent; an agent that asks outside would ask again and again.
  */
-import { canonicalJson, idSource, type Json, type Random, seededRandom } from '../kernel/index.ts';
-import type { FlowMessage } from '../flow/index.ts';
-import { type Contract, sampleDocuments } from '../protocol/index.ts';
-import type { Agent } from './flow.ts';
+import { canonicalJson, idSource, type Json, type Random, seededRandom } from '../../kernel/index.ts';
+import type { FlowMessage } from './core/index.ts';
+import { type Contract, sampleDocuments } from '../../protocol/index.ts';
+import type { Agent } from './open.ts';
 
 const SAMPLES = 200; // of each contract
 const ROW_MAX = 12; // messages in a row, then the next one begins with nothing remembered

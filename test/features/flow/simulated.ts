@@ -1,8 +1,8 @@
 /** What simulated flows have in common: who asks them for something, and a host with what it has on its disk. */
-import { host as own } from '../../src/contracts/index.ts';
-import { type Contract, defineContract, Type } from '../../src/protocol/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../src/ports/index.ts';
-import { SimHost, type SimHostOptions } from '../../src/runtime/simulation/index.ts';
+import { host as own } from '../../../src/contracts/index.ts';
+import { type Contract, defineContract, Type } from '../../../src/protocol/index.ts';
+import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../src/ports/index.ts';
+import { SimHost, type SimHostOptions } from '../../../src/runtime/simulation/index.ts';
 
 const Data = Type.Object({ item: Type.String(), n: Type.Integer(), by: Type.String() }, { additionalProperties: false });
 export type Data = { readonly item: string; readonly n: number; readonly by: string };

@@ -3,8 +3,8 @@
  * is rolled back and never called again, and whoever waits for the agent sees nothing of either. SKEIN_SEEDS raises the number of seeds.
  */
 import { expect, it } from 'vitest';
-import { type AgentPayload, type FlowAgent, FlowRoom, type Release, type Said } from '../../src/flow/index.ts';
-import type { Outcome, Room } from '../../src/ports/index.ts';
+import { type AgentPayload, type FlowAgent, FlowRoom, type Release, type Said } from '../../../src/features/flow/core/index.ts';
+import type { Outcome, Room } from '../../../src/ports/index.ts';
 import {
   type ActivityStep,
   describeRun,
@@ -14,8 +14,8 @@ import {
   type Simulation,
   type SimulationResult,
   SimNetwork,
-} from '../../src/runtime/simulation/index.ts';
-import { changed } from '../simulation/spine/planted.ts';
+} from '../../../src/runtime/simulation/index.ts';
+import { changed } from '../../simulation/spine/planted.ts';
 import { type Data, of, Place, Till } from './simulated.ts';
 
 const SEEDS = Math.max(3, Math.ceil(Number(process.env['SKEIN_SEEDS'] ?? 300) / 100)); // one of each kind of storm
