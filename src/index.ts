@@ -144,8 +144,8 @@ export {
   type ShardPlan,
   type ShardWork,
   type WorkHandler,
-} from './assembly/shard.ts';
-export type { FleetTiming, FleetView, GrowthRules } from './fleet/index.ts';
+} from './features/shards/open.ts';
+export type { FleetTiming, FleetView, GrowthRules } from './features/shards/core/index.ts';
 export { type StreamSync, syncOverStream } from './features/memory/stream-sync.ts';
 export { forgetRuns, rememberRuns } from './features/run/run-memory.ts';
 export { type ModelServer, type ModelServers, type ModelsOptions, openModels } from './assembly/models.ts';

@@ -7,9 +7,9 @@
  *
  * Durable: each piece until its outcome is on its way.
  */
-import { fleet } from '../contracts/index.ts';
-import type { Id, Json, Millis } from '../kernel/index.ts';
-import type { Outcome, StoredRecord } from '../ports/index.ts';
+import { fleet } from '../../../contracts/index.ts';
+import type { Id, Json, Millis } from '../../../kernel/index.ts';
+import type { Outcome, StoredRecord } from '../../../ports/index.ts';
 import type { Turn } from './turn.ts';
 
 const CRASHES_MAX = 3; // work that was there each time the host died may be why it died

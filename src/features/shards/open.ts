@@ -5,16 +5,16 @@
  */
 import { randomBytes, randomUUID } from 'node:crypto';
 import { setTimeout as after } from 'node:timers/promises';
-import { fleet, host as own } from '../contracts/index.ts';
-import { FLEET_TIMING, FleetRoom, type FleetTiming, type FleetView, type GrowthRules } from '../fleet/index.ts';
-import { HeldLease, type HeldLeaseOptions } from '../host/index.ts';
-import type { Id, Json } from '../kernel/index.ts';
-import type { RecordWrite, Register, Registered } from '../ports/index.ts';
-import { subjectOf } from '../protocol/index.ts';
-import { ActivityError, type ActivityIo, callAt } from '../runtime/embedded/index.ts';
+import { fleet, host as own } from '../../contracts/index.ts';
+import { FLEET_TIMING, FleetRoom, type FleetTiming, type FleetView, type GrowthRules } from './core/index.ts';
+import { HeldLease, type HeldLeaseOptions } from '../../host/index.ts';
+import type { Id, Json } from '../../kernel/index.ts';
+import type { RecordWrite, Register, Registered } from '../../ports/index.ts';
+import { subjectOf } from '../../protocol/index.ts';
+import { ActivityError, type ActivityIo, callAt } from '../../runtime/embedded/index.ts';
 import { type Claiming, underClaim } from './claims.ts';
-import { hostAddress } from './host-address.ts';
-import { type HostPlan, openHost, type OpenHost } from './open-host.ts';
+import { hostAddress } from '../../assembly/host-address.ts';
+import { type HostPlan, openHost, type OpenHost } from '../../assembly/open-host.ts';
 
 const WITHIN_MS = 10 * 60_000;
 const SETTLING_MS = 20;

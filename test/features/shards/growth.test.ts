@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openShard, type WorkHandler } from '../../src/index.ts';
+import { openShard, type WorkHandler } from '../../../src/index.ts';
 
 let home = '';
 beforeEach(() => {
@@ -42,10 +42,10 @@ async function watched(work: Readonly<Record<string, WorkHandler>>, fullMs: numb
 describe('shards', () => {
   it('find each other, and one does what another needs, as the reference shows', async ({ annotate }) => {
     await annotate('runs the example as a program');
-    const page = readFileSync(new URL('../../docs/reference/fleet.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../../docs/reference/fleet.md', import.meta.url), 'utf8');
     writeFileSync(join(home, 'shards.mts'), /```ts shards\.ts\n([^]*?)```/.exec(page)![1]!);
     mkdirSync(join(home, 'node_modules'));
-    symlinkSync(fileURLToPath(new URL('../..', import.meta.url)), join(home, 'node_modules', 'skein'));
+    symlinkSync(fileURLToPath(new URL('../../..', import.meta.url)), join(home, 'node_modules', 'skein'));
     const argv = ['--conditions=skein-source', 'shards.mts'];
     expect(execFileSync(process.execPath, argv, { cwd: home, encoding: 'utf8' })).toBe('{ workers: 9 }\n');
   });

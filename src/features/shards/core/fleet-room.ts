@@ -4,11 +4,11 @@
  *
  *   starting ──first heartbeat──▶ active ⇄ overloaded ──retire──▶ retiring ──all handed back──▶ ended
  */
-import { fleet } from '../contracts/index.ts';
-import type { Millis } from '../kernel/index.ts';
-import type { Context, Draft, Effects, Room, RoomInput, StoredRecord } from '../ports/index.ts';
-import type { Contract, Envelope } from '../protocol/index.ts';
-import { Fence } from '../structures/index.ts';
+import { fleet } from '../../../contracts/index.ts';
+import type { Millis } from '../../../kernel/index.ts';
+import type { Context, Draft, Effects, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
+import type { Contract, Envelope } from '../../../protocol/index.ts';
+import { Fence } from '../../../structures/index.ts';
 import { Duties, senderOf } from './duties.ts';
 import { Entities } from './entities.ts';
 import { GROWTH, type GrowthRules, MetaLoop } from './meta-loop.ts';

@@ -1,7 +1,7 @@
 /** Who acts on something holds its claim first, and acts no longer than he holds it: a lease in the register that all hosts of a home share. */
-import { HeldLease } from '../host/index.ts';
-import type { Register } from '../ports/index.ts';
-import { ActivityError, callAt } from '../runtime/embedded/index.ts';
+import { HeldLease } from '../../host/index.ts';
+import type { Register } from '../../ports/index.ts';
+import { ActivityError, callAt } from '../../runtime/embedded/index.ts';
 
 export interface Claiming {
   readonly register: Register;

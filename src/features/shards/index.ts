@@ -1,0 +1,11 @@
+/** Shards: long-lived processes that find each other by capability and negotiate work. */
+export {
+  type Entity,
+  type NeedAnswer,
+  type NeedOptions,
+  openShard,
+  Shard,
+  type ShardPlan,
+  type ShardWork,
+  type WorkHandler,
+} from './open.ts';
