@@ -4,9 +4,9 @@
  * the real caches and queues. And what a decision costs.
  */
 import { join } from 'node:path';
-import { blocksOf, Router } from '../src/inference/index.ts';
-import { leastLoaded, longestPrefix, ours, roundRobin, threshold } from '../test/inference/policies.ts';
-import { conversations, type Outcome, play, type Policy, Replica } from '../test/inference/replicas.ts';
+import { blocksOf, Router } from '../src/features/models/core/index.ts';
+import { leastLoaded, longestPrefix, ours, roundRobin, threshold } from '../test/features/models/policies.ts';
+import { conversations, type Outcome, play, type Policy, Replica } from '../test/features/models/replicas.ts';
 import { median, quantile } from '../tools/bench/figures.ts';
 import type { Row } from '../tools/bench/row.ts';
 

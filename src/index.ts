@@ -148,6 +148,6 @@ export {
 export type { FleetTiming, FleetView, GrowthRules } from './features/shards/core/index.ts';
 export { type StreamSync, syncOverStream } from './features/memory/stream-sync.ts';
 export { forgetRuns, rememberRuns } from './features/run/run-memory.ts';
-export { type ModelServer, type ModelServers, type ModelsOptions, openModels } from './assembly/models.ts';
+export { type ModelServer, type ModelServers, type ModelsOptions, openModels } from './features/models/open.ts';
 export { storedOutput } from './features/run/stored-output.ts';
 export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } from './features/run/transcripts.ts';

@@ -42,7 +42,6 @@ export {
   simulationCrypto,
 } from './simulate.ts';
 export { meshPlace } from './place.ts';
-export { type ModelServer, type ModelServers, type ModelsOptions, openModels } from './models.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport } from './halt-types.ts';
 export type { Outcome, Problem, DeadLetterDone, RaisedLimit, ExplanationLine, Allowances } from './types.ts';
 export { changedAllowances, NOTHING_SAID, raisedLimits, usualAllowances } from './allowances.ts';

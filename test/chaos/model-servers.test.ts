@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type ModelServers, openModels } from '../../src/index.ts';
 import { freePort } from '../../src/runtime/embedded/index.ts';
-import { tinyModel } from '../inference/tiny-model.ts';
+import { tinyModel } from '../features/models/tiny-model.ts';
 import { scaled } from '../seeds.ts';
 
 const hasLlama = spawnSync('llama-server', ['--version']).error === undefined;

@@ -151,8 +151,7 @@ export {
 export { type CommandStream, commandStream, type TwoWay } from './command-stream.ts';
 export { exposition, type Measured, Metrics } from './metrics.ts';
 export { makeHome } from './home.ts';
-export { type Readiness, serveHealth, type HealthServer } from './health-server.ts';
-export { type Call as ModelCall, type ModelFront, serveModels, type Tally as ModelTally } from './model-servers/front.ts';
+export { type Readiness, serveHealth, type HealthServer, answerHealth, isAskedHere, listen } from './health-server.ts';
 export { PureThread } from './pure.ts';
 export { SqliteRegister, type SqliteRegisterOptions } from './register.ts';
 export { SqliteQuery, type SqliteQueryOptions } from './query.ts';
@@ -221,3 +220,4 @@ export { transaction } from './transaction.ts';
 export { removeTree } from './repository/remove-tree.ts';
 export { compileCache } from './compile-cache.ts';
 export { lineSplitter } from './agents/lines.ts';
+export { retryAfterMs } from './retry-after.ts';

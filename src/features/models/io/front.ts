@@ -7,9 +7,9 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { inference } from '../../../contracts/index.ts';
-import { answerHealth, type HealthServer, isAskedHere, listen } from '../health-server.ts';
-import { exposition, type Metrics } from '../metrics.ts';
-import { retryAfterMs } from '../retry-after.ts';
+import { answerHealth, type HealthServer, isAskedHere, listen } from '../../../runtime/embedded/health-server.ts';
+import { exposition, type Metrics } from '../../../runtime/embedded/metrics.ts';
+import { retryAfterMs } from '../../../runtime/embedded/retry-after.ts';
 import { askModels, mergeModels } from './models.ts';
 import { PATHS, promptOf } from './prompt.ts';
 import { UsageReader } from './usage.ts';

@@ -1,8 +1,8 @@
 /** `skein models serve` and `skein run` as a person starts them: a model agent works through two servers of which one is down. */
 import { afterEach, expect, it, vi } from 'vitest';
-import { CALCULATOR, git, repository } from '../features/run/repositories.ts';
-import { skein, typedHere } from '../features/run/process.ts';
-import { calls, type Endpoint, endpoint, fails, says } from '../model/endpoint.ts';
+import { CALCULATOR, git, repository } from '../run/repositories.ts';
+import { skein, typedHere } from '../run/process.ts';
+import { calls, type Endpoint, endpoint, fails, says } from '../../model/endpoint.ts';
 
 const KEY = 'sk-through-the-front-123';
 let servers: Endpoint[] = [];

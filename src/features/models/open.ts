@@ -1,7 +1,8 @@
 /** Several model servers behind one address: the room that decides, and the connections. */
-import type { inference } from '../contracts/index.ts';
-import { blocksOf, Router } from '../inference/index.ts';
-import { Metrics, type ModelCall, type ModelTally, serveModels } from '../runtime/embedded/index.ts';
+import type { inference } from '../../contracts/index.ts';
+import { blocksOf, Router } from './core/index.ts';
+import { Metrics } from '../../runtime/embedded/index.ts';
+import { type ModelCall, type ModelTally, serveModels } from './io/index.ts';
 
 export interface ModelsOptions {
   /** Their addresses, with or without `/v1`. */

@@ -1,6 +1,6 @@
 /** Rules by which requests are given to replicas: ours as it is shipped, and the usual ones beside it. */
-import type { inference } from '../../src/contracts/index.ts';
-import { Router } from '../../src/inference/index.ts';
+import type { inference } from '../../../src/contracts/index.ts';
+import { Router } from '../../../src/features/models/core/index.ts';
 import type { Conversation, Policy, Replica } from './replicas.ts';
 
 /** Decides at once, with the caches and queues before its eyes: more than any real router sees. */

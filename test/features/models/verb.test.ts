@@ -1,10 +1,10 @@
 import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
-import type { ModelServer, ModelServers } from '../../src/index.ts';
-import { styleFor } from '../../src/surfaces/cli/terminal.ts';
-import { modelsLine } from '../../src/surfaces/cli/verbs/models.ts';
-import { typedHere } from '../features/run/process.ts';
+import type { ModelServer, ModelServers } from '../../../src/index.ts';
+import { styleFor } from '../../../src/surfaces/cli/terminal.ts';
+import { modelsLine } from '../../../src/surfaces/cli/verbs/models.ts';
+import { typedHere } from '../run/process.ts';
 
 it('says what is wrong with the addresses of model servers before it listens', async () => {
   const taken = createServer().listen(0, '127.0.0.1');
