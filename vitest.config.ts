@@ -51,7 +51,7 @@ const SLOW = [
   'test/features/run/elsewhere.test.ts',
   'test/features/run/review.test.ts',
   'test/features/run/verdict.test.ts',
-  'test/simulation/spine/command.test.ts',
+  'test/features/simulate/command.test.ts',
   'test/store/kill.test.ts',
   'test/warden/host-death.test.ts',
   'test/warden/sandbox.test.ts',

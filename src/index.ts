@@ -89,7 +89,7 @@ export {
   simulateSeed,
   SIMULATION,
   simulationCrypto,
-} from './assembly/simulate.ts';
+} from './features/simulate/seeds.ts';
 export { STRATEGIES as MESH_STRATEGIES } from './features/mesh/cascade.ts';
 export { callMesh, meshIsLive, serveMesh } from './features/mesh/control.ts';
 export { meshPlace } from './assembly/place.ts';

@@ -29,18 +29,6 @@ export {
 } from './policy.ts';
 export { acceptCapability, type CapabilityFile, grantCapability } from './capabilities.ts';
 export { type PolicyCase, readCases } from './policy-cases.ts';
-export {
-  type FaultClass,
-  type FleetOptions,
-  type FleetRequest,
-  shrinkSeed,
-  type SimulatedFailure,
-  type SimulatedSeed,
-  simulatedCode,
-  simulateSeed,
-  SIMULATION,
-  simulationCrypto,
-} from './simulate.ts';
 export { meshPlace } from './place.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport } from './halt-types.ts';
 export type { Outcome, Problem, DeadLetterDone, RaisedLimit, ExplanationLine, Allowances } from './types.ts';

@@ -5,8 +5,8 @@ import { stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { shrinkSeed, simulateSeed } from '../../../src/assembly/simulate.ts';
-import { PLANTED } from './planted.ts';
+import { shrinkSeed, simulateSeed } from '../../../src/features/simulate/seeds.ts';
+import { PLANTED } from '../../simulation/spine/planted.ts';
 
 const BIN = new URL('../../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
 

@@ -4,9 +4,9 @@
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
-import type { Crypto } from '../protocol/index.ts';
-import { openCrypto } from '../runtime/embedded/index.ts';
-import { type SimulationResult, spine } from '../runtime/simulation/index.ts';
+import type { Crypto } from '../../protocol/index.ts';
+import { openCrypto } from '../../runtime/embedded/index.ts';
+import { type SimulationResult, spine } from '../../runtime/simulation/index.ts';
 
 export type FleetRequest = spine.FleetRequest;
 export type FleetOptions = spine.FleetOptions;
@@ -49,7 +49,7 @@ const DECIDING = ['kernel', 'structures', 'protocol', 'ports', 'contracts', 'hos
 export function simulatedCode(): string {
   const hash = createHash('sha256');
   for (const room of DECIDING) {
-    const directory = new URL(`../${room}/`, import.meta.url);
+    const directory = new URL(`../../${room}/`, import.meta.url);
     for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }).toSorted())
       if (/(?<!\.test|\.d)\.[jt]s$/.test(name)) hash.update(`${room}/${name}\n`).update(readFileSync(new URL(name, directory)));
   }
