@@ -30,7 +30,7 @@ const SLOW = [
   'test/governance/alerts.test.ts',
   'test/governance/contracts.test.ts',
   'test/governance/run.test.ts',
-  'test/halt/fleet.test.ts',
+  'test/platform/halt/fleet.test.ts',
   'test/house/test-runner.test.ts',
   'test/features/models/run.test.ts',
   'test/model/run.test.ts',

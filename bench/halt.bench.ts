@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { HaltRegister, openOperator } from '../src/runtime/embedded/index.ts';
-import { sound, tell } from '../test/halt/leases.ts';
+import { sound, tell } from '../test/platform/halt/leases.ts';
 import { median, quantile } from '../tools/bench/figures.ts';
 import type { Row } from '../tools/bench/row.ts';
 import type { Over, Parked } from './halt/agents.ts';
@@ -115,7 +115,7 @@ export default async function haltBench(): Promise<Row[]> {
       const slept = `9${process.pid}${n}`;
       const argv = ['sh', '-c', `echo here; sleep ${slept}`];
       const request = { record: join(cwd, 'p.jsonl'), sockets: join(home, 's'), halt: path, cwd, argv, report: false };
-      const host = start('../test/halt/host.ts', [JSON.stringify(request)]);
+      const host = start('../test/platform/halt/host.ts', [JSON.stringify(request)]);
       // oxlint-disable-next-line no-await-in-loop -- one host after another
       await told(host);
       const began = performance.now();

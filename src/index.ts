@@ -1,20 +1,20 @@
 /** Rooms plugged into hosts: what a surface or a program holds to run a fleet on a repository. */
 export { openFleet } from './features/repo/open.ts';
 export type * from './features/run/types.ts';
-export type * from './assembly/types.ts';
-export type * from './assembly/halt-types.ts';
+export type * from './platform/types.ts';
+export type * from './platform/halt/types.ts';
 export type * from './features/ledger/types.ts';
 export type * from './features/repo/types.ts';
-export { operatorKey } from './assembly/halts.ts';
+export { operatorKey } from './platform/halt/halts.ts';
 export { backUp, type BackupReport } from './features/backup/backup.ts';
 export { restore, type RestoreReport } from './features/backup/restore.ts';
 export { examineHome, examineMachine, examinePlan, EXTRAS, type Finding, missing } from './features/repo/doctor.ts';
 export { type PolicyDecision, type PolicyGate, prometheusRules } from './governance/index.ts';
-export type { Left } from './assembly/residence.ts';
+export type { Left } from './platform/residence.ts';
 export { workFor } from './features/run/remote/worker.ts';
-export { type KeptRecords, openKeptRecords } from './assembly/kept-records.ts';
-export { allHosts, CannotStart, type HostPlan, type HostRule, openHost, type OpenHost } from './assembly/open-host.ts';
-export { hostAddress } from './assembly/host-address.ts';
+export { type KeptRecords, openKeptRecords } from './platform/kept-records.ts';
+export { allHosts, CannotStart, type HostPlan, type HostRule, openHost, type OpenHost } from './platform/open-host.ts';
+export { hostAddress } from './platform/host-address.ts';
 export {
   type Agent,
   agent,
@@ -42,7 +42,7 @@ export type {
   RoomInput,
   StoredRecord,
 } from './ports/index.ts';
-export { endFollowing, followHalts, type FollowRequest, isFollowing, serveLeases } from './assembly/leases.ts';
+export { endFollowing, followHalts, type FollowRequest, isFollowing, serveLeases } from './platform/halt/leases.ts';
 export { swarmOf } from './features/run/swarm.ts';
 export type * from './features/run/goal-types.ts';
 export { marketdata, memory, trading, type work } from './contracts/index.ts';
@@ -75,9 +75,9 @@ export {
   type ShadowReport,
   testPolicy,
   type TestReport,
-} from './assembly/policy.ts';
-export { acceptCapability, type CapabilityFile, grantCapability } from './assembly/capabilities.ts';
-export { type PolicyCase, readCases } from './assembly/policy-cases.ts';
+} from './platform/policy/policy.ts';
+export { acceptCapability, type CapabilityFile, grantCapability } from './platform/policy/capabilities.ts';
+export { type PolicyCase, readCases } from './platform/policy/cases.ts';
 export {
   type FaultClass,
   type FleetOptions,
@@ -92,7 +92,7 @@ export {
 } from './features/simulate/seeds.ts';
 export { STRATEGIES as MESH_STRATEGIES } from './features/mesh/cascade.ts';
 export { callMesh, meshIsLive, serveMesh } from './features/mesh/control.ts';
-export { meshPlace } from './assembly/place.ts';
+export { meshPlace } from './platform/home-location.ts';
 export { Desk, type DeskAnswer, type DeskRequest, type MeshLive, type MeshTop } from './features/mesh/commands.ts';
 export { escalatedText, type Line as MeshLine, panel as meshPanel } from './features/mesh/format.ts';
 export { programsFor, type Programs } from './features/mesh/programs.ts';

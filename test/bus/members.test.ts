@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { allHosts, type HostPlan, openHost, type OpenHost } from '../../src/assembly/open-host.ts';
+import { allHosts, type HostPlan, openHost, type OpenHost } from '../../src/platform/open-host.ts';
 import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../src/ports/index.ts';
 import { ContractRegistry, makeEnvelope, revokeKey, SeedSigner, succeedKey } from '../../src/protocol/index.ts';
 import { HaltRegister, MachineBus, openKeys } from '../../src/runtime/embedded/index.ts';

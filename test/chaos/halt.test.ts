@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { Halts } from '../../src/assembly/halts.ts';
+import { Halts } from '../../src/platform/halt/halts.ts';
 import { HaltRegister, openOperator, placesOf } from '../../src/runtime/embedded/index.ts';
 import { type Ended, killHard, leftOver, skein, type Skein, until, wardenOf } from '../features/run/process.ts';
 import { repository } from '../features/run/repositories.ts';

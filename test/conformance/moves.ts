@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { Type } from 'typebox';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type HostPlan, openHost, type OpenHost } from '../../src/assembly/open-host.ts';
+import { type HostPlan, openHost, type OpenHost } from '../../src/platform/open-host.ts';
 import { host as own } from '../../src/contracts/index.ts';
 import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../src/ports/index.ts';
 import { defineContract } from '../../src/protocol/index.ts';

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { deadLettersOf, settleLetter } from '../../src/assembly/dead-letters.ts';
+import { deadLettersOf, settleLetter } from '../../src/platform/dead-letters.ts';
 import { host as own } from '../../src/contracts/index.ts';
 import { canonicalJson, type Id } from '../../src/kernel/index.ts';
 import type { Commit } from '../../src/ports/index.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import type { Msg } from '@nats-io/transport-node';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { allHosts, type HostPlan, openHost, type OpenHost } from '../../src/assembly/open-host.ts';
+import { allHosts, type HostPlan, openHost, type OpenHost } from '../../src/platform/open-host.ts';
 import type { Context, Effects, Room, RoomInput } from '../../src/ports/index.ts';
 import { makeEnvelope } from '../../src/protocol/index.ts';
 import { NatsClient } from '../../src/runtime/nats/index.ts';

@@ -23,10 +23,10 @@ import {
   workingTrees,
 } from '../../runtime/embedded/index.ts';
 import { ArchiveError, ArchiveWriter, copyDatabase, type Found, partsIn } from './io/index.ts';
-import { refuse } from '../../assembly/problem.ts';
+import { refuse } from '../../platform/problem.ts';
 import { viewOf } from '../run/projection.ts';
 import type { FleetLedgers } from '../ledger/types.ts';
-import type { Outcome } from '../../assembly/types.ts';
+import type { Outcome } from '../../platform/types.ts';
 import { judged, storesOf } from '../ledger/verify-all.ts';
 
 export const BUNDLE = 'skein.bundle';

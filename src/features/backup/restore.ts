@@ -42,12 +42,12 @@ import {
   synced,
 } from './io/index.ts';
 import { BUNDLE, type BackupSays, KEYS } from './backup.ts';
-import { Halts, openHome } from '../../assembly/halts.ts';
+import { Halts, openHome } from '../../platform/halt/halts.ts';
 import { AUTHOR } from '../memory/open.ts';
-import { refuse } from '../../assembly/problem.ts';
+import { refuse } from '../../platform/problem.ts';
 import { BESIDE, isRestoring, MARK } from './restoring.ts';
-import type { HaltRow } from '../../assembly/halt-types.ts';
-import type { Outcome } from '../../assembly/types.ts';
+import type { HaltRow } from '../../platform/halt/types.ts';
+import type { Outcome } from '../../platform/types.ts';
 import { GONE, verifyFleet } from '../ledger/verify-all.ts';
 
 const LOCK = 'restoring.db';

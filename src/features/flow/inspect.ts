@@ -11,10 +11,10 @@ import { type FlowStatus, readStatus } from './core/status.ts';
 import { canonicalJson, type Json } from '../../kernel/index.ts';
 import { StoreError, type StoredWrite } from '../../ports/store.ts';
 import { lookAtStore, readStore } from '../../runtime/embedded/store/reading.ts';
-import { hostAddress } from '../../assembly/host-address.ts';
-import { askHost, changeStored } from '../../assembly/host-commands.ts';
-import { refuse } from '../../assembly/problem.ts';
-import type { Outcome } from '../../assembly/types.ts';
+import { hostAddress } from '../../platform/host-address.ts';
+import { askHost, changeStored } from '../../platform/host-commands.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
 
 export const FLOW_REALM = 'flow';
 

@@ -24,8 +24,8 @@ import { type Json, sha256Hex } from '../../kernel/index.ts';
 import type { Contract } from '../../protocol/index.ts';
 import { ActivityError, type ActivityIo, type ActivityTable, Metrics } from '../../runtime/embedded/index.ts';
 import { FLOW_REALM } from './inspect.ts';
-import { hostAddress } from '../../assembly/host-address.ts';
-import { CannotStart, type HostPlan, openHost, type OpenHost } from '../../assembly/open-host.ts';
+import { hostAddress } from '../../platform/host-address.ts';
+import { CannotStart, type HostPlan, openHost, type OpenHost } from '../../platform/open-host.ts';
 
 const AT_ONCE = 8; // what it waits for is asked by so many at once
 const AT_ONCE_PLAIN = 256; // of a function that waits for nothing only one is at work: the others are made durable meanwhile

@@ -11,7 +11,7 @@ import { canonicalJson, sha256Hex } from '../../kernel/index.ts';
 import { readJournal } from '../../runtime/embedded/index.ts';
 import type { Agent } from './open.ts';
 import { FLOW_REALM } from './inspect.ts';
-import { hostAddress } from '../../assembly/host-address.ts';
+import { hostAddress } from '../../platform/host-address.ts';
 
 export interface FlowReplayed {
   /** Messages that went through these agents again. */

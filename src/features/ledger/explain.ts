@@ -6,10 +6,10 @@ import type { JournaledLife, JournalInput, LedgerEntry } from '../../ports/index
 import { decodeLedgerHeader, type LedgerHeader } from '../../protocol/index.ts';
 import { work } from '../../contracts/index.ts';
 import { type Places, readStore, verifyLedger } from '../../runtime/embedded/index.ts';
-import { refuse } from '../../assembly/problem.ts';
+import { refuse } from '../../platform/problem.ts';
 import { viewOf } from '../run/projection.ts';
 import { bodyOf, changedOutcomes, gapsOf, logsIn, stepOf, uncovered, unsound } from '../run/evidence/records.ts';
-import type { Explanation, ExplanationLine, Outcome } from '../../assembly/types.ts';
+import type { Explanation, ExplanationLine, Outcome } from '../../platform/types.ts';
 
 const FILES_MAX = 5; // of one change; all of them are in the report
 const TASKS_MAX = 20; // named to somebody who mistyped one

@@ -9,14 +9,14 @@ import { decodeLedgerHeader } from '../../protocol/index.ts';
 import { work } from '../../contracts/index.ts';
 import { type Places, verifyLedger } from '../../runtime/embedded/index.ts';
 import { asUser } from '../run/delivery/as-user.ts';
-import { commitOnce } from '../../assembly/new-store.ts';
-import { refuse } from '../../assembly/problem.ts';
+import { commitOnce } from '../../platform/new-store.ts';
+import { refuse } from '../../platform/problem.ts';
 import { viewOf } from '../run/projection.ts';
 import { haveRecords, inheritedOf, unfounded } from '../run/evidence/receipts.ts';
 import { rebuiltRun } from '../run/evidence/rebuilt-run.ts';
 import { gapsOf, isOfEarlierVersion, logsIn, uncovered, unsound } from '../run/evidence/records.ts';
 import { replayed } from '../run/evidence/replay.ts';
-import type { Outcome } from '../../assembly/types.ts';
+import type { Outcome } from '../../platform/types.ts';
 import { hostOf } from '../run/work-host.ts';
 
 const EARLIER_VERSION = Symbol('replay cannot confirm what an earlier version recorded');

@@ -14,13 +14,13 @@ import { keysBeside, verifySignature } from '../../runtime/embedded/store/host-k
 import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
 import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
 import { readWitness, WITNESS_NAME } from '../../runtime/embedded/store/witness.ts';
-import { hostAddress } from '../../assembly/host-address.ts';
-import { storePath as meshStore } from '../../assembly/mesh-store-path.ts';
-import { POLICY_LEDGER, policyStore } from '../../assembly/policy-ledger.ts';
-import { refuse } from '../../assembly/problem.ts';
+import { hostAddress } from '../../platform/host-address.ts';
+import { storePath as meshStore } from '../../platform/mesh-store-path.ts';
+import { POLICY_LEDGER, policyStore } from '../../platform/policy/ledger.ts';
+import { refuse } from '../../platform/problem.ts';
 import { verifyRun } from '../run/evidence/receipts.ts';
 import type { FleetLedgers } from './types.ts';
-import type { Outcome } from '../../assembly/types.ts';
+import type { Outcome } from '../../platform/types.ts';
 
 /** Ends a finding about a ledger that is not there. */
 export const GONE = 'was countersigned and is gone';

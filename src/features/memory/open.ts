@@ -53,10 +53,10 @@ import { readEngram, type Similar } from './io/index.ts';
 import { type Card, cardText } from './card.ts';
 import { hasMemory, MEMORY_REALM } from './location.ts';
 import { type MemoryNeeds, memoryTable } from './activities.ts';
-import { hostAddress } from '../../assembly/host-address.ts';
-import { CannotStart, openHost, type OpenHost } from '../../assembly/open-host.ts';
-import { gateInForce, policyState } from '../../assembly/policy.ts';
-import { forgetLedger } from '../../assembly/witness.ts';
+import { hostAddress } from '../../platform/host-address.ts';
+import { CannotStart, openHost, type OpenHost } from '../../platform/open-host.ts';
+import { gateInForce, policyState } from '../../platform/policy/policy.ts';
+import { forgetLedger } from '../../platform/witness.ts';
 
 const ANSWER_MS = 30_000;
 const BUSY_MS = 10_000; // another command has the memory for a fraction of a second

@@ -11,11 +11,11 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import type { StoredWrite } from '../../ports/index.ts';
 import { meshHostName, MESH_REALM } from './io/index.ts';
 import { readStore } from '../../runtime/embedded/index.ts';
-import { commitOnce } from '../../assembly/new-store.ts';
-import { refuse } from '../../assembly/problem.ts';
-import type { Outcome } from '../../assembly/types.ts';
+import { commitOnce } from '../../platform/new-store.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
 import type { Kept } from './broadcasts.ts';
-import { storeDirectory, storePath } from '../../assembly/mesh-store-path.ts';
+import { storeDirectory, storePath } from '../../platform/mesh-store-path.ts';
 
 const BYTES_MAX = 1024 * 1024 * 1024; // a million agents with their conflicts take a tenth of it
 

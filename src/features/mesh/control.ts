@@ -1,7 +1,7 @@
 /** The way from any terminal to the mesh that is alive on this machine: its control socket, one request and one answer. */
 import { callHost, clearDeadHost, type ControlServer, placesOf, serveHost } from '../../runtime/embedded/index.ts';
-import { refuse } from '../../assembly/problem.ts';
-import type { Outcome } from '../../assembly/types.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
 import { Desk, type DeskAnswer, type DeskRequest } from './commands.ts';
 import { type LiveMesh, taskMs, untilT } from './live-mesh.ts';
 import { spanText } from './spans.ts';

@@ -1,5 +1,5 @@
 /** The mesh: thousands of agents that act at a common target time. */
-export { STRATEGIES } from './cascade.ts';
+export { STRATEGIES, STRATEGIES as MESH_STRATEGIES } from './cascade.ts';
 export { callMesh, meshIsLive, serveMesh } from './control.ts';
 export { Desk, type DeskAnswer, type DeskRequest, type MeshLive, type MeshTop } from './commands.ts';
 export { escalatedText, type Line, panel } from './format.ts';
@@ -17,6 +17,7 @@ export {
   type WorkOptions,
 } from './live-mesh.ts';
 export type { Kpi, Kpis } from './kpis.ts';
-export { ARRIVAL, AGENT_STATES, type ClassPicture, type OperationPicture } from './picture.ts';
+export { ARRIVAL, AGENT_STATES, type ClassPicture, type OperationPicture, ARRIVAL as MESH_ARRIVAL } from './picture.ts';
 export type { MeshReport, Moment, Said } from './report.ts';
 export { restoreBackup } from './backup.ts';
+export type { Calibration } from './core/mesh-room.ts';

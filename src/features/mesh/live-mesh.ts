@@ -64,9 +64,9 @@ import {
   readEntries,
 } from '../../runtime/embedded/index.ts';
 import type { StoredWrite } from '../../ports/index.ts';
-import { type OpenHost, openHost } from '../../assembly/open-host.ts';
+import { type OpenHost, openHost } from '../../platform/open-host.ts';
 import { type AgentSnapshot, type BackedUp, keepSnapshot, keepSnapshotNow, readSnapshot, writeBackup } from './backup.ts';
-import { storeDirectory, storePath } from '../../assembly/mesh-store-path.ts';
+import { storeDirectory, storePath } from '../../platform/mesh-store-path.ts';
 import { Broadcasts } from './broadcasts.ts';
 import { stoppedAfter } from './cascade.ts';
 import { type Kpis, kpisOf, MEASURE, type OperationEntry } from './kpis.ts';

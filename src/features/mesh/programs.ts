@@ -23,11 +23,11 @@ import {
   type WardenClient,
 } from '../../runtime/embedded/index.ts';
 import { LoopDetector } from '../../budget/index.ts';
-import { StagedAgents } from '../../assembly/halt-watch.ts';
-import { openHome } from '../../assembly/halts.ts';
-import { refuse } from '../../assembly/problem.ts';
-import type { Outcome } from '../../assembly/types.ts';
-import { seeing } from '../../assembly/sandbox-paths.ts';
+import { StagedAgents } from '../../platform/halt/halt-watch.ts';
+import { openHome } from '../../platform/halt/halts.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
+import { seeing } from '../../platform/sandbox-paths.ts';
 import { type ProgramLimits, Spending } from './spending.ts';
 
 /** Jobs that ended well and tell how long one takes. */

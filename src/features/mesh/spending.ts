@@ -6,8 +6,8 @@ import { setTimeout as after } from 'node:timers/promises';
 import type { work } from '../../contracts/index.ts';
 import { Meter } from '../../runtime/embedded/index.ts';
 import { allot, type Attempted, type Spender, usedUp, wordsOfOver } from '../../budget/index.ts';
-import { changedAllowances, NOTHING_SAID, usualAllowances } from '../../assembly/allowances.ts';
-import type { Allowances } from '../../assembly/types.ts';
+import { changedAllowances, NOTHING_SAID, usualAllowances } from '../../platform/default-limits.ts';
+import type { Allowances } from '../../platform/types.ts';
 
 /** What nobody says is as usual for a run. */
 export interface ProgramLimits {

@@ -5,18 +5,18 @@
 import { StoreError } from '../../ports/store.ts';
 import { isInstalled } from '../../runtime/embedded/agents/model/choice.ts';
 import { agentsOnPath, loginOf } from '../../runtime/embedded/agents/presets.ts';
-import { NO_CHECKS } from '../run/io/checks/detect.ts';
+import { NO_CHECKS } from '../run/index.ts';
 import { userPath } from '../../runtime/embedded/environment/env.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
 import { cacheHome, cloneHome, placesOf } from '../../runtime/embedded/places.ts';
 import { gitVersion } from '../../runtime/embedded/repository/open.ts';
 import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
 import { detectSandbox } from '../../runtime/embedded/warden/sandbox.ts';
-import { Halts } from '../../assembly/halts.ts';
+import { Halts } from '../../platform/halt/halts.ts';
 import { unavailableNote } from '../run/prepare.ts';
 import { freeAt, roomOnDisk, sizeOf } from '../run/disk-space.ts';
-import type { HaltRow } from '../../assembly/halt-types.ts';
-import type { Outcome, Problem } from '../../assembly/types.ts';
+import type { HaltRow } from '../../platform/halt/types.ts';
+import type { Outcome, Problem } from '../../platform/types.ts';
 import type { Prepared, RunRow } from '../run/types.ts';
 import { GONE, storesOf } from '../ledger/verify-all.ts';
 

@@ -22,23 +22,23 @@ import { removeRun } from '../../runtime/embedded/repository/remove.ts';
 import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
 import { proveEntry } from '../../runtime/embedded/store/proof.ts';
 import { readStore } from '../../runtime/embedded/store/reading.ts';
-import { changedAllowances, NOTHING_SAID, raisedLimits } from '../../assembly/allowances.ts';
+import { changedAllowances, NOTHING_SAID, raisedLimits } from '../../platform/default-limits.ts';
 import { asUser } from '../run/delivery/as-user.ts';
-import { deadLettersOf, settleLetter } from '../../assembly/dead-letters.ts';
+import { deadLettersOf, settleLetter } from '../../platform/dead-letters.ts';
 import { readEvidence, writeWhole } from '../run/evidence/evidence.ts';
-import { Halts } from '../../assembly/halts.ts';
+import { Halts } from '../../platform/halt/halts.ts';
 import type { LiveOptions } from '../run/live.ts';
 import type { Machines } from '../run/remote/remote-workers.ts';
-import { storePath as meshStore } from '../../assembly/mesh-store-path.ts';
+import { storePath as meshStore } from '../../platform/mesh-store-path.ts';
 import { isFree, type MoneyOfDay, rememberSpent, shareOfDay, spentBy } from '../run/daily-budget.ts';
-import { POLICY_LEDGER, policyStore } from '../../assembly/policy-ledger.ts';
-import { refuse } from '../../assembly/problem.ts';
+import { POLICY_LEDGER, policyStore } from '../../platform/policy/ledger.ts';
+import { refuse } from '../../platform/problem.ts';
 import { viewOf } from '../run/projection.ts';
 import { isRestoring } from '../backup/restoring.ts';
 import type { ReviewSite } from '../run/delivery/review-run.ts';
 import { roomOnDisk, sizeOf } from '../run/disk-space.ts';
 import { verifyRun } from '../run/evidence/receipts.ts';
-import type { DeadLetterDone, Explanation, Outcome, Problem, RaisedLimit } from '../../assembly/types.ts';
+import type { DeadLetterDone, Explanation, Outcome, Problem, RaisedLimit } from '../../platform/types.ts';
 import type {
   LandOptions,
   LandReport,
@@ -59,13 +59,13 @@ import type {
   StartOptions,
   ReplayReport,
 } from '../run/types.ts';
-import type { DrillReport, HaltReport, HaltRequest, HaltRow, OperatorsReport, ResumeReport } from '../../assembly/halt-types.ts';
+import type { DrillReport, HaltReport, HaltRequest, HaltRow, OperatorsReport, ResumeReport } from '../../platform/halt/types.ts';
 import type { EntryProofReport, FleetLedgers, ForkReport } from '../ledger/types.ts';
 import type { Fleet, OpenFleet } from './types.ts';
 import { gaugesOf } from '../run/gauges.ts';
-import { forgetLedger } from '../../assembly/witness.ts';
+import { forgetLedger } from '../../platform/witness.ts';
 import { hostStore, storesOf, verifyFleet } from '../ledger/verify-all.ts';
-import { agentScopes } from '../run/core/held.ts';
+import { agentScopes } from '../run/index.ts';
 
 export { schemaLibrary } from '../../runtime/embedded/checking.ts'; // loading this is what provides it, as with the whole runtime
 
@@ -104,7 +104,7 @@ async function openMachines(names: readonly string[], sandbox: work.RunSpec['san
   if (names.length === 0) return { ok: true, value: null };
   const [{ Machines: Others }, { VERSION }] = await Promise.all([
     import('../run/remote/remote-workers.ts'),
-    import('../../assembly/sandbox-paths.ts'),
+    import('../../platform/sandbox-paths.ts'),
   ]);
   return Others.open(names, { version: VERSION, sandbox });
 }
@@ -141,7 +141,7 @@ class EmbeddedFleet implements Fleet {
     await this.prune({ keep: RUNS_KEPT, days: DAYS_KEPT, dryRun: false });
     const run = await allocateRun(this.#io, this.repository, prepared.spec.base);
     await ensureBranch(this.#io, this.repository, run, prepared.spec.base);
-    const { policyOnRecord } = await import('../../assembly/policy.ts');
+    const { policyOnRecord } = await import('../../platform/policy/policy.ts');
     const policy = policyOnRecord(this.repository);
     const branch = `refs/heads/skein/${run}`;
     const limits = await this.#withinDay(run, prepared.spec, 0, prepared.costDayMax);
@@ -197,7 +197,7 @@ class EmbeddedFleet implements Fleet {
     if (!within.ok) return within;
     const others = await openMachines(machines, view.run.spec.sandbox);
     if (!others.ok) return others;
-    const { policyOnRecord } = await import('../../assembly/policy.ts');
+    const { policyOnRecord } = await import('../../platform/policy/policy.ts');
     const policy = policyOnRecord(this.repository);
     const now = withPlaces(within.value, others.value);
     return this.#live({
@@ -280,7 +280,7 @@ class EmbeddedFleet implements Fleet {
 
   async #live(options: LiveOptions): Promise<Outcome<LiveRun>> {
     const { openLive, RunIsLive } = await import('../run/live.ts');
-    const { CannotStart } = await import('../../assembly/open-host.ts');
+    const { CannotStart } = await import('../../platform/open-host.ts');
     try {
       return { ok: true, value: await openLive(options) };
     } catch (error) {
@@ -354,7 +354,7 @@ class EmbeddedFleet implements Fleet {
   }
 
   async drill(): Promise<Outcome<DrillReport>> {
-    return (await import('../../assembly/drill.ts')).drill(this.#places);
+    return (await import('../../platform/halt/drill.ts')).drill(this.#places);
   }
 
   async read(run: string): Promise<Outcome<RunReading>> {

@@ -20,8 +20,8 @@ import type {
   ResumeLimits,
   ReplayReport,
 } from '../run/types.ts';
-import type { Outcome, Explanation, DeadLetterDone, RaisedLimit } from '../../assembly/types.ts';
-import type { DrillReport, HaltRow, HaltRequest, HaltReport, ResumeReport, OperatorsReport } from '../../assembly/halt-types.ts';
+import type { Outcome, Explanation, DeadLetterDone, RaisedLimit } from '../../platform/types.ts';
+import type { DrillReport, HaltRow, HaltRequest, HaltReport, ResumeReport, OperatorsReport } from '../../platform/halt/types.ts';
 import type { FleetLedgers, ForkReport, EntryProofReport } from '../ledger/types.ts';
 
 /**

@@ -14,7 +14,7 @@ import { probeActivity, type ProbeNeeds, sharedOf, vetActivity } from './io/inde
 import { transcribed } from '../../runtime/embedded/agents/transcript/recorder.ts';
 import { agentNeeds } from './workspace/agent-needs.ts';
 import { confiner } from './workspace/confinement.ts';
-import { OWN_CODE, VERSION } from '../../assembly/sandbox-paths.ts';
+import { OWN_CODE, VERSION } from '../../platform/sandbox-paths.ts';
 import { groupingLandedChecks } from './verification/landed-checks.ts';
 import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { preparedWorkspace } from './workspace/prepared-workspace.ts';

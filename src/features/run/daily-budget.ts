@@ -10,8 +10,8 @@ import type { work } from '../../contracts/index.ts';
 import type { Registered } from '../../ports/index.ts';
 import { isAlive, ownIdentity, type ProcessIdentity } from '../../runtime/embedded/process-identity.ts';
 import { SqliteRegister } from '../../runtime/embedded/register.ts';
-import { refuse } from '../../assembly/problem.ts';
-import type { Outcome } from '../../assembly/types.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
 import type { RunView } from './types.ts';
 
 const DAY_MS = 24 * 60 * 60 * 1000;

@@ -2,7 +2,7 @@
 import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { cloneHome } from '../../runtime/embedded/places.ts';
-import type { Problem } from '../../assembly/types.ts';
+import type { Problem } from '../../platform/types.ts';
 
 const FREE_BYTES_MIN = 2 * 1024 ** 3; // clones, outputs and a person's own work share the disk
 const FREE_INODES_MIN = 50_000; // a handful of clones of a large repository

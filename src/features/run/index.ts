@@ -18,6 +18,11 @@ export type {
   RunRequest,
   StartOptions,
   ReplayReport,
+  AgentChoice,
+  CheckChoice,
+  Origin,
+  RunNews,
+  SwarmView,
 } from './types.ts';
 export { RunWatch } from './watch.ts';
 export { viewOf } from './projection.ts';
@@ -50,3 +55,5 @@ export { forgetRuns, rememberRuns } from './run-memory.ts';
 export { storedOutput } from './stored-output.ts';
 export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } from './transcripts.ts';
 export type { Goal, GoalPack, GoalPlan, GoalScene } from './goal-types.ts';
+export { NO_CHECKS } from './io/checks/detect.ts';
+export { agentScopes } from './core/held.ts';

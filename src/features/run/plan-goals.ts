@@ -6,8 +6,8 @@ import type { work } from '../../contracts/index.ts';
 import type { OpenRepository, ReadTree } from '../../runtime/embedded/index.ts';
 import { compiledAmong, isHandWritten, linguistOf } from './core/screening/hand-written.ts';
 import type { Goal, GoalPlan, GoalScene } from './goal-types.ts';
-import { refuse } from '../../assembly/problem.ts';
-import type { Outcome } from '../../assembly/types.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
 import type { RunRequest } from './types.ts';
 
 /** Goals of a run: the ones asked for; without any and without tasks, what the repository asks for by itself. */

@@ -22,13 +22,13 @@ import { type ChecksConfig, detectChecks } from './io/index.ts';
 import { templateProblem } from './core/landing/commit-message.ts';
 import { makePlan } from './core/plan.ts';
 import { checkedAccess, hiddenLoginNotes } from './workspace/access.ts';
-import { changedAllowances, NOTHING_SAID, usualAllowances } from '../../assembly/allowances.ts';
+import { changedAllowances, NOTHING_SAID, usualAllowances } from '../../platform/default-limits.ts';
 import { planGoals, wantedGoals } from './plan-goals.ts';
-import { refuse } from '../../assembly/problem.ts';
+import { refuse } from '../../platform/problem.ts';
 import { readTasks } from './read-tasks.ts';
 import { fromRuns } from './run-memory.ts';
 import type { AgentChoice, CheckChoice, PlannedCommand, PlanView, Prepared, RunRequest } from './types.ts';
-import type { Outcome, Problem } from '../../assembly/types.ts';
+import type { Outcome, Problem } from '../../platform/types.ts';
 
 const WALL_TIME: number = 10 * 60_000;
 const ATTEMPTS = 3; // same agent twice, then another one

@@ -5,8 +5,8 @@ import { isAbsolute, relative, resolve } from 'node:path';
 import { buffer as readAll } from 'node:stream/consumers';
 import type { work } from '../../contracts/index.ts';
 import type { ParsedTasks } from './core/task-list/task-file.ts';
-import { refuse } from '../../assembly/problem.ts';
-import type { Outcome } from '../../assembly/types.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
 import type { RunRequest } from './types.ts';
 
 export interface Tasks {

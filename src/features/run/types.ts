@@ -4,7 +4,7 @@
  */
 import type { work } from '../../contracts/index.ts';
 import type { GoalPack } from './goal-types.ts';
-import type { Allowances } from '../../assembly/types.ts';
+import type { Allowances } from '../../platform/types.ts';
 
 export interface RunView {
   readonly run: work.RunRecord;

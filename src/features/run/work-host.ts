@@ -9,7 +9,7 @@ import type { Contract } from '../../protocol/index.ts';
 import type { Telemetry } from '../../ports/index.ts';
 import { type ActivitiesOptions, type HaltRegister, lookAtStore, type Places, placesOf } from '../../runtime/embedded/index.ts';
 import { WorkRoom } from './core/work-room.ts';
-import { openHost, type OpenHost } from '../../assembly/open-host.ts';
+import { openHost, type OpenHost } from '../../platform/open-host.ts';
 import { RunProjection } from './projection.ts';
 import type { RunView } from './types.ts';
 

@@ -13,8 +13,8 @@ import type { RecordWrite, Register, Registered } from '../../ports/index.ts';
 import { subjectOf } from '../../protocol/index.ts';
 import { ActivityError, type ActivityIo, callAt } from '../../runtime/embedded/index.ts';
 import { type Claiming, underClaim } from './claims.ts';
-import { hostAddress } from '../../assembly/host-address.ts';
-import { type HostPlan, openHost, type OpenHost } from '../../assembly/open-host.ts';
+import { hostAddress } from '../../platform/host-address.ts';
+import { type HostPlan, openHost, type OpenHost } from '../../platform/open-host.ts';
 
 const WITHIN_MS = 10 * 60_000;
 const SETTLING_MS = 20;

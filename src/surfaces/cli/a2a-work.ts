@@ -20,7 +20,7 @@ import type {
   RequestContext,
   TaskStore,
 } from '@a2a-js/sdk/server';
-import { isAlive, type KeptRecords, type ProcessIdentity } from '../../index.ts';
+import { isAlive, type KeptRecords, type ProcessIdentity } from '../../platform/index.ts';
 import { type Call, type Calls, parsed, tasksOf } from './calls.ts';
 import type { RunSummary } from './schema.ts';
 

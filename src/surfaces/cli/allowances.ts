@@ -3,7 +3,7 @@
  * `limits:` of an agent in skein.yaml. Amounts are numbers, with k, M or G where that is shorter; money is in USD. Pure.
  */
 import type { Static, TSchema } from 'typebox';
-import type { Allowances, Outcome } from '../../index.ts';
+import type { Allowances, Outcome } from '../../platform/index.ts';
 import { checking, Type } from '../../protocol/schema.ts';
 import { type Parsed, usage } from './flags.ts';
 import { hint } from './nearest.ts';

@@ -1,7 +1,7 @@
 /** A verb as a process of its own, for those who speak to Skein by another protocol: one meaning, and nothing left behind. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { identityOf, type ProcessIdentity } from '../../index.ts';
+import { identityOf, type ProcessIdentity } from '../../platform/index.ts';
 import { type Parsed, RUN } from './flags.ts';
 
 export interface Call {

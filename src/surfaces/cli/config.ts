@@ -3,7 +3,8 @@
  * agents exist; only the command line (or SKEIN_AGENT) says which are used, because they cost money. Pure: values in, values out.
  */
 import type { Static } from 'typebox';
-import type { AgentChoice, Allowances, CheckChoice, GoalPack, Origin, Outcome, ResumeLimits, RunRequest } from '../../index.ts';
+import type { AgentChoice, CheckChoice, GoalPack, Origin, ResumeLimits, RunRequest } from '../../features/run/index.ts';
+import type { Allowances, Outcome } from '../../platform/index.ts';
 import { REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
 import { allowancesOf } from './allowances.ts';
 import { type Parsed, usage } from './flags.ts';

@@ -2,7 +2,7 @@
  * Who closed what: the coverage game over the items (diagnostics, findings, tests) that a run closed on its branch. An item is
  * shared evenly by the agents whose sound candidates for a landed task close it. Pure; the game itself is in structures.
  */
-import type { RunView } from '../../index.ts';
+import type { RunView } from '../../features/run/index.ts';
 import type { work } from '../../contracts/index.ts';
 import { coverageShares } from '../../structures/index.ts';
 

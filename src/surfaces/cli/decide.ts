@@ -1,5 +1,6 @@
 /** What `skein approve` and `skein reject` share: choosing the tasks, passing on the decision and reporting what came of it. */
-import type { Fleet, ReviewDecision, RunView } from '../../index.ts';
+import type { Fleet } from '../../features/repo/index.ts';
+import type { ReviewDecision, RunView } from '../../features/run/index.ts';
 import { type Parsed, usage } from './flags.ts';
 import { heldTasks } from './held-tasks.ts';
 import { heldLines } from './report.ts';

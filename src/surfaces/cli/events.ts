@@ -1,5 +1,6 @@
 /** What changed between two committed views of a run, as the lines that go to stderr when nobody watches. Pure. */
-import type { Prepared, RunNews, RunView, work } from '../../index.ts';
+import type { Prepared, RunNews, RunView } from '../../features/run/index.ts';
+import type { work } from '../../contracts/index.ts';
 import type { AgentStep } from './agent-activity.ts';
 import type { RunEvent } from './schema.ts';
 import { attemptsMost, findingOf, iso, verdictOf } from './summary.ts';

@@ -1,6 +1,7 @@
 /** `skein halt`, `reduce`, `freeze` and `thaw`: one order each, and what everybody with programs said to it. */
 import { resolve } from 'node:path';
-import type { Fleet, HaltReport, HaltRow, Outcome, ResumeReport } from '../../index.ts';
+import type { Fleet } from '../../features/repo/index.ts';
+import type { HaltReport, HaltRow, Outcome, ResumeReport } from '../../platform/index.ts';
 import { HALT_SCOPES, isHaltScope } from '../../protocol/index.ts';
 import { type Parsed, usage } from './flags.ts';
 import { hint } from './nearest.ts';

@@ -1,5 +1,7 @@
 /** Finds the held tasks that the words of `skein review`, `approve` and `reject` name. */
-import type { Fleet, Outcome, RunView } from '../../index.ts';
+import type { Fleet } from '../../features/repo/index.ts';
+import type { Outcome } from '../../platform/index.ts';
+import type { RunView } from '../../features/run/index.ts';
 import type { work } from '../../contracts/index.ts';
 import { usage } from './flags.ts';
 import { hint } from './nearest.ts';

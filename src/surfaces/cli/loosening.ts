@@ -3,7 +3,7 @@
  * open terminal is enough. One of three answers: a key that is named with the command, a person who reads what will be looser and
  * types yes, or `--yes` in a script, which somebody wrote down.
  */
-import type { Problem, RaisedLimit } from '../../index.ts';
+import type { Problem, RaisedLimit } from '../../platform/index.ts';
 import type { Parsed } from './flags.ts';
 import type { Surface } from './surface.ts';
 import { bytes, clean, duration } from './terminal.ts';

@@ -2,7 +2,7 @@
 import { parseFlags } from './flags.ts';
 import { hint } from './nearest.ts';
 import { type ExitCode, fail, styleOf, type Surface, wantsJson } from './surface.ts';
-import type { Problem } from '../../index.ts';
+import type { Problem } from '../../platform/index.ts';
 import { VERBS } from './verbs.ts';
 
 export async function main(args: readonly string[], surface: Surface): Promise<ExitCode> {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { MeshTop } from '../../index.ts';
+import type { MeshTop } from '../../features/mesh/index.ts';
 import { meshFrame, meshNews } from './mesh-view.ts';
 import { styleFor } from './terminal.ts';
 

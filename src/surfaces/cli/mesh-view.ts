@@ -2,7 +2,7 @@
  * A live mesh on a terminal: `meshFrame` says what is worth seeing now, `meshNews` what happened since the last look and stays. One cell
  * for each sector, what is under way, and the longest work in hand. Healthy is dim. Pure.
  */
-import { escalatedText, type MeshTop } from '../../index.ts';
+import { escalatedText, type MeshTop } from '../../features/mesh/index.ts';
 import { type Cell, clean, clip, duration, plural, type Style, symbol, table, type Tone } from './terminal.ts';
 
 const CELLS_MAX = 300;

@@ -5,10 +5,9 @@ import {
   type DeskAnswer,
   type DeskRequest,
   meshIsLive,
-  meshPlace,
   type MeshTop,
-  type Problem,
-} from '../../index.ts';
+} from '../../features/mesh/index.ts';
+import { meshPlace, type Problem } from '../../platform/index.ts';
 import { type Parsed, usage } from './flags.ts';
 import { instantOf } from './instant.ts';
 import { meshFrame, meshNews } from './mesh-view.ts';

@@ -1,5 +1,6 @@
 /** A plan as lines: order, times, critical path, limits and every command that would run. Pure. */
-import type { Prepared, work } from '../../index.ts';
+import type { Prepared } from '../../features/run/index.ts';
+import type { work } from '../../contracts/index.ts';
 import type { Settings } from './config.ts';
 import { attemptsMost } from './summary.ts';
 import { bytes, type Cell, clean, clock, duration, money, plural, type Style, symbol, table, wrap } from './terminal.ts';

@@ -1,7 +1,7 @@
 /** The surface of a real process: its streams, signals and clock; the runs are loaded when a verb first asks for them. */
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
-import type { OpenFleet } from '../../index.ts';
+import type { OpenFleet } from '../../features/repo/index.ts';
 import { main } from './main.ts';
 import type { Surface, Terminal } from './surface.ts';
 

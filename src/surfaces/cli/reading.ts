@@ -1,5 +1,7 @@
 /** A run read from outside: the same summary, and whether anybody is still working on it. */
-import type { Fleet, HaltRow, Outcome, RunReading } from '../../index.ts';
+import type { Fleet } from '../../features/repo/index.ts';
+import type { HaltRow, Outcome } from '../../platform/index.ts';
+import type { RunReading } from '../../features/run/index.ts';
 import type { RunSummary } from './schema.ts';
 import { summarise, swarmIn } from './summary.ts';
 import type { Surface } from './surface.ts';

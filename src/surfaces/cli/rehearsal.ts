@@ -2,7 +2,8 @@
  * A run that nobody would do is rehearsed: how long, how many attempts, how much to expect, with every assumption beside it. The words
  * say "would" throughout, because nothing was done.
  */
-import type { Problem, Rehearsal } from '../../index.ts';
+import type { Problem } from '../../platform/index.ts';
+import type { Rehearsal } from '../../features/run/index.ts';
 import type { Parsed } from './flags.ts';
 import { prepareFrom, type Ready } from './request.ts';
 import type { RehearsalDocument } from './schema.ts';
@@ -15,7 +16,7 @@ const RUNS_LOOKED_AT = 5; // of the newest: one of them has measured the checks,
 export async function rehearsalOf({ fleet, prepared, file }: Ready): Promise<RehearsalDocument | null> {
   const { agents, tasks } = prepared.spec;
   if (tasks.length === 0 || agents.some((agent) => agent.only === null)) return null;
-  const { rehearse, REHEARSAL_MODEL } = await import('../../index.ts'); // only here: who has an agent does not load it
+  const { rehearse, REHEARSAL_MODEL } = await import('../../features/run/index.ts'); // only here: who has an agent does not load it
   const prices = Object.values(file.agents ?? {}).flatMap(({ price }) =>
     typeof price === 'number' ? [Math.round(price * 1e6)] : [],
   );

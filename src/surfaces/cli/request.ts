@@ -1,5 +1,7 @@
 /** From parsed flags to a prepared run: what `run` and `plan` do alike. Starts nothing. */
-import type { Fleet, Outcome, Prepared } from '../../index.ts';
+import type { Fleet } from '../../features/repo/index.ts';
+import type { Outcome } from '../../platform/index.ts';
+import type { Prepared } from '../../features/run/index.ts';
 import { limitsOfNobody } from './allowances.ts';
 import { requestOf, type Settings, settingsOf } from './config.ts';
 import type { Parsed } from './flags.ts';

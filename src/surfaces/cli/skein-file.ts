@@ -4,7 +4,7 @@
  */
 import type { Static } from 'typebox';
 import { isMap as isMapNode, LineCounter, parseDocument } from 'yaml';
-import type { Outcome, Problem } from '../../index.ts';
+import type { Outcome, Problem } from '../../platform/index.ts';
 import { HALT_SCOPES } from '../../protocol/halt-order.ts';
 import { REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
 import { checking, Type } from '../../protocol/schema.ts';

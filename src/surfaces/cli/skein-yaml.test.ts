@@ -4,7 +4,7 @@ import type { TSchema } from 'typebox';
 import { Check } from 'typebox/value';
 import { describe, expect, test } from 'vitest';
 import { stringify } from 'yaml';
-import type { Prepared } from '../../index.ts';
+import type { Prepared } from '../../features/run/index.ts';
 import type { work } from '../../contracts/index.ts';
 import { requestOf, settingsOf } from './config.ts';
 import { parseFlags, RUN } from './flags.ts';

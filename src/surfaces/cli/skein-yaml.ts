@@ -3,7 +3,7 @@
  * and what depends on the machine or costs money, are comments. Pure; reading it back is config.ts.
  */
 import { stringify } from 'yaml';
-import type { Prepared } from '../../index.ts';
+import type { Prepared } from '../../features/run/index.ts';
 
 const CHECK_MINUTES = 10; // what a check has where the file says nothing
 

@@ -1,5 +1,6 @@
 /** From the committed records of a run to the document about it, and to the exit code. Pure; nothing is rounded or guessed. */
-import type { HaltRow, Prepared, RunView, SwarmView } from '../../index.ts';
+import type { HaltRow } from '../../platform/index.ts';
+import type { Prepared, RunView, SwarmView } from '../../features/run/index.ts';
 import type { work } from '../../contracts/index.ts';
 import { completionText } from '../../protocol/completion.ts';
 import { nextStep } from './next-steps.ts';

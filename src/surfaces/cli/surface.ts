@@ -4,7 +4,9 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Fleet, GoalPack, OpenFleet, Outcome, Problem } from '../../index.ts';
+import type { Fleet, OpenFleet } from '../../features/repo/index.ts';
+import type { GoalPack } from '../../features/run/index.ts';
+import type { Outcome, Problem } from '../../platform/index.ts';
 import type { ProblemDocument, RunSummary } from './schema.ts';
 import type { SkeinFile } from './skein-file.ts';
 import { clean, type Style, styleFor } from './terminal.ts';

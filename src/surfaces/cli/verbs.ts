@@ -1,5 +1,5 @@
 /** The verbs: what each takes, in words and flags, and where its code is. Loaded for every call, so it imports no verb. */
-import type { FaultClass } from '../../index.ts';
+import type { FaultClass } from '../../features/simulate/index.ts';
 import { REVIEW_KINDS } from '../../protocol/review-kinds.ts';
 import { ELSEWHERE, FAIL_ON, type Flag, type Flags, LIMITS, LISTEN, type Parsed, RUN, YES } from './flags.ts';
 import type { ExitCode, Surface } from './surface.ts';

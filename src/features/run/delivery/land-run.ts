@@ -11,10 +11,10 @@ import { readCommit } from '../../../runtime/embedded/repository/commits.ts';
 import { applyLand, planLand } from '../../../runtime/embedded/repository/onto.ts';
 import { completionText } from '../../../protocol/completion.ts';
 import { verdictText } from '../core/landing/commit-message.ts';
-import type { Halts } from '../../../assembly/halts.ts';
-import { refuse } from '../../../assembly/problem.ts';
+import type { Halts } from '../../../platform/halt/halts.ts';
+import { refuse } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
-import type { Outcome } from '../../../assembly/types.ts';
+import type { Outcome } from '../../../platform/types.ts';
 
 export interface LandSite {
   readonly io: GitIo;

@@ -1,10 +1,10 @@
 /** `skein pr`: pushes a run's branch and opens a pull request for it. */
 import { findOnPath } from '../../../runtime/embedded/agents/presets.ts';
 import { asUser } from './as-user.ts';
-import type { Halts } from '../../../assembly/halts.ts';
-import { refuse } from '../../../assembly/problem.ts';
+import type { Halts } from '../../../platform/halt/halts.ts';
+import { refuse } from '../../../platform/problem.ts';
 import { pullRequestTarget } from './pull-request-target.ts';
-import type { Outcome } from '../../../assembly/types.ts';
+import type { Outcome } from '../../../platform/types.ts';
 import type { PublishOptions, PullRequest, RunView } from '../types.ts';
 
 export async function publishRun(

@@ -1,7 +1,7 @@
 /** Where `skein pr` pushes and what it proposes against, by git's own rules for the branch that the run started from. */
 import { asUser } from './as-user.ts';
-import { refuse } from '../../../assembly/problem.ts';
-import type { Outcome } from '../../../assembly/types.ts';
+import { refuse } from '../../../platform/problem.ts';
+import type { Outcome } from '../../../platform/types.ts';
 import type { PublishOptions } from '../types.ts';
 
 export interface PullRequestTarget {

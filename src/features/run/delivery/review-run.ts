@@ -8,9 +8,9 @@ import type { work } from '../../../contracts/index.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
 import { callHost } from '../../../runtime/embedded/control/host-file.ts';
 import { asUser } from './as-user.ts';
-import { refuse } from '../../../assembly/problem.ts';
+import { refuse } from '../../../platform/problem.ts';
 import type { LiveRun, ReviewDecision, RunView } from '../types.ts';
-import type { Outcome } from '../../../assembly/types.ts';
+import type { Outcome } from '../../../platform/types.ts';
 
 const HOST_ANSWERS_MS = 30_000;
 const POLL_MS = 200;
@@ -88,7 +88,7 @@ async function reopened(site: ReviewSite, view: RunView, review: work.Review): P
     const next = `skein resume ${review.run}, then ${review.decision} it`;
     return refuse('refused', `run ${review.run} was interrupted, and opening it would restart its agents`, [], next);
   }
-  const policy = (await import('../../../assembly/policy.ts')).policyOnRecord(site.repository);
+  const policy = (await import('../../../platform/policy/policy.ts')).policyOnRecord(site.repository);
   const live = await site.open(view, { ...review, reopen: true, ...(policy === null ? {} : { policy }) });
   return live.ok ? { ok: true, value: await live.value.ended } : live;
 }

@@ -8,8 +8,8 @@ import type { JournaledLife, LedgerEntry } from '../../../ports/index.ts';
 import { decodeLedgerHeader } from '../../../protocol/ledger.ts';
 import { readEntries } from '../../../runtime/embedded/store/entries.ts';
 import { readJournal } from '../../../runtime/embedded/store/journal.ts';
-import { refuse } from '../../../assembly/problem.ts';
-import type { Outcome } from '../../../assembly/types.ts';
+import { refuse } from '../../../platform/problem.ts';
+import type { Outcome } from '../../../platform/types.ts';
 
 export interface Logs {
   readonly entries: readonly LedgerEntry[];

@@ -4,7 +4,7 @@ import type { JournaledLife, LedgerEntry } from '../../../ports/index.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
 import { WorkRoom } from '../core/index.ts';
 import { gapsOf, isOfEarlierVersion, logsIn, uncovered } from './records.ts';
-import type { Outcome } from '../../../assembly/types.ts';
+import type { Outcome } from '../../../platform/types.ts';
 import type { ReplayReport } from '../types.ts';
 import { hostOf } from '../work-host.ts';
 

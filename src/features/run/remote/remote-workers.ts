@@ -22,8 +22,8 @@ import {
 import { MachineLine } from '../io/index.ts';
 import { agentScopes } from '../core/held.ts';
 import { machineCommand } from '../prepare.ts';
-import { refuse } from '../../../assembly/problem.ts';
-import type { Outcome } from '../../../assembly/types.ts';
+import { refuse } from '../../../platform/problem.ts';
+import type { Outcome } from '../../../platform/types.ts';
 import type { FromWorker, ToWorker } from './worker.ts';
 import { keepTranscript } from '../transcripts.ts';
 import type { WorkTable } from '../activities.ts';

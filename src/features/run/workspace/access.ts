@@ -6,7 +6,7 @@ import { presetBehind } from '../../../runtime/embedded/agents/preset-table.ts';
 import { loginOf } from '../../../runtime/embedded/agents/presets.ts';
 import { ignoredMatching } from '../../../runtime/embedded/environment/granted-files.ts';
 import { entryAt, realPath, within } from '../../../runtime/embedded/paths.ts';
-import type { Outcome, Problem } from '../../../assembly/types.ts';
+import type { Outcome, Problem } from '../../../platform/types.ts';
 
 export interface Grants {
   /** Absolute paths. */

@@ -13,7 +13,7 @@ import type { Sandbox } from '../../../runtime/embedded/exec.ts';
 import type { ActivityIo, Exec, Places } from '../../../runtime/embedded/index.ts';
 import { realPath, within } from '../../../runtime/embedded/paths.ts';
 import { grantsOf } from './access.ts';
-import { seeing, OWN_CODE, surveyor, type Surveyed, viewOf } from '../../../assembly/sandbox-paths.ts';
+import { seeing, OWN_CODE, surveyor, type Surveyed, viewOf } from '../../../platform/sandbox-paths.ts';
 
 export interface Confinement {
   readonly places: Places;

@@ -8,16 +8,10 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { stripTypeScriptTypes } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
-import {
-  AGENT_STATES,
-  callMesh,
-  type DeskAnswer,
-  type Fleet,
-  meshIsLive,
-  meshPlace,
-  type Outcome,
-  type RunRow,
-} from '../../../index.ts';
+import { AGENT_STATES, callMesh, type DeskAnswer, meshIsLive } from '../../../features/mesh/index.ts';
+import type { Fleet } from '../../../features/repo/index.ts';
+import { meshPlace, type Outcome } from '../../../platform/index.ts';
+import type { RunRow } from '../../../features/run/index.ts';
 import { Calls, parsed } from '../calls.ts';
 import { readRun } from '../reading.ts';
 import { palette } from './theme.ts';

@@ -1,5 +1,5 @@
 /** The changes that landed, side by side with what they replaced, and the attempts that were refused with what gave them away. Pure. */
-import type { RunView } from '../../../index.ts';
+import type { RunView } from '../../../features/run/index.ts';
 import { taskWord } from '../next-steps.ts';
 import { standingOf } from '../summary-text.ts';
 import { duration, plural } from '../terminal.ts';

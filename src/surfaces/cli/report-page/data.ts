@@ -1,5 +1,5 @@
 /** What the page is made of, and which commits it would like to show. Data in, data out. */
-import type { RunEvidence, RunView } from '../../../index.ts';
+import type { RunEvidence, RunView } from '../../../features/run/index.ts';
 import type { TranscriptEvent } from '../../../features/run/transcripts.ts';
 import type { RunSummary } from '../schema.ts';
 

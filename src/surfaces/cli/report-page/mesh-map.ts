@@ -1,5 +1,5 @@
 /** The map of a mesh as pictures: drawn once for light and once for dark, because a picture has no tokens. Healthy cells recede. */
-import type { Moment } from '../../../index.ts';
+import type { Moment } from '../../../features/mesh/index.ts';
 import { cellMap, type SectorBox } from '../console/page/cells.ts';
 import { indexedPng } from './png.ts';
 import { palette } from '../console/theme.ts';

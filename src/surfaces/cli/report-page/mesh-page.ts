@@ -12,7 +12,7 @@ import {
   type MeshReport,
   type Moment,
   type OperationPicture,
-} from '../../../index.ts';
+} from '../../../features/mesh/index.ts';
 import { duration } from '../terminal.ts';
 import { comfort } from './browser.ts';
 import { meshMap } from './mesh-map.ts';

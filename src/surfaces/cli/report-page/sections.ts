@@ -1,5 +1,5 @@
 /** The parts of the page that are lists and tables: findings, what is left, credit, checks, cost, ledger, and what is not shown. Pure. */
-import type { RunEvidence } from '../../../index.ts';
+import type { RunEvidence } from '../../../features/run/index.ts';
 import type { work } from '../../../contracts/index.ts';
 import { type Credit, creditOf } from '../credit.ts';
 import { costText, whenLeft } from '../summary-text.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { RunView } from '../../../index.ts';
+import type { RunView } from '../../../features/run/index.ts';
 import { timeline } from './timeline.ts';
 
 const MINUTE = 60_000;

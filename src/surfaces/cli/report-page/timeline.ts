@@ -2,7 +2,7 @@
  * When who worked on what: a lane for each agent and each of its attempts at once, the landings below, and how many were at work.
  * Times are shares of the width, so the picture follows the window; hours in which nobody worked are folded. Pure.
  */
-import type { RunView } from '../../../index.ts';
+import type { RunView } from '../../../features/run/index.ts';
 import { clock, duration, plural } from '../terminal.ts';
 import { type Markup, markup, short } from './markup.ts';
 

@@ -1,5 +1,5 @@
 /** What a run came to, in words that a person understands in ten seconds. Pure. */
-import type { RunView } from '../../../index.ts';
+import type { RunView } from '../../../features/run/index.ts';
 import { costText, tipVerdicts } from '../summary-text.ts';
 import type { RunSummary } from '../schema.ts';
 import { duration, money, plural } from '../terminal.ts';

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import type { AddressInfo } from 'node:net';
 import type { AgentCard } from '@a2a-js/sdk';
 import type { ErrorRequestHandler } from 'express';
-import { openKeptRecords } from '../../../index.ts';
+import { openKeptRecords } from '../../../platform/index.ts';
 import { KeptTasks, Work } from '../a2a-work.ts';
 import { Calls, flagsOfRun } from '../calls.ts';
 import { listenOf } from '../config.ts';

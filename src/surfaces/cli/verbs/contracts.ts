@@ -4,7 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import type { Outcome, Problem } from '../../../index.ts';
+import type { Outcome, Problem } from '../../../platform/index.ts';
 import { catalogue, system } from '../../../contracts/index.ts';
 import {
   type Answer,
@@ -51,7 +51,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!before.ok) return fail(surface, json, before.problem);
   const after = await side(registry, second!, surface);
   if (!after.ok) return fail(surface, json, after.problem);
-  await import('../../../index.ts'); // with it comes a runtime, and with that what checks schemas
+  await import('../../../platform/index.ts'); // with it comes a runtime, and with that what checks schemas
   const evolution = compareEditions(before.value, after.value);
   const document = { schema: 'skein.evolution.v1', before: before.value.name, after: after.value.name, ...evolution };
   emit(surface, json, document, (style) => checkText(document, style));

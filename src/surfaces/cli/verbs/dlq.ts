@@ -1,5 +1,5 @@
 /** `skein dlq`: what a host gave up on, that of a run or another one; one letter whole; hand it in again, through the same gates, or drop it. */
-import type { Fleet } from '../../../index.ts';
+import type { Fleet } from '../../../features/repo/index.ts';
 import type { host } from '../../../contracts/index.ts';
 import { type Parsed, usage } from '../flags.ts';
 import { hint } from '../nearest.ts';

@@ -1,5 +1,5 @@
 /** `skein doctor`: whether this machine and this repository are fit, and what to do about what is not. Changes nothing. */
-import type { Fleet, Finding } from '../../../index.ts';
+import type { Fleet, Finding } from '../../../features/repo/index.ts';
 import { requestOf, settingsOf } from '../config.ts';
 import type { Parsed } from '../flags.ts';
 import type { DoctorDocument } from '../schema.ts';

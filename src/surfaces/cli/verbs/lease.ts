@@ -23,7 +23,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   } else if (!existsSync((home = resolve(surface.cwd, home))) && what === 'serve') {
     return wrong(`there is no ${home}`); // a record that nobody halts would be worse than none
   }
-  const { endFollowing, followHalts, isFollowing, serveLeases } = await import('../../../index.ts');
+  const { endFollowing, followHalts, isFollowing, serveLeases } = await import('../../../platform/index.ts');
   if (what === 'serve') {
     try {
       await serveLeases(home, { readable: process.stdin, writable: process.stdout });

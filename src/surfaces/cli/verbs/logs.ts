@@ -1,5 +1,7 @@
 /** `skein logs [run] [task] [--follow]`: what each agent said and did. It reads files only, from any terminal. */
-import type { Fleet, Outcome, RunReading } from '../../../index.ts';
+import type { Fleet } from '../../../features/repo/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import type { RunReading } from '../../../features/run/index.ts';
 import { storedOutput } from '../../../features/run/stored-output.ts';
 import { RunTranscripts, type Transcript, type TranscriptEvent } from '../../../features/run/transcripts.ts';
 import { type Parsed, usage } from '../flags.ts';

@@ -17,7 +17,7 @@ export async function checkpoint(
   flags: Parsed,
   { surface, json, say }: { readonly surface: Surface; readonly json: boolean; readonly say: Say },
 ): Promise<ExitCode> {
-  const { compareWithCheckpoint, memoryCheckpoint, personAgent } = await import('../../../index.ts');
+  const { compareWithCheckpoint, memoryCheckpoint, personAgent } = await import('../../../features/memory/index.ts');
   const scope = flags.text('scope') ?? personAgent().replace(/^agent:[^/]+/, 'agent');
   const none = usage(`there is no scope ${scope} here`, 'skein memory scopes').problem;
   if (word === undefined) {

@@ -1,5 +1,6 @@
 /** `skein memory card | seal | revoke | rekey`: who reads a memory, on whatever machine it lies. */
-import type { Card, Memory, Outcome } from '../../../index.ts';
+import type { Card, Memory } from '../../../features/memory/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../flags.ts';
 import type { ExitCode } from '../surface.ts';
 import { plural, symbol } from '../terminal.ts';
@@ -13,7 +14,7 @@ export async function card(opened: Memory, _words: readonly string[], _flags: Pa
 
 /** Founds a scope that its members alone read, or lets more of them into it. */
 export async function seal(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
-  const { readCard } = await import('../../../index.ts');
+  const { readCard } = await import('../../../features/memory/index.ts');
   const [name = ''] = words;
   if (!/^[a-z0-9][a-z0-9-]{0,62}$/.test(name)) {
     return usage('skein memory seal needs a name of small letters', 'skein memory seal notes --member CARD --relay CARD');
@@ -42,7 +43,7 @@ export async function seal(opened: Memory, words: readonly string[], flags: Pars
 
 /** From now on somebody reads nothing that is written. */
 export async function revoke(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
-  const { readCard } = await import('../../../index.ts');
+  const { readCard } = await import('../../../features/memory/index.ts');
   const [who] = words;
   const scope = flags.text('scope');
   if (who === undefined || scope === null) {

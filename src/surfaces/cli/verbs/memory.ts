@@ -3,7 +3,8 @@ import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { type Duplex, duplexPair } from 'node:stream';
-import type { Memory, Outcome, Problem, Sharing, StreamSync } from '../../../index.ts';
+import type { Memory, Sharing, StreamSync } from '../../../features/memory/index.ts';
+import type { Outcome, Problem } from '../../../platform/index.ts';
 import { memory } from '../../../contracts/index.ts';
 import { type Parsed, usage } from '../flags.ts';
 import { hint } from '../nearest.ts';
@@ -51,7 +52,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     emit(surface, json, document, lines);
     return 0;
   };
-  const { dropScope, hasMemory, openMemory, forgetMemory, forgetRuns } = await import('../../../index.ts');
+  const { dropScope, hasMemory, openMemory, forgetMemory } = await import('../../../features/memory/index.ts');
+  const { forgetRuns } = await import('../../../features/run/index.ts');
   try {
     if (action === 'serve') return await serve(home, flags, surface, json);
     if (action === 'sync') return await sync(home, words, flags, surface, json);
@@ -106,7 +108,7 @@ async function homeHere(surface: Surface, listens: boolean): Promise<string | Ex
   const here = await surface.openFleet(surface.cwd);
   if (here.ok) {
     const { repository } = here.value;
-    const { rememberRuns } = await import('../../../index.ts');
+    const { rememberRuns } = await import('../../../features/run/index.ts');
     const wrong = listens ? await rememberRuns(repository).then(() => null, problemOf) : null; // sealed, for one
     return wrong === null ? join(repository, '.skein') : { ok: false, problem: wrong };
   }
@@ -361,7 +363,7 @@ async function accept(opened: Memory, words: readonly string[], flags: Parsed, s
 }
 
 async function scopes(opened: Memory, _words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
-  const { isOfAnother } = await import('../../../index.ts');
+  const { isOfAnother } = await import('../../../features/memory/index.ts');
   const { scopes: all, peers } = await opened.stats();
   const sealed = new Map((await opened.federations()).map((each) => [`collective/${each.id}`, each]));
   const rows = all.map((each) => ({
@@ -467,7 +469,7 @@ async function forget(opened: Memory, words: readonly string[], _flags: Parsed, 
 
 /** New keys for everything that is sealed on this disk; old copies of the store are worth nothing with them. */
 async function rekey(home: string, say: Say): Promise<ExitCode> {
-  const { rekeyMemory } = await import('../../../index.ts');
+  const { rekeyMemory } = await import('../../../features/memory/index.ts');
   const next = process.env.SKEIN_MEMORY_NEW_KEY ?? '';
   await rekeyMemory({ home }, next === '' ? null : next);
   return say({ schema: 'skein.memory-rekeyed.v1', home, passphrase: next !== '' }, () => [
@@ -481,7 +483,7 @@ async function serve(home: string, flags: Parsed, surface: Surface, json: boolea
     const next = "skein memory sync 'ssh host skein memory serve --home DIR', in the other place";
     return fail(surface, json, usage('skein memory serve speaks to another memory, not to people', next).problem);
   }
-  const { syncOverStream, sharing } = await import('../../../index.ts');
+  const { syncOverStream, sharing } = await import('../../../features/memory/index.ts');
   const shared = naming(sharing({ home }), flags.text('scope'));
   await syncOverStream({ readable: process.stdin, writable: process.stdout }, { home }, shared, 'serves');
   return 0;
@@ -502,7 +504,7 @@ async function sync(home: string, words: readonly string[], flags: Parsed, surfa
     const next = "skein memory sync ../other-clone, or 'ssh host skein memory serve --home /path/.skein'";
     return fail(surface, json, usage('skein memory sync needs the other place', next).problem);
   }
-  const { syncOverStream, sharing } = await import('../../../index.ts');
+  const { syncOverStream, sharing } = await import('../../../features/memory/index.ts');
   const directory = resolve(surface.cwd, where);
   const isDirectory = existsSync(directory) && statSync(directory).isDirectory();
   if (!isDirectory && !where.includes(' ')) {

@@ -4,13 +4,13 @@ import { join, resolve as path } from 'node:path';
 import {
   callMesh,
   meshIsLive,
-  meshPlace,
   type MeshReport,
   openMesh,
   programsFor,
   restoreBackup,
   serveMesh,
-} from '../../../index.ts';
+} from '../../../features/mesh/index.ts';
+import { meshPlace } from '../../../platform/index.ts';
 import { limitsOfNobody } from '../allowances.ts';
 import { portOf, settingsOf } from '../config.ts';
 import { type Parsed, usage } from '../flags.ts';

@@ -5,7 +5,7 @@ import { chosenRun, type ExitCode, fail, type Surface } from '../surface.ts';
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = flags.on('json'); // text is what a program reads here
   if (flags.on('rules')) {
-    const { prometheusRules } = await import('../../../index.ts');
+    const { prometheusRules } = await import('../../../platform/index.ts');
     surface.stdout.write(prometheusRules());
     return 0;
   }

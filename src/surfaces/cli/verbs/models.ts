@@ -1,5 +1,5 @@
 /** `skein models serve`: several model servers of one's own behind one address, until it is stopped. */
-import type { ModelServers } from '../../../index.ts';
+import type { ModelServers } from '../../../features/models/index.ts';
 import { listenOf } from '../config.ts';
 import { type Parsed, usage } from '../flags.ts';
 import { Painter } from '../progress.ts';
@@ -34,7 +34,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const atOnce = Number(flags.text('at-once') ?? 32);
   if (!(Number.isSafeInteger(atOnce) && atOnce >= 1)) return wrong('--at-once is a number of requests from 1', '--at-once 32');
 
-  const { openModels } = await import('../../../index.ts');
+  const { openModels } = await import('../../../features/models/index.ts');
   let models: ModelServers;
   try {
     models = await openModels({ servers, host, port, atOnce });

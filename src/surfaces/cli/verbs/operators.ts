@@ -1,6 +1,6 @@
 /** `skein operators`: who may halt here, how many of them end a halt together, and how that is changed. */
 import { resolve } from 'node:path';
-import type { OperatorsReport } from '../../../index.ts';
+import type { OperatorsReport } from '../../../platform/index.ts';
 import { HALTS_ONLY } from '../../../protocol/index.ts';
 import { type Parsed, usage } from '../flags.ts';
 import { keyOf } from '../halting.ts';
@@ -18,7 +18,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (what === 'key') {
     const [path] = words;
     if (path === undefined) return wrong('a key needs a file that only its owner reads', 'skein operators key ~/.skein-operator');
-    const { operatorKey } = await import('../../../index.ts'); // on whatever machine its owner sits at
+    const { operatorKey } = await import('../../../platform/index.ts'); // on whatever machine its owner sits at
     const made = operatorKey(resolve(surface.cwd, path));
     if (!made.ok) return fail(surface, json, made.problem);
     emit(surface, json, { schema: 'skein.operator-key.v1', publicKey: made.value }, () => [made.value]);

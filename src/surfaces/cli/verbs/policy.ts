@@ -4,7 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import type { ActivationReport, CapabilityFile, Explanation, Outcome, PolicyCase, Problem } from '../../../index.ts';
+import type { ActivationReport, CapabilityFile, Explanation, Outcome, PolicyCase, Problem } from '../../../platform/index.ts';
 import type { Parsed } from '../flags.ts';
 import { hint } from '../nearest.ts';
 import { iso } from '../summary.ts';
@@ -21,8 +21,8 @@ interface Here {
   readonly surface: Surface;
 }
 
-/** The assembly's half is loaded here: no other verb needs the Cedar engine. */
-const assembly = (): Promise<typeof import('../../../index.ts')> => import('../../../index.ts');
+/** Loaded on use: no other command needs the Cedar engine. */
+const policies = (): Promise<typeof import('../../../platform/index.ts')> => import('../../../platform/index.ts');
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
@@ -54,7 +54,7 @@ function whole(flags: Parsed, name: string): Outcome<number | null> {
 }
 
 async function check({ folder, json, surface }: Here): Promise<ExitCode> {
-  const { loadPolicy } = await assembly();
+  const { loadPolicy } = await policies();
   const loaded = await loadPolicy(folder, surface.now());
   if (!loaded.ok) return fail(surface, json, loaded.problem);
   const { set, cases, notes } = loaded.value;
@@ -79,7 +79,7 @@ async function check({ folder, json, surface }: Here): Promise<ExitCode> {
 }
 
 async function test({ folder, json, flags, surface }: Here): Promise<ExitCode> {
-  const { COVERAGE_MIN, loadPolicy, testPolicy } = await assembly();
+  const { COVERAGE_MIN, loadPolicy, testPolicy } = await policies();
   const loaded = await loadPolicy(folder, surface.now());
   if (!loaded.ok) return fail(surface, json, loaded.problem);
   const report = testPolicy(loaded.value);
@@ -105,7 +105,7 @@ async function test({ folder, json, flags, surface }: Here): Promise<ExitCode> {
 }
 
 async function shadow({ repository, folder, json, flags, surface }: Here): Promise<ExitCode> {
-  const { loadPolicy, policyFiles, shadowPolicy } = await assembly();
+  const { loadPolicy, policyFiles, shadowPolicy } = await policies();
   const last = whole(flags, 'last');
   if (!last.ok) return fail(surface, json, last.problem);
   const loaded = await loadPolicy(folder, surface.now());
@@ -123,7 +123,7 @@ async function shadow({ repository, folder, json, flags, surface }: Here): Promi
 }
 
 async function change({ repository, folder, json, flags, surface }: Here, subverb: string): Promise<ExitCode> {
-  const { activatePolicy, loadPolicy, policyFiles, rollbackPolicy } = await assembly();
+  const { activatePolicy, loadPolicy, policyFiles, rollbackPolicy } = await policies();
   const key = flags.text('key');
   if (key === null) {
     const problem: Problem = {
@@ -166,7 +166,7 @@ async function change({ repository, folder, json, flags, surface }: Here, subver
 
 async function capability(here: Here, subverb: 'grant' | 'accept', file: string | undefined): Promise<ExitCode> {
   const { flags, json, repository, surface } = here;
-  const { acceptCapability, grantCapability, policyFiles, reviewersInForce } = await assembly();
+  const { acceptCapability, grantCapability, policyFiles, reviewersInForce } = await policies();
   const wrong = (what: string): ExitCode =>
     fail(surface, json, { kind: 'usage', what, details: [], next: 'skein policy --help' });
   const [key, to, principal] = ['key', 'to', 'as'].map((name) => flags.text(name));
@@ -221,7 +221,7 @@ function limitsOf(texts: readonly string[]): Record<string, number> | null {
 }
 
 async function explain({ repository, folder, json, surface }: Here, word: string | undefined): Promise<ExitCode> {
-  const { decidedCase, explainCases, policyFiles, policyState } = await assembly();
+  const { decidedCase, explainCases, policyFiles, policyState } = await policies();
   const files = policyFiles(repository);
   if (word === undefined) {
     const state = policyState(files);
@@ -253,7 +253,7 @@ async function explain({ repository, folder, json, surface }: Here, word: string
 }
 
 async function casesIn(file: string, surface: Surface): Promise<Outcome<readonly PolicyCase[]>> {
-  const { readCases } = await assembly();
+  const { readCases } = await policies();
   const wrong = (kind: Problem['kind'], what: string, details: readonly string[], next: string): Outcome<never> => {
     return { ok: false, problem: { kind, what, details, next } };
   };

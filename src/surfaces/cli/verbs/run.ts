@@ -1,5 +1,6 @@
 /** `skein run`: prepares, says what it may cost, starts, stays until the end. */
-import type { Prepared, Problem } from '../../../index.ts';
+import type { Prepared } from '../../../features/run/index.ts';
+import type { Problem } from '../../../platform/index.ts';
 import { portOf } from '../config.ts';
 import type { Parsed } from '../flags.ts';
 import { prepareFrom } from '../request.ts';

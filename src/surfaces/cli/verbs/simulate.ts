@@ -1,6 +1,7 @@
 /** `skein simulate`: a fleet on virtual time under faults drawn from a seed; a seed that fails is made smaller. Touches nothing. */
 import { createHash } from 'node:crypto';
-import type { FaultClass, FleetRequest, Problem, SimulatedFailure, SimulatedSeed } from '../../../index.ts';
+import type { FaultClass, FleetRequest, SimulatedFailure, SimulatedSeed } from '../../../features/simulate/index.ts';
+import type { Problem } from '../../../platform/index.ts';
 import type { Parsed } from '../flags.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../surface.ts';
 import { plural, type Style, symbol } from '../terminal.ts';
@@ -15,7 +16,8 @@ interface Failed extends SimulatedSeed {
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const { simulateSeed, shrinkSeed, SIMULATION, simulatedCode, simulationCrypto } = await import('../../../index.ts');
+  const { simulateSeed, shrinkSeed, SIMULATION, simulatedCode, simulationCrypto } =
+    await import('../../../features/simulate/index.ts');
   const { faultClasses, hostsMax, agentsMax, checkers } = SIMULATION;
   const wishes = readWishes(flags, faultClasses, hostsMax, agentsMax);
   if (!wishes.ok) return fail(surface, json, wishes.problem);

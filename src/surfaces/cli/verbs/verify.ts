@@ -1,7 +1,8 @@
 /** `skein verify`: recomputes a run's ledger from its file alone and says where it was changed; or proves one entry to others. */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import type { Fleet, Outcome } from '../../../index.ts';
+import type { Fleet } from '../../../features/repo/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../flags.ts';
 import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../surface.ts';
 import { clean, plural } from '../terminal.ts';

@@ -1,0 +1,28 @@
+import { expect, it } from 'vitest';
+import type { work } from '../contracts/index.ts';
+import { changedAllowances, raisedLimits, NOTHING_SAID } from './default-limits.ts';
+
+const limits = (over: Partial<work.Limits> = {}): work.Limits => ({
+  agentsMax: 2,
+  checksMax: 1,
+  attemptsMax: 3,
+  wallTime: 600_000,
+  costMax: null,
+  all: { cost: 20, tokens: 100 },
+  each: { memory: 4 },
+  agents: [{ name: 'claude', atOnce: 2 }],
+  ...over,
+});
+
+it('a limit is raised when it is higher or gone, and a cap that was asked for takes the place of the usual one', () => {
+  expect(raisedLimits(limits(), limits())).toEqual([]);
+  expect(raisedLimits(limits(), limits({ agentsMax: 1, each: { memory: 3, files: 9 } }))).toEqual([]);
+  const capped = (costMax: number): work.Limits => ({
+    ...limits({ costMax }),
+    ...changedAllowances(limits(), NOTHING_SAID, costMax),
+  });
+  const raised = { what: 'costMax', from: 20, to: 30 };
+  expect([capped(10), capped(30)].map((after) => raisedLimits(limits(), after))).toEqual([[], [raised]]);
+  for (const more of [{ agentsMax: 3 }, { each: { memory: 5 } }, { each: {} }, { agents: [{ name: 'claude', atOnce: 3 }] }])
+    expect(raisedLimits(limits(), limits(more)), JSON.stringify(more)).toHaveLength(1);
+});

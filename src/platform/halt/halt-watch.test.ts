@@ -1,0 +1,38 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { HaltRegister } from '../../runtime/embedded/index.ts';
+import { StagedAgents } from './halt-watch.ts';
+
+it('an agent for which the machine has no room says that it waits, and when it begins', async () => {
+  const home = mkdtempSync(join(tmpdir(), 'skein-turns-'));
+  const register = new HaltRegister({ path: join(home, 'halt.db') });
+  let places = 1;
+  const agents = new StagedAgents({
+    register,
+    scope: 'run/1',
+    scopes: ['run/1'],
+    full: 2,
+    places: () => places,
+    operator: () => {
+      throw new Error('nobody orders anything');
+    },
+    durations: () => [],
+    pause: async () => void (places = 2),
+  });
+  const said: string[] = [];
+  const first = Promise.withResolvers<void>();
+  const turn = (name: string, work: Promise<void>): Promise<void> => {
+    const begin = (): Promise<void> => (said.push(`${name} begins`), work);
+    const says = async (why: string): Promise<void> => void said.push(`${name}: ${why}`);
+    return agents.turn([], new AbortController().signal, begin, () => true, says);
+  };
+  const both = [turn('one', first.promise), turn('two', Promise.resolve())];
+  await both[1];
+  first.resolve();
+  await both[0];
+  expect(said).toEqual(['one begins', 'two: waits for its turn: this machine has room for 1 at once', 'two: ', 'two begins']);
+  register.close();
+  rmSync(home, { recursive: true });
+});

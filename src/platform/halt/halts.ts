@@ -1,0 +1,401 @@
+/**
+ * Halts of one repository, for a surface: written as signed orders, then followed until everybody with programs has acknowledged
+ * or is listed by name; their ends, confirmed by one person after another; who may do so; and the question whether a run may
+ * start. Writes orders and reads answers; those who have programs act.
+ */
+import { existsSync } from 'node:fs';
+import type { HaltAck, Operator, Places, Present } from '../../runtime/embedded/index.ts';
+import { openOperator } from '../../runtime/embedded/halt/operator.ts';
+import { isHaltPending } from '../../runtime/embedded/halt/pending.ts';
+import { concerns, HaltRecordError, HaltRegister } from '../../runtime/embedded/halt/register.ts';
+import { makeHome } from '../../runtime/embedded/home.ts';
+import { isAlive } from '../../runtime/embedded/process-identity.ts';
+import { cleanUp as cleanWardenRecord } from '../../runtime/embedded/warden/record.ts';
+import type { HaltAuthority, HaltInForce, HaltLog, HaltOrder } from '../../protocol/index.ts';
+import { authorityProblem, haltEpoch, haltId, HALTS_ONLY, RESUME_STAGES } from '../../protocol/halt-order.ts';
+import { LEASE_LIFE } from '../../protocol/lease-keeper.ts';
+import { KeysError } from '../../ports/keys.ts';
+import { haltWithoutRecord, PENDING_ROW, recordPendingHalt } from './pending-halt.ts';
+import { refuse } from '../problem.ts';
+import type { Explanation, ExplanationLine, Outcome, Problem } from '../types.ts';
+import type { HaltAnswer, HaltReport, HaltRequest, HaltRow, OperatorsReport, ResumeReport } from './types.ts';
+
+const ACKNOWLEDGED_MS_MAX = 5000; // G8: who has not answered by then is listed and fenced
+const LOOK_MS = 10;
+const LIST = 'skein halt --list';
+
+export class Halts {
+  readonly #places: Places;
+
+  constructor(places: Places) {
+    this.#places = places;
+  }
+
+  /** Writes a halt and waits until everybody whom it concerns has answered, 5 s at most. A key that does not open stops no halt. */
+  async order(request: HaltRequest): Promise<Outcome<HaltReport>> {
+    const first = await this.#order(request);
+    const ordered = first.ok || request.key === null ? first : await this.#order({ ...request, key: null });
+    if (ordered.ok || ordered.problem.kind !== 'missing') return ordered;
+    const { problem } = ordered;
+    if (isStop(request.level)) return haltWithoutRecord(this.#places.haltRecord, problem);
+    return refuse(
+      'missing',
+      `nothing is ${request.level}: ${problem.what}`,
+      [],
+      '`skein halt` stops everything also without the record',
+    );
+  }
+
+  async #order({ key, reason, ...asked }: HaltRequest): Promise<Outcome<HaltReport>> {
+    return this.#with(key, async (register, operator) => {
+      const began = performance.now();
+      const draft = { ...asked, kind: 'halt', names: null, share: 0, by: operator.name, reason, at: Date.now() } as const;
+      const appended = register.append(draft, operator.sign);
+      // The key that this record was made with is gone: then whoever asks for a stop stops everything.
+      const isAlarm = !appended.ok && appended.refusal.reason === 'bad-signature' && key === null && isStop(asked.level);
+      if (!appended.ok && !isAlarm) return refuse('refused', appended.refusal.detail, [], LIST);
+      const { epoch, scope, by } = appended.ok ? appended.order : register.alarm(draft);
+      const level = appended.ok ? asked.level : 'HALTED';
+      const durableMs = performance.now() - began;
+      // Who came after the order was durable has read it before anything started there.
+      const present = register.present();
+      const account = (): HaltAccount => accountFor(present, { level, scope }, register.acknowledged(epoch), isAlive);
+      let { gone, silent, answers } = account();
+      while (silent.length > 0 && performance.now() - began < ACKNOWLEDGED_MS_MAX) {
+        // oxlint-disable-next-line no-await-in-loop -- one look after another
+        await pause(LOOK_MS);
+        ({ gone, silent, answers } = account());
+      }
+      const acknowledgedMs = silent.length === 0 && answers.length > 0 ? Math.round(performance.now() - began) : null;
+      const unfinished = present.filter(
+        ({ who, process }) =>
+          answers.some((one) => one.who === who && one.acknowledged && one.left.length > 0) && !isAlive(process),
+      );
+      let fenced = 0;
+      for (const { record } of isStop(level) ? [...gone, ...silent, ...unfinished] : []) {
+        // Nobody is there who could end them: by their record, from here.
+        // oxlint-disable-next-line no-await-in-loop -- one after another
+        const { groups, escaped } = record === null ? { groups: 0, escaped: 0 } : await cleanWardenRecord(record);
+        fenced += groups + escaped;
+      }
+      try {
+        for (const { who, process } of gone) register.leave(who, process);
+      } catch {
+        // The order is durable; tidying up needs room on the disk and can wait.
+      }
+      const { resumeNeeds, signers } = register.read().authority;
+      const roles = [...new Set(signers.map(({ role }) => role))].filter((role) => role !== HALTS_ONLY);
+      const told = { id: haltId(epoch), scope, level, reason, by, durableMs: Math.round(durableMs) };
+      return { ok: true, value: { ...told, acknowledgedMs, answers, fenced, resumeNeeds, roles } };
+    });
+  }
+
+  /** Whether anybody lives here whom a halt would stop, as far as a record tells. */
+  isBusy(): boolean {
+    if (!existsSync(this.#places.haltRecord)) return false;
+    let register: HaltRegister | null = null;
+    try {
+      register = new HaltRegister({ path: this.#places.haltRecord });
+      return register.present().some(({ process }) => isAlive(process));
+    } catch {
+      return false; // a record that cannot be used stops whoever is there
+    } finally {
+      register?.close();
+    }
+  }
+
+  /** Confirms the end of one halt; it is over with the last one who has to. */
+  async resume(id: string, reason: string, key: string | null): Promise<Outcome<ResumeReport>> {
+    return this.#with(key, async (register, operator) => {
+      const names = haltEpoch(id);
+      if (names === null) return refuse('usage', `"${id}" is no halt: a halt is halt/ and a number`, [], LIST);
+      const halt = register.read().halt(names);
+      if (halt === null) return refuse('usage', `there is no ${id} here`, [], LIST);
+      const { scope, level } = halt;
+      const at = Date.now();
+      const share = level === 'FROZEN' ? 100 : RESUME_STAGES[0]!;
+      const draft = { scope, kind: 'resume', level: null, names, share, by: operator.name, reason, at } as const;
+      const { signers } = register.read().authority;
+      const may = signers.filter(({ role }) => role !== HALTS_ONLY);
+      const isOwnPause = level === 'FROZEN' && halt.by === operator.name;
+      if (!isOwnPause && may.every(({ publicKey }) => publicKey !== operator.publicKey)) {
+        const who = [...new Set(may.map(({ role }) => role))].join(', ');
+        return refuse('refused', `this key may not end ${id}: ${who} may`, [], `skein resume ${id} --key FILE`);
+      }
+      const appended = register.append(draft, operator.sign);
+      if (!appended.ok) return refuse('refused', appended.refusal.detail, [], LIST);
+      const log = register.read();
+      const { roles: confirmed, needs, until } = log.confirmed(names, at);
+      const still = log.inForce(scope === 'global' ? null : ['global', scope]).filter(({ order }) => order.epoch !== names);
+      const over = log.endedBy(names) !== null;
+      const rows = still.map((one) => rowOf(one, log));
+      return { ok: true, value: { id, scope, over, confirmed, needs, until: over ? null : until, share, still: rows } };
+    });
+  }
+
+  /** Ends the freezes of a scope; halts stay. */
+  async thaw(scope: string, key: string | null): Promise<Outcome<readonly ResumeReport[]>> {
+    const listed = await this.list();
+    if (!listed.ok) return listed;
+    const freezes = listed.value.filter(({ level }) => level === 'FROZEN');
+    const frozen = freezes.filter((row) => row.scope === scope);
+    if (frozen.length === 0) {
+      const others = freezes.map((row) => `${row.id} froze ${row.scope}: skein thaw ${row.scope}`);
+      return refuse('refused', scope === 'global' ? 'nobody froze everything' : `${scope} is not frozen`, others, LIST);
+    }
+    const thawed: ResumeReport[] = [];
+    for (const { id } of frozen) {
+      // oxlint-disable-next-line no-await-in-loop -- each gets its own epoch
+      const one = await this.resume(id, 'thaw', key);
+      if (!one.ok) return one;
+      thawed.push(one.value);
+    }
+    return { ok: true, value: thawed };
+  }
+
+  /** What is in force, most severe first. */
+  async list(): Promise<Outcome<readonly HaltRow[]>> {
+    const listed = await this.#with<readonly HaltRow[]>(null, async (register) => ({ ok: true, value: rowsOf(register) }));
+    return listed.ok || !isHaltPending(this.#places.haltRecord) ? listed : { ok: true, value: [PENDING_ROW] };
+  }
+
+  /** The same, where nothing may be written: what is not there halts nobody. */
+  look(): Outcome<readonly HaltRow[]> {
+    const path = this.#places.haltRecord;
+    if (isHaltPending(path)) return { ok: true, value: [PENDING_ROW] };
+    if (!existsSync(path)) return { ok: true, value: [] };
+    let register: HaltRegister | null = null;
+    try {
+      register = new HaltRegister({ path, readOnly: true });
+      return { ok: true, value: rowsOf(register) };
+    } catch (error) {
+      if (!(error instanceof HaltRecordError)) throw error;
+      return refuse('missing', error.message, [], mend(path));
+    } finally {
+      register?.close();
+    }
+  }
+
+  /** All orders about one halt and what everybody said to it, in the order of time: for whoever looks back. */
+  async explain(id: string): Promise<Outcome<Explanation>> {
+    return this.#with(null, async (register) => {
+      const names = haltEpoch(id);
+      const log = register.read();
+      if (names === null || log.halt(names) === null) return refuse('usage', `there is no ${id} here`, [], LIST);
+      const line = (at: number, kind: string, who: string, what: string): ExplanationLine => {
+        return { entry: null, at, incarnation: 0, commit: 0, kind, who, what };
+      };
+      const orders = log.orders
+        .filter((order) => order.epoch === names || order.names === names)
+        .map((order) => line(order.at, order.kind, order.by, wordsOf(order, log.endedBy(names) === order.epoch)));
+      const answers = register.acknowledged(names).map(({ at, who, stopped, left }) => {
+        const runs = left.length === 0 ? '' : `, and could not stop ${left.join(', ')}`;
+        return line(at, 'acknowledged', who, `stopped ${stopped.length === 0 ? 'nothing' : stopped.join(', ')}${runs}`);
+      });
+      return { ok: true, value: { subject: id, lines: [...orders, ...answers].toSorted((a, b) => a.at - b.at), left: 0 } };
+    });
+  }
+
+  async operators(key: string | null): Promise<Outcome<OperatorsReport>> {
+    return this.#with(key, async (register, operator) => ({ ok: true, value: operatorsOf(register.read(), operator, null) }));
+  }
+
+  /** Confirms that these may sign from now on; it takes what a resume takes. This repository's own key may go on to halt. */
+  async setOperators({ signers, resumeNeeds }: HaltAuthority, key: string | null): Promise<Outcome<OperatorsReport>> {
+    return this.#with(key, async (register, operator, own) => {
+      const known = signers.some(({ publicKey }) => publicKey === own.publicKey);
+      const authority = {
+        signers: known ? signers : [...signers, { role: HALTS_ONLY, publicKey: own.publicKey }],
+        resumeNeeds,
+      };
+      const problem = authorityProblem(authority);
+      if (problem !== null) return refuse('usage', problem, [], 'skein operators set risk=<key> compliance=<key> --needs 2');
+      const plain = { scope: 'global', level: null, names: null, share: 0, by: operator.name, reason: '' } as const;
+      const appended = register.append({ ...plain, kind: 'operators', at: Date.now(), authority }, operator.sign);
+      if (!appended.ok) return refuse('refused', appended.refusal.detail, [], 'skein operators');
+      return { ok: true, value: operatorsOf(register.read(), operator, authority) };
+    });
+  }
+
+  /** Raising what a run may use loosens a limit: it takes who may end a halt. Null = this key may. */
+  async refusalToRaise(run: string, key: string | null): Promise<Problem | null> {
+    const asked = await this.#with(key, async (register, operator): Promise<Outcome<Problem | null>> => {
+      const signer = register.read().authority.signers.find(({ publicKey }) => publicKey === operator.publicKey);
+      if (signer !== undefined && signer.role !== HALTS_ONLY) return { ok: true, value: null };
+      const what = `higher limits for run ${run} take the key of an operator: people were named for that here`;
+      const next = `skein resume ${run} with the same limits, or the higher ones with --key FILE`;
+      return { ok: true, value: { kind: 'policy', what, details: [], next } };
+    });
+    return asked.ok ? asked.value : asked.problem;
+  }
+
+  /** Why what is in these scopes may not start or go on now; null = it may. */
+  async refusal(scopes: readonly string[]): Promise<Problem | null> {
+    const asked = await this.#with(null, async (register): Promise<Outcome<Problem | null>> => {
+      const log = register.read();
+      const [worst] = log.inForce(['global', ...scopes]);
+      if (worst === undefined) {
+        if (register.heardAgo < LEASE_LIFE) return { ok: true, value: null };
+        const { by, reason } = unheard();
+        const what = `${by} halts here, too, and ${reason}: nothing starts`;
+        return { ok: true, value: { kind: 'policy', what, details: [], next: 'skein lease follow PLACE, and keep it running' } };
+      }
+      const { id, scope, level, by, reason, there } = rowOf(worst, log);
+      const ends = level === 'FROZEN' ? `skein thaw ${scope === 'global' ? 'all' : scope}` : `skein resume ${there ?? id}`;
+      const next = level === 'KILLED' ? '' : there === undefined ? ends : `${ends}, on the machine that is followed here`;
+      const details = [`${id} by ${by}: ${reason === '' ? 'no reason given' : reason}`];
+      return { ok: true, value: { kind: 'policy', what: `${wholeOf(scope)} is ${level}: nothing starts`, details, next } };
+    });
+    return asked.ok ? asked.value : asked.problem;
+  }
+
+  /** `key`: whose order it is; `own`: the key that this repository was given, which is made when it is first needed. */
+  async #with<T>(
+    key: string | null,
+    act: (register: HaltRegister, operator: Operator, own: Operator) => Promise<Outcome<T>>,
+  ): Promise<Outcome<T>> {
+    let register: HaltRegister | null = null;
+    try {
+      const own = openHome(this.#places);
+      if (key !== null && !existsSync(key)) return refuse('missing', `there is no key ${key}`, [], `skein operators key ${key}`);
+      const operator = key === null ? own : openOperator(key);
+      register = new HaltRegister({ path: this.#places.haltRecord, authority: own.alone });
+      recordPendingHalt(this.#places.haltRecord, register, own);
+      return await act(register, operator, own);
+    } catch (error) {
+      const isFull = error instanceof Error && 'code' in error && (error.code === 'ENOSPC' || error.code === 'EDQUOT');
+      if (!(isFull || error instanceof HaltRecordError || error instanceof KeysError)) throw error;
+      const next = error instanceof KeysError ? 'skein operators says whose keys count' : mend(this.#places.haltRecord);
+      return refuse('missing', error.message, [], next);
+    } finally {
+      register?.close();
+    }
+  }
+}
+
+export interface HaltAccount {
+  /** Of everybody who is asked and lives or has answered, by name: those who said nothing with themselves as what may still run. */
+  readonly answers: readonly HaltAnswer[];
+  readonly silent: readonly Present[];
+  /** Asked, and their process died without an answer. */
+  readonly gone: readonly Present[];
+}
+
+/** Who owes an answer to a halt, and what each has said to it. */
+export function accountFor(
+  present: readonly Present[],
+  { level, scope }: Pick<HaltRequest, 'level' | 'scope'>,
+  acks: readonly HaltAck[],
+  lives: (process: Present['process']) => boolean,
+): HaltAccount {
+  const asked = present.filter((one) => isAsked(one, level, scope));
+  // A run ends soon after its answer, which counts all the same.
+  const counted = asked.filter((one) => acks.some(({ who }) => who === one.who) || lives(one.process));
+  return {
+    answers: counted.map(({ who }) => answerOf(who, acks)),
+    silent: counted.filter(({ who }) => acks.every((ack) => ack.who !== who)),
+    gone: asked.filter((one) => !counted.includes(one)),
+  };
+}
+
+/** How many live hosts and wardens owe an answer to a halt that is older than they may take for it. */
+export function silentHosts(register: HaltRegister, now: number): number {
+  const silent = new Set<string>();
+  const old = register
+    .read()
+    .inForce(null)
+    .filter(({ order }) => now - order.at > ACKNOWLEDGED_MS_MAX);
+  if (old.length === 0) return 0;
+  const present = register.present();
+  for (const { order, level } of old) {
+    const { scope, epoch } = order;
+    for (const one of accountFor(present, { level, scope }, register.acknowledged(epoch), isAlive).silent) silent.add(one.who);
+  }
+  return silent.size;
+}
+
+function wordsOf({ kind, level, scope, share, reason }: HaltOrder, ends: boolean): string {
+  const why = reason === '' ? '' : `: ${reason}`;
+  if (kind === 'halt') return `${level} ${wholeOf(scope)}${why}`;
+  if (kind === 'stage') return `${share} % may go${why}`;
+  const over = share === 100 ? 'over' : `over, ${share} % may go first`;
+  return `${ends ? over : 'its end is confirmed, others have to'}${why}`;
+}
+
+function wholeOf(scope: string): string {
+  return scope === 'global' ? 'everything' : scope;
+}
+
+function isStop(level: HaltRequest['level']): boolean {
+  return level === 'HALTED' || level === 'KILLED';
+}
+
+/** Who has programs answers when they stopped, who has rooms when nothing new starts. */
+function isAsked({ answers, scopes }: Present, level: HaltRequest['level'], scope: string): boolean {
+  return answers !== (isStop(level) ? 'ease' : 'stop') && concerns(scopes, scope);
+}
+
+/** The public key in this file, drawn now where there is none: for a person who becomes an operator. */
+export function operatorKey(path: string): Outcome<string> {
+  try {
+    return { ok: true, value: openOperator(path).publicKey };
+  } catch (error) {
+    if (!(error instanceof KeysError)) throw error;
+    return refuse('missing', error.message, [], 'name a file in a folder of your own');
+  }
+}
+
+/** `.skein/`, which ignores itself, and the key in it. */
+export function openHome(places: Pick<Places, 'home' | 'operatorSeed'>): Operator {
+  makeHome(places.home);
+  return openOperator(places.operatorSeed);
+}
+
+/** Nothing runs without a lease from the machine that is followed: for whoever asks what is halted, that is a halt. */
+function unheard(): HaltRow {
+  const by = 'the machine that is followed here';
+  return {
+    id: 'no-lease',
+    scope: 'global',
+    level: 'HALTED',
+    by,
+    reason: 'it was not heard for 2 s',
+    at: Date.now(),
+    confirmed: [],
+  };
+}
+
+function mend(path: string): string {
+  return `free space on the disk or correct the permissions of ${path}, then: ${LIST}`;
+}
+
+/** What is in force, most severe first. */
+function rowsOf(register: HaltRegister): readonly HaltRow[] {
+  const log = register.read();
+  const rows = log.inForce(null).map((one) => rowOf(one, log));
+  return register.heardAgo < LEASE_LIFE ? rows : [...rows, unheard()];
+}
+
+function rowOf({ order, level }: HaltInForce, log: HaltLog): HaltRow {
+  const { epoch, scope, by, reason, at, relayed } = order;
+  const there = relayed === undefined || log.hereOf(relayed.order.epoch) !== epoch ? {} : { there: haltId(relayed.order.epoch) };
+  return { id: haltId(epoch), scope, level, by, reason, at, confirmed: log.confirmed(epoch, Date.now()).roles, ...there };
+}
+
+function operatorsOf(log: HaltLog, { publicKey }: Operator, asked: HaltAuthority | null): OperatorsReport {
+  const { signers, resumeNeeds } = log.authority;
+  const operators = signers.map((signer) => ({ ...signer, you: signer.publicKey === publicKey }));
+  const { roles, until } = asked === null ? { roles: [], until: null } : log.confirmedOperators(asked, Date.now());
+  return { operators, resumeNeeds, publicKey, waiting: roles.length === 0 ? null : { confirmed: roles, until } };
+}
+
+function answerOf(who: string, acks: readonly HaltAck[]): HaltAnswer {
+  const ack = acks.find((one) => one.who === who);
+  if (ack === undefined) return { who, acknowledged: false, stopped: [], left: [who], detail: 'no answer' };
+  const { stopped, left, detail } = ack;
+  return { who, acknowledged: true, stopped, left, detail };
+}
+
+function pause(ms: number): Promise<void> {
+  return new Promise((resolve) => void setTimeout(resolve, ms));
+}

@@ -1,0 +1,148 @@
+/**
+ * Halts across machines, for a surface: one directory holds the halt record, others follow it. Who follows obeys the halts of both,
+ * and starts nothing and runs nothing while it has no fresh lease from there. The stream between them is whatever command the user
+ * named; nothing here opens a port.
+ */
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import { duplexPair } from 'node:stream';
+import { setTimeout as pause } from 'node:timers/promises';
+import { LEASE_LIFE, type Refusal } from '../../protocol/index.ts';
+import {
+  followLeases,
+  type Halted,
+  HaltRegister,
+  holdLeases,
+  isAlive,
+  type CommandStream,
+  commandStream,
+  type TwoWay,
+  openOperator,
+  type Operator,
+} from '../../runtime/embedded/index.ts';
+import { accountFor, openHome } from './halts.ts';
+
+const AGAIN_MS = 250; // after a connection that ended, then twice as long each time: a lease lasts eight times as long
+const AGAIN_MS_MAX = 8000;
+const PATIENCE_MS = 4000; // whoever halts waits for 5 s, and is to hear by name who did not stop
+
+interface Opened {
+  readonly register: HaltRegister;
+  readonly own: Operator;
+}
+
+function open(home: string): Opened {
+  const own = openHome({ home, operatorSeed: join(home, 'operator.seed') });
+  return { own, register: new HaltRegister({ path: join(home, 'halt.db'), authority: own.alone }) };
+}
+
+/** Until the stream ends. */
+export async function serveLeases(home: string, stream: TwoWay): Promise<void> {
+  const { register, own } = open(home);
+  try {
+    await holdLeases(stream, register, own);
+  } finally {
+    register.close();
+  }
+}
+
+export interface FollowRequest {
+  readonly home: string;
+  /** A directory of this machine, or a command that speaks over its stdin and stdout. */
+  readonly place: { readonly home: string } | { readonly command: string };
+  readonly clockBoundMs: number;
+  readonly signal: AbortSignal;
+  /** Leases come, or come no more; then why. */
+  readonly onChange: (why: string | null) => void;
+}
+
+/** Follows until `signal`; connects again whenever the other end is gone. */
+export async function followHalts({ home, place, clockBoundMs, signal, onChange }: FollowRequest): Promise<void> {
+  const { register, own } = open(home);
+  let told: string | null | undefined;
+  const tell = (why: string | null): void => {
+    if (why !== told) onChange(why);
+    told = why;
+  };
+  let [why, heardAt, failures] = ['nobody answered there', -Infinity, 0];
+  const onLease = (): void => {
+    [heardAt, failures] = [performance.now(), 0];
+    tell(null);
+  };
+  const asked = new Map<number, number>();
+  const halted = (epoch: number): Halted | null => {
+    const { order, level } =
+      register
+        .read()
+        .inForce(null)
+        .find(({ order: { epoch: at } }) => at === epoch) ?? {};
+    if (order === undefined || level === undefined) return { stopped: [], left: [] }; // it is over by now
+    const { answers, silent } = accountFor(
+      register.present(),
+      { level, scope: order.scope },
+      register.acknowledged(epoch),
+      isAlive,
+    );
+    const since = asked.get(epoch) ?? performance.now();
+    asked.set(epoch, since);
+    if (silent.length > 0 && performance.now() - since < PATIENCE_MS) return null;
+    return { stopped: answers.flatMap(({ stopped }) => stopped), left: answers.flatMap(({ left }) => left) };
+  };
+  const follow = { register, operator: own, clockBound: clockBoundMs, who: `machine ${hostname()} ${home}`, halted, onLease };
+  const watching = setInterval(() => told === null && performance.now() - heardAt >= LEASE_LIFE && tell(why), AGAIN_MS);
+  try {
+    while (!signal.aborted) {
+      const { stream, close } = 'home' in place ? near(place.home) : commandStream(place.command);
+      const leave = (): void => void close();
+      signal.addEventListener('abort', leave, { once: true });
+      // oxlint-disable-next-line no-await-in-loop -- one connection after another
+      const ended = await followLeases(stream, follow).then(
+        () => 'the connection ended',
+        (error: Error) => error.message,
+      );
+      signal.removeEventListener('abort', leave);
+      // oxlint-disable-next-line no-await-in-loop
+      why = [ended, await close()].filter((each) => each !== '').join(': ');
+      if (told !== null && !signal.aborted) tell(why);
+      // oxlint-disable-next-line no-await-in-loop
+      await pause(Math.min(AGAIN_MS * 2 ** failures, AGAIN_MS_MAX), undefined, { signal }).catch(() => {});
+      failures += 1;
+    }
+  } finally {
+    clearInterval(watching);
+    register.close();
+  }
+}
+
+/** Whether halts of another machine hold here. */
+export function isFollowing(home: string): boolean {
+  const { register } = open(home);
+  try {
+    return register.read().followed !== null;
+  } finally {
+    register.close();
+  }
+}
+
+/** The halts of the other machine hold here no longer, and no lease is needed: takes what the end of a halt takes. */
+export function endFollowing(home: string, key: string | null): { readonly refusal: Refusal | null; readonly over: boolean } {
+  const { register, own } = open(home);
+  try {
+    const operator = key === null ? own : openOperator(key);
+    const plain = { scope: 'global', level: null, names: null, share: 0, by: operator.name, reason: '', at: Date.now() } as const;
+    const appended = register.append({ ...plain, kind: 'follow' }, operator.sign);
+    return { refusal: appended.ok ? null : appended.refusal, over: register.read().followed === null };
+  } finally {
+    register.close();
+  }
+}
+
+function near(home: string): Pick<CommandStream, 'stream' | 'close'> {
+  const [here, there] = duplexPair();
+  const served = serveLeases(home, { readable: there, writable: there }).then(
+    () => '',
+    (error: Error) => error.message,
+  );
+  void served.then(() => there.end());
+  return { stream: { readable: here, writable: here }, close: () => (here.end(), served) };
+}

@@ -1,0 +1,105 @@
+/** `skein halt` when the halt record cannot be written, as on a full disk: everything stops, whatever the halt names. */
+import { setTimeout } from 'node:timers/promises';
+import { LEASE_LIFE } from '../../protocol/lease-keeper.ts';
+import type { Operator } from '../../runtime/embedded/halt/operator.ts';
+import { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from '../../runtime/embedded/halt/pending.ts';
+import { HaltRegister, type Present } from '../../runtime/embedded/halt/register.ts';
+import { isAlive } from '../../runtime/embedded/process-identity.ts';
+import { cleanUp } from '../../runtime/embedded/warden/record.ts';
+import { refuse } from '../problem.ts';
+import type { HaltReport, HaltRow } from './types.ts';
+import type { Outcome, Problem } from '../types.ts';
+
+const LOOK_MS = 25;
+const REASON = 'ordered while the halt record could not be written';
+
+export const PENDING_ROW: HaltRow = {
+  id: PENDING_HALT,
+  scope: 'global',
+  level: 'HALTED',
+  by: 'skein halt',
+  reason: REASON,
+  at: 0,
+  confirmed: [],
+};
+
+/** `failed`: why the order was not written. */
+export async function haltWithoutRecord(path: string, failed: Problem): Promise<Outcome<HaltReport>> {
+  const began = performance.now();
+  const present = presentIn(path);
+  const isMarked = markHaltPending(path);
+  const durableMs = Math.round(performance.now() - began);
+  const live = (): readonly Present[] => (present ?? []).filter(({ process }) => isAlive(process));
+  const runs = live().filter(({ record }) => record !== null);
+  // With the mark, whoever is still there after one lease may do nothing. Without it nobody can be told, and a run survives a kill.
+  const mayAct = (): boolean => (present === null || live().length > 0) && performance.now() - began < LEASE_LIFE + durableMs;
+  if (isMarked) while (mayAct()) await setTimeout(LOOK_MS);
+  else for (const { process: host } of runs) kill(host.pid);
+  let fenced = 0;
+  for (const { record } of present ?? []) {
+    const { groups = 0, escaped = 0 } = record === null ? {} : await cleanUp(record).catch(() => ({ groups: 0, escaped: 0 }));
+    fenced += groups + escaped;
+  }
+  if (isMarked) {
+    const { at: _at, confirmed: _confirmed, ...row } = PENDING_ROW;
+    const value = {
+      ...row,
+      reason: failed.what,
+      durableMs,
+      acknowledgedMs: null,
+      answers: [],
+      fenced,
+      resumeNeeds: 1,
+      roles: [],
+    };
+    return { ok: true, value };
+  }
+  const details = [
+    ...runs.map(
+      ({ who, process: host }) =>
+        `${who}: process ${host.pid} ${isAlive(host) ? 'is still alive' : 'was killed with its programs'}`,
+    ),
+    ...live().flatMap(({ who, process: host, record }) =>
+      record === null ? [`${who} (process ${host.pid}) was not stopped`] : [],
+    ),
+  ];
+  return refuse('missing', `no halt is in force: ${failed.what}`, details, failed.next);
+}
+
+/** Turns a pending halt into an order. Throws `HaltRecordError` while that cannot be written. */
+export function recordPendingHalt(path: string, register: HaltRegister, { name, sign }: Operator): void {
+  if (!isHaltPending(path)) return;
+  const draft = {
+    kind: 'halt',
+    scope: 'global',
+    level: 'HALTED',
+    names: null,
+    share: 0,
+    by: name,
+    reason: REASON,
+    at: Date.now(),
+  } as const;
+  if (!register.append(draft, sign).ok) register.alarm(draft);
+  clearPendingHalt(path);
+}
+
+/** Null when the record cannot be read. */
+function presentIn(path: string): readonly Present[] | null {
+  let register: HaltRegister | null = null;
+  try {
+    register = new HaltRegister({ path, readOnly: true });
+    return register.present();
+  } catch {
+    return null;
+  } finally {
+    register?.close();
+  }
+}
+
+function kill(pid: number): void {
+  try {
+    process.kill(pid, 'SIGKILL');
+  } catch {
+    // It has ended, or belongs to another user: the answer says whether it lives.
+  }
+}

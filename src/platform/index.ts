@@ -1,0 +1,46 @@
+/** What every feature builds on: opening a host, membership, dead letters, halts and policy. */
+export { operatorKey, Halts, openHome } from './halt/halts.ts';
+export type { Left } from './residence.ts';
+export { type KeptRecords, openKeptRecords } from './kept-records.ts';
+export { allHosts, CannotStart, type HostPlan, type HostRule, openHost, type OpenHost } from './open-host.ts';
+export { hostAddress } from './host-address.ts';
+export { endFollowing, followHalts, type FollowRequest, isFollowing, serveLeases } from './halt/leases.ts';
+export {
+  activatePolicy,
+  type ActivationReport,
+  compareWithEngine,
+  COVERAGE_MIN,
+  decidedCase,
+  explainCases,
+  type Explanation,
+  loadPolicy,
+  type LoadedPolicy,
+  openGate,
+  policyFiles,
+  policyState,
+  reviewersInForce,
+  type PolicyState,
+  rollbackPolicy,
+  shadowPolicy,
+  type ShadowReport,
+  testPolicy,
+  type TestReport,
+  gateInForce,
+} from './policy/policy.ts';
+export { acceptCapability, type CapabilityFile, grantCapability } from './policy/capabilities.ts';
+export { type PolicyCase, readCases } from './policy/cases.ts';
+export { meshPlace } from './home-location.ts';
+export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport } from './halt/types.ts';
+export type { Outcome, Problem, DeadLetterDone, RaisedLimit, ExplanationLine, Allowances } from './types.ts';
+export { changedAllowances, NOTHING_SAID, raisedLimits, usualAllowances } from './default-limits.ts';
+export { deadLettersOf, settleLetter } from './dead-letters.ts';
+export { storePath, storeDirectory } from './mesh-store-path.ts';
+export { POLICY_LEDGER, policyStore } from './policy/ledger.ts';
+export { refuse } from './problem.ts';
+export { forgetLedger } from './witness.ts';
+export { commitOnce } from './new-store.ts';
+export { OWN_CODE, VERSION, seeing, surveyor, type Surveyed, viewOf } from './sandbox-paths.ts';
+export { StagedAgents, watchRun } from './halt/halt-watch.ts';
+export { askHost, changeStored } from './host-commands.ts';
+export { isAlive, type ProcessIdentity, identityOf } from '../runtime/embedded/process-identity.ts';
+export { prometheusRules } from '../governance/alerts.ts';

@@ -1,0 +1,199 @@
+/**
+ * A host among those of its realm: its keys, the log that says who belongs, the bus to the others, and the agents it speaks for.
+ * Where the others are is decided here once: in the same home, or on any machine that reaches the same NATS server.
+ * Once an hour it looks whether a key or a certificate grows old and announces the next one, so that nothing runs out while it
+ * runs. What is said over the bus is not its business.
+ */
+import { join } from 'node:path';
+import { catalogue } from '../contracts/index.ts';
+import type { Bus, Clock, Keys, Membership, NatsPlace, Observed, Telemetry } from '../ports/index.ts';
+import { CERTIFICATE_LIFE_MAX, type Contract, type ContractKind, type Crypto, issueCertificate } from '../protocol/index.ts';
+import {
+  MachineBus,
+  type MachineBusOptions,
+  Members,
+  openCrypto,
+  openKeys,
+  openOperator,
+  type Operator,
+  PeerBus,
+  type SharedRegister,
+  SqliteRegister,
+} from '../runtime/embedded/index.ts';
+import { openHome } from './halt/halts.ts';
+
+const TENDED_MS = 60 * 60 * 1000;
+const SAID: readonly ContractKind[] = ['intent', 'event', 'state'];
+
+export interface MemberOptions {
+  readonly realm: string;
+  /** 12 hexadecimal digits. */
+  readonly host: string;
+  readonly home: string;
+  /** Null: the hosts of this home. */
+  readonly nats: string | NatsPlace | null;
+  /** Of this host alone. */
+  readonly directory: string;
+  readonly clock: Clock;
+  readonly telemetry: Telemetry;
+  readonly contracts: readonly Contract[];
+  /** What the bus refused and the rules for halts have to know. */
+  readonly observe: (seen: Observed) => void;
+  readonly onUndelivered: MachineBusOptions['onUndelivered'];
+  /** Of its store; 0 before it is open. */
+  readonly incarnation: () => number;
+}
+
+/** The bus of a member, which shows certificates and can be left. */
+type MemberBus = Bus & Membership & Pick<MachineBus, 'verify' | 'certify' | 'close'>;
+
+/** What hosts of a realm share, wherever they are. */
+interface Ground {
+  readonly register: SharedRegister;
+  readonly openBus: (options: Omit<MachineBusOptions, 'register'>) => Promise<MemberBus>;
+  readonly leave: () => unknown;
+}
+
+interface Spoken {
+  readonly certificate: Uint8Array;
+  readonly kinds: readonly ContractKind[];
+  readonly since: number;
+}
+
+export class Member {
+  readonly register: SharedRegister;
+  readonly members: Members;
+  readonly bus: MemberBus;
+  readonly #keys: Keys;
+  readonly #leave: () => unknown;
+  readonly #clock: Clock;
+  readonly #agents: Map<string, Spoken>;
+  readonly #tending: NodeJS.Timeout;
+
+  private constructor(
+    parts: Pick<Member, 'register' | 'members' | 'bus'>,
+    leave: () => unknown,
+    keys: Keys,
+    clock: Clock,
+    agents: Map<string, Spoken>,
+  ) {
+    this.#leave = leave;
+    ({ register: this.register, members: this.members, bus: this.bus } = parts);
+    this.#keys = keys;
+    this.#clock = clock;
+    this.#agents = agents;
+    this.#tending = setInterval(() => void this.tend().catch(() => {}), TENDED_MS); // the register was busy: there is time
+    this.#tending.unref();
+  }
+
+  static async join(options: MemberOptions): Promise<Member> {
+    const { realm, host, home, nats, directory, clock, telemetry, contracts, observe, onUndelivered, incarnation } = options;
+    const now = (): number => clock.now();
+    const { crypto } = await openCrypto();
+    // On other machines hosts are let in by a key of the realm: whoever reads it there can join, and no more.
+    const operator =
+      nats === null ? openHome({ home, operatorSeed: join(home, 'operator.seed') }) : openOperator(join(home, 'realm.seed'));
+    const ground = nats === null ? ofHome(home, realm) : await overNats(nats, { realm, host, operator, crypto });
+    const { register } = ground;
+    const members = new Members({ register, operator, crypto, now });
+    const keys = openKeys({ directory, host: `host:${realm}/${host}`, ring: members.ring, crypto });
+    const leave = async (): Promise<void> => {
+      members.close();
+      keys.close();
+      register.close();
+      await ground.leave();
+    };
+    const agents = new Map<string, Spoken>();
+    try {
+      await members.refresh();
+      await members.admit(keys.host, keys.signer(keys.host, now()));
+      const known = catalogue();
+      for (const contract of contracts) known.add(contract);
+      const bus = await ground.openBus({
+        now,
+        identity: {
+          realm,
+          host,
+          get incarnation() {
+            return incarnation();
+          },
+          crypto,
+          ring: members.ring,
+          refresh: () => members.refresh()?.catch(() => {}), // the server is away: who is new knocks again
+          signer: (member, time) => keys.signer(member, time),
+          contracts: known,
+          certificates: () => [...agents.values()].map(({ certificate }) => certificate),
+        },
+        onUndelivered,
+        onBroken: ({ reason }) => telemetry.measure(`skein_bus_broken_connections_total{reason="${reason}"}`, 1),
+        onBreach: (breach, source, detail) => observe({ kind: 'breach', breach, scope: null, source, detail }),
+      });
+      return new Member({ register, members, bus }, leave, keys, clock, agents);
+    } catch (error) {
+      await leave();
+      throw error;
+    }
+  }
+
+  /** From now on messages of this agent may come from here: it is let in, and its own key says so to the others. */
+  async speakFor(agent: string, kinds: readonly ContractKind[] = SAID): Promise<void> {
+    await this.members.admit(agent, this.#keys.signer(agent, this.#clock.now()));
+    this.#certify(agent, kinds);
+    this.bus.certify();
+  }
+
+  /** It moved: its certificate here is not renewed, and counts for a day at most. */
+  stopSpeakingFor(agent: string): void {
+    this.#agents.delete(agent);
+  }
+
+  /** Announces the next key of whoever needs one, and renews certificates at half of their life. */
+  async tend(): Promise<void> {
+    const now = this.#clock.now();
+    for (const member of [this.#keys.host, ...this.#agents.keys()]) {
+      const rotation = this.#keys.rotationDue(member, now) ? this.#keys.rotate(member, now) : null;
+      // oxlint-disable-next-line no-await-in-loop -- one record after another; most hours there is none
+      if (rotation?.ok === true) await this.members.append(rotation.record);
+    }
+    const old = [...this.#agents].filter(([, { since }]) => now >= since + CERTIFICATE_LIFE_MAX / 2);
+    for (const [agent, { kinds }] of old) this.#certify(agent, kinds);
+    if (old.length > 0) this.bus.certify();
+  }
+
+  async close(): Promise<void> {
+    clearInterval(this.#tending);
+    await this.bus.close();
+    await this.#leave();
+  }
+
+  #certify(agent: string, kinds: readonly ContractKind[]): void {
+    const since = this.#clock.now();
+    const delegation = { agent, host: this.#keys.host, kinds, from: since, until: since + CERTIFICATE_LIFE_MAX };
+    this.#agents.set(agent, { certificate: issueCertificate(delegation, this.#keys.signer(agent, since)), kinds, since });
+  }
+}
+
+function ofHome(home: string, realm: string): Ground {
+  const register = new SqliteRegister({ path: join(home, 'register.db'), realm });
+  return { register, openBus: (options) => MachineBus.open({ ...options, register }), leave: () => {} };
+}
+
+interface Self extends Pick<MemberOptions, 'realm' | 'host'> {
+  readonly operator: Operator;
+  readonly crypto: Crypto;
+}
+
+async function overNats(place: string | NatsPlace, { operator, ...self }: Self): Promise<Ground> {
+  const { NatsClient, NatsLines, NatsRegister } = await import('../runtime/nats/index.ts');
+  const client = await NatsClient.open(place);
+  const { secret, publicKey: owner } = operator;
+  try {
+    const register = await NatsRegister.open({ ...self, client, secret, owner });
+    const openBus: Ground['openBus'] = async (options) =>
+      new PeerBus({ ...options, lines: await NatsLines.open({ ...self, client, secret }) });
+    return { register, openBus, leave: () => client.close() };
+  } catch (error) {
+    await client.close();
+    throw error;
+  }
+}

@@ -1,0 +1,82 @@
+/** Compares a compiled policy set with the Cedar engine on random requests, before the set is activated. */
+import {
+  decide,
+  EntityStore,
+  type PolicySet,
+  randomRequests,
+  readEntities,
+  readEntityRef,
+  readRecord,
+  requestEntities,
+  typedRecord,
+} from '../../governance/index.ts';
+import { seededRandom } from '../../kernel/index.ts';
+import { cedarEngine, type CedarPolicy } from '../../runtime/embedded/index.ts';
+
+interface ComparedPolicy {
+  readonly set: PolicySet;
+  readonly cedar: readonly CedarPolicy[];
+  readonly schema: unknown;
+  readonly entities: unknown;
+}
+
+/** The first difference in words, or null. */
+export function compareWithEngine({ set, cedar, schema, entities }: ComparedPolicy, requests: number): string | null {
+  const draw = randomRequests(
+    schema,
+    cedar.map((each) => each.json),
+    entities as readonly unknown[],
+    seededRandom(set.hash),
+  );
+  if (draw === null) return 'the schema has no action that applies to anything';
+  // Permits and forbids apart: together the engine names no permit that a forbid outweighs, and would hide what differs there.
+  const sides = ['permit', 'forbid'].map((effect) => {
+    const ids = new Set(set.index.policies.filter((each) => each.effect === effect).map(({ id }) => id));
+    return cedar.filter(({ id }) => ids.has(id));
+  });
+  const withSchema = sides.map((side) => cedarEngine().reference(side, schema));
+  const withoutSchema = sides.map((side) => cedarEngine().reference(side));
+  const actions = set.index.actions.list().map(({ ref, parents }) => ({ uid: uid(ref), attrs: {}, parents: parents.map(uid) }));
+  const listed = set.entities.list();
+  const untyped = new EntityStore(listed, set.index.actions);
+  for (let i = 0; i < requests; i++) {
+    const request = draw();
+    const own = readEntities(request.entities);
+    const context = readRecord(request.context);
+    const [principal, action, resource] = [request.principal, request.action, request.resource].map(readEntityRef);
+    if (!own.ok || !context.ok || !principal?.ok || !action?.ok || !resource?.ok)
+      return `a request of the schema cannot be read: ${JSON.stringify(request)}`;
+    const replaced = new Set(own.value.map(({ ref }) => ref.key));
+    const all = [...request.entities, ...(entities as readonly unknown[]).filter((_, at) => !replaced.has(listed[at]!.ref.key))];
+    let answers = withSchema.map((reference) => reference({ ...request, entities: all }));
+    // Under a schema Cedar also refuses what Skein only notes, such as an undeclared attribute. Then both sides read without it.
+    const isTyped = answers.every((each) => each.ok);
+    if (!isTyped) answers = withoutSchema.map((reference) => reference({ ...request, entities: [...all, ...actions] }));
+    const refused = answers.find((each) => !each.ok);
+    if (refused?.ok === false) return `the engine refuses a request of the schema: ${refused.message}`;
+    const ours = decide(set.index, {
+      principal: principal.value,
+      action: action.value,
+      resource: resource.value,
+      context: isTyped ? typedRecord(context.value, set.types.contexts.get(action.value.key) ?? null) : context.value,
+      entities: isTyped ? requestEntities(set, own.value) : new EntityStore(own.value, untyped),
+    });
+    const theirs = answers.flatMap((each) => (each.ok ? [each] : []));
+    const left = describe(ours.held, ours.errors);
+    const right = describe(
+      theirs.flatMap((each) => each.reasons),
+      theirs.flatMap((each) => each.errors),
+    );
+    if (left !== right) return `compiled: held ${left}; Cedar: held ${right}; ${JSON.stringify(request)}`;
+  }
+  return null;
+}
+
+function describe(held: readonly string[], errors: readonly { readonly policy: string }[]): string {
+  const failed = errors.map((each) => each.policy);
+  return `${held.toSorted().join(', ')} failed: ${failed.toSorted().join(', ')}`;
+}
+
+function uid({ type, id }: { readonly type: string; readonly id: string }): { type: string; id: string } {
+  return { type, id };
+}

@@ -1,0 +1,62 @@
+/**
+ * The ledger of policies: one entry for each activation and rollback, in a store of its own beside those of the hosts, so that it is
+ * signed, countersigned by the witness and verified as theirs are. Says what was written, not what it means.
+ */
+import { existsSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import type { ActivationRecord } from '../../governance/index.ts';
+import { hex, type Json } from '../../kernel/index.ts';
+import { StoreError } from '../../ports/store.ts';
+import { decodeLedgerHeader } from '../../protocol/ledger.ts';
+import type { SqliteStoreOptions } from '../../runtime/embedded/index.ts';
+import { witnessOf } from '../../runtime/embedded/places.ts';
+import { readEntries } from '../../runtime/embedded/store/entries.ts';
+import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
+import { readWitness } from '../../runtime/embedded/store/witness.ts';
+import { commitOnce } from '../new-store.ts';
+
+/** What `skein verify` calls it. */
+export const POLICY_LEDGER = 'policy';
+const HOST = '706f6c696379'; // the word itself
+
+export interface PolicyEntry {
+  readonly record: ActivationRecord;
+  readonly entry: number;
+  /** Hex; what a run names as the activation that it began under. */
+  readonly leaf: string;
+}
+
+export function policyStore(home: string): string {
+  return join(home, 'hosts', HOST, 'store.db');
+}
+
+/** Another text after every change of the ledger: two looks at the disk, nothing of it is read. */
+export function policyVersion(home: string): string {
+  const path = policyStore(home);
+  return [path, `${path}-wal`]
+    .map((file) => statSync(file, { throwIfNoEntry: false }))
+    .map((found) => `${found?.mtimeMs}/${found?.size}`)
+    .join();
+}
+
+/** All of them, oldest first. Throws `StoreError` when the ledger is not what was signed. */
+export function readPolicyLedger(home: string): readonly PolicyEntry[] {
+  const [path, witness] = [policyStore(home), witnessOf(home)];
+  if (!existsSync(path)) {
+    if (readWitness(witness)?.logs.some(({ name }) => name === POLICY_LEDGER) !== true) return [];
+    throw new StoreError('corrupt', `the ledger of policies was countersigned, and ${path} is gone`);
+  }
+  const [wrong] = verifyLedger(path, { witness }).findings;
+  if (wrong !== undefined) throw new StoreError('corrupt', wrong.detail);
+  return readEntries(path).flatMap(({ header, body, index, leaf }) => {
+    if (body === null || decodeLedgerHeader(header)?.kind !== 'config') return [];
+    return [{ record: JSON.parse(Buffer.from(body).toString()) as ActivationRecord, entry: index, leaf: hex(leaf) }];
+  });
+}
+
+/** Durable when it answers. False: another change came first, and this one was not written. */
+export function appendPolicy(home: string, record: ActivationRecord, after: number): Promise<boolean> {
+  const witness = { path: witnessOf(home), name: POLICY_LEDGER };
+  const options: SqliteStoreOptions = { path: policyStore(home), realm: POLICY_LEDGER, host: HOST, witness };
+  return commitOnce(options, [], { ...record } as unknown as Json, () => readPolicyLedger(home).length === after);
+}

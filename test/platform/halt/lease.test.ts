@@ -1,0 +1,24 @@
+/** A host goes on for two seconds after the holder of the record last read it, never longer, whatever clocks and network do. */
+import { describe, expect, it } from 'vitest';
+import { LEASE_LIFE } from '../../../src/protocol/index.ts';
+import { sound, tell, type Trusts } from './leases.ts';
+
+const SEEDS = Number(process.env['SKEIN_HALT_SEEDS'] ?? 60);
+
+describe('a lease from another machine', () => {
+  it('ends two seconds after its holder read the record, whatever clocks and network do, and is there when they work', () => {
+    const told = Array.from({ length: SEEDS }, (_, seed) => tell(seed, sound));
+    expect(Math.max(...told.map(({ longestMs }) => longestMs))).toBeLessThanOrEqual(LEASE_LIFE);
+    expect(Math.min(...told.map(({ held }) => held))).toBeGreaterThan(0.7);
+  });
+
+  it('would last longer if a host with a bad clock believed what it hears, or counted from when it heard it', () => {
+    const believes: Trusts = (keeper, word, _bound, now, monotonic) => keeper.heard(word, 0, now, monotonic);
+    const fromHearing: Trusts = (keeper, word, _bound, now, monotonic) =>
+      keeper.heard({ ...word, readAt: now }, 0, now, monotonic);
+    for (const planted of [believes, fromHearing])
+      expect(Math.max(...Array.from({ length: 5 }, (_, seed) => tell(seed, planted).longestMs))).toBeGreaterThan(
+        LEASE_LIFE + 500,
+      );
+  });
+});

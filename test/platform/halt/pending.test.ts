@@ -1,0 +1,39 @@
+/** A halt while the record cannot be written. A trigger makes SQLite refuse the order, as it does on a full disk. */
+import { DatabaseSync } from 'node:sqlite';
+import { expect, it } from 'vitest';
+import { Halts } from '../../../src/platform/halt/halts.ts';
+import { placesOf, watchHalts } from '../../../src/runtime/embedded/index.ts';
+import { temporary } from '../../repository/support.ts';
+import { until } from '../../warden/world.ts';
+
+it('stops everything, lets nothing start, and becomes an order once there is room', async () => {
+  const places = placesOf(temporary());
+  const halts = new Halts(places);
+  expect(await halts.refusal([])).toBeNull();
+  const stopped: string[] = [];
+  const ended = { pid: process.pid, started: 'another process' }; // nobody to wait for
+  const watch = watchHalts(
+    { path: places.haltRecord, who: 'warden run/1', process: ended },
+    { halt: () => [], left: () => [], blind: (why) => void stopped.push(why) },
+  );
+  const database = new DatabaseSync(places.haltRecord);
+  database.exec("CREATE TRIGGER no_room BEFORE INSERT ON halt_order BEGIN SELECT raise(ABORT, 'disk is full'); END");
+  const request = { scope: 'agent/a', reason: '', key: null };
+
+  expect(await halts.order({ ...request, level: 'FROZEN' })).toMatchObject({
+    problem: { what: expect.stringMatching(/^nothing is FROZEN: .*disk is full/) },
+  });
+  expect(await halts.list()).toEqual({ ok: true, value: [] });
+  expect(await halts.order({ ...request, level: 'HALTED' })).toMatchObject({ value: { id: 'halt/pending', scope: 'global' } });
+  await until('the watcher has stopped its programs', () => stopped.length > 0);
+  expect(stopped).toEqual(['halted by `skein halt` while the halt record could not be written']);
+  expect(await halts.refusal([])).toMatchObject({ what: expect.stringContaining('disk is full') });
+  expect(await halts.list()).toMatchObject({ value: [{ id: 'halt/pending' }] });
+
+  database.exec('DROP TRIGGER no_room');
+  database.close();
+  expect(await halts.refusal([])).toMatchObject({ kind: 'policy', next: 'skein resume halt/1' });
+  expect(await halts.resume('halt/1', '', null)).toMatchObject({ value: { over: true } });
+  expect(await halts.refusal([])).toBeNull();
+  await watch.close();
+});

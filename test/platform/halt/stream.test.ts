@@ -1,0 +1,142 @@
+/** Leases on their way from the machine that holds the halt record to one that follows it. The whole way is in test/chaos/machines.test.ts. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { duplexPair, Transform } from 'node:stream';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { Halts } from '../../../src/platform/halt/halts.ts';
+import {
+  followLeases,
+  HaltRegister,
+  holdLeases,
+  openOperator,
+  type Operator,
+  placesOf,
+} from '../../../src/runtime/embedded/index.ts';
+import { machineNow } from '../../../src/runtime/embedded/halt/register.ts';
+import { LEASE_LIFE } from '../../../src/protocol/index.ts';
+import { until } from '../../warden/world.ts';
+
+interface Place {
+  readonly register: HaltRegister;
+  readonly operator: Operator;
+}
+
+let top = '';
+let [holder, follower]: Place[] = [];
+
+const place = (name: string): Place => {
+  const operator = openOperator(join(top, name, 'operator.seed'));
+  return { operator, register: new HaltRegister({ path: join(top, name, 'halt.db'), authority: operator.alone }) };
+};
+beforeEach(() => {
+  top = mkdtempSync(join(tmpdir(), 'skein-leases-'));
+  [holder, follower] = [place('holder'), place('follower')];
+});
+afterEach(() => {
+  for (const each of [holder!, follower!]) each.register.close();
+  rmSync(top, { recursive: true });
+});
+
+function halt({ register, operator }: Place): void {
+  const what = { scope: 'global', kind: 'halt', level: 'HALTED', names: null, share: 0, reason: 'test' } as const;
+  register.append({ ...what, by: operator.name, at: Date.now() }, operator.sign);
+}
+
+/** Everything that the holder says goes through `changed`, everything that it is asked through `asked`. */
+async function connected(
+  clockBound: number,
+  { asked = (line) => line, changed = (line) => line }: Partial<Record<'asked' | 'changed', (line: string) => string>>,
+  act: (gaveUp: Promise<string>) => Promise<unknown>,
+): Promise<{ readonly leases: number; readonly why: string }> {
+  const [near, far] = duplexPair();
+  const through = (change: (line: string) => string): Transform =>
+    new Transform({ transform: (chunk: Buffer, _, done) => done(null, change(chunk.toString())) });
+  const [out, back] = [through(asked), through(changed)];
+  out.pipe(near).pipe(back);
+  let leases = 0;
+  const holding = holdLeases({ readable: far, writable: far }, holder!.register, holder!.operator);
+  const halted = () => ({ stopped: ['agent a'], left: [] });
+  const options = { ...follower!, clockBound, who: 'machine b', halted, onLease: () => void (leases += 1) };
+  const following = followLeases({ readable: back, writable: out }, options).then(
+    () => '',
+    (error: Error) => error.message,
+  );
+  await act(following);
+  for (const stream of [far, back]) stream.destroy();
+  await holding;
+  return { leases, why: await following };
+}
+
+const isHalted = async (): Promise<void> => {
+  halt(holder!);
+  await until('the halt is there', () => follower!.register.read().inForce(null).length === 1);
+  await until('who halts hears what stopped', () => holder!.register.acknowledged(1).length === 1);
+  expect(holder!.register.acknowledged(1)).toMatchObject([{ who: 'machine b', stopped: ['agent a'], left: [] }]);
+};
+const isLeased = async (): Promise<void> => {
+  const { register } = follower!;
+  await until('a lease is there', () => register.read().followed !== null && register.heardAgo < 1000);
+};
+const unasked = (line: string): string => (line.includes('"question"') ? '' : line);
+
+it('are taken from the air by a clock that is good to 250 ms, and by no other; halts are heard by all', async () => {
+  expect(await connected(251, { asked: unasked }, isHalted)).toEqual({ leases: 0, why: '' });
+  expect(follower!.register.heardAgo).toBe(LEASE_LIFE);
+  const home = join(top, 'follower');
+  const halts = new Halts({
+    ...placesOf(top),
+    home,
+    haltRecord: join(home, 'halt.db'),
+    operatorSeed: join(home, 'operator.seed'),
+  });
+  expect(await halts.list()).toMatchObject({
+    value: [
+      { id: 'halt/2', there: 'halt/1' },
+      { id: 'no-lease', level: 'HALTED' },
+    ],
+  });
+  expect(await connected(250, { asked: unasked }, isLeased)).toMatchObject({ why: '' });
+});
+
+it('are asked for by a clock that is not good, and count whatever the time is there', async () => {
+  const { leases } = await connected(Infinity, {}, isLeased);
+  expect(leases).toBeGreaterThan(0);
+});
+
+it('count only as they were signed for this connection', async () => {
+  halt(holder!);
+  const changed = (line: string): string => line.replace(/"readAt":\d/, '"readAt":9');
+  const isHeard = async (): Promise<void> =>
+    void (await until('the halt is there', () => follower!.register.read().inForce(null).length === 1));
+  const why = 'a lease is not signed by anybody who may halt there, for this connection';
+  expect(await connected(0, { changed }, isHeard)).toEqual({ leases: 0, why });
+});
+
+it('come from no older copy of the record: who answers there may not know of a halt', async () => {
+  expect((await connected(0, {}, isHalted)).leases).toBeGreaterThan(0);
+  holder!.register.close();
+  for (const end of ['', '-wal', '-shm']) rmSync(join(top, 'holder', `halt.db${end}`), { force: true });
+  holder = place('holder');
+  expect(await connected(0, {}, (gaveUp) => gaveUp)).toEqual({
+    leases: 0,
+    why: 'the halt record there ends at 0, and 1 was heard: it is another one',
+  });
+});
+
+it('do not outlive a reboot, however quick it was', async () => {
+  await connected(0, {}, isLeased);
+  follower!.register.permit(machineNow() + 3_600_000); // by a clock that had run for an hour longer
+  expect(follower!.register.heardAgo).toBe(LEASE_LIFE);
+});
+
+it('leave a machine among those who are waited for when a connection ends that it has replaced', async () => {
+  const next = { who: 'machine b', process: { pid: process.pid + 1, started: 'later' } };
+  await connected(0, {}, isLeased);
+  expect(holder!.register.present()).toEqual([]);
+  await connected(0, {}, async () => {
+    await until('it is there', () => holder!.register.present().length === 1);
+    holder!.register.enter(next);
+  });
+  expect(holder!.register.present()).toMatchObject([next]);
+});
