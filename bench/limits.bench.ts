@@ -12,7 +12,7 @@ import { plain, readFindings, readTests } from '../src/features/run/io/checks/pa
 import { connectWarden } from '../src/runtime/embedded/index.ts';
 import { compileGlob } from '../src/structures/glob.ts';
 import { hostileStorm } from '../test/fixtures/hostile-frames.ts';
-import { world } from '../test/warden/world.ts';
+import { world } from '../test/runtime/warden/world.ts';
 import { quantile } from '../tools/bench/figures.ts';
 import type { Row } from '../tools/bench/row.ts';
 

@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { NatsServer } from '../test/nats/server.ts';
+import { NatsServer } from '../test/runtime/nats/server.ts';
 import { median } from '../tools/bench/figures.ts';
 import type { Row } from '../tools/bench/row.ts';
 import { BURST, type Round, rounds } from './socket-bus/rounds.ts';

@@ -11,8 +11,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openHost, type OpenHost } from '../../src/index.ts';
 import type { Room } from '../../src/ports/index.ts';
 import { HaltRegister, openOperator, type Operator } from '../../src/runtime/embedded/index.ts';
-import { Note } from '../bus/terms.ts';
-import { until } from '../warden/world.ts';
+import { Note } from '../runtime/bus/terms.ts';
+import { until } from '../runtime/warden/world.ts';
 
 const BIN = fileURLToPath(new URL('../../src/surfaces/cli/bin.ts', import.meta.url));
 const SKEIN = [process.execPath, '--conditions=skein-source', BIN] as const;

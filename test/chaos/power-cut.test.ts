@@ -21,7 +21,7 @@ const SEED = process.env.SKEIN_CHAOS_SEED ?? String(Date.now());
 const MOUNTED_MS_MAX = 10_000;
 const lazyfs = process.env.SKEIN_LAZYFS ?? spawnSync('sh', ['-c', 'command -v lazyfs'], { encoding: 'utf8' }).stdout.trim();
 const possible = lazyfs !== '' && existsSync(lazyfs) && existsSync('/dev/fuse') && process.getuid?.() === 0;
-const committer = new URL('../store/committer.ts', import.meta.url).pathname;
+const committer = new URL('../runtime/store/committer.ts', import.meta.url).pathname;
 
 describe('the power goes while a store commits', () => {
   it.skipIf(!possible)(

@@ -15,8 +15,8 @@ import type { Id } from '../../src/kernel/index.ts';
 import type { Room } from '../../src/ports/index.ts';
 import { type Contract, makeEnvelope } from '../../src/protocol/index.ts';
 import { exposition, Metrics, readLedger } from '../../src/runtime/embedded/index.ts';
-import { Note, Say } from '../bus/terms.ts';
-import { Go, Order, type SmallHost, SmallWorld } from '../delivery/world.ts';
+import { Note, Say } from '../runtime/bus/terms.ts';
+import { Go, Order, type SmallHost, SmallWorld } from '../host/world.ts';
 
 const A = 'aaaaaaaaaaaa';
 const data = { to: A, account: 'order/1', n: 1 };

@@ -12,7 +12,7 @@ import { compilePolicies, createGate, type PolicyGate } from '../../src/governan
 import { ruleGate } from '../../src/host/index.ts';
 import type { Action, Observed } from '../../src/ports/index.ts';
 import { fleetOf, skein } from '../cli/fake.ts';
-import { gateConformance } from '../conformance/gate.ts';
+import { gateConformance } from '../ports/gate.ts';
 import { activate, reviewer, type TestReviewer } from './reviewers.ts';
 
 const DESK = join(import.meta.dirname, 'trading');

@@ -1,6 +1,6 @@
 /**
  * The house rules, one small object each: what it forbids, why, and a check over the files. A rule is worth its place only
- * while it catches its planted violation (test/house/rules.test.ts).
+ * while it catches its planted violation (test/tools/rules.test.ts).
  */
 import type { Finding, RepositoryFile, Rule } from './files.ts';
 import { isDeterministic, isRoom, mayImport, resolveImport, roomOf } from './rooms.ts';

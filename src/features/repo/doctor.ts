@@ -4,7 +4,7 @@
  */
 import { StoreError } from '../../ports/store.ts';
 import { isInstalled } from '../../runtime/embedded/agents/model/choice.ts';
-import { agentsOnPath, loginOf } from '../../runtime/embedded/agents/presets.ts';
+import { agentsOnPath, loginOf } from '../../runtime/embedded/agents/presets/presets.ts';
 import { NO_CHECKS } from '../run/index.ts';
 import { userPath } from '../../runtime/embedded/environment/env.ts';
 import { direct } from '../../runtime/embedded/exec.ts';

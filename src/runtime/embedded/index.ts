@@ -5,9 +5,17 @@ export { type ActivitiesOptions, type ActivityTable, embeddedActivities } from '
 export { type AgentNeeds, agentActivity, type LoopDetector } from './agents/activity.ts';
 export { Meter } from './agents/meter.ts';
 export { isInstalled, modelNote, type ModelWish } from './agents/model/choice.ts';
-export { type AgentAnswer, agentsOnPath, type AgentWish, findOnPath, loginOf, quoted, resolveAgent } from './agents/presets.ts';
+export {
+  type AgentAnswer,
+  agentsOnPath,
+  type AgentWish,
+  findOnPath,
+  loginOf,
+  quoted,
+  resolveAgent,
+} from './agents/presets/presets.ts';
 export { type Blobs, fileBlobs, blobPath } from './blobs.ts';
-export { type BusOptions, inProcessBus } from './bus.ts';
+export { type BusOptions, inProcessBus } from './bus/in-process-bus.ts';
 export { callAt, type ClockOptions, embeddedClock } from './clock.ts';
 export {
   callControl,
@@ -155,14 +163,14 @@ export { type Readiness, serveHealth, type HealthServer, answerHealth, isAskedHe
 export { PureThread } from './pure.ts';
 export { SqliteRegister, type SqliteRegisterOptions } from './register.ts';
 export { SqliteQuery, type SqliteQueryOptions } from './query.ts';
-export { MachineBus, type MachineBusOptions } from './machine-bus.ts';
+export { MachineBus, type MachineBusOptions } from './bus/machine-bus.ts';
 export { Members, type MembersOptions, type SharedRegister } from './members.ts';
-export { type Lines, PeerBus, type PeerBusOptions } from './peer-bus.ts';
-export { type Line } from './socket-frames.ts';
-export { type SocketBusOptions } from './socket-bus.ts';
-export { SocketHub } from './socket-hub.ts';
-export { SocketSpoke, type SocketSpokeOptions } from './socket-spoke.ts';
-export { type SocketIdentity } from './socket-link.ts';
+export { type Lines, PeerBus, type PeerBusOptions } from './bus/peer-bus.ts';
+export { type Line } from './bus/socket-frames.ts';
+export { type SocketBusOptions } from './bus/socket-bus.ts';
+export { SocketHub } from './bus/socket-hub.ts';
+export { SocketSpoke, type SocketSpokeOptions } from './bus/socket-spoke.ts';
+export { type SocketIdentity } from './bus/socket-link.ts';
 export { type KeysOptions, openKeys, openSeed } from './keys.ts';
 export {
   type Answers,
@@ -188,7 +196,7 @@ export {
   watchHalts,
 } from './halt/index.ts';
 export { settingNames } from './agents/agent-variables.ts';
-export { presetBehind } from './agents/preset-table.ts';
+export { presetBehind } from './agents/presets/preset-table.ts';
 export {
   parseTranscriptName,
   transcriptDirectory,

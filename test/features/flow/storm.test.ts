@@ -16,7 +16,7 @@ import {
   type Simulation,
   type SimulationResult,
 } from '../../../src/runtime/simulation/index.ts';
-import { changed } from '../../simulation/spine/planted.ts';
+import { changed } from '../../runtime/simulation/spine/planted.ts';
 import { type Data, of, Place, Till } from './simulated.ts';
 
 const SEEDS = Math.ceil(Number(process.env['SKEIN_SEEDS'] ?? 300) / 15);

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { shrinkSeed, simulateSeed } from '../../../src/features/simulate/seeds.ts';
-import { PLANTED } from '../../simulation/spine/planted.ts';
+import { PLANTED } from '../../runtime/simulation/spine/planted.ts';
 
 const BIN = new URL('../../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
 

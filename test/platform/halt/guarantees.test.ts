@@ -14,7 +14,7 @@ import { type Random, seededRandom } from '../../../src/kernel/index.ts';
 import type { HaltRecord, HaltState } from '../../../src/ports/index.ts';
 import { HaltRegister, openOperator, type Present } from '../../../src/runtime/embedded/index.ts';
 import { type SimHalt, SimHaltRegister, Timeline } from '../../../src/runtime/simulation/index.ts';
-import { SmallWorld, Work } from '../../delivery/world.ts';
+import { SmallWorld, Work } from '../../host/world.ts';
 
 const SEEDS = Number(process.env['SKEIN_HALT_SEEDS'] ?? 60);
 const HOSTS = 12;

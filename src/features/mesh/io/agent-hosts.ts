@@ -12,7 +12,7 @@ import { embeddedClock } from '../../../runtime/embedded/clock.ts';
 import { openCrypto } from '../../../runtime/embedded/crypto/index.ts';
 import { machineMs } from './machine-time.ts';
 import { socketHome } from '../../../runtime/embedded/places.ts';
-import { SocketHub } from '../../../runtime/embedded/socket-hub.ts';
+import { SocketHub } from '../../../runtime/embedded/bus/socket-hub.ts';
 import { type AgentColumns, agentColumns } from './agent-columns.ts';
 import type { HostFigures, HostStart, LocalAnswer, LocalOrder } from './host-thread.ts';
 import type { InHand } from './agent-rows.ts';

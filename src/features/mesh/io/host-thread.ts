@@ -10,7 +10,7 @@ import { type Contract, type Envelope, makeEnvelope } from '../../../protocol/in
 import { schemaLibrary } from '../../../runtime/embedded/checking.ts';
 import { openCrypto } from '../../../runtime/embedded/crypto/index.ts';
 import { machineMs } from './machine-time.ts';
-import { SocketSpoke } from '../../../runtime/embedded/socket-spoke.ts';
+import { SocketSpoke } from '../../../runtime/embedded/bus/socket-spoke.ts';
 import { Gate } from './gate.ts';
 import { hashKey, KeyTable, QuantileSketch } from '../../../structures/index.ts';
 import type { AgentColumns } from './agent-columns.ts';

@@ -13,7 +13,7 @@ import {
   KeyChain,
   KeyRing,
 } from '../../../protocol/index.ts';
-import type { SocketIdentity } from '../../../runtime/embedded/socket-link.ts';
+import type { SocketIdentity } from '../../../runtime/embedded/bus/socket-link.ts';
 
 export const MESH_REALM = 'mesh';
 const DAY = 24 * 60 * 60 * 1000;

@@ -2,8 +2,8 @@
 import { homedir } from 'node:os';
 import { isAbsolute, join, posix, resolve } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
-import { presetBehind } from '../../../runtime/embedded/agents/preset-table.ts';
-import { loginOf } from '../../../runtime/embedded/agents/presets.ts';
+import { presetBehind } from '../../../runtime/embedded/agents/presets/preset-table.ts';
+import { loginOf } from '../../../runtime/embedded/agents/presets/presets.ts';
 import { ignoredMatching } from '../../../runtime/embedded/environment/granted-files.ts';
 import { entryAt, realPath, within } from '../../../runtime/embedded/paths.ts';
 import type { Outcome, Problem } from '../../../platform/types.ts';

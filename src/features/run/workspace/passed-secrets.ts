@@ -1,7 +1,7 @@
 /** Keeps the secrets that a run passes to its programs out of everything that its activities return and store. */
 import type { work } from '../../../contracts/index.ts';
 import { settingNames } from '../../../runtime/embedded/agents/agent-variables.ts';
-import { presetBehind } from '../../../runtime/embedded/agents/preset-table.ts';
+import { presetBehind } from '../../../runtime/embedded/agents/presets/preset-table.ts';
 import type { ActivityFunction } from '../../../runtime/embedded/index.ts';
 import { secretsIn } from '../../../runtime/embedded/secrets/classify.ts';
 import { masked, maskedValue } from '../../../runtime/embedded/secrets/masked-io.ts';

@@ -8,7 +8,7 @@ import { fileBlobs } from '../blobs.ts';
 import { direct, type Exec, type ExecOptions } from '../exec.ts';
 import { agentActivity, type AgentNeeds } from './activity.ts';
 import { Meter } from './meter.ts';
-import { agentsOnPath, resolveAgent } from './presets.ts';
+import { agentsOnPath, resolveAgent } from './presets/presets.ts';
 
 let home: string;
 let workspace: string;

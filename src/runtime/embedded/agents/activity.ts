@@ -14,7 +14,7 @@ import { removeTree } from '../repository/remove-tree.ts';
 import { cloudOf } from './agent-variables.ts';
 import { prepareLaunch } from './launch.ts';
 import type { AgentNeeds } from './needs.ts';
-import { type Preset, presetBehind } from './preset-table.ts';
+import { type Preset, presetBehind } from './presets/preset-table.ts';
 import { type AgentError, oneLine, refusalOf } from './provider-errors.ts';
 import type { Usage } from './usage.ts';
 import { KEEP_BYTES, OUTPUT_BYTES_MAX, type Ran, runWatched } from './watched-run.ts';

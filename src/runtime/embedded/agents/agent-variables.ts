@@ -2,7 +2,7 @@
  * Which of the user's environment variables an agent gets. Credentials are listed by name in its spec (`passEnv`), which has them masked
  * in all output. Settings, such as a proxy, a region or a model, are no secrets and are looked up at each start.
  */
-import type { Preset } from './preset-table.ts';
+import type { Preset } from './presets/preset-table.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 

@@ -10,8 +10,8 @@ import { commandOf, type CommandValues, failureText, filesText, promptText, task
 import { modelOf, programOf, readableOf } from './model/choice.ts';
 import type { ModelJob } from './model/main.ts';
 import type { AgentNeeds } from './needs.ts';
-import { presetCommand } from './preset-command.ts';
-import { presetBehind, presetStartedBy } from './preset-table.ts';
+import { presetCommand } from './presets/preset-command.ts';
+import { presetBehind, presetStartedBy } from './presets/preset-table.ts';
 import { pathOf, prepareState } from './state-folders.ts';
 
 export interface Launch {

@@ -8,7 +8,7 @@ import { homedir } from 'node:os';
 import { basename, join, resolve, sep } from 'node:path';
 import type { work } from '../../../contracts/index.ts';
 import { ActivityError } from '../activity.ts';
-import type { Preset, StateFolder } from './preset-table.ts';
+import type { Preset, StateFolder } from './presets/preset-table.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 

@@ -13,7 +13,7 @@ import { exitOf, summarise } from '../../../../src/surfaces/cli/summary.ts';
 import { statusText } from '../../../../src/surfaces/cli/verbs/status.ts';
 import { killHard, leftOver, skein, until } from '../process.ts';
 import { fleetOf, git, repository, request, runToEnd, shell } from '../repositories.ts';
-import { say } from '../../../bus/terms.ts';
+import { say } from '../../../runtime/bus/terms.ts';
 import { fromLedger } from './from-ledger.ts';
 
 const CHECK = { 'check.sh': 'test -f check.sh\n', 'skein.yaml': 'checks: ["sh check.sh"]\n', list: 'begin\n', 'a.txt': 'teh\n' };

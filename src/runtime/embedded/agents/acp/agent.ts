@@ -7,7 +7,7 @@ import { delimiter, dirname, extname, isAbsolute, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { work } from '../../../../contracts/index.ts';
 import { readableOf } from '../model/choice.ts';
-import { splitWords } from '../preset-command.ts';
+import { splitWords } from '../presets/preset-command.ts';
 import { knownAgent } from './known-agents.ts';
 
 /** What the client reads from stdin, as JSON. */

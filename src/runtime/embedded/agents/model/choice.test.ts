@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { resolveAgent } from '../presets.ts';
+import { resolveAgent } from '../presets/presets.ts';
 import { argvOf, chooseModel, modelOf, NO_WISH, type ModelWish } from './choice.ts';
 
 const cwd = import.meta.dirname;

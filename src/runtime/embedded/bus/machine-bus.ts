@@ -1,0 +1,203 @@
+/**
+ * The bus of one machine as a host holds it: hosts of a realm that share a register find each other by it. Whose process is the
+ * hub stands there under one key; the first to write it is, and when nobody can reach it any more the next one is. Owns who is
+ * the hub; what a hub or a spoke does is theirs.
+ *
+ *   no entry, or its hub is gone ──▶ listen ──▶ compare and swap ──won──▶ hub        an entry of somebody else ──▶ spoke
+ *                                                          └──lost──▶ spoke         (a hub too, which hung and was replaced)
+ */
+import { randomBytes } from 'node:crypto';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Bus, Membership, Receive, Register, Registered } from '../../../ports/index.ts';
+import type { Envelope, Refusal } from '../../../protocol/index.ts';
+import { privateDirectory } from '../control/index.ts';
+import { socketHome } from '../places.ts';
+import type { SocketBusOptions } from './socket-bus.ts';
+import { SocketHub } from './socket-hub.ts';
+import { SocketSpoke } from './socket-spoke.ts';
+
+const HUB = 'hub';
+const RETRY_MS = 100; // after an error of the register
+
+export interface MachineBusOptions extends Omit<SocketBusOptions, 'path'> {
+  readonly register: Register;
+  /** Where sockets are made; short, because their paths end at 107 bytes. */
+  readonly sockets?: string;
+}
+
+/** What stands in the register. */
+interface HubEntry {
+  /** `host:<realm>/<host>` */
+  readonly host: string;
+  readonly path: string;
+}
+
+export class MachineBus implements Bus, Membership {
+  readonly #options: MachineBusOptions;
+  readonly #name: string;
+  readonly #receivers = new Map<string, Receive>();
+  readonly #joined = new Map<string, Set<string>>();
+  #bus: SocketHub | SocketSpoke | null = null;
+  /** Who is handing something over right now: it may be the one before, with what it had let in. */
+  #speaking: SocketHub | SocketSpoke | null = null;
+  /** Of the entry by which this host is what it is. */
+  #revision = 0;
+  #settling: Promise<void> | null = null;
+  #forget: () => void = () => {};
+  #closed = false;
+
+  private constructor(options: MachineBusOptions) {
+    this.#options = options;
+    this.#name = `host:${options.identity.realm}/${options.identity.host}`;
+  }
+
+  /** Rejects with `RegisterError`, or when no socket can be made. */
+  static async open(options: MachineBusOptions): Promise<MachineBus> {
+    const bus = new MachineBus(options);
+    await bus.#settle();
+    bus.#forget = options.register.watch(HUB, ({ revision }) => revision > bus.#revision && bus.#settleSoon());
+    return bus;
+  }
+
+  get role(): 'hub' | 'spoke' {
+    return this.#bus instanceof SocketHub ? 'hub' : 'spoke';
+  }
+
+  verify(envelope: Envelope, again: boolean): Refusal | null {
+    return (this.#speaking ?? this.#bus!).verify(envelope, again);
+  }
+
+  /** The identity has new certificates. A hub needs none: it is the one who asks for them. */
+  certify(): void {
+    if (this.#bus instanceof SocketSpoke) this.#bus.certify();
+  }
+
+  send(envelope: Envelope): void {
+    this.#bus!.send(envelope);
+  }
+
+  pressured(audience: string): boolean {
+    return this.#bus!.pressured(audience);
+  }
+
+  attach(address: string, receive: Receive): void {
+    this.#attachTo(this.#bus!, address, receive);
+    this.#receivers.set(address, receive);
+  }
+
+  detach(address: string): void {
+    this.#receivers.delete(address);
+    this.#bus!.detach(address);
+  }
+
+  resume(address: string): void {
+    this.#bus!.resume(address);
+  }
+
+  join(address: string, to: string): void {
+    this.#bus!.join(address, to);
+    this.#joined.set(address, (this.#joined.get(address) ?? new Set()).add(to));
+  }
+
+  leave(address: string, from: string): void {
+    this.#joined.get(address)?.delete(from);
+    this.#bus!.leave(address, from);
+  }
+
+  /** A hub takes its name off the register first, so that another host goes on at once. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#forget();
+    await this.#settling;
+    const bus = this.#bus!;
+    if (bus instanceof SocketSpoke) return void bus.close();
+    await this.#swap(this.#revision, null).catch(() => {}); // the others see that it is gone when they do not reach it
+    await bus.close();
+  }
+
+  #settleSoon(unreachable = 0): void {
+    if (this.#closed || this.#settling !== null) return;
+    this.#settling = this.#settle(unreachable)
+      .catch(() => void setTimeout(() => this.#settleSoon(unreachable), RETRY_MS).unref())
+      .finally(() => (this.#settling = null));
+  }
+
+  /** `unreachable`: the revision of an entry whose hub does not answer. */
+  async #settle(unreachable = 0): Promise<void> {
+    const { register } = this.#options;
+    const entry = await new Promise<Registered | null>((resolve, reject) =>
+      register.read(HUB, (error, found) => (error === null ? resolve(found) : reject(error))),
+    );
+    if (entry !== null && entry.revision !== unreachable) {
+      if (entry.revision !== this.#revision) this.#follow(entry);
+      return;
+    }
+    const { sockets = socketHome() } = this.#options;
+    privateDirectory(sockets);
+    const path = join(sockets, `${randomBytes(6).toString('hex')}.sock`);
+    const hub = new SocketHub({ ...this.#options, path });
+    let swapped: number | null = null;
+    try {
+      await hub.listen();
+      swapped = await this.#swap(entry?.revision ?? 0, { host: this.#name, path });
+    } finally {
+      if (swapped === null) await hub.close();
+    }
+    if (swapped === null) return this.#settle();
+    if (entry !== null) rmSync((JSON.parse(entry.value) as HubEntry).path, { force: true }); // a killed process left it
+    this.#use(hub, swapped);
+  }
+
+  #follow({ value, revision }: Registered): void {
+    const { host, path } = JSON.parse(value) as HubEntry;
+    if (this.#bus instanceof SocketSpoke) {
+      this.#revision = revision;
+      return this.#bus.follow(host, path);
+    }
+    const spoke = new SocketSpoke({
+      ...this.#options,
+      hub: host,
+      path,
+      onUnreachable: () => this.#settleSoon(this.#revision),
+      onBroken: (refusal, peer, told) => {
+        this.#options.onBroken?.(refusal, peer, told);
+        // A hub whose key does not count any more is none.
+        if (refusal.reason === 'bad-signature' && !told) this.#settleSoon(this.#revision);
+      },
+    });
+    this.#use(spoke, revision);
+  }
+
+  /** Everything that was attached and joined goes on there, and what had not arrived is sent again. */
+  #use(bus: SocketHub | SocketSpoke, revision: number): void {
+    const before = this.#bus;
+    this.#bus = bus;
+    this.#revision = revision;
+    for (const [address, receive] of this.#receivers) this.#attachTo(bus, address, receive);
+    for (const [address, joined] of this.#joined) for (const to of joined) bus.join(address, to);
+    if (before instanceof SocketSpoke) for (const envelope of before.close()) bus.send(envelope);
+    else void before?.close();
+  }
+
+  #attachTo(bus: SocketHub | SocketSpoke, address: string, receive: Receive): void {
+    bus.attach(address, (envelope, pull, received) => {
+      this.#speaking = bus;
+      try {
+        return receive(envelope, pull, received);
+      } finally {
+        this.#speaking = null;
+      }
+    });
+  }
+
+  /** The new revision; null: somebody else was first. */
+  #swap(expected: number, entry: HubEntry | null): Promise<number | null> {
+    return new Promise((resolve, reject) =>
+      this.#options.register.swap(HUB, expected, entry === null ? null : JSON.stringify(entry), (error, swapped) => {
+        if (swapped === null) reject(error ?? new Error('the register did not answer'));
+        else resolve(swapped.ok ? swapped.revision : null);
+      }),
+    );
+  }
+}

@@ -1,0 +1,299 @@
+/**
+ * A spoke of the socket bus: one process that reaches all others through the hub. It connects again by itself, for as long as it is
+ * open; what the hub had not acknowledged is then sent again, first and in order.
+ */
+import { connect } from 'node:net';
+import { assert, type Priority } from '../../../kernel/index.ts';
+import type { Bus, Membership, Receive } from '../../../ports/index.ts';
+import {
+  assertJoinable,
+  type Envelope,
+  Exchange,
+  HANDSHAKE_LIFE,
+  PRESSURED_ABOVE,
+  type Refusal,
+} from '../../../protocol/index.ts';
+import { fullJitter } from '../../../structures/index.ts';
+import { Answers, cutStalled, isFromPool, type SocketBusOptions } from './socket-bus.ts';
+import type { Line, Outgoing } from './socket-frames.ts';
+import type { SocketLink } from './socket-link.ts';
+import { SocketTrust } from './socket-trust.ts';
+import { isMessage, type Link, link, linkOf } from './socket-control.ts';
+
+const SWEEP_MS = 1000;
+const RETRY_MS = 10;
+const RETRY_MS_MAX = 1000;
+
+/** One address of a spoke, with an exchange of its own: what was sent ahead waits here in its lanes. */
+interface Local {
+  readonly receive: Receive;
+  exchange: Exchange;
+  /** What comes now comes only for each `resume`. */
+  pull: boolean;
+  /** It refused a message of a pool and has said nothing since. */
+  full: boolean;
+  taken: [number, number, number, number];
+}
+
+export interface SocketSpokeOptions extends SocketBusOptions {
+  /** The host whose process is the hub: nobody else is believed to be it. */
+  readonly hub: string;
+  /** Begins a line to the hub; default: over the socket. */
+  readonly dial?: () => Line;
+  /** Nobody listens there, or who does has said nothing for as long as a handshake may take. It goes on trying. */
+  readonly onUnreachable?: () => void;
+}
+
+export class SocketSpoke implements Bus, Membership {
+  readonly #options: SocketSpokeOptions;
+  readonly #trust: SocketTrust;
+  readonly #outgoing: Outgoing;
+  #hub: { readonly host: string; readonly path: string };
+  readonly #locals = new Map<string, Local>();
+  readonly #joined = new Map<string, Set<string>>();
+  /** Audiences for which much waits in the hub. */
+  readonly #pressed = new Set<string>();
+  #socket: Line | null = null;
+  /** Once the two have met. */
+  #link: SocketLink | null = null;
+  #to: [string, string, string, string] = ['', '', '', ''];
+  #failures = 0;
+  #retry: NodeJS.Timeout | null = null;
+  #reporting = false;
+  readonly #sweeping: NodeJS.Timeout;
+  #closed = false;
+
+  constructor(options: SocketSpokeOptions) {
+    this.#options = options;
+    this.#hub = { host: options.hub, path: options.path };
+    this.#trust = new SocketTrust(options, options.direct !== true);
+    this.#outgoing = this.#trust.outgoing(options.onUndelivered);
+    this.#connect();
+    this.#sweeping = setInterval(() => {
+      const now = options.now();
+      for (const { exchange } of this.#locals.values()) if (exchange.expiry < now) exchange.sweep(now);
+      if (this.#link !== null) cutStalled(this.#link, this.#outgoing, now);
+    }, SWEEP_MS);
+    this.#sweeping.unref();
+  }
+
+  get connected(): boolean {
+    return this.#link !== null;
+  }
+
+  /** For the `verify` of this process's host. */
+  verify(envelope: Envelope, again: boolean): Refusal | null {
+    return this.#trust.verify(envelope, again);
+  }
+
+  /** Shows the certificates once more, because there are new ones. */
+  certify(): void {
+    for (const said of this.#trust.certificates()) this.#say(said);
+  }
+
+  send(unsigned: Envelope): void {
+    const envelope = this.#trust.sign(unsigned);
+    if (envelope === null || this.#outgoing.push(envelope)) return;
+    const detail = `${envelope.type} to ${envelope.audience} found ${this.#outgoing.size} messages waiting for the hub: send again later`;
+    this.#options.onUndelivered(envelope, { reason: 'overloaded', detail });
+  }
+
+  /** All audiences are reached through the hub: what waits for it waits for each of them. */
+  pressured(audience: string): boolean {
+    return this.#outgoing.size > PRESSURED_ABOVE || this.#pressed.has(audience);
+  }
+
+  attach(address: string, receive: Receive): void {
+    assert(!this.#locals.has(address), `${address} already has a receiver on this bus`);
+    const local: Local = {
+      receive: this.#trust.reader(receive),
+      exchange: this.#exchange(address),
+      pull: false,
+      full: false,
+      taken: [0, 0, 0, 0],
+    };
+    this.#locals.set(address, local);
+    this.#attachLocal(address, local);
+    this.#say({ do: 'attach', address });
+  }
+
+  detach(address: string): void {
+    if (this.#locals.delete(address)) this.#say({ do: 'detach', address });
+  }
+
+  resume(address: string): void {
+    const local = this.#locals.get(address);
+    local?.exchange.resume(address);
+    if (local?.pull !== true && local?.full !== true) return;
+    local.full = false;
+    this.#say({ do: 'resume', address });
+  }
+
+  join(address: string, to: string): void {
+    assertJoinable(address, to);
+    const joined = this.#joined.get(address) ?? new Set();
+    this.#joined.set(address, joined.add(to));
+    this.#say({ do: 'join', address, other: to });
+  }
+
+  leave(address: string, from: string): void {
+    if (this.#joined.get(address)?.delete(from) !== true) return;
+    const said = { do: 'leave', address, other: from } as const;
+    // The hub keeps members that are away, so this is kept for it like a message.
+    if (this.#link === null) this.#outgoing.push(link(said, this.#options.now()));
+    else this.#say(said);
+  }
+
+  /** Another process is the hub now. What the one before had not acknowledged is sent to this one, first and in order. */
+  follow(host: string, path: string): void {
+    if (host === this.#hub.host && path === this.#hub.path) return;
+    this.#hub = { host, path };
+    this.#failures = 0;
+    if (this.#retry === null) return void this.#socket?.destroy(); // its end begins the next one
+    clearTimeout(this.#retry);
+    this.#connect();
+  }
+
+  /** Answers what the hub has not acknowledged, in order: whoever goes on in its place sends it again. */
+  close(): readonly Envelope[] {
+    this.#closed = true;
+    clearInterval(this.#sweeping);
+    if (this.#retry !== null) clearTimeout(this.#retry);
+    this.#socket?.destroy();
+    return this.#outgoing.left().filter(isMessage);
+  }
+
+  #connect(): void {
+    this.#retry = null;
+    const { host, path } = this.#hub;
+    const socket = this.#options.dial?.() ?? connect(path);
+    const began = performance.now();
+    this.#socket = socket;
+    const answers = new Answers((frames) => this.#outgoing.answer(link({ do: 'got', counts: [frames] }, this.#options.now())));
+    const connection = this.#trust.link(socket, host, {
+      onMet: () => this.#begin(connection),
+      onRenewed: () => this.#outgoing.flushSoon(),
+      onFrame: (envelopes) => {
+        for (const envelope of envelopes) this.#take(connection, envelope);
+        answers.owe(envelopes);
+      },
+    });
+    const tending = setInterval(() => connection.tend(), SWEEP_MS);
+    tending.unref();
+    let absent = false;
+    socket.on('connect', () => connection.begin());
+    socket.on('error', ({ code }: NodeJS.ErrnoException) => (absent = code === 'ECONNREFUSED' || code === 'ENOENT')); // `close` follows
+    socket.on('close', () => {
+      clearInterval(tending);
+      answers.end();
+      const hangs = socket.bytesRead === 0 && performance.now() - began >= HANDSHAKE_LIFE;
+      if (!this.#closed && (absent || hangs)) this.#options.onUnreachable?.();
+      if (this.#link === connection) {
+        this.#link = null;
+        this.#outgoing.disconnect();
+      }
+      if (this.#closed) return;
+      const wait = fullJitter(this.#failures, RETRY_MS, RETRY_MS_MAX, Math.random());
+      this.#failures += 1;
+      this.#retry = setTimeout(() => this.#connect(), wait);
+    });
+  }
+
+  #begin(connection: SocketLink): void {
+    this.#link = connection;
+    this.#failures = 0;
+    this.#to = ['', '', '', ''];
+    this.#pressed.clear();
+    this.#outgoing.connect(connection, (envelope) => isMessage(envelope) || linkOf(envelope)?.do === 'leave');
+    for (const said of this.#trust.certificates()) this.#say(said);
+    for (const [address, local] of this.#locals) {
+      // The hub sends again what it has not heard to be taken, so what waits here would come twice and out of order.
+      local.exchange = this.#exchange(address);
+      local.taken = [0, 0, 0, 0];
+      [local.pull, local.full] = [false, false];
+      this.#attachLocal(address, local);
+      this.#say({ do: 'attach', address });
+    }
+    for (const [address, joined] of this.#joined) for (const other of joined) this.#say({ do: 'join', address, other });
+  }
+
+  #take(connection: SocketLink, envelope: Envelope): void {
+    if (isMessage(envelope)) {
+      const address = this.#to[envelope.priority];
+      const refusal = this.#trust.hear(envelope, connection);
+      if (refusal !== null) return this.#refuse(address, envelope, refusal);
+      return this.#locals.get(address)?.exchange.arrive(address, envelope); // of a detached one the hub takes it back
+    }
+    const said = linkOf(envelope);
+    if (said !== null && this.#trust.heard(said, connection)) return;
+    if (said?.do === 'to') {
+      this.#to[envelope.priority] = said.address;
+      const local = this.#locals.get(said.address);
+      if (local !== undefined) local.pull = said.counts[0] === 1;
+    } else if (said?.do === 'got') this.#outgoing.acknowledged(said.counts[0] ?? 0);
+    else if (said?.do === 'pressed' && said.counts[0] === 1) this.#pressed.add(said.address);
+    else if (said?.do === 'pressed') this.#pressed.delete(said.address);
+    else if (said?.do === 'undelivered') this.#options.onUndelivered(said.envelope as Envelope, said.refusal as Refusal);
+  }
+
+  #exchange(address: string): Exchange {
+    const exchange: Exchange = new Exchange({
+      onReady: () =>
+        void setImmediate(() => this.#locals.get(address)?.exchange === exchange && exchange.deliver(this.#options.now())),
+      onUndelivered: (envelope, refusal) => {
+        this.#refuse(address, envelope, refusal);
+        if (this.#options.direct !== true) this.#options.onUndelivered(envelope, refusal);
+      },
+    });
+    return exchange;
+  }
+
+  /** Counts as taken, by its id: others may wait before it. A hub that speaks for itself hears why; one that passes on has asked itself. */
+  #refuse(address: string, envelope: Envelope, refusal: Refusal): void {
+    this.#say({ do: 'taken', address, other: envelope.id, counts: [0, 0, 0, 0].with(envelope.priority, 1) });
+    if (this.#options.direct === true) this.#say({ do: 'undelivered', address, envelope, refusal });
+  }
+
+  #attachLocal(address: string, local: Local): void {
+    local.exchange.attach(address, (envelope) => {
+      const taken = local.receive(envelope, local.pull);
+      if (taken) this.#tookOne(address, envelope.priority);
+      else if (!local.full && isFromPool(envelope)) {
+        local.full = true;
+        this.#reportSoon();
+      }
+      return taken;
+    });
+  }
+
+  /** Told once for all that was taken in a turn, and before what goes back: both are counted from the head of a lane. */
+  #tookOne(address: string, lane: Priority): void {
+    const local = this.#locals.get(address);
+    if (local === undefined) return;
+    local.taken[lane] += 1;
+    this.#reportSoon();
+  }
+
+  #reportSoon(): void {
+    if (this.#reporting) return;
+    this.#reporting = true;
+    setImmediate(() => {
+      this.#reporting = false;
+      for (const [address, { taken, full, exchange }] of this.#locals) {
+        if (taken.some((count) => count > 0)) this.#say({ do: 'taken', address, counts: [...taken] });
+        taken.fill(0);
+        const back = full ? exchange.withdraw(address, isFromPool) : [];
+        if (back.length === 0) continue;
+        const counts = [0, 0, 0, 0];
+        for (const { priority } of back) counts[priority]! += 1;
+        this.#say({ do: 'back', address, counts });
+      }
+    });
+  }
+
+  /** Only to a hub that listens: a new connection begins by saying what is attached and joined. */
+  #say(said: Partial<Link> & Pick<Link, 'do'>): void {
+    if (this.#link === null || this.#outgoing.push(link(said, this.#options.now()))) return;
+    this.#link.socket.destroy(); // the queue is full beyond its reserve: the next connection says it all
+  }
+}

@@ -1,0 +1,51 @@
+/** Hosts as processes of their own, seen from the test that starts, asks and kills them. */
+import { type ChildProcess, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { setTimeout as after } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { hostAddress } from '../../../src/index.ts';
+import type { Order, Report } from './host-process.ts';
+import { REALM } from './terms.ts';
+
+export const POLL_MS = 25;
+const PROCESS = fileURLToPath(new URL('./host-process.ts', import.meta.url));
+const running: ChildProcess[] = [];
+
+/** `nats`: the address of a server, for hosts of several homes. */
+export async function startHost(name: string, home: string, ...nats: readonly string[]): Promise<ChildProcess> {
+  const child = fork(PROCESS, [name, home, ...nats], { execArgv: ['--conditions=skein-source'], stdio: 'inherit' });
+  running.push(child);
+  await once(child, 'message');
+  return child;
+}
+
+export async function kill(child: ChildProcess): Promise<void> {
+  if (child.exitCode !== null || child.signalCode !== null) return;
+  child.kill('SIGKILL');
+  await once(child, 'exit');
+}
+
+export async function killAll(): Promise<void> {
+  for (const child of running.splice(0)) await kill(child);
+}
+
+export async function told(child: ChildProcess, order: Order): Promise<unknown> {
+  child.send(order);
+  const what = { give: 'given', rotate: 'rotated', report: 'report' }[order.do];
+  for (;;) {
+    const [message] = (await once(child, 'message')) as [Record<string, unknown>];
+    if (what in message) return message[what];
+  }
+}
+
+export const report = async (child: ChildProcess): Promise<Report> => (await told(child, { do: 'report' })) as Report;
+
+export async function until(done: () => Promise<boolean>): Promise<void> {
+  while (!(await done())) await after(POLL_MS);
+}
+
+/** Each of so many notes, handled once. */
+export const numbers = (count: number): Record<string, number> =>
+  Object.fromEntries(Array.from({ length: count }, (_, n) => [String(n), 1]));
+
+export const to = (name: string): string => hostAddress(REALM, name);

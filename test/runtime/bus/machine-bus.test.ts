@@ -1,0 +1,33 @@
+/** A host whose place as the hub was taken while it hung. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setImmediate as turn } from 'node:timers/promises';
+import { expect, it, onTestFinished } from 'vitest';
+import { MachineBus, SocketHub, SqliteRegister } from '../../../src/runtime/embedded/index.ts';
+import { read, swap } from '../../ports/register.ts';
+import { CHILD, HUB, member, nameOf, say } from './terms.ts';
+
+const WAITING = 16 * 256; // for more turns than the change takes
+
+it('believes what it had let in as the hub, also when it is a spoke by the time that it is handed over', async () => {
+  const sockets = mkdtempSync(join(tmpdir(), 'skein-machine-'));
+  const register = new SqliteRegister({ path: join(sockets, 'register.db'), realm: 'r' });
+  const shared = { now: Date.now, onUndelivered: () => {} };
+  const path = join(sockets, 'next.sock');
+  const next = new SocketHub({ ...shared, path, identity: member(CHILD).identity });
+  await next.listen();
+  const bus = await MachineBus.open({ ...shared, register, sockets, identity: member(HUB).identity });
+  onTestFinished(async () => {
+    await bus.close();
+    await next.close();
+    register.close();
+    rmSync(sockets, { recursive: true });
+  });
+  const verdicts: string[] = [];
+  bus.attach(nameOf(HUB), (envelope) => verdicts.push(`${bus.role} ${bus.verify(envelope, false)?.reason ?? 'believes'}`) > 0);
+  for (let n = 0; n < WAITING; n++) bus.send(say(nameOf(CHILD), nameOf(HUB), n));
+  await swap(register, 'hub', (await read(register, 'hub'))!.revision, JSON.stringify({ host: nameOf(CHILD), path }));
+  while (verdicts.length < WAITING) await turn();
+  expect([...new Set(verdicts)]).toEqual(['hub believes', 'spoke believes']);
+});

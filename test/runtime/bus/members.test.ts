@@ -1,0 +1,194 @@
+/** Hosts of one home in one process: how they find each other, who is heard, and what becomes of one that is not any more. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as after } from 'node:timers/promises';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { allHosts, type HostPlan, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
+import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../src/ports/index.ts';
+import { ContractRegistry, makeEnvelope, revokeKey, SeedSigner, succeedKey } from '../../../src/protocol/index.ts';
+import { HaltRegister, MachineBus, openKeys } from '../../../src/runtime/embedded/index.ts';
+import { crypto, Give, newId, Note, REALM, Risk, Say, Stop } from './terms.ts';
+
+const POLL_MS = 2;
+const AGENT = `agent:${REALM}/mind`;
+let home = '';
+let opened: OpenHost[] = [];
+let heard: string[] = [];
+
+beforeEach(() => {
+  home = mkdtempSync(join(tmpdir(), 'skein-members-'));
+  [opened, heard] = [[], []];
+});
+
+afterEach(async () => {
+  for (const host of opened) await host.close();
+  rmSync(home, { recursive: true });
+});
+
+/** Passes notes on as it is told, keeps those that it gets, and hears what is said to all. */
+class Notes implements Room {
+  readonly name = 'notes';
+  readonly recordVersion = 1;
+  readonly contracts = [Give, Note, Say];
+  readonly #of: string;
+  readonly #kept = new Set<string>();
+
+  constructor(of: string) {
+    this.#of = of;
+  }
+
+  load(records: Iterable<StoredRecord>): void {
+    for (const { key } of records) this.#kept.add(key);
+  }
+
+  handle(input: RoomInput, _: Context, out: Effects): void {
+    if (input.kind !== 'message') return;
+    const { type, data, source } = input.envelope;
+    if (type === Say.type) return void heard.push(`${this.#of} ${source.slice(0, 5)} ${(data as { text: string }).text}`);
+    if (type === Note.type) {
+      const { n } = data as { n: number };
+      this.#kept.add(String(n));
+      return out.put('note', String(n), { n, text: `note ${n % 10}` });
+    }
+    const { from, count, to } = data as { from: number; count: number; to: string };
+    for (let n = from; n < from + count; n++) out.send({ contract: Note, data: { n }, audience: to, subject: 'note' });
+  }
+
+  query(): number {
+    return this.#kept.size;
+  }
+}
+
+async function opens(name: string, more: Partial<HostPlan> = {}): Promise<OpenHost> {
+  const host = await openHost({ realm: REALM, name, home, rooms: [() => new Notes(name)], ...more });
+  opened.push(host);
+  return host;
+}
+
+async function until(done: () => boolean | Promise<boolean>): Promise<void> {
+  while (!(await done())) await after(POLL_MS);
+}
+
+const kept = (host: OpenHost): Promise<unknown> => host.ask('notes', null);
+
+describe('hosts of one home', () => {
+  it('find each other, go on when the hub leaves, and answer for what they committed', async () => {
+    const [a, b, c] = [await opens('a'), await opens('b'), await opens('c')];
+    await b.say(Give, { from: 0, count: 50, to: c.address });
+    await until(async () => (await kept(c)) === 50);
+    await opened.shift()!.close();
+    await c.say(Give, { from: 0, count: 50, to: b.address });
+    await until(async () => (await kept(b)) === 50);
+    const found = await c.find({ room: 'notes', table: 'note', text: 'note 7', limit: 10 });
+    expect(found.records.map(({ key }) => key)).toEqual(['17', '27', '37', '47', '7']);
+    expect(a.address).not.toBe(b.address);
+  });
+
+  it('hear an agent through the host that it trusts, and through no other', async () => {
+    const [a, b, c] = [await opens('a'), await opens('b'), await opens('c')];
+    const say = (by: OpenHost, text: string): void => {
+      const spoken = { id: newId(), source: AGENT, time: Date.now(), subject: '', audience: allHosts(REALM) };
+      by.bus.send(makeEnvelope(Say, { n: 1, text }, spoken));
+    };
+    await b.member!.speakFor(AGENT);
+    say(c, 'false');
+    say(b, 'true');
+    await until(() => heard.length >= 3);
+    expect(heard.toSorted()).toEqual(['a agent true', 'b agent true', 'c agent true']);
+    expect(a.member!.members.ring.list().map(({ member }) => member)).toContain(AGENT);
+    await c.member!.speakFor(AGENT); // it moved: another host, another key
+    say(c, 'moved');
+    await until(() => heard.length >= 6);
+    expect(heard.slice(3).toSorted()).toEqual(['a agent moved', 'b agent moved', 'c agent moved']);
+  });
+
+  it.each(['b', 'a'])('hear nothing more of %s once its key was revoked, hub or not, and go on among themselves', async (out) => {
+    const [a, b, c] = [await opens('a'), await opens('b'), await opens('c')];
+    const revoked = out === 'a' ? a : b;
+    const other = out === 'a' ? b : a;
+    await revoked.say(Give, { from: 0, count: 1, to: c.address });
+    await until(async () => (await kept(c)) === 1);
+    await c.member!.members.revoke(revoked.address);
+    await after(100); // twice as long as any host takes to read on
+    await revoked.say(Give, { from: 100, count: 5, to: c.address });
+    await other.say(Give, { from: 1, count: 20, to: c.address });
+    await until(async () => ((await kept(c)) as number) >= 21);
+    expect(await kept(c)).toBe(21);
+  });
+
+  it('hear a revoked agent nowhere, also where the hub speaks for it, until it is let in again', async () => {
+    const [hub, b] = [await opens('a'), await opens('b')];
+    const say = (source: string, text: string): void =>
+      hub.bus.send(
+        makeEnvelope(Say, { n: 1, text }, { id: newId(), source, time: Date.now(), subject: '', audience: allHosts(REALM) }),
+      );
+    await hub.member!.speakFor(AGENT);
+    await b.member!.members.revoke(AGENT);
+    await hub.member!.members.refresh();
+    const revokedBy = Date.now() + 2; // clocks of hosts are rounded, each by itself
+    await until(() => Date.now() > revokedBy);
+    say(AGENT, 'revoked');
+    say(hub.address, 'last');
+    await until(() => heard.filter((one) => one.endsWith('last')).length === 2);
+    expect(heard).toHaveLength(2);
+    await hub.member!.speakFor(AGENT);
+    await b.member!.members.refresh();
+    say(AGENT, 'back');
+    await until(() => heard.length === 4);
+  });
+
+  it('revoke every key of a member: one that it hands over to meanwhile, and one that it gave up for a later day', async () => {
+    const [a, b] = [(await opens('a')).member!.members, (await opens('b')).member!.members];
+    const [first, next] = [
+      new SeedSigner(new Uint8Array(32).fill(1), crypto),
+      new SeedSigner(new Uint8Array(32).fill(2), crypto),
+    ];
+    const later = Date.now() + 86_400_000;
+    await b.admit(AGENT, first);
+    expect(await b.append(revokeKey({ member: AGENT, from: later, about: first.id }, first))).toBe(null);
+    await a.refresh();
+    const handed = b.append(succeedKey({ member: AGENT, from: 0, until: later, key: next }, first));
+    await a.revoke(AGENT);
+    expect(await handed).toBe(null);
+    await a.refresh();
+    expect([first, next].map(({ id }) => a.ring.keyAt(id, later - 1)?.state)).toEqual(['revoked', 'revoked']);
+  });
+
+  it('halt by rule when one of them brings a risky message that asked no gate', async () => {
+    const desk: Room = { name: 'desk', recordVersion: 1, contracts: [Risk], load() {}, handle() {}, query: () => null };
+    const [a, b] = [await opens('a', { rooms: [() => desk] }), await opens('b', { contracts: [Risk] })];
+    const spoken = { id: newId(), source: b.address, time: Date.now(), subject: '', audience: a.address };
+    b.bus.send(makeEnvelope(Risk, { n: 1 }, spoken));
+    const halts = new HaltRegister({ path: join(home, 'halt.db') });
+    await until(() => halts.read().inForce(null).length > 0);
+    const scope = a.address.replace(`host:${REALM}/`, 'host/');
+    expect(halts.read().inForce(null)).toMatchObject([{ level: 'HALTED', order: { scope, by: `rule gate-bypass on ${scope}` } }]);
+    halts.close();
+  });
+
+  it('halt by rule when one that belongs to them signs for somebody else, though their bus refused it', async () => {
+    const a = await opens('a', { contracts: [Stop] });
+    const halts = new HaltRegister({ path: join(home, 'halt.db') });
+    const { ring } = a.member!.members;
+    const [host, contracts] = ['eeeeeeeeeeee', new ContractRegistry()];
+    const keys = openKeys({ directory: join(home, 'rogue'), host: `host:${REALM}/${host}`, ring, crypto });
+    for (const name of [keys.host, AGENT]) await a.member!.members.admit(name, keys.signer(name, Date.now()));
+    contracts.add(Stop);
+    const signer = (_: string, at: number) => keys.signer(keys.host, at);
+    const identity = { realm: REALM, host, incarnation: 1, crypto, ring, contracts, signer };
+    const rogue = await MachineBus.open({ register: a.register!, now: Date.now, identity, onUndelivered: () => {} });
+    const spoken = { id: newId(), source: AGENT, time: Date.now(), subject: '', audience: a.address };
+    rogue.send(makeEnvelope(Stop, { why: 'test' }, spoken));
+    await until(() => halts.read().inForce(null).length > 0);
+    expect(halts.read().inForce(null)).toMatchObject([
+      {
+        level: 'HALTED',
+        order: { scope: a.address.replace(`host:${REALM}/`, 'host/'), by: expect.stringContaining('bad-signature') },
+      },
+    ]);
+    await rogue.close();
+    keys.close();
+    halts.close();
+  });
+});

@@ -1,0 +1,3 @@
+import { movesConformance } from '../../ports/moves.ts';
+
+movesConformance('between the hosts of a home', () => ({}));

@@ -1,0 +1,113 @@
+/** Hosts of several homes, as on several machines, that find each other over a NATS server and talk whatever dies. */
+import type { ChildProcess } from 'node:child_process';
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { openShard, type Shard, type ShardPlan } from '../../../src/index.ts';
+import { kill, killAll, numbers, report, startHost, to, told, until } from '../bus/host-processes.ts';
+import { movesConformance } from '../../ports/moves.ts';
+import { judged, runClient } from '../register/history.ts';
+import { hasNats, NatsServer } from './server.ts';
+
+const CALLS_MAX = 100_000; // more than there is time for
+
+describe.skipIf(!hasNats)('hosts on several machines (needs nats-server)', () => {
+  let directory = '';
+  let server: NatsServer;
+
+  beforeEach(async () => {
+    directory = mkdtempSync(join(tmpdir(), 'skein-machines-'));
+    server = await NatsServer.start();
+  });
+
+  afterEach(async () => {
+    await killAll();
+    await server.stop();
+    rmSync(directory, { recursive: true });
+  });
+
+  /** A machine has a home of its own; all it shares with the first one is the key of the realm. */
+  const homeOf = (name: string): string => {
+    const home = join(directory, name);
+    if (name !== 'east') {
+      mkdirSync(home, { recursive: true });
+      copyFileSync(join(directory, 'east', 'realm.seed'), join(home, 'realm.seed'));
+    }
+    return home;
+  };
+  const start = (name: string): Promise<ChildProcess> => startHost(name, homeOf(name), server.url);
+
+  movesConformance('over a server', () => ({ nats: server.url }));
+
+  it('agree in one order that fits every answer, with one of them and the server killed', async ({ annotate }) => {
+    await annotate('starts three real processes, and a server twice');
+    let back = Infinity;
+    const began = process.hrtime.bigint();
+    const since = (): number => Number(process.hrtime.bigint() - began);
+    const before = new Map<string, number>();
+    // The two that live go on until the server that came back has answered them for a while.
+    const untilAnswered =
+      (client: string) =>
+      (lines: number): boolean => {
+        if (since() <= back && lines >= 2) before.set(client, lines); // the first is a call, the second its answer
+        return since() > back && lines > (before.get(client) ?? 0) + 100;
+      };
+    const clients = {
+      a: runClient(server.url, 'a', untilAnswered('a'), CALLS_MAX),
+      b: runClient(server.url, 'b', untilAnswered('b'), CALLS_MAX),
+      c: runClient(server.url, 'c', (lines) => lines > 80 && before.size === 2, CALLS_MAX),
+    };
+    const judgement = judged(clients);
+    await clients.c;
+    await server.kill();
+    await server.run();
+    back = since();
+    const { history, verdict } = await judgement;
+    expect(verdict).toBe('ok');
+    for (const client of ['a', 'b']) {
+      const returned = history.filter((one) => one.client === client).flatMap((one) => one.returned?.at ?? []);
+      expect(returned.some((at) => at > back)).toBe(true);
+      expect(returned.some((at) => at < back)).toBe(true);
+    }
+  });
+
+  it('share work as shards, and go on with what one of them held when it died', async () => {
+    const open: Shard[] = [];
+    const shard = async (name: string, work: ShardPlan['work'] = {}): Promise<Shard> => {
+      const timing = { beatMs: 50, leaseMs: 600, offerMs: 100, drainMs: 200 };
+      const opened = await openShard({ home: homeOf(name), name, nats: server.url, work, timing });
+      open.push(opened);
+      return opened;
+    };
+    const { promise: begun, resolve } = Promise.withResolvers<void>();
+    const desk = await shard('east');
+    const first = await shard('first', { plan: () => new Promise(() => resolve()) });
+    const answer = desk.need('plan', null, { entity: 'api-service' });
+    await begun;
+    const second = await shard('second', { plan: ({ fence }) => fence });
+    await first.close();
+    expect(await answer).toEqual({ ok: true, result: 2, by: second.address });
+    for (const each of open) await each.close();
+  });
+
+  it('have every durable message exactly once, whichever of them is killed, and the server too', async ({ annotate }) => {
+    await annotate('starts and kills real processes');
+    const east = await start('east');
+    let west = await start('west');
+    await told(east, { do: 'give', from: 0, count: 400, to: to('west') });
+    await until(async () => Object.keys((await report(west)).notes).length > 0);
+    await kill(west);
+    await told(east, { do: 'give', from: 400, count: 200, to: to('west') });
+    west = await start('west');
+    await told(west, { do: 'give', from: 0, count: 400, to: to('east') });
+    await until(async () => Object.keys((await report(east)).notes).length > 0);
+    await server.kill();
+    await told(east, { do: 'give', from: 600, count: 200, to: to('west') });
+    await server.run();
+    await until(async () => (await report(west)).owed === 0 && (await report(east)).owed === 0);
+    expect((await report(west)).notes).toEqual(numbers(800));
+    expect((await report(east)).notes).toEqual(numbers(400));
+    expect([await report(east), await report(west)]).toMatchObject([{ dead: [] }, { dead: [] }]);
+  });
+});

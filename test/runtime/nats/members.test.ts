@@ -1,0 +1,132 @@
+/** Hosts of two homes in one process, over a real server: who is let in, who is heard, and what everybody else can see of it. */
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as after } from 'node:timers/promises';
+import type { Msg } from '@nats-io/transport-node';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { allHosts, type HostPlan, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
+import type { Context, Effects, Room, RoomInput } from '../../../src/ports/index.ts';
+import { makeEnvelope } from '../../../src/protocol/index.ts';
+import { NatsClient } from '../../../src/runtime/nats/index.ts';
+import { newId, REALM, Say } from '../bus/terms.ts';
+import { hasNats, NatsServer, TOKEN } from './server.ts';
+
+const POLL_MS = 5;
+const AGENT = `agent:${REALM}/mind`;
+
+describe.skipIf(!hasNats)('hosts that meet over a server (needs nats-server)', () => {
+  let server: NatsServer;
+  let directory = '';
+  let opened: OpenHost[] = [];
+  let heard: string[] = [];
+
+  beforeEach(async () => {
+    server = await NatsServer.start();
+    directory = mkdtempSync(join(tmpdir(), 'skein-machines-'));
+    [opened, heard] = [[], []];
+  });
+  afterEach(async () => {
+    for (const host of opened) await host.close();
+    await server.stop();
+    rmSync(directory, { recursive: true });
+  });
+
+  const notes = (of: string): Room => ({
+    name: 'notes',
+    recordVersion: 1,
+    contracts: [Say],
+    load() {},
+    handle(input: RoomInput, _: Context, out: Effects) {
+      if (input.kind !== 'message') return;
+      const { n, text } = input.envelope.data as { n: number; text: string };
+      heard.push(`${of} ${text}`);
+      out.put('note', String(n), text);
+    },
+    query: () => null,
+  });
+
+  const opens = async (name: string, more: Partial<HostPlan> = {}): Promise<OpenHost> => {
+    const home = join(directory, name);
+    mkdirSync(home);
+    if (opened.length > 0) copyFileSync(join(directory, 'a', 'realm.seed'), join(home, 'realm.seed'));
+    const host = await openHost({ realm: REALM, name, home, nats: server.url, rooms: [() => notes(name)], ...more });
+    opened.push(host);
+    return host;
+  };
+  const say = (by: OpenHost, audience: string, text: string, source = by.address): void =>
+    by.bus.send(makeEnvelope(Say, { n: 1, text }, { id: newId(), source, time: Date.now(), subject: '', audience }));
+  const until = async (done: () => boolean): Promise<void> => {
+    while (!done()) await after(POLL_MS);
+  };
+
+  it('hear each other and their agents, and nothing more of one whose key was revoked', async () => {
+    const [a, b, c] = [await opens('a'), await opens('b'), await opens('c')];
+    // A group is those who are in it when something is said; who hears b has told it what he joined.
+    for (const { address } of [a, c]) say(b, address, 'met');
+    await until(() => heard.length === 2);
+    heard.length = 0;
+    await b.member!.speakFor(AGENT);
+    for (const { address } of [a, b]) say(c, address, 'false', AGENT); // c showed no certificate of it
+    say(b, allHosts(REALM), 'true', AGENT);
+    await until(() => heard.length >= 3);
+    expect(heard.toSorted()).toEqual(['a true', 'b true', 'c true']);
+    await a.member!.members.revoke(b.address);
+    await c.member!.members.refresh();
+    say(b, c.address, 'revoked');
+    say(a, c.address, 'goes on');
+    await until(() => heard.length >= 4);
+    say(a, c.address, 'and on');
+    await until(() => heard.length >= 5);
+    expect(heard.slice(3)).toEqual(['c goes on', 'c and on']);
+  });
+
+  it('show nobody else what they say and agree on, and take nothing that is said to them again', async () => {
+    const seen: Msg[] = [];
+    const stranger = await NatsClient.open(server.url);
+    stranger.connection.subscribe('>', { callback: (_, message) => void seen.push(message) });
+    await stranger.connection.flush();
+    const [a, b] = [await opens('a'), await opens('b')];
+    await b.adopt(AGENT);
+    say(a, b.address, 'a plain secret');
+    await until(() => heard.length === 1);
+    const all = seen.map(({ subject, data }) => `${subject} ${Buffer.from(data).toString('latin1')}`).join('\n');
+    expect(all).toContain(`sk.${REALM}.h.${b.address.slice(-12)}`); // it did hear them
+    for (const word of ['plain secret', Say.type, 'mind', 'host:', 'member/']) expect(all).not.toContain(word);
+    for (const { subject, data, reply } of seen.filter((each) => each.subject.startsWith('sk.')))
+      stranger.connection.publish(subject, data, reply === undefined ? {} : { reply });
+    await stranger.close();
+    say(a, b.address, 'the next one');
+    await until(() => heard.length >= 2);
+    expect(heard).toEqual(['b a plain secret', 'b the next one']);
+  });
+
+  it('go on with their own work while the server is away, and can be closed', async () => {
+    const [a, b] = [await opens('a'), await opens('b')];
+    await server.kill();
+    say(a, b.address, 'into the dark');
+    await a.say(Say, { n: 2, text: 'still at work' });
+    await a.close();
+    await b.close();
+    expect(heard).toEqual(['a still at work']);
+  });
+
+  it('let nobody in without the key of the realm, the token of the server, or a name of its own', async () => {
+    await opens('a');
+    const home = join(directory, 'stranger');
+    const plan = { realm: REALM, name: 'x', home, rooms: [() => notes('x')] };
+    await expect(openHost({ ...plan, nats: server.url })).rejects.toThrow(/copy that file from the home of a host that is in it/);
+    copyFileSync(join(directory, 'a', 'realm.seed'), join(home, 'realm.seed'));
+    await expect(openHost({ ...plan, name: 'a', nats: server.url })).rejects.toThrow(/give each host a name of its own/);
+    const other = server.url.replace(TOKEN, 'guessed');
+    await expect(openHost({ ...plan, nats: other })).rejects.toThrow(/no NATS server let this host in at 127\.0\.0\.1:\d+ /);
+    await server.stop();
+    server = await NatsServer.start(
+      'users: [{ user: "u", password: "p", permissions: { publish: ["$JS.API.>", "$KV.>"], subscribe: "_INBOX.>" } }]',
+    );
+    const user = { servers: `127.0.0.1:${server.port}`, user: 'u', password: 'p' };
+    await expect(openHost({ ...plan, nats: user })).rejects.toThrow(/let its user publish and subscribe to sk\.r\.>/);
+    await expect(openHost({ ...plan, nats: 'http://127.0.0.1' })).rejects.toThrow(/is no address of a NATS server/);
+    await expect(openHost({ realm: REALM, name: 'x', rooms: [], nats: server.url })).rejects.toThrow(/give `home`/);
+  });
+});
