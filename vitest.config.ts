@@ -15,7 +15,7 @@ const SLOW = [
   'src/features/run/goals/types/truth.test.ts',
   'examples/memory/main.test.ts',
   'test/features/backup/backup.test.ts',
-  'test/bad-input/bad-input.test.ts',
+  'test/surfaces/cli/bad-input.test.ts',
   'test/features/run/catalogue.test.ts',
   'test/features/run/goals/goals.test.ts',
   'test/runtime/bus/members.test.ts',
@@ -25,7 +25,7 @@ const SLOW = [
   'test/features/run/checks/activities.test.ts',
   'test/features/run/checks/changes.test.ts',
   'test/features/run/checks/dependencies.test.ts',
-  'test/cli/signals.test.ts',
+  'test/surfaces/cli/signals.test.ts',
   'test/features/shards/shards.test.ts',
   'test/governance/alerts.test.ts',
   'test/governance/contracts.test.ts',
@@ -60,9 +60,9 @@ const SLOW = [
 /** Only in `npm run test:chaos` and CI, each file in a process of its own: outside programs, killed processes, live meshes. */
 const LONG = [
   'test/{chaos,packed,real}/**/*.test.ts',
-  'test/interop/a2a-work.test.ts',
-  'test/interop/a2a.test.ts',
-  'test/interop/mcp.test.ts',
+  'test/surfaces/a2a/a2a-work.test.ts',
+  'test/surfaces/a2a/a2a.test.ts',
+  'test/surfaces/mcp/mcp.test.ts',
   'test/features/run/kill/crash.test.ts',
   'test/features/run/kill/elsewhere.test.ts',
   'test/features/run/kill/kill.test.ts',
@@ -88,8 +88,8 @@ const LONG = [
   'test/features/mesh/interrupted.test.ts',
   'test/features/mesh/known.test.ts',
   'test/features/run/perf/responsive.test.ts',
-  'test/report/browser.test.ts',
-  'test/report/console.test.ts',
+  'test/surfaces/report/browser.test.ts',
+  'test/surfaces/console/console.test.ts',
 ];
 
 /** `npm test` runs a few seeds of each; the full `npm run test:chaos` runs them again with many. */

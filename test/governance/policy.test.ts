@@ -11,7 +11,7 @@ import { catalogue } from '../../src/contracts/index.ts';
 import { compilePolicies, createGate, type PolicyGate } from '../../src/governance/index.ts';
 import { ruleGate } from '../../src/host/index.ts';
 import type { Action, Observed } from '../../src/ports/index.ts';
-import { fleetOf, skein } from '../cli/fake.ts';
+import { fleetOf, skein } from '../surfaces/cli/fake.ts';
 import { gateConformance } from '../ports/gate.ts';
 import { activate, reviewer, type TestReviewer } from './reviewers.ts';
 

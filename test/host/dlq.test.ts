@@ -10,7 +10,7 @@ import type { Commit } from '../../src/ports/index.ts';
 import { makeEnvelope } from '../../src/protocol/index.ts';
 import { readJournal, SqliteStore, verifyLedger } from '../../src/runtime/embedded/index.ts';
 import type { Fleet } from '../../src/index.ts';
-import { fleetOf, skein } from '../cli/fake.ts';
+import { fleetOf, skein } from '../surfaces/cli/fake.ts';
 import { Order, SmallWorld } from './world.ts';
 
 const B = 'bbbbbbbbbbbb';

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import type { TSchema } from 'typebox';
 import { Check } from 'typebox/value';
 import { beforeAll, describe, expect, it, type TestContext } from 'vitest';
-import type { RunSummary } from '../../src/surfaces/cli/index.ts';
+import type { RunSummary } from '../../src/surfaces/shared/index.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { CALCULATOR, git, repository, temporary } from '../features/run/repositories.ts';
 import { fromNpm, type Installed, installPacked, npm, packagesBelow } from './package.ts';

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { parseFlags, RUN } from '../../src/surfaces/cli/flags.ts';
+import { parseFlags, RUN } from '../../src/surfaces/shared/flags.ts';
 
 interface Step {
   readonly uses?: string;

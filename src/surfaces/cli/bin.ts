@@ -19,7 +19,7 @@ if (found[0]! < 22 || (found[0] === 22 && found[1]! < 18)) {
   import('node:module')
     .then((module) => {
       module.enableCompileCache();
-      return import('./neighbours.ts');
+      return import('./module-resolution.ts');
     })
     .then((neighbours) => {
       neighbours.findNeighboursByName();

@@ -1,7 +1,7 @@
 /** Help from the table of verbs. Pure. */
-import { COMMON, type Flags } from './flags.ts';
-import { type Style, wrap } from './terminal.ts';
-import { VERBS } from './verbs.ts';
+import { COMMON, type Flags } from '../shared/flags.ts';
+import { type Style, wrap } from '../shared/terminal.ts';
+import { VERBS } from './commands.ts';
 
 export function helpText(verb: string | null, style: Style): string[] {
   const known = verb === null ? undefined : VERBS[verb];

@@ -1,9 +1,9 @@
 /** One call of `skein`: the verb is found, its flags are checked, its code is loaded, and only then anything happens. */
-import { parseFlags } from './flags.ts';
-import { hint } from './nearest.ts';
-import { type ExitCode, fail, styleOf, type Surface, wantsJson } from './surface.ts';
+import { parseFlags } from '../shared/flags.ts';
+import { hint } from '../shared/nearest.ts';
+import { type ExitCode, fail, styleOf, type Surface, wantsJson } from '../shared/surface.ts';
 import type { Problem } from '../../platform/index.ts';
-import { VERBS } from './verbs.ts';
+import { VERBS } from './commands.ts';
 
 export async function main(args: readonly string[], surface: Surface): Promise<ExitCode> {
   const [first, ...rest] = args;

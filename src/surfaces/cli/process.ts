@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
 import type { OpenFleet } from '../../features/repo/index.ts';
 import { main } from './main.ts';
-import type { Surface, Terminal } from './surface.ts';
+import type { Surface, Terminal } from '../shared/surface.ts';
 
 function terminal(stream: NodeJS.WriteStream): Terminal {
   // A reader that went away (`skein run | head`) ends the output, not the run.
@@ -34,7 +34,7 @@ export function processSurface(openFleet?: OpenFleet): Surface {
     platform: process.platform,
     versions: { skein: version, node: process.versions.node, platform: `${process.platform}-${process.arch}` },
     openFleet: openFleet ?? (async (cwd) => (await import('../../features/repo/open.ts')).openFleet(cwd)),
-    packs: async () => (await import('./packs.ts')).loadPacks(),
+    packs: async () => (await import('./run/packs.ts')).loadPacks(),
     now: () => Date.now(),
     async ask(question) {
       if (!process.stdin.isTTY || !process.stderr.isTTY) return null;
@@ -63,7 +63,7 @@ export function processSurface(openFleet?: OpenFleet): Surface {
 /** One call of `skein` as this whole process. */
 export async function start(openFleet?: OpenFleet): Promise<void> {
   const surface = processSurface(openFleet);
-  if (['run', 'resume'].includes(process.argv[2] ?? '')) (await import('./young-generation.ts')).limitYoungGeneration();
+  if (['run', 'resume'].includes(process.argv[2] ?? '')) (await import('./run/young-generation.ts')).limitYoungGeneration();
   const code = await main(process.argv.slice(2), surface);
   // What is still open then (a reader of a socket, a worker) must not keep a finished command alive.
   for (const stream of [process.stdout, process.stderr]) await new Promise((resolve) => stream.write('', resolve));

@@ -1,7 +1,7 @@
 /** How far a long piece of work is, on stderr: one line that changes where a person looks, else a line of JSON every five seconds. */
-import type { Surface } from './surface.ts';
-import { styleOf } from './surface.ts';
-import { clean, clip } from './terminal.ts';
+import type { Surface } from '../shared/surface.ts';
+import { styleOf } from '../shared/surface.ts';
+import { clean, clip } from '../shared/terminal.ts';
 
 const PERSON_MS = 100;
 const PROGRAM_MS = 5000;

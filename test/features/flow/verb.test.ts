@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { type Flow, openFleet, openFlow } from '../../../src/index.ts';
 import { flow as contracts } from '../../../src/contracts/index.ts';
-import { main, processSurface, type Surface } from '../../../src/surfaces/cli/index.ts';
+import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
+import type { Surface } from '../../../src/surfaces/shared/index.ts';
 import { Asked, count, Counted } from './counting.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'skein-verb-'));

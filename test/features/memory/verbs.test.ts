@@ -1,7 +1,7 @@
 /** `skein memory` as a person uses it, in two places on one disk. */
 import { userInfo } from 'node:os';
 import { describe, expect, it } from 'vitest';
-import { skein } from '../../cli/fake.ts';
+import { skein } from '../../surfaces/cli/fake.ts';
 import { openMemory } from '../../../src/index.ts';
 import { temporary } from '../run/repositories.ts';
 import { holding } from './meet.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { type LiveMesh, openMesh, serveMesh } from '../../../src/index.ts';
-import { skein } from '../../cli/fake.ts';
+import { skein } from '../../surfaces/cli/fake.ts';
 
 /** Each agent says when it was called, and in a pipeline what it was handed. */
 const PROGRAM = `import { appendFileSync } from 'node:fs';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { Desk, type MeshReport, openMesh, restoreBackup } from '../../../src/index.ts';
-import { meshPage } from '../../../src/surfaces/cli/index.ts';
+import { meshPage } from '../../../src/surfaces/report/index.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'skein-live-'));
 afterAll(() => rmSync(home, { recursive: true, force: true }));

@@ -2,8 +2,8 @@ import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
 import type { ModelServer, ModelServers } from '../../../src/index.ts';
-import { styleFor } from '../../../src/surfaces/cli/terminal.ts';
-import { modelsLine } from '../../../src/surfaces/cli/verbs/models.ts';
+import { styleFor } from '../../../src/surfaces/shared/terminal.ts';
+import { modelsLine } from '../../../src/surfaces/cli/commands/models.ts';
 import { typedHere } from '../run/process.ts';
 
 it('says what is wrong with the addresses of model servers before it listens', async () => {

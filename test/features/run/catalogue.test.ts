@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { AgentChoice, CheckChoice, Fleet, LiveRun, Prepared, RunRequest, RunView } from '../../../src/index.ts';
 import { detectSandbox } from '../../../src/runtime/embedded/index.ts';
-import { exitOf } from '../../../src/surfaces/cli/summary.ts';
+import { exitOf } from '../../../src/surfaces/shared/summary.ts';
 import { fleetOf, git, oneCache, repository, request, runToEnd, shell, temporary } from './repositories.ts';
 
 const { mode } = await detectSandbox();

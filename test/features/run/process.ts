@@ -4,8 +4,9 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { openFleet } from '../../../src/index.ts';
-import { main, type Surface } from '../../../src/surfaces/cli/index.ts';
-import type { RunSummary } from '../../../src/surfaces/cli/schema.ts';
+import { main } from '../../../src/surfaces/cli/index.ts';
+import type { Surface } from '../../../src/surfaces/shared/index.ts';
+import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
 import { atFileEnd } from '../../leavings.ts';
 
 const BIN = fileURLToPath(new URL('../../../src/surfaces/cli/bin.ts', import.meta.url));

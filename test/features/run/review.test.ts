@@ -3,7 +3,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { callHost } from '../../../src/runtime/embedded/control/host-file.ts';
-import type { RunSummary } from '../../../src/surfaces/cli/schema.ts';
+import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
 import { typedHere, until } from './process.ts';
 import { fleetOf, git, repository, request, shell } from './repositories.ts';
 

@@ -3,7 +3,7 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'n
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { LiveRun, RunRequest } from '../../../src/index.ts';
-import { exitOf } from '../../../src/surfaces/cli/summary.ts';
+import { exitOf } from '../../../src/surfaces/shared/summary.ts';
 import { until } from './process.ts';
 import { fleetOf, git, repository, request, runToEnd, shell } from './repositories.ts';
 

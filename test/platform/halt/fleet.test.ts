@@ -6,7 +6,7 @@ import { expect, it, vi } from 'vitest';
 import type { Fleet, RunView } from '../../../src/index.ts';
 import { openHome } from '../../../src/platform/halt/halts.ts';
 import { HaltRegister, placesOf } from '../../../src/runtime/embedded/index.ts';
-import type { RunSummary } from '../../../src/surfaces/cli/schema.ts';
+import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
 import { typedHere, until } from '../../features/run/process.ts';
 import { fleetOf, git, repository, request, shell } from '../../features/run/repositories.ts';
 

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
-import type { RunSummary } from '../../../src/surfaces/cli/index.ts';
+import type { RunSummary } from '../../../src/surfaces/shared/index.ts';
 import { CALCULATOR, git, repository } from '../../features/run/repositories.ts';
 import { skein, typedHere } from '../../features/run/process.ts';
 import { calls, type Endpoint, endpoint, fails, says } from './endpoint.ts';

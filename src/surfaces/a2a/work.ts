@@ -1,0 +1,345 @@
+/**
+ * Tasks of other agents, done one after the other as runs. What somebody was told is kept first: when this process ends in whatever
+ * way, those that waited keep their place, and the one at work goes on with the run that it had.
+ *
+ *   submitted ──▶ working (began) ──▶ working (run 12) ──▶ completed | failed | canceled
+ *       killed: waits again      └─ its run is looked for,     └─ it is waited for, or resumed
+ *                                  while its process lives
+ */
+import { execFile } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import type { Message, Part, Task } from '@a2a-js/sdk';
+import type {
+  AgentExecutionEvent,
+  AgentExecutor,
+  DefaultExecutionEventBusManager,
+  ExecutionEventBus,
+  RequestContext,
+  TaskStore,
+} from '@a2a-js/sdk/server';
+import { isAlive, type KeptRecords, type ProcessIdentity } from '../../platform/index.ts';
+import { type Call, type Calls, parsed, tasksOf } from '../shared/calls.ts';
+import type { RunSummary } from '../shared/schema.ts';
+
+const WAITING_MAX = 100;
+const PATCH_BYTES_MAX = 8 * 1024 * 1024;
+const KEPT_MS = 7 * 24 * 60 * 60 * 1000; // a task that ended can be asked for so long
+const LOOK_MS = 1000;
+
+export type Sdk = typeof import('@a2a-js/sdk') & typeof import('@a2a-js/sdk/server');
+
+/** The tasks as the protocol's own handler reads and writes them. */
+export class KeptTasks implements TaskStore {
+  readonly #records: KeptRecords;
+  readonly #sdk: Sdk;
+  readonly #memory: TaskStore;
+  readonly #written = new Map<string, string>();
+
+  constructor(records: KeptRecords, sdk: Sdk) {
+    this.#records = records;
+    this.#sdk = sdk;
+    this.#memory = new sdk.InMemoryTaskStore(() => ''); // whoever has the token sees all
+  }
+
+  /** Those that had not ended, the first first. */
+  async unfinished(): Promise<readonly Task[]> {
+    const left: Task[] = [];
+    for (const [key, value] of this.#records.before) {
+      const task = this.#sdk.Task.fromJSON(value);
+      const at = Date.parse(task.status?.timestamp ?? '');
+      if (this.#isOver(task) && !(at > Date.now() - KEPT_MS)) await this.#records.put(key, null);
+      else await this.#memory.save(task, new this.#sdk.ServerCallContext());
+      if (!this.#isOver(task)) left.push(task);
+    }
+    const came = ({ metadata }: Task): string => String(metadata?.['came']);
+    return left.toSorted((a, b) => (came(a) < came(b) ? -1 : 1));
+  }
+
+  #isOver({ status }: Task): boolean {
+    const { TaskState } = this.#sdk;
+    return status?.state !== TaskState.TASK_STATE_SUBMITTED && status?.state !== TaskState.TASK_STATE_WORKING;
+  }
+
+  readonly save: TaskStore['save'] = async (task, context) => {
+    const value = this.#sdk.Task.toJSON(task) as Parameters<KeptRecords['put']>[1];
+    const written = JSON.stringify(value);
+    if (this.#written.get(task.id) !== written) await this.#records.put(task.id, value); // each listener saves what it heard
+    this.#written.set(task.id, written);
+    await this.#memory.save(task, context);
+  };
+
+  readonly load: TaskStore['load'] = (id, context) => this.#memory.load(id, context);
+  readonly list: TaskStore['list'] = (asked, context) => this.#memory.list(asked, context);
+}
+
+export interface WorkOptions {
+  readonly sdk: Sdk;
+  readonly calls: Calls;
+  /** Agents and limits of every run. */
+  readonly flags: readonly string[];
+  readonly tasks: KeptTasks;
+  readonly buses: DefaultExecutionEventBusManager;
+}
+
+export class Work implements AgentExecutor {
+  readonly #options: WorkOptions;
+  /** By id: the one that runs, and those that wait for their turn. */
+  readonly #tasks = new Map<string, { readonly done: Promise<void>; readonly cancel: AbortController }>();
+  #last: Promise<unknown> = Promise.resolve();
+  #isEnding = false;
+
+  constructor(options: WorkOptions) {
+    this.#options = options;
+  }
+
+  async execute({ taskId, contextId, userMessage, task: known }: RequestContext, bus: ExecutionEventBus): Promise<void> {
+    const { AgentEvent, TaskState } = this.#options.sdk;
+    const voice = new Voice(this.#options, { taskId, contextId }, bus);
+    if (known?.status !== undefined) {
+      const words = 'a task does not change while it is done: cancel it, or give the rest as another one';
+      await voice.status(known.status.state, words);
+      // When this returns the handler takes the task for over: it hangs up on who listens, and cancels without telling us.
+      return this.#tasks.get(taskId)?.done;
+    }
+    const timestamp = new Date().toISOString();
+    const status = { state: TaskState.TASK_STATE_SUBMITTED, message: undefined, timestamp };
+    const metadata = { came: `${timestamp} ${taskId}` };
+    await voice.say(AgentEvent.task({ id: taskId, contextId, status, artifacts: [], history: [userMessage], metadata }));
+    const asked = wordsIn(userMessage);
+    if (asked === '') return voice.status(TaskState.TASK_STATE_REJECTED, 'a task is said in words, as a text part');
+    if (this.#tasks.size >= WAITING_MAX)
+      return voice.status(TaskState.TASK_STATE_REJECTED, `${WAITING_MAX} tasks wait already: ask again later`);
+    await this.#inTurn(taskId, voice, () => this.#start(taskId, asked, voice));
+  }
+
+  /** Goes on with what an earlier process had taken. */
+  async restore(): Promise<number> {
+    const { tasks, buses, sdk } = this.#options;
+    const left = await tasks.unfinished();
+    for (const { id, contextId, history, metadata } of left) {
+      const context = new sdk.ServerCallContext();
+      const bus = buses.createOrGetByTaskId(id, context);
+      const voice = new Voice(this.#options, { taskId: id, contextId }, bus);
+      const asked = wordsIn(history[0]!);
+      const { began, run } = (metadata ?? {}) as { readonly began?: Began; readonly run?: string };
+      const begin = async (signal: AbortSignal): Promise<Call> => {
+        signal.addEventListener('abort', () => stop(began?.by ?? null));
+        const known = run ?? (began === undefined ? null : await this.#runOf(id, began, voice));
+        return known === null ? this.#start(id, asked, voice) : this.#goOn(known, voice);
+      };
+      // As the handler does for a task that came by it.
+      const failed = (error: Error): Promise<void> => voice.status(sdk.TaskState.TASK_STATE_FAILED, error.message);
+      void this.#inTurn(id, voice, begin)
+        .catch(failed)
+        .finally(() => {
+          bus.finished();
+          buses.cleanupByTaskId(id, context);
+        });
+    }
+    return left.length;
+  }
+
+  /** What is not done stays as it is for the next process. */
+  end(): void {
+    this.#isEnding = true;
+  }
+
+  async #inTurn(id: string, voice: Voice, begin: (signal: AbortSignal) => Promise<Call>): Promise<void> {
+    const cancel = new AbortController();
+    const { signal } = cancel;
+    const done = Promise.race([this.#last, once(signal, 'abort')]).then(async () => {
+      if (!this.#isEnding && !signal.aborted) await this.#work(signal, voice, begin);
+      if (signal.aborted) await voice.status(this.#options.sdk.TaskState.TASK_STATE_CANCELED);
+    });
+    this.#tasks.set(id, { done, cancel });
+    this.#last = this.#last.then(() => done).catch(() => {});
+    try {
+      await done;
+    } finally {
+      this.#tasks.delete(id);
+    }
+  }
+
+  async #work(signal: AbortSignal, voice: Voice, begin: (signal: AbortSignal) => Promise<Call>): Promise<void> {
+    const { AgentEvent, TaskState } = this.#options.sdk;
+    const call = await begin(signal);
+    signal.addEventListener('abort', call.stop);
+    if (signal.aborted) call.stop();
+    const document = parsed(await call.document) as
+      | RunSummary
+      | { readonly schema: 'skein.problem.v1'; readonly what: string }
+      | null;
+    if (signal.aborted || this.#isEnding) return;
+    if (document === null || document.schema !== 'skein.run-summary.v1')
+      return voice.status(TaskState.TASK_STATE_FAILED, document === null ? 'the run ended without a word' : document.what);
+    const patch = document.landed === 0 ? [] : [text(await patchOf(document), 'text/x-patch', `skein-${document.run}.patch`)];
+    const report: Part = {
+      content: { $case: 'data', value: document },
+      metadata: undefined,
+      filename: '',
+      mediaType: 'application/json',
+    };
+    const about = { name: `run ${document.run}`, description: document.exit.why };
+    const artifact = { artifactId: `run-${document.run}`, ...about, parts: [...patch, report], metadata: {}, extensions: [] };
+    await voice.say(AgentEvent.artifactUpdate({ ...voice.of, artifact, append: false, lastChunk: true, metadata: {} }));
+    await voice.status(document.landed > 0 ? TaskState.TASK_STATE_COMPLETED : TaskState.TASK_STATE_FAILED, outcomeText(document));
+  }
+
+  async #start(id: string, asked: string, voice: Voice): Promise<Call> {
+    const { calls, flags } = this.#options;
+    const at = new Date().toISOString();
+    // It is told its task once it is known: who is killed before leaves no run, and who is killed later one that is looked for.
+    const piped = async (by: ProcessIdentity | null): Promise<string> => {
+      await voice.working('', { began: { at, by } });
+      return tasksOf([asked], [taskOf(id)]);
+    };
+    return voice.follow(calls.start(['run', '-', ...flags], voice.heard, piped));
+  }
+
+  /** The run that was begun for it and had no number yet when this ended. */
+  async #runOf(id: string, { at, by }: Began, voice: Voice): Promise<string | null> {
+    for (let looks = 0; ; looks++) {
+      const mayBegin = by !== null && isAlive(by); // asked first: it may begin its run and end while the runs are read
+      const { runs = [] } = (await this.#ask(['runs'])) as { readonly runs?: readonly { run: string; startedAt: string }[] };
+      for (const { run, startedAt } of runs) {
+        if (startedAt < at) continue;
+        const { tasks = [] } = (await this.#ask(['runs', 'show', run])) as Partial<RunSummary>;
+        if (tasks.some((task) => task.id === taskOf(id))) return run;
+      }
+      if (!mayBegin) return null;
+      if (looks === 0) await voice.working('waits for the run that was begun for it');
+      await sleep(LOOK_MS, undefined, { ref: false });
+    }
+  }
+
+  /** Waits while its own process still works on it, and resumes it where nobody does. */
+  async #goOn(run: string, voice: Voice): Promise<Call> {
+    const { calls, flags } = this.#options;
+    const day = flags.filter((flag) => flag.startsWith('--max-cost-day=')); // its other limits a run remembers
+    await voice.working(`goes on with run ${run}`, { run });
+    for (;;) {
+      const { state, summary } = (await this.#ask(['status', run])) as { state?: string; summary?: RunSummary };
+      if (state !== 'live') {
+        const isOver = summary?.phase === 'finished' || (summary?.phase === 'stopped' && !INTERRUPTED.has(summary.reason));
+        return isOver ? calls.start(['runs', 'show', run]) : calls.start(['resume', run, ...day], voice.heard);
+      }
+      await sleep(LOOK_MS, undefined, { ref: false });
+    }
+  }
+
+  async #ask(words: readonly string[]): Promise<object> {
+    return parsed(await this.#options.calls.start(words).document) ?? {};
+  }
+
+  readonly cancelTask = async (taskId: string): Promise<void> => {
+    this.#tasks.get(taskId)?.cancel.abort();
+  };
+}
+
+/** When a run was begun for a task, and by which process. */
+interface Began {
+  readonly at: string;
+  readonly by: ProcessIdentity | null;
+}
+
+/** Of a run that outlived the process that began it. */
+function stop(by: ProcessIdentity | null): void {
+  try {
+    if (by !== null && isAlive(by)) process.kill(by.pid, 'SIGTERM');
+  } catch {
+    // it ended this moment
+  }
+}
+
+const INTERRUPTED: ReadonlySet<string> = new Set(['drained', 'killed']);
+
+/** The id of the one task of its run. */
+function taskOf(id: string): string {
+  return `a2a-${id.replace(/[^0-9A-Za-z]/g, '').slice(0, 12)}`;
+}
+
+/** What is said about one task: kept, then told to whoever listens, in order. */
+class Voice {
+  readonly of: { readonly taskId: string; readonly contextId: string };
+  readonly #sdk: Sdk;
+  readonly #keeper: { processEvent(event: AgentExecutionEvent): Promise<void> };
+  readonly #bus: ExecutionEventBus;
+  #said: Promise<void> = Promise.resolve();
+
+  constructor({ sdk, tasks }: WorkOptions, of: Voice['of'], bus: ExecutionEventBus) {
+    this.of = of;
+    this.#sdk = sdk;
+    this.#keeper = new sdk.ResultManager(tasks, new sdk.ServerCallContext());
+    this.#bus = bus;
+  }
+
+  say(event: AgentExecutionEvent): Promise<void> {
+    this.#said = this.#said.then(async () => {
+      await this.#keeper.processEvent(event);
+      this.#bus.publish(event);
+    });
+    return this.#said;
+  }
+
+  status(state: number, words = '', metadata: Readonly<Record<string, unknown>> = {}): Promise<void> {
+    const { AgentEvent, Role } = this.#sdk;
+    const parts = { messageId: randomUUID(), role: Role.ROLE_AGENT, parts: [text(words)], ...this.of };
+    const message = words === '' ? undefined : { ...parts, extensions: [], metadata: {}, referenceTaskIds: [] };
+    const status = { state, message, timestamp: new Date().toISOString() };
+    return this.say(AgentEvent.statusUpdate({ ...this.of, status, metadata }));
+  }
+
+  working(words: string, metadata?: Readonly<Record<string, unknown>>): Promise<void> {
+    return this.status(this.#sdk.TaskState.TASK_STATE_WORKING, words, metadata);
+  }
+
+  /** What its run says on the way. */
+  readonly heard = (_line: string, event: object | null): void => {
+    const words = event === null ? '' : wordsOf(event as Heard);
+    if (words !== '') void this.working(words);
+  };
+
+  /** Notes the number of the run as soon as there is one. */
+  follow(call: Call): Call {
+    void call.run.then((run) => this.working('', { run }));
+    return call;
+  }
+}
+
+type Heard = { readonly type: string } & Readonly<Record<'task' | 'agent' | 'outcome' | 'commit', string>>;
+
+/** What somebody who waits wants to hear of a run; nothing of the rest. */
+function wordsOf({ type, agent, outcome, commit }: Heard): string {
+  if (type === 'attempt-started') return `${agent} works on it`;
+  if (type === 'attempt-ended') return `the attempt of ${agent}: ${outcome}`;
+  return type === 'landed' ? `landed as ${commit}` : '';
+}
+
+/** The caller cannot run Skein's commands, so a held change is explained and not only named. */
+function outcomeText({ run, tasks, exit }: RunSummary): string {
+  const held = tasks.find(({ state }) => state === 'held');
+  if (held === undefined) return exit.why;
+  return [
+    'The change has not landed, because it needs review:',
+    ...(held.needsReview ?? []).map(({ kind, detail }) => `- ${kind}: ${detail}`),
+    `It is kept in run ${run}. Only a person with access to the repository can approve it (skein review ${run}). Sending the task again starts a new run.`,
+  ].join('\n');
+}
+
+function wordsIn({ parts }: Message): string {
+  const words = parts.flatMap(({ content }) => (content?.$case === 'text' ? content.value : []));
+  return words.join('\n').trim();
+}
+
+function text(value: string, mediaType = 'text/plain', filename = ''): Part {
+  return { content: { $case: 'text', value }, metadata: undefined, filename, mediaType };
+}
+
+async function patchOf({ repository, base, tip }: RunSummary): Promise<string> {
+  const range = ['diff', '--binary', '--no-ext-diff', '--no-textconv', base.commit, tip.commit];
+  const { stdout } = await promisify(execFile)('git', range, { cwd: repository, maxBuffer: PATCH_BYTES_MAX });
+  return stdout;
+}

@@ -1,0 +1,45 @@
+/** `skein backup`: everything that is somebody's work or proof here in one file. */
+import { resolve } from 'node:path';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { backupKey, stepsOn } from '../steps.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { bytes, clean, plural } from '../../shared/terminal.ts';
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const [name] = flags.words;
+  if (name === undefined) return fail(surface, json, usage('skein backup needs the file to write', 'skein backup FILE').problem);
+  const passphrase = backupKey(surface, flags.on('keys'));
+  if (passphrase === undefined)
+    return fail(
+      surface,
+      json,
+      usage('--keys seals the private keys by SKEIN_BACKUP_KEY, which is not set', 'set it to a long text').problem,
+    );
+  const opened = await surface.openFleet(surface.cwd);
+  if (!opened.ok) return fail(surface, json, opened.problem);
+  const { backUp } = await import('../../../features/backup/backup.ts');
+  const steps = stepsOn(surface, 'backup');
+  const options = { file: resolve(surface.cwd, name), passphrase, version: surface.versions.skein, onStep: steps.onStep };
+  const written = await backUp(opened.value.repository, options);
+  steps.end();
+  if (!written.ok) return fail(surface, json, written.problem);
+  const { file, bytes: size, sha256, ledgers, refs, keys, left } = written.value;
+  const unsound = ledgers.filter(({ sound }) => !sound);
+  emit(
+    surface,
+    json,
+    { ...written.value, schema: 'skein.backed-up.v1', refs: Object.keys(refs).length, keys: keys !== null },
+    (style) => [
+      `${style.paint('strong', clean(file))}  ${bytes(size)}`,
+      `  ${plural(ledgers.length, 'ledger')}, ${plural(Object.keys(refs).length, 'ref')}, ${keys === null ? 'no private keys' : 'private keys, sealed by SKEIN_BACKUP_KEY'}`,
+      ...left.map(({ path, why }) => style.paint('alarm', `  not in it: ${clean(path)}: ${clean(why)}`)),
+      ...unsound.map(({ name: ledger, finding }) =>
+        style.paint('alarm', `  in it, and not sound here either: ${ledger}: ${clean(finding ?? '')}`),
+      ),
+      style.paint('dim', `  sha256 of its manifest  ${sha256}`),
+      style.paint('dim', `  skein restore ${clean(name)} puts it in its place, in any clone`),
+    ],
+  );
+  return left.length === 0 ? 0 : 1;
+}

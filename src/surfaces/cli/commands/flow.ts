@@ -1,0 +1,267 @@
+/** `skein flow`: how the flows of programs do, at work or not; one of them whole; its messages again; and what becomes of a next edition. */
+import { join, resolve } from 'node:path';
+import type { Agent } from '../../../features/flow/open.ts';
+import type { Fuzzed } from '../../../features/flow/fuzz.ts';
+import { decideEdition, type FlowReading, readFlows } from '../../../features/flow/inspect.ts';
+import { meshPlace } from '../../../platform/home-location.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { refusalToLoosen } from '../confirmation.ts';
+import { hint } from '../../shared/nearest.ts';
+import { iso } from '../../shared/summary.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { type Cell, clean, duration, plural, type Style, symbol, table } from '../../shared/terminal.ts';
+
+type AgentStatus = FlowReading['status']['agents'][number];
+type Release = AgentStatus['release'] & {};
+
+const DATA_SHOWN_MAX = 300;
+const ACTIONS = ['list', 'show', 'replay', 'fuzz', 'promote', 'rollback'];
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const [action = 'list', name, word] = flags.words;
+  const wrong = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
+  if (!ACTIONS.includes(action))
+    return wrong(`skein flow cannot "${action}"${hint(action, ACTIONS)}`, `skein flow [${ACTIONS.join('|')}] [flow]`);
+  if (action === 'fuzz') return fuzz(name, flags, surface, json);
+  const home = resolve(surface.cwd, flags.text('home') ?? join(meshPlace(surface.cwd), '.skein'));
+  const { flows, unreadable } = readFlows(home);
+  if (action === 'list') {
+    const document = { schema: 'skein.flows.v1', home, flows: flows.map(documentOf), unreadable };
+    emit(surface, json, document, (style) => listText(flows, unreadable, home, style));
+    return 0;
+  }
+  if (name === undefined) return wrong(`skein flow ${action} needs the name of a flow`, 'skein flow');
+  const flow = flows.find((one) => one.name === name);
+  if (flow === undefined) {
+    const names = flows.map((one) => one.name);
+    return wrong(
+      `there is no flow ${name} in ${home}${hint(name, names)}`,
+      names.length === 0 ? 'skein flow --home DIR' : 'skein flow',
+    );
+  }
+  if (action === 'show') {
+    emit(surface, json, { schema: 'skein.flow.v1', home, ...documentOf(flow) }, (style) => flowText(flow, style));
+    return 0;
+  }
+  if (action === 'replay') return replay(flow, home, word, flags, surface, json);
+  const to = action === 'promote' ? 'promoted' : 'rolled-back';
+  const agent = flow.status.agents.find((one) => one.name === word);
+  if (agent?.release == null) {
+    const open = flow.status.agents.flatMap((one) => (one.release === null ? [] : [one.name]));
+    const what = open.length === 0 ? 'no agent of it has a next edition' : `agents with a next edition: ${open.join(', ')}`;
+    return wrong(`${action} takes an agent of ${name}: ${what}`, `skein flow show ${name}`);
+  }
+  const { release } = agent;
+  if (to === 'promoted' && release.state !== 'promoted') {
+    const says = `edition ${editionOf(release)} of ${agent.name} gets all messages: ${stateText(release)}`;
+    const refused = await refusalToLoosen(flags, surface, [says]);
+    if (refused !== null) return fail(surface, json, refused);
+  }
+  const by = surface.env['USER'] ?? 'operator';
+  const decided = await decideEdition(home, name, { agent: agent.name, edition: release.edition }, to, by);
+  if (!decided.ok) return fail(surface, json, decided.problem);
+  const document = {
+    schema: 'skein.flow-decided.v1',
+    flow: name,
+    agent: agent.name,
+    edition: release.edition,
+    to,
+    done: decided.value,
+  };
+  const who = to === 'promoted' ? `edition ${editionOf(release)}` : 'the edition before it';
+  const when = decided.value === 'live' ? 'from now on' : `when ${name} is opened again`;
+  emit(surface, json, document, () => [`${clean(agent.name)}: ${clean(who)} has all messages ${when}`]);
+  return 0;
+}
+
+/** What a module exports, or the agent of it that was named. */
+async function chosenAgents(file: string, flags: Parsed, surface: Surface, example: string): Promise<Outcome<readonly Agent[]>> {
+  const { agentsIn } = await import('../../../features/flow/replay.ts');
+  let agents: readonly Agent[];
+  try {
+    agents = await agentsIn(resolve(surface.cwd, file));
+  } catch (error) {
+    const what = `${file} cannot be loaded: ${(error as Error).message}`;
+    return { ok: false, problem: { kind: 'missing', what, details: [], next: example } };
+  }
+  const only = flags.text('agent');
+  const chosen = agents.filter(({ plan }) => only === null || plan.name === only);
+  if (chosen.length > 0) return { ok: true, value: chosen };
+  const names = agents.map(({ plan }) => plan.name);
+  return usage(only === null ? `${file} exports no agent` : `${file} exports no agent ${only}${hint(only, names)}`, example);
+}
+
+async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
+  const example = 'skein flow fuzz ./agents.ts';
+  if (file === undefined) return fail(surface, json, usage('fuzz takes a module that exports agents', example).problem);
+  const messages = Number(flags.text('messages') ?? 2000);
+  if (!(Number.isInteger(messages) && messages >= 1 && messages <= 10_000_000))
+    return fail(surface, json, usage('--messages is a whole number from 1 to 10000000', `${example} --messages 2000`).problem);
+  const chosen = await chosenAgents(file, flags, surface, example);
+  if (!chosen.ok) return fail(surface, json, chosen.problem);
+  const { fuzzAgent } = await import('../../../features/flow/fuzz.ts');
+  const seed = flags.text('seed') ?? '1';
+  const agents: Fuzzed[] = [];
+  // oxlint-disable-next-line no-await-in-loop -- in one order, so that a seed is a seed
+  for (const agent of chosen.value) agents.push(await fuzzAgent(agent, { seed, messages }));
+  const isWell = agents.every(({ findings }) => findings.length === 0);
+  emit(surface, json, { schema: 'skein.flow-fuzz.v1', seed, agents }, (style) =>
+    agents.flatMap(({ agent, messages: done, findings }) => [
+      `${style.paint(findings.length === 0 ? 'strong' : 'alarm', clean(agent))}  ${plural(done, 'message')}: ${findings.length === 0 ? 'it did them all, and the same again' : plural(findings.length, 'finding')}`,
+      ...findings.flatMap(({ what, messages: row }) => [
+        `  ${symbol(style, 'refused')} ${clean(what)}`,
+        ...row.map(({ type, data }) =>
+          style.paint('dim', `    ${clean(type)} ${clean(JSON.stringify(data)).slice(0, DATA_SHOWN_MAX)}`),
+        ),
+      ]),
+    ]),
+  );
+  return isWell ? 0 : 1;
+}
+
+async function replay(
+  { name }: FlowReading,
+  home: string,
+  file: string | undefined,
+  flags: Parsed,
+  surface: Surface,
+  json: boolean,
+): Promise<ExitCode> {
+  const example = `skein flow replay ${name} ./agents.ts`;
+  if (file === undefined)
+    return fail(surface, json, usage('replay takes a module that exports agents, and only that', example).problem);
+  const given = await chosenAgents(file, flags, surface, example);
+  if (!given.ok) return fail(surface, json, given.problem);
+  const chosen = given.value;
+  const { replayFlow } = await import('../../../features/flow/replay.ts');
+  const next = flags.on('next');
+  const again = await replayFlow({ home, name, agents: chosen, next });
+  const { messages, differing, missing, first } = again;
+  const document = { schema: 'skein.flow-replay.v1', flow: name, agents: chosen.map(({ plan }) => plan.name), next, ...again };
+  emit(surface, json, document, (style) => [
+    `${style.paint(differing === 0 ? 'strong' : 'alarm', name)}  ${plural(messages, 'message')} again: ${differing === 0 ? 'the same was said and remembered' : `${differing} led to something else`}`,
+    ...(first === null
+      ? []
+      : [
+          `  first  ${clean(first.agent)} with ${clean(first.took)} ${clean(first.message)}, ${iso(first.at)}`,
+          `  then   ${clean(first.expected)}`,
+          `  now    ${clean(first.actual)}`,
+        ]),
+    ...(missing === 0
+      ? []
+      : [style.paint('dim', `  ${plural(missing, 'message')} more: the journal does not reach back to how they began`)]),
+  ]);
+  return differing === 0 ? 0 : 1;
+}
+
+function documentOf({ name, pid, asOf, status, letters }: FlowReading): object {
+  const agents = status.agents.map((agent) => ({ ...agent, dead_letters: letters[agent.name] ?? 0 }));
+  return { name, state: pid === null ? 'stored' : 'live', pid, as_of: iso(asOf), ...status, agents };
+}
+
+// ---- on a terminal ----------------------------------------------------------------------------------------------------
+
+const count = (value: number): string => value.toLocaleString('en-US');
+const sum = (agents: readonly AgentStatus[], what: 'done' | 'failed' | 'waiting' | 'running'): number =>
+  agents.reduce((all, agent) => all + agent[what], 0);
+
+/** `2 a1b2c3d4` is called 2; the rest tells one text from another. */
+function editionOf({ edition }: Release): string {
+  return edition.slice(0, edition.lastIndexOf(' '));
+}
+
+function stateText({ state, share, next, now, why }: Release): string {
+  const side = ({ tried, failed, late }: Release['now']): string =>
+    `${count(tried)} tried, ${count(failed)} failed, ${count(late)} late`;
+  const counts = `${side(next)}; the one before it: ${side(now)}`;
+  return state === 'trying' ? `${share} % of the messages: ${counts}` : `${why}. ${counts}`;
+}
+
+function stateOf({ pid, asOf }: FlowReading, style: Style): string {
+  return pid === null ? style.paint('dim', `nobody has it open; as of ${iso(asOf)}`) : style.paint('dim', `live, process ${pid}`);
+}
+
+/** Numbers stand under each other. */
+function numbers(rows: readonly (readonly Cell[])[], from: number, to: number): readonly (readonly Cell[])[] {
+  const width = (column: number): number => Math.max(...rows.map((row) => row[column]!.text.length));
+  return rows.map((row) => row.map((cell, i) => (i >= from && i < to ? { ...cell, text: cell.text.padStart(width(i)) } : cell)));
+}
+
+function rowOf(name: string, agents: readonly AgentStatus[], dead: number, time: Pick<AgentStatus, 'p95' | 'slo'>): Cell[] {
+  const [failed, isLate] = [sum(agents, 'failed'), time.slo !== null && time.p95 !== null && time.p95 > time.slo];
+  const target = time.slo === null ? '' : ` of ${duration(time.slo)}`;
+  return [
+    { text: clean(name), tone: 'strong' },
+    { text: count(sum(agents, 'done')) },
+    { text: count(sum(agents, 'waiting') + sum(agents, 'running')), tone: 'dim' },
+    { text: count(failed), tone: 'dim' },
+    { text: count(dead), tone: dead > 0 ? 'alarm' : 'dim' },
+    { text: time.p95 === null ? '-' : `${duration(time.p95)}${target}`, tone: isLate ? 'alarm' : 'dim' },
+  ];
+}
+
+const HEAD = ['done', 'open', 'failed tries', 'dead letters', 'p95'].map((text): Cell => ({ text, tone: 'dim' }));
+
+function listText(flows: readonly FlowReading[], unreadable: readonly string[], home: string, style: Style): string[] {
+  const lines = unreadable.map((line) => style.paint('alarm', clean(line)));
+  if (flows.length === 0)
+    return [...lines, `no flow was opened in ${home}`, `${style.paint('dim', 'next:')}  skein flow --home DIR`];
+  const rows = flows.map((flow): Cell[] => {
+    const { agents, whole } = flow.status;
+    const dead = Object.values(flow.letters).reduce((all, one) => all + one, 0);
+    const editions = agents.flatMap(({ name, release }) =>
+      release?.state === 'trying' ? [`${name} ${editionOf(release)}: ${release.share} %`] : [],
+    );
+    const state = flow.pid === null ? `as of ${iso(flow.asOf).slice(0, 16).replace('T', ' ')}` : 'live';
+    return [
+      ...rowOf(flow.name, agents, dead, whole),
+      { text: state, tone: flow.pid === null ? 'dim' : 'plain' },
+      { text: clean(editions.join(', ')), tone: 'conflict' },
+    ];
+  });
+  const head = [{ text: plural(flows.length, 'flow'), tone: 'dim' } as const, ...HEAD, { text: '' }, { text: '' }];
+  return [
+    ...lines,
+    ...table(style, numbers([head, ...rows], 1, 6), [7], 0),
+    '',
+    `${style.paint('dim', 'next:')}  skein flow show ${flows[0]!.name}`,
+  ];
+}
+
+function flowText(flow: FlowReading, style: Style): string[] {
+  const { agents, whole } = flow.status;
+  const rows = agents.map((agent) => rowOf(agent.name, [agent], flow.letters[agent.name] ?? 0, agent));
+  const head = [{ text: plural(agents.length, 'agent'), tone: 'dim' } as const, ...HEAD];
+  const releases = agents.flatMap(({ name, release }) => {
+    if (release === null) return [];
+    const mark = release.state === 'rolled-back' ? 'refused' : release.state === 'promoted' ? 'landed' : 'working';
+    const tone = release.state === 'rolled-back' ? 'alarm' : 'plain';
+    return [
+      `  ${style.paint(tone, `${symbol(style, mark)} ${clean(name)} edition ${clean(editionOf(release))}`)}  ${release.state} since ${iso(release.since)}`,
+      `    ${style.paint('dim', clean(stateText(release)))}`,
+    ];
+  });
+  const trying = agents.find(({ release }) => release?.state === 'trying');
+  const dead = Object.keys(flow.letters).length > 0;
+  const next = [
+    ...(trying === undefined ? [] : [`skein flow promote ${flow.name} ${trying.name}, or rollback`]),
+    ...(dead ? [`skein dlq --run host/flow/${flow.name}`] : []),
+  ];
+  return [
+    `${style.paint('strong', clean(flow.name))}  ${stateOf(flow, style)}`,
+    ...(whole.p95 === null
+      ? []
+      : [
+          style.paint(
+            'dim',
+            `  from end to end ${count(whole.done)} times, p95 ${duration(whole.p95)}${whole.slo === null ? '' : ` of ${duration(whole.slo)}`}`,
+          ),
+        ]),
+    '',
+    ...table(style, numbers([head, ...rows], 1, 6), []),
+    ...(releases.length === 0 ? [] : ['', ...releases]),
+    ...(next.length === 0 ? [] : ['', ...next.map((line) => `${style.paint('dim', 'next:')}  ${line}`)]),
+  ];
+}

@@ -1,0 +1,108 @@
+/** `skein models serve`: several model servers of one's own behind one address, until it is stopped. */
+import type { ModelServers } from '../../../features/models/index.ts';
+import { listenOf } from '../config/config.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { Painter } from '../run/progress.ts';
+import { emit, type ExitCode, fail, styleOf, type Surface, wantsJson } from '../../shared/surface.ts';
+import { clip, plural, type Style, symbol } from '../../shared/terminal.ts';
+
+const EXAMPLE = 'skein models serve http://gpu1:8000 http://gpu2:8000';
+const HERE = '127.0.0.1';
+const PORT = 4321;
+const SERVERS_MAX = 64; // each is asked every five seconds how it is
+const LOOK_MS = 1_000;
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const wrong = (what: string, next = EXAMPLE): ExitCode => fail(surface, json, usage(what, next).problem);
+  const [what = 'nothing', ...addresses] = flags.words;
+  if (what !== 'serve') return wrong(`skein models takes serve and the addresses of your model servers, not ${what}`);
+  if (addresses.length === 0 || addresses.length > SERVERS_MAX)
+    return wrong(`it takes the addresses of 1 to ${SERVERS_MAX} model servers`);
+  const servers: URL[] = [];
+  for (const address of addresses) {
+    const url = URL.parse(address);
+    if (url === null || !['http:', 'https:'].includes(url.protocol)) return wrong(`"${address}" is no address of a model server`);
+    // Addresses are printed; a key comes with each request.
+    if (url.username !== '' || url.password !== '' || url.search !== '')
+      return wrong('an address holds more than host and path', 'leave the key to whoever asks: it is passed on');
+    servers.push(url);
+  }
+  const listen = listenOf(flags, PORT);
+  if (!listen.ok) return fail(surface, json, listen.problem);
+  const { host, port } = listen.value;
+  const atOnce = Number(flags.text('at-once') ?? 32);
+  if (!(Number.isSafeInteger(atOnce) && atOnce >= 1)) return wrong('--at-once is a number of requests from 1', '--at-once 32');
+
+  const { openModels } = await import('../../../features/models/index.ts');
+  let models: ModelServers;
+  try {
+    models = await openModels({ servers, host, port, atOnce });
+  } catch (error) {
+    return fail(surface, json, { kind: 'missing', what: (error as Error).message, details: [], next: `${EXAMPLE} --listen 0` });
+  }
+  const url = `${models.address}/v1`;
+  const style = styleOf(surface, surface.stderr);
+  if (surface.stderr.isTTY) {
+    const open = host === HERE ? [] : [style.paint('alarm', 'whoever reaches this interface can use your model servers')];
+    const use = `SKEIN_MODEL_BASE_URL=${url} skein run --agent model:openai-compatible/NAME, or OPENAI_BASE_URL`;
+    surface.stderr.write(`${[style.paint('strong', url), style.paint('dim', use), ...open].join('\n')}\n`);
+  } else surface.stderr.write(`${JSON.stringify({ schema: 'skein.models-up.v1', url, pid: process.pid })}\n`);
+
+  const painter = new Painter((text) => surface.stderr.write(text));
+  const paint = (): void => painter.paint([], [modelsLine(models, style)]);
+  const still = surface.stderr.isTTY ? surface.every(LOOK_MS, paint) : () => {};
+  await signal(surface);
+  const again = signal(surface);
+  const running = models.servers().reduce((all, server) => all + server.running, models.waiting());
+  if (running > 0 && surface.stderr.isTTY) painter.paint([`finishing ${plural(running, 'answer')}; Ctrl-C again ends them`], []);
+  await Promise.race([models.drain(), again]);
+  still();
+  if (surface.stderr.isTTY) painter.clear();
+  const [all, sums] = [models.servers(), sumsOf(models)];
+  await models.close();
+  const document = { schema: 'skein.models.v1', url, ...sums, refused: models.refused(), servers: all };
+  emit(surface, json, document, (look) => [modelsLine(models, look)]);
+  return 0;
+}
+
+function signal(surface: Surface): Promise<void> {
+  return new Promise((resolve) => {
+    const forget = surface.onSignal(() => {
+      forget();
+      resolve();
+    });
+  });
+}
+
+type Sums = Record<'done' | 'failed' | 'gone' | 'promptTokens' | 'cachedTokens' | 'expectedTokens' | 'uncounted', number>;
+
+function sumsOf(models: ModelServers): Sums {
+  const sums: Sums = { done: 0, failed: 0, gone: 0, promptTokens: 0, cachedTokens: 0, expectedTokens: 0, uncounted: 0 };
+  for (const server of models.servers()) for (const name of Object.keys(sums) as (keyof Sums)[]) sums[name] += server[name];
+  return sums;
+}
+
+const whole = (count: number): string => count.toLocaleString('en');
+
+/** What is worth seeing of them, in one line. */
+export function modelsLine(models: ModelServers, style: Style): string {
+  const servers = models.servers();
+  const down = servers.filter(({ state }) => state === 'down');
+  const { done, promptTokens, cachedTokens, expectedTokens, uncounted } = sumsOf(models);
+  const running = servers.reduce((all, each) => all + each.running, 0);
+  const saved = cachedTokens + expectedTokens;
+  const share = `${Math.round((saved * 100) / promptTokens)} %${cachedTokens === 0 ? ', expected' : ''}`;
+  const parts = [
+    `${servers.length - down.length}/${servers.length} servers`,
+    `${running} running`,
+    models.waiting() > 0 ? `${models.waiting()} waiting` : '',
+    `${done} answered`,
+    promptTokens > 0 ? `${whole(saved)} of ${whole(promptTokens)} prompt tokens were cached (${share})` : '',
+    uncounted > 0 ? `${plural(uncounted, 'answer')} without a count` : '',
+  ].filter((part) => part !== '');
+  const line = clip(style, parts.join('  '), style.width);
+  if (down.length === 0) return line;
+  const who = clip(style, `${symbol(style, 'open')} ${down.map(({ server }) => server).join(', ')} down  `, style.width);
+  return style.paint('alarm', who) + clip(style, parts.join('  '), Math.max(0, style.width - who.length));
+}

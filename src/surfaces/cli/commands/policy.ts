@@ -1,0 +1,292 @@
+/**
+ * `skein policy`: check, test, shadow, activate, rollback, explain, grant, accept. Policies stand in the folder `policy` of the repository; what
+ * is in force stands in `.skein/policy` and changes by two reviewers only.
+ */
+import { readFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import type { ActivationReport, CapabilityFile, Explanation, Outcome, PolicyCase, Problem } from '../../../platform/index.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import { hint } from '../../shared/nearest.ts';
+import { iso } from '../../shared/summary.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { clean, plural, type Style } from '../../shared/terminal.ts';
+
+const SUBVERBS = ['check', 'test', 'shadow', 'activate', 'rollback', 'explain', 'grant', 'accept'];
+
+interface Here {
+  readonly repository: string;
+  readonly folder: string;
+  readonly json: boolean;
+  readonly flags: Parsed;
+  readonly surface: Surface;
+}
+
+/** Loaded on use: no other command needs the Cedar engine. */
+const policies = (): Promise<typeof import('../../../platform/index.ts')> => import('../../../platform/index.ts');
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const [subverb = 'check', word] = flags.words;
+  if (!SUBVERBS.includes(subverb)) {
+    const what = `policy ${subverb} is nothing that can be done${hint(subverb, SUBVERBS)}`;
+    return fail(surface, json, { kind: 'usage', what, details: [], next: 'skein policy --help' });
+  }
+  const opened = await surface.openFleet(surface.cwd);
+  if (!opened.ok) return fail(surface, json, opened.problem);
+  const { repository } = opened.value;
+  const folder = resolve(surface.cwd, subverb === 'explain' || word === undefined ? join(repository, 'policy') : word);
+  const here: Here = { repository, folder, json, flags, surface };
+  if (subverb === 'check') return check(here);
+  if (subverb === 'test') return test(here);
+  if (subverb === 'shadow') return shadow(here);
+  if (subverb === 'explain') return explain(here, word);
+  if (subverb === 'grant' || subverb === 'accept') return capability(here, subverb, word);
+  return change(here, subverb);
+}
+
+const short = (hash: string): string => hash.slice(0, 12);
+
+function whole(flags: Parsed, name: string): Outcome<number | null> {
+  const text = flags.text(name);
+  if (text === null || /^[1-9][0-9]{0,5}$/.test(text)) return { ok: true, value: text === null ? null : Number(text) };
+  const what = `--${name} is a number from 1 to 999999, not ${text}`;
+  return { ok: false, problem: { kind: 'usage', what, details: [], next: 'skein policy --help' } };
+}
+
+async function check({ folder, json, surface }: Here): Promise<ExitCode> {
+  const { loadPolicy } = await policies();
+  const loaded = await loadPolicy(folder, surface.now());
+  if (!loaded.ok) return fail(surface, json, loaded.problem);
+  const { set, cases, notes } = loaded.value;
+  const document = {
+    schema: 'skein.policy-check.v1',
+    policy: set.hash,
+    policies: set.index.policies.map(({ id, effect }) => ({ id, effect })),
+    packs: set.packs.map(({ name, owner, reviewCadenceDays }) => ({ name, owner, reviewCadenceDays })),
+    limits: set.limits.length,
+    contracts: set.contracts.map(({ type, hash }) => ({ type, hash })),
+    cases: cases.length,
+    notes,
+  };
+  emit(surface, json, document, (style) => [
+    `${style.paint('strong', `policy ${short(set.hash)}`)}  ${plural(set.index.policies.length, 'policy', 'policies')}, ${plural(set.limits.length, 'limit', 'limits')}, ${set.contracts.length === 0 ? '' : `${plural(set.contracts.length, 'contract')}, `}${plural(cases.length, 'case')}: parsed, valid, compiled`,
+    ...set.packs.map(
+      (pack) => `  ${clean(pack.name)}  ${clean(pack.owner)}, reviewed every ${plural(pack.reviewCadenceDays, 'day', 'days')}`,
+    ),
+    ...notes.map((note) => style.paint('dim', note)),
+  ]);
+  return 0;
+}
+
+async function test({ folder, json, flags, surface }: Here): Promise<ExitCode> {
+  const { COVERAGE_MIN, loadPolicy, testPolicy } = await policies();
+  const loaded = await loadPolicy(folder, surface.now());
+  if (!loaded.ok) return fail(surface, json, loaded.problem);
+  const report = testPolicy(loaded.value);
+  const covered = report.coverage >= COVERAGE_MIN;
+  emit(
+    surface,
+    json,
+    { schema: 'skein.policy-test.v1', policy: loaded.value.set.hash, coverageMin: COVERAGE_MIN, ...report },
+    (style) => [
+      ...report.failed.map(
+        ({ file, name, expected, got, policies }) =>
+          `${style.paint('alarm', 'failed')}  ${clean(`${file}: ${name}`)}: expected ${clean(expected)}, got ${clean(got)}${policies.length > 0 ? ` (${clean(policies.join(', '))})` : ''}`,
+      ),
+      `${style.paint('strong', `${report.cases - report.failed.length} of ${plural(report.cases, 'case', 'cases')}`)} as expected`,
+      style.paint(
+        covered ? 'dim' : 'alarm',
+        `${report.coverage} % of ${plural(report.policies, 'policy', 'policies')} reached, at least ${COVERAGE_MIN} % are needed`,
+      ),
+      ...(covered && !flags.on('coverage') ? [] : report.unreached.map((id) => `  no case reaches ${clean(id)}`)),
+    ],
+  );
+  return report.failed.length === 0 && covered ? 0 : 1;
+}
+
+async function shadow({ repository, folder, json, flags, surface }: Here): Promise<ExitCode> {
+  const { loadPolicy, policyFiles, shadowPolicy } = await policies();
+  const last = whole(flags, 'last');
+  if (!last.ok) return fail(surface, json, last.problem);
+  const loaded = await loadPolicy(folder, surface.now());
+  if (!loaded.ok) return fail(surface, json, loaded.problem);
+  const report = shadowPolicy(loaded.value, policyFiles(repository), last.value ?? undefined);
+  emit(surface, json, { schema: 'skein.policy-shadow.v1', policy: loaded.value.set.hash, ...report }, (style) => [
+    ...(report.replayed === 0 ? ['nothing was done here yet that these policies could be tried on: skein run, then again'] : []),
+    `${style.paint('strong', `${report.changed} of ${plural(report.replayed, 'recorded decision', 'recorded decisions')}`)} would change`,
+    ...report.differences.map(
+      ({ name, principal, before, after, policies }) =>
+        `  ${clean(name)} by ${clean(principal)}: ${clean(before)} -> ${clean(after)}${policies.length > 0 ? ` (${clean(policies.join(', '))})` : ''}`,
+    ),
+  ]);
+  return 0;
+}
+
+async function change({ repository, folder, json, flags, surface }: Here, subverb: string): Promise<ExitCode> {
+  const { activatePolicy, loadPolicy, policyFiles, rollbackPolicy } = await policies();
+  const key = flags.text('key');
+  if (key === null) {
+    const problem: Problem = {
+      kind: 'usage',
+      what: `policy ${subverb} needs the key of a reviewer`,
+      details: [],
+      next: `skein policy ${subverb} --key reviewer.pem`,
+    };
+    return fail(surface, json, problem);
+  }
+  const files = policyFiles(repository);
+  const options = { key: resolve(surface.cwd, key), now: surface.now() };
+  let report: Outcome<ActivationReport>;
+  if (subverb === 'rollback') report = await rollbackPolicy(files, options);
+  else {
+    const loaded = await loadPolicy(folder, surface.now());
+    report = loaded.ok ? await activatePolicy(loaded.value, files, options) : loaded;
+  }
+  if (!report.ok) return fail(surface, json, report.problem);
+  const { policy, previous, active, signed, needed, evidence } = report.value;
+  emit(surface, json, { schema: 'skein.policy-change.v1', change: subverb, ...report.value }, (style) => [
+    active
+      ? `${style.paint('strong', `policy ${short(policy)}`)} is in force${previous === null ? '' : `, ${short(previous)} no longer is`}`
+      : `${style.paint('strong', `policy ${short(policy)}`)} is proposed: ${signed.length} of ${needed} signatures`,
+    `signed by ${clean(signed.join(', '))}`,
+    ...(evidence === null
+      ? []
+      : [
+          `${evidence.requestsCompared} requests answered as the Cedar engine does, ${plural(evidence.cases, 'case')}, ${evidence.coverage} % coverage, ${evidence.decisionsChanged} of ${evidence.decisionsReplayed} recorded decisions changed`,
+        ]),
+    ...(evidence === null || evidence.contractsChanged === 0
+      ? []
+      : [
+          `${plural(evidence.contractsChanged, 'contract')} new or changed: ${evidence.messagesExchanged} messages of either edition were taken by the other in a simulated fleet`,
+        ]),
+    ...(active ? [] : [`${style.paint('dim', 'next:')}  another reviewer runs skein policy activate --key`]),
+  ]);
+  return active ? 0 : 3;
+}
+
+async function capability(here: Here, subverb: 'grant' | 'accept', file: string | undefined): Promise<ExitCode> {
+  const { flags, json, repository, surface } = here;
+  const { acceptCapability, grantCapability, policyFiles, reviewersInForce } = await policies();
+  const wrong = (what: string): ExitCode =>
+    fail(surface, json, { kind: 'usage', what, details: [], next: 'skein policy --help' });
+  const [key, to, principal] = ['key', 'to', 'as'].map((name) => flags.text(name));
+  if (key == null || (subverb === 'grant' ? to : principal) == null)
+    return wrong(`policy ${subverb} needs --key FILE and ${subverb === 'grant' ? '--to KEY' : '--as WHO'}`);
+  const given = file === undefined ? null : await readCapability(resolve(surface.cwd, file));
+  if (given === 'none' || (subverb === 'accept' && given === null)) return wrong(`${file ?? 'nothing'} holds no capability`);
+  const files = policyFiles(repository);
+  const authorities = reviewersInForce(files);
+  if (!authorities.ok) return fail(surface, json, authorities.problem);
+  const common = { key: resolve(surface.cwd, key), authorities: authorities.value, now: surface.now() };
+  if (subverb === 'accept') {
+    const accepted = acceptCapability(files, given!, { ...common, principal: principal! });
+    if (!accepted.ok) return fail(surface, json, accepted.problem);
+    const { id, expires } = accepted.value;
+    emit(surface, json, { schema: 'skein.capability-accepted.v1', id, principal, expires: iso(expires) }, () => [
+      `${clean(principal!)} holds capability ${short(id)} until ${iso(expires)}`,
+    ]);
+    return 0;
+  }
+  const [hours, limits] = [whole(flags, 'hours'), limitsOf(flags.all('limit'))];
+  if (!hours.ok) return fail(surface, json, hours.problem);
+  if (limits === null) return wrong('--limit takes FIELD=N with at most four digits after the point: size=2.5');
+  const [actions, resources] = [flags.all('action'), flags.all('resource')];
+  if (actions.length === 0 || resources.length === 0) return wrong('a capability names at least one --action and one --resource');
+  const terms = { actions, resources, limits, expires: surface.now() + (hours.value ?? 8) * 3_600_000 };
+  const holder = /^[0-9a-f]{64}$/.test(to!) ? to! : resolve(surface.cwd, to!);
+  const granted = grantCapability({ ...common, to: holder, terms, from: given });
+  if (!granted.ok) return fail(surface, json, granted.problem);
+  surface.stdout.write(`${JSON.stringify(granted.value, null, 2)}\n`); // a file for its holder, also on a terminal
+  return 0;
+}
+
+async function readCapability(path: string): Promise<CapabilityFile | 'none'> {
+  try {
+    const read = JSON.parse(await readFile(path, 'utf8')) as CapabilityFile;
+    return read.schema === 'skein.capability.v1' && Array.isArray(read.chain) ? read : 'none';
+  } catch {
+    return 'none';
+  }
+}
+
+/** In ten-thousandths. */
+function limitsOf(texts: readonly string[]): Record<string, number> | null {
+  const limits: Record<string, number> = {};
+  for (const text of texts) {
+    const [, field, units, part = ''] = /^([a-z_]{1,64})=(\d{1,11})(?:\.(\d{1,4}))?$/.exec(text) ?? [];
+    if (field === undefined) return null;
+    limits[field] = Number(`${units}${part.padEnd(4, '0')}`);
+  }
+  return limits;
+}
+
+async function explain({ repository, folder, json, surface }: Here, word: string | undefined): Promise<ExitCode> {
+  const { decidedCase, explainCases, policyFiles, policyState } = await policies();
+  const files = policyFiles(repository);
+  if (word === undefined) {
+    const state = policyState(files);
+    if (!state.ok) return fail(surface, json, state.problem);
+    const { active, previous, changes } = state.value;
+    const history = changes.map(({ record: { kind, policy, evidence, at }, entry, by }) => {
+      return { entry, at: iso(at), kind, policy, by, evidence };
+    });
+    emit(surface, json, { schema: 'skein.policy-state.v1', active, previous, history }, (style) => [
+      active === null ? 'no policy was activated here' : `${style.paint('strong', `policy ${short(active)}`)} is in force`,
+      ...history.map(
+        ({ entry, at, kind, policy, by }) =>
+          `  ${style.paint('dim', `entry ${entry}  ${at}`)}  ${kind === 'activate' ? 'activated' : 'back to'} ${short(policy)} by ${clean(by.join(', '))}`,
+      ),
+      ...(previous === null ? [] : [`before it ${short(previous)}: skein policy rollback goes back to it`]),
+    ]);
+    return 0;
+  }
+  const decided = decidedCase(files, word);
+  const cases = decided === null ? await casesIn(word, surface) : { ok: true as const, value: [decided.deed] };
+  if (!cases.ok) return fail(surface, json, cases.problem);
+  const explained = await explainCases(files, folder, cases.value, surface.now(), decided?.policy);
+  if (!explained.ok) return fail(surface, json, explained.problem);
+  emit(surface, json, { schema: 'skein.policy-explain.v1', ...explained.value }, (style) => [
+    style.paint('dim', `policy ${short(explained.value.policy)}, ${explained.value.inForce ? 'in force' : 'not in force'}`),
+    ...explained.value.decisions.flatMap((each) => sentences(each, style)),
+  ]);
+  return 0;
+}
+
+async function casesIn(file: string, surface: Surface): Promise<Outcome<readonly PolicyCase[]>> {
+  const { readCases } = await policies();
+  const wrong = (kind: Problem['kind'], what: string, details: readonly string[], next: string): Outcome<never> => {
+    return { ok: false, problem: { kind, what, details, next } };
+  };
+  try {
+    const json = JSON.parse(await readFile(resolve(surface.cwd, file), 'utf8')) as unknown;
+    const read = readCases([{ file, json }], surface.now());
+    if (read.ok) return { ok: true, value: read.cases };
+    return wrong('usage', `${file} holds no cases`, read.problems, 'docs/reference/policy.md');
+  } catch (error) {
+    if (/^(effect|message)\//.test(file))
+      return wrong('missing', `no decision ${file} is kept here: only the last ones are`, [], 'skein policy explain');
+    const next = 'a file like those in policy/tests';
+    return wrong('missing', `${file} cannot be read: ${(error as Error).message}`, [], next);
+  }
+}
+
+/** Where no policy says it. */
+const REASONS: Readonly<Record<string, string>> = {
+  // A run asks the same, and may do what no policy speaks of.
+  'no-permit': 'no policy speaks of it: a run may do it where it is its own work',
+  'bad-input': 'its input holds a float, or is no plain data: write amounts as text, "1.5"',
+  'review-overdue': 'a pack that guards it was not reviewed in time: skein policy check names it',
+};
+
+type Explained = Explanation['decisions'][number];
+
+function sentences({ name, verdict, reason, policies, errors, trims, halt }: Explained, style: Style): readonly string[] {
+  return [
+    `${style.paint(verdict === 'deny' ? 'alarm' : 'strong', `${verdict} ${reason}`)}  ${clean(name)}`,
+    ...policies.map(({ id, text }) => `  ${clean(id)}: ${clean(text.replaceAll(/\s+/g, ' '))}`),
+    ...(REASONS[reason] === undefined ? [] : [`  ${REASONS[reason]}`]),
+    ...errors.map(({ policy, message }) => `  ${clean(policy)} failed, and that denies: ${clean(message)}`),
+    ...trims.map(({ field, before, after, limit }) => `  ${clean(field)} ${before} -> ${after}, because of ${clean(limit)}`),
+    ...(halt ? ['  a pack asks for a halt on such a breach'] : []),
+  ];
+}

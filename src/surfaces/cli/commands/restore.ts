@@ -1,0 +1,34 @@
+/** `skein restore`: a backup back in its place, all of it or nothing. */
+import { resolve } from 'node:path';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { backupKey, stepsOn } from '../steps.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { clean, plural } from '../../shared/terminal.ts';
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const [name] = flags.words;
+  if (name === undefined) return fail(surface, json, usage('skein restore needs the backup', 'skein restore FILE').problem);
+  const passphrase = backupKey(surface, flags.on('keys'));
+  if (passphrase === undefined)
+    return fail(surface, json, usage('--keys needs what sealed them in SKEIN_BACKUP_KEY, which is not set', 'set it').problem);
+  const opened = await surface.openFleet(surface.cwd);
+  if (!opened.ok) return fail(surface, json, opened.problem);
+  const { restore } = await import('../../../features/backup/restore.ts');
+  const steps = stepsOn(surface, 'restore');
+  const options = { file: resolve(surface.cwd, name), replace: flags.on('replace'), passphrase, onStep: steps.onStep };
+  const restored = await restore(opened.value.repository, options);
+  steps.end();
+  if (!restored.ok) return fail(surface, json, restored.problem);
+  const { at, repository, ledgers, left, keys, before } = restored.value;
+  emit(surface, json, { schema: 'skein.restored.v1', ...restored.value }, (style) => [
+    `${style.paint('strong', plural(ledgers.length, 'ledger'))} as of ${at.slice(0, 16).replace('T', ' ')}, from ${clean(repository)}`,
+    ...left.map(({ path, why }) => style.paint('alarm', `  was not in it: ${clean(path)}: ${clean(why)}`)),
+    ...(before === null ? [] : [`  what was here is in ${clean(before)}`]),
+    keys === 'new'
+      ? style.paint('dim', '  with keys of its own: the place that it came from can go on')
+      : '  with the keys of the original: that one must never run again',
+    style.paint('dim', '  skein runs; skein verify --all'),
+  ]);
+  return 0;
+}

@@ -1,0 +1,88 @@
+/**
+ * `skein.yaml` as `skein init` writes it: what a run without the file would do, said so that a person can change it. Detected checks,
+ * and what depends on the machine or costs money, are comments. Pure; reading it back is config.ts.
+ */
+import { stringify } from 'yaml';
+import type { Prepared } from '../../../features/run/index.ts';
+
+const CHECK_MINUTES = 10; // what a check has where the file says nothing
+
+/** Where the package keeps the schema of the file, for whoever has Skein among their dependencies. */
+export const SCHEMA_PATH = './node_modules/skein/schema/skein-yaml.v1.json';
+
+export function skeinYaml({ spec, agentsFound }: Prepared): string {
+  const { checks, limits, setup } = spec;
+  const found = agentsFound[0]?.name ?? 'claude';
+  const lines = [
+    `# yaml-language-server: $schema=${SCHEMA_PATH}`,
+    '# Skein needs no file. As it stands, this one says what a run does without it. Flags and SKEIN_* variables go before it.',
+    '',
+    '# Skein detects the checks again for each change, so an edited script is tested as edited.',
+    '# A checks: list turns detection off, and its commands run as written. Prefer "npm test" to a copy of that script.',
+    '# checks:',
+    ...(checks.length === 0 ? ['  - npm test'] : checks.flatMap(checkLines)).map((line) => `# ${line}`),
+    '',
+    '# One shell line that prepares a fresh clone, where linking the installed dependencies is not enough.',
+    ...(setup === null ? ['# setup: npm ci'] : [`setup: ${scalar(setup)}`]),
+    '',
+    '# Kinds of change that land without review; skein help review lists them.',
+    '# allow: [dependency]',
+    '',
+    '# What agents and checks get besides the defaults: hidden paths, git-ignored files and local services.',
+    "# sandbox: { read: ['~/.aws'], files: [.env.test], services: [5432] }",
+    '',
+    '# The message of landed commits, from {title}, {text}, {id}, {run} and {agent}.',
+    "# commit-message: 'chore: {title}'",
+    '',
+    '# Agents by names of your own. Naming one here starts nothing; --agent NAME does. A price is in USD: of an attempt, or of a million tokens.',
+    '# agents:',
+    `#   careful: { preset: ${found}, minutes: 20 }`,
+    "#   script: { command: './fix.sh {task}', price: 0 }",
+    "#   local: { model: openai-compatible/qwen3, baseUrl: 'http://127.0.0.1:8080/v1', apiKeyEnv: MY_KEY, price: { input: 0.25, output: 2 } }",
+    '',
+    'limits:',
+    `  minutes: ${limits.wallTime / 60_000} # of one sitting`,
+    `  attempts: ${limits.attemptsMax} # failed ones, before a task is left to a person`,
+    '  # agents: 4 # at once; without it as cores and free memory allow',
+    '  # checks: 2 # trees checked at once; without it half the cores',
+    '  # cost: 5 # USD of the whole run; without it 20, of what agents report',
+    '  # run: { tokens: 100M, memory: 16G, processes: 2048, files: 65536 } # all that a run starts, together',
+    '  # each: { cost: 2, tokens: 30M, memory: 4G } # each attempt of an agent; limits: of an agent are for all of its attempts',
+    '',
+    '# policies:',
+    '#   fail-on: open # exit 1 for anything left open or red, given or not',
+    '#   sandbox: full # start nothing where agents and checks cannot be held this far',
+  ];
+  return `${lines.join('\n')}\n`;
+}
+
+function checkLines({ name, command, directory, kind, timeout, source }: Prepared['spec']['checks'][number]): string[] {
+  return [
+    `  # found in ${oneLine(source)}`,
+    `  - name: ${scalar(name)}`,
+    `    command: ${scalar(command)}`,
+    ...(directory === '' ? [] : [`    directory: ${scalar(directory)}`]),
+    `    kind: ${kind}`, // tests: counted or named; findings: diagnostics; build: only an exit code
+    ...(timeout === CHECK_MINUTES * 60_000 ? [] : [`    minutes: ${timeout / 60_000}`]),
+  ];
+}
+
+/** Lines that one file has and the other has not, comments aside: `+` would come, `-` would go. */
+export function changedLines(there: string, wanted: string): string[] {
+  const of = (text: string): string[] =>
+    text.split('\n').filter((line) => line.trim() !== '' && !line.trimStart().startsWith('#'));
+  const [old, fresh] = [of(there), of(wanted)];
+  return [
+    ...fresh.filter((line) => !old.includes(line)).map((line) => `+ ${line}`),
+    ...old.filter((line) => !fresh.includes(line)).map((line) => `- ${line}`),
+  ];
+}
+
+/** On one line, quoted where YAML would read something else. */
+function scalar(text: string): string {
+  return text.includes('\n') ? JSON.stringify(text) : stringify(text, { lineWidth: 0 }).replace(/\n$/, '');
+}
+
+function oneLine(text: string): string {
+  return text.replaceAll(/\s+/g, ' ');
+}

@@ -1,0 +1,38 @@
+/**
+ * What loosens asks each time: the end of a halt or a freeze, higher limits, more agents, another policy. Nothing is remembered and no
+ * open terminal is enough. One of three answers: a key that is named with the command, a person who reads what will be looser and
+ * types yes, or `--yes` in a script, which somebody wrote down.
+ */
+import type { Problem, RaisedLimit } from '../../platform/index.ts';
+import type { Parsed } from '../shared/flags.ts';
+import type { Surface } from '../shared/surface.ts';
+import { bytes, clean, duration } from '../shared/terminal.ts';
+
+/** null = it is meant. `loosens`: in a person's words. */
+export async function refusalToLoosen(flags: Parsed, surface: Surface, loosens: readonly string[]): Promise<Problem | null> {
+  if (flags.on('yes') || flags.text('key') !== null) return null;
+  const lines = loosens.map((line) => `${clean(line)}\n`).join('');
+  const answer = await surface.ask(`${lines}Is that meant? yes or no: `);
+  if (answer?.trim().toLowerCase() === 'yes') return null;
+  if (answer !== null) return { kind: 'refused', what: 'nothing was changed', details: [], next: '' };
+  const what = 'this loosens what holds, and there is no terminal to ask on';
+  return { kind: 'usage', what, details: loosens, next: flags.commandLine('--yes') };
+}
+
+const NAMES: Readonly<Record<string, string>> = {
+  agentsMax: 'agents at once',
+  attemptsMax: 'failed attempts of a task',
+  wallTime: 'time of a sitting',
+  costMax: 'money of the run',
+};
+
+/** `money of the run: 20 -> 50 USD`. */
+export function raisedText({ what, from, to }: RaisedLimit): string {
+  const amount = (value: number | null): string => {
+    if (value === null) return 'no limit';
+    if (what.endsWith('wallTime')) return duration(value);
+    if (/cost/i.test(what)) return `${value / 1e6} USD`;
+    return what.endsWith('memory') ? bytes(value) : String(value);
+  };
+  return `${NAMES[what] ?? what.replace(/^all\./, 'run.').replace(/\.wallTime$/, '.minutes')}: ${amount(from)} -> ${amount(to)}`;
+}

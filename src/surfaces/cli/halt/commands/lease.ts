@@ -1,0 +1,75 @@
+/** `skein lease`: the halts of another machine hold here too, and nothing runs here for longer than two seconds without hearing from it. */
+import { existsSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { type Parsed, usage } from '../../../shared/flags.ts';
+import { keyOf } from '../halting.ts';
+import { refusalToLoosen } from '../../confirmation.ts';
+import { iso } from '../../../shared/summary.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { clean } from '../../../shared/terminal.ts';
+
+const FOLLOW = "skein lease follow 'ssh HOST skein lease serve --home /path/of/repository/.skein'";
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const [what = 'nothing', where] = flags.words;
+  const json = what !== 'serve' && wantsJson(surface, flags.on('json')); // its stdout belongs to the other end, which shows the words
+  const wrong = (why: string): ExitCode => fail(surface, json, usage(why, FOLLOW).problem);
+  if (!['follow', 'serve', 'end'].includes(what)) return wrong(`skein lease takes follow, serve or end, not ${what}`);
+  let home = flags.text('home');
+  if (home === null) {
+    const here = await surface.openFleet(surface.cwd);
+    if (!here.ok) return fail(surface, json, here.problem);
+    home = join(here.value.repository, '.skein');
+  } else if (!existsSync((home = resolve(surface.cwd, home))) && what === 'serve') {
+    return wrong(`there is no ${home}`); // a record that nobody halts would be worse than none
+  }
+  const { endFollowing, followHalts, isFollowing, serveLeases } = await import('../../../../platform/index.ts');
+  if (what === 'serve') {
+    try {
+      await serveLeases(home, { readable: process.stdin, writable: process.stdout });
+      return 0;
+    } catch (error) {
+      return fail(surface, json, { kind: 'refused', what: (error as Error).message, details: [], next: '' });
+    }
+  }
+  if (what === 'end') {
+    if (!isFollowing(home)) return wrong('no other machine is followed here');
+    const loosens = ['halts of the other machine hold here no longer, and this one works without hearing from it'];
+    const refused = await refusalToLoosen(flags, surface, loosens);
+    if (refused !== null) return fail(surface, json, refused);
+    const { refusal, over } = endFollowing(home, keyOf(flags, surface));
+    if (refusal !== null) {
+      const problem = { kind: 'refused', what: refusal.detail, details: [], next: 'skein operators' } as const;
+      return fail(surface, json, problem);
+    }
+    emit(surface, json, { schema: 'skein.lease-end.v1', over }, () => [
+      over ? 'only halts of here hold here' : 'confirmed: the others say the same with their key',
+    ]);
+    return 0;
+  }
+  if (where === undefined) return wrong('whose halts hold here is said by a directory or a command');
+  const other = resolve(surface.cwd, where);
+  if (!existsSync(other) && !where.includes(' ')) return wrong(`${where} is no directory and no command`);
+  const bound = flags.text('clock-bound');
+  const clockBoundMs = bound === null ? Infinity : Number(bound);
+  if (!(clockBoundMs >= 0)) return wrong(`--clock-bound ${bound} is no number of milliseconds`);
+  const stop = new AbortController();
+  const forget = surface.onSignal(() => stop.abort());
+  const inside = join(other, '.skein');
+  const place = existsSync(other) ? { home: existsSync(join(other, '.git')) ? inside : other } : { command: where };
+  await followHalts({
+    home,
+    place,
+    clockBoundMs,
+    signal: stop.signal,
+    onChange(why) {
+      const at = iso(surface.now());
+      const words = why === null ? 'may work: leases come' : `may not work: ${clean(why)}`;
+      surface.stdout.write(
+        json ? `${JSON.stringify({ schema: 'skein.lease.v1', at, leased: why === null, why })}\n` : `${at}  ${words}\n`,
+      );
+    },
+  });
+  forget();
+  return 0;
+}

@@ -1,0 +1,69 @@
+/** `skein operators`: who may halt here, how many of them end a halt together, and how that is changed. */
+import { resolve } from 'node:path';
+import type { OperatorsReport } from '../../../../platform/index.ts';
+import { HALTS_ONLY } from '../../../../protocol/index.ts';
+import { type Parsed, usage } from '../../../shared/flags.ts';
+import { keyOf } from '../halting.ts';
+import { iso } from '../../../shared/summary.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import type { Style } from '../../../shared/terminal.ts';
+
+const SET = 'skein operators set risk=<key> compliance=<key> --needs 2';
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const wrong = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
+  const [what = 'list', ...words] = flags.words;
+  if (what !== 'list' && what !== 'key' && what !== 'set') return wrong(`operators does not know "${what}"`, 'skein operators');
+  if (what === 'key') {
+    const [path] = words;
+    if (path === undefined) return wrong('a key needs a file that only its owner reads', 'skein operators key ~/.skein-operator');
+    const { operatorKey } = await import('../../../../platform/index.ts'); // on whatever machine its owner sits at
+    const made = operatorKey(resolve(surface.cwd, path));
+    if (!made.ok) return fail(surface, json, made.problem);
+    emit(surface, json, { schema: 'skein.operator-key.v1', publicKey: made.value }, () => [made.value]);
+    return 0;
+  }
+  const here = await surface.openFleet(surface.cwd);
+  if (!here.ok) return fail(surface, json, here.problem);
+  const fleet = here.value;
+  if (what === 'list') {
+    const listed = await fleet.operators(keyOf(flags, surface));
+    if (!listed.ok) return fail(surface, json, listed.problem);
+    emit(surface, json, { schema: 'skein.operators.v1', ...listed.value }, (style) => reportText(listed.value, style));
+    return 0;
+  }
+  const signers = words.map((word) => ({ role: word.split('=', 1)[0]!, publicKey: word.slice(word.indexOf('=') + 1) }));
+  const needs = flags.text('needs') ?? '1';
+  if (signers.length === 0) return wrong('operators are named as role=key', SET);
+  if (!/^[1-9]\d?$/.test(needs)) return wrong(`--needs is "${needs}", which is no number of people`, SET);
+  const set = await fleet.setOperators({ signers, resumeNeeds: Number(needs) }, keyOf(flags, surface));
+  if (!set.ok) return fail(surface, json, set.problem);
+  emit(surface, json, { schema: 'skein.operators.v1', ...set.value }, (style) => reportText(set.value, style));
+  return 0;
+}
+
+function reportText({ operators, resumeNeeds, publicKey, waiting }: OperatorsReport, style: Style): string[] {
+  const people = operators.filter(({ role }) => role !== HALTS_ONLY);
+  const named = operators.map(({ role, ...rest }) => ({ ...rest, name: role === HALTS_ONLY ? 'halts only' : role }));
+  const width = Math.max(...named.map(({ name }) => name.length));
+  // Never shortened: a key is there to be copied.
+  const rows = named.map(
+    ({ name, publicKey: key, you }) =>
+      `${style.paint('strong', name.padEnd(width))}  ${key}${you ? `  ${style.paint('dim', 'you')}` : ''}`,
+  );
+  const stranger = operators.every(({ you }) => !you);
+  return [
+    ...rows,
+    resumeNeeds === 1
+      ? `any one of them halts, and ${people.length === 1 ? people[0]!.role : 'any one with a role'} resumes`
+      : `any one of them halts; a resume takes ${resumeNeeds} people of different roles`,
+    ...(stranger ? [`your key ${publicKey} is none of theirs`] : []),
+    ...(waiting === null
+      ? []
+      : [
+          `not changed yet: confirmed by ${waiting.confirmed.join(', ')}, ${waiting.confirmed.length} of ${resumeNeeds}`,
+          `the others say the same with their key${waiting.until === null ? '' : ` until ${iso(waiting.until)}`}`,
+        ]),
+  ];
+}

@@ -1,0 +1,143 @@
+/** `skein halt`, `reduce`, `freeze` and `thaw`: one order each, and what everybody with programs said to it. */
+import { resolve } from 'node:path';
+import type { Fleet } from '../../../features/repo/index.ts';
+import type { HaltReport, HaltRow, Outcome, ResumeReport } from '../../../platform/index.ts';
+import { HALT_SCOPES, isHaltScope } from '../../../protocol/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { hint } from '../../shared/nearest.ts';
+import { endOf, haltWords, iso, wholeOf } from '../../shared/summary.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { clean, plural, type Style } from '../../shared/terminal.ts';
+
+const NAMES_MAX = 20; // a line that can be read; the document has all
+
+export type Level = HaltReport['level'];
+
+/** What a word names: a run by its number, anything by its kind, all of it when nothing is named: a stop that asks is too slow. */
+export function scopeOf(word: string | undefined): Outcome<string> {
+  if (word === undefined || word === 'all') return { ok: true, value: 'global' };
+  const scope = /^[1-9]\d{0,8}$/.test(word) ? `run/${word}` : word;
+  if (isHaltScope(scope)) return { ok: true, value: scope };
+  return usage(
+    `"${word}" is nothing that can be halted: all, a run, or a name after ${HALT_SCOPES.join('/, ')}/`,
+    'skein halt agent/a17',
+  );
+}
+
+/** The file of `--key`; null = the repository's own key. What loosens asks for it each time: no open terminal is enough. */
+export function keyOf(flags: Parsed, surface: Surface): string | null {
+  const path = flags.text('key');
+  return path === null ? null : resolve(surface.cwd, path);
+}
+
+/** Exit 0: everybody acknowledged, or nobody was there to. 1: somebody is listed by name, or nobody at work has that name. */
+export async function order(level: Level, flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const scope = scopeOf(flags.words[0]);
+  if (!scope.ok) return fail(surface, json, scope.problem);
+  const here = await surface.openFleet(surface.cwd);
+  if (!here.ok) return fail(surface, json, here.problem);
+  const usual = surface.env['SKEIN_OPERATOR_KEY']; // whose halt it is: halting asks for nothing
+  const key = keyOf(flags, surface) ?? (usual === undefined ? null : resolve(surface.cwd, usual));
+  const asked = { scope: scope.value, level, reason: flags.text('reason') ?? '', key };
+  const ordered = await here.value.halt(asked);
+  if (!ordered.ok) return fail(surface, json, ordered.problem);
+  const report = ordered.value;
+  const sound = report.answers.every(({ acknowledged, left }) => acknowledged && left.length === 0);
+  emit(surface, json, { schema: 'skein.halt.v1', ...report, everybody: sound }, (style) => reportText(report, style));
+  return sound && report.unknown === undefined ? 0 : 1;
+}
+
+export async function list(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const here = await surface.openFleet(surface.cwd);
+  if (!here.ok) return fail(surface, json, here.problem);
+  const rows = await here.value.halts();
+  if (!rows.ok) return fail(surface, json, rows.problem);
+  const halts = rows.value.map((row) => ({ ...row, at: iso(row.at) }));
+  emit(surface, json, { schema: 'skein.halts.v1', halts }, (style) =>
+    halts.length === 0 ? ['nothing is halted'] : rows.value.map((row) => rowText(row, style)),
+  );
+  return 0;
+}
+
+/** What had to stop for these, and goes on without them. */
+export async function endText(fleet: Fleet, rows: readonly HaltRow[]): Promise<readonly string[]> {
+  const lines: string[] = [];
+  for (const row of rows) {
+    // oxlint-disable-next-line no-await-in-loop -- a few
+    const explained = await fleet.explain('', row.id);
+    const said = explained.ok
+      ? explained.value.lines.filter(({ kind, what }) => kind === 'acknowledged' && what !== 'stopped nothing')
+      : [];
+    lines.push(haltWords(row), ...said.map(({ who, what }) => `  ${who} ${what}`));
+    const who = isOfMesh(row.scope) ? 'all answer again, and of their programs 10 % go on first' : '10 % go on first';
+    lines.push(row.level === 'FROZEN' ? 'Without it all go on at once.' : `Without it ${who}, then 50 %, then all.`);
+  }
+  return lines;
+}
+
+/** Agents of a live mesh answer again together, because they are ready at one instant; what goes in stages are their programs. */
+export function isOfMesh(scope: string): boolean {
+  return /^(?:mesh$|sector\/|cluster\/)/.test(scope);
+}
+
+export function rowText({ id, scope, level, by, reason, at, confirmed }: HaltRow, style: Style): string {
+  const words = reason === '' ? '' : `: ${clean(reason)}`;
+  const since = at === 0 ? '' : ` since ${iso(at)}`; // nobody knows when a row was written that nobody believes
+  const half = confirmed.length === 0 ? '' : `  (its end was confirmed by ${confirmed.join(', ')})`;
+  return `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(wholeOf(scope))}${since} by ${clean(by)}${words}${half}`;
+}
+
+function reportText(report: HaltReport, style: Style): string[] {
+  const { id, scope, level, answers, acknowledgedMs, durableMs, fenced, resumeNeeds, roles, by, unknown } = report;
+  if (id === 'halt/pending') {
+    return [
+      `${style.paint('alarm', 'HALTED')} everything, although the order could not be recorded: ${clean(report.reason)}`,
+      `nothing runs and nothing starts${fenced === 0 ? '' : `; ${plural(fenced, 'process group')} ended from here`}`,
+      `${style.paint('dim', 'next:')}  free space or repair the disk; \`skein halt --list\` then records the halt and shows its number`,
+    ];
+  }
+  const lines = [
+    `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(wholeOf(scope))}  durable after ${durableMs} ms`,
+  ];
+  if (answers.length === 0 && fenced === 0)
+    lines.push(`nothing${scope === 'global' ? '' : ` of ${clean(scope)}`} runs here: the record stops the next start`);
+  for (const top of report.elsewhere ?? [])
+    lines.push(
+      style.paint('alarm', `something runs in another working tree, which has its own halts: skein halt in ${clean(top)}`),
+    );
+  if (unknown !== undefined) {
+    const there = unknown.length === 0 ? '' : ` (at work: ${unknown.slice(0, NAMES_MAX).join(', ')})`;
+    const what = `nobody at work here is ${scope}, so nothing was stopped${hint(scope, unknown)}${there}`;
+    lines.push(style.paint('alarm', clean(what)), `whoever starts as ${clean(scope)} is halted`);
+  } else if (acknowledgedMs !== null) lines.push(`everybody acknowledged after ${acknowledgedMs} ms`);
+  for (const { who, acknowledged, stopped, left, detail } of answers) {
+    const said = acknowledged ? `acknowledged, ${detail}` : style.paint('alarm', detail);
+    const names = stopped.length === 0 ? ', nothing to stop' : `, stopped ${stopped.slice(0, NAMES_MAX).map(labelOf).join(', ')}`;
+    const more = stopped.length > NAMES_MAX ? ` and ${stopped.length - NAMES_MAX} more` : '';
+    lines.push(`  ${clean(who)}  ${said}${acknowledged ? names : ''}${more}`);
+    for (const name of left) lines.push(`    ${style.paint('alarm', 'did not stop')}  ${clean(name)}`);
+  }
+  if (fenced > 0) lines.push(`${plural(fenced, 'process group')} of those who gave no answer ended from here`);
+  if (level === 'KILLED') return [...lines, 'killed is for ever'];
+  const who = resumeNeeds === 1 ? `the key of ${roles.join(' or ')}` : `${resumeNeeds} people of ${roles.join(', ')}`;
+  const takes = level === 'FROZEN' && resumeNeeds > 1 ? `${by}, who froze it, or ${who}` : `${who}; halted by ${by}`;
+  return [...lines, `${style.paint('dim', 'ends with:')}  ${endOf(report)}  (takes ${takes})`];
+}
+
+/** `fix-12` of `fix-12 (da1599b9580f-18)`: the rest tells two programs of one task apart. */
+function labelOf(name: string): string {
+  return clean(name.replace(/ \([\da-f]+-\d+\)$/, ''));
+}
+
+/** A run that was drained or stopped does not begin again by itself. */
+export function runGoesOn(scope: string): string {
+  return `${scope.startsWith('run/') ? `skein resume ${scope.slice('run/'.length)}` : 'skein resume'}  (where a run stopped for it)`;
+}
+
+/** One confirmed, others have to. */
+export function waitsFor({ id, confirmed, needs, until }: ResumeReport): string {
+  const lapses = until === null ? '' : ` until ${iso(until)}`;
+  return `${id} still holds: confirmed by ${confirmed.join(', ')}, ${confirmed.length} of ${needs}; the others run the same with their key${lapses}`;
+}

@@ -1,0 +1,591 @@
+/** `skein memory`: what agents and people learned here; found again, compared with other places, and settled where it contradicts itself. */
+import { spawn, spawnSync } from 'node:child_process';
+import { existsSync, statSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { type Duplex, duplexPair } from 'node:stream';
+import type { Memory, Sharing, StreamSync } from '../../../features/memory/index.ts';
+import type { Outcome, Problem } from '../../../platform/index.ts';
+import { memory } from '../../../contracts/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { hint } from '../../shared/nearest.ts';
+import { iso } from '../../shared/summary.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { checkpoint } from './checkpoint.ts';
+import { card, revoke, seal, wholeScope } from './encryption.ts';
+import { beside, bytes, type Cell, clean, duration, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
+
+export type Say = (document: object, lines: (style: Style) => readonly string[]) => ExitCode;
+type Action = (opened: Memory, words: readonly string[], flags: Parsed, say: Say) => Promise<Outcome<ExitCode>>;
+
+const DAY_MS = 86_400_000;
+
+const ACTIONS: Readonly<Record<string, Action>> = {
+  learn,
+  recall,
+  conflicts,
+  resolve: settle,
+  share,
+  accept,
+  scopes,
+  stats,
+  gc,
+  forget,
+  card,
+  seal,
+  revoke,
+};
+const OTHERS = ['sync', 'serve', 'rekey', 'checkpoint'];
+/** These begin a memory where there is none. */
+const BEGIN = ['learn', 'card', 'seal'];
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const [action = 'stats', ...words] = flags.words;
+  const known = [...Object.keys(ACTIONS), ...OTHERS];
+  if (!known.includes(action)) {
+    const wrong = usage(`skein memory cannot "${action}"${hint(action, known)}`, `skein memory [${known.join('|')}]`);
+    return fail(surface, json, wrong.problem);
+  }
+  const home = flags.text('home') ?? (await homeHere(surface, action !== 'forget'));
+  if (typeof home !== 'string') return fail(surface, json, home.problem);
+  const say: Say = (document, lines) => {
+    emit(surface, json, document, lines);
+    return 0;
+  };
+  const { dropScope, hasMemory, openMemory, forgetMemory } = await import('../../../features/memory/index.ts');
+  const { forgetRuns } = await import('../../../features/run/index.ts');
+  try {
+    if (action === 'serve') return await serve(home, flags, surface, json);
+    if (action === 'sync') return await sync(home, words, flags, surface, json);
+    if (action === 'rekey') return await rekey(home, say);
+    const left = flags.text('scope');
+    if (action === 'forget' && words.length === 0 && left !== null && hasMemory(home)) {
+      const count = await dropScope({ home }, left);
+      return say({ schema: 'skein.memory-scope-forgotten.v1', scope: left, memories: count }, () => [
+        `${plural(count, 'memory', 'memories')} of ${left} ${count === 1 ? 'is' : 'are'} gone from here; whose they are keeps them`,
+      ]);
+    }
+    if (action === 'forget' && words.length === 0) {
+      if (!flags.on('all')) {
+        return fail(
+          surface,
+          json,
+          usage('skein memory forget needs a memory, or --all', 'skein memory recall finds its id').problem,
+        );
+      }
+      const had = hasMemory(home);
+      if (flags.text('home') === null) await forgetRuns(dirname(home));
+      else forgetMemory({ home });
+      return say({ schema: 'skein.memory-forgotten.v1', home, forgotten: had }, () => [
+        had ? 'everything that was remembered here is gone; other places keep what they have' : 'nothing was remembered here',
+      ]);
+    }
+    if (!BEGIN.includes(action) && !hasMemory(home)) {
+      return say({ schema: 'skein.memory-empty.v1', home }, (style) => [
+        'nothing is remembered here yet',
+        style.paint('dim', "skein memory learn 'what you want to be known'; skein run remembers by itself"),
+      ]);
+    }
+    if (action === 'checkpoint') return await checkpoint(home, words, flags, { surface, json, say });
+    const opened = await openMemory({ home });
+    try {
+      const ended = await ACTIONS[action]!(opened, words, flags, say);
+      return ended.ok ? ended.value : fail(surface, json, ended.problem);
+    } finally {
+      await opened.close();
+    }
+  } catch (error) {
+    return fail(surface, json, problemOf(error as Error));
+  }
+}
+
+function problemOf({ name, message }: Error): Problem {
+  return { kind: name === 'MemoryRefused' ? 'refused' : 'missing', what: message, details: [], next: '' };
+}
+
+/** Of this repository; first it hears what runs have shown since. */
+async function homeHere(surface: Surface, listens: boolean): Promise<string | Extract<Outcome<never>, { ok: false }>> {
+  const here = await surface.openFleet(surface.cwd);
+  if (here.ok) {
+    const { repository } = here.value;
+    const { rememberRuns } = await import('../../../features/run/index.ts');
+    const wrong = listens ? await rememberRuns(repository).then(() => null, problemOf) : null; // sealed, for one
+    return wrong === null ? join(repository, '.skein') : { ok: false, problem: wrong };
+  }
+  return { ok: false, problem: { ...here.problem, next: `${here.problem.next}; or name a directory with --home` } };
+}
+
+async function learn(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const text = words.join(' ').trim();
+  if (text === '') return usage('skein memory learn needs something to learn', "skein memory learn 'the build needs node 24'");
+  if (text.length > memory.TEXT_CHARS_MAX) {
+    const what = `${text.length} characters are too long to remember: at most ${memory.TEXT_CHARS_MAX}`;
+    return usage(what, 'keep it in a file, and learn what it says and where it is');
+  }
+  const confidence = flags.text('confidence');
+  const percent = confidence === null ? null : Number(confidence);
+  if (percent !== null && !(percent >= 0 && percent <= 100))
+    return usage(`--confidence ${confidence} is no percentage`, '--confidence 80');
+  const fact = flags.text('fact')?.split(/\s*=\s*/);
+  if (fact !== undefined && fact.length !== 2) return usage('--fact says what is what', "--fact 'default branch = main'");
+  const scope = await scopeOf(opened, flags);
+  if (typeof scope === 'object' && scope !== null) return scope;
+  const answer = await opened.say(memory.LearnIntent, {
+    text,
+    tags: [...flags.all('tag')],
+    ...(scope === null ? {} : { scope }),
+    ...(percent === null ? {} : { confidence: Math.round(percent * 10) }),
+    ...(fact === undefined ? {} : { subject: fact[0]!, relation: 'is', object: fact[1]! }),
+  });
+  if (!answer.ok) return refused(answer);
+  const { id = '', scope: where = '' } = answer;
+  return done(
+    say({ schema: 'skein.memory-learned.v1', id, scope: where, text }, (style) => [
+      `${symbol(style, 'landed')} remembered in ${where}  ${style.paint('dim', id)}`,
+    ]),
+  );
+}
+
+/** Of `recall`: the least and the most that can be asked for. */
+const RANGES = [
+  ['limit', 1, 100],
+  ['hops', 0, 3],
+  ['days', 0, 36_500],
+  ['confidence', 0, 100],
+] as const;
+
+/** By its whole name; null where none was named. `among`: one of these, or any that there may be. */
+async function scopeOf(opened: Memory, flags: Parsed, among?: readonly string[]): Promise<string | null | Outcome<never>> {
+  const named = flags.text('scope');
+  if (named === null) return null;
+  const scope = await wholeScope(opened, named);
+  if (among === undefined ? /^(instance|agent|universal|collective\/[!-~]+)$/.test(scope) : among.includes(scope)) return scope;
+  const known = among ?? [...(await opened.scopes()), 'instance', 'agent', 'universal'];
+  return usage(`there is no scope ${scope} here${hint(scope, [...known])}`, 'skein memory scopes');
+}
+
+async function recall(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const all = await opened.scopes();
+  const scope = await scopeOf(opened, flags, all);
+  if (typeof scope === 'object' && scope !== null) return scope;
+  const numbers = new Map<string, number>();
+  for (const [name, least, most] of RANGES) {
+    const text = flags.text(name);
+    if (text === null) continue;
+    const value = Number(text);
+    if (!(Number.isInteger(value) && value >= least && value <= most)) {
+      return usage(`--${name} ${text} is no number from ${least} to ${most}`, `skein memory recall WORDS --${name} ${least + 1}`);
+    }
+    numbers.set(name, value);
+  }
+  const [days, confidence] = [numbers.get('days'), numbers.get('confidence')];
+  const recalled = await opened.recall({
+    text: words.join(' '),
+    scopes: scope === null ? all.filter((each) => !each.startsWith('control/')).slice(0, 64) : [scope],
+    limit: numbers.get('limit') ?? 10,
+    hops: numbers.get('hops') ?? 1,
+    archived: flags.on('archived'),
+    ...(flags.all('tag').length === 0 ? {} : { tags: [...flags.all('tag')] }),
+    ...(days === undefined ? {} : { since: Date.now() - days * DAY_MS }),
+    ...(confidence === undefined ? {} : { confidenceMin: confidence * 10 }),
+  });
+  const document = {
+    schema: 'skein.memory-recalled.v1',
+    ...recalled,
+    found: recalled.found.map((each) => ({ ...each, at: iso(each.at) })),
+  };
+  return done(
+    say(document, (style) => [
+      ...recalled.found.flatMap((each) => {
+        const mark = each.contested
+          ? style.paint('conflict', symbol(style, 'conflict'))
+          : style.paint('dim', symbol(style, 'waiting'));
+        const who = `${each.why} ${symbol(style, 'between')} ${nameOf(each.author)}`;
+        return [
+          ...beside(style, `${mark} `, 2, clean(each.text), 4),
+          ...wrap(style, clean(who), 2).map((line) => style.paint('dim', line)),
+          style.paint('dim', `  ${each.id} in ${each.scope}, ${Math.round(each.confidence / 10)} % sure`),
+        ];
+      }),
+      ...recalled.gaps.map((gap) => style.paint('dim', clean(gap))),
+    ]),
+  );
+}
+
+async function conflicts(opened: Memory, _words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const open = await opened.conflicts();
+  const listed = open.map(({ question, sides, ...rest }) => ({
+    ...rest,
+    question: question === null ? null : { ...question, until: iso(question.until) },
+    sides: sides.map((side) => ({ ...side, at: iso(side.at) })),
+  }));
+  return done(
+    say({ schema: 'skein.memory-conflicts.v1', conflicts: listed }, (style) =>
+      open.length === 0
+        ? ['nothing here contradicts itself']
+        : open.flatMap(({ id, kind, about, sides, scope, question }, at) => [
+            ...(at === 0 ? [] : ['']),
+            `${style.paint('conflict', `${symbol(style, 'conflict')} ${clean(about)}`)}  ${style.paint('dim', `${kind} in ${scope}`)}`,
+            ...(question === null ? [] : wrap(style, `${clean(question.text)} (until ${iso(question.until).slice(11, 16)})`, 2)),
+            ...sides.flatMap((side, i) => {
+              const who = `${nameOf(side.author)}${side.local ? ', here' : ''}`;
+              const facts = [who, `${Math.round(side.confidence / 10)} % sure`, iso(side.at).slice(0, 16).replace('T', ' ')];
+              return [
+                ...beside(style, `  ${style.paint('strong', String(i + 1))}  `, 5, clean(side.text), 6),
+                style.paint('dim', `     ${facts.join(` ${symbol(style, 'between')} `)}`),
+              ];
+            }),
+            style.paint('dim', `  skein memory resolve ${id.slice(0, 8)} 1 | both | newest | 'in other words'`),
+          ]),
+    ),
+  );
+}
+
+const TAKES = ['local', 'remote', 'newest', 'highest-confidence', 'merge', 'both'] as const;
+
+async function settle(opened: Memory, words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const [begin = '', ...rest] = words;
+  const choice = rest.join(' ');
+  const open = await opened.conflicts();
+  const fitting = open.filter(({ id }) => begin !== '' && id.startsWith(begin));
+  if (fitting.length !== 1) {
+    const what =
+      begin === ''
+        ? 'skein memory resolve needs a conflict'
+        : fitting.length === 0
+          ? `no open conflict has an id that begins with "${begin}"`
+          : `${fitting.length} open conflicts have ids that begin with "${begin}"`;
+    return usage(what, 'skein memory conflicts');
+  }
+  const conflict = fitting[0]!;
+  const verdict = verdictOf(choice, conflict);
+  if (verdict === null) {
+    return usage(
+      `say which: 1 to ${conflict.sides.length}, ${TAKES.join(', ')}, or the right words`,
+      `skein memory resolve ${begin} 1`,
+    );
+  }
+  const answer = await opened.say(memory.ResolveIntent, { conflict: conflict.id, verdict });
+  if (!answer.ok) return refused(answer);
+  const document = { schema: 'skein.memory-resolved.v1', conflict: conflict.id, about: conflict.about, verdict };
+  return done(
+    say(document, (style) => [
+      `${symbol(style, 'landed')} ${clean(conflict.about)}: settled; every place that shares ${conflict.scope} will know`,
+    ]),
+  );
+}
+
+/** What a person or a program says about a conflict; null where it says nothing that there is. */
+function verdictOf(choice: string, { sides }: memory.Conflict): memory.Verdict | null {
+  const side = /^[1-9][0-9]?$/.test(choice) ? Number(choice) - 1 : null;
+  if (choice === '' || (side !== null && side >= sides.length)) return null;
+  const take = TAKES.find((each) => each === choice.toLowerCase()); // questions offer `Local`
+  return side !== null ? { side } : take === undefined ? { text: choice } : { take };
+}
+
+/** Asks a program: the conflict on its stdin, on its stdout what `resolve` takes, or nothing to let both stay. */
+async function decided(opened: Memory, conflict: memory.Conflict, command: string): Promise<boolean> {
+  const asked = spawnSync('/bin/sh', ['-c', command], { input: JSON.stringify(conflict), encoding: 'utf8' });
+  if (asked.status !== 0)
+    throw new Error(`${command} ended with ${asked.status ?? asked.signal}: ${asked.stderr.trim().slice(-500)}`);
+  const verdict = verdictOf(asked.stdout.trim(), conflict);
+  if (verdict !== null) await opened.resolve(conflict.id, verdict);
+  return verdict !== null;
+}
+
+/** As `recall` and `learn` print it. */
+const ID = /^[0-9a-f]{16}\.[0-9a-z]{1,7}$/;
+
+function noMemory(id: string): Outcome<never> {
+  return usage(`there is no memory ${id} here`, 'skein memory recall finds its id');
+}
+
+function noId(text: string): Outcome<never> {
+  return usage(`"${text}" is no id of a memory`, 'skein memory recall finds it');
+}
+
+async function share(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const [scope, other] = [await scopeOf(opened, flags), flags.text('with')];
+  if (typeof scope === 'object' && scope !== null) return scope;
+  const id = words[0];
+  if (id === undefined || (scope === null) === (other === null)) {
+    return usage(
+      'skein memory share needs a memory and who gets it',
+      'skein memory share ID --scope universal, or --with agent:REALM/NAME',
+    );
+  }
+  if (!ID.test(id)) return noId(id);
+  const redact = flags.all('redact');
+  const answer =
+    scope !== null
+      ? await opened.say(memory.PromoteIntent, { id, scope })
+      : await opened.say(memory.ShareIntent, {
+          ids: [id],
+          with: other!,
+          permission: 'read',
+          ...(redact.length === 0 ? {} : { transform: { redact: [...redact], personal: true } }),
+        });
+  if (!answer.ok) return answer.reason === 'not-found' && answer.message.includes(id) ? noMemory(id) : refused(answer);
+  const to = scope ?? other!;
+  return done(
+    say({ schema: 'skein.memory-shared.v1', id, with: to, copy: answer.id ?? null }, (style) => [
+      `${symbol(style, 'landed')} ${to} gets a copy that says where it comes from`,
+    ]),
+  );
+}
+
+/** Without words what others offer, else takes one of them. */
+async function accept(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const offers = await opened.offers();
+  if (words.length === 0) {
+    return done(
+      say({ schema: 'skein.memory-offers.v1', offers }, (style) =>
+        offers.length === 0
+          ? ['nobody offers anything']
+          : offers.flatMap(({ from, engrams }, i) => [
+              ...engrams.flatMap(({ text }) => beside(style, `${style.paint('strong', String(i + 1))}  `, 3, clean(text), 6)),
+              style.paint('dim', `   from ${nameOf(from)}: skein memory accept ${i + 1} --confidence 80`),
+            ]),
+      ),
+    );
+  }
+  const offer = offers[Number(words[0]) - 1];
+  if (offer === undefined) return usage(`there is no offer ${words[0]}`, 'skein memory accept');
+  const percent = Number(flags.text('confidence') ?? 100);
+  if (!(percent >= 0 && percent <= 100)) return usage('--confidence is 0 to 100', 'skein memory accept 1 --confidence 80');
+  await opened.accept(offer, Math.round(percent * 10));
+  const { share: id, from } = offer;
+  return done(
+    say({ schema: 'skein.memory-accepted.v1', share: id, from, confidence: percent }, (style) => [
+      `${symbol(style, 'landed')} remembered as the word of ${nameOf(from)}`,
+    ]),
+  );
+}
+
+async function scopes(opened: Memory, _words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const { isOfAnother } = await import('../../../features/memory/index.ts');
+  const { scopes: all, peers } = await opened.stats();
+  const sealed = new Map((await opened.federations()).map((each) => [`collective/${each.id}`, each]));
+  const rows = all.map((each) => ({
+    ...each,
+    sealed: sealed.get(each.name)?.sealed ?? false,
+    readable: sealed.get(each.name)?.readable ?? true,
+    holders: peers.filter(({ scope }) => scope === each.name).map(({ peer }) => peer),
+  }));
+  const others = rows.filter(({ name }) => isOfAnother(opened.agent, name));
+  return done(
+    say({ schema: 'skein.memory-scopes.v1', scopes: rows }, (style) => [
+      ...table(
+        style,
+        rows.map(({ name, engrams, conflicts: open, holders, sealed: isSealed, readable }): Cell[] => [
+          { text: name },
+          { text: readable ? plural(engrams, 'memory', 'memories') : 'for others to read', tone: 'dim' },
+          { text: isSealed ? 'sealed' : '', tone: 'dim' },
+          { text: open === 0 ? '' : plural(open, 'conflict'), tone: 'conflict' },
+          { text: holders.length === 0 ? 'only here' : `also at ${plural(holders.length, 'other host')}`, tone: 'dim' },
+        ]),
+        [0],
+        0,
+      ),
+      ...others.map(({ name }) => `${name} is what somebody else knows for himself: skein memory forget --scope ${name}`),
+    ]),
+  );
+}
+
+async function stats(opened: Memory, _words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const found = await opened.stats();
+  const offers = (await opened.offers()).length;
+  const { health, peers } = found;
+  return done(
+    say(
+      {
+        schema: 'skein.memory-stats.v1',
+        ...found,
+        offers,
+        peers: peers.map((each) => ({ ...each, equalAt: iso(each.equalAt), since: iso(each.since) })),
+      },
+      (style) => [
+        `${plural(found.engrams, 'memory', 'memories')} of ${plural(found.authors, 'author')} in ${plural(found.scopes.length, 'scope')}, ${bytes(found.bytes)} signed`,
+        found.contested === 0
+          ? 'nothing contradicts itself'
+          : style.paint(
+              'conflict',
+              `${symbol(style, 'conflict')} ${plural(found.contested, 'open conflict')}: skein memory conflicts`,
+            ),
+        ...(offers === 0 ? [] : [`${plural(offers, 'offer')} of others: skein memory accept`]),
+        ...(peers.length === 0 ? [style.paint('dim', 'shared with no other place: skein memory sync DIRECTORY')] : []),
+        ...table(
+          style,
+          peers.map((each): Cell[] => [
+            { text: each.peer.slice(each.peer.indexOf('/') + 1) },
+            { text: each.scope, tone: 'dim' },
+            { text: each.equalAt === 0 ? 'never equal' : `equal ${duration(Date.now() - each.equalAt)} ago`, tone: 'dim' },
+            { text: `${each.received} in, ${each.sent} out`, tone: 'dim' },
+            { text: clean(each.detail), tone: 'alarm' },
+          ]),
+          [4, 1],
+          0,
+        ),
+        ...found.troubles.map(({ who, what, scope }) => style.paint('alarm', clean(`${who} ${what} (${scope})`))),
+        ...(health.status === 'unhealthy' && peers.some(({ detail }) => detail !== '')
+          ? [style.paint('alarm', health.reason)]
+          : []),
+      ],
+    ),
+  );
+}
+
+/** What was put away long enough ago is erased everywhere: its words go, that there was something stays provable. */
+async function gc(opened: Memory, _words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const days = Number(flags.text('days') ?? 90);
+  if (!(days >= 0)) return usage(`--days ${flags.text('days')} is no number of days`, '--days 90');
+  const old = opened.engrams().filter(({ archived, changed }) => archived && changed < Date.now() - days * DAY_MS);
+  // oxlint-disable-next-line no-await-in-loop -- each is an operation of its own
+  for (const { id } of old) await opened.say(memory.EraseIntent, { id, reason: `archived for ${days} days` });
+  await opened.settled({ cut: true });
+  const { bytes: left } = await opened.stats();
+  return done(
+    say({ schema: 'skein.memory-gc.v1', erased: old.length, days, bytes: left }, () => [
+      old.length === 0
+        ? `nothing was archived for more than ${plural(days, 'day')}; ${bytes(left)} stay`
+        : `${plural(old.length, 'memory', 'memories')} archived for more than ${plural(days, 'day')} erased; ${bytes(left)} stay`,
+    ]),
+  );
+}
+
+async function forget(opened: Memory, words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const id = words[0]!;
+  if (!ID.test(id)) return noId(id);
+  const answer = await opened.say(memory.EraseIntent, { id, reason: 'forgotten by a person' });
+  if (!answer.ok) return answer.reason === 'not-found' ? noMemory(id) : refused(answer);
+  await opened.settled(); // what it was consolidated from goes too
+  return done(
+    say({ schema: 'skein.memory-forgotten.v1', id, kept: answer.kept ?? [] }, () => [
+      `${id} is erased here, and wherever it was shared with the next sync`,
+      ...(answer.kept ?? []).map((each) => `${each} says the same and stays, because it is in use: skein memory forget ${each}`),
+    ]),
+  );
+}
+
+/** New keys for everything that is sealed on this disk; old copies of the store are worth nothing with them. */
+async function rekey(home: string, say: Say): Promise<ExitCode> {
+  const { rekeyMemory } = await import('../../../features/memory/index.ts');
+  const next = process.env.SKEIN_MEMORY_NEW_KEY ?? '';
+  await rekeyMemory({ home }, next === '' ? null : next);
+  return say({ schema: 'skein.memory-rekeyed.v1', home, passphrase: next !== '' }, () => [
+    next === '' ? 'everything is under new keys' : 'everything is under new keys: from now on SKEIN_MEMORY_KEY is the new one',
+  ]);
+}
+
+/** The other end of `skein memory sync`: speaks over its own stdin and stdout. */
+async function serve(home: string, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
+  if (process.stdout.isTTY) {
+    const next = "skein memory sync 'ssh host skein memory serve --home DIR', in the other place";
+    return fail(surface, json, usage('skein memory serve speaks to another memory, not to people', next).problem);
+  }
+  const { syncOverStream, sharing } = await import('../../../features/memory/index.ts');
+  const shared = naming(sharing({ home }), flags.text('scope'));
+  await syncOverStream({ readable: process.stdin, writable: process.stdout }, { home }, shared, 'serves');
+  return 0;
+}
+
+/** With the scope that somebody named by its whole name, whoever the other one answers to. */
+function naming(shared: Sharing, scope: string | null): Sharing {
+  if (scope?.includes('/') !== true) return shared;
+  return (peer) => {
+    const all = shared(peer);
+    return { ...all, scopes: [...new Set([...all.scopes, scope])] };
+  };
+}
+
+async function sync(home: string, words: readonly string[], flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
+  const [where] = words;
+  if (where === undefined) {
+    const next = "skein memory sync ../other-clone, or 'ssh host skein memory serve --home /path/.skein'";
+    return fail(surface, json, usage('skein memory sync needs the other place', next).problem);
+  }
+  const { syncOverStream, sharing } = await import('../../../features/memory/index.ts');
+  const directory = resolve(surface.cwd, where);
+  const isDirectory = existsSync(directory) && statSync(directory).isDirectory();
+  if (!isDirectory && !where.includes(' ')) {
+    return fail(surface, json, usage(`${where} is no directory and no command`, 'skein memory sync ../other-clone').problem);
+  }
+  const scope = flags.text('scope');
+  const shared = sharing({ home });
+  // `universal` and `agent` by their names, a federation by the one that people gave it.
+  const called = (name: string): boolean => name.split(/[/|]/)[0] === scope || name.includes(`/${scope}~`);
+  const wanted: Sharing =
+    scope === null || scope.includes('/')
+      ? naming(shared, scope)
+      : (peer) => {
+          const all = shared(peer);
+          const everybody = scope === 'universal' && !all.only ? [scope] : []; // also where nothing of it is here yet
+          return { ...all, scopes: [...new Set([...everybody, ...all.scopes.filter(called)])], only: true };
+        };
+  const hook = flags.text('on-conflict');
+  let said = '';
+  let settled = 0;
+  const settles = async (opened: Memory): Promise<boolean> => {
+    const before = settled;
+    // oxlint-disable-next-line no-await-in-loop -- one question after another
+    if (hook !== null) for (const each of await opened.conflicts()) if (await decided(opened, each, hook)) settled += 1;
+    return settled > before;
+  };
+  let result: StreamSync;
+  try {
+    if (isDirectory) {
+      const other = { home: existsSync(join(directory, '.git')) ? join(directory, '.skein') : directory };
+      const [near, far] = duplexPair();
+      const both = (stream: Duplex) => ({ readable: stream, writable: stream });
+      const serving = syncOverStream(both(far), other, naming(sharing(other), scope), 'serves');
+      [result] = await Promise.all([syncOverStream(both(near), { home }, wanted, 'asks', settles), serving]);
+    } else {
+      const child = spawn('/bin/sh', ['-c', where], { stdio: ['pipe', 'pipe', 'pipe'] });
+      child.stderr.on('data', (chunk: Buffer) => (said = (said + chunk.toString()).slice(-2000)));
+      const stream = { readable: child.stdout, writable: child.stdin };
+      result = await syncOverStream(stream, { home }, wanted, 'asks', settles).catch((error: unknown) => {
+        child.kill();
+        throw error;
+      });
+    }
+  } catch (error) {
+    const details = said.trim() === '' ? [] : said.trim().split('\n').slice(-3);
+    const what = `no sync with ${where}: ${(error as Error).message}`;
+    return fail(surface, json, { kind: 'missing', what, details, next: 'what is here is unchanged; try again when it answers' });
+  }
+  const { results, peer, agent, sentBytes, receivedBytes } = result;
+  if (results.length === 0 && scope !== null) {
+    return fail(surface, json, usage(`neither place has a scope ${scope} for both`, 'skein memory scopes').problem);
+  }
+  emit(surface, json, { schema: 'skein.memory-synced.v1', where, peer, sentBytes, receivedBytes, scopes: results }, (style) => [
+    ...table(
+      style,
+      results.map((each): Cell[] => [
+        { text: symbol(style, each.detail === '' ? 'landed' : 'refused'), tone: each.detail === '' ? 'plain' : 'alarm' },
+        { text: each.scope },
+        { text: each.received + each.sent === 0 ? 'was equal' : `${each.received} in, ${each.sent} out`, tone: 'dim' },
+        { text: each.conflicts === 0 ? '' : plural(each.conflicts, 'conflict'), tone: 'conflict' },
+        { text: clean(each.detail), tone: 'alarm' },
+      ]),
+      [4, 1],
+      0,
+    ),
+    style.paint('dim', `${bytes(sentBytes)} sent, ${bytes(receivedBytes)} received`),
+    ...(results.length > 0 ? [] : [`no scope is for both: skein memory share ID --with ${clean(agent)} gives a copy`]),
+    ...(results.some((each) => each.conflicts > 0) ? ['skein memory conflicts shows what the two disagree on'] : []),
+  ]);
+  return results.every(({ detail }) => detail === '') ? 0 : 1;
+}
+
+function done(value: ExitCode): Outcome<ExitCode> {
+  return { ok: true, value };
+}
+
+function refused({ message }: { readonly message: string }): Outcome<never> {
+  return { ok: false, problem: { kind: 'refused', what: message, details: [], next: '' } };
+}
+
+/** `agent:memory/ann` is ann to people. */
+function nameOf(author: string): string {
+  return clean(author.slice(author.indexOf('/') + 1));
+}

@@ -1,0 +1,67 @@
+/** `skein memory card | seal | revoke | rekey`: who reads a memory, on whatever machine it lies. */
+import type { Card, Memory } from '../../../features/memory/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import type { ExitCode } from '../../shared/surface.ts';
+import { plural, symbol } from '../../shared/terminal.ts';
+import type { Say } from './command.ts';
+
+/** What others need to let this memory in. */
+export async function card(opened: Memory, _words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const word = opened.card;
+  return { ok: true, value: say({ schema: 'skein.memory-card.v1', card: word }, () => [word]) };
+}
+
+/** Founds a scope that its members alone read, or lets more of them into it. */
+export async function seal(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const { readCard } = await import('../../../features/memory/index.ts');
+  const [name = ''] = words;
+  if (!/^[a-z0-9][a-z0-9-]{0,62}$/.test(name)) {
+    return usage('skein memory seal needs a name of small letters', 'skein memory seal notes --member CARD --relay CARD');
+  }
+  const invited: (readonly [Card, 'member' | 'relay'])[] = [];
+  for (const role of ['member', 'relay'] as const) {
+    for (const word of flags.all(role)) {
+      const read = readCard(word);
+      if (read === null) return usage(`"${word.slice(0, 40)}" is no card`, 'skein memory card prints it, in the other place');
+      invited.push([read, role]);
+    }
+  }
+  const known = (await opened.federations()).find(({ id, sealed }) => sealed && id.startsWith(`${name}~`));
+  const { id, scope } = known === undefined ? await opened.seal(name) : { id: known.id, scope: `collective/${known.id}` };
+  // oxlint-disable-next-line no-await-in-loop -- each is a decision of its own
+  for (const [each, role] of invited) await opened.admit(id, each, role);
+  const count = (role: string): number => invited.filter(([, each]) => each === role).length;
+  return {
+    ok: true,
+    value: say({ schema: 'skein.memory-sealed.v1', scope, members: count('member'), relays: count('relay') }, (style) => [
+      `${symbol(style, 'landed')} ${scope}, read here and in ${plural(count('member'), 'more place')}, held by ${plural(count('relay'), 'relay')}`,
+      style.paint('dim', `skein memory learn 'what only they may know' --scope ${name}`),
+    ]),
+  };
+}
+
+/** From now on somebody reads nothing that is written. */
+export async function revoke(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const { readCard } = await import('../../../features/memory/index.ts');
+  const [who] = words;
+  const scope = flags.text('scope');
+  if (who === undefined || scope === null) {
+    return usage('skein memory revoke needs who, and of which scope', 'skein memory revoke CARD --scope notes');
+  }
+  const name = await wholeScope(opened, scope);
+  const host = readCard(who)?.host ?? who;
+  await opened.revoke(name.slice('collective/'.length), host);
+  return {
+    ok: true,
+    value: say({ schema: 'skein.memory-revoked.v1', scope: name, who: host }, (style) => [
+      `${symbol(style, 'landed')} ${host} reads nothing that is written to ${name} once its members have heard of it`,
+    ]),
+  };
+}
+
+/** `notes` for `collective/notes~0123456789abcdef`, where only one is called so. */
+export async function wholeScope(opened: Memory, scope: string): Promise<string> {
+  const fitting = (await opened.scopes()).filter((each) => each.startsWith(`collective/${scope}~`));
+  return fitting.length === 1 ? fitting[0]! : scope;
+}

@@ -1,0 +1,199 @@
+/** What verbs for a live mesh share: the request over its control socket, and its sentences on a terminal. */
+import {
+  callMesh,
+  MESH_STRATEGIES,
+  type DeskAnswer,
+  type DeskRequest,
+  meshIsLive,
+  type MeshTop,
+} from '../../../features/mesh/index.ts';
+import { meshPlace, type Problem } from '../../../platform/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { instantOf } from './instant.ts';
+import { meshFrame, meshNews } from './view.ts';
+import { refusalToLoosen } from '../confirmation.ts';
+import { hint } from '../../shared/nearest.ts';
+import { Painter } from '../run/progress.ts';
+import { emit, type ExitCode, fail, styleOf, type Surface, wantsJson } from '../../shared/surface.ts';
+import { clean, type Style, wrap } from '../../shared/terminal.ts';
+
+/** Verbs whose plan is shown before they are carried out. */
+const PLANNED = new Set(['heal', 'freeze', 'thaw', 'kill', 'add', 'exclude', 'include']);
+const LOOSENS = new Set(['thaw', 'add', 'include']);
+
+const FOLLOW_MS = 500;
+const LOOK_MS = 1_000;
+
+/** Where no repository is, `skein freeze` and `thaw` mean the mesh that lives here; null: there is none either. */
+export async function freezeMesh(verb: 'freeze' | 'thaw', flags: Parsed, surface: Surface): Promise<ExitCode | null> {
+  if ((await surface.openFleet(surface.cwd)).ok || !meshIsLive(meshPlace(surface.cwd))) return null;
+  return askMesh({ verb, target: targetWord(flags.words[0]) ?? 'mesh' }, flags, surface);
+}
+
+/** What `broadcast`, `ask` and `delegate` share: who is meant, when, and how urgent it is. */
+export async function askAgents(request: DeskRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const wrong = (name: string, wants: string): ExitCode =>
+    fail(surface, json, usage(`--${name} ${flags.text(name)} is no ${wants}`, `skein help ${request.verb}`).problem);
+  const number = (name: string): number | null => (flags.text(name) === null ? null : Number(flags.text(name)));
+  const [sample, minutes, priority] = [number('sample'), number('minutes'), flags.text('priority')];
+  if (sample !== null && !(Number.isInteger(sample) && sample > 0)) return wrong('sample', 'number of agents');
+  if (minutes !== null && !(minutes > 0)) return wrong('minutes', 'number of minutes');
+  if (priority !== null && !/^[0-3]$/.test(priority))
+    return wrong('priority', 'priority: 0 background, 1 usual, 2 urgent, 3 critical');
+  const [target, capability] = [targetWord(flags.text('to') ?? undefined), flags.text('capability')];
+  const at = flags.text('at') === null ? null : instantOf(flags.text('at')!, surface.now());
+  if (at === null && flags.text('at') !== null) return wrong('at', 'instant such as 14:30, 14:30:05 or +30s');
+  const known: readonly string[] = MESH_STRATEGIES[request.verb] ?? [];
+  const stages = flags
+    .text('stages')
+    ?.split(',')
+    .map((each) => each.trim());
+  const strategy = flags.text('strategy')?.replaceAll('_', '-') ?? (stages === undefined ? undefined : 'pipeline');
+  if (strategy !== undefined && !known.includes(strategy))
+    return wrong('strategy', `strategy of ${request.verb}: ${known.join(', ')}${hint(strategy, known)}`);
+  if (stages !== undefined && strategy !== 'pipeline')
+    return fail(surface, json, usage(`stages are those of a pipeline, not of ${strategy}`, `skein help ${request.verb}`).problem);
+  if (stages?.includes('') === true) return wrong('stages', 'list of capabilities such as database,reasoning');
+  const asked: DeskRequest = {
+    ...request,
+    text: flags.words.join(' '),
+    ...(target === undefined ? {} : { target }),
+    ...(capability === null ? {} : { capability }),
+    ...(sample === null ? {} : { sample }),
+    ...(strategy === undefined ? {} : { strategy: strategy as DeskRequest['strategy'] & {} }),
+    ...(stages === undefined ? {} : { stages }),
+    ...(minutes === null ? {} : { minutes }),
+    ...(priority === null ? {} : { priority: Number(priority) as 0 | 1 | 2 | 3 }),
+    ...(at === null ? {} : { at }),
+    ...(flags.on('yes') ? { approvedBy: surface.env['USER'] ?? 'operator' } : {}),
+  };
+  return askMesh(asked, flags, surface);
+}
+
+/** One request, one answer; exit 1 when the mesh could not do it. */
+export async function askMesh(request: DeskRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const place = meshPlace(surface.cwd);
+  if (PLANNED.has(request.verb)) {
+    const plan = await callMesh(place, { ...request, plan: true });
+    if (!plan.ok) return fail(surface, json, plan.problem);
+    if (!plan.value.ok || flags.on('dry-run')) return say(request.verb, plan.value, json, surface);
+    const would = plan.value.says.map(({ text }) => text);
+    if (LOOSENS.has(request.verb) && !flags.on('yes')) {
+      const refused = await refusalToLoosen(flags, surface, would);
+      if (refused !== null) return fail(surface, json, refused);
+    } else {
+      const style = { width: Math.max(40, surface.stderr.columns) } as Style;
+      for (const text of would) surface.stderr.write(`${wrap(style, clean(text), 0).join('\n')}\n`);
+    }
+  }
+  const answer = await callMesh(place, request);
+  if (!answer.ok) return fail(surface, json, answer.problem);
+  const { jobs = [] } = answer.value;
+  if (jobs.length === 0 || request.verb === 'jobs') return say(request.verb, answer.value, json, surface);
+  return follow(request.verb, answer.value, jobs, place, json, surface);
+}
+
+/** The mesh, every second, until `left`; what happened stays above it. Answers why it could not be asked any more. */
+export async function watchMesh(surface: Surface, left: Promise<unknown>): Promise<Problem | null> {
+  const painter = new Painter((text) => surface.stdout.write(text));
+  const style = styleOf(surface, surface.stdout);
+  const gone = left.then(() => 'left' as const);
+  let before: MeshTop | null = null;
+  for (;;) {
+    // oxlint-disable-next-line no-await-in-loop -- one look after another
+    const answer = await callMesh(meshPlace(surface.cwd), { verb: 'top' });
+    if (!answer.ok) return answer.problem;
+    const top = answer.value.data as MeshTop;
+    painter.paint(meshNews(before, top, style), meshFrame(top, top.at, style));
+    before = top;
+    // oxlint-disable-next-line no-await-in-loop
+    if ((await Promise.race([gone, once(surface, LOOK_MS)])) === 'left') return null;
+  }
+}
+
+/** Until all of these jobs and the stages after them are over, or somebody leaves: then they go on. */
+async function follow(
+  verb: string,
+  begun: DeskAnswer,
+  first: readonly number[],
+  place: string,
+  json: boolean,
+  surface: Surface,
+): Promise<ExitCode> {
+  const style = styleOf(surface, surface.stderr);
+  const painter = new Painter((text) => surface.stderr.write(text));
+  const isWatched = surface.stderr.isTTY;
+  if (!isWatched) surface.stderr.write(`${meshLines(begun, style).join('\n')}\n`);
+  let leave = (): void => {};
+  const left = new Promise<'left'>((resolve) => (leave = () => resolve('left')));
+  const forget = surface.onSignal(() => leave());
+  let jobs = first;
+  const past: DeskAnswer['says'][number][] = [];
+  try {
+    for (;;) {
+      const answers: DeskAnswer[] = [];
+      for (const job of jobs) {
+        // oxlint-disable-next-line no-await-in-loop -- a few, in their order
+        const answer = await callMesh(place, { verb: 'job', job });
+        if (!answer.ok) return fail(surface, json, answer.problem);
+        answers.push(answer.value);
+      }
+      const all: DeskAnswer = {
+        ok: answers.every(({ ok }) => ok),
+        says: [...past, ...answers.flatMap(({ says }) => says)],
+        data: answers.length === 1 ? answers[0]!.data : answers.map(({ data }) => data),
+      };
+      if (answers.every((each) => each.jobs === undefined)) {
+        painter.clear();
+        return say(verb, all, json, surface);
+      }
+      if (isWatched) painter.paint([], meshLines(all, style));
+      const next = answers.flatMap((answer, i) => answer.jobs ?? [jobs[i]!]);
+      // What a stage said stays above the one that follows it.
+      for (const [i, { says }] of answers.entries()) if (!next.includes(jobs[i]!)) past.push(...says);
+      jobs = next;
+      // oxlint-disable-next-line no-await-in-loop
+      if ((await Promise.race([left, once(surface, FOLLOW_MS)])) === 'left') {
+        surface.stderr.write('it goes on: skein mesh jobs\n');
+        return 0;
+      }
+    }
+  } finally {
+    forget();
+  }
+}
+
+/** Resolves after one tick of the surface's clock. */
+export function once(surface: Surface, ms: number): Promise<'look'> {
+  return new Promise((resolve) => {
+    const stop = surface.every(ms, () => {
+      stop();
+      resolve('look');
+    });
+  });
+}
+
+function say(verb: string, answer: DeskAnswer, json: boolean, surface: Surface): ExitCode {
+  const { ok, says, data = null, next = '' } = answer;
+  const document = { schema: `skein.mesh-${verb}.v1`, ok, says: says.map(({ text }) => text), data, next };
+  emit(surface, json, document, (style) => meshLines(answer, style));
+  return ok ? 0 : 1;
+}
+
+export function meshLines({ says, next = '' }: DeskAnswer, style: Style): string[] {
+  const lines = says.map(({ text, tone }) => style.paint(tone ?? 'plain', clean(text)));
+  return next === '' ? lines : [...lines, `${style.paint('dim', 'next:')}  ${clean(next)}`];
+}
+
+/** `7` and `sector/7` are meant alike where only a sector can be. */
+export function targetWord(word: string | undefined): string | undefined {
+  if (word === undefined || word === 'all') return undefined;
+  return /^\d+$/.test(word)
+    ? `sector/${word}`
+    : word
+        .toLowerCase()
+        .replace(/^(sector|cluster|agent)-/, '$1/')
+        .replace(/^class\/(.)$/, (_, letter: string) => `class/${letter.toUpperCase()}`);
+}

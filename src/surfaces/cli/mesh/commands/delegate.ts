@@ -1,0 +1,8 @@
+/** `skein delegate`: work for the best agent of the mesh that can do it. */
+import type { Parsed } from '../../../shared/flags.ts';
+import { askAgents } from '../client.ts';
+import type { ExitCode, Surface } from '../../../shared/surface.ts';
+
+export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return askAgents({ verb: 'delegate' }, flags, surface);
+}

@@ -1,0 +1,278 @@
+/** `skein mesh`: starts and ends a mesh on this machine, and what only a mesh can do. Anything else is a sentence to it. */
+import { writeFile } from 'node:fs/promises';
+import { join, resolve as path } from 'node:path';
+import {
+  callMesh,
+  meshIsLive,
+  type MeshReport,
+  openMesh,
+  programsFor,
+  restoreBackup,
+  serveMesh,
+} from '../../../../features/mesh/index.ts';
+import { meshPlace } from '../../../../platform/index.ts';
+import { limitsOfNobody } from '../../../shared/limits.ts';
+import { portOf, settingsOf } from '../../config/config.ts';
+import { type Parsed, usage } from '../../../shared/flags.ts';
+import { askMesh, once, targetWord, watchMesh } from '../client.ts';
+import { hint } from '../../../shared/nearest.ts';
+import { windowsOf } from '../on-call.ts';
+import { emit, type ExitCode, fail, styleOf, type Surface, wantsJson } from '../../../shared/surface.ts';
+
+const ACTIONS = [
+  'status',
+  'up',
+  'down',
+  'freeze',
+  'thaw',
+  'add',
+  'exclude',
+  'include',
+  'calibrate',
+  'daily',
+  'kpis',
+  'incidents',
+  'conflicts',
+  'resolve',
+  'kill',
+  'jobs',
+  'answer',
+  'cancel',
+  'on-call',
+  'backup',
+  'restore',
+  'report',
+];
+const AGENTS_MAX = 1_000_000;
+const GONE_LOOK_MS = 100;
+const GONE_LOOKS_MAX = 600; // one that is still starting is up first
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const [action = 'status', ...words] = flags.words;
+  const [first] = words;
+  switch (action) {
+    case 'status':
+      return askMesh({ verb: 'status', target: targetWord(first ?? 'mesh') ?? 'mesh' }, flags, surface);
+    case 'up':
+      return up(flags, surface);
+    case 'down': {
+      const code = await askMesh({ verb: 'down' }, flags, surface);
+      if (code !== 0) return code;
+      // Whoever restores a backup next, or starts a mesh, finds its files closed.
+      for (let looks = 0; looks < GONE_LOOKS_MAX && meshIsLive(meshPlace(surface.cwd)); looks++)
+        // oxlint-disable-next-line no-await-in-loop -- one look after another
+        await once(surface, GONE_LOOK_MS);
+      return code;
+    }
+    case 'daily':
+    case 'kpis':
+    case 'incidents':
+      return askMesh({ verb: action }, flags, surface);
+    case 'conflicts': {
+      const [type, hours, before] = [flags.text('type'), flags.text('hours'), flags.text('before')];
+      if (hours !== null && !(Number(hours) > 0))
+        return fail(surface, json, usage(`"${hours}" is no number of hours`, 'skein mesh conflicts --hours 24').problem);
+      const asked = {
+        ...(first === undefined ? {} : { target: /^\d+$/.test(first) ? `agent/${first}` : (targetWord(first) ?? 'mesh') }),
+        ...(type === null ? {} : { type }),
+        ...(hours === null ? {} : { hours: Number(hours) }),
+        ...(before === null ? {} : { before }),
+      };
+      return askMesh({ verb: 'conflicts', open: flags.on('open'), ...asked }, flags, surface);
+    }
+    case 'resolve':
+      if (words.length < 2)
+        return fail(
+          surface,
+          json,
+          usage('resolve takes the name of a conflict and how it was settled', 'skein mesh conflicts --open').problem,
+        );
+      return askMesh({ verb: 'resolve', target: words[0]!, text: words.slice(1).join(' ') }, flags, surface);
+    case 'freeze':
+    case 'thaw':
+      return askMesh({ verb: action, target: targetWord(first) ?? 'mesh' }, flags, surface);
+    case 'calibrate':
+      return askMesh({ verb: 'calibrate', target: targetWord(words[0]) ?? 'mesh' }, flags, surface);
+    case 'add': {
+      const count = Number(words[0] ?? 1_000);
+      if (!Number.isInteger(count) || count < 1 || count > AGENTS_MAX)
+        return fail(surface, json, usage(`"${words[0]}" is no number of agents`, 'skein mesh add 1000').problem);
+      const agentClass = (flags.text('class') ?? 'A').toUpperCase();
+      if (!/^[A-F]$/.test(agentClass))
+        return fail(
+          surface,
+          json,
+          usage(`"${flags.text('class')}" is no class of agents: A to F`, 'skein mesh add 1000 --class C').problem,
+        );
+      return askMesh({ verb: 'add', count, target: `class/${agentClass}`, existing: flags.on('existing') }, flags, surface);
+    }
+    case 'exclude':
+    case 'include':
+      return askMesh({ verb: action, target: words[0] ?? '', capability: words[1] ?? '' }, flags, surface);
+    case 'kill': {
+      const share = words.find((word) => /^\d+(\.\d+)?%$/.test(word));
+      const target = targetWord(words.find((word) => word !== share)) ?? 'mesh';
+      if (Number.parseFloat(share ?? '0') > 100)
+        return fail(surface, json, usage(`${share} of the agents are more than there are`, 'skein mesh kill 1%').problem);
+      if (share === undefined && target === 'mesh')
+        return fail(surface, json, usage('say how many: a share, a sector, a cluster or an agent', 'skein mesh kill 1%').problem);
+      return askMesh(
+        { verb: 'kill', target, ...(share === undefined ? {} : { count: Number.parseFloat(share) }) },
+        flags,
+        surface,
+      );
+    }
+    case 'jobs': {
+      const job = Number(first ?? 0);
+      if (!Number.isInteger(job))
+        return fail(surface, json, usage(`"${first}" is no number of a job`, 'skein mesh jobs').problem);
+      return askMesh(first === undefined ? { verb: 'jobs' } : { verb: 'job', job }, flags, surface);
+    }
+    case 'answer':
+    case 'cancel': {
+      const job = Number(first);
+      const text = words.slice(1).join(' ');
+      if (!Number.isInteger(job) || (action === 'answer' && text === ''))
+        return fail(surface, json, usage(`${action} takes the number of a job`, `skein mesh ${action} 3 "yes"`).problem);
+      const name = surface.env['USER'] ?? 'operator';
+      return askMesh({ verb: action, job, text, name }, flags, surface);
+    }
+    case 'on-call': {
+      const windows = windowsOf(words.slice(1).join(' ') || 'always');
+      if (first === undefined || windows === null)
+        return fail(surface, json, usage('on-call takes a name and when', 'skein mesh on-call ann "mon-fri 9:00-17:00"').problem);
+      const capability = flags.text('capability');
+      return askMesh(
+        {
+          verb: 'on-call',
+          name: first,
+          windows,
+          consents: flags.all('consents'),
+          ...(capability === null ? {} : { capability }),
+        },
+        flags,
+        surface,
+      );
+    }
+    case 'report':
+      return report(path(surface.cwd, first ?? 'mesh-report.html'), json, surface);
+    case 'backup':
+    case 'restore':
+      if (first === undefined)
+        return fail(surface, json, usage(`${action} needs a file`, `skein mesh ${action} mesh.backup`).problem);
+      if (action === 'restore' && !meshIsLive(meshPlace(surface.cwd))) return restore(path(surface.cwd, first), json, surface);
+      return askMesh({ verb: action, text: path(surface.cwd, first) }, flags, surface);
+    default: {
+      if (flags.words.length === 1 && !action.includes(' ') && !/^(yes|yeah|no|nope|ok|okay|sure)\W*$/i.test(action))
+        return fail(
+          surface,
+          json,
+          usage(`skein mesh cannot "${action}"${hint(action, ACTIONS)}`, `skein mesh [${ACTIONS.join('|')}], or a sentence`)
+            .problem,
+        );
+      return askMesh({ verb: 'say', text: flags.words.join(' ') }, flags, surface);
+    }
+  }
+}
+
+async function restore(file: string, json: boolean, surface: Surface): Promise<ExitCode> {
+  const done = await restoreBackup(file, join(meshPlace(surface.cwd), '.skein'));
+  if (!done.ok) return fail(surface, json, done.problem);
+  const { agents, records, started } = done.value;
+  emit(surface, json, { schema: 'skein.mesh-restore.v1', ...done.value }, (style) => [
+    `${agents} agents and ${records} records are as they were`,
+    `${style.paint('dim', 'next:')}  skein mesh up --agents ${started}`,
+  ]);
+  return 0;
+}
+
+async function report(file: string, json: boolean, surface: Surface): Promise<ExitCode> {
+  const answer = await callMesh(meshPlace(surface.cwd), { verb: 'report' });
+  if (!answer.ok) return fail(surface, json, answer.problem);
+  const { meshPage } = await import('../../../report/mesh-page.ts');
+  await writeFile(file, meshPage(answer.value.data as MeshReport));
+  emit(surface, json, { schema: 'skein.mesh-report.v1', file }, () => [file]);
+  return 0;
+}
+
+async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const place = meshPlace(surface.cwd);
+  const agents = Number(flags.text('agents') ?? 30_000);
+  if (!Number.isInteger(agents) || agents < 60 || agents > AGENTS_MAX)
+    return fail(
+      surface,
+      json,
+      usage(`a mesh of "${flags.text('agents')}" agents: 60 to ${AGENTS_MAX}`, 'skein mesh up --agents 30000').problem,
+    );
+  const hosts = Number(flags.text('hosts') ?? 2);
+  if (!Number.isInteger(hosts) || hosts < 1 || hosts > 64)
+    return fail(surface, json, usage('1 to 64 hosts', 'skein mesh up --hosts 2').problem);
+  const port = portOf(flags);
+  if (!port.ok) return fail(surface, json, port.problem);
+  const work = flags.text('work') ?? 'none';
+  const programs = programsFor(flags.all('agent'), flags.all('pass-env'), {
+    cwd: surface.cwd,
+    path: surface.env['PATH'] ?? '',
+    env: surface.env,
+  });
+  if (!programs.ok) return fail(surface, json, programs.problem);
+  const settings = settingsOf(flags, surface.env, {});
+  if (!settings.ok) return fail(surface, json, settings.problem);
+  const meant = limitsOfNobody(flags, Object.keys(programs.value));
+  if (!meant.ok) return fail(surface, json, meant.problem);
+  const { agentsMax, costMax, allowances } = settings.value;
+  const taken = { kind: 'refused', what: 'a mesh is alive here already', details: [], next: 'skein status mesh' } as const;
+  if (meshIsLive(place)) return fail(surface, json, taken);
+  let end = (): void => {};
+  const over = new Promise<void>((resolve) => (end = resolve));
+  const server = await serveMesh(place, () => end()).catch((error: unknown) => {
+    if (meshIsLive(place)) return null; // started in the same moment
+    throw error;
+  });
+  if (server === null) return fail(surface, json, taken);
+  try {
+    const style = styleOf(surface, surface.stderr);
+    surface.stderr.write(
+      `${style.paint('dim', `starting ${agents} agents on ${hosts} hosts, and measuring each of them five times`)}\n`,
+    );
+    const live = await openMesh({
+      agents,
+      hosts,
+      work: /[./\\]/.test(work) ? path(surface.cwd, work) : work,
+      home: join(place, '.skein'),
+      programs: programs.value,
+      limits: { agentsMax: agentsMax.value, costMax: costMax.value, allowances },
+      place: surface.cwd,
+      ...(flags.text('tell') === null ? {} : { tell: flags.text('tell')! }),
+    });
+    let address: string | null = null;
+    try {
+      if (port.value !== null) address = await live.listen(port.value);
+    } catch (error) {
+      await live.close();
+      return fail(surface, json, {
+        kind: 'missing',
+        what: (error as Error).message,
+        details: [],
+        next: 'skein mesh up --listen 0',
+      });
+    }
+    server.up(live);
+    const forget = surface.onSignal(() => end());
+    const document = { schema: 'skein.mesh-up.v1', agents: live.size, hosts, work, pid: process.pid, place, address };
+    emit(surface, json, document, (look) => [
+      `${look.paint('strong', `${live.size} agents are up`)}  ${look.paint('dim', 'from any terminal: skein status mesh, skein broadcast "...", skein ask "...", skein mesh down')}`,
+      ...(address === null ? [] : [look.paint('dim', `${address}/metrics, /healthz and /readyz`)]),
+    ]);
+    // Nobody looks at a panel in a file; whoever has a terminal sees the same as by `skein top`.
+    if (!json) void watchMesh(surface, over);
+    await over;
+    forget();
+    await live.close();
+    return 0;
+  } finally {
+    await server.close();
+  }
+}

@@ -1,0 +1,129 @@
+/**
+ * A live mesh on a terminal: `meshFrame` says what is worth seeing now, `meshNews` what happened since the last look and stays. One cell
+ * for each sector, what is under way, and the longest work in hand. Healthy is dim. Pure.
+ */
+import { escalatedText, type MeshTop } from '../../../features/mesh/index.ts';
+import { type Cell, clean, clip, duration, plural, type Style, symbol, table, type Tone } from '../../shared/terminal.ts';
+
+const CELLS_MAX = 300;
+const ROWS_MAX = 6;
+const WELL = 950;
+const DOWN = 500;
+/** Of so few nobody wants to know the half. */
+const FEW = 10;
+
+export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
+  const { status, figures, inHand, last, startedAt } = top;
+  const { agents, active, degraded, offline, quarantined, mode, frozen, underWay, conflictsHour } = status;
+  const up = active + degraded;
+  const title = `${whole(agents)} agents`;
+  const rest = [
+    up === agents ? 'all there' : `${whole(up)} there`,
+    mode === 'FULL' ? '' : mode,
+    frozen.length === 0 ? '' : `frozen: ${frozen.slice(0, 3).join(', ')}${frozen.length > 3 ? ', ...' : ''}`,
+    `up ${duration(now - startedAt)}`,
+  ].filter((each) => each !== '');
+  const head = clip(style, `${title}  ${rest.join('  ')}`, style.width);
+  const lines = [style.paint('strong', head.slice(0, title.length)) + head.slice(title.length), ...mapOf(top.sectors, style)];
+  const notes: (readonly [Tone, string])[] = [];
+  if (offline > 0)
+    notes.push([
+      'alarm',
+      `${symbol(style, 'open')} ${plural(offline, 'agent')} gone: started anew by themselves, or by skein heal`,
+    ]);
+  if (quarantined > 0)
+    notes.push(['conflict', `${symbol(style, 'conflict')} ${plural(quarantined, 'agent')} in quarantine: skein heal`]);
+  if (status.openClusters > 0)
+    notes.push(['alarm', `${symbol(style, 'open')} ${plural(status.openClusters, 'cluster')} behind an open breaker`]);
+  if (conflictsHour > 0)
+    notes.push(['conflict', `${symbol(style, 'conflict')} ${plural(conflictsHour, 'conflict')} in the last hour`]);
+  for (const [i, text] of escalatedText(status, now).entries())
+    notes.push(i === 0 ? ['alarm', `${symbol(style, 'conflict')} escalated: ${clean(text)}`] : ['plain', `  ${text}`]);
+  for (const { job, asked, text } of top.asked.slice(0, ROWS_MAX))
+    notes.push(['strong', `${symbol(style, 'waiting')} job ${job} waits for ${asked.map(clean).join(' or ')}: ${clean(text)}`]);
+  for (const restriction of status.restrictions) notes.push(['plain', `${symbol(style, 'blocked')} ${restriction}`]);
+  lines.push(...notes.map(([tone, text]) => style.paint(tone, clip(style, `  ${text}`, style.width))));
+  for (const { operation, target, ready } of underWay.slice(0, ROWS_MAX)) {
+    const when = target > now ? `T in ${duration(target - now)}` : 'counting';
+    lines.push(
+      clip(
+        style,
+        `  ${symbol(style, 'working')} ${operation.replace(/-[0-9a-f]{12}$/, '')}  ${whole(ready)} ready  ${when}`,
+        style.width,
+      ),
+    );
+  }
+  const rows = inHand
+    .slice(0, ROWS_MAX)
+    .map(({ agent, text, waitingOn, sinceMs }): Cell[] => [
+      { text: symbol(style, 'working'), tone: 'dim' },
+      { text: `agent ${agent}` },
+      { text: clean(text), tone: 'dim' },
+      { text: waitingOn.startsWith('its ') ? '' : `waits for ${clean(waitingOn)}` },
+      { text: duration(sinceMs), tone: 'dim' },
+    ]);
+  lines.push(...table(style, rows, [2, 3]));
+  if (last !== null && underWay.length === 0)
+    lines.push(style.paint('dim', clip(style, `  last: ${lastText(last)}, ${duration(now - last.at)} ago`, style.width)));
+  const { rootLagP99Ms, hosts, memoryBytes } = figures;
+  const late = Math.max(rootLagP99Ms, ...hosts.map(({ lagP99Ms }) => lagP99Ms));
+  const machine = `  ${plural(hosts.length, 'host')}, loops late by ${duration(late)} at most, ${Math.round(memoryBytes / 1e6)} MB`;
+  lines.push(style.paint('dim', clip(style, machine, style.width)));
+  return lines;
+}
+
+/** Incidents and operations that ended since the last look: said once, above the moving part. */
+export function meshNews(before: MeshTop | null, after: MeshTop, style: Style): string[] {
+  if (before === null) return [];
+  const news: string[] = [];
+  for (const { at, where, agents, done, failure } of after.incidents.toReversed()) {
+    if (at <= (before.incidents[0]?.at ?? before.at)) continue;
+    const text = `${symbol(style, 'refused')} ${where}: ${clean(done)} (${failure === 'TRANSIENT_NETWORK' ? 'silent, ' : ''}${plural(agents, 'agent')})`;
+    news.push(style.paint('alarm', clip(style, text, style.width)));
+  }
+  const { last } = after;
+  if (last !== null && last.at !== before.last?.at) {
+    const isWhole = last.inWindow >= 0.95 * last.told;
+    news.push(
+      style.paint(
+        isWhole ? 'dim' : 'plain',
+        clip(style, `${symbol(style, isWhole ? 'landed' : 'open')} ${lastText(last)}`, style.width),
+      ),
+    );
+  }
+  return news;
+}
+
+function lastText({ verb, text, told, inWindow, windowMs, lateMs }: NonNullable<MeshTop['last']>): string {
+  const said = text === '' ? verb : `${verb} "${clean(text).slice(0, 60)}"`;
+  const half = lateMs === null || told < FEW ? '' : `, half of them ${lateMs.toFixed(1)} ms after T`;
+  return `${said}: ${whole(inWindow)} of ${whole(told)} within ${windowMs} ms${half}`;
+}
+
+/** A cell for each sector, or for several where there are too many; rows of fifty. */
+function mapOf(sectors: MeshTop['sectors'], style: Style): string[] {
+  const each = Math.ceil(sectors.length / CELLS_MAX);
+  const cells = Array.from({ length: Math.ceil(sectors.length / each) }, (_, i) => sectors.slice(i * each, (i + 1) * each));
+  const perRow = Math.min(50, style.width - 13);
+  const lines: string[] = [];
+  for (let from = 0; from < cells.length; from += perRow) {
+    // Neighbours that look alike are painted together.
+    const runs: { readonly tone: Tone; text: string }[] = [];
+    for (const group of cells.slice(from, from + perRow)) {
+      const there = Math.min(...group.map(({ permille }) => permille));
+      const look: readonly [Tone, Parameters<typeof symbol>[1]] = group.every(({ isFrozen }) => isFrozen)
+        ? ['strong', 'blocked']
+        : there >= WELL
+          ? ['dim', 'waiting']
+          : ['alarm', there < DOWN ? 'refused' : 'open'];
+      const [tone, text] = [look[0], symbol(style, look[1])];
+      if (runs.at(-1)?.tone === tone) runs.at(-1)!.text += text;
+      else runs.push({ tone, text });
+    }
+    lines.push(`  ${from === 0 ? 'sectors  ' : '         '}${runs.map(({ tone, text }) => style.paint(tone, text)).join('')}`);
+  }
+  return lines;
+}
+
+const english = new Intl.NumberFormat('en');
+const whole = (value: number): string => english.format(Math.round(value));

@@ -1,0 +1,117 @@
+/** What each agent of a run is doing now and what it said last, from the transcripts as they grow. */
+import type { RunView } from '../../../features/run/index.ts';
+import type { work } from '../../../contracts/index.ts';
+import { RunTranscripts, type TranscriptEvent } from '../../../features/run/transcripts.ts';
+import { clean, clip, type Style, symbol } from '../../shared/terminal.ts';
+
+export interface Activity {
+  readonly task: string;
+  readonly fence: number;
+  readonly role: 'agent' | 'reviewer';
+  /** Its latest tool call, denial, retry or error; null before the first one and after it has ended. */
+  readonly doing: string | null;
+  /** Its last message; for a script, the last line that it printed. */
+  readonly said: string | null;
+}
+
+/** One event of the run's event stream. */
+export interface AgentStep extends Pick<Activity, 'task' | 'fence' | 'role'> {
+  readonly kind: string;
+  readonly tool: string | null;
+  readonly text: string;
+}
+
+const TEXT_MAX = 500; // `skein logs` has the rest
+const STEP_TYPES: ReadonlySet<string> = new Set(['message', 'tool-call', 'denial', 'retry', 'error', 'truncated']);
+
+export class ActivityWatch {
+  readonly #transcripts: RunTranscripts;
+  readonly #tasks = new Map<string, { record: work.TaskRecord | null; closedFence: number; trackers: Tracker[] }>();
+  #isFirst = true;
+
+  constructor(repository: string, run: string) {
+    this.#transcripts = new RunTranscripts(repository, run);
+  }
+
+  /** Reads what is new and returns it as steps. The first call returns none: what happened before it is not news. */
+  poll({ run, tasks }: RunView): AgentStep[] {
+    const steps: AgentStep[][] = [];
+    const roles = run.spec.reviewer === undefined ? (['agent'] as const) : (['agent', 'reviewer'] as const);
+    for (const task of tasks) {
+      if (task.attempts.length === 0) continue;
+      const { id } = task.spec;
+      const known = this.#tasks.get(id) ?? { record: null, closedFence: -1, trackers: [] };
+      this.#tasks.set(id, known);
+      if (known.record === task && !hasProcess(task)) continue;
+      known.record = task;
+      for (const { fence, outcome } of task.attempts) {
+        if (fence <= known.closedFence) continue;
+        if (!this.#isFirst || outcome === 'running') {
+          if (known.trackers[0]?.activity.fence !== fence)
+            known.trackers = roles.map((role) => new Tracker({ task: id, fence, role }, this.#transcripts));
+          for (const tracker of known.trackers) steps.push(tracker.read());
+        }
+        if (outcome !== 'running') [known.closedFence, known.trackers] = [fence, []];
+      }
+    }
+    const news = this.#isFirst ? [] : steps.flat();
+    this.#isFirst = false;
+    return news;
+  }
+
+  /** As of the last `poll`; null when no agent is working on the task or it has printed nothing yet. */
+  of(task: work.TaskRecord): Activity | null {
+    if (!hasProcess(task)) return null;
+    const activity = this.#tasks.get(task.spec.id)?.trackers.findLast(({ hasEvents }) => hasEvents)?.activity;
+    return activity === undefined || (activity.doing === null && activity.said === null) ? null : activity;
+  }
+}
+
+/** One line, safe for a terminal. */
+export function activityText({ role, doing, said }: Activity, style: Style): string {
+  const shortened = doing === null || said === null ? doing : clip(style, clean(doing), Math.floor(style.width / 2));
+  const parts = [shortened, said === null ? null : `"${said}"`].filter((part) => part !== null);
+  return clean(`${role === 'reviewer' ? 'reviewer: ' : ''}${parts.join(` ${symbol(style, 'between')} `)}`);
+}
+
+function hasProcess({ state }: work.TaskRecord): boolean {
+  return state === 'working' || state === 'vetting';
+}
+
+class Tracker {
+  readonly #read: () => readonly TranscriptEvent[];
+  #hasMessage = false;
+  activity: Activity;
+  hasEvents = false;
+
+  constructor(key: Pick<Activity, 'task' | 'fence' | 'role'>, transcripts: RunTranscripts) {
+    this.#read = transcripts.watch(key);
+    this.activity = { ...key, doing: null, said: null };
+  }
+
+  /** Of plain output only the last line becomes a step, so that a script's flood is not repeated. */
+  read(): AgentStep[] {
+    const events = this.#read();
+    this.hasEvents ||= events.length > 0;
+    const { task, fence, role } = this.activity;
+    const lastPlain = events.findLast(({ type }) => type === 'stdout' || type === 'stderr');
+    return events.flatMap((event) => {
+      if (event.type === 'end') this.activity = { ...this.activity, doing: null };
+      if (event !== lastPlain && !STEP_TYPES.has(event.type)) return [];
+      const whole = event.text.trim();
+      const line = event === lastPlain ? whole.slice(Math.max(whole.lastIndexOf('\n'), whole.lastIndexOf('\r')) + 1) : whole;
+      const text = line.length > TEXT_MAX ? `${line.slice(0, TEXT_MAX - 3).replace(/\p{Cs}$/u, '')}...` : line;
+      this.#note(event, text);
+      return [{ task, fence, role, kind: event.type, tool: event.tool ?? null, text }];
+    });
+  }
+
+  #note({ type, tool }: TranscriptEvent, text: string): void {
+    const isPlain = type === 'stdout' || type === 'stderr';
+    if (isPlain && this.#hasMessage) return;
+    this.#hasMessage ||= type === 'message';
+    const prefix = type === 'tool-call' ? '' : `${type === 'denial' ? 'denied' : type}: `;
+    const doing = `${prefix}${tool === undefined ? '' : `${tool} `}${text}`;
+    this.activity = { ...this.activity, ...(isPlain || type === 'message' ? { said: text } : { doing }) };
+  }
+}

@@ -1,0 +1,73 @@
+/** `skein review`: the changes of a run that wait for a person, with their reasons; for named tasks, with their diffs. */
+import type { Parsed } from '../../../shared/flags.ts';
+import { heldTasks } from '../held-tasks.ts';
+import { taskWord } from '../../../shared/next-steps.ts';
+import { heldLines, verdictRow } from '../report.ts';
+import { taskOf } from '../../../shared/summary.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { plural, type Style, table } from '../../../shared/terminal.ts';
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const here = await surface.openFleet(surface.cwd);
+  if (!here.ok) return fail(surface, json, here.problem);
+  const found = await heldTasks(here.value, flags.words);
+  if (!found.ok) return fail(surface, json, found.problem);
+  const { run, named } = found.value;
+  const tasks = found.value.tasks.map((task) => taskOf(run, task));
+  const { diffs } = await here.value.evidence(
+    run,
+    tasks.map(({ attempts }) => attempts.at(-1)!.change!),
+  );
+  const held = tasks.map(({ id, title, attempts, needsReview = [], verdicts }) => {
+    const { agent, change, files, filesTotal, said = '' } = attempts.at(-1)!;
+    const which = `${run} ${taskWord(id)} --change ${change!.slice(0, 12)}`;
+    const commands = { approve: `skein approve ${which}`, reject: `skein reject ${which} -m REASON` };
+    return {
+      task: id,
+      title,
+      agent,
+      change: change!,
+      reasons: needsReview,
+      verdicts,
+      files,
+      filesTotal,
+      said,
+      diff: diffs.get(change!) ?? null,
+      ...commands,
+    };
+  });
+  emit(surface, json, { schema: 'skein.review.v1', run, held }, (style) => {
+    if (held.length === 0) return [`run ${run} has no change that needs review`];
+    const withDiff = named || held.length === 1;
+    return [
+      `${style.paint('strong', `run ${run}`)}  ${plural(held.length, 'change')} to review`,
+      ...held.flatMap(({ task, change, verdicts, diff, approve, reject }, i) => [
+        '',
+        ...heldLines(tasks[i]!, style),
+        ...table(
+          style,
+          verdicts.map((verdict) => verdictRow(verdict, '', style)),
+          [2],
+          6,
+        ),
+        ...(withDiff && diff !== null ? ['', ...diffLines(diff, style), ''] : []),
+        ...[withDiff ? `git show ${change.slice(0, 12)}` : `skein review ${run} ${taskWord(task)}`, approve, reject].map(
+          (line) => `      ${line}`,
+        ),
+      ]),
+    ];
+  });
+  return 0;
+}
+
+/** Control and invisible characters are spelled out, so that the terminal shows everything that would land. */
+function diffLines(diff: string, style: Style): string[] {
+  return diff
+    .trimEnd()
+    .split('\n')
+    .map((line) => {
+      const text = line.replaceAll(/(?!\t)[\p{Cc}\p{Cf}\u2028\u2029]/gu, (char) => `\\u{${char.codePointAt(0)!.toString(16)}}`);
+      return style.paint(line.startsWith('+') ? 'strong' : line.startsWith('-') ? 'alarm' : 'dim', text);
+    });
+}

@@ -1,0 +1,165 @@
+/** `skein status`: tasks, processes, memory, disk and cost by lease, from any terminal; changes nothing. */
+import type { work } from '../../../../contracts/index.ts';
+import { type Activity, activityText, ActivityWatch } from '../agent-activity.ts';
+import type { Parsed } from '../../../shared/flags.ts';
+import { headLine, stateText } from '../progress.ts';
+import { readRun, type Read } from '../../../shared/reading.ts';
+import { costText, goesOn } from '../../../shared/summary-text.ts';
+import { costOf, endOf, haltWords, iso } from '../../../shared/summary.ts';
+import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { bytes, type Cell, clean, clock, duration, money, plural, type Style, symbol, table } from '../../../shared/terminal.ts';
+import { titleBeside } from '../../../shared/titles.ts';
+
+const MARKS = {
+  waiting: 'waiting',
+  ready: 'waiting',
+  preparing: 'working',
+  working: 'working',
+  taking: 'working',
+  vetting: 'working',
+  queued: 'queued',
+  landing: 'queued',
+  landed: 'landed',
+  open: 'open',
+  failed: 'open',
+  blocked: 'blocked',
+  held: 'conflict',
+} as const satisfies Record<work.TaskState, string>;
+
+const AGENTS_SHOWN = 50;
+const TASKS_SHOWN = 200; // all of it was asked for, unless it is thousands; the JSON has every one
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const [word] = flags.words;
+  if (word !== undefined && /^(mesh$|sector|cluster|agent)/.test(word)) {
+    const { askMesh, targetWord } = await import('../../mesh/client.ts');
+    return askMesh({ verb: 'status', target: targetWord(word) ?? 'mesh' }, flags, surface);
+  }
+  const json = wantsJson(surface, flags.on('json'));
+  const here = await surface.openFleet(surface.cwd);
+  if (!here.ok) return fail(surface, json, here.problem);
+  const run = await chosenRun(here.value, flags.words[0]);
+  if (!run.ok) {
+    const halts = await here.value.halts();
+    const details = halts.ok ? halts.value.map(haltWords) : [];
+    return fail(surface, json, { ...run.problem, details: [...run.problem.details, ...details] });
+  }
+  const read = await readRun(here.value, run.value, surface);
+  if (!read.ok) return fail(surface, json, read.problem);
+  const { reading, summary } = read.value;
+  const processes = reading.processes.map(({ task, pid, command, startedAt, memoryBytes }) => ({
+    task,
+    pid,
+    command,
+    startedAt: iso(startedAt),
+    memoryBytes: memoryBytes ?? 'unknown',
+  }));
+  const { usedBytes, freeBytes } = reading.disk;
+  const disk = { usedBytes: usedBytes ?? 'unknown', freeBytes: freeBytes ?? 'unknown' };
+  // A run that is over is held by nothing, and yet the next one would not start.
+  const halts = read.value.halts.map((halt) => ({ ...halt, at: iso(halt.at) }));
+  const next = halts.filter(({ id }) => !summary.halts.some((halt) => halt.id === id));
+  const agents = agentsOf(here.value.repository, read.value);
+  const { state } = reading;
+  const document = { schema: 'skein.status.v1', state, asOf: iso(reading.asOf), halts, processes, agents, disk, summary };
+  emit(surface, json, document, (style) => [
+    ...next.flatMap((halt) => [
+      style.paint('alarm', clean(haltWords(halt))),
+      ...(endOf(halt) === '' ? [] : [`  ends with  ${endOf(halt)}`]),
+    ]),
+    ...statusText(read.value, surface.now(), style, agents),
+  ]);
+  return 0;
+}
+
+/** For each task that has not landed: what its agent is doing now, or else what it said last. */
+function agentsOf(repository: string, { reading: { view, state } }: Read): Activity[] {
+  const watch = new ActivityWatch(repository, view.run.spec.run);
+  watch.poll(view);
+  return view.tasks.flatMap((task): Activity[] => {
+    const activity = watch.of(task);
+    if (activity !== null) return [state === 'live' ? activity : { ...activity, doing: null }];
+    const { fence = 0, said = '' } = task.attempts.at(-1) ?? {};
+    return task.state === 'landed' || said === '' ? [] : [{ task: task.spec.id, fence, role: 'agent', doing: null, said }];
+  });
+}
+
+/** What runs has its money reserved, where a cap was set. */
+function leaseCost(task: work.TaskRecord, attempt: work.AttemptRecord): string {
+  const cost = costOf(task, attempt);
+  if (cost !== null) return money(cost);
+  const { outcome, budget = null } = attempt;
+  return outcome === 'running' && budget !== null ? `up to ${money(budget)}` : 'unknown';
+}
+
+export function statusText({ reading, summary }: Read, now: number, style: Style, agents: readonly Activity[] = []): string[] {
+  const { view } = reading;
+  const at = reading.state === 'live' ? now : reading.asOf;
+  const lines = [headLine(view, at, style, summary.phase)];
+  const title = (text: string, rest: string): string => `${style.paint('strong', text)}  ${style.paint('dim', rest)}`;
+  if (reading.state === 'stored') {
+    const over = summary.phase === 'finished' || summary.phase === 'stopped';
+    const text = over ? `ended; as of ${iso(at)}` : `interrupted: its process is gone; as of ${iso(at)}`;
+    lines.push(over ? style.paint('dim', `  ${text}`) : style.paint('alarm', `  ${symbol(style, 'open')} ${text}`));
+  }
+  for (const halt of summary.halts) lines.push(style.paint('alarm', `  ${symbol(style, 'open')} ${clean(haltWords(halt))}`));
+  if (reading.state === 'stored' && summary.phase !== 'finished') lines.push('', ...goesOn(summary));
+  const tasks = view.tasks.slice(0, TASKS_SHOWN).map((task): Cell[] => [
+    {
+      text: symbol(style, MARKS[task.state]),
+      tone: task.state === 'held' ? 'conflict' : MARKS[task.state] === 'open' ? 'alarm' : 'dim',
+    },
+    { text: clean(task.spec.id) },
+    { text: titleBeside(task.spec.id, task.spec.title), tone: 'dim' },
+    { text: stateText(task), tone: ['open', 'failed', 'held'].includes(task.state) ? 'plain' : 'dim' },
+    { text: clean(task.detail), tone: 'dim' },
+  ]);
+  lines.push('', title('tasks', `${summary.landed} of ${view.tasks.length} landed`), ...table(style, tasks, [4, 2, 1]));
+  if (view.tasks.length > TASKS_SHOWN) lines.push(style.paint('dim', `  and ${view.tasks.length - TASKS_SHOWN} more: --json`));
+  const { run } = view.run.spec;
+  if (view.tasks.some(({ state }) => state === 'held')) lines.push(`  to approve or reject: skein review ${run}`);
+  const activities = agents
+    .toSorted((a, b) => Number(b.doing !== null) - Number(a.doing !== null))
+    .slice(0, AGENTS_SHOWN)
+    .map((activity): Cell[] => [{ text: `${clean(activity.task)}#${activity.fence}` }, { text: activityText(activity, style) }]);
+  if (agents.length > 0)
+    lines.push('', title('agents', `skein logs ${run} shows everything`), ...table(style, activities, [1, 0]));
+  if (agents.length > AGENTS_SHOWN) lines.push(style.paint('dim', `  and ${agents.length - AGENTS_SHOWN} more: --json`));
+  lines.push('', title('processes', reading.processes.length === 0 ? 'none' : String(reading.processes.length)));
+  const rows = reading.processes.map((process): Cell[] => [
+    { text: clean(process.task) },
+    { text: `pid ${process.pid}`, tone: 'dim' },
+    { text: clean(process.command) },
+    { text: bytes(process.memoryBytes), tone: 'dim' },
+    { text: clock(now - process.startedAt), tone: 'dim' },
+  ]);
+  lines.push(...table(style, rows, [2]));
+  const firing = (view.run.alerts ?? []).filter(({ state }) => state === 'firing');
+  if (firing.length > 0)
+    lines.push('', title(reading.state === 'stored' ? 'alerts when it ended' : 'alerts', String(firing.length)));
+  for (const { rule, detail, runbook } of firing)
+    lines.push(style.paint('alarm', `  ${rule}: ${clean(detail)}`), style.paint('dim', `  ${runbook}`));
+  const leases = view.tasks.flatMap((task) =>
+    task.attempts.map((attempt): Cell[] => [
+      { text: `${clean(task.spec.id)}#${attempt.fence}` },
+      { text: clean(attempt.agent), tone: 'dim' },
+      // What waits for its turn or its check is no agent at work.
+      {
+        text: attempt.outcome === 'running' && task.state !== 'working' ? stateText(task) : attempt.outcome,
+        tone: ['refused', 'agent-failed'].includes(attempt.outcome) ? 'alarm' : 'dim',
+      },
+      { text: leaseCost(task, attempt) },
+      { text: duration(attempt.durationMs ?? Math.max(0, (attempt.endedAt ?? at) - attempt.startedAt)), tone: 'dim' },
+    ]),
+  );
+  lines.push('', title('cost', costText(summary.cost)), ...table(style, leases, [0]));
+  const used = summary.used.map(({ agent, attempts, cost, tokens }): Cell[] => [
+    { text: clean(agent) },
+    { text: plural(attempts, 'attempt'), tone: 'dim' },
+    { text: cost === 'unknown' ? 'cost unknown' : money(cost) },
+    { text: tokens === 'unknown' ? 'tokens unknown' : `${tokens} tokens`, tone: 'dim' },
+  ]);
+  if (used.length > 0) lines.push('', title('by agent', ''), ...table(style, used, [0]));
+  lines.push('', title('disk', `private clones ${bytes(reading.disk.usedBytes)}, free ${bytes(reading.disk.freeBytes)}`));
+  return lines;
+}

@@ -1,0 +1,12 @@
+/** `skein worker`: this machine's end of `skein run --on`. Its input and output belong to the run. */
+import type { Parsed } from '../../../shared/flags.ts';
+import { type ExitCode, fail, type Surface } from '../../../shared/surface.ts';
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const here = await surface.openFleet(surface.cwd);
+  if (!here.ok) return fail(surface, false, here.problem);
+  const { workFor } = await import('../../../../features/run/index.ts');
+  const ends = { readable: process.stdin, writable: process.stdout };
+  await workFor(here.value.repository, ends, { version: surface.versions.skein, passEnv: flags.all('pass-env') });
+  return 0;
+}

@@ -1,0 +1,96 @@
+/** What `skein approve` and `skein reject` share: choosing the tasks, passing on the decision and reporting what came of it. */
+import type { Fleet } from '../../../features/repo/index.ts';
+import type { ReviewDecision, RunView } from '../../../features/run/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { heldTasks } from './held-tasks.ts';
+import { heldLines } from './report.ts';
+import { standingOf } from '../../shared/summary-text.ts';
+import { keepReport } from '../../report/write.ts';
+import type { RunSummary } from '../../shared/schema.ts';
+import { summarise } from '../../shared/summary.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { clean, type Style, wrap } from '../../shared/terminal.ts';
+
+/** Exits 0 when every rejection was recorded, or every approved change has landed. */
+export async function decide(decision: ReviewDecision['decision'], flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const here = await surface.openFleet(surface.cwd);
+  if (!here.ok) return fail(surface, json, here.problem);
+  const fleet = here.value;
+  const found = await heldTasks(fleet, flags.words);
+  if (!found.ok) return fail(surface, json, found.problem);
+  const { run, tasks, named } = found.value;
+  const ids = tasks.map(({ spec }) => spec.id);
+  if (ids.length === 0)
+    return fail(surface, json, {
+      kind: 'refused',
+      what: `run ${run} has no change that needs review`,
+      details: [],
+      next: `skein status ${run}`,
+    });
+  if (ids.length > 1 && !named && !flags.on('all'))
+    return fail(
+      surface,
+      json,
+      usage(`${ids.length} changes need review: ${ids.join(', ')}; name the tasks, or add --all`, `skein review ${run}`).problem,
+    );
+  if (ids.length > 1 && flags.text('change') !== null)
+    return fail(
+      surface,
+      json,
+      usage('--change identifies the change of one task', `skein ${decision} ${run} TASK --change COMMIT`).problem,
+    );
+  let { view } = found.value;
+  for (const [at, { spec, attempts }] of tasks.entries()) {
+    const change = flags.text('change') ?? attempts.at(-1)!.change!;
+    const decided = await fleet.review(run, { task: spec.id, decision, comment: flags.text('message') ?? '', change });
+    if (!decided.ok) {
+      const earlier = at === 0 ? [] : [`the decision was recorded for ${ids.slice(0, at).join(', ')}`];
+      return fail(surface, json, { ...decided.problem, details: [...decided.problem.details, ...earlier] });
+    }
+    view = decided.value;
+  }
+  const summary = await summaryOf(fleet, view, surface);
+  const results = summary.tasks.filter(({ id }) => ids.includes(id));
+  const next = nextOf(summary);
+  const exit = decision === 'reject' || results.every(({ state }) => state === 'landed') ? 0 : 1;
+  emit(surface, json, { schema: 'skein.review-decision.v1', run, decision, tasks: results, next, exit }, (style) => [
+    ...results.flatMap((task) => resultLines(decision, task, style)),
+    '',
+    ...next.map((line) => `${style.paint('dim', 'next:')}  ${line}`),
+  ]);
+  return exit;
+}
+
+/** A run that is not live gets its report page written again. */
+async function summaryOf(fleet: Fleet, view: RunView, surface: Surface): Promise<RunSummary> {
+  const context = {
+    versions: surface.versions,
+    now: surface.now(),
+    failOnOpen: false,
+    agentsFound: [],
+    notes: [],
+    interrupted: false,
+  };
+  const summary = summarise(view, context);
+  if (summary.endedAt !== null) await keepReport(fleet, summary, view);
+  return summary;
+}
+
+function nextOf({ run, tasks, endedAt }: RunSummary): string[] {
+  const has = (...states: readonly string[]): boolean => tasks.some(({ state }) => states.includes(state));
+  const review = has('held') ? [`skein review ${run}`] : [];
+  if (endedAt === null) return [...review, `skein status ${run}`];
+  if (has('ready', 'queued', 'open') || (!has('held') && has('waiting'))) return [...review, `skein resume ${run}`];
+  return review.length > 0 ? review : [`skein land ${run}`];
+}
+
+function resultLines(decision: ReviewDecision['decision'], task: RunSummary['tasks'][number], style: Style): string[] {
+  const id = style.paint('strong', clean(task.id));
+  if (decision === 'reject') return [`${id} was rejected; its next attempt receives the diff and your reason`];
+  if (task.state === 'landed') return [`${id} landed as ${task.commit!.slice(0, 9)}`, ...wrap(style, clean(standingOf(task)), 2)];
+  if (task.state === 'held')
+    return [`${id} was approved, but checking it on the current tip found more to review`, ...heldLines(task, style)];
+  if (task.state === 'queued') return [`${id} was approved, but the run stopped before it landed`];
+  return [`${id} was approved, but did not land on the current tip`, ...wrap(style, clean(task.detail), 2)];
+}

@@ -1,0 +1,116 @@
+/** What changed between two committed views of a run, as the lines that go to stderr when nobody watches. Pure. */
+import type { Prepared, RunNews, RunView } from '../../../features/run/index.ts';
+import type { work } from '../../../contracts/index.ts';
+import type { AgentStep } from './agent-activity.ts';
+import type { RunEvent } from '../../shared/schema.ts';
+import { attemptsMost, findingOf, iso, verdictOf } from '../../shared/summary.ts';
+
+type Distributed<T> = T extends unknown ? Omit<T, 'schema' | 'seq' | 'at' | 'run'> : never;
+export type EventBody = Distributed<RunEvent>;
+
+/** Numbers the events of one process; `seq` has no gaps. */
+export function eventWriter(write: (line: string) => void, now: () => number): (run: string | null, body: EventBody) => void {
+  let seq = 0;
+  return (run, body) => {
+    const { type, ...rest } = body;
+    write(`${JSON.stringify({ schema: 'skein.run-event.v1', seq: seq++, at: iso(now()), run, type, ...rest })}\n`);
+  };
+}
+
+export function planEvent(prepared: Prepared): EventBody {
+  const { limits, tasks, sandbox } = prepared.spec;
+  return {
+    type: 'plan',
+    tasks: tasks.length,
+    agentsAtOnce: prepared.plan.agentsAtOnce,
+    attemptsMost: attemptsMost(prepared),
+    minutesMost: limits.wallTime / 60_000,
+    costCap: limits.costMax ?? 'unknown',
+    sandbox,
+  };
+}
+
+/** What a check or a probe says while it is at it. */
+export function newsEvent(news: Exclude<RunNews, { kind: 'progress' }>): EventBody {
+  return news.kind === 'verdict'
+    ? { type: 'verdict', verdict: verdictOf(news.verdict) }
+    : { type: 'finding', probe: news.probe, finding: findingOf(news.finding) };
+}
+
+/** Places each step after the start of its attempt and before anything else that `events` say about it. */
+export function withSteps(events: readonly EventBody[], steps: readonly AgentStep[]): EventBody[] {
+  const keyOf = ({ task, fence }: { task: string; fence: number }): string => `${fence}/${task}`;
+  const after = new Map(events.flatMap((event) => (event.type === 'attempt-started' ? [[keyOf(event), [] as EventBody[]]] : [])));
+  const first: EventBody[] = [];
+  for (const step of steps) (after.get(keyOf(step)) ?? first).push({ type: 'agent', ...step });
+  return first.concat(
+    events.flatMap((event) => (event.type === 'attempt-started' ? [event, ...after.get(keyOf(event))!] : [event])),
+  );
+}
+
+/** What was said since, oldest first. */
+export function newAlerts(before: RunView['run'] | undefined, after: RunView['run']): readonly work.AlertRecord[] {
+  const known = new Set(before?.alerts);
+  const seen = new Set([...known].map(({ rule, labels, at }) => `${rule}${labels}${at}`));
+  return (after.alerts ?? []).filter(({ rule, labels, at }) => !seen.has(`${rule}${labels}${at}`)).toReversed();
+}
+
+export function eventsBetween(before: RunView | null, after: RunView): EventBody[] {
+  const events: EventBody[] = [];
+  const was = before?.run;
+  const is = after.run;
+  const ended = is.phase === 'finished' || is.phase === 'stopped';
+  const phase = (): void => {
+    if (was !== undefined && was.phase === is.phase && was.reason === is.reason) return;
+    const { phase: name, reason, landed, spent, unknownCosts } = is;
+    events.push({ type: 'phase', phase: name, reason, landed, spent, unknownAttempts: unknownCosts });
+  };
+  if ((was?.baseline ?? null) === null && is.baseline !== null)
+    events.push({ type: 'baseline', verdicts: is.baseline.verdicts.map(verdictOf), unstable: [...is.baseline.unstable] });
+  if (!ended) phase();
+
+  for (const { rule, severity, state, detail, runbook } of newAlerts(was, is))
+    events.push({ type: 'alert', rule, severity, state, detail, runbook });
+  const states = new Map((before?.probes ?? []).map((probe) => [probe.spec.name, probe.state]));
+  for (const { spec, state, detail, result, tasks } of after.probes) {
+    if (state === 'waiting' || states.get(spec.name) === state) continue;
+    events.push({ type: 'probe', probe: spec.name, state, detail, findings: result?.findings.length ?? 0, tasks: tasks.length });
+  }
+  const earlier = new Map((before?.tasks ?? []).map((task) => [task.spec.id, task]));
+  for (const task of after.tasks) {
+    const old = earlier.get(task.spec.id);
+    if (old === task) continue;
+    const known = new Map((old?.attempts ?? []).map((attempt) => [attempt.fence, attempt]));
+    for (const attempt of task.attempts) {
+      const { fence, agent, tier, outcome } = attempt;
+      if (!known.has(fence)) events.push({ type: 'attempt-started', task: task.spec.id, fence, agent, tier });
+      if (outcome !== 'running' && (known.get(fence)?.outcome ?? 'running') === 'running')
+        events.push({
+          type: 'attempt-ended',
+          task: task.spec.id,
+          fence,
+          agent,
+          outcome,
+          cost: attempt.cost ?? 'unknown',
+          violations: attempt.violations.map(({ rule, detail }) => ({ rule, detail })),
+        });
+    }
+    if (old?.state !== task.state || old.detail !== task.detail)
+      events.push({ type: 'task', task: task.spec.id, state: task.state, detail: task.detail });
+    if (task.state === 'landed' && old?.state !== 'landed') {
+      const winner = task.attempts.findLast((attempt) => attempt.outcome === 'landed');
+      const files = winner?.files ?? [];
+      events.push({
+        type: 'landed',
+        task: task.spec.id,
+        agent: winner?.agent ?? '',
+        commit: task.commit ?? '',
+        files: winner?.filesTotal ?? 0,
+        added: files.reduce((sum, file) => sum + file.added, 0),
+        removed: files.reduce((sum, file) => sum + file.removed, 0),
+      });
+    }
+  }
+  if (ended) phase(); // the last word of a sitting, also when one commit held all of it
+  return events;
+}

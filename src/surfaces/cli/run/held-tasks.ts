@@ -1,0 +1,37 @@
+/** Finds the held tasks that the words of `skein review`, `approve` and `reject` name. */
+import type { Fleet } from '../../../features/repo/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import type { RunView } from '../../../features/run/index.ts';
+import type { work } from '../../../contracts/index.ts';
+import { usage } from '../../shared/flags.ts';
+import { hint } from '../../shared/nearest.ts';
+import { chosenRun, runNumber } from '../../shared/surface.ts';
+
+export interface HeldTasks {
+  readonly run: string;
+  readonly view: RunView;
+  /** The tasks that were named, or all held ones if none was. */
+  readonly tasks: readonly work.TaskRecord[];
+  readonly named: boolean;
+}
+
+/** `[run] [task...]`. A first word that is a number is the run, unless there is no such run: task ids can be numbers too. */
+export async function heldTasks(fleet: Fleet, words: readonly string[]): Promise<Outcome<HeldTasks>> {
+  const first = runNumber(words[0] ?? '');
+  const isRun = first.ok && (words.length > 1 || (await fleet.list()).some((row) => row.run === first.value));
+  const run = await chosenRun(fleet, isRun ? words[0] : undefined);
+  if (!run.ok) return run;
+  const read = await fleet.read(run.value);
+  if (!read.ok) return read;
+  const { view } = read.value;
+  const ids = [...new Set(words.slice(isRun ? 1 : 0))];
+  const all = view.tasks.map(({ spec }) => spec.id);
+  const unknown = ids.find((id) => !all.includes(id));
+  if (unknown !== undefined)
+    return usage(`run ${run.value} has no task ${unknown}${hint(unknown, all)}`, `skein review ${run.value}`);
+  const tasks = view.tasks.filter(({ spec, state }) => (ids.length === 0 ? state === 'held' : ids.includes(spec.id)));
+  const other = tasks.find(({ state }) => state !== 'held');
+  if (other === undefined) return { ok: true, value: { run: run.value, view, tasks, named: ids.length > 0 } };
+  const what = `task ${other.spec.id} does not need review: it is ${other.state}`;
+  return { ok: false, problem: { kind: 'refused', what, details: [], next: `skein review ${run.value}` } };
+}

@@ -1,0 +1,172 @@
+/** A plan as lines: order, times, critical path, limits and every command that would run. Pure. */
+import type { Prepared } from '../../../features/run/index.ts';
+import type { work } from '../../../contracts/index.ts';
+import type { Settings } from '../config/config.ts';
+import { attemptsMost } from '../../shared/summary.ts';
+import {
+  bytes,
+  type Cell,
+  clean,
+  clock,
+  duration,
+  money,
+  plural,
+  type Style,
+  symbol,
+  table,
+  wrap,
+} from '../../shared/terminal.ts';
+import { titleBeside } from '../../shared/titles.ts';
+
+export function planText(prepared: Prepared, settings: Settings, style: Style): string[] {
+  const { spec, plan } = prepared;
+  const lines: string[] = [];
+  const head = (text: string, rest = ''): void => {
+    if (lines.length > 0) lines.push('');
+    lines.push(`${style.paint('strong', text)}${rest === '' ? '' : `  ${style.paint('dim', rest)}`}`);
+  };
+  head('plan', `on ${spec.base.slice(0, 9)}; nothing was started`);
+  if (plan.tasks.length === 0) {
+    const looks = spec.probes.map((probe) => clean(probe.says));
+    const words =
+      looks.length === 0 ? 'make the baseline and say what is red' : `make the baseline, then look for ${looks.join('; ')}`;
+    lines.push(...wrap(style, `no tasks: a run would ${words}`, 2));
+  }
+  const rows = plan.tasks
+    .toSorted((a, b) => a.order - b.order)
+    .map((task) => [
+      { text: String(task.order + 1), tone: 'dim' as const },
+      { text: clean(task.id), tone: task.critical ? ('strong' as const) : ('plain' as const) },
+      { text: titleBeside(task.id, task.title) },
+      { text: task.agent ?? 'any', tone: 'dim' as const },
+      { text: `${clock(task.start)}-${clock(task.finish)}`, tone: 'dim' as const },
+      { text: task.needs.length === 0 ? '' : `after ${task.needs.map(clean).join(', ')}`, tone: 'dim' as const },
+    ]);
+  lines.push(...table(style, rows, [2]));
+  if (plan.tasks.length > 0) {
+    const arrow = style.unicode ? ' → ' : ' -> ';
+    lines.push(...wrap(style, `critical path: ${plan.criticalPath.map(clean).join(arrow)}`, 2));
+    const faster = plan.makespanMs < plan.sequentialMs ? ` (${duration(plan.sequentialMs)} one after the other)` : '';
+    lines.push(
+      ...wrap(
+        style,
+        `expected: ${duration(plan.makespanMs)} with ${plural(plan.agentsAtOnce, 'agent')} at once${faster}; an estimate, not a promise`,
+        2,
+      ),
+    );
+    lines.push(...wrap(style, plan.swarm.why, 2));
+  }
+
+  head('limits');
+  const { limits } = spec;
+  lines.push(
+    ...table(
+      style,
+      [
+        limit('time', duration(limits.wallTime), settings.wallTimeMs.from),
+        limit('agents at once', String(limits.agentsMax), settings.agentsMax.from),
+        limit('attempts a task', String(limits.attemptsMax), settings.attemptsMax.from),
+        limit('money', moneyCap(limits) ?? 'unknown: no cap (--max-cost USD sets one)', settings.costMax.from),
+        ...(prepared.costDayMax === undefined
+          ? []
+          : [limit('money of 24 hours', `${money(prepared.costDayMax)} for all runs here`, settings.costDayMax.from)]),
+        ...AMOUNTS.flatMap(([what, name, text]) => {
+          const [each, all] = [limits.each?.[what], limits.all?.[what]];
+          const words = [each === undefined ? '' : `${text(each)} each attempt`, all === undefined ? '' : `${text(all)} the run`];
+          const said = words.filter((word) => word !== '').join(', ');
+          return said === '' ? [] : [limit(name, said, 'default')];
+        }),
+        ...(limits.agents ?? []).map((own) => limit(`agent ${own.name}`, ownLimits(own), 'default')),
+        limit('sandbox', spec.sandbox === 'none' ? 'none: only notices changes outside' : spec.sandbox, 'default'),
+      ],
+      [2, 1],
+    ),
+  );
+
+  const granted = grantRows(spec);
+  if (granted.length > 0) head('allowed');
+  const labelWidth = Math.max(0, ...granted.map(([label]) => label.length));
+  for (const [label, values] of granted) lines.push(`  ${label.padEnd(labelWidth)}  ${clean(values.join(', '))}`);
+
+  head('commands', prepared.commands.length === 0 ? 'none' : 'all that would run');
+  // Never clipped: a command that is shown in part has not been shown.
+  const width = Math.max(0, ...prepared.commands.map((command) => command.what.length));
+  for (const command of prepared.commands) {
+    const name = clean(command.name) === clean(command.command) ? '' : style.paint('dim', `${clean(command.name)}: `);
+    lines.push(
+      `  ${style.paint('dim', command.what.padEnd(width))}  ${name}${clean(command.command)}  ${style.paint('dim', clean(command.source))}`.trimEnd(),
+    );
+  }
+  lines.push(...foundLines(prepared, style, head));
+  for (const note of prepared.notes) lines.push('', ...wrap(style, `note: ${clean(note)}`, 0));
+  return lines;
+}
+
+/** What the run permits beyond the defaults. Like commands, these are never clipped. */
+function grantRows({ allow = [], tasks, access, passEnv }: Prepared['spec']): (readonly [string, readonly string[]])[] {
+  const rows: (readonly [string, readonly string[]])[] = [
+    ['without review', allow],
+    ...tasks.map(
+      ({ id, allow: own = [] }) => ['without review', own.length === 0 ? [] : [`${own.join(', ')} (task ${id})`]] as const,
+    ),
+    ['hidden paths', access?.read ?? []],
+    ['ignored files', access?.files ?? []],
+    ['local services', access?.services ?? []],
+    ['variables', passEnv],
+  ];
+  return rows.filter(([, values]) => values.length > 0);
+}
+
+function foundLines(prepared: Prepared, style: Style, head: (text: string, rest: string) => void): string[] {
+  if (prepared.agentsFound.length === 0) return [];
+  head('on PATH', 'only named here; started when you ask for them, because they cost money');
+  return prepared.agentsFound.flatMap((agent) => [`  --agent ${agent.name}`, style.paint('dim', `      ${agent.command}`)]);
+}
+
+/** Said before the first call that costs money. */
+export function preamble(prepared: Prepared, style: Style): string[] {
+  const { limits, tasks, agents, reviewer, allow = [] } = prepared.spec;
+  if (tasks.length === 0) return [];
+  const known = moneyCap(limits);
+  const cap = known === null ? 'money cap unknown (none was given)' : `at most ${known}`;
+  const dot = ` ${symbol(style, 'between')} `;
+  const text = [
+    plural(tasks.length, 'task'),
+    `${plural(prepared.plan.agentsAtOnce, 'agent')} at once (${agents.map((agent) => agent.name).join(', ')})`,
+    `at most ${plural(attemptsMost(prepared), 'attempt')}`,
+    `at most ${duration(limits.wallTime)}`,
+    cap,
+    `sandbox ${prepared.spec.sandbox}`,
+    ...(reviewer === undefined ? [] : [`reviewed by ${reviewer.name}`]),
+    ...(allow.length === 0 ? [] : [`without review: ${allow.join(', ')}`]),
+  ].join(dot);
+  return [...wrap(style, text, 0), ...prepared.notes.flatMap((note) => wrap(style, `note: ${clean(note)}`, 0))];
+}
+
+const AMOUNTS = [
+  ['tokens', 'tokens', (value: number) => `${Math.round(value / 1e5) / 10} M`],
+  ['memory', 'memory', bytes],
+  ['processes', 'processes', String],
+  ['files', 'open files', String],
+] as const;
+
+function ownLimits({ atOnce, wallTime, cost, ...own }: work.AgentAllowance): string {
+  return [
+    atOnce === undefined ? '' : `${atOnce} at once`,
+    wallTime === undefined ? '' : duration(wallTime),
+    cost === undefined ? '' : money(cost),
+    ...AMOUNTS.map(([what, name, text]) => (own[what] === undefined ? '' : `${text(own[what])} ${name}`)),
+  ]
+    .filter((word) => word !== '')
+    .join(', ');
+}
+
+/** What an agent does not report cannot be counted; a cap that a person gave refuses such an agent. */
+function moneyCap({ costMax, all }: work.Limits): string | null {
+  if (costMax !== null) return money(costMax);
+  return all?.cost === undefined ? null : `${money(all.cost)} of what is known`;
+}
+
+function limit(name: string, value: string, from: string): Cell[] {
+  return [{ text: name }, { text: value }, { text: from === 'default' ? '' : from, tone: 'dim' }];
+}

@@ -1,0 +1,41 @@
+/** From parsed flags to a prepared run: what `run` and `plan` do alike. Starts nothing. */
+import type { Fleet } from '../../../features/repo/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import type { Prepared } from '../../../features/run/index.ts';
+import { limitsOfNobody } from '../../shared/limits.ts';
+import { requestOf, type Settings, settingsOf } from '../config/config.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import type { SkeinFile } from '../../shared/skein-file.ts';
+import { skeinFile, type Surface } from '../../shared/surface.ts';
+
+export interface Ready {
+  readonly fleet: Fleet;
+  readonly prepared: Prepared;
+  readonly settings: Settings;
+  readonly file: SkeinFile;
+}
+
+/** `alone`: as if no agent had been asked for. */
+export async function prepareFrom(flags: Parsed, surface: Surface, alone = false): Promise<Outcome<Ready>> {
+  const here = await surface.openFleet(surface.cwd);
+  if (!here.ok) return here;
+  const fleet = here.value;
+  const read = await skeinFile(fleet.repository);
+  if (!read.ok) return read;
+  const file = read.value;
+  const settings = settingsOf(flags, surface.env, file);
+  if (!settings.ok) return settings;
+  const hasTasks = flags.words.length > 0 || flags.all('message').length > 0;
+  const packs = hasTasks && flags.all('goal').length === 0 ? [] : await surface.packs();
+  const request = requestOf(surface.cwd, flags, surface.env, file, settings.value, packs);
+  if (!request.ok) return request;
+  const prepared = await fleet.prepare(alone ? { ...request.value, agents: [] } : request.value);
+  if (!prepared.ok) return prepared;
+  const { agents, agentsDefined } = request.value;
+  const meant = limitsOfNobody(flags, [
+    ...new Set([...agents, ...prepared.value.spec.agents].map(({ name }) => name)),
+    ...agentsDefined,
+  ]);
+  if (!meant.ok) return meant;
+  return { ok: true, value: { fleet, prepared: prepared.value, settings: settings.value, file } };
+}

@@ -1,0 +1,173 @@
+/**
+ * Stays with a run until it ends: live on a terminal, one JSON line per event otherwise; Ctrl-C once lets work in hand finish,
+ * twice stops at once; SIGTERM and a hang-up stop at once and leave a run that can be resumed.
+ */
+import type { Fleet } from '../../../features/repo/index.ts';
+import type { LiveRun, Prepared, RunView } from '../../../features/run/index.ts';
+import { ActivityWatch } from './agent-activity.ts';
+import { eventsBetween, eventWriter, newsEvent, planEvent, withSteps } from './events.ts';
+import { preamble } from './plan-text.ts';
+import { type Details, frame, type Progress, newsBetween, newsLines, Painter, ROWS_MAX } from './progress.ts';
+import { report } from './report.ts';
+import { keepReport } from '../../report/write.ts';
+import { summarise, swarmIn } from '../../shared/summary.ts';
+import { emit, type ExitCode, fail, styleOf, type Surface } from '../../shared/surface.ts';
+
+export interface Watch {
+  /** Said before anything that costs money is started. */
+  plan(prepared: Prepared): void;
+  follow(live: LiveRun, activity: ActivityWatch): Promise<RunView>;
+}
+
+const FINDINGS_SHOWN = 3; // of one kind while it goes on; the report has all
+const AWAKE_MS = 60_000;
+const CLOCK_MS = 250; // the seconds on screen and the agents' steps; changes of the run come on their own
+
+export function watchOn(surface: Surface): Watch {
+  return surface.stderr.isTTY ? terminalWatch(surface) : eventWatch(surface);
+}
+
+function eventWatch(surface: Surface): Watch {
+  const write = eventWriter(
+    (line) => surface.stderr.write(line),
+    () => surface.now(),
+  );
+  return {
+    plan: (prepared) => {
+      if (prepared.spec.tasks.length > 0) write(null, planEvent(prepared));
+      for (const text of prepared.notes) write(null, { type: 'note', text });
+    },
+    follow: (live, activity) => {
+      let before: RunView | null = null;
+      const show = (view: RunView): void => {
+        for (const event of withSteps(eventsBetween(before, view), activity.poll(view))) write(live.run, event);
+        before = view;
+      };
+      const forget = live.onNews((news) => {
+        if (news.kind !== 'progress') write(live.run, newsEvent(news));
+      });
+      const stop = surface.every(CLOCK_MS, () => {
+        if (before !== null) for (const event of withSteps([], activity.poll(before))) write(live.run, event);
+      });
+      return until(live, surface, show, (text) => write(live.run, { type: 'note', text })).finally(() => {
+        stop();
+        forget();
+      });
+    },
+  };
+}
+
+function terminalWatch(surface: Surface): Watch {
+  const style = styleOf(surface, surface.stderr);
+  return {
+    plan: (prepared) => {
+      for (const line of preamble(prepared, style)) surface.stderr.write(`${line}\n`);
+    },
+    follow: async (live, activity) => {
+      const painter = new Painter((text) => surface.stderr.write(text));
+      let before: RunView | null = null;
+      const progress: Progress = new Map();
+      // The width is asked for each time: people resize.
+      const show = (view: RunView, said: readonly string[] = []): void => {
+        const now = styleOf(surface, surface.stderr);
+        const linesMax = surface.stderr.rows - 4;
+        const rows = Math.min(ROWS_MAX, linesMax);
+        activity.poll(view);
+        const details: Details = { of: (task) => activity.of(task), linesMax };
+        // Under 40 columns every line would wrap: then only what stays is said.
+        const lines = surface.stderr.columns < 40 ? [] : frame(view, surface.now(), now, rows, progress, details);
+        painter.paint([...newsBetween(before, view, now), ...said], lines);
+        before = view;
+      };
+      const stop = surface.every(CLOCK_MS, () => show(live.view()));
+      const said = new Map<string, number>();
+      const forget = live.onNews((news) => {
+        if (news.kind === 'progress') return void progress.set(news.probe, `${news.done} of ${news.of}`);
+        const kind = news.kind === 'finding' ? `${news.probe}/${news.finding.kind}` : '';
+        const count = (said.get(kind) ?? 0) + 1;
+        said.set(kind, count);
+        if (kind === '' || count <= FINDINGS_SHOWN) show(live.view(), newsLines(news, styleOf(surface, surface.stderr)));
+      });
+      try {
+        return await until(live, surface, show, (text) => show(live.view(), [text]));
+      } finally {
+        stop();
+        forget();
+        painter.clear();
+      }
+    },
+  };
+}
+
+async function until(
+  live: LiveRun,
+  surface: Surface,
+  show: (view: RunView) => void,
+  say: (text: string) => void,
+): Promise<RunView> {
+  let interrupts = 0;
+  const forget = surface.onSignal((signal) => {
+    if (signal !== 'SIGINT') {
+      say(`${signal}: stopping; skein resume ${live.run} goes on`);
+      live.kill();
+      return;
+    }
+    interrupts += 1;
+    if (interrupts === 1) {
+      say('work in hand finishes and lands, nothing new starts; Ctrl-C again stops at once');
+      live.drain();
+    } else {
+      say(`stopping at once; skein resume ${live.run} goes on`);
+      live.kill();
+    }
+  });
+  const unsubscribe = live.onChange(show);
+  if ((live.address ?? null) !== null) say(`metrics and health: ${live.address}/metrics, /healthz, /readyz`);
+  const awake = surface.every(AWAKE_MS, () => {}); // whoever follows a run stays, whatever the run itself keeps open
+  try {
+    show(live.view());
+    const last = await live.ended;
+    show(last);
+    return last;
+  } finally {
+    awake();
+    unsubscribe();
+    forget();
+  }
+}
+
+/** Follows a run to its end and says what came of it. */
+export async function superviseRun(
+  live: LiveRun,
+  watch: Watch,
+  surface: Surface,
+  options: { fleet: Fleet; json: boolean; failOnOpen: boolean; agentsFound: Prepared['agentsFound']; notes: readonly string[] },
+): Promise<ExitCode> {
+  let view: RunView;
+  try {
+    view = await watch.follow(live, new ActivityWatch(options.fleet.repository, live.run));
+  } catch (error) {
+    const what = `run ${live.run} lost its host: ${(error as Error).message}`;
+    const next = `what had landed stays landed; skein resume ${live.run}`;
+    return fail(surface, options.json, { kind: 'refused', what, details: [], next });
+  }
+  const { failOnOpen, agentsFound } = options;
+  const meanwhile = (await live.meanwhile()).map((change) => `while it ran, in your own tree: ${change}`);
+  const held = view.run.phase === 'stopped' ? await options.fleet.halts() : null;
+  const halts = held?.ok === true ? held.value : [];
+  const notes = [...options.notes, ...unguarded(view), ...meanwhile];
+  const swarm = await swarmIn(view);
+  const common = { versions: surface.versions, now: surface.now(), failOnOpen, agentsFound, notes, swarm };
+  const ended = summarise(view, { ...common, interrupted: false, halts });
+  const kept = await keepReport(options.fleet, ended, view);
+  const summary = { ...ended, report: kept.path, notes: kept.note === null ? notes : [...notes, kept.note] };
+  emit(surface, options.json, summary, (style) => report(summary, style));
+  return summary.exit.code as ExitCode;
+}
+
+/** A run whose checks were all red or absent at the start lands what nobody looked at; its owner has to hear that first. */
+function unguarded({ run }: RunView): string[] {
+  if (run.baseline === null || run.landed === 0 || run.baseline.verdicts.some((verdict) => verdict.status === 'green')) return [];
+  const why = run.baseline.verdicts.length === 0 ? 'no check was found' : 'no check was green at the start';
+  return [`${why}: hardly anything guarded what landed; read it before you use it`];
+}

@@ -1,8 +1,0 @@
-/** `skein approve`: accepts a held change, checks it again on the current tip and lands it. */
-import { decide } from '../decide.ts';
-import type { Parsed } from '../flags.ts';
-import type { ExitCode, Surface } from '../surface.ts';
-
-export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  return decide('approve', flags, surface);
-}

@@ -1,8 +1,0 @@
-/** `skein reject`: returns a held change to its agent, with a reason. */
-import { decide } from '../decide.ts';
-import type { Parsed } from '../flags.ts';
-import type { ExitCode, Surface } from '../surface.ts';
-
-export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  return decide('reject', flags, surface);
-}

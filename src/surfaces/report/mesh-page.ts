@@ -1,0 +1,229 @@
+/**
+ * A mesh as one page: what was said to it, who was told when, when they were ready, and how well that was known before. No network, no
+ * other file, everything there without JavaScript. Every figure was measured; where a picture needs the load of the machine to be
+ * understood, it stands beside it. Pure: the same data give the same bytes.
+ */
+import { createHash } from 'node:crypto';
+import {
+  AGENT_STATES,
+  type Calibration,
+  escalatedText,
+  MESH_ARRIVAL,
+  type MeshReport,
+  type Moment,
+  type OperationPicture,
+} from '../../features/mesh/index.ts';
+import { duration } from '../shared/terminal.ts';
+import { comfort } from './browser.ts';
+import { meshMap } from './mesh-map.ts';
+import { type Markup, markup, short } from './markup.ts';
+import { STYLE } from './style.ts';
+
+const CLASSES = ['A', 'B', 'C', 'D', 'E', 'F'];
+const CLASS_NAMES = ['edge', 'serverless', 'persistent', 'GPU', 'local', 'people'];
+const LOST = 4; // of the states of an agent
+const CLASS_DASHES = ['', '5 3', '2 3', '9 3', '1 3'];
+
+const MESH_STYLE = `
+.map{position:relative;margin-top:12px;max-width:100%}.map img{display:block;width:100%;height:auto;image-rendering:pixelated}
+.map .dark{display:none}@media (prefers-color-scheme:dark){:root:not([data-theme=light]) .map .dark{display:block}:root:not([data-theme=light]) .map .light{display:none}}
+:root[data-theme=dark] .map .dark{display:block}:root[data-theme=dark] .map .light{display:none}
+.map svg{position:absolute;inset:0;width:100%;height:100%}.map rect{fill:transparent;stroke-width:1.5}.map rect:hover{stroke:var(--ink)}.map rect.look{stroke:var(--open)}
+.d-told{fill:none;stroke:var(--ink3);stroke-width:.8}.d-ready{fill:var(--ready-ink)}.d-late{fill:var(--transit)}.wide svg{width:100%;max-width:760px;height:auto}
+.moments{display:grid;gap:26px;margin-top:6px}.moments h3{display:flex;gap:10px;flex-wrap:wrap;align-items:baseline}.moments h3 small{font-weight:400;color:var(--ink3);font-size:12px}
+.strips{display:grid;grid-template-columns:repeat(auto-fit,minmax(min(100%,460px),1fr));gap:34px 40px}.strips section{min-width:0}
+.strips figure svg{width:100%;height:auto;overflow:visible}@media(max-width:640px){.strips figure svg text{font-size:17px}}.hi{fill:var(--ink)}.strong{font-weight:600}
+.sw{width:10px;height:10px;flex:none;display:inline-block}.sw.ready{background:var(--ready)}.sw.transit{border:2px solid var(--transit);border-radius:50%}.sw.conflict{background:var(--conflict);transform:rotate(45deg) scale(.8)}.sw.frozen{background:repeating-linear-gradient(135deg,var(--frozen) 0 3px,transparent 3px 5px)}.sw.lost{border:1px solid var(--ghost)}.sw.person{background:var(--lost)}
+.story{list-style:none;padding:0;margin-top:14px;display:grid;gap:14px}.story li{display:grid;grid-template-columns:64px minmax(0,1fr);gap:2px 14px}.story time{color:var(--ink3);font-size:12px;padding-top:1px}.story code{color:var(--ink);overflow-wrap:anywhere}.story p{color:var(--ink2);grid-column:2;margin:0}.story p.bad{color:var(--open-ink)}
+@media (max-width:760px){.story li{grid-template-columns:minmax(0,1fr)}.story p{grid-column:1}}
+`;
+const SCRIPT = `(${comfort.toString()})();`;
+const hashOf = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
+const ALL_STYLE = STYLE + MESH_STYLE;
+
+const count = (value: number): string => String(Math.round(value)).replaceAll(/\B(?=(\d{3})+$)/g, ',');
+/** Never 100 while one is missing. */
+const percent = (part: number, of: number): string =>
+  of === 0 ? '0' : part === of ? '100' : (Math.floor((10_000 * part) / of) / 100).toFixed(2);
+const clockOf = (at: number): string => new Date(at).toISOString().slice(11, 19);
+
+export function meshPage(data: MeshReport): string {
+  const { status, moments, operations, story, kpis } = data;
+  // The page is about the largest thing that was said to everybody; measurements are asked and not told.
+  const told = operations.filter(({ verb, told: agents }) => verb === 'sync' && agents > status.agents / 2);
+  const main = told[0] ?? operations[0] ?? null;
+  // The worst moment and the end tell the story; the others are there for whoever asks.
+  const worst = moments.toSorted((a, b) => b.counts[LOST]! - a.counts[LOST]!)[0]!;
+  const shown = moments.filter((moment) => moment === moments.at(-1) || (moment === worst && worst.counts[LOST]! > 0));
+  const folded = moments.filter((moment) => !shown.includes(moment));
+  const invited = main?.invited ?? 0;
+  const headline =
+    main === null ? `${count(status.agents)} agents` : `${count(main.inWindow)} agents knew it at the same instant`;
+  const body = markup`<a class="skip" href="#top">Skip to the report</a>
+    <header class="top">
+      <div class="brand">skein</div>
+      <nav aria-label="Parts of this report">
+        <a href="#formation">Formation</a><a href="#arrival">Arrival</a><a href="#map">Map</a><a href="#calibration">Calibration</a><a href="#story">What was said</a><a href="#kpis">Figures</a>
+      </nav>
+      <div class="tools"><button type="button" class="needs-js" data-do="theme"><kbd>t</kbd>Theme</button></div>
+    </header>
+    <main id="top" tabindex="-1">
+      <span class="pill ${status.mode === 'FULL' ? 'ready' : 'open'}"><i></i>${status.mode}</span>
+      <h1>${headline}.</h1>
+      ${main !== null && markup`<p class="lede">${lede(main, invited, data)}</p>`}
+      <p class="whose">${new Date(data.at).toISOString().slice(0, 16).replace('T', ' ')} UTC, on one machine in ${data.hosts} host threads, load ${data.load.toFixed(1)}. ${workText(data.work)}</p>
+      ${main !== null && facts(main, invited, data)}
+      ${status.escalated !== null && markup`<section id="escalated"><h2>Escalated <small>no rule settled it in time</small></h2>${escalatedText(status, data.at).map((text) => markup`<p>${short(text, 300)}</p>`)}</section>`}
+      ${
+        main !== null &&
+        markup`<div class="strips">
+        <section id="formation"><h2>Formation <small>who was told when, so that all are ready at T</small></h2>${formation(main)}</section>
+        <section id="arrival"><h2>Arrival <small>when each agent committed, on its own clock</small></h2>${arrival(main, invited, data.load)}</section>
+      </div>`
+      }
+      <section id="map">
+        <h2>Map <small>one cell, one agent; ten by ten sectors, each with its clusters; an agent never changes its place</small></h2>
+        <ul class="legend">${AGENT_STATES.map((name) => markup`<li><i class="sw ${name}"></i>${name === 'person' ? 'people, asked in advance' : name}</li>`)}</ul>
+        <div class="moments">${shown.map((moment) => mapOf(moment, moment === moments.at(-1)))}</div>
+        ${folded.length > 0 && markup`<details><summary>${folded.length} more moments</summary><div class="moments">${folded.map((moment) => mapOf(moment, false))}</div></details>`}
+      </section>
+      <section id="calibration"><h2>Calibration <small>a prediction that says 90 % should hold 90 times of a hundred</small></h2>${calibration(data.calibration)}</section>
+      <section id="story"><h2>What was said <small>to the mesh, and what it answered</small></h2>
+        <ol class="story">${story.map((said) => markup`<li><time>${clockOf(said.at)}</time><code>${short(said.command, 300)}</code>${said.says.slice(0, 12).map((text) => markup`<p class="${said.ok ? '' : 'bad'}">${short(text, 300)}</p>`)}</li>`)}</ol>
+      </section>
+      <section id="kpis"><h2>Figures <small>from ${count(kpis.operations)} entries of the ledger, one for each operation</small></h2>
+        <div class="scroll"><table><thead><tr><th>What</th><th class="n">Measured</th><th>Target</th></tr></thead>
+        <tbody>${kpis.rows.map(({ name, value, target, met }) => markup`<tr><td>${name}</td><td class="n ${met === false ? 'open' : ''}">${value}</td><td class="dim">${target}</td></tr>`)}</tbody></table></div>
+      </section>
+      <footer><p>Everything on this page was measured while the mesh ran; nothing is a simulation. Milliseconds depend on what else the machine had to do: its load was ${data.load.toFixed(1)}.</p></footer>
+    </main>`;
+  const policy = `default-src 'none'; style-src ${hashOf(ALL_STYLE)}; script-src ${hashOf(SCRIPT)}; img-src data:; base-uri 'none'; form-action 'none'; require-trusted-types-for 'script'`;
+  return `<!doctype html>
+<html lang="en"><head><meta charset="utf-8"><meta http-equiv="Content-Security-Policy" content="${policy}"><meta name="viewport" content="width=device-width, initial-scale=1"><meta name="color-scheme" content="light dark"><meta name="referrer" content="no-referrer"><title>${String(markup`${headline}`)} · Skein</title><link rel="icon" href="data:,"><style>${ALL_STYLE}</style></head>
+<body>${String(body)}<script>${SCRIPT}</script></body></html>
+`;
+}
+
+function workText(work: string): string {
+  if (work === 'none') return 'Agents did no work of their own.';
+  return work === 'pace'
+    ? 'Each agent waited as long as one of its class usually takes: a timer, in place of the network and the work.'
+    : `Agents ran ${short(work.split('/').at(-1) ?? work, 60)}.`;
+}
+
+function lede(main: OperationPicture, invited: number, { status }: MeshReport): Markup {
+  const people = status.agents - invited;
+  return markup`Of ${count(invited)} that were invited, <b>${percent(main.inWindow, invited)} %</b> committed within ${main.windowMs} ms of T.
+    They were told ${duration(main.target - main.at)} before${main.verb === 'sync' && ', all at once; the quick ones waited for T'}.${main.conflicts > 0 && ` ${count(main.conflicts)} could not take it.`}${people > 0 && ` ${count(people)} people and absent agents were not asked in milliseconds.`}`;
+}
+
+function facts(main: OperationPicture, invited: number, { kpis, status }: MeshReport): Markup {
+  const fact = (name: string, value: string, unit: string): Markup =>
+    markup`<div><dt>${name}</dt><dd>${value} <small>${unit}</small></dd></div>`;
+  const cascade = kpis.rows.find(({ name }) => name.startsWith('cascade'));
+  return markup`<dl class="facts">
+    ${fact('Ready within the window', percent(main.inWindow, invited), '%')}
+    ${main.offUs !== null && fact('Half were late by', (main.offUs.p50 / 1_000).toFixed(2), 'ms')}
+    ${main.offUs !== null && fact('99 % by at most', (main.offUs.p99 / 1_000).toFixed(1), 'ms')}
+    ${fact('Acknowledged', count(main.committed), `of ${count(invited)}`)}
+    ${fact('Mean impedance', status.meanImpedanceMs.toFixed(0), 'ms')}
+    ${cascade !== undefined && fact('Cascade, p95', cascade.value.split(' ms')[0]!, 'ms')}
+  </dl>`;
+}
+
+function mapOf(moment: Moment, isNow: boolean): Markup {
+  const { width, height, light, dark, sectors } = meshMap(moment);
+  const said = moment.counts
+    .flatMap((number, state) => (number === 0 ? [] : [`${count(number)} ${AGENT_STATES[state]}`]))
+    .join(', ');
+  const box = ({ left, top, width: w, height: h, counts }: (typeof sectors)[number], sector: number): Markup => {
+    const away = counts[4]!;
+    const total = counts.reduce((sum, each) => sum + each, 0);
+    const text = `sector ${sector}: ${counts.flatMap((number, state) => (number === 0 ? [] : [`${number} ${AGENT_STATES[state]}`])).join(', ')}`;
+    return markup`<rect class="${away * 20 > total ? 'look' : ''}" x="${left - 3}" y="${top - 3}" width="${w + 6}" height="${h + 6}" rx="3"><title>${text}</title></rect>`;
+  };
+  const image = (theme: string, bytes: string): Markup =>
+    markup`<img class="${theme}" width="${width}" height="${height}" alt="Map of the mesh: ${said}" src="data:image/png;base64,${bytes}">`;
+  return markup`<article><h3>${isNow && moment.name === 'now' ? 'In the end' : short(moment.name, 80)}<small>${clockOf(moment.at)}, ${said}</small></h3>
+    <div class="map">${image('light', light)}${image('dark', dark)}<svg viewBox="0 0 ${width} ${height}" aria-hidden="true">${sectors.map(box)}</svg></div></article>`;
+}
+
+/** One line for each class; to the left is earlier, on a scale that shows milliseconds and seconds alike. */
+function formation(main: OperationPicture): Markup {
+  const [width, height, right] = [620, 250, 560];
+  const classes = main.classes.filter(({ agentClass }) => agentClass < 5);
+  const most = Math.max(50, main.target - main.at, ...classes.flatMap(({ dots }) => dots.map(({ toldMs }) => toldMs)));
+  const x = (ms: number): number =>
+    Math.round(10 * (right - (Math.log10(1 + Math.max(0, ms) / 10) / Math.log10(1 + most / 10)) * (right - 34))) / 10;
+  const row = (i: number): number => 34 + (i * (height - 70)) / Math.max(1, classes.length - 1);
+  const middle = (height - 36) / 2 + 16;
+  const ticks = [10, 30, 100, 300, 1_000, 3_000, 10_000].filter((ms) => ms < most);
+  const dot = (cx: number, cy: number, look: string): Markup =>
+    markup`<circle cx="${cx}" cy="${Math.round(cy * 10) / 10}" r="1.6" class="${look}" />`;
+  return markup`<figure><svg viewBox="0 0 ${width} ${height}" role="img" aria-label="${classes.map(({ agentClass, tookMs }) => `class ${CLASSES[agentClass]}: ready ${tookMs === null ? 'never' : `${Math.round(tookMs.p50)} ms after it was told`}`).join('; ')}">
+    ${ticks.map((ms) => markup`<line class="grid" x1="${x(ms)}" x2="${x(ms)}" y1="14" y2="${height - 22}" /><text x="${x(ms)}" y="${height - 6}" text-anchor="middle">${ms < 1_000 ? `−${ms} ms` : `−${ms / 1_000} s`}</text>`)}
+    ${classes.map(({ agentClass, dots, tookMs, told }, i) => {
+      const y = row(i);
+      const spread = (at: number): number => y + ((at * 7) % 11) - 5;
+      const ready = dots.filter(({ readyMs }) => readyMs !== null);
+      const first = Math.max(0, ...dots.map(({ toldMs }) => toldMs));
+      return markup`<path d="M${x(first)} ${y}L${right} ${middle}" fill="none" stroke="var(--ready-ink)" opacity=".35" />
+        ${dots.map(({ toldMs }, at) => dot(x(toldMs), spread(at), 'd-told'))}
+        ${ready.map(({ readyMs }, at) => dot(x(readyMs!), spread(at), readyMs! < 0 ? 'd-late' : 'd-ready'))}
+        <text class="hi" x="0" y="${y - 10}"><tspan class="strong">${CLASSES[agentClass]!}</tspan> ${CLASS_NAMES[agentClass]!}, ${count(told)}${tookMs !== null && `, ready after ${duration(tookMs.p50)}`}</text>`;
+    })}
+    <line x1="${right}" x2="${right}" y1="14" y2="${height - 22}" stroke="var(--ink)" stroke-width="1.3" /><circle cx="${right}" cy="${middle}" r="4.5" fill="var(--ink)" /><text class="hi strong" x="${right}" y="${height - 6}" text-anchor="middle">T</text>
+  </svg></figure>
+  <ul class="legend"><li><svg width="9" height="9" aria-hidden="true"><circle cx="4.5" cy="4.5" r="3" fill="none" stroke="var(--ink3)" /></svg>told</li><li><svg width="9" height="9" aria-hidden="true"><circle cx="4.5" cy="4.5" r="3.5" fill="var(--ready-ink)" /></svg>ready, waiting for T</li><li><svg width="9" height="9" aria-hidden="true"><circle cx="4.5" cy="4.5" r="3.5" fill="var(--transit)" /></svg>ready too late</li></ul>`;
+}
+
+function arrival(main: OperationPicture, invited: number, load: number): Markup {
+  const [width, height, base, left] = [620, 250, 218, 40];
+  const { fromMs, toMs, stepMs } = MESH_ARRIVAL;
+  const last = Math.max(10, ...main.arrival.flatMap((number, bin) => (number > 0 ? [fromMs + (bin + 1) * stepMs] : [])));
+  const until = Math.min(toMs + stepMs, Math.ceil(last / 5) * 5);
+  const from = -5;
+  const x = (ms: number): number => Math.round(10 * (left + ((ms - from) / (until - from)) * (width - left - 14))) / 10;
+  const top = Math.log10(Math.max(10, ...main.arrival)) * 1.05;
+  const y = (number: number): number => Math.round(10 * (base - (Math.log10(Math.max(1, number)) / top) * (base - 34))) / 10;
+  const ticks = Array.from({ length: 20 }, (_, i) => i * (until > 30 ? 10 : until > 12 ? 5 : 2)).filter((ms) => ms <= until);
+  const edge = Math.min(main.windowMs, until);
+  return markup`<figure><svg viewBox="0 0 ${width} ${height}" role="img" aria-label="${count(main.inWindow)} of ${count(invited)} agents committed within ${main.windowMs} ms of T">
+    <rect x="${x(Math.max(from, -main.windowMs))}" y="20" width="${x(edge) - x(Math.max(from, -main.windowMs))}" height="${base - 20}" fill="var(--ready)" opacity=".1" />
+    ${[1, 10, 100, 1_000, 10_000].filter((number) => Math.log10(number) < top).map((number) => markup`<line class="grid" x1="${left}" x2="${width - 14}" y1="${y(number)}" y2="${y(number)}" /><text x="${left - 6}" y="${y(number) + 4}" text-anchor="end">${number >= 1_000 ? `${number / 1_000}k` : number}</text>`)}
+    ${main.arrival.map((number, bin) => {
+      const at = fromMs + bin * stepMs;
+      if (number === 0 || at < from) return null;
+      const w = Math.max(1, x(at + stepMs) - x(at) - 0.6);
+      return markup`<rect x="${x(at)}" y="${y(number)}" width="${w}" height="${Math.max(1.5, base - y(number))}" fill="var(${at >= main.windowMs ? '--transit' : '--ready'})" />`;
+    })}
+    <line x1="${x(0)}" x2="${x(0)}" y1="14" y2="${base}" stroke="var(--ink)" stroke-width="1.3" />
+    ${ticks.map((ms) => markup`<text class="${ms === 0 ? 'hi strong' : ''}" x="${x(ms)}" y="${base + 18}" text-anchor="middle">${ms === 0 ? 'T' : `+${ms} ms`}</text>`)}
+  </svg></figure>
+  <p>${count(main.inWindow)} within ${main.windowMs} ms, shaded${main.offUs !== null && `; half of them within ${(main.offUs.p50 / 1_000).toFixed(2)} ms`}. Load of the machine: ${load.toFixed(1)}. Agents, on a scale of powers of ten.</p>`;
+}
+
+function calibration(rows: readonly Calibration[]): Markup {
+  const known = rows.filter(({ predictions }) => predictions > 0);
+  if (known.length === 0) return markup`<p class="none">Nothing was predicted yet.</p>`;
+  const [size, left] = [250, 44];
+  // Where it matters is near 100 %: half of the picture is for the last tenth.
+  const scale = (share: number): number => Math.min(1, Math.max(0, Math.log10(1 - Math.min(share, 0.9995)) / Math.log10(0.0005)));
+  const x = (share: number): number => Math.round(10 * (left + scale(share) * 520)) / 10;
+  const y = (share: number): number => Math.round(10 * (size - 24 - scale(share) * (size - 44))) / 10;
+  const taus = [0.5, 0.9, 0.95, 0.99, 0.999];
+  const classes = [...new Set(known.map(({ agentClass }) => agentClass))];
+  return markup`<figure class="wide"><svg viewBox="0 0 620 ${size}" role="img" aria-label="How often predictions held, by class, against how often they said they would">
+      ${taus.map((tau) => markup`<line class="grid" x1="${left}" x2="600" y1="${y(tau)}" y2="${y(tau)}" /><text x="${left - 6}" y="${y(tau) + 4}" text-anchor="end">${tau * 100} %</text><text x="${x(tau)}" y="${size - 4}" text-anchor="middle">${tau * 100} %</text>`)}
+      <path d="M${x(0.5)} ${y(0.5)}L${x(0.999)} ${y(0.999)}" stroke="var(--ink3)" stroke-dasharray="3 3" />
+      ${classes.map((name, i) => {
+        const points = known.filter(({ agentClass }) => agentClass === name);
+        return markup`<path d="${points.map(({ tau, covered }, at) => `${at === 0 ? 'M' : 'L'}${x(tau)} ${y(covered)}`).join('')}" fill="none" stroke="var(--ready-ink)" stroke-width="1.6" stroke-dasharray="${CLASS_DASHES[i % CLASS_DASHES.length]!}" />${points.map(({ tau, covered }) => markup`<circle cx="${x(tau)}" cy="${y(covered)}" r="2.4" fill="var(--ready-ink)" />`)}`;
+      })}
+    </svg></figure>
+    <div class="scroll"><table><thead><tr><th>Class</th><th class="n">Predictions</th>${taus.map((tau) => markup`<th class="n">said ${tau * 100} %</th>`)}</tr></thead>
+    <tbody>${classes.map((name) => {
+      const points = known.filter(({ agentClass }) => agentClass === name);
+      return markup`<tr><td>${name} ${CLASS_NAMES[CLASSES.indexOf(name)] ?? ''}</td><td class="n">${count(points[0]!.predictions)}</td>${taus.map((tau) => markup`<td class="n">${((points.find((point) => point.tau === tau)?.covered ?? 0) * 100).toFixed(1)}</td>`)}</tr>`;
+    })}</tbody></table></div>`;
+}

@@ -1,0 +1,81 @@
+/** What the surfaces share: JSON documents, text formatting, flags and calls to the CLI. */
+export {
+  ProblemDocument,
+  RunSummary,
+  SCHEMAS,
+  PlanDocument,
+  RunEvent,
+  schemaText,
+  DoctorDocument,
+  InitDocument,
+  Comparison,
+  type RehearsalDocument,
+} from './schema.ts';
+export {
+  type Surface,
+  type Terminal,
+  type ExitCode,
+  emit,
+  fail,
+  wantsJson,
+  chosenRun,
+  skeinFile,
+  styleOf,
+  runNumber,
+} from './surface.ts';
+export { type Call, Calls, parsed, tasksOf, flagsOfRun } from './calls.ts';
+export {
+  ELSEWHERE,
+  FAIL_ON,
+  type Flag,
+  type Flags,
+  LIMITS,
+  LISTEN,
+  type Parsed,
+  RUN,
+  YES,
+  usage,
+  parseFlags,
+  COMMON,
+} from './flags.ts';
+export {
+  plural,
+  bytes,
+  clean,
+  type Cell,
+  type Style,
+  symbol,
+  table,
+  wrap,
+  beside,
+  pad,
+  clock,
+  duration,
+  clip,
+  styleFor,
+  type Tone,
+  money,
+} from './terminal.ts';
+export { authorityOf, hasToken } from './token.ts';
+export { hint } from './nearest.ts';
+export {
+  iso,
+  endOf,
+  haltWords,
+  wholeOf,
+  verdictOf,
+  planDocument,
+  taskOf,
+  costOf,
+  summarise,
+  attemptsMost,
+  findingOf,
+  swarmIn,
+} from './summary.ts';
+export { parseSkeinFile, SkeinFile, AgentEntry, AGENTS } from './skein-file.ts';
+export { allowancesOf, limitsOfNobody } from './limits.ts';
+export { readRun, type Read } from './reading.ts';
+export { taskWord } from './next-steps.ts';
+export { costText, goesOn, standingOf, tipVerdicts, whenLeft, type Task, type Verdict } from './summary-text.ts';
+export { titleBeside } from './titles.ts';
+export { type Credit, creditOf } from './credit.ts';

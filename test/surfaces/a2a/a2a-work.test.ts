@@ -1,0 +1,100 @@
+/** Tasks of other agents before the protocol's own handler, with runs that end when the test says so. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { setImmediate as settled } from 'node:timers/promises';
+import * as core from '@a2a-js/sdk';
+import * as server from '@a2a-js/sdk/server';
+import { expect, it } from 'vitest';
+import { identityOf, type KeptRecords } from '../../../src/index.ts';
+import { KeptTasks, Work } from '../../../src/surfaces/a2a/work.ts';
+import type { Call, Calls } from '../../../src/surfaces/shared/calls.ts';
+
+const sdk = { ...core, ...server };
+
+interface Started {
+  readonly args: readonly string[];
+  readonly end: (document: object | null) => void;
+  isStopped: boolean;
+}
+
+/** `left`: what an earlier process had noted of the task `old`, at which it worked. */
+async function serving(left: object | null = null, flags: readonly string[] = []) {
+  const started: Started[] = [];
+  const start = (args: readonly string[]): Call => {
+    const document = new Promise<string>((resolve) => {
+      started.push({ args, end: (said) => resolve(JSON.stringify(said)), isStopped: false });
+    });
+    const own = started.at(-1)!;
+    return { document, run: new Promise(() => {}), stop: () => ((own.isStopped = true), own.end(null)) };
+  };
+  const words = { role: 'ROLE_USER', parts: [{ text: 'mend it' }] };
+  const old = { id: 'old', status: { state: 'TASK_STATE_WORKING' }, history: [words], metadata: left };
+  const kept = new Map(left === null ? [] : [['old', old]]);
+  const put = async (key: string, value: typeof old): Promise<void> => void kept.set(key, value);
+  const tasks = new KeptTasks({ before: new Map(kept), put } as unknown as KeptRecords, sdk);
+  const buses = new sdk.DefaultExecutionEventBusManager();
+  const work = new Work({ sdk, calls: { start } as unknown as Calls, flags, tasks, buses });
+  const handler = new sdk.DefaultRequestHandler(sdk.AgentCard.fromJSON({}), tasks, work, buses);
+  const context = new sdk.ServerCallContext();
+  await work.restore();
+  await settled();
+  return {
+    started,
+    state: (id: string) => kept.get(id)!.status.state,
+    send: async (taskId = '') => {
+      const asked = { message: { ...words, taskId, messageId: crypto.randomUUID() }, configuration: { returnImmediately: true } };
+      const { id } = (await handler.sendMessage(sdk.SendMessageRequest.fromJSON(asked), context)) as core.Task;
+      return settled(id);
+    },
+    cancel: (id: string) => Promise.race([handler.cancelTask({ id, tenant: '', metadata: {} }, context), settled()]),
+    end: async (document: object | null) => {
+      started.at(-1)!.end(document);
+      await settled();
+    },
+  };
+}
+
+it('stops the run of a cancelled task, also after a second message for it', async () => {
+  const { send, cancel, state, started } = await serving();
+  const id = await send(await send());
+  await cancel(id);
+  expect([state(id), started]).toMatchObject(['TASK_STATE_CANCELED', [{ isStopped: true }]]);
+});
+
+it('cancels a task that waits at once, and those behind it go on waiting', async () => {
+  const { send, cancel, end, state, started } = await serving();
+  const [, second] = [await send(), await send(), await send()];
+  await cancel(second);
+  await settled();
+  expect([state(second), started.length]).toEqual(['TASK_STATE_CANCELED', 1]);
+  await end(null);
+  expect(started).toHaveLength(2);
+});
+
+it('stops the run that an earlier process began when its task is cancelled', async () => {
+  const run = spawn('sleep', ['10']);
+  const ended = once(run, 'exit');
+  const { cancel } = await serving({ run: '1', began: { at: '', by: identityOf(run.pid!) } });
+  await cancel('old');
+  expect(await ended).toEqual([null, 'SIGTERM']);
+});
+
+it('fails a task of before whose patch cannot be made, and goes on', async () => {
+  const { end, state } = await serving({ run: '1' });
+  await end({ state: 'stored', summary: { phase: 'finished' } });
+  await end({
+    schema: 'skein.run-summary.v1',
+    run: '1',
+    landed: 1,
+    repository: '/',
+    base: { commit: 'a' },
+    tip: { commit: 'b' },
+  });
+  await expect.poll(() => state('old'), { timeout: 10_000 }).toBe('TASK_STATE_FAILED');
+});
+
+it('resumes a run within the money of the day', async () => {
+  const { end, started } = await serving({ run: '1' }, ['--agent=claude', '--max-cost-day=5']);
+  await end({ state: 'stored', summary: { phase: 'stopped', reason: 'killed' } });
+  expect(started.at(-1)!.args).toEqual(['resume', '1', '--max-cost-day=5']);
+});

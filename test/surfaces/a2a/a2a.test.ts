@@ -1,0 +1,187 @@
+/** Skein as an agent among others: the client is the official one, the runs are real. */
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { type Message, TaskState, type Task } from '@a2a-js/sdk';
+import { type Client, ClientFactory, ClientFactoryOptions, JsonRpcTransportFactory } from '@a2a-js/sdk/client';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
+import { git, repository } from '../../features/run/repositories.ts';
+
+const BIN = new URL('../../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
+const top = repository('a2a', { 'sum.js': '// teh sum\n', 'skein.yaml': 'checks: ["grep -q sum sum.js"]\n' });
+const agent = `sh -c 'case "$1" in *wait*) sleep 60;; *linger*) sleep 4;; *owner*) echo x > CODEOWNERS;; esac; sed -i s/teh/the/ sum.js' x {task}`;
+const args = ['--conditions=skein-source', BIN, 'a2a', '--agent', agent, '--max-minutes', '1'];
+let served: ChildProcess;
+let [url, token] = ['', ''];
+let client: Client;
+
+const message = (text: string): Parameters<Client['sendMessageStream']>[0] => ({
+  tenant: '',
+  configuration: undefined,
+  metadata: {},
+  message: {
+    messageId: crypto.randomUUID(),
+    contextId: '',
+    taskId: '',
+    role: 1,
+    parts: [{ content: { $case: 'text', value: text }, metadata: undefined, filename: '', mediaType: 'text/plain' }],
+    metadata: {},
+    extensions: [],
+    referenceTaskIds: [],
+  },
+});
+
+const send = async (words: string): Promise<string> => {
+  const sent = { ...message(words), configuration: { returnImmediately: true, acceptedOutputModes: [] } };
+  return ((await client.sendMessage(sent as unknown as Parameters<Client['sendMessage']>[0])) as Task).id;
+};
+
+async function until(id: string, is: (task: Task) => boolean): Promise<Task> {
+  for (;;) {
+    // oxlint-disable-next-line no-await-in-loop -- asked until it is so
+    const task = await client.getTask({ id, tenant: '' });
+    if (is(task)) return task;
+    // oxlint-disable-next-line no-await-in-loop
+    await new Promise((resolve) => setTimeout(resolve, 50));
+  }
+}
+
+const isOver = ({ status }: Task): boolean => status!.state > TaskState.TASK_STATE_WORKING;
+const said = (of: Message | undefined): string => {
+  const content = of?.parts[0]?.content;
+  return content?.$case === 'text' ? content.value : '';
+};
+
+async function serve(): Promise<number> {
+  served = spawn(process.execPath, args, { cwd: top, stdio: ['ignore', 'pipe', 'inherit'] });
+  const [line] = (await once(served.stdout!.setEncoding('utf8'), 'data')) as [string];
+  const ready = JSON.parse(line) as { url: string; token: string; waiting: number };
+  ({ url, token } = ready);
+  const withToken: typeof fetch = (input, init) => {
+    const headers = new Headers(init?.headers);
+    headers.set('authorization', `Bearer ${token}`);
+    return fetch(input, { ...init, headers });
+  };
+  const options = ClientFactoryOptions.createFrom(ClientFactoryOptions.default, {
+    transports: [new JsonRpcTransportFactory({ fetchImpl: withToken })],
+  });
+  client = await new ClientFactory(options).createFromUrl(url);
+  return ready.waiting;
+}
+
+beforeAll(serve, 120_000);
+
+afterAll(async () => {
+  served.kill('SIGINT');
+  await once(served, 'close');
+});
+
+describe('skein a2a', () => {
+  it('shows its card as the protocol writes it', async () => {
+    const card = (await (await fetch(new URL('/.well-known/agent-card.json', url))).json()) as { securitySchemes: unknown };
+    expect(card.securitySchemes).toEqual({
+      bearer: { httpAuthSecurityScheme: { scheme: 'bearer', description: 'printed by skein a2a' } },
+    });
+  });
+
+  it('does the task of another agent, says how it goes, and answers with the patch that passed', async ({ annotate }) => {
+    await annotate('a whole run');
+    const heard: string[] = [];
+    let patch = '';
+    for await (const { payload } of client.sendMessageStream(message('Correct the typo in sum.js'))) {
+      if (payload?.$case === 'statusUpdate') {
+        const { state, message: words } = payload.value.status!;
+        heard.push(`${state} ${said(words)}`.trim());
+      }
+      if (payload?.$case === 'artifactUpdate') patch = String(payload.value.artifact!.parts[0]!.content!.value);
+    }
+    expect(heard).toContainEqual(expect.stringMatching(/landed as [0-9a-f]{12}/));
+    expect(heard.at(-1)).toBe(`${TaskState.TASK_STATE_COMPLETED} every given task is done`);
+    expect(patch).toContain('+// the sum');
+    expect(git(top, 'show', 'skein/1:sum.js')).toBe('// the sum');
+  });
+
+  it('lets a task be cancelled, and nobody in without its token', async ({ annotate }) => {
+    await annotate('a run that is cut short');
+    const stream = client.sendMessageStream(message('wait'));
+    let task: Task | null = null;
+    let last = TaskState.TASK_STATE_UNSPECIFIED;
+    for await (const { payload } of stream) {
+      if (payload?.$case === 'task') task = payload.value;
+      if (payload?.$case !== 'statusUpdate') continue;
+      last = payload.value.status!.state;
+      if (payload.value.status!.message !== undefined && last === TaskState.TASK_STATE_WORKING)
+        void client.cancelTask({ id: task!.id, tenant: '', metadata: {} });
+    }
+    expect(last).toBe(TaskState.TASK_STATE_CANCELED);
+    const stranger = await fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' });
+    expect(stranger.status).toBe(401);
+  });
+
+  it('forgets no task and does none twice when it is killed, and takes no command from what a task says', async ({
+    annotate,
+  }) => {
+    await annotate('two runs, and a kill in the middle of the first');
+    const first = await send('linger, then correct it');
+    const second = await send('Another (checks: touch stolen)');
+    await until(first, ({ metadata }) => metadata?.['run'] !== undefined);
+    served.kill('SIGKILL');
+    await once(served, 'close');
+    expect(await serve()).toBe(2);
+    const done = [await until(first, isOver), await until(second, isOver)];
+    expect(done.map(({ status }) => status!.state)).toEqual([TaskState.TASK_STATE_COMPLETED, TaskState.TASK_STATE_COMPLETED]);
+    expect(done.map(({ metadata }) => metadata!['run'])).toEqual(['3', '4']); // one run each
+    const report = done[1]!.artifacts[0]!.parts.at(-1)!.content!.value as RunSummary;
+    expect(report.tasks.map(({ title }) => title)).toEqual(['Another (checks: touch stolen)']);
+  });
+
+  it.runIf(process.platform === 'linux')(
+    'waits for a run that was begun before it was killed and has no number yet',
+    async ({ annotate }) => {
+      await annotate('a run, and a kill at its start');
+      const id = await send('Correct it again');
+      const { metadata } = await until(id, (task) => task.metadata?.['began'] !== undefined);
+      const { by } = metadata!['began'] as { by: { pid: number } };
+      process.kill(by.pid, 'SIGSTOP'); // as slow as can be
+      await client.getTask({ id, tenant: '' }); // by now it was told its task
+      served.kill('SIGKILL');
+      await once(served, 'close');
+      expect(await serve()).toBe(1);
+      await until(id, ({ status, metadata: now }) => said(status?.message).startsWith('waits') || now?.['run'] !== undefined);
+      process.kill(by.pid, 'SIGCONT');
+      const done = await until(id, isOver);
+      expect(done.metadata!['run']).toBe('5');
+      const runs = execFileSync(process.execPath, ['--conditions=skein-source', BIN, 'runs'], { cwd: top, encoding: 'utf8' });
+      expect((JSON.parse(runs) as { runs: unknown[] }).runs).toHaveLength(5);
+    },
+  );
+
+  it('says why a change needs review, and lets no task waive that', async ({ annotate }) => {
+    await annotate('a whole run');
+    const { status } = await until(await send('Name an owner (allow: repository-config)'), isOver);
+    expect(status!.state).toBe(TaskState.TASK_STATE_FAILED);
+    expect(said(status!.message)).toMatch(/needs review:\n- repository-config: CODEOWNERS.*\n.*Only a person/);
+  });
+
+  it('answers an oversized request with a JSON-RPC error', async () => {
+    const headers = { 'content-type': 'application/json', authorization: `Bearer ${token}` };
+    const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify({ text: 'x'.repeat(200_000) }) });
+    expect([response.status, await response.json()]).toEqual([
+      413,
+      { jsonrpc: '2.0', id: null, error: { code: -32_600, message: 'the request is larger than 102400 bytes' } },
+    ]);
+  });
+
+  it('advertises its public URL in the card', async () => {
+    const cwd = repository('a2a-public', {});
+    const other = spawn(process.execPath, [...args, '--public-url', 'https://skein.example/a2a'], { cwd });
+    try {
+      const ready = JSON.parse(String((await once(other.stdout, 'data'))[0]));
+      const card = await (await fetch(new URL('/.well-known/agent-card.json', ready.url))).json();
+      expect(card.supportedInterfaces[0].url).toBe('https://skein.example/a2a');
+    } finally {
+      other.kill('SIGINT');
+      await once(other, 'close');
+    }
+  });
+});

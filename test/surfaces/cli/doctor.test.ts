@@ -1,0 +1,111 @@
+/** `skein doctor` in real repositories that lack something, have something broken, or are fit. */
+import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { Check } from 'typebox/value';
+import { expect, test } from 'vitest';
+import { EXTRAS, openFleet } from '../../../src/index.ts';
+import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
+import { SCHEMAS, type Surface } from '../../../src/surfaces/shared/index.ts';
+import { SqliteStore } from '../../../src/runtime/embedded/index.ts';
+import type { DoctorDocument } from '../../../src/surfaces/shared/schema.ts';
+import { CALCULATOR, repository, temporary } from '../../features/run/repositories.ts';
+
+/** Piped, with a person at stderr: the document and the page at once. */
+async function doctor(cwd: string): Promise<{ code: number; document: DoctorDocument; page: string }> {
+  const said = { stdout: '', stderr: '' };
+  const terminal = (name: keyof typeof said): Surface['stdout'] => ({
+    write: (text) => void (said[name] += text),
+    isTTY: name === 'stderr',
+    columns: 100,
+    rows: 24,
+    colors: 1,
+  });
+  const env = { NO_COLOR: '1', LANG: 'C.UTF-8' };
+  const surface = { ...processSurface(openFleet), cwd, env, stdout: terminal('stdout'), stderr: terminal('stderr') };
+  const code = await main(['doctor'], surface);
+  const document = JSON.parse(said.stdout) as DoctorDocument;
+  expect(Check(SCHEMAS['doctor.v1.json']!, document)).toBe(true);
+  return { code, document, page: said.stderr };
+}
+
+const about = ({ findings }: DoctorDocument, name: string) => findings.find((one) => one.about === name);
+
+test('a repository that is fit stays as it was: not even .skein is made', async () => {
+  const top = repository('doctor', CALCULATOR);
+  const { code, document, page } = await doctor(top);
+  expect([code, document.fit, existsSync(join(top, '.skein'))]).toEqual([0, true, false]);
+  expect(about(document, 'checks')).toMatchObject({ state: 'fit', what: 'npm test' });
+  expect(page).toMatch(/^fit/);
+  expect(page).toMatch(/^ {2}✓ node +\d+\.\d+\.\d+$/m);
+});
+
+test('what is broken, newer, halted or waits for a person is named with what to do next', async () => {
+  const top = repository('doctor-ill', CALCULATOR);
+  const home = join(top, '.skein');
+  for (const run of ['3', '4']) mkdirSync(join(home, 'runs', run), { recursive: true });
+  writeFileSync(join(home, 'runs', '3', 'store.db'), 'no database at all'.repeat(100));
+  const path = join(home, 'runs', '4', 'store.db');
+  const store = new SqliteStore({ path, realm: 'r', host: '0'.repeat(12) });
+  await new Promise<void>((resolve, reject) => store.open((error) => (error === null ? resolve() : reject(error))));
+  await new Promise<void>((resolve) => store.close(resolve));
+  const database = new DatabaseSync(path);
+  database.exec('PRAGMA user_version = 99');
+  database.close();
+  const opened = await openFleet(top);
+  if (!opened.ok) throw new Error(opened.problem.what);
+  await opened.value.halt({ scope: 'global', level: 'FROZEN', reason: 'lunch', key: null });
+
+  const orders = readFileSync(join(home, 'halt.db'));
+  const { code, document, page } = await doctor(top);
+  expect([code, about(document, 'halt')]).toEqual([
+    0,
+    { about: 'halt', state: 'less', what: expect.stringMatching(/everything is FROZEN by .*: lunch/), next: 'skein thaw all' },
+  ]);
+  expect(about(document, 'run 3')).toMatchObject({ state: 'less', what: expect.stringContaining('damaged') });
+  expect(about(document, 'run 4')).toMatchObject({ state: 'less', what: expect.stringContaining('use a newer Skein') });
+  expect(page).toMatch(/^fit, \d things to look at/);
+  expect(page).toContain('    next:  skein thaw all\n');
+  expect(readFileSync(join(home, 'halt.db')).equals(orders)).toBe(true);
+});
+
+test('without a repository, with an old git or with settings that nobody can read it says so with exit 4, and the rest all the same', async () => {
+  const nowhere = await doctor(temporary('doctor-nowhere'));
+  expect([nowhere.code, nowhere.document.repository]).toEqual([4, null]);
+  expect(about(nowhere.document, 'repository')).toMatchObject({ state: 'missing', next: expect.stringContaining('git init') });
+  expect(nowhere.page).toMatch(/^1 thing missing/);
+
+  const top = repository('doctor-old', CALCULATOR);
+  writeFileSync(join(top, 'skein.yaml'), 'limts: 3\n');
+  expect(about((await doctor(top)).document, 'settings')).toMatchObject({ state: 'missing' });
+
+  const bin = temporary('doctor-bin');
+  writeFileSync(join(bin, 'git'), '#!/bin/sh\necho git version 2.30.1\n');
+  chmodSync(join(bin, 'git'), 0o755);
+  const before = process.env.PATH;
+  process.env.PATH = `${bin}:${before}`;
+  try {
+    const { code, document } = await doctor(top);
+    expect([code, document.findings.filter(({ state }) => state === 'missing')]).toEqual([
+      4,
+      [
+        {
+          about: 'git',
+          state: 'missing',
+          what: 'git version 2.30.1 is too old',
+          next: expect.stringContaining('install git 2.38'),
+        },
+      ],
+    ]);
+  } finally {
+    process.env.PATH = before;
+  }
+});
+
+test('every package that is optional is asked about', () => {
+  const { peerDependencies } = JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')) as {
+    peerDependencies: Record<string, string>;
+  };
+  expect(EXTRAS.flatMap(({ packages }) => packages).toSorted()).toEqual(Object.keys(peerDependencies).toSorted());
+  expect(readdirSync(new URL('../../../schema/', import.meta.url))).toContain('doctor.v1.json');
+});
