@@ -62,7 +62,7 @@ export {
   COVERAGE_MIN,
   decidedCase,
   explainCases,
-  type Explanation,
+  type PolicyExplanation as Explanation,
   loadPolicy,
   type LoadedPolicy,
   openGate,

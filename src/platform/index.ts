@@ -12,7 +12,7 @@ export {
   COVERAGE_MIN,
   decidedCase,
   explainCases,
-  type Explanation,
+  type PolicyExplanation,
   loadPolicy,
   type LoadedPolicy,
   openGate,
@@ -26,12 +26,13 @@ export {
   testPolicy,
   type TestReport,
   gateInForce,
+  policyOnRecord,
 } from './policy/policy.ts';
 export { acceptCapability, type CapabilityFile, grantCapability } from './policy/capabilities.ts';
 export { type PolicyCase, readCases } from './policy/cases.ts';
 export { meshPlace } from './home-location.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport } from './halt/types.ts';
-export type { Outcome, Problem, DeadLetterDone, RaisedLimit, ExplanationLine, Allowances } from './types.ts';
+export type { Outcome, Problem, DeadLetterDone, RaisedLimit, Explanation, ExplanationLine, Allowances } from './types.ts';
 export { changedAllowances, NOTHING_SAID, raisedLimits, usualAllowances } from './default-limits.ts';
 export { deadLettersOf, settleLetter } from './dead-letters.ts';
 export { storePath, storeDirectory } from './mesh-store-path.ts';
@@ -44,3 +45,4 @@ export { StagedAgents, watchRun } from './halt/halt-watch.ts';
 export { askHost, changeStored } from './host-commands.ts';
 export { isAlive, type ProcessIdentity, identityOf } from '../runtime/embedded/process-identity.ts';
 export { prometheusRules } from '../governance/alerts.ts';
+export { drill } from './halt/drill.ts';

@@ -30,16 +30,34 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'arrows',
     'a room below imports one above',
-    { 'src/kernel/a.ts': "\nimport { x } from '../work/index.ts';" },
-    'src/kernel/a.ts:2: kernel may not import work: talk to it by a contract',
+    { 'src/kernel/a.ts': "\nimport { x } from '../budget/index.ts';" },
+    'src/kernel/a.ts:2: kernel may not import budget: talk to it by a contract',
   ],
   [
     'arrows',
     'a domain room imports another',
-    { 'src/mesh/a.ts': "export { x } from '../memory/index.ts';" },
-    'mesh may not import memory',
+    { 'src/features/mesh/core/a.ts': "export { x } from '../../memory/core/index.ts';" },
+    'features/mesh/core may not import features/memory/core',
   ],
-  ['arrows', 'the host imports a room', { 'src/host/a.ts': "import '../work/index.ts';" }, 'host may not import work'],
+  ['arrows', 'the host imports a room', { 'src/host/a.ts': "import '../budget/index.ts';" }, 'host may not import budget'],
+  [
+    'arrows',
+    'a feature imports one earlier in the chain',
+    { 'src/features/run/a.ts': "import '../repo/index.ts';" },
+    'features/run may not import features/repo',
+  ],
+  [
+    'arrows',
+    'the platform imports a feature',
+    { 'src/platform/a.ts': "import '../features/flow/index.ts';" },
+    'platform may not import features/flow',
+  ],
+  [
+    'arrows',
+    'a surface imports the core of a feature',
+    { 'src/surfaces/cli/a.ts': "import '../../features/run/core/index.ts';" },
+    'surfaces/cli may not import features/run/core',
+  ],
   [
     'arrows',
     'one runtime imports another',
@@ -49,43 +67,43 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'arrows',
     'a surface reads a room',
-    { 'src/surfaces/cli/a.ts': "const room = await import('../../work/index.ts');" },
-    'surfaces/cli may not import work',
+    { 'src/surfaces/cli/a.ts': "const room = await import('../../budget/index.ts');" },
+    'surfaces/cli may not import budget',
   ],
   [
     'arrows',
     'src imports a tool',
-    { 'src/work/a.ts': "import { tokenize } from '../../tools/tidy/tokens.ts';" },
+    { 'src/budget/a.ts': "import { tokenize } from '../../tools/tidy/tokens.ts';" },
     'from outside src',
   ],
   [
     'arrows',
     'a room imports the package it is in',
-    { 'src/work/a.ts': "import { run } from 'skein';" },
+    { 'src/budget/a.ts': "import { run } from 'skein';" },
     'imports the package itself',
   ],
   [
     'references',
     'a project refers against the arrows',
-    { 'src/protocol/tsconfig.json': '{ "references": [{ "path": "../work" }] }' },
-    'protocol may not refer to work',
+    { 'src/protocol/tsconfig.json': '{ "references": [{ "path": "../budget" }] }' },
+    'protocol may not refer to budget',
   ],
   [
     'references',
     'a room below runtime is given the types of Node',
-    { 'src/work/tsconfig.json': '{ "compilerOptions": { "types": ["node"] } }' },
+    { 'src/budget/tsconfig.json': '{ "compilerOptions": { "types": ["node"] } }' },
     'below runtime',
   ],
   [
     'doors',
     'a file reaches past the index.ts of another room',
-    { 'src/work/a.ts': "import { Lanes } from '../kernel/lanes.ts';" },
+    { 'src/budget/a.ts': "import { Lanes } from '../kernel/lanes.ts';" },
     'reaches into kernel past its door: import src/kernel/index.ts',
   ],
   [
     'doors',
     'a test reaches past the index.ts of another room',
-    { 'src/work/a.test.ts': "import { Lanes } from '../kernel/lanes.ts';" },
+    { 'src/budget/a.test.ts': "import { Lanes } from '../kernel/lanes.ts';" },
     'past its door',
   ],
   [
@@ -93,7 +111,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'a file takes from another what its index.ts does not have from there',
     {
       'src/kernel/index.ts': "export { Lanes } from './lanes.ts';",
-      'src/work/a.ts': "import { type Lane, Lanes } from '../kernel/lanes.ts';",
+      'src/budget/a.ts': "import { type Lane, Lanes } from '../kernel/lanes.ts';",
     },
     'past its door',
   ],
@@ -110,26 +128,26 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'apps',
     'an app imports from src',
-    { 'package.json': '{ "exports": { ".": {} } }', 'apps/x/main.ts': "import '../../src/kernel/index.ts';" },
+    { 'package.json': '{ "exports": { ".": {} } }', 'examples/x/main.ts': "import '../../src/kernel/index.ts';" },
     'use a published subpath (skein)',
   ],
   [
     'apps',
     'an app imports a subpath that is not published',
-    { 'package.json': '{ "exports": { ".": {}, "./cli": {} } }', 'apps/x/main.ts': "import 'skein/kernel';" },
+    { 'package.json': '{ "exports": { ".": {}, "./cli": {} } }', 'examples/x/main.ts': "import 'skein/kernel';" },
     'skein/kernel is not published',
   ],
   [
     'no-node',
     'a module of Node below runtime',
-    { 'src/work/a.ts': "import { readFileSync } from 'node:fs';" },
+    { 'src/budget/a.ts': "import { readFileSync } from 'node:fs';" },
     'imports node:fs: declare a port, or make it an activity',
   ],
-  ['no-node', 'an import at run time below runtime', { 'src/work/a.ts': "const x = import('./b.ts');" }, 'is a promise'],
+  ['no-node', 'an import at run time below runtime', { 'src/budget/a.ts': "const x = import('./b.ts');" }, 'is a promise'],
   ['no-clock', 'Date.now', { 'src/host/a.ts': 'const now = Date.now();' }, 'take `now` from the context'],
   ['no-clock', 'new Date()', { 'src/host/a.ts': 'const now = new Date();' }, 'take `now` from the context'],
   ['no-clock', 'Date()', { 'src/host/a.ts': 'const now = Date();' }, 'take `now` from the context'],
-  ['no-random', 'Math.random', { 'src/work/a.ts': 'const x = Math.random();' }, 'take `random` from the context'],
+  ['no-random', 'Math.random', { 'src/budget/a.ts': 'const x = Math.random();' }, 'take `random` from the context'],
   ...[
     'setTimeout(f, 1)',
     'setInterval(f, 1)',
@@ -147,25 +165,30 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'new WeakRef(x)',
     'f?.toLocaleString()',
     '`${await x}`',
-  ].map((code) => ['no-waiting', code, { 'src/work/a.ts': code }, 'src/work/a.ts:1: '] as const),
-  ['exact-math', 'Math.exp', { 'src/mesh/a.ts': 'const x = Math.exp(1);' }, 'Math.exp is not exact'],
-  ['exact-math', 'a power of something unknown', { 'src/mesh/a.ts': 'const x = y ** 2;' }, 'exact only between integer literals'],
+  ].map((code) => ['no-waiting', code, { 'src/budget/a.ts': code }, 'src/budget/a.ts:1: '] as const),
+  ['exact-math', 'Math.exp', { 'src/features/mesh/core/a.ts': 'const x = Math.exp(1);' }, 'Math.exp is not exact'],
+  [
+    'exact-math',
+    'a power of something unknown',
+    { 'src/features/mesh/core/a.ts': 'const x = y ** 2;' },
+    'exact only between integer literals',
+  ],
   [
     'test-names',
     'a test with a label for a name',
-    { 'src/work/a.test.ts': "it('works', () => {});" },
+    { 'src/budget/a.test.ts': "it('works', () => {});" },
     '"works" is not a sentence about behaviour',
   ],
   [
     'test-names',
     'a test that is skipped for good',
-    { 'src/work/a.test.ts': "it.skip('lands what is green', () => {});" },
+    { 'src/budget/a.test.ts': "it.skip('lands what is green', () => {});" },
     'it.skip must not be committed',
   ],
   [
     'test-names',
     'a test that runs alone',
-    { 'src/work/a.test.ts': "describe.only('x', () => {});" },
+    { 'src/budget/a.test.ts': "describe.only('x', () => {});" },
     'describe.only must not be committed',
   ],
   [
@@ -222,7 +245,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'owners',
     'a second circuit breaker',
-    { 'src/work/a.ts': 'export class CircuitBreaker {}' },
+    { 'src/budget/a.ts': 'export class CircuitBreaker {}' },
     'second circuit breaker: use the one of structures',
   ],
   ['owners', 'a second retry schedule', { 'src/host/a.ts': 'const backoffMs = (n: number) => n;' }, 'second retry schedule'],
@@ -232,9 +255,9 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     { 'src/surfaces/cli/a.ts': "import { DatabaseSync } from 'node:sqlite';" },
     'surfaces/cli does not hold node:sqlite',
   ],
-  ['file-names', 'a name in camel case', { 'src/work/taskQueue.ts': '' }, 'not lower-case-kebab'],
-  ['file-names', 'a name that says nothing', { 'src/work/string-utils.ts': '' }, '"utils" says nothing'],
-  ['file-names', 'a folder that says nothing', { 'src/work/helpers/a.ts': '' }, '"helpers" says nothing'],
+  ['file-names', 'a name in camel case', { 'src/budget/taskQueue.ts': '' }, 'not lower-case-kebab'],
+  ['file-names', 'a name that says nothing', { 'src/budget/string-utils.ts': '' }, '"utils" says nothing'],
+  ['file-names', 'a folder that says nothing', { 'src/budget/helpers/a.ts': '' }, '"helpers" says nothing'],
   ['machine-paths', 'a path of one machine', { 'docs/start.md': `\n\nopen ${home}` }, 'docs/start.md:3: names the machine path'],
   [
     'licence',
@@ -242,11 +265,16 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     { 'package.json': '{ "license": "Apache-2.0" }' },
     'LICENSE must hold the Apache License 2.0',
   ],
-  ['rooms', 'an empty room', { 'src/fleet/tsconfig.json': '{}' }, 'the room is empty'],
-  ['rooms', 'a room without a door', { 'src/fleet/a.ts': '', 'src/fleet/tsconfig.json': '{}' }, 'the room has no index.ts'],
+  ['rooms', 'an empty room', { 'src/features/shards/tsconfig.json': '{}' }, 'the room is empty'],
+  [
+    'rooms',
+    'a room without a door',
+    { 'src/features/shards/a.ts': '', 'src/features/shards/tsconfig.json': '{}' },
+    'the room has no index.ts',
+  ],
   ['rooms', 'a room that nobody drew', { 'src/tools/index.ts': '' }, 'tools is no room of this house'],
   ['type-checked', 'code that no project includes', { 'scripts/a.ts': '' }, 'no tsconfig includes this file'],
-  ['type-checked', 'a file that switches the compiler off', { 'src/work/a.ts': '// @ts-nocheck' }, 'switches the compiler off'],
+  ['type-checked', 'a file that switches the compiler off', { 'src/budget/a.ts': '// @ts-nocheck' }, 'switches the compiler off'],
   [
     'entry',
     'new syntax where an old Node must be refused',
@@ -286,7 +314,7 @@ describe('tidy', () => {
   it('lets pass what only looks like a violation', () => {
     const innocent = `
       // Date.now() and Math.random() and await Promise.all() in a comment
-      /* import '../work/index.ts'; console.log(process.env) */
+      /* import '../budget/index.ts'; console.log(process.env) */
       const text = 'setTimeout(() => {}, 1); await Date.now()' + \`console.log \${1 + 1} Math.random()\`;
       const pattern = /Date\\.now\\(\\)|await|"|'/g;
       const ratio = a / b / Math.sqrt(2); const bits = 2 ** 48;
@@ -295,8 +323,8 @@ describe('tidy', () => {
       interface Handle { readonly performance: number; async: boolean }
     `;
     const files = {
-      'src/work/innocent.ts': innocent,
-      'src/work/a.test.ts': "it('waits for a child', async () => { await x; });",
+      'src/budget/innocent.ts': innocent,
+      'src/budget/a.test.ts': "it('waits for a child', async () => { await x; });",
     };
     for (const rule of RULES) if (!['licence', 'rooms'].includes(rule.name)) expect(findings(rule.name, files)).toEqual([]);
   });
@@ -307,7 +335,7 @@ describe('tidy', () => {
         "export { type Reading, readStore } from './store/index.ts'; export { schemas } from './checking.ts';",
       'src/runtime/embedded/store/index.ts': "export { type Reading, readStore } from './reading.ts';",
       'src/contracts/index.ts': "export * as work from './work.ts';",
-      'src/assembly/a.ts': `import { type Reading, readStore as read } from '../runtime/embedded/store/reading.ts';
+      'src/platform/a.ts': `import { type Reading, readStore as read } from '../runtime/embedded/store/reading.ts';
         import '../runtime/embedded/checking.ts';
         import * as work from '../contracts/work.ts';`,
     };
@@ -363,7 +391,7 @@ describe('the tools in a copy of the house', () => {
       cpSync(join(root, file), join(copy, file), { recursive: true });
     }
     const { references } = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8')) as { references: { path: string }[] };
-    const rooms = references.map((each) => each.path).filter((path) => path.startsWith('src/'));
+    const rooms = references.map((each) => each.path).filter((path) => path.startsWith('src'));
     plant('tsconfig.json', JSON.stringify({ files: [], references: rooms.map((path) => ({ path })) }));
     for (const room of rooms) {
       cpSync(join(root, room, 'tsconfig.json'), join(copy, room, 'tsconfig.json'));
@@ -382,18 +410,18 @@ describe('the tools in a copy of the house', () => {
   it('refuse an import against the arrows, Node and timers below runtime: the compiler', async ({ annotate }) => {
     await annotate('builds every room');
     plant('src/kernel/against.ts', "import { here } from '../protocol/index.ts';\nexport const there: number = here;\n");
-    plant('src/host/room.ts', "import { here } from '../work/index.ts';\nexport const there: number = here;\n");
+    plant('src/host/room.ts', "import { here } from '../budget/index.ts';\nexport const there: number = here;\n");
     plant('src/protocol/files.ts', "import { readFileSync } from 'node:fs';\nexport const read: unknown = readFileSync;\n");
     plant('src/contracts/later.ts', 'export const later: unknown = setTimeout(() => {}, 1);\n');
-    plant('src/work/print.ts', 'export function print(): void {\n  console.log(process.pid);\n}\n');
+    plant('src/budget/print.ts', 'export function print(): void {\n  console.log(process.pid);\n}\n');
     const { code, out } = run('tsc', '-b');
     expect(code).not.toBe(0);
     expect(out).toMatch(/src\/kernel\/against\.ts.*TS(6059|6307)/);
     expect(out).toMatch(/src\/host\/room\.ts.*TS(6059|6307)/);
     expect(out).toMatch(/src\/protocol\/files\.ts.*node:fs/);
     expect(out).toMatch(/src\/contracts\/later\.ts.*Cannot find name 'setTimeout'/);
-    expect(out).toMatch(/src\/work\/print\.ts.*Cannot find name 'console'/);
-    expect(out).toMatch(/src\/work\/print\.ts.*Cannot find name 'process'/);
+    expect(out).toMatch(/src\/budget\/print\.ts.*Cannot find name 'console'/);
+    expect(out).toMatch(/src\/budget\/print\.ts.*Cannot find name 'process'/);
   });
 
   it('refuse the clock, randomness, printing and a promise nobody waits for: the linter', () => {
@@ -417,14 +445,14 @@ describe('the tools in a copy of the house', () => {
 
   it('refuse the same and more with what to do about it: tidy', () => {
     plant(
-      'src/work/past.ts',
+      'src/budget/past.ts',
       "import { here } from '../kernel/deep.ts';\nexport const wait: Promise<number> = Promise.resolve(here);\n",
     );
     const { code, out } = run('node', join(root, 'tools/tidy.ts'), '.');
     expect(code).toBe(1);
     expect(out).toContain('src/kernel/against.ts:1: kernel may not import protocol: talk to it by a contract');
-    expect(out).toContain('src/work/past.ts:1: reaches into kernel past its door');
-    expect(out).toContain('src/work/past.ts:2: uses Promise below runtime: answer by callback or with effects');
+    expect(out).toContain('src/budget/past.ts:1: reaches into kernel past its door');
+    expect(out).toContain('src/budget/past.ts:2: uses Promise below runtime: answer by callback or with effects');
     expect(out).toContain('src/ports/now.ts:1: reads the clock by Date.now: take `now` from the context');
     expect(out).toContain('src/ports/node.ts:1: ports is below runtime and imports node:fs');
     expect(out).toMatch(/tidy: \d+ findings\n$/);

@@ -2,8 +2,9 @@
  * The house rules, one small object each: what it forbids, why, and a check over the files. A rule is worth its place only
  * while it catches its planted violation (test/tools/rules.test.ts).
  */
+import { posix } from 'node:path';
 import type { Finding, RepositoryFile, Rule } from './files.ts';
-import { isDeterministic, isRoom, mayImport, resolveImport, roomOf } from './rooms.ts';
+import { isDeterministic, isModule, mayImport, moduleOf, PUBLIC_API, resolveImport } from './modules.ts';
 import type { Token } from './tokens.ts';
 
 /** One finding for every file and line that `look` reports. */
@@ -39,14 +40,14 @@ const arrows: Rule = {
   name: 'arrows',
   why: 'A room that imports against the arrows cannot be simulated, replaced or understood alone.',
   check: perFile((file, report) => {
-    const from = roomOf(file.path);
+    const from = moduleOf(file.path);
     if (from === null || !file.isCode || file.isTest) return;
     for (const { specifier, line } of file.imports) {
       if (specifier === 'skein' || specifier.startsWith('skein/')) {
         report(line, `imports the package itself (${specifier}): import the room's index.ts instead`);
       }
       if (!specifier.startsWith('.')) continue;
-      const to = roomOf(resolveImport(file.path, specifier));
+      const to = moduleOf(resolveImport(file.path, specifier));
       if (to === null) report(line, `${from} imports ${specifier} from outside src: move what it needs into a room`);
       else if (to !== from && !mayImport(from, to)) {
         report(line, `${from} may not import ${to}: talk to it by a contract, or move the code to where both may import it`);
@@ -59,14 +60,14 @@ const references: Rule = {
   name: 'references',
   why: 'The compiler keeps the arrows only while the project references draw them.',
   check: perFile((file, report) => {
-    const from = roomOf(file.path);
+    const from = moduleOf(file.path);
     if (from === null || file.name !== 'tsconfig.json') return;
     const config = JSON.parse(file.text) as {
       references?: { path: string }[];
       compilerOptions?: { types?: string[]; lib?: string[] };
     };
     for (const { path } of config.references ?? []) {
-      const to = roomOf(`${resolveImport(file.path, path)}/index.ts`);
+      const to = moduleOf(`${resolveImport(file.path, path)}/index.ts`);
       // A room may have a part that is compiled for a browser.
       if (to === null || (to !== from && !mayImport(from, to)))
         report(file.lineOf(`"${path}"`), `${from} may not refer to ${to ?? path}: remove it`);
@@ -96,12 +97,12 @@ const doors: Rule = {
       return names.length === 0 ? behind(null) : names.every(behind);
     };
     return perFile((file, report) => {
-      const from = roomOf(file.path);
-      if (from === null || !file.isCode) return;
+      const from = moduleOf(file.path);
+      if (from === null || from === PUBLIC_API || !file.isCode) return;
       for (const { specifier, line, names } of file.imports) {
         if (!specifier.startsWith('.')) continue;
         const target = resolveImport(file.path, specifier);
-        const to = roomOf(target);
+        const to = moduleOf(target);
         if (to === null || to === from || target === `src/${to}/index.ts`) continue;
         if (!exports(`src/${to}/index.ts`, target, names))
           report(line, `reaches into ${to} past its door: import src/${to}/index.ts, or export there what is missing`);
@@ -144,10 +145,10 @@ const apps: Rule = {
     const published = Object.keys(manifestOf(files).exports ?? {}).map((key) => `skein${key.slice(1)}`);
     return perFile((file, report) => {
       const [top, app] = file.path.split('/');
-      if (top !== 'apps' || !file.isCode || file.isTest) return;
+      if (top !== 'examples' || !file.isCode || file.isTest) return;
       for (const { specifier, line } of file.imports) {
         if (specifier.startsWith('.')) {
-          if (!resolveImport(file.path, specifier).startsWith(`apps/${app}/`)) {
+          if (!resolveImport(file.path, specifier).startsWith(`examples/${app}/`)) {
             report(line, `leaves its app by ${specifier}: use a published subpath (${published.join(', ')})`);
           }
         } else if ((specifier === 'skein' || specifier.startsWith('skein/')) && !published.includes(specifier)) {
@@ -232,7 +233,7 @@ const INEXACT = new Set([
 /** Calls `look` for every token of the rooms below runtime, tests left out. */
 function belowRuntime(look: (tokens: readonly Token[], i: number, report: (message: string) => void) => void): Rule['check'] {
   return perFile((file, report) => {
-    const room = roomOf(file.path);
+    const room = moduleOf(file.path);
     if (room === null || !isDeterministic(room) || !file.isCode || file.isTest) return;
     const { tokens } = file;
     for (let i = 0; i < tokens.length; i++) look(tokens, i, (message) => report(tokens[i]!.line, message));
@@ -248,7 +249,7 @@ const noNode: Rule = {
   name: 'no-node',
   why: 'Below runtime there is no machine: the same code runs in the simulation and on any host.',
   check: perFile((file, report) => {
-    const room = roomOf(file.path);
+    const room = moduleOf(file.path);
     if (room === null || !isDeterministic(room) || !file.isCode || file.isTest) return;
     for (const { specifier, line, dynamic } of file.imports) {
       if (specifier.startsWith('node:'))
@@ -375,7 +376,7 @@ const dependencies: Rule = {
       Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies, ...manifest.peerDependencies }),
     );
     for (const each of files) {
-      if (roomOf(each.path) === null || !each.isCode || each.isTest) continue;
+      if (moduleOf(each.path) === null || !each.isCode || each.isTest) continue;
       for (const { specifier, line } of each.imports) {
         if (specifier.startsWith('.') || specifier.startsWith('node:') || specifier.startsWith('#')) continue;
         const name = specifier
@@ -448,7 +449,7 @@ const OWNERS: readonly { readonly mechanism: string; readonly owner: readonly st
   { mechanism: 'dedupe', owner: ['host'], declared: /^dedupe|Deduper|dedupeWindow/i },
   { mechanism: 'dead letters', owner: ['host'], declared: /^deadLetters?$|DeadLetter(s|Queue)?$/i },
   { mechanism: 'outbox', owner: ['host'], declared: /^outbox$|Outbox$/i },
-  { mechanism: 'conflict record', owner: ['memory'], declared: /ConflictRecord/i },
+  { mechanism: 'conflict record', owner: ['features/memory/core'], declared: /ConflictRecord/i },
   { mechanism: 'policy', owner: ['governance'], declared: /evaluatePolicy|PolicyEngine|policyGate/i },
   {
     mechanism: 'leadership',
@@ -459,16 +460,16 @@ const OWNERS: readonly { readonly mechanism: string; readonly owner: readonly st
 
 /** Modules of the machine and the rooms that may hold them. */
 const MODULE_OWNERS: readonly { readonly module: string; readonly owner: RegExp }[] = [
-  { module: 'node:sqlite', owner: /^runtime\// },
-  { module: 'node:child_process', owner: /^(runtime\/|surfaces\/)/ },
-  { module: 'node:worker_threads', owner: /^(runtime\/|assembly$)/ },
+  { module: 'node:sqlite', owner: /^runtime\/|\/io$/ },
+  { module: 'node:child_process', owner: /^(runtime|surfaces)\/|\/(io|goals)$/ },
+  { module: 'node:worker_threads', owner: /^(runtime|features)\/|^platform$/ },
 ];
 
 const owners: Rule = {
   name: 'owners',
   why: 'One owner per mechanism: a second implementation is a second set of faults.',
   check: perFile((file, report) => {
-    const room = roomOf(file.path);
+    const room = moduleOf(file.path);
     if (room === null || !file.isCode || file.isTest) return;
     for (const { specifier, line } of file.imports) {
       const row = MODULE_OWNERS.find((each) => each.module === specifier);
@@ -491,7 +492,7 @@ const owners: Rule = {
   }),
 };
 
-const NAMED_FOLDERS = /^(src|test|tools|bench|apps|docs)\//;
+const NAMED_FOLDERS = /^(src|test|tools|bench|examples|docs)\//;
 const KEBAB = /^(README\.md|LICENSE|[a-z0-9]+(-[a-z0-9]+)*(\.[a-z0-9-]+)+)$/;
 
 const fileNames: Rule = {
@@ -546,17 +547,17 @@ const rooms: Rule = {
   check: (files) => {
     const contents = new Map<string, RepositoryFile[]>();
     for (const file of files) {
-      const room = roomOf(file.path);
+      const room = moduleOf(file.path);
       if (room !== null) contents.set(room, [...(contents.get(room) ?? []), file]);
     }
     return [...contents].flatMap(([room, inside]): Finding[] => {
-      const path = `src/${room}`;
-      if (!isRoom(room))
+      const path = posix.normalize(`src/${room}`);
+      if (!isModule(room))
         return [
           {
             path,
             line: 1,
-            message: `${room} is no room of this house: put it into one, or draw it in tools/tidy/rooms.ts with a decision`,
+            message: `${room} is no room of this house: put it into one, or draw it in tools/tidy/modules.ts with a decision`,
           },
         ];
       const code = inside.filter((file) => file.isCode && !file.isTest);
@@ -572,14 +573,14 @@ const rooms: Rule = {
   },
 };
 
-const TYPED_FOLDERS = /^(src|test|tools|bench|apps)\//;
+const TYPED_FOLDERS = /^(src|test|tools|bench|examples)\//;
 
 const typed: Rule = {
   name: 'type-checked',
   why: 'A file that no tsconfig includes is checked by nobody.',
   check: perFile((file, report) => {
     if (file.isCode && !TYPED_FOLDERS.test(file.path) && file.path !== 'vitest.config.ts') {
-      report(1, 'no tsconfig includes this file: move it to src, test, tools, bench or apps');
+      report(1, 'no tsconfig includes this file: move it to src, test, tools, bench or examples');
     }
     if (!file.isCode || !file.text.includes('@ts-')) return;
     for (const { text, line } of file.comments) {
@@ -612,7 +613,7 @@ const published: Rule = {
   name: 'published',
   why: 'The package runs as .js inside node_modules, where Node strips no types: a path that says .ts breaks for users only.',
   check: perFile((file, report) => {
-    if (roomOf(file.path) === null || !file.isCode || file.isTest) return;
+    if (moduleOf(file.path) === null || !file.isCode || file.isTest) return;
     const { tokens } = file;
     for (let i = 2; i < tokens.length; i++) {
       const { kind, text, line } = tokens[i]!;

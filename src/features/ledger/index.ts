@@ -1,3 +1,5 @@
 /** Verifying, explaining and forking what the ledgers record. */
 export type { FleetLedgers, EntryProofReport, ForkReport } from './types.ts';
 export { judged, storesOf, GONE, verifyFleet, hostStore } from './verify-all.ts';
+export { explainRun, explainMessage } from './explain.ts';
+export { stateAt, writeFork } from './fork.ts';

@@ -16,6 +16,7 @@ export {
   rekeyMemory,
   type Sharing,
   sharing,
+  committedRecords,
 } from './open.ts';
 export { hasMemory, MEMORY_REALM } from './location.ts';
 export { type Card, readCard } from './card.ts';

@@ -65,7 +65,7 @@ import type { Fleet, OpenFleet } from './types.ts';
 import { gaugesOf } from '../run/gauges.ts';
 import { forgetLedger } from '../../platform/witness.ts';
 import { hostStore, storesOf, verifyFleet } from '../ledger/verify-all.ts';
-import { agentScopes } from '../run/index.ts';
+import { haltScopes } from '../run/halt-scopes.ts';
 
 export { schemaLibrary } from '../../runtime/embedded/checking.ts'; // loading this is what provides it, as with the whole runtime
 
@@ -328,7 +328,7 @@ class EmbeddedFleet implements Fleet {
       const stored = run === undefined ? null : await this.#stored(run);
       if (stored?.ok !== true) return null;
       const { spec } = stored.value.view.run;
-      for (const one of [...withAncestors(spec.scopes ?? []), ...agentsOf(spec).flatMap(agentScopes)]) known.add(one);
+      for (const one of haltScopes(spec, agentsOf(spec))) known.add(one);
     }
     return withAncestors([scope]).some((one) => known.has(one)) ? null : [...known];
   }

@@ -542,7 +542,7 @@ function signerOf(path: string, reviewers: readonly Reviewer[]): Outcome<Signer>
   return { ok: true, value: (change) => ({ key: key.publicKey, signature: key.sign(reviewStatement(change)) }) };
 }
 
-export interface Explanation {
+export interface PolicyExplanation {
   readonly policy: string;
   /** Else it is the set of the folder. */
   readonly inForce: boolean;
@@ -576,7 +576,7 @@ export async function explainCases(
   cases: readonly PolicyCase[],
   now: number,
   policy: string | null = null,
-): Promise<Outcome<Explanation>> {
+): Promise<Outcome<PolicyExplanation>> {
   const state = policyState(files);
   if (!state.ok) return state;
   const { active } = state.value;

@@ -12,7 +12,7 @@ import {
   type Examined,
   inspectsFiles,
   type Verdict,
-} from '../io/checks/index.ts';
+} from '../io/index.ts';
 import type { CheckUse } from '../core/screening/check-scripts.ts';
 import { compileClaims } from '../core/screening/claims.ts';
 import { mayBeCode } from '../core/screening/doubtful-files.ts';

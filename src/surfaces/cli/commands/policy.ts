@@ -4,7 +4,14 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import type { ActivationReport, CapabilityFile, Explanation, Outcome, PolicyCase, Problem } from '../../../platform/index.ts';
+import type {
+  ActivationReport,
+  CapabilityFile,
+  PolicyExplanation,
+  Outcome,
+  PolicyCase,
+  Problem,
+} from '../../../platform/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
@@ -22,7 +29,7 @@ interface Here {
 }
 
 /** Loaded on use: no other command needs the Cedar engine. */
-const policies = (): Promise<typeof import('../../../platform/index.ts')> => import('../../../platform/index.ts');
+const platform = (): Promise<typeof import('../../../platform/index.ts')> => import('../../../platform/index.ts');
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
@@ -54,7 +61,7 @@ function whole(flags: Parsed, name: string): Outcome<number | null> {
 }
 
 async function check({ folder, json, surface }: Here): Promise<ExitCode> {
-  const { loadPolicy } = await policies();
+  const { loadPolicy } = await platform();
   const loaded = await loadPolicy(folder, surface.now());
   if (!loaded.ok) return fail(surface, json, loaded.problem);
   const { set, cases, notes } = loaded.value;
@@ -79,7 +86,7 @@ async function check({ folder, json, surface }: Here): Promise<ExitCode> {
 }
 
 async function test({ folder, json, flags, surface }: Here): Promise<ExitCode> {
-  const { COVERAGE_MIN, loadPolicy, testPolicy } = await policies();
+  const { COVERAGE_MIN, loadPolicy, testPolicy } = await platform();
   const loaded = await loadPolicy(folder, surface.now());
   if (!loaded.ok) return fail(surface, json, loaded.problem);
   const report = testPolicy(loaded.value);
@@ -105,7 +112,7 @@ async function test({ folder, json, flags, surface }: Here): Promise<ExitCode> {
 }
 
 async function shadow({ repository, folder, json, flags, surface }: Here): Promise<ExitCode> {
-  const { loadPolicy, policyFiles, shadowPolicy } = await policies();
+  const { loadPolicy, policyFiles, shadowPolicy } = await platform();
   const last = whole(flags, 'last');
   if (!last.ok) return fail(surface, json, last.problem);
   const loaded = await loadPolicy(folder, surface.now());
@@ -123,7 +130,7 @@ async function shadow({ repository, folder, json, flags, surface }: Here): Promi
 }
 
 async function change({ repository, folder, json, flags, surface }: Here, subverb: string): Promise<ExitCode> {
-  const { activatePolicy, loadPolicy, policyFiles, rollbackPolicy } = await policies();
+  const { activatePolicy, loadPolicy, policyFiles, rollbackPolicy } = await platform();
   const key = flags.text('key');
   if (key === null) {
     const problem: Problem = {
@@ -166,7 +173,7 @@ async function change({ repository, folder, json, flags, surface }: Here, subver
 
 async function capability(here: Here, subverb: 'grant' | 'accept', file: string | undefined): Promise<ExitCode> {
   const { flags, json, repository, surface } = here;
-  const { acceptCapability, grantCapability, policyFiles, reviewersInForce } = await policies();
+  const { acceptCapability, grantCapability, policyFiles, reviewersInForce } = await platform();
   const wrong = (what: string): ExitCode =>
     fail(surface, json, { kind: 'usage', what, details: [], next: 'skein policy --help' });
   const [key, to, principal] = ['key', 'to', 'as'].map((name) => flags.text(name));
@@ -221,7 +228,7 @@ function limitsOf(texts: readonly string[]): Record<string, number> | null {
 }
 
 async function explain({ repository, folder, json, surface }: Here, word: string | undefined): Promise<ExitCode> {
-  const { decidedCase, explainCases, policyFiles, policyState } = await policies();
+  const { decidedCase, explainCases, policyFiles, policyState } = await platform();
   const files = policyFiles(repository);
   if (word === undefined) {
     const state = policyState(files);
@@ -253,7 +260,7 @@ async function explain({ repository, folder, json, surface }: Here, word: string
 }
 
 async function casesIn(file: string, surface: Surface): Promise<Outcome<readonly PolicyCase[]>> {
-  const { readCases } = await policies();
+  const { readCases } = await platform();
   const wrong = (kind: Problem['kind'], what: string, details: readonly string[], next: string): Outcome<never> => {
     return { ok: false, problem: { kind, what, details, next } };
   };
@@ -278,7 +285,7 @@ const REASONS: Readonly<Record<string, string>> = {
   'review-overdue': 'a pack that guards it was not reviewed in time: skein policy check names it',
 };
 
-type Explained = Explanation['decisions'][number];
+type Explained = PolicyExplanation['decisions'][number];
 
 function sentences({ name, verdict, reason, policies, errors, trims, halt }: Explained, style: Style): readonly string[] {
   return [

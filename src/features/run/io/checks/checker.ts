@@ -16,7 +16,7 @@ import {
   provideDependencies,
   toolchainSettings,
   userPath,
-} from '../../../../runtime/embedded/environment/index.ts';
+} from '../../../../runtime/embedded/index.ts';
 import type { DependencyProblem } from '../../../../runtime/embedded/environment/tree-dependencies.ts';
 import { removeTree } from '../../../../runtime/embedded/repository/remove-tree.ts';
 import { checksOfTree, isDetected, treeOnDisk } from './redetect.ts';
