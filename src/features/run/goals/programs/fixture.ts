@@ -50,7 +50,7 @@ export function fixture(files: Readonly<Record<string, string>>): Fixture {
   ): Promise<{ stdout: string; stderr: string }> => {
     const file = join(home, 'question.json');
     writeFileSync(file, JSON.stringify(value));
-    const child = spawn(argv[0]!, argv.slice(1), { cwd: top, env: { ...process.env, TMPDIR: home, [variable]: file } });
+    const child = spawn(argv[0], argv.slice(1), { cwd: top, env: { ...process.env, TMPDIR: home, [variable]: file } });
     const out = { stdout: '', stderr: '' };
     for (const name of ['stdout', 'stderr'] as const)
       child[name].on('data', (chunk: Buffer) => (out[name] += chunk.toString('utf8')));
