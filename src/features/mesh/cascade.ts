@@ -6,7 +6,7 @@ import type { mesh } from '../../contracts/index.ts';
 import { strategyOf } from './core/index.ts';
 import { count, type Line } from './format.ts';
 import type { Cascade } from './live-mesh.ts';
-import { spanText } from './spans.ts';
+import { formatDuration } from '../../kernel/duration.ts';
 
 const CASCADES: readonly Cascade[] = ['pipelined', 'parallel', 'wave', 'priority-first'];
 
@@ -32,7 +32,7 @@ export function cascadeLines(result: mesh.Result, did: string, strategy: Cascade
   if (phases.length === 0 || stoppedAfter(result, strategy) !== null) return phaseLines(result);
   const sum = (of: (phase: mesh.Phase) => number): string => count(phases.reduce((total, phase) => total + of(phase), 0));
   const [reached, all] = [sum(({ committed }) => committed), sum(({ invited }) => invited)];
-  return [{ text: `${reached} of ${all} ${did}, after ${spanText(took)}`, tone: 'strong' }, ...phaseLines(result)];
+  return [{ text: `${reached} of ${all} ${did}, after ${formatDuration(took)}`, tone: 'strong' }, ...phaseLines(result)];
 }
 
 /** One line for each: who it was for, how many of them committed in time, how many had to, and how long it took. */
@@ -44,7 +44,7 @@ export function phaseLines({ phases }: mesh.Result): readonly Line[] {
           name,
           `${count(committed)} of ${count(invited)}`,
           minimum === undefined ? '' : `${minimum / 10} % wanted`,
-          spanText(took),
+          formatDuration(took),
         ],
   );
   const widths = [0, 1, 2].map((at) => Math.max(...rows.map((row) => row[at]?.length ?? 0)));

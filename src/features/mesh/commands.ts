@@ -17,7 +17,7 @@ import {
 import { cascadeLines, isCascade, phaseLines, stoppedAfter } from './cascade.ts';
 import { contextText, type InHand, usualMs } from './io/index.ts';
 import type { Moment, Said } from './report.ts';
-import { spanText as ms } from './spans.ts';
+import { formatDuration } from '../../kernel/duration.ts';
 import {
   agentLines,
   alertLines,
@@ -290,7 +290,12 @@ export class Desk {
       { text: `sector ${number}: ${count(active)} of ${many(members, 'agent')} active`, tone: 'strong' },
       ...(active === 0
         ? []
-        : [{ text: `mean impedance ${ms(meanImpedanceMs)}, the mesh has ${ms(usual)}`, tone: 'dim' } as const]),
+        : [
+            {
+              text: `mean impedance ${formatDuration(meanImpedanceMs)}, the mesh has ${formatDuration(usual)}`,
+              tone: 'dim',
+            } as const,
+          ]),
       ...(isFrozen ? [{ text: 'frozen: no new work until it is thawed', tone: 'strong' } as const] : []),
       ...(quarantined > 0 ? [{ text: `${many(quarantined, 'agent')} in quarantine`, tone: 'conflict' } as const] : []),
       ...(breaker !== 'closed' ? [{ text: `its breaker is ${breaker}`, tone: 'alarm' } as const] : []),
@@ -306,7 +311,7 @@ export class Desk {
       this.#sentences.offer({ says: `heal ${target}`, act: () => this.#heal(target, false) });
       next = `skein heal ${target}`;
     } else if (slow.length > 0) {
-      const named = slow.slice(0, SHOWN).map(({ agent, impedanceMs }) => `agent ${agent} (${ms(impedanceMs)})`);
+      const named = slow.slice(0, SHOWN).map(({ agent, impedanceMs }) => `agent ${agent} (${formatDuration(impedanceMs)})`);
       says.push({ text: `slow: ${named.join(', ')}. Shall I route around ${slow.length === 1 ? 'it' : 'them'}?` });
       this.#sentences.offer(this.#sentences.routeAround(slow.map(({ agent }) => agent)));
     } else if (isFrozen) next = `skein mesh thaw ${target}`;
@@ -323,7 +328,7 @@ export class Desk {
     const { cluster, active, members, lead, p95Ms, breaker, isFrozen } = found;
     const says: Line[] = [
       { text: `cluster ${cluster} of sector ${of.sector}: ${active} of ${many(members, 'agent')} active`, tone: 'strong' },
-      { text: `led by agent ${lead}; 95 % are ready within ${ms(p95Ms)}`, tone: 'dim' },
+      { text: `led by agent ${lead}; 95 % are ready within ${formatDuration(p95Ms)}`, tone: 'dim' },
       { text: `its breaker is ${breaker}`, tone: breaker === 'closed' ? 'dim' : 'alarm' },
       ...(isFrozen
         ? [{ text: `moved as one: its weights are frozen until skein mesh calibrate ${target}`, tone: 'conflict' } as const]
@@ -471,7 +476,7 @@ export class Desk {
         }),
       check(
         backup !== null && now - backup < DAY_MS,
-        backup === null ? 'no backup yet: skein mesh backup FILE' : `last backup ${ms(now - backup)} ago`,
+        backup === null ? 'no backup yet: skein mesh backup FILE' : `last backup ${formatDuration(now - backup)} ago`,
       ),
     ];
     return { ok: true, says, data: { status, incidents: day, openConflicts: open.conflicts, calibration, backedUpAt: backup } };
@@ -486,10 +491,11 @@ export class Desk {
       const [first, last] = [samples[0], samples.at(-1)];
       if (first === undefined || last === undefined || last.impedanceMs - first.impedanceMs < SLOW_MS) continue;
       const times = last.impedanceMs / Math.max(1, first.impedanceMs);
-      if (times > grown) [worst, grown] = [`sector ${sector}: ${ms(first.impedanceMs)} to ${ms(last.impedanceMs)}`, times];
+      if (times > grown)
+        [worst, grown] = [`sector ${sector}: ${formatDuration(first.impedanceMs)} to ${formatDuration(last.impedanceMs)}`, times];
     }
     const upMs = Date.now() - this.#mesh.startedAt;
-    const since = upMs < DAY_MS ? `since the start ${ms(upMs)} ago` : 'in 24 h';
+    const since = upMs < DAY_MS ? `since the start ${formatDuration(upMs)} ago` : 'in 24 h';
     return check(worst === '', worst === '' ? `no sector got slower ${since}` : `slower ${since}, most of all ${worst}`);
   }
 
@@ -558,7 +564,7 @@ export class Desk {
     const conflict = told.picture?.conflicts ?? 0;
     const heard = answers.reduce((total, each) => total + each.count, 0);
     const says: Line[] = [
-      { text: `${many(heard, 'response')} in ${ms(told.result.took_ms)}`, tone: 'strong' },
+      { text: `${many(heard, 'response')} in ${formatDuration(told.result.took_ms)}`, tone: 'strong' },
       ...answers
         .toSorted((a, b) => b.count - a.count)
         .slice(0, 10)
@@ -591,7 +597,9 @@ export class Desk {
     const agent = told.picture?.agents[0] ?? answer?.example; // after other operations its picture is gone
     const says: Line[] = [];
     if (agent !== undefined)
-      says.push({ text: `agent ${agent} (class ${this.#mesh.classOf(agent)}) took it after ${ms(told.result.took_ms)}` });
+      says.push({
+        text: `agent ${agent} (class ${this.#mesh.classOf(agent)}) took it after ${formatDuration(told.result.took_ms)}`,
+      });
     const hasWork = this.#hasWork;
     if (told.result.status === 'SUCCESS' && hasWork)
       says.push({ text: answer?.answer || 'done, without a word', tone: 'strong' });
@@ -626,7 +634,8 @@ export class Desk {
     const { operation, phases, answers, status } = told.result;
     const says = phases.map((phase, stage): Line => {
       const agent = this.#mesh.picture.operation(`${operation}#${stage}`)?.agents[0];
-      const who = agent === undefined ? phase.why : `agent ${agent} (class ${this.#mesh.classOf(agent)}), ${ms(phase.took_ms)}`;
+      const who =
+        agent === undefined ? phase.why : `agent ${agent} (class ${this.#mesh.classOf(agent)}), ${formatDuration(phase.took_ms)}`;
       return { text: `${stage + 1}  ${stages[stage]}: ${who}`, tone: agent === undefined ? 'conflict' : 'dim' };
     });
     if (status === 'SUCCESS')
@@ -776,9 +785,9 @@ export class Desk {
             } as const,
           ]),
       left === 0
-        ? { text: `${nameOf(target)} restored in ${ms(tookMs)}`, tone: 'strong' }
+        ? { text: `${nameOf(target)} restored in ${formatDuration(tookMs)}`, tone: 'strong' }
         : {
-            text: `${many(gone, 'agent')} still gone and ${count(loading)} in quarantine after ${ms(tookMs)}: they are tried again by themselves`,
+            text: `${many(gone, 'agent')} still gone and ${count(loading)} in quarantine after ${formatDuration(tookMs)}: they are tried again by themselves`,
             tone: 'alarm',
           },
     ];
@@ -829,12 +838,12 @@ export class Desk {
       ok: left === 0,
       says: [
         {
-          text: `the thread of ${nameOf(target)} ended: ${many(agents.length, 'agent')} gone, noticed after ${ms(noticedMs)}`,
+          text: `the thread of ${nameOf(target)} ended: ${many(agents.length, 'agent')} gone, noticed after ${formatDuration(noticedMs)}`,
           tone: 'strong',
         },
         left === 0
-          ? { text: `started anew, all of them back after ${ms(backMs)}${isProgram ? '' : ' with what they knew'}` }
-          : { text: `${many(left, 'agent')} still gone after ${ms(backMs)}`, tone: 'alarm' },
+          ? { text: `started anew, all of them back after ${formatDuration(backMs)}${isProgram ? '' : ' with what they knew'}` }
+          : { text: `${many(left, 'agent')} still gone after ${formatDuration(backMs)}`, tone: 'alarm' },
         ...(isProgram ? toldAgainLines(this.#mesh) : []),
       ],
       data: { agents: agents.length, left, noticedMs: Math.round(noticedMs), backMs: Math.round(backMs) },
@@ -870,7 +879,7 @@ export class Desk {
       ok: true,
       says: [
         { text: `${many(agents.length, 'agent')} of ${nameOf(target)} ended`, tone: 'strong' },
-        { text: `the mesh had noticed ${count(noticed)} of them after ${ms(tookMs)}`, tone: 'dim' },
+        { text: `the mesh had noticed ${count(noticed)} of them after ${formatDuration(tookMs)}`, tone: 'dim' },
       ],
       data: { killed: agents.length, noticed, tookMs },
       next: `skein heal ${target}`,
@@ -910,7 +919,7 @@ export class Desk {
       ok: true,
       says: [
         {
-          text: `agents ${done.firstAgent} to ${done.firstAgent + agents - 1} joined in ${clustersText}, all heard after ${ms(heardMs)}`,
+          text: `agents ${done.firstAgent} to ${done.firstAgent + agents - 1} joined in ${clustersText}, all heard after ${formatDuration(heardMs)}`,
           tone: 'strong',
         },
         { text: `measured ${MEASURED_TIMES} times each, so that work finds the best of them`, tone: 'dim' },
@@ -955,7 +964,7 @@ export class Desk {
     return {
       ok: true,
       says: [
-        { text: `measured everybody ${rounds} times: mean impedance ${ms(status.meanImpedanceMs)}`, tone: 'strong' },
+        { text: `measured everybody ${rounds} times: mean impedance ${formatDuration(status.meanImpedanceMs)}`, tone: 'strong' },
         ...((done.clusters ?? 0) === 0 ? [] : [{ text: `${many(done.clusters!, 'cluster')} learn again`, tone: 'dim' } as const]),
       ],
       data: { ...done, rounds, meanImpedanceMs: status.meanImpedanceMs },

@@ -4,7 +4,7 @@ import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { Desk, type DeskAnswer, type DeskRequest } from './commands.ts';
 import { type LiveMesh, taskMs, untilT } from './live-mesh.ts';
-import { spanText } from './spans.ts';
+import { formatDuration } from '../../kernel/duration.ts';
 
 const ANSWER_MS_MAX = 90_000; // an operation has a minute
 
@@ -26,7 +26,7 @@ export async function serveMesh(place: string, onDown: () => void): Promise<Mesh
     if (desk === null)
       return {
         ok: false,
-        detail: `a mesh is starting here, for ${spanText(performance.now() - began)} now: ask again in a moment`,
+        detail: `a mesh is starting here, for ${formatDuration(performance.now() - began)} now: ask again in a moment`,
       };
     return { ok: true, answer: await desk.answer(request) };
   });

@@ -8,7 +8,7 @@ import type { InHand } from './io/index.ts';
 import type { DeskAnswer } from './commands.ts';
 import type { Kpis } from './kpis.ts';
 import type { LiveMesh, MeshFigures, Told } from './live-mesh.ts';
-import { spanText as ms } from './spans.ts';
+import { formatDuration } from '../../kernel/duration.ts';
 
 /** `alarm` only for what is refused, open or halted; `conflict` is information. */
 export interface Line {
@@ -34,11 +34,11 @@ export function jobLines(jobs: readonly Job[], now: number): readonly Line[] {
     const { state, agent, asked, at, ended_at: endedAt, answer_by: answerBy, by } = job;
     const who = agent === null ? asked.at(-1) : `agent ${agent}`;
     const said: Readonly<Record<Job['state'], string>> = {
-      running: `${who} at it for ${ms(now - at)}`,
+      running: `${who} at it for ${formatDuration(now - at)}`,
       waiting: `waits until somebody is on call for ${job.capability}`,
       asked: `${asked.join(' and ')} asked, until ${timeText(answerBy)}`,
-      done: `done by ${by} in ${ms((endedAt ?? now) - at)}`,
-      failed: `failed after ${ms((endedAt ?? now) - at)}, ${who}`,
+      done: `done by ${by} in ${formatDuration((endedAt ?? now) - at)}`,
+      failed: `failed after ${formatDuration((endedAt ?? now) - at)}, ${who}`,
       expired: 'not answered in time',
       cancelled: 'taken back or halted',
     };
@@ -85,14 +85,18 @@ export function panel(status: MeshStatus, now: number): readonly Line[] {
       `${healthySectors} of ${sectors} healthy${openClusters > 0 ? `, ${many(openClusters, 'cluster')} behind an open breaker` : ''}`,
       healthySectors < sectors ? 'strong' : 'dim',
     ),
-    row('mean impedance', ms(meanImpedanceMs), 'dim'),
+    row('mean impedance', formatDuration(meanImpedanceMs), 'dim'),
     row('conflicts', `${count(conflictsHour)} in the last hour`, conflictsHour > 0 ? 'conflict' : 'dim'),
-    row('served', upMs === 0 ? 'nothing yet' : `${percent(fullMs, upMs)} of ${ms(upMs)} with 95 % of its agents`, 'dim'),
+    row(
+      'served',
+      upMs === 0 ? 'nothing yet' : `${percent(fullMs, upMs)} of ${formatDuration(upMs)} with 95 % of its agents`,
+      'dim',
+    ),
     row('mode', mode, mode === 'FULL' ? 'dim' : 'alarm'),
     ...restrictions.map((text) => row('', text, 'dim')),
     ...(frozen.length > 0 ? [row('frozen', frozen.join(', '), 'strong')] : []),
     ...(excluded.length > 0 ? [row('excluded', `class ${excluded.join(', ')}`, 'strong')] : []),
-    row('last cascade', lastCascadeAt === null ? 'none yet' : `${ms(now - lastCascadeAt)} ago`, 'dim'),
+    row('last cascade', lastCascadeAt === null ? 'none yet' : `${formatDuration(now - lastCascadeAt)} ago`, 'dim'),
   ];
 }
 
@@ -111,8 +115,11 @@ export function escalatedText({ escalated }: Escalated, now: number): readonly s
   if (escalated === null) return [];
   const { count: all, agent, type, at, resolve_by: due, expected, received } = escalated;
   const first = `${many(all, 'conflict')}, ${all === 1 ? '' : 'first '}agent ${agent}`;
-  const late = due <= at + 1 ? 'to be settled at once' : `overdue for ${ms(now - due)}`;
-  return [`${first}, ${late}, open for ${ms(now - at)}: ${type}, ${expected} against ${received}`, settlingCommand(escalated)];
+  const late = due <= at + 1 ? 'to be settled at once' : `overdue for ${formatDuration(now - due)}`;
+  return [
+    `${first}, ${late}, open for ${formatDuration(now - at)}: ${type}, ${expected} against ${received}`,
+    settlingCommand(escalated),
+  ];
 }
 
 export function escalatedLines(status: Escalated, now: number): readonly Line[] {
@@ -139,14 +146,14 @@ export function busy(
   { rootLagP99Ms, hosts, memoryBytes, acknowledged, shed }: MeshFigures,
   inHand: readonly InHand[],
 ): readonly Line[] {
-  const lags = hosts.map(({ lagP99Ms }) => ms(lagP99Ms)).join(', ');
+  const lags = hosts.map(({ lagP99Ms }) => formatDuration(lagP99Ms)).join(', ');
   return [
-    { text: `loops late by      ${ms(rootLagP99Ms)} at the root, ${lags} at the hosts (p99)`, tone: 'dim' },
+    { text: `loops late by      ${formatDuration(rootLagP99Ms)} at the root, ${lags} at the hosts (p99)`, tone: 'dim' },
     { text: `memory             ${Math.round(memoryBytes / 1e6)} MB, all threads`, tone: 'dim' },
     { text: `acknowledgements   ${count(acknowledged)} since the start`, tone: 'dim' },
     ...(shed === 0 ? [] : [{ text: `turned away        ${many(shed, 'message')} in a flood`, tone: 'alarm' } as const]),
     ...inHand.map(({ agent, text, waitingOn, sinceMs }) => ({
-      text: `agent ${String(agent).padEnd(12)} ${text.slice(0, 40)}, waiting on ${waitingOn}, ${ms(sinceMs)}`,
+      text: `agent ${String(agent).padEnd(12)} ${text.slice(0, 40)}, waiting on ${waitingOn}, ${formatDuration(sinceMs)}`,
     })),
   ];
 }
@@ -161,7 +168,7 @@ export function arrivalLines({ result, picture }: Told): readonly Line[] {
       tone: 'strong',
     },
     {
-      text: `told ${ms(target - at)} before T; ${count(committed)} acknowledged${offUs === null ? '' : `, half of them ${ms(offUs.p50 / 1_000)} after T, 99 % within ${ms(offUs.p99 / 1_000)}`}`,
+      text: `told ${formatDuration(target - at)} before T; ${count(committed)} acknowledged${offUs === null ? '' : `, half of them ${formatDuration(offUs.p50 / 1_000)} after T, 99 % within ${formatDuration(offUs.p99 / 1_000)}`}`,
       tone: 'dim',
     },
     ...(conflicts > 0
@@ -216,10 +223,10 @@ export function agentLines(row: AgentStatus): readonly Line[] {
   return [
     { text: `agent ${agent}, class ${agentClass}, of cluster ${cluster} in sector ${sector}: ${state}`, tone: 'strong' },
     {
-      text: `needs ${ms(impedanceMs)} to be ready (impedance score ${impedanceScore}), after ${many(observations, 'measurement')}`,
+      text: `needs ${formatDuration(impedanceMs)} to be ready (impedance score ${impedanceScore}), after ${many(observations, 'measurement')}`,
     },
     {
-      text: `there ${ms(forwardMs)}, its work ${ms(serviceMs)}, back ${ms(reverseMs)}, ${count(queueDepth)} in its queue; clock within ${ms(clock.boundMs)}`,
+      text: `there ${formatDuration(forwardMs)}, its work ${formatDuration(serviceMs)}, back ${formatDuration(reverseMs)}, ${count(queueDepth)} in its queue; clock within ${formatDuration(clock.boundMs)}`,
       tone: 'dim',
     },
     { text: `${asked}; knows ${context.toString(16).padStart(8, '0')}`, tone: 'dim' },
@@ -240,7 +247,7 @@ export function trendLines(samples: readonly Sample[], now: number, active: numb
   const [first] = samples;
   if (first === undefined || samples.length === 1) return [];
   const fewest = Math.min(1_000 * active, ...samples.map(({ activePermille }) => activePermille));
-  const text = `${ms(now - first.at)} ago its mean impedance was ${ms(first.impedanceMs)}; since then never less than ${percent(fewest, 1_000)} active`;
+  const text = `${formatDuration(now - first.at)} ago its mean impedance was ${formatDuration(first.impedanceMs)}; since then never less than ${percent(fewest, 1_000)} active`;
   return [{ text, tone: 'dim' }];
 }
 

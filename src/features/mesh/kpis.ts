@@ -4,7 +4,7 @@
  */
 import type { Accuracy, Calibration, Job, Service } from './core/index.ts';
 import type { Cost } from './root-cost.ts';
-import { spanText } from './spans.ts';
+import { formatDuration } from '../../kernel/duration.ts';
 
 export interface OperationEntry {
   readonly operation: string;
@@ -229,7 +229,7 @@ function people(jobs: readonly Job[]): readonly Kpi[] {
   const took = asked
     .flatMap(({ state, at, ended_at: endedAt }) => (state === 'done' ? [endedAt! - at] : []))
     .toSorted((a, b) => a - b);
-  const half = took.length === 0 ? '' : `, half within ${spanText(took[took.length >> 1]!)}`;
+  const half = took.length === 0 ? '' : `, half within ${formatDuration(took[took.length >> 1]!)}`;
   const value = `${took.length} of ${asked.length}${half}`;
   return [{ name: 'people who answered in time', value, target: '>= 90 %', met: took.length >= 0.9 * asked.length }];
 }
@@ -239,7 +239,12 @@ function available({ days }: Service): Kpi {
   const up = days.reduce((sum, each) => sum + each.up_ms, 0);
   if (up === 0) return { name, value: 'unknown yet', target, met: null };
   const value = (100 * days.reduce((sum, each) => sum + each.full_ms, 0)) / up;
-  return { name, value: `${value.toFixed(2)} % of ${spanText(up)}`, target, met: up < SERVED_MS_MIN ? null : value >= 99.9 };
+  return {
+    name,
+    value: `${value.toFixed(2)} % of ${formatDuration(up)}`,
+    target,
+    met: up < SERVED_MS_MIN ? null : value >= 99.9,
+  };
 }
 
 /** From when it was noticed until 95 % were back; one that is still down counts until now. */
@@ -248,5 +253,10 @@ function recovered({ outages, open, at }: Service, kind: 'cluster' | 'sector', m
   const still = open.filter(({ where }) => where.startsWith(kind)).map(({ since }) => at - since);
   const longest = Math.max(-1, ...still, ...outages.filter((each) => each.kind === kind).map((each) => each.longest_ms));
   if (longest === -1) return { name, value: 'no outage', target, met: null };
-  return { name, value: spanText(longest) + (still.length > 0 ? ', still down' : ''), target, met: longest <= minutes * 60_000 };
+  return {
+    name,
+    value: formatDuration(longest) + (still.length > 0 ? ', still down' : ''),
+    target,
+    met: longest <= minutes * 60_000,
+  };
 }

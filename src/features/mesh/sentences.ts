@@ -6,7 +6,7 @@ import type { InHand } from './io/index.ts';
 import type { DeskAnswer, DeskRequest } from './commands.ts';
 import { count, type Line, many, refused, SHOWN } from './format.ts';
 import type { LiveMesh } from './live-mesh.ts';
-import { spanText as ms } from './spans.ts';
+import { formatDuration } from '../../kernel/duration.ts';
 
 /** What is offered and waits for a yes. */
 export interface Offer {
@@ -140,7 +140,7 @@ export class Sentences {
       slow.map(({ agent }) => agent),
     );
     const says = slow.map(({ agent, impedanceMs }) => ({
-      text: `agent ${agent} (class ${this.#mesh.classOf(agent)}) needs ${ms(impedanceMs)} to be ready`,
+      text: `agent ${agent} (class ${this.#mesh.classOf(agent)}) needs ${formatDuration(impedanceMs)} to be ready`,
     }));
     return { ok: true, says: [{ text: 'the slowest of the mesh', tone: 'strong' }, ...says], data: slow };
   }
@@ -156,7 +156,7 @@ export class Sentences {
     const causes = await Promise.all(inHand.map((each) => this.#causeOf(each, all)));
     const says = inHand.flatMap(({ agent, text, waitingOn, sinceMs }, i): Line[] => [
       { text: `agent ${agent} (class ${this.#mesh.classOf(agent)})`, tone: 'strong' },
-      { text: `  task "${text}", waiting on ${waitingOn}, since ${ms(sinceMs)}` },
+      { text: `  task "${text}", waiting on ${waitingOn}, since ${formatDuration(sinceMs)}` },
       { text: `  cause: ${causes[i]!}` },
     ]);
     const jobs = inHand.flatMap(({ operation }) => (operation.startsWith('job/') ? [Number(operation.slice(4))] : []));
@@ -176,8 +176,8 @@ export class Sentences {
       return alike > 0 ? `${waitingOn}, for which ${many(alike, 'other')} wait too` : `${waitingOn}: nobody else waits for it`;
     const row = await this.#mesh.agent(agent);
     if (row !== null && row.wakeLateMs > BUSY_MS)
-      return `its host is busy: what should begin there begins ${ms(row.wakeLateMs)} late`;
-    return `${waitingOn} has not come back${row === null ? '' : `; to be ready usually takes it ${ms(row.serviceMs)}`}`;
+      return `its host is busy: what should begin there begins ${formatDuration(row.wakeLateMs)} late`;
+    return `${waitingOn} has not come back${row === null ? '' : `; to be ready usually takes it ${formatDuration(row.serviceMs)}`}`;
   }
 
   /** Ended where they are, and given to the best of the others. */

@@ -13,11 +13,11 @@ import {
   type GitIo,
   modelNote,
   type OpenRepository,
-  quoted,
   readTree,
   resolveAgent,
   userPath,
 } from '../../runtime/embedded/index.ts';
+import { shellWord } from '../../kernel/shell-quote.ts';
 import { type ChecksConfig, detectChecks } from './io/index.ts';
 import { templateProblem } from './core/landing/commit-message.ts';
 import { makePlan } from './core/plan.ts';
@@ -321,8 +321,8 @@ export function machineCommand(machine: string): string {
   const [, host, directory] = /^(\w[\w.@-]*):(.+)$/.exec(machine) ?? [];
   if (host === undefined) return machine;
   const isPlain = /^~?[\w./-]+$/.test(directory!);
-  const there = `cd ${isPlain ? directory! : quoted(directory!)} && env PATH="node_modules/.bin:$PATH" skein worker`;
-  return `ssh -o BatchMode=yes ${host} ${quoted(there)}`;
+  const there = `cd ${isPlain ? directory! : shellWord(directory!)} && env PATH="node_modules/.bin:$PATH" skein worker`;
+  return `ssh -o BatchMode=yes ${host} ${shellWord(there)}`;
 }
 
 function commandsOf(spec: Prepared['spec'], machines: readonly string[]): PlannedCommand[] {
@@ -336,17 +336,17 @@ function commandsOf(spec: Prepared['spec'], machines: readonly string[]): Planne
     commands.push({
       what: 'probe',
       name: probe.name,
-      command: probe.argv.map(quoted).join(' '),
+      command: probe.argv.map(shellWord).join(' '),
       source: `looks for ${probe.says}`,
     });
   for (const service of spec.services)
-    commands.push({ what: 'service', name: service.name, command: service.argv.map(quoted).join(' '), source: 'for these' });
+    commands.push({ what: 'service', name: service.name, command: service.argv.map(shellWord).join(' '), source: 'for these' });
   for (const agent of [...spec.agents, ...(spec.reviewer === undefined ? [] : [spec.reviewer])]) {
     if (spec.tasks.length + spec.probes.length === 0) break; // nothing for them to do
     commands.push({
       what: 'agent',
       name: agent.name,
-      command: agent.argv[0] === 'sh' ? agent.argv.at(-1)! : agent.argv.map(quoted).join(' '),
+      command: agent.argv[0] === 'sh' ? agent.argv.at(-1)! : agent.argv.map(shellWord).join(' '),
       source: agent === spec.reviewer ? '--reviewer' : agent.only === null ? '--agent' : `goal ${agent.only}`,
     });
   }

@@ -5,15 +5,7 @@ export { type ActivitiesOptions, type ActivityTable, embeddedActivities } from '
 export { type AgentNeeds, agentActivity, type LoopDetector } from './agents/activity.ts';
 export { Meter } from './agents/meter.ts';
 export { isInstalled, modelNote, type ModelWish } from './agents/model/choice.ts';
-export {
-  type AgentAnswer,
-  agentsOnPath,
-  type AgentWish,
-  findOnPath,
-  loginOf,
-  quoted,
-  resolveAgent,
-} from './agents/presets/presets.ts';
+export { type AgentAnswer, agentsOnPath, type AgentWish, findOnPath, loginOf, resolveAgent } from './agents/presets/presets.ts';
 export { type Blobs, fileBlobs, blobPath } from './blobs.ts';
 export { type BusOptions, inProcessBus } from './bus/in-process-bus.ts';
 export { callAt, type ClockOptions, embeddedClock } from './clock.ts';

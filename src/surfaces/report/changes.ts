@@ -1,8 +1,9 @@
 /** The changes that landed, side by side with what they replaced, and the attempts that were refused with what gave them away. Pure. */
 import type { RunView } from '../../features/run/index.ts';
-import { taskWord } from '../shared/next-steps.ts';
+import { shellWord } from '../../kernel/shell-quote.ts';
 import { standingOf } from '../shared/summary-text.ts';
-import { duration, plural } from '../shared/terminal.ts';
+import { formatDuration } from '../../kernel/duration.ts';
+import { plural } from '../shared/terminal.ts';
 import { titleBeside } from '../shared/titles.ts';
 import { type Attempt, DIFF_LINES_MAX, linesOf, type ReportData, type Task, type Verdict, wasRefused, winnerOf } from './data.ts';
 import { type FileDiff, readDiff, type Row, type Side } from './diff.ts';
@@ -53,7 +54,7 @@ function change(task: Task, data: ReportData, room: Room): Markup {
     <div class="ahead">${title(task)}<span class="mono dim">${(task.commit ?? '').slice(0, 9)}</span></div>
     <p class="meta">
       by <b>${short(winner?.agent ?? 'nobody', 80)}</b>${winner?.machine !== undefined && ` on ${short(winner.machine, 80)}`}${tries}, ${plural(winner?.filesTotal ?? 0, 'file')}, +${added}
-      −${removed}${winner?.durationMs != null && `, ${duration(winner.durationMs)}`}${rivals.length > 0 && `, did more than ${short([...new Set(rivals)].join(', '), 120)}`}
+      −${removed}${winner?.durationMs != null && `, ${formatDuration(winner.durationMs)}`}${rivals.length > 0 && `, did more than ${short([...new Set(rivals)].join(', '), 120)}`}
     </p>
     ${verdicts(task.verdicts)}${batched && markup`<p class="meta">Not checked on its own: these verdicts are those of commit ${task.checkedAs!.slice(0, 9)}, which landed with it.</p>`}
     <p class="meta">${short(standingOf(task), 600)}</p>${reasonsOf(task.accepted)}${flakyOf(task)}${activityOf(task, winner, data)}${
@@ -75,7 +76,7 @@ export function heldChanges(data: ReportData, room: Room): Markup | null {
   if (held.length === 0) return null;
   const articles = held.slice(0, CHANGES_MAX).map((task) => {
     const attempt = task.attempts.at(-1)!;
-    const which = `${run} ${taskWord(task.id)} --change ${attempt.change!.slice(0, 12)}`;
+    const which = `${run} ${shellWord(task.id)} --change ${attempt.change!.slice(0, 12)}`;
     return markup`<article data-kind="change" tabindex="-1">
 <div class="ahead">${title(task)}<span class="open">needs review</span></div>
 ${reasonsOf(task.needsReview)}${verdicts(task.verdicts)}${flakyOf(task)}${activityOf(task, attempt, data)}${diffOf(attempt.change, attempt, data, room)}
@@ -104,7 +105,7 @@ function activityOf(task: Task, attempt: Attempt | null, { summary, activity }: 
   const lines = steps.map(({ type, tool, text }) =>
     short(`${type === 'tool-call' ? '' : `${type}: `}${tool ?? ''} ${text.replaceAll(/\s+/g, ' ')}`.trim(), 160),
   );
-  return markup`<details><summary>what the agent did and said last${denials > 0 && ` (${plural(denials, 'denied tool call')})`}</summary><pre class="diag plain">${[...lines, short(attempt.said ?? '', 1000)].join('\n').trim()}</pre>${command(`skein logs ${summary.run} ${taskWord(task.id)}`)}</details>`;
+  return markup`<details><summary>what the agent did and said last${denials > 0 && ` (${plural(denials, 'denied tool call')})`}</summary><pre class="diag plain">${[...lines, short(attempt.said ?? '', 1000)].join('\n').trim()}</pre>${command(`skein logs ${summary.run} ${shellWord(task.id)}`)}</details>`;
 }
 
 function diffOf(
@@ -229,7 +230,7 @@ export function said(verdict: Verdict): string {
     verdict.skipped > 0 ? `${verdict.skipped} skipped` : '',
     verdict.findings > 0 ? plural(verdict.findings, 'finding') : '',
   ].filter((text) => text !== '');
-  const time = verdict.status === 'unavailable' ? [] : [verdict.cached ? 'known already' : duration(verdict.durationMs)];
+  const time = verdict.status === 'unavailable' ? [] : [verdict.cached ? 'known already' : formatDuration(verdict.durationMs)];
   return [...(counts.length > 0 ? counts : [verdict.status]), ...time].join(', ');
 }
 

@@ -13,7 +13,7 @@ import {
   type Moment,
   type OperationPicture,
 } from '../../features/mesh/index.ts';
-import { duration } from '../shared/terminal.ts';
+import { formatDuration } from '../../kernel/duration.ts';
 import { comfort } from './browser.ts';
 import { meshMap } from './mesh-map.ts';
 import { type Markup, markup, short } from './markup.ts';
@@ -114,7 +114,7 @@ function workText(work: string): string {
 function lede(main: OperationPicture, invited: number, { status }: MeshReport): Markup {
   const people = status.agents - invited;
   return markup`Of ${count(invited)} that were invited, <b>${percent(main.inWindow, invited)} %</b> committed within ${main.windowMs} ms of T.
-    They were told ${duration(main.target - main.at)} before${main.verb === 'sync' && ', all at once; the quick ones waited for T'}.${main.conflicts > 0 && ` ${count(main.conflicts)} could not take it.`}${people > 0 && ` ${count(people)} people and absent agents were not asked in milliseconds.`}`;
+    They were told ${formatDuration(main.target - main.at)} before${main.verb === 'sync' && ', all at once; the quick ones waited for T'}.${main.conflicts > 0 && ` ${count(main.conflicts)} could not take it.`}${people > 0 && ` ${count(people)} people and absent agents were not asked in milliseconds.`}`;
 }
 
 function facts(main: OperationPicture, invited: number, { kpis, status }: MeshReport): Markup {
@@ -170,7 +170,7 @@ function formation(main: OperationPicture): Markup {
       return markup`<path d="M${x(first)} ${y}L${right} ${middle}" fill="none" stroke="var(--ready-ink)" opacity=".35" />
         ${dots.map(({ toldMs }, at) => dot(x(toldMs), spread(at), 'd-told'))}
         ${ready.map(({ readyMs }, at) => dot(x(readyMs!), spread(at), readyMs! < 0 ? 'd-late' : 'd-ready'))}
-        <text class="hi" x="0" y="${y - 10}"><tspan class="strong">${CLASSES[agentClass]!}</tspan> ${CLASS_NAMES[agentClass]!}, ${count(told)}${tookMs !== null && `, ready after ${duration(tookMs.p50)}`}</text>`;
+        <text class="hi" x="0" y="${y - 10}"><tspan class="strong">${CLASSES[agentClass]!}</tspan> ${CLASS_NAMES[agentClass]!}, ${count(told)}${tookMs !== null && `, ready after ${formatDuration(tookMs.p50)}`}</text>`;
     })}
     <line x1="${right}" x2="${right}" y1="14" y2="${height - 22}" stroke="var(--ink)" stroke-width="1.3" /><circle cx="${right}" cy="${middle}" r="4.5" fill="var(--ink)" /><text class="hi strong" x="${right}" y="${height - 6}" text-anchor="middle">T</text>
   </svg></figure>

@@ -5,7 +5,8 @@
  */
 import { createHash } from 'node:crypto';
 import { tipVerdicts } from '../shared/summary-text.ts';
-import { duration, money, plural } from '../shared/terminal.ts';
+import { formatDuration } from '../../kernel/duration.ts';
+import { money, plural } from '../shared/terminal.ts';
 import { comfort } from './browser.ts';
 import { anchor, changes, command, fullRoom, heldChanges, refusals } from './changes.ts';
 import { type ReportData, wasRefused } from './data.ts';
@@ -144,7 +145,7 @@ function facts(data: ReportData, refused: number): Markup {
   const tests = (tipVerdicts(summary) ?? summary.baseline?.verdicts ?? []).reduce((sum, verdict) => sum + verdict.passed, 0);
   const { total, cap } = summary.cost;
   return markup`<dl class="facts">
-    ${fact('Took', duration(summary.durationMs), summary.sittings > 1 ? `in ${summary.sittings} sittings` : '')}${attempts.length > 0 && markup`${fact('Landed', String(summary.landed), `of ${summary.tasks.length}`)}${fact('Refused', String(refused), `of ${plural(attempts.length, 'attempt')}`)}${fact('Never refused', String(clean), `of ${summary.landed} landed`)}`}${summary.landed > 0 && fact('Verified', String(summary.tasks.filter((task) => task.verified === true).length), `of ${summary.landed} landed`)}${fact('Passing', tests === 0 ? 'no counted test' : String(tests), tests === 0 ? '' : 'tests')}${fact('Detection power', measure === null ? 'not measured' : `${Math.round(measure.value)}`, measure?.unit ?? '')}${attempts.length > 0 && fact('Spent', total === 'unknown' ? 'unknown' : money(total), cap === null ? '' : `of ${money(cap)}`)}
+    ${fact('Took', formatDuration(summary.durationMs), summary.sittings > 1 ? `in ${summary.sittings} sittings` : '')}${attempts.length > 0 && markup`${fact('Landed', String(summary.landed), `of ${summary.tasks.length}`)}${fact('Refused', String(refused), `of ${plural(attempts.length, 'attempt')}`)}${fact('Never refused', String(clean), `of ${summary.landed} landed`)}`}${summary.landed > 0 && fact('Verified', String(summary.tasks.filter((task) => task.verified === true).length), `of ${summary.landed} landed`)}${fact('Passing', tests === 0 ? 'no counted test' : String(tests), tests === 0 ? '' : 'tests')}${fact('Detection power', measure === null ? 'not measured' : `${Math.round(measure.value)}`, measure?.unit ?? '')}${attempts.length > 0 && fact('Spent', total === 'unknown' ? 'unknown' : money(total), cap === null ? '' : `of ${money(cap)}`)}
   </dl>`;
 }
 
@@ -189,7 +190,7 @@ function footer({ summary }: ReportData): Markup {
     ${notes.slice(0, 20).map((note) => markup`<p>Note: ${short(note, 500)}</p>`)}
     <p>
       Exit ${exit.code}: ${short(exit.why, 500)}. Sandbox: ${sandbox}. Limits: ${plural(limits.agentsMax, 'agent')} at once,
-      ${plural(limits.attemptsMax, 'attempt')} a task, ${duration(limits.wallTimeMs)} a sitting.
+      ${plural(limits.attemptsMax, 'attempt')} a task, ${formatDuration(limits.wallTimeMs)} a sitting.
     </p>
     <p>
       Skein ${versions.skein}, Node ${versions.node}, ${versions.platform}. Plan <span class="mono">${seed.slice(0, 16)}</span>.

@@ -3,7 +3,8 @@ import type { RunEvidence } from '../../features/run/index.ts';
 import type { work } from '../../contracts/index.ts';
 import { type Credit, creditOf } from '../shared/credit.ts';
 import { costText, whenLeft } from '../shared/summary-text.ts';
-import { clock, duration, money, plural } from '../shared/terminal.ts';
+import { clock, money, plural } from '../shared/terminal.ts';
+import { formatDuration } from '../../kernel/duration.ts';
 import { titleBeside } from '../shared/titles.ts';
 import { anchor, command, said } from './changes.ts';
 import { type ReportData, type Task, wasRefused, winnerOf } from './data.ts';
@@ -90,7 +91,7 @@ function looked(probes: readonly work.ProbeRecord[]): Markup {
   const outcome = ({ state, detail, result, tasks, startedAt, endedAt }: work.ProbeRecord): string => {
     if (state !== 'done') return detail === '' ? state.replace('-', ' ') : `${state.replace('-', ' ')}: ${detail}`;
     const found = (result?.findings.length ?? 0) + (result?.more ?? 0);
-    const time = startedAt === null || endedAt === null ? '' : `, ${duration(endedAt - startedAt)}`;
+    const time = startedAt === null || endedAt === null ? '' : `, ${formatDuration(endedAt - startedAt)}`;
     const gave = [found > 0 ? plural(found, 'finding') : '', tasks.length > 0 ? plural(tasks.length, 'task') : ''].filter(
       (text) => text !== '',
     );
@@ -201,7 +202,7 @@ export function agents(data: ReportData): Markup | null {
       <td class="n">${own.length}</td>
       <td class="n">${landed(name)}</td>
       <td class="n">${refused > 0 ? markup`<span class="open">${refused}</span>` : '0'}</td>
-      <td class="n">${duration(time)}</td>
+      <td class="n">${formatDuration(time)}</td>
       <td class="n">${cost}</td>
       ${
         credit.items > 0 &&
@@ -390,7 +391,7 @@ export function everyTask(data: ReportData): Markup | null {
               <td>${task.state}</td>
               <td>${short(winnerOf(task)?.agent ?? '', 60)}</td>
               <td class="n">${task.attempts.length}</td>
-              <td class="n">${duration(time)}</td>
+              <td class="n">${formatDuration(time)}</td>
               <td class="mono">${(task.commit ?? '').slice(0, 9)}</td>
             </tr>`;
           })}

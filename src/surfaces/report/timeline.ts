@@ -3,7 +3,8 @@
  * Times are shares of the width, so the picture follows the window; hours in which nobody worked are folded. Pure.
  */
 import type { RunView } from '../../features/run/index.ts';
-import { clock, duration, plural } from '../shared/terminal.ts';
+import { clock, plural } from '../shared/terminal.ts';
+import { formatDuration } from '../../kernel/duration.ts';
 import { type Markup, markup, short } from './markup.ts';
 
 type Outcome = RunView['tasks'][number]['attempts'][number]['outcome'];
@@ -103,7 +104,7 @@ export function timeline(view: RunView, now: number): Timeline | null {
     const own = shown.filter((each) => each.task === id);
     return own.toSorted((a, b) => a.end - b.end).slice(-1);
   });
-  const sentence = `${plural(bars.length, 'attempt')} by ${plural(new Set(bars.map((bar) => bar.agent)).size, 'agent')} in ${duration(end - begin)}, at most ${most} at once; ${plural(landed.length, 'change')} landed`;
+  const sentence = `${plural(bars.length, 'attempt')} by ${plural(new Set(bars.map((bar) => bar.agent)).size, 'agent')} in ${formatDuration(end - begin)}, at most ${most} at once; ${plural(landed.length, 'change')} landed`;
   const ticks = scale.ticks(view.run.startedAt);
 
   const picture = markup`<figure class="gantt">
@@ -129,7 +130,7 @@ export function timeline(view: RunView, now: number): Timeline | null {
                   y="11"
                   >${text}</text
                 >`,
-          )}${scale.folds.map(({ from, to }) => markup`<rect class="bar interrupted" x="${x(from)}" y="${TOP - 4}" width="${wide(from, to)}" height="${bottom - TOP + 4}" /><text x="${x(from)}" dx="4" y="${bottom - 8}">idle ${duration(to - from)}</text>`)}${shown.map((bar) => barOf(bar, shown, { x, wide, y: y(bar) }))}${chain.map(
+          )}${scale.folds.map(({ from, to }) => markup`<rect class="bar interrupted" x="${x(from)}" y="${TOP - 4}" width="${wide(from, to)}" height="${bottom - TOP + 4}" /><text x="${x(from)}" dx="4" y="${bottom - 8}">idle ${formatDuration(to - from)}</text>`)}${shown.map((bar) => barOf(bar, shown, { x, wide, y: y(bar) }))}${chain.map(
             (bar, i) => {
               const next = chain[i + 1];
               const under = y(bar) + 25;
@@ -142,7 +143,7 @@ export function timeline(view: RunView, now: number): Timeline | null {
                 />${next !== undefined && markup`<line class="path" x1="${x(bar.end)}" x2="${x(next.start)}" y1="${under}" y2="${y(next) + 25}" />`}`;
             },
           )}
- ${looks.map(({ name, start, end: until }) => markup`<rect class="bar beaten" x="${x(start)}" y="${below + 7}" width="${wide(start, until)}" height="10"><title>looked for work: ${short(name, 80)}, ${duration(until - start)}</title></rect>`)}
+ ${looks.map(({ name, start, end: until }) => markup`<rect class="bar beaten" x="${x(start)}" y="${below + 7}" width="${wide(start, until)}" height="10"><title>looked for work: ${short(name, 80)}, ${formatDuration(until - start)}</title></rect>`)}
           <line class="trunk" x1="0" x2="${x(end)}" y1="${bottom + 12}" y2="${bottom + 12}" />
           ${landed.slice(0, BARS_MAX).map((bar) => markup`<circle class="dot" cx="${x(bar.end)}" cy="${bottom + 12}" r="3.5"><title>${short(bar.task, 80)} landed at ${clock(bar.end - begin)}</title></circle>`)}${busy.map(
             (count, i) => {
@@ -174,7 +175,7 @@ function barOf(bar: Bar, all: readonly Bar[], place: Place): Markup {
   const gated = bar.outcome === 'landed' || bar.outcome === 'outscored' || bar.outcome === 'candidate';
   const body = gated ? bar.worked : clear;
   const { x, wide, y } = place;
-  const words = `${short(bar.task, 80)}, attempt ${bar.number} by ${short(bar.agent, 60)}: ${WORDS[bar.outcome]}, ${duration(bar.end - bar.start)}`;
+  const words = `${short(bar.task, 80)}, attempt ${bar.number} by ${short(bar.agent, 60)}: ${WORDS[bar.outcome]}, ${formatDuration(bar.end - bar.start)}`;
   const rect = (kind: string, from: number, to: number, top: number, tall: number): Markup =>
     markup`<rect class="bar ${kind}" x="${x(from)}" y="${top}" width="${wide(from, to)}" height="${tall}"/>`;
   // The name goes where it fits: on the work, else on the wait for the checks.

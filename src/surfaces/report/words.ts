@@ -2,7 +2,8 @@
 import type { RunView } from '../../features/run/index.ts';
 import { costText, tipVerdicts } from '../shared/summary-text.ts';
 import type { RunSummary } from '../shared/schema.ts';
-import { duration, money, plural } from '../shared/terminal.ts';
+import { formatDuration } from '../../kernel/duration.ts';
+import { money, plural } from '../shared/terminal.ts';
 import { type Attempt, wasRefused } from './data.ts';
 
 export interface Words {
@@ -101,7 +102,7 @@ function lede(summary: RunSummary, view: RunView): string[] {
           ? ' and cost nothing'
           : ` and cost ${money(summary.cost.total)}`;
   sentences.push(
-    `It took ${duration(summary.durationMs)}${summary.sittings > 1 ? ` in ${summary.sittings} sittings` : ''}${cost}.`,
+    `It took ${formatDuration(summary.durationMs)}${summary.sittings > 1 ? ` in ${summary.sittings} sittings` : ''}${cost}.`,
   );
   return sentences;
 }

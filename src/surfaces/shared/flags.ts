@@ -1,5 +1,6 @@
 /** The flags of every verb as one table: parsing, help and the nearest-flag hint all read it. Pure. */
 import { parseArgs } from 'node:util';
+import { shellWord } from '../../kernel/shell-quote.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { hint } from './nearest.ts';
 
@@ -171,11 +172,6 @@ export function parseFlags(verb: string, args: readonly string[], flags: Flags, 
       on: (name) => values[name] === true,
     },
   };
-}
-
-/** One word for a POSIX shell, quoted only where it has to be. */
-export function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
 export function usage(what: string, next: string): { readonly ok: false; readonly problem: Problem } {

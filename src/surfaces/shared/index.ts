@@ -50,7 +50,6 @@ export {
   beside,
   pad,
   clock,
-  duration,
   clip,
   styleFor,
   type Tone,
@@ -75,7 +74,6 @@ export {
 export { parseSkeinFile, SkeinFile, type AgentEntry, AGENTS } from './skein-file.ts';
 export { allowancesOf, limitsOfNobody } from './limits.ts';
 export { readRun, type Read } from './reading.ts';
-export { taskWord } from './next-steps.ts';
 export { costText, goesOn, standingOf, tipVerdicts, whenLeft, type Task, type Verdict } from './summary-text.ts';
 export { titleBeside } from './titles.ts';
 export { type Credit, creditOf } from './credit.ts';

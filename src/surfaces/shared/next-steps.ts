@@ -1,18 +1,13 @@
 /** What a user can do about a task that is not done. Pure. */
-import { quote } from 'shell-quote';
+import { shellWord } from '../../kernel/shell-quote.ts';
 import type { work } from '../../contracts/index.ts';
-
-/** A task id as one shell word. */
-export function taskWord(id: string): string {
-  return quote([id]);
-}
 
 /** A command or an instruction; '' for a task that is done, under way or only waiting for others. */
 export function nextStep(run: string, { spec, state, attempts }: work.TaskRecord): string {
-  if (state === 'held') return `skein review ${run} ${taskWord(spec.id)}`;
+  if (state === 'held') return `skein review ${run} ${shellWord(spec.id)}`;
   const last = attempts.at(-1);
   if ((state !== 'open' && state !== 'failed') || last === undefined) return '';
-  const logs = `skein logs ${run} ${taskWord(spec.id)}`;
+  const logs = `skein logs ${run} ${shellWord(spec.id)}`;
   const retry = `skein resume ${run} tries again`;
   if (last.outcome === 'agent-failed') return `${logs} shows why the agent failed; ${retry}`;
   const [first] = last.violations;

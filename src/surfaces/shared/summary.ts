@@ -1,10 +1,11 @@
 /** From the committed records of a run to the document about it, and to the exit code. Pure; nothing is rounded or guessed. */
+import { shellWord } from '../../kernel/shell-quote.ts';
 import type { HaltRow } from '../../platform/index.ts';
 import type { Prepared, RunView, SwarmView } from '../../features/run/index.ts';
 import type { work } from '../../contracts/index.ts';
 import { completionText } from '../../protocol/completion.ts';
 import { nextStep } from './next-steps.ts';
-import { duration } from './terminal.ts';
+import { formatDuration } from '../../kernel/duration.ts';
 import type { PlanDocument, RunSummary } from './schema.ts';
 
 const FAILURE_MAX = 1000; // enough for a last line or two; the whole output is kept with the run
@@ -153,7 +154,7 @@ function moneyEnded(run: work.RunRecord): string {
 
 function timeEnded(run: work.RunRecord): string {
   const minutes = Math.max(1, Math.ceil((2 * run.spec.limits.wallTime) / 60_000));
-  return `stopped by the time box of ${duration(run.spec.limits.wallTime)}; skein resume ${run.spec.run} --max-minutes ${minutes} --yes goes on`;
+  return `stopped by the time box of ${formatDuration(run.spec.limits.wallTime)}; skein resume ${run.spec.run} --max-minutes ${minutes} --yes goes on`;
 }
 
 function because(run: work.RunRecord, otherwise: string): string {
@@ -209,11 +210,7 @@ export function attemptsMost(prepared: Prepared): number {
 
 export function commandLine(argv: readonly string[]): string {
   if (argv[0] === 'sh' && argv[1] === '-c' && argv[2] !== undefined) return argv[2];
-  return argv.map(quoted).join(' ');
-}
-
-function quoted(text: string): string {
-  return /^[\w@%+=:,./{}-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
+  return argv.map(shellWord).join(' ');
 }
 
 function limitsOf(limits: work.Limits): RunSummary['limits'] {

@@ -1,6 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { bytes, cells, clean, clip, duration, money, styleFor, table } from './terminal.ts';
+import { bytes, cells, clean, clip, money, styleFor, table } from './terminal.ts';
+import { formatDuration } from '../../kernel/duration.ts';
 
 const style = (env: Record<string, string> = {}, over = {}): ReturnType<typeof styleFor> =>
   styleFor({ isTTY: true, columns: 80, colors: 24, ...over }, { LANG: 'C.UTF-8', ...env }, 'linux');
@@ -44,13 +45,13 @@ describe('a terminal', () => {
   });
 
   test('figures read as people say them', () => {
-    expect([duration(800), duration(3100), duration(252_000), duration(600_000), duration(7_500_000)]).toEqual([
-      '800 ms',
-      '3.1 s',
-      '4 min 12 s',
-      '10 min',
-      '2 h 5 min',
-    ]);
+    expect([
+      formatDuration(800),
+      formatDuration(3100),
+      formatDuration(252_000),
+      formatDuration(600_000),
+      formatDuration(7_500_000),
+    ]).toEqual(['800 ms', '3.1 s', '4 min 12 s', '10 min', '2 h 5 min']);
     expect([money(0), money(420_000), money(1234), money(5_000_000)]).toEqual(['$0.00', '$0.42', '$0.0012', '$5.00']);
     expect([bytes(null), bytes(999), bytes(1_200_000_000)]).toEqual(['unknown', '999 B', '1.2 GB']);
   });

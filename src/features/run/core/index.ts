@@ -14,7 +14,7 @@ export {
   tasksFromMessages,
   type CsvReader,
 } from './task-list/task-file.ts';
-export { type Durations, makePlan, type Plan, type PlanInput, type PlanResult, type PlanRow, spell } from './plan.ts';
+export { type Durations, makePlan, type Plan, type PlanInput, type PlanResult, type PlanRow } from './plan.ts';
 export { editsText, FAILURE_MAX, type FailureInput, failureText } from './landing/failure-text.ts';
 export {
   compiledAmong,

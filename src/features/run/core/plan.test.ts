@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { work } from '../../../contracts/index.ts';
-import { makePlan, type Plan, type PlanInput, spell } from './plan.ts';
+import { makePlan, type Plan, type PlanInput } from './plan.ts';
 
 const MINUTE = 60_000;
 
@@ -208,18 +208,5 @@ describe('a plan', () => {
   it('has another hash when a task allows a kind of change or repairs a check', () => {
     const changes: Partial<work.TaskSpec>[] = [{}, { allow: ['ci'] }, { mends: 'lint' }];
     expect(new Set(changes.map((change) => planOf([task('a', change)], input(1, ['lint'])).hash)).size).toBe(3);
-  });
-});
-
-describe('a time', () => {
-  it.each([
-    [0, '0 ms'],
-    [999, '999 ms'],
-    [61_000, '61 s'],
-    [12.4 * MINUTE, '12 min'],
-    [120 * MINUTE, '2 h'],
-    [125 * MINUTE, '2 h 5 min'],
-  ])('%d ms reads %s', (ms, text) => {
-    expect(spell(ms)).toBe(text);
   });
 });

@@ -11,6 +11,7 @@
  *
  * Not modelled: second attempts, conflicts, the baseline before the first task, clones. Those only make it longer.
  */
+import { formatDuration } from '../../../kernel/duration.ts';
 import { canonicalJson, sha256Hex } from '../../../kernel/index.ts';
 import { buildDag, dagOfNeeds, bounds, heft } from '../../../structures/index.ts';
 import type { work } from '../../../contracts/index.ts';
@@ -234,30 +235,20 @@ function verdictOf(
   if (tasks === 0) return 'Nothing to do: there is no open task.';
   const late =
     plan.makespan > limits.wallTime
-      ? `; more than the ${spell(limits.wallTime)} allowed, the rest is left for a resumed run`
+      ? `; more than the ${formatDuration(limits.wallTime)} allowed, the rest is left for a resumed run`
       : '';
   const { makespan, sequential, criticalLength, gateLength } = plan;
-  if (tasks === 1) return `No swarm: it is one task, about ${spell(makespan)} with its checks${late}.`;
+  if (tasks === 1) return `No swarm: it is one task, about ${formatDuration(makespan)} with its checks${late}.`;
   if (swarm) {
     const tenths = Math.round((sequential * 10) / makespan);
     const times = tenths % 10 === 0 ? String(tenths / 10) : `${Math.floor(tenths / 10)}.${tenths % 10}`;
-    return `Swarm: ${agentSlots} agents at once need about ${spell(makespan)} instead of ${spell(sequential)}, ${times} times sooner${late}.`;
+    return `Swarm: ${agentSlots} agents at once need about ${formatDuration(makespan)} instead of ${formatDuration(sequential)}, ${times} times sooner${late}.`;
   }
   if (limits.agentsMax === 1)
-    return `No swarm: one agent at a time is allowed, about ${spell(makespan)} for ${tasks} tasks${late}.`;
+    return `No swarm: one agent at a time is allowed, about ${formatDuration(makespan)} for ${tasks} tasks${late}.`;
   const why =
     gateLength >= criticalLength
-      ? `the checks of all changes alone take ${spell(gateLength)}`
-      : `${plan.criticalPath.length} of the ${tasks} tasks wait for each other, ${spell(criticalLength)} in a row`;
-  return `No swarm: more agents save little, about ${spell(makespan)} instead of ${spell(sequential)}, because ${why}${late}.`;
-}
-
-/** `45 s`, `12 min`, `1 h 5 min`: as precise as an estimate is. */
-export function spell(ms: number): string {
-  if (ms < 1_000) return `${ms} ms`;
-  const seconds = Math.round(ms / 1_000);
-  if (seconds < 120) return `${seconds} s`;
-  const minutes = Math.round(seconds / 60);
-  if (minutes < 120) return `${minutes} min`;
-  return minutes % 60 === 0 ? `${minutes / 60} h` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
+      ? `the checks of all changes alone take ${formatDuration(gateLength)}`
+      : `${plan.criticalPath.length} of the ${tasks} tasks wait for each other, ${formatDuration(criticalLength)} in a row`;
+  return `No swarm: more agents save little, about ${formatDuration(makespan)} instead of ${formatDuration(sequential)}, because ${why}${late}.`;
 }

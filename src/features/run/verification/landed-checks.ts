@@ -2,6 +2,7 @@
  * Keeps the checks of landed tasks cheap in a long run, where all of them run again for every later change. Starting a sandbox costs
  * far more than a `grep` or `test`, so those share one, and many passing checks are reported as one verdict.
  */
+import { singleQuoted } from '../../../kernel/shell-quote.ts';
 import type { work } from '../../../contracts/index.ts';
 import type { ActivityFunction } from '../../../runtime/embedded/index.ts';
 import { inspectsFiles } from '../io/checks/index.ts';
@@ -35,7 +36,7 @@ export function groupingLandedChecks(check: Check): Check {
 function grouped(guards: readonly Guard[]): Guard[] {
   const groups: { members: Guard[]; line: string | null }[] = [];
   for (const guard of guards) {
-    const line = inspectsFiles(guard.command) ? `(eval '${guard.command.replaceAll("'", `'\\''`)}')` : null;
+    const line = inspectsFiles(guard.command) ? `(eval ${singleQuoted(guard.command)})` : null;
     const last = groups.at(-1);
     if (line !== null && last?.line != null && last.line.length + line.length <= LINE_LENGTH_MAX) {
       last.members.push(guard);

@@ -2,6 +2,7 @@
  * Replaces the placeholders in a user's shell line by quoted expansions of environment variables. No value is ever part of the text
  * that a shell parses. Where a word is itself a script (`bash -c '...'`, `eval ...`), the expansion is left to that inner shell.
  */
+import { singleQuoted } from '../../../kernel/shell-quote.ts';
 
 export const PLACEHOLDER: RegExp = /\{(task|files|failure|workspace|session|prompt|scratch|usd)\}/g;
 /** Values that someone other than Skein wrote. */
@@ -141,8 +142,7 @@ function parse(atoms: readonly Atom[]): Command[] {
 /** `text` as it has to be written at a place inside `quote`. */
 function literal(text: string, quote: Quote): string {
   if (quote === '"') return text.replaceAll(/[\\$`"]/g, '\\$&');
-  const escaped = text.replaceAll("'", `'\\''`);
-  return quote === '' ? `'${escaped}'` : escaped;
+  return quote === '' ? singleQuoted(text) : singleQuoted(text).slice(1, -1);
 }
 
 const programOf = (words: readonly string[]): string | undefined => words.find((word) => !WRAPPER.test(word));

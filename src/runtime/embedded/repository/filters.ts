@@ -6,6 +6,7 @@
 import { closeSync, existsSync, lstatSync, openSync, readFileSync, readSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { singleQuoted } from '../../../kernel/shell-quote.ts';
 import { git, type GitIo, gitOk, type GitOptions, type Repository } from './git.ts';
 
 type Driver = Partial<Record<'clean' | 'smudge' | 'process' | 'required', string>>;
@@ -132,9 +133,9 @@ const isLfs = (driver: Driver): boolean => /\bgit[- ]lfs(?:\.exe)?["']? /.test(d
 function commandsOf(repository: Repository, driver: Driver): readonly (readonly [part: string, command: string])[] {
   const exports = ['GIT_CONFIG_GLOBAL', 'GIT_CONFIG_SYSTEM', 'GIT_CONFIG_NOSYSTEM'].flatMap((name) => {
     const value = process.env[name];
-    return value === undefined ? [] : [`export ${name}=${shellWord(value)}; `];
+    return value === undefined ? [] : [`export ${name}=${singleQuoted(value)}; `];
   });
-  const enter = `cd ${shellWord(repository.top)} || exit; unset ${PRIVATE}; ${exports.join('')}`;
+  const enter = `cd ${singleQuoted(repository.top)} || exit; unset ${PRIVATE}; ${exports.join('')}`;
   return (['clean', 'smudge', 'process'] as const).flatMap((part) => {
     const command = driver[part];
     if (command === undefined) return [];
@@ -143,8 +144,6 @@ function commandsOf(repository: Repository, driver: Driver): readonly (readonly 
     return [[part, `${part === 'process' ? enter : enter.replaceAll('%', '%%')}${command}`] as const];
   });
 }
-
-const shellWord = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;
 
 /** In double quotes, as configuration and attributes files read them. */
 export const quoted = (text: string): string => `"${text.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"`;

@@ -5,6 +5,7 @@
  *   ─▶ all capabilities dropped ─▶ sh as pid 1, which reaps ─▶ the program
  */
 import { dirname, join } from 'node:path';
+import { singleQuoted } from '../../../kernel/shell-quote.ts';
 import type { Sandbox } from '../exec.ts';
 import { entryAt, within } from '../paths.ts';
 import type { Planned } from './mount-plan.ts';
@@ -41,9 +42,7 @@ export const DEVICE_LINKS: Readonly<Record<string, string>> = {
   ptmx: 'pts/ptmx',
 };
 const KEPT_FLAGS: ReadonlySet<string> = new Set('nosuid nodev noexec noatime nodiratime relatime'.split(' '));
-const STAGE = '/dev/shm'; // out of sight once /dev is replaced
-
-export const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
+const STAGE = '/dev/shm';
 
 // Runs as pid 1 without any capability. A line on fd 3 says that the sandbox stands and the program is next: whoever ends without it
 // was never run. The shell's own words about a killed child are not the program's output. It outlives a request to stop, so
@@ -60,7 +59,7 @@ export function launcher(backend: Backend, launch: Launch): string[] {
     ...(network ? [] : [backend.loopback]),
     ...(network || ports.every((port) => port >= 1024) ? [] : ['echo 0 >/proc/sys/net/ipv4/ip_unprivileged_port_start']),
     ...(mode === 'full' ? closingCommands(backend, launch) : []),
-    `cd ${quote(launch.cwd)}`, // from under the old mounts to the same path on the new ones
+    `cd ${singleQuoted(launch.cwd)}`, // from under the old mounts to the same path on the new ones
     dropPrivileges(backend, launch.prelude + INIT),
   ];
   return [
@@ -81,7 +80,7 @@ export function launcher(backend: Backend, launch: Launch): string[] {
 function dropPrivileges({ kind, tools }: Backend, init: string): string {
   const uid = process.getuid!();
   const drop = `${tools.setpriv} --no-new-privs --inh-caps=-all --ambient-caps=-all`;
-  const inner = `/bin/sh -c ${quote(init)} skein-init "$@"`;
+  const inner = `/bin/sh -c ${singleQuoted(init)} skein-init "$@"`;
   if (kind === 'plain') return `exec ${drop} --bounding-set=-all -- ${inner}`;
   // A second user namespace gives the user their own id back (some agents refuse to run as root) and locks every mount of the first.
   const again = `exec ${tools.unshare} --user --map-user=${uid} --map-group=${process.getgid!()} --`;
@@ -166,9 +165,9 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
   // Loading a locale is a good part of what these programs would do.
   return [
     `LC_ALL=C ${mount} -n -c -t tmpfs -o mode=755,size=1g,nosuid,nodev skein ${STAGE}`,
-    `LC_ALL=C ${mkdir} -p -m 1777 ${[...new Set(directories)].map(quote).join(' ')}`,
-    ...files.map((path) => `true >${quote(path)}`),
-    `printf '%s\\n' ${[...before, ...closing, ...after, ...placed].map(quote).join(' ')} >${STAGE}/fstab`,
+    `LC_ALL=C ${mkdir} -p -m 1777 ${[...new Set(directories)].map(singleQuoted).join(' ')}`,
+    ...files.map((path) => `true >${singleQuoted(path)}`),
+    `printf '%s\\n' ${[...before, ...closing, ...after, ...placed].map(singleQuoted).join(' ')} >${STAGE}/fstab`,
   ];
 }
 
@@ -184,7 +183,7 @@ function closingCommands({ tools }: Backend, { plan, mounts }: Launch): string[]
     ...mounts.filter(({ path, reachable }) => !reachable || entryAt(path) === null),
   ];
   const allowed = [...trees.map((path) => `${pattern(path)}(/[^ ]*)?`), ...points.map(({ path }) => pattern(path))];
-  const expression = quote(`^[^ ]+ [^ ]+ [^ ]+ [^ ]+ ([^ ]+ ro|(${allowed.join('|')}) )`);
+  const expression = singleQuoted(`^[^ ]+ [^ ]+ [^ ]+ [^ ]+ ([^ ]+ ro|(${allowed.join('|')}) )`);
   return [
     `LC_ALL=C ${tools.mount} -n -c -a -T ${STAGE}/fstab`,
     `LC_ALL=C ${tools.grep} -avE ${expression} /proc/self/mountinfo >&2 && { echo 'these mounts stay writable' >&2; exit 1; } || [ $? = 1 ]`,

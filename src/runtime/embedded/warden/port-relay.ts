@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { quote } from './backends.ts';
+import { singleQuoted } from '../../../kernel/shell-quote.ts';
 
 export interface PortRelay {
   /** What the sandbox must show for the relay to work. */
@@ -57,7 +57,7 @@ export async function relayPorts(ports: readonly number[], parent: string): Prom
     close();
     throw error;
   });
-  const command = [process.execPath, '-e', INNER, directory, ...ports.map(String)].map(quote).join(' ');
+  const command = [process.execPath, '-e', INNER, directory, ...ports.map(String)].map(singleQuoted).join(' ');
   return {
     readable: [directory, process.execPath],
     prelude: `skein_relay=$(exec ${command} 3>&- 2>/dev/null </dev/null &); [ "$skein_relay" = ready ] || { echo "cannot forward the ports of sandbox.services: $skein_relay" >&2; exit 1; }; `,

@@ -9,7 +9,7 @@ import { closeSync, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
-import { quote } from './backends.ts';
+import { singleQuoted } from '../../../kernel/shell-quote.ts';
 import { closeWriters, openPipe } from './pipes.ts';
 import { marking } from './process-table.ts';
 
@@ -108,13 +108,13 @@ function isCompiled(path: string): boolean {
 
 /** The braces keep a line that was cut off from running. `kill` ends what a filter or hook left; the shell itself traps it. */
 function lineOf({ argv, cwd, env, stdin, execution }: ShellCommand, [out, err]: readonly string[]): string {
-  const variables = Object.entries(env).map(([name, value]) => quote(`${name}=${value}`));
-  const run = `(${marking(execution)}cd -P ${quote(cwd)} || exit 126; unset OLDPWD; export ${variables.join(' ')}; exec ${argv.map(quote).join(' ')})`;
-  const parts = (stdin ?? '').split('\0').map(quote);
+  const variables = Object.entries(env).map(([name, value]) => singleQuoted(`${name}=${value}`));
+  const run = `(${marking(execution)}cd -P ${singleQuoted(cwd)} || exit 126; unset OLDPWD; export ${variables.join(' ')}; exec ${argv.map(singleQuoted).join(' ')})`;
+  const parts = (stdin ?? '').split('\0').map(singleQuoted);
   const last = parts.pop()!;
   const feed = `{ ${parts.length > 0 ? `printf '%s\\0' ${parts.join(' ')}; ` : ''}printf %s ${last}; }`;
   const started = stdin === undefined ? `${run} </dev/null` : `${feed} | ${run}`;
-  return `{ ${started} >${quote(out!)} 2>${quote(err!)}; status=$?; kill -TERM 0; echo $status; }\n`;
+  return `{ ${started} >${singleQuoted(out!)} 2>${singleQuoted(err!)}; status=$?; kill -TERM 0; echo $status; }\n`;
 }
 
 function startShell(parent: string): Promise<Shell | null> {
@@ -140,7 +140,7 @@ function startShell(parent: string): Promise<Shell | null> {
     child.stdout.on('data', (line: Buffer) => shell.report(Number(line.toString()), null));
     // With the trap the shell outlives SIGTERM, and git has the usual grace period to remove its lock files.
     child.stdin.write(
-      `trap : INT TERM; PATH=${quote(process.env.PATH ?? '/usr/bin:/bin')} mkfifo -m 600 ${pipes.map(quote).join(' ')}; echo $?\n`,
+      `trap : INT TERM; PATH=${singleQuoted(process.env.PATH ?? '/usr/bin:/bin')} mkfifo -m 600 ${pipes.map(singleQuoted).join(' ')}; echo $?\n`,
     );
   }).catch(() => null); // a full disk
 }

@@ -10,7 +10,8 @@ import { refusalToLoosen } from '../confirmation.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
-import { type Cell, clean, duration, plural, type Style, symbol, table } from '../../shared/terminal.ts';
+import { type Cell, clean, plural, type Style, symbol, table } from '../../shared/terminal.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
 
 type AgentStatus = FlowReading['status']['agents'][number];
 type Release = AgentStatus['release'] & {};
@@ -191,14 +192,14 @@ function numbers(rows: readonly (readonly Cell[])[], from: number, to: number): 
 
 function rowOf(name: string, agents: readonly AgentStatus[], dead: number, time: Pick<AgentStatus, 'p95' | 'slo'>): Cell[] {
   const [failed, isLate] = [sum(agents, 'failed'), time.slo !== null && time.p95 !== null && time.p95 > time.slo];
-  const target = time.slo === null ? '' : ` of ${duration(time.slo)}`;
+  const target = time.slo === null ? '' : ` of ${formatDuration(time.slo)}`;
   return [
     { text: clean(name), tone: 'strong' },
     { text: count(sum(agents, 'done')) },
     { text: count(sum(agents, 'waiting') + sum(agents, 'running')), tone: 'dim' },
     { text: count(failed), tone: 'dim' },
     { text: count(dead), tone: dead > 0 ? 'alarm' : 'dim' },
-    { text: time.p95 === null ? '-' : `${duration(time.p95)}${target}`, tone: isLate ? 'alarm' : 'dim' },
+    { text: time.p95 === null ? '-' : `${formatDuration(time.p95)}${target}`, tone: isLate ? 'alarm' : 'dim' },
   ];
 }
 
@@ -256,7 +257,7 @@ function flowText(flow: FlowReading, style: Style): string[] {
       : [
           style.paint(
             'dim',
-            `  from end to end ${count(whole.done)} times, p95 ${duration(whole.p95)}${whole.slo === null ? '' : ` of ${duration(whole.slo)}`}`,
+            `  from end to end ${count(whole.done)} times, p95 ${formatDuration(whole.p95)}${whole.slo === null ? '' : ` of ${formatDuration(whole.slo)}`}`,
           ),
         ]),
     '',

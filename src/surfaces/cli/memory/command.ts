@@ -12,7 +12,8 @@ import { iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { checkpoint } from './checkpoint.ts';
 import { card, revoke, seal, wholeScope } from './encryption.ts';
-import { beside, bytes, type Cell, clean, duration, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
+import { beside, bytes, type Cell, clean, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
 
 export type Say = (document: object, lines: (style: Style) => readonly string[]) => ExitCode;
 type Action = (opened: Memory, words: readonly string[], flags: Parsed, say: Say) => Promise<Outcome<ExitCode>>;
@@ -419,7 +420,7 @@ async function stats(opened: Memory, _words: readonly string[], _flags: Parsed, 
           peers.map((each): Cell[] => [
             { text: each.peer.slice(each.peer.indexOf('/') + 1) },
             { text: each.scope, tone: 'dim' },
-            { text: each.equalAt === 0 ? 'never equal' : `equal ${duration(Date.now() - each.equalAt)} ago`, tone: 'dim' },
+            { text: each.equalAt === 0 ? 'never equal' : `equal ${formatDuration(Date.now() - each.equalAt)} ago`, tone: 'dim' },
             { text: `${each.received} in, ${each.sent} out`, tone: 'dim' },
             { text: clean(each.detail), tone: 'alarm' },
           ]),

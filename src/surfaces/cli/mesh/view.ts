@@ -3,7 +3,8 @@
  * for each sector, what is under way, and the longest work in hand. Healthy is dim. Pure.
  */
 import { escalatedText, type MeshTop } from '../../../features/mesh/index.ts';
-import { type Cell, clean, clip, duration, plural, type Style, symbol, table, type Tone } from '../../shared/terminal.ts';
+import { type Cell, clean, clip, plural, type Style, symbol, table, type Tone } from '../../shared/terminal.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
 
 const CELLS_MAX = 300;
 const ROWS_MAX = 6;
@@ -21,7 +22,7 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
     up === agents ? 'all there' : `${whole(up)} there`,
     mode === 'FULL' ? '' : mode,
     frozen.length === 0 ? '' : `frozen: ${frozen.slice(0, 3).join(', ')}${frozen.length > 3 ? ', ...' : ''}`,
-    `up ${duration(now - startedAt)}`,
+    `up ${formatDuration(now - startedAt)}`,
   ].filter((each) => each !== '');
   const head = clip(style, `${title}  ${rest.join('  ')}`, style.width);
   const lines = [style.paint('strong', head.slice(0, title.length)) + head.slice(title.length), ...mapOf(top.sectors, style)];
@@ -44,7 +45,7 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
   for (const restriction of status.restrictions) notes.push(['plain', `${symbol(style, 'blocked')} ${restriction}`]);
   lines.push(...notes.map(([tone, text]) => style.paint(tone, clip(style, `  ${text}`, style.width))));
   for (const { operation, target, ready } of underWay.slice(0, ROWS_MAX)) {
-    const when = target > now ? `T in ${duration(target - now)}` : 'counting';
+    const when = target > now ? `T in ${formatDuration(target - now)}` : 'counting';
     lines.push(
       clip(
         style,
@@ -60,14 +61,14 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
       { text: `agent ${agent}` },
       { text: clean(text), tone: 'dim' },
       { text: waitingOn.startsWith('its ') ? '' : `waits for ${clean(waitingOn)}` },
-      { text: duration(sinceMs), tone: 'dim' },
+      { text: formatDuration(sinceMs), tone: 'dim' },
     ]);
   lines.push(...table(style, rows, [2, 3]));
   if (last !== null && underWay.length === 0)
-    lines.push(style.paint('dim', clip(style, `  last: ${lastText(last)}, ${duration(now - last.at)} ago`, style.width)));
+    lines.push(style.paint('dim', clip(style, `  last: ${lastText(last)}, ${formatDuration(now - last.at)} ago`, style.width)));
   const { rootLagP99Ms, hosts, memoryBytes } = figures;
   const late = Math.max(rootLagP99Ms, ...hosts.map(({ lagP99Ms }) => lagP99Ms));
-  const machine = `  ${plural(hosts.length, 'host')}, loops late by ${duration(late)} at most, ${Math.round(memoryBytes / 1e6)} MB`;
+  const machine = `  ${plural(hosts.length, 'host')}, loops late by ${formatDuration(late)} at most, ${Math.round(memoryBytes / 1e6)} MB`;
   lines.push(style.paint('dim', clip(style, machine, style.width)));
   return lines;
 }

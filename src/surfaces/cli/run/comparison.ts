@@ -3,7 +3,8 @@
  * took and cost. Says when the two were not asked the same question and then compares only what they have in common. Pure.
  */
 import type { Comparison, RunSummary } from '../../shared/schema.ts';
-import { type Cell, clean, duration, money, plural, type Style, table, wrap } from '../../shared/terminal.ts';
+import { type Cell, clean, money, plural, type Style, table, wrap } from '../../shared/terminal.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
 
 type Task = RunSummary['tasks'][number];
 type Attempt = Task['attempts'][number];
@@ -125,7 +126,7 @@ function sentence(sides: Comparison['sides'], totals: readonly Figures[]): strin
     // Of two all is said; of more the table says the rest.
     return sides.length > 2
       ? `${did}, called ${saidDone} done`
-      : `${did} in ${duration(workMs)} of work for ${price}; it called ${saidDone} done`;
+      : `${did} in ${formatDuration(workMs)} of work for ${price}; it called ${saidDone} done`;
   });
   return `${each.join(sides.length > 2 ? '; ' : '. ')}.`;
 }
@@ -159,7 +160,7 @@ export function compareText(comparison: Comparison, style: Style): string[] {
       { text: String(saidDone) },
       { text: String(verified), tone: believed },
       { text: some ? String(outscored) : '', tone: 'dim' },
-      { text: duration(workMs) },
+      { text: formatDuration(workMs) },
       { text: cost === 'unknown' ? 'unknown' : money(cost) },
     ];
   });
@@ -176,5 +177,8 @@ function cellOf(figure: Figures | null): Cell {
   const what = landed > 0 ? 'landed' : outscored > 0 ? 'outscored' : refused > 0 ? 'refused' : 'no change';
   const price = cost === 'unknown' || cost === 0 ? '' : `, ${money(cost)}`;
   const tries = attempts === 1 ? '' : ` after ${attempts}`;
-  return { text: `${what}${tries}, ${duration(workMs)}${price}`, tone: landed > 0 ? 'plain' : refused > 0 ? 'alarm' : 'dim' };
+  return {
+    text: `${what}${tries}, ${formatDuration(workMs)}${price}`,
+    tone: landed > 0 ? 'plain' : refused > 0 ? 'alarm' : 'dim',
+  };
 }

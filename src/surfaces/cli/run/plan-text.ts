@@ -3,19 +3,8 @@ import type { Prepared } from '../../../features/run/index.ts';
 import type { work } from '../../../contracts/index.ts';
 import type { Settings } from '../config/config.ts';
 import { attemptsMost } from '../../shared/summary.ts';
-import {
-  bytes,
-  type Cell,
-  clean,
-  clock,
-  duration,
-  money,
-  plural,
-  type Style,
-  symbol,
-  table,
-  wrap,
-} from '../../shared/terminal.ts';
+import { bytes, type Cell, clean, clock, money, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
 import { titleBeside } from '../../shared/titles.ts';
 
 export function planText(prepared: Prepared, settings: Settings, style: Style): string[] {
@@ -46,11 +35,11 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
   if (plan.tasks.length > 0) {
     const arrow = style.unicode ? ' → ' : ' -> ';
     lines.push(...wrap(style, `critical path: ${plan.criticalPath.map(clean).join(arrow)}`, 2));
-    const faster = plan.makespanMs < plan.sequentialMs ? ` (${duration(plan.sequentialMs)} one after the other)` : '';
+    const faster = plan.makespanMs < plan.sequentialMs ? ` (${formatDuration(plan.sequentialMs)} one after the other)` : '';
     lines.push(
       ...wrap(
         style,
-        `expected: ${duration(plan.makespanMs)} with ${plural(plan.agentsAtOnce, 'agent')} at once${faster}; an estimate, not a promise`,
+        `expected: ${formatDuration(plan.makespanMs)} with ${plural(plan.agentsAtOnce, 'agent')} at once${faster}; an estimate, not a promise`,
         2,
       ),
     );
@@ -63,7 +52,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
     ...table(
       style,
       [
-        limit('time', duration(limits.wallTime), settings.wallTimeMs.from),
+        limit('time', formatDuration(limits.wallTime), settings.wallTimeMs.from),
         limit('agents at once', String(limits.agentsMax), settings.agentsMax.from),
         limit('attempts a task', String(limits.attemptsMax), settings.attemptsMax.from),
         limit('money', moneyCap(limits) ?? 'unknown: no cap (--max-cost USD sets one)', settings.costMax.from),
@@ -134,7 +123,7 @@ export function preamble(prepared: Prepared, style: Style): string[] {
     plural(tasks.length, 'task'),
     `${plural(prepared.plan.agentsAtOnce, 'agent')} at once (${agents.map((agent) => agent.name).join(', ')})`,
     `at most ${plural(attemptsMost(prepared), 'attempt')}`,
-    `at most ${duration(limits.wallTime)}`,
+    `at most ${formatDuration(limits.wallTime)}`,
     cap,
     `sandbox ${prepared.spec.sandbox}`,
     ...(reviewer === undefined ? [] : [`reviewed by ${reviewer.name}`]),
@@ -153,7 +142,7 @@ const AMOUNTS = [
 function ownLimits({ atOnce, wallTime, cost, ...own }: work.AgentAllowance): string {
   return [
     atOnce === undefined ? '' : `${atOnce} at once`,
-    wallTime === undefined ? '' : duration(wallTime),
+    wallTime === undefined ? '' : formatDuration(wallTime),
     cost === undefined ? '' : money(cost),
     ...AMOUNTS.map(([what, name, text]) => (own[what] === undefined ? '' : `${text(own[what])} ${name}`)),
   ]

@@ -5,7 +5,8 @@
 import type { RunNews, RunView } from '../../../features/run/index.ts';
 import type { work } from '../../../contracts/index.ts';
 import { type Activity, activityText } from './agent-activity.ts';
-import { type Cell, clean, clip, clock, duration, money, plural, type Style, symbol, table } from '../../shared/terminal.ts';
+import { type Cell, clean, clip, clock, money, plural, type Style, symbol, table } from '../../shared/terminal.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
 import { newAlerts } from './events.ts';
 import { titleBeside } from '../../shared/titles.ts';
 
@@ -119,7 +120,7 @@ export function newsLines(news: Exclude<RunNews, { kind: 'progress' }>, style: S
   if (news.kind === 'finding') return [clip(style, `  ${symbol(style, 'between')} ${clean(news.finding.title)}`, style.width)];
   const { verdict } = news;
   const good = verdict.status === 'green';
-  const time = duration(verdict.durationMs);
+  const time = formatDuration(verdict.durationMs);
   const counts = [
     verdict.passed > 0 ? `${verdict.passed} passed` : '',
     verdict.failed > 0 ? `${verdict.failed} failed` : '',

@@ -8,7 +8,8 @@ import type { Parsed } from '../../shared/flags.ts';
 import { prepareFrom, type Ready } from './request.ts';
 import type { RehearsalDocument } from '../../shared/schema.ts';
 import { type ExitCode, fail, styleOf, type Surface } from '../../shared/surface.ts';
-import { duration, money, plural, type Style, symbol, wrap } from '../../shared/terminal.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
+import { money, plural, type Style, symbol, wrap } from '../../shared/terminal.ts';
 
 const RUNS_LOOKED_AT = 5; // of the newest: one of them has measured the checks, or none will have
 
@@ -72,7 +73,7 @@ export function rehearsalLines(rehearsal: RehearsalDocument, style: Style): stri
   const rows: readonly (readonly [string, string])[] = [
     [
       'time',
-      `half of ${plural(rehearsal.runs, 'virtual run')} would end within ${duration(makespanMs.p50)}, nine of ten within ${duration(makespanMs.p90)}`,
+      `half of ${plural(rehearsal.runs, 'virtual run')} would end within ${formatDuration(makespanMs.p50)}, nine of ten within ${formatDuration(makespanMs.p90)}`,
     ],
     ['attempts', `${attempts.p50} in the middle, up to ${attempts.p90}`],
     [
@@ -87,13 +88,13 @@ export function rehearsalLines(rehearsal: RehearsalDocument, style: Style): stri
     ],
     [
       'agents',
-      `${byAgents.map((each) => `${each.agents}: ${duration(each.makespanMs)}`).join(dot)}; more than ${rehearsal.agentsThatPay} would hardly pay`,
+      `${byAgents.map((each) => `${each.agents}: ${formatDuration(each.makespanMs)}`).join(dot)}; more than ${rehearsal.agentsThatPay} would hardly pay`,
     ],
     [
       'assumed',
-      `an attempt takes ${duration(model.attemptMs)} where its task says nothing else, nine of ten at most ${model.spread} times that; ` +
+      `an attempt takes ${formatDuration(model.attemptMs)} where its task says nothing else, nine of ten at most ${model.spread} times that; ` +
         `${percent(model.refusedShare)} are refused by the checks, ${percent(model.failedShare)} end without a change; ` +
-        `the checks of one landing take ${duration(gate.ms)} (${gate.measured} of ${gate.checks} measured, the others ${duration(model.checkMs)}); ` +
+        `the checks of one landing take ${formatDuration(gate.ms)} (${gate.measured} of ${gate.checks} measured, the others ${formatDuration(model.checkMs)}); ` +
         `no conflicts; seed ${model.seed}`,
     ],
   ];

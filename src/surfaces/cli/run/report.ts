@@ -1,6 +1,8 @@
 /** The summary of a run as lines for people: what landed, what was refused and what gave it away, what is open. Pure. */
+import { singleQuoted } from '../../../kernel/shell-quote.ts';
 import type { RunSummary } from '../../shared/schema.ts';
-import { beside, type Cell, clean, clip, duration, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
+import { beside, type Cell, clean, clip, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
 import { titleBeside } from '../../shared/titles.ts';
 import { whenLeft, goesOn, standingOf, tipVerdicts, costText, type Task, type Verdict } from '../../shared/summary-text.ts';
 type Attempt = Task['attempts'][number];
@@ -54,7 +56,7 @@ function headline(summary: RunSummary, style: Style): string {
   const ended = summary.phase === 'finished' || summary.phase === 'stopped';
   const why = summary.phase === 'stopped' ? ` (${summary.reason})` : '';
   const words = ended ? `${summary.phase}${why} after` : `${summary.phase}, started`;
-  const time = `${words} ${duration(summary.durationMs)}${ended ? '' : ' ago'}`;
+  const time = `${words} ${formatDuration(summary.durationMs)}${ended ? '' : ' ago'}`;
   const tone = summary.exit.code === 0 ? 'dim' : summary.phase === 'finished' || !ended ? 'plain' : 'alarm';
   return `${style.paint('strong', `run ${summary.run}`)}  ${style.paint(tone, time)}`;
 }
@@ -171,11 +173,11 @@ function offeredPart({ tasks, agentsFound }: RunSummary, style: Style): string[]
   const offers = tasks.filter(isOffer);
   if (offers.length === 0) return [];
   const agent = agentsFound[0]?.name ?? "'./your-agent.sh {task}'";
-  const first = clean(offers[0]!.title).replaceAll("'", `'\\''`);
+  const first = singleQuoted(clean(offers[0]!.title));
   return [
     '',
     title(style, 'offered', `${plural(offers.length, 'task')} that any agent may be given, for example`),
-    `  skein run -m '${first}' --agent ${agent}`,
+    `  skein run -m ${first} --agent ${agent}`,
   ];
 }
 
@@ -329,7 +331,7 @@ export function verdictRow(verdict: Verdict, source: string, style: Style): Cell
       : { text: symbol(style, unavailable ? 'unavailable' : 'refused'), tone: unavailable ? 'plain' : 'alarm' },
     { text: clean(verdict.check) },
     { text: said, tone: good ? 'dim' : 'plain' },
-    { text: unavailable ? '' : verdict.cached ? 'cached' : duration(verdict.durationMs), tone: 'dim' },
+    { text: unavailable ? '' : verdict.cached ? 'cached' : formatDuration(verdict.durationMs), tone: 'dim' },
     { text: clean(source), tone: 'dim' },
   ];
 }

@@ -7,7 +7,8 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { extname, isAbsolute, join } from 'node:path';
 import { programArgv } from '../programs/entry.ts';
 import { notIgnored } from '../programs/linted.ts';
-import { claimOf, counted, openProbe, quote, taskOf } from '../programs/probe.ts';
+import { claimOf, counted, openProbe, taskOf } from '../programs/probe.ts';
+import { shellWord } from '../../../../kernel/shell-quote.ts';
 import { CODE } from '../programs/sources.ts';
 import { astGrep, covers, fixed, matchesOf, readRules, type Rule } from './ast-grep.ts';
 import type { CodemodJob } from './job.ts';
@@ -72,7 +73,7 @@ async function grepped(argument: string): Promise<void> {
   tell(
     changes,
     { kind: 'ast-grep', file: kept },
-    (files) => `npx --package @ast-grep/cli ast-grep scan --rule ${quote(found.path)} ${files.map(quote).join(' ')}`,
+    (files) => `npx --package @ast-grep/cli ast-grep scan --rule ${shellWord(found.path)} ${files.map(shellWord).join(' ')}`,
     messages.join(' '),
   );
 }
@@ -177,7 +178,7 @@ async function shifted(argument: string): Promise<void> {
     tell(
       changes,
       { kind: 'jscodeshift', file: own },
-      (paths) => `npx jscodeshift --dry --print --transform ${quote(argument)} ${paths.map(quote).join(' ')}`,
+      (paths) => `npx jscodeshift --dry --print --transform ${shellWord(argument)} ${paths.map(shellWord).join(' ')}`,
       '',
     );
   } finally {

@@ -5,7 +5,8 @@
 import { join } from 'node:path';
 import { narrow } from '../../io/checks/for-programs.ts';
 import { runChild } from '../programs/child.ts';
-import { type Check, counted, inDirectory, openProbe, type Probe, quote, seconds } from '../programs/probe.ts';
+import { type Check, counted, inDirectory, openProbe, type Probe, seconds } from '../programs/probe.ts';
+import { shellWord } from '../../../../kernel/shell-quote.ts';
 import { seesTypesAlone } from '../programs/sources.ts';
 import { runTests, serialOptions, shuffledOptions, type TestRun, type Timed } from './runs.ts';
 
@@ -231,7 +232,7 @@ function slowTests(check: Check, run: TestRun): void {
     const sum = slow.reduce((total, test) => total + test.ms, 0);
     const rest = slow.length === 1 ? '' : `; ${slow.length} such tests take ${seconds(sum)} together`;
     const one = first.file === '' ? null : narrow(check, [first.file]);
-    const pattern = /^node\b/.test(one ?? '') ? ` --test-name-pattern=${quote(first.name)}` : '';
+    const pattern = /^node\b/.test(one ?? '') ? ` --test-name-pattern=${shellWord(first.name)}` : '';
     probe.finding({
       kind: 'slow',
       title: `${name(first)} takes ${seconds(first.ms)}, ${share(first.ms)} of ${check.name}${rest}`,

@@ -3,7 +3,8 @@
  */
 import { moduleGraph, type ModuleGraph } from '../../io/checks/for-programs.ts';
 import { notIgnored } from '../programs/linted.ts';
-import { counted, openProbe, type Probe, quote } from '../programs/probe.ts';
+import { counted, openProbe, type Probe } from '../programs/probe.ts';
+import { shellWord } from '../../../../kernel/shell-quote.ts';
 import { CODE, isSource } from '../programs/sources.ts';
 import { cyclesOf, type NeedsValue } from './cycles.ts';
 
@@ -103,7 +104,7 @@ async function imports(texts: ReadonlyMap<string, string>): Promise<void> {
         : ''),
     path: path[0]!,
     line: null,
-    show: `grep -nE ${quote(pattern)} ${path.map(quote).join(' ')}`,
+    show: `grep -nE ${shellWord(pattern)} ${path.map(shellWord).join(' ')}`,
   });
 }
 

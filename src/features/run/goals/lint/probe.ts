@@ -6,7 +6,8 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { programArgv } from '../programs/entry.ts';
-import { claimOf, counted, inDirectory, openProbe, type Probe, quote, seconds, taskOf } from '../programs/probe.ts';
+import { claimOf, counted, inDirectory, openProbe, type Probe, seconds, taskOf } from '../programs/probe.ts';
+import { shellWord } from '../../../../kernel/shell-quote.ts';
 import { CHANGES_BEHAVIOUR } from './behaviour.ts';
 import { lintCommand } from './command.ts';
 import type { LintJob } from './job.ts';
@@ -172,7 +173,9 @@ function report(
     const flag = tool === 'prettier' || tool === 'black' ? ['--check'] : [];
     return inDirectory(
       linter.directory,
-      [linter.spelled, ...linter.command.options, ...flag, ...named].map((word, n) => (n === 0 ? word : quote(word))).join(' '),
+      [linter.spelled, ...linter.command.options, ...flag, ...named]
+        .map((word, n) => (n === 0 ? word : shellWord(word)))
+        .join(' '),
     );
   };
   const where = (files: readonly Repair[]): string => (files.length === 1 ? files[0]!.path : counted(files.length, 'file'));

@@ -5,6 +5,7 @@
 import { readFileSync, writeSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { shellWord } from '../../../../kernel/shell-quote.ts';
 import type { work } from '../../../../contracts/index.ts';
 
 export type Question = work.ProbeQuestion;
@@ -73,14 +74,9 @@ export function claimOf(path: string): string {
   return path.replaceAll(/[\\*?[\]{}!]/g, '\\$&');
 }
 
-/** A word of a shell line. */
-export function quote(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
-}
-
 /** A shell line that may be typed at the top of the repository. */
 export function inDirectory(directory: string, line: string): string {
-  return directory === '' ? line : `(cd ${quote(directory)} && ${line})`;
+  return directory === '' ? line : `(cd ${shellWord(directory)} && ${line})`;
 }
 
 export function seconds(ms: number): string {

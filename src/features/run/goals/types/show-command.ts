@@ -1,4 +1,5 @@
 /** The command with which a person sees exactly the type errors that were counted. */
+import { shellWord } from '../../../../kernel/shell-quote.ts';
 import type { Mode } from './compiler.ts';
 
 export interface Counted {
@@ -27,8 +28,4 @@ export function showCommand({ mode, directory, files, failing, compiler, config 
   const paths = failing.map((path) => inside(path).replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'));
   const project = config === 'jsconfig.json' ? ' -p jsconfig.json' : '';
   return `${here}${tsc}${project} --noEmit | grep -E ${shellWord(`^(${paths.join('|')})\\(`)}`;
-}
-
-export function shellWord(word: string): string {
-  return /^[\w./@-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }

@@ -4,6 +4,7 @@
  * towards more tests: a file whose imports cannot all be followed counts as importing everything, and what reaches tests
  * by another way than imports (data, settings, build output) is answered with null and the reason.
  */
+import { shellWord } from '../../../../kernel/shell-quote.ts';
 import type { work } from '../../../../contracts/index.ts';
 import { type Import, importsOf } from './imports.ts';
 import { splitChain } from './script.ts';
@@ -255,7 +256,7 @@ function testCommand(command: string): TestCommand | null {
   for (let wrapped = false; at < all.length; at += 1) {
     const word = all[at]!;
     if (/^[A-Za-z_]\w*=/.test(word))
-      env.push(`${word.slice(0, word.indexOf('=') + 1)}${quote(word.slice(word.indexOf('=') + 1))}`);
+      env.push(`${word.slice(0, word.indexOf('=') + 1)}${shellWord(word.slice(word.indexOf('=') + 1))}`);
     else if (/^(?:c8|nyc)$/.test(word)) wrapped = true;
     else if (word === 'yarn') through.push(word); // which finds programs that lie in no directory
     else if (!/^(?:cross-env|npx|pnpm|bunx|exec|env|--yes|-y|--no-install|--)$/.test(word) && !(wrapped && !isRunner(word)))
@@ -376,15 +377,11 @@ export function narrow(
   if (files !== null && runner === 'jest') extra.push('--runTestsByPath');
   const env = runner === 'tap' ? ['TAP_ALLOW_INCOMPLETE_COVERAGE=1', 'TAP_ALLOW_EMPTY_COVERAGE=1', ...command.env] : command.env;
   // A glob that the shell was to expand stays one.
-  const spelled = chosen.map((file) => (files === null && !/['"]/.test(check.command) ? file : quote(file)));
-  return [...env, ...[...command.words, ...extra].map(quote), ...spelled].join(' ');
+  const spelled = chosen.map((file) => (files === null && !/['"]/.test(check.command) ? file : shellWord(file)));
+  return [...env, ...[...command.words, ...extra].map(shellWord), ...spelled].join(' ');
 }
 
 /** What the runner of this check is called; null when its command cannot be read. */
 export function runnerOf(check: Pick<work.CheckSpec, 'command'>): Runner | null {
   return testCommand(check.command)?.runner ?? null;
-}
-
-function quote(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }

@@ -2,6 +2,7 @@
 import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
+import { shellWord } from '../../../../kernel/shell-quote.ts';
 import type { work } from '../../../../contracts/index.ts';
 import { parseAcpCommand } from '../acp/agent.ts';
 import { cloudOf, credentialNames } from '../agent-variables.ts';
@@ -122,7 +123,7 @@ export function resolveAgent(
   if (line.trim() === '') {
     return { ok: false, kind: 'unknown', what: `agent ${wish.name} has no command`, next: "write --agent 'sh:./fix.sh {task}'" };
   }
-  const command = wish.args.length === 0 ? line : `${line} ${wish.args.map(quoted).join(' ')}`;
+  const command = wish.args.length === 0 ? line : `${line} ${wish.args.map(shellWord).join(' ')}`;
   const inCode = placeholderInCode(command);
   if (inCode !== null)
     return unknown(
@@ -136,7 +137,7 @@ export function resolveAgent(
 export function agentsOnPath(path: string): readonly { name: string; command: string }[] {
   return PRESETS.filter((row) => findOnPath(row.command[0]!, path) !== null).map((row) => ({
     name: row.name,
-    command: presetArgv(row, []).map(quoted).join(' '),
+    command: presetArgv(row, []).map(shellWord).join(' '),
   }));
 }
 
@@ -168,9 +169,4 @@ export function findOnPath(program: string, path: string): string | null {
     }
   }
   return null;
-}
-
-/** For showing a command: what a shell would need to see it as this one argument. */
-export function quoted(argument: string): string {
-  return /^[\w@%+=:,./{}-]+$/.test(argument) ? argument : `'${argument.replaceAll("'", `'\\''`)}'`;
 }

@@ -1,7 +1,7 @@
 /** `skein review`: the changes of a run that wait for a person, with their reasons; for named tasks, with their diffs. */
 import type { Parsed } from '../../../shared/flags.ts';
 import { heldTasks } from '../held-tasks.ts';
-import { taskWord } from '../../../shared/next-steps.ts';
+import { shellWord } from '../../../../kernel/shell-quote.ts';
 import { heldLines, verdictRow } from '../report.ts';
 import { taskOf } from '../../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
@@ -21,7 +21,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   );
   const held = tasks.map(({ id, title, attempts, needsReview = [], verdicts }) => {
     const { agent, change, files, filesTotal, said = '' } = attempts.at(-1)!;
-    const which = `${run} ${taskWord(id)} --change ${change!.slice(0, 12)}`;
+    const which = `${run} ${shellWord(id)} --change ${change!.slice(0, 12)}`;
     const commands = { approve: `skein approve ${which}`, reject: `skein reject ${which} -m REASON` };
     return {
       task: id,
@@ -52,7 +52,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
           6,
         ),
         ...(withDiff && diff !== null ? ['', ...diffLines(diff, style), ''] : []),
-        ...[withDiff ? `git show ${change.slice(0, 12)}` : `skein review ${run} ${taskWord(task)}`, approve, reject].map(
+        ...[withDiff ? `git show ${change.slice(0, 12)}` : `skein review ${run} ${shellWord(task)}`, approve, reject].map(
           (line) => `      ${line}`,
         ),
       ]),

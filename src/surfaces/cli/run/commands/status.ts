@@ -7,7 +7,8 @@ import { readRun, type Read } from '../../../shared/reading.ts';
 import { costText, goesOn } from '../../../shared/summary-text.ts';
 import { costOf, endOf, haltWords, iso } from '../../../shared/summary.ts';
 import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
-import { bytes, type Cell, clean, clock, duration, money, plural, type Style, symbol, table } from '../../../shared/terminal.ts';
+import { bytes, type Cell, clean, clock, money, plural, type Style, symbol, table } from '../../../shared/terminal.ts';
+import { formatDuration } from '../../../../kernel/duration.ts';
 import { titleBeside } from '../../../shared/titles.ts';
 
 const MARKS = {
@@ -149,7 +150,7 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
         tone: ['refused', 'agent-failed'].includes(attempt.outcome) ? 'alarm' : 'dim',
       },
       { text: leaseCost(task, attempt) },
-      { text: duration(attempt.durationMs ?? Math.max(0, (attempt.endedAt ?? at) - attempt.startedAt)), tone: 'dim' },
+      { text: formatDuration(attempt.durationMs ?? Math.max(0, (attempt.endedAt ?? at) - attempt.startedAt)), tone: 'dim' },
     ]),
   );
   lines.push('', title('cost', costText(summary.cost)), ...table(style, leases, [0]));

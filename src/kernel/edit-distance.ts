@@ -1,0 +1,21 @@
+/** Edit distance, for "did you mean" hints. */
+
+const CHARS_MAX = 64; // the cost is quadratic, and nothing longer is a mistyped name
+
+/** Insertions, deletions, substitutions and transpositions (optimal string alignment) over the first 64 characters. */
+export function editDistance(a: string, b: string): number {
+  const x = a.slice(0, CHARS_MAX);
+  const y = b.slice(0, CHARS_MAX);
+  let above: number[] = [];
+  let row = Array.from({ length: y.length + 1 }, (_, i) => i);
+  for (let i = 1; i <= x.length; i++) {
+    const below = [i];
+    for (let j = 1; j <= y.length; j++) {
+      const swap = i > 1 && j > 1 && x[i - 1] === y[j - 2] && x[i - 2] === y[j - 1] ? above[j - 2]! + 1 : Infinity;
+      below.push(Math.min(row[j]! + 1, below[j - 1]! + 1, row[j - 1]! + (x[i - 1] === y[j - 1] ? 0 : 1), swap));
+    }
+    above = row;
+    row = below;
+  }
+  return row[y.length]!;
+}
