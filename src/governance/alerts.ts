@@ -28,7 +28,7 @@ export interface AlertRule {
 }
 
 export const ALERT_INTERVAL: Millis = 10_000;
-export const RUNBOOK = 'docs/operating/alerts.md';
+export const RUNBOOK = 'docs/guides/monitoring.md';
 
 export const ALERT_RULES: readonly AlertRule[] = [
   {

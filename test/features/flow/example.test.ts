@@ -20,7 +20,7 @@ it('the flow of the reference says what it shows, and its dead letters are found
   execFileSync('git', ['init', '-q'], { cwd: place });
   mkdirSync(join(place, 'node_modules'));
   symlinkSync(TOP, join(place, 'node_modules/skein'));
-  const [, source = ''] = /```ts desk\.ts\n([^]*?)```/.exec(readFileSync(join(TOP, 'docs/reference/flows.md'), 'utf8')) ?? [];
+  const [, source = ''] = /```ts desk\.ts\n([^]*?)```/.exec(readFileSync(join(TOP, 'docs/guides/flows.md'), 'utf8')) ?? [];
   const broken = source.replace('say(Note, {', "if (up) throw new Error('no ink');\n      say(Note, {");
   expect(broken).not.toBe(source);
   writeFileSync(join(place, 'package.json'), '{"type":"module"}');

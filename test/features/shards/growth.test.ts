@@ -42,7 +42,7 @@ async function watched(work: Readonly<Record<string, WorkHandler>>, fullMs: numb
 describe('shards', () => {
   it('find each other, and one does what another needs, as the reference shows', async ({ annotate }) => {
     await annotate('runs the example as a program');
-    const page = readFileSync(new URL('../../../docs/reference/fleet.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../../docs/guides/shards.md', import.meta.url), 'utf8');
     writeFileSync(join(home, 'shards.mts'), /```ts shards\.ts\n([^]*?)```/.exec(page)![1]!);
     mkdirSync(join(home, 'node_modules'));
     symlinkSync(fileURLToPath(new URL('../../..', import.meta.url)), join(home, 'node_modules', 'skein'));
