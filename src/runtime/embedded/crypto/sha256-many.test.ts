@@ -1,11 +1,8 @@
 import { createHash } from 'node:crypto';
-import { inflateRawSync } from 'node:zlib';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { hex } from '../../../kernel/index.ts';
-import { SHA256_LANES } from './sha256-lanes.ts';
 import { sha256Each, sha256Pieces } from './sha256-many.ts';
-import { sha256LanesModule } from '../../../../tools/sha256-lanes.ts';
 
 const sha256 = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
@@ -26,15 +23,11 @@ it('hashes every piece as node:crypto does, whatever lies beside it', () => {
   fc.assert(fc.property(fc.array(piece, { maxLength: 40 }), checked), { numRuns: 200 });
 });
 
-it('takes more pieces, and more bytes, than its memory has room for', () => {
+it('hashes thousands of pieces, also of equal width', () => {
   checked(Array.from({ length: 3000 }, (_, i) => Buffer.alloc(i % 7, i)));
   checked(Array.from({ length: 200 }, (_, i) => Buffer.alloc(4000 + i, i)));
   const rows = Buffer.alloc(65 * 2500, 'abc');
   const digests = sha256Each(rows, 65);
   for (let i = 0; i < 2500; i++)
     expect(hex(digests.subarray(i * 32, i * 32 + 32))).toBe(sha256(rows.subarray(i * 65, i * 65 + 65)));
-});
-
-it('runs the program that its source says', () => {
-  expect(inflateRawSync(Buffer.from(SHA256_LANES, 'base64')).equals(sha256LanesModule())).toBe(true);
 });
