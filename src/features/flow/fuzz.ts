@@ -6,7 +6,7 @@
 import { canonicalJson, idSource, type Json, type Random, seededRandom } from '../../kernel/index.ts';
 import type { FlowMessage } from './core/index.ts';
 import { type Contract, sampleDocuments } from '../../protocol/index.ts';
-import type { Agent } from './open.ts';
+import type { Agent } from './agent.ts';
 
 const SAMPLES = 200; // of each contract
 const ROW_MAX = 12; // messages in a row, then the next one begins with nothing remembered

@@ -2,11 +2,16 @@
 export {
   type Agent,
   agent,
+  type AgentOptions,
+  type AgentRelease,
   type AgentTerms,
+  type CanaryOptions,
   type Flow,
   type FlowOptions,
+  type FlowOutput,
   GiveUp,
   type NextHandler,
+  NonRetryableError,
   openFlow,
   type Turn,
 } from './open.ts';

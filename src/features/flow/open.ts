@@ -1,210 +1,127 @@
-/**
- * A flow of agents as a program holds it: plain functions behind contracts, on a host of their own. Puts together the room that owns
- * the messages, the functions as its activities, and what is promised as gauges for the alert rules. Decides nothing itself.
- */
+/** Opens a flow: a host whose `flow` actor owns the messages and whose activities are the agents' handlers. */
 import { randomUUID } from 'node:crypto';
-import { types } from 'node:util';
 import { flow as contracts, host as own } from '../../contracts/index.ts';
 import {
-  type AgentPayload,
-  findUnsaid,
-  type FlowAgent,
-  type FlowMessage,
   FLOW_ROOM,
   FlowRoom,
   type FlowStatus,
   misfits,
   placesLeft,
   type Release,
-  type Said,
   type SaidOutside,
   WHOLE,
 } from './core/index.ts';
-import { type Json, sha256Hex } from '../../kernel/index.ts';
 import type { Contract } from '../../protocol/index.ts';
-import { ActivityError, type ActivityIo, type ActivityTable, Metrics } from '../../runtime/embedded/index.ts';
+import { ActivityError, type ActivityTable, Metrics } from '../../runtime/embedded/index.ts';
+import type { Agent } from './agent.ts';
+import { eitherName } from './aliases.ts';
 import { FLOW_REALM } from './inspect.ts';
 import { hostAddress } from '../../platform/host-address.ts';
 import { CannotStart, type HostPlan, openHost, type OpenHost } from '../../platform/open-host.ts';
 
-const AT_ONCE = 8; // what it waits for is asked by so many at once
-const AT_ONCE_PLAIN = 256; // of a function that waits for nothing only one is at work: the others are made durable meanwhile
-const IN_HAND_MAX = 4_096; // what a host has in flight at most, for all agents together
-const WAITING_MAX = 1_024; // some MB of records for each agent
-const TIMEOUT_MS = 30_000;
-const TRIES = 5;
-const RETRY_MS = { baseMs: 100, capMs: 10_000 } as const;
-const [SHARE, COST_MAX] = [5, 1]; // of a hundred messages
-const FULL_MS = 20; // a flow whose queues are full has had time enough to work on
+export {
+  type Agent,
+  agent,
+  type AgentOptions,
+  type AgentRelease,
+  type AgentTerms,
+  type CanaryOptions,
+  GiveUp,
+  type NextHandler,
+  NonRetryableError,
+  type Turn,
+} from './agent.ts';
 
-type DataOf<C> = C extends Contract<infer T> ? T : never;
-/** A memory that begins as 0 is any number later. */
-type Wide<M> = M extends number ? number : M extends string ? string : M extends boolean ? boolean : M;
+const IN_FLIGHT_MAX = 4_096; // per host, for all agents together
+const POLL_MS = 20; // long enough for a flow with full queues to make progress
 
-export interface AgentTerms<C extends readonly Contract[], M> {
-  readonly takes: C;
-  readonly says: readonly Contract[];
-  /** What it remembers before its first message: JSON without fractions. One memory for each ordering key, or with `order: 'all'` one for all. */
-  readonly memory?: M;
-  /** key: messages with the same ordering key one after the other (default); all: each after the one before it. */
-  readonly order?: 'key' | 'all';
-  /** Never begun a second time: whatever cuts it short, its message is a dead letter. Else it is begun again, under the same key. */
-  readonly once?: true;
-  /** Messages in hand at the same time; default 8 of an async function and 256 of one that waits for nothing. */
-  readonly atOnce?: number;
-  readonly waitingMax?: number;
-  /** Of one try; default 30 s. */
-  readonly timeoutMs?: number;
-  /** Until its message is a dead letter; default 5. */
-  readonly tries?: number;
-  /** ms from when a message came to it until it is done, for 95 of 100. */
-  readonly slo?: { readonly p95: number };
-  /** What a halt may name to stop it, besides `agent/<name>`: `venue/x`. */
-  readonly scopes?: readonly string[];
-}
+/** An output of a flow: the `message` and its sequence `number`, starting at 1. */
+export type FlowOutput = SaidOutside;
 
-/** What an agent has while it works on one message. */
-export interface Turn<M = unknown> {
-  /** Leaves with everything else that it said once it is done, and only then. Throws for what its contract does not describe. */
-  readonly say: <T>(contract: Contract<T>, data: NoInfer<T>) => void;
-  readonly memory: M;
-  /** For its next message with the same key; null forgets. 100,000 keys of a flow have a memory at most. */
-  readonly remember: (memory: M | null) => void;
-  readonly message: FlowMessage;
-  /** When this try began, in host time: an agent that reads no other clock comes to the same again. */
-  readonly now: number;
-  /** From 1. */
-  readonly attempt: number;
-  /** The same for all tries of one message: for whoever it asks outside. */
-  readonly idempotencyKey: string;
-  /** Aborted by a halt, its time-out and the end of the flow. */
-  readonly signal: AbortSignal;
-}
-
-/** A handler that is to take over: from a share of the messages to all of them, or back to none. */
-export interface NextHandler<H> {
-  /** `2`: what people call it. */
-  readonly edition: string;
-  readonly handler: H;
-  /** Percent of the messages that it begins with, chosen by ordering key; 1 to 50, default 5. */
-  readonly share?: number;
-  /** A step is taken when it is known that no more than so many messages in a hundred fail because of it; default 1. */
-  readonly costMax?: number;
-}
-
-export interface Agent {
-  readonly plan: FlowAgent;
-  readonly run: (payload: AgentPayload, io: Pick<ActivityIo, 'idempotencyKey' | 'signal'>) => Promise<Said>;
-}
-
-/** Thrown by an agent: no further try can help, its message is a dead letter now. Any other error is tried again. */
-export class GiveUp extends Error {
-  override readonly name = 'GiveUp';
-}
-
-type Handler<C extends readonly Contract[], M> = (data: DataOf<C[number]>, turn: Turn<Wide<M>>) => unknown;
-
-/** With `next` the edition after `handle` works beside it, until it is as good or was rolled back. */
-export function agent<const C extends readonly Contract[], M = null>(
-  name: string,
-  terms: AgentTerms<C, M>,
-  handle: Handler<C, M>,
-  { next }: { readonly next?: NextHandler<Handler<C, M>> } = {},
-): Agent {
-  const { takes, says, order = 'key', once, waitingMax = WAITING_MAX, timeoutMs = TIMEOUT_MS } = terms;
-  const { atOnce = [handle, next?.handler].some((one) => types.isAsyncFunction(one)) ? AT_ONCE : AT_ONCE_PLAIN } = terms;
-  const retry = { ...RETRY_MS, triesMax: terms.tries ?? TRIES };
-  const kind = once === true ? 'once' : 'idempotent';
-  const plan: FlowAgent = {
-    name,
-    takes,
-    says,
-    order,
-    kind,
-    atOnce,
-    waitingMax,
-    timeoutMs,
-    retry,
-    scopes: terms.scopes ?? [],
-    ...(terms.slo === undefined ? {} : { slo: terms.slo.p95 }),
-  };
-  const edition = next === undefined ? null : `${next.edition} ${sha256Hex(String(next.handler)).slice(0, 8)}`;
-  const run: Agent['run'] = async ({ message: kept, memory, now, attempt, edition: asked }, { idempotencyKey, signal }) => {
-    const message = { ...kept, data: copyOf(kept.data) };
-    const said: { type: string; data: Json }[] = [];
-    let remembered: { memory?: Json } = {};
-    const turn: Turn<Wide<M>> = {
-      say(contract, data) {
-        const wrong = findUnsaid(plan, contract.type, data);
-        if (wrong !== null) throw new Error(wrong);
-        said.push({ type: contract.type, data: data as Json });
-      },
-      memory: copyOf(memory ?? terms.memory ?? null) as Wide<M>,
-      remember: (value) => void (remembered = { memory: value as Json }),
-      message,
-      now,
-      attempt,
-      idempotencyKey,
-      signal,
-    };
-    try {
-      const handler = next !== undefined && asked === edition ? next.handler : handle;
-      await handler(message.data as DataOf<C[number]>, turn);
-    } catch (error) {
-      if (error instanceof ActivityError) throw error;
-      const text = error instanceof Error ? error.message : String(error);
-      throw new ActivityError(text, { retryable: !(error instanceof GiveUp), cause: error });
-    }
-    return { said, ...remembered };
-  };
-  if (next === undefined || edition === null) return { plan, run };
-  const { share = SHARE, costMax = COST_MAX } = next;
-  return { plan: { ...plan, next: { edition, share, costMax: Math.round(costMax * 10_000) } }, run };
-}
-
-/** A function may change what it is given: other keys, other agents and its next try must not see that. */
-function copyOf(value: Json): Json {
-  return typeof value === 'object' && value !== null ? (JSON.parse(JSON.stringify(value)) as Json) : value;
-}
-
+/** The options of `openFlow`. `home` is the state directory; it and the other inherited options are those of `openHost`. */
 export interface FlowOptions extends Pick<
   HostPlan,
   'home' | 'rules' | 'policy' | 'onAlert' | 'halts' | 'scopes' | 'idempotencyKeysMax'
 > {
-  /** `desk`: its host is `host/flow/desk` for `skein dlq`, `verify` and `explain`. */
+  /** The flow's name. A flow called `desk` is `host/flow/desk` in `skein dlq` and `skein verify`. */
   readonly name: string;
+  /** 1 to 64 agents. */
   readonly agents: readonly Agent[];
-  /** What comes in from outside, by `tell`. */
-  readonly takes: readonly Contract[];
-  /** What somebody outside reads. */
-  readonly says?: readonly Contract[];
-  /** From a message that comes in until one of these is said because of it. */
+  /** The contracts that `send` accepts. Required. */
+  readonly inputs?: readonly Contract[];
+  /** The contracts that are delivered to `onOutput` and `outputs()`. Default: none. */
+  readonly outputs?: readonly Contract[];
+  /** The end-to-end p95 latency target in milliseconds, from an input until it causes a message of the contract `until`. */
   readonly slo?: { readonly p95: number; readonly until: Contract };
-  /** What the flow says to the outside, when it is durable; `said` has what a program missed. */
+  /** Called for each output once it is durable. Not repeated after a restart: read what you missed with `outputs()`. */
+  readonly onOutput?: (output: FlowOutput) => void;
+  /** @deprecated Use `inputs`. */
+  readonly takes?: readonly Contract[];
+  /** @deprecated Use `outputs`. */
+  readonly says?: readonly Contract[];
+  /** @deprecated Use `onOutput`. */
   readonly onSaid?: (said: SaidOutside) => void;
 }
 
+/** A running flow. */
 export interface Flow {
+  /** The host that the flow runs on. */
   readonly host: OpenHost;
-  /** Resolves once it is durable here: from then on it is done once, whatever happens. `key`: whoever says it again under the same one
-   *  says nothing new; default: the field that the contract names. Waits while the agents cannot keep up. */
+  /**
+   * Sends an input and resolves once it is durable. Waits while a queue is three quarters full. A repeated idempotency `key` is
+   * ignored; the default is the contract's `idempotency` field, or a random key. Rejects if the data violates the contract or the
+   * contract is not one of the flow's `inputs`.
+   */
+  send<T>(contract: Contract<T>, data: NoInfer<T>, key?: string): Promise<void>;
+  /** @deprecated Use `send`. */
   tell<T>(contract: Contract<T>, data: NoInfer<T>, key?: string): Promise<void>;
-  /** When every message was done or given up. */
+  /** Resolves when every message is done or has become a dead letter. */
   settled(): Promise<void>;
+  /** Queue lengths, counts, latencies and canary state for each agent. */
   status(): Promise<FlowStatus>;
-  /** The last 1,024 that went outside; at most 100 at a time, from after this number. */
+  /** Up to 100 outputs with a number greater than `after` (default: 0). The last 1,024 outputs are kept. */
+  outputs(after?: number): Promise<readonly FlowOutput[]>;
+  /** @deprecated Use `outputs`. */
   said(after?: number): Promise<readonly SaidOutside[]>;
-  /** The first hundred; `skein dlq` has all. */
+  /** The first 100 dead letters. `skein dlq` lists all of them. */
   deadLetters(): Promise<readonly own.DeadLetter[]>;
-  /** Hands a dead letter in again, to the agent that gave it up. */
+  /** Retries the dead letter with this key, for the agent that failed on it only. */
   retry(letter: string): Promise<void>;
+  /** Stops the flow. Unfinished messages resume when it is opened again. */
   close(): Promise<void>;
 }
 
-/** Rejects with `CannotStart` when the contracts of the agents do not fit together, and as `openHost` does. */
+/**
+ * Opens a durable flow of agents, and resumes any messages that an earlier process left unfinished.
+ *
+ * @throws CannotStart if the agents' inputs and outputs do not connect, and in the same cases as `openHost`.
+ * @throws TypeError if `inputs` is missing, or an option and its deprecated alias have different values.
+ * @example
+ * const flow = await openFlow({ name: 'shop', home: '.skein', inputs: [Order], outputs: [Invoice], agents: [bill] });
+ * await flow.send(Order, { customer: 'acme', cents: 1200 }, 'order-1');
+ * await flow.settled();
+ * await flow.close();
+ */
 export async function openFlow(options: FlowOptions): Promise<Flow> {
-  const { name, agents, takes, says = [], slo, onSaid, rules = [], ...plan } = options;
-  const share = Math.floor(IN_HAND_MAX / Math.max(1, agents.length));
+  const {
+    name,
+    agents,
+    slo,
+    rules = [],
+    inputs: _i,
+    outputs: _o,
+    onOutput: _n,
+    takes: _t,
+    says: _s,
+    onSaid: _d,
+    ...plan
+  } = options;
+  const owner = `flow ${name}`;
+  const takes = eitherName(owner, options, 'inputs', 'takes');
+  const says = eitherName(owner, options, 'outputs', 'says') ?? [];
+  const onOutput = eitherName(owner, options, 'onOutput', 'onSaid');
+  if (takes === undefined) throw new TypeError(`${owner}: "inputs" is required; list the contracts that send() accepts`);
+  const share = Math.floor(IN_FLIGHT_MAX / Math.max(1, agents.length));
   const plans = agents.map(({ plan: one }) => ({ ...one, atOnce: Math.min(one.atOnce, share) }));
   const flow = { agents: plans, takes, says };
   const problems = misfits(flow);
@@ -246,7 +163,7 @@ export async function openFlow(options: FlowOptions): Promise<Flow> {
     onCommitted(writes, loaded) {
       for (const { room, table: kept, key, value } of writes) {
         if (room !== FLOW_ROOM || value === null) continue;
-        if (kept === 'said' && !loaded) onSaid?.(JSON.parse(value) as SaidOutside);
+        if (kept === 'said' && !loaded) onOutput?.(JSON.parse(value) as SaidOutside);
         if (kept === 'release') releases.set(key, JSON.parse(value) as Release);
       }
     },
@@ -256,31 +173,35 @@ export async function openFlow(options: FlowOptions): Promise<Flow> {
     const { agents: queues } = await status();
     return Math.min(...queues.map(({ waiting, running }, n) => placesLeft(waiting + running, plans[n]!.waitingMax)));
   });
+  const send: Flow['send'] = async (contract, data, key) => {
+    if (!contract.check(data))
+      throw new Error(`${contract.type} does not keep its contract: ${contract.explain(data).join('; ')}`);
+    const field = contract.idempotency === 'id' ? undefined : (data as Readonly<Record<string, unknown>>)[contract.idempotency];
+    const spoken = {
+      idempotencyKey: key ?? (field === undefined ? randomUUID() : `${contract.type}/${JSON.stringify(field)}`),
+    };
+    const isKept = contract.durability === 'durable';
+    const answer = await door.pass(() =>
+      isKept
+        ? host.say(contract, data, spoken)
+        : host.say(contracts.TakeIntent, { type: contract.type, data: data as Readonly<Record<string, unknown>> }, spoken),
+    );
+    const refused = (answer as { readonly refused?: string } | null)?.refused;
+    if (refused !== undefined) throw new Error(refused);
+  };
+  const outputs: Flow['outputs'] = (after = 0) => host.ask(FLOW_ROOM, { ask: 'said', after }) as Promise<readonly FlowOutput[]>;
   return {
     host,
     status,
-    async tell(contract, data, key) {
-      if (!contract.check(data))
-        throw new Error(`${contract.type} does not keep its contract: ${contract.explain(data).join('; ')}`);
-      const field = contract.idempotency === 'id' ? undefined : (data as Readonly<Record<string, unknown>>)[contract.idempotency];
-      const spoken = {
-        idempotencyKey: key ?? (field === undefined ? randomUUID() : `${contract.type}/${JSON.stringify(field)}`),
-      };
-      const isKept = contract.durability === 'durable';
-      const answer = await door.pass(() =>
-        isKept
-          ? host.say(contract, data, spoken)
-          : host.say(contracts.TakeIntent, { type: contract.type, data: data as Readonly<Record<string, unknown>> }, spoken),
-      );
-      const refused = (answer as { readonly refused?: string } | null)?.refused;
-      if (refused !== undefined) throw new Error(refused);
-    },
+    send,
+    tell: send,
     async settled() {
       const open = async (): Promise<number> => ((await host.say(contracts.LookIntent, {})) as { open: number }).open;
       // oxlint-disable-next-line no-await-in-loop -- one look after another
-      while ((await open()) > 0) await pause(FULL_MS);
+      while ((await open()) > 0) await pause(POLL_MS);
     },
-    said: (after = 0) => host.ask(FLOW_ROOM, { ask: 'said', after }) as Promise<readonly SaidOutside[]>,
+    outputs,
+    said: outputs,
     async deadLetters() {
       const answer = (await host.ask(own.HOST_ROOM, { kind: 'dead-letters', after: null })) as {
         letters: readonly own.DeadLetter[];
@@ -331,7 +252,7 @@ class Door {
       const admitted = this.#waiting.splice(0, Math.max(0, (await this.#places()) - passing));
       this.#passing += admitted.length;
       for (const { resolve } of admitted) resolve();
-      if (this.#waiting.length > 0) setTimeout(() => void this.#look(), admitted.length > 0 ? 0 : FULL_MS);
+      if (this.#waiting.length > 0) setTimeout(() => void this.#look(), admitted.length > 0 ? 0 : POLL_MS);
     } catch (error) {
       for (const { reject } of this.#waiting.splice(0)) reject(error);
     }

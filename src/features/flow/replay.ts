@@ -9,7 +9,8 @@ import { aroundDifference } from '../../host/index.ts';
 import { type AgentPayload, FLOW_ROOM, type Said } from './core/index.ts';
 import { canonicalJson, sha256Hex } from '../../kernel/index.ts';
 import { readJournal } from '../../runtime/embedded/index.ts';
-import type { Agent } from './open.ts';
+import type { Agent } from './agent.ts';
+import { eitherName } from './aliases.ts';
 import { FLOW_REALM } from './inspect.ts';
 import { hostAddress } from '../../platform/host-address.ts';
 
@@ -43,19 +44,31 @@ interface Done {
   readonly said: Said;
 }
 
-/** Rejects with `StoreError` when there is nothing to read. */
-export async function replayFlow({
-  home,
-  name,
-  agents,
-  next = false,
-}: {
+/** The options of `replayFlow`. */
+export interface ReplayFlowOptions {
+  /** The state directory that was passed to `openFlow`. */
   readonly home: string;
+  /** The flow's name. */
   readonly name: string;
+  /** The agents to replay. Their handlers really run, so leave out any with side effects. */
   readonly agents: readonly Agent[];
-  /** Each message through the next edition of its agent, whichever had it then. */
+  /** Run every message through its agent's canary version, whichever version handled it originally. Default: false. */
+  readonly canary?: boolean;
+  /** @deprecated Use `canary`. */
   readonly next?: boolean;
-}): Promise<FlowReplayed> {
+}
+
+/**
+ * Runs a flow's recorded messages through the given agents, with the recorded state and time, and compares the results. The stored
+ * flow is not changed.
+ *
+ * @throws StoreError if the flow has no readable store.
+ * @example
+ * const { differing, first } = await replayFlow({ home: '.skein', name: 'shop', agents: [bill] });
+ */
+export async function replayFlow(options: ReplayFlowOptions): Promise<FlowReplayed> {
+  const { home, name, agents } = options;
+  const next = eitherName('replayFlow', options, 'canary', 'next') ?? false;
   const [, host = ''] = hostAddress(FLOW_REALM, name).split('/');
   const known = new Map(agents.map((each) => [each.plan.name, each]));
   const { done, missing } = doneBy(join(home, 'hosts', host, 'store.db'), known);

@@ -5,6 +5,7 @@ export {
   type NeedOptions,
   openShard,
   Shard,
+  type ShardOptions,
   type ShardPlan,
   type ShardWork,
   type WorkHandler,

@@ -39,7 +39,7 @@ export interface ShardWork {
 
 export type WorkHandler = (work: ShardWork) => unknown;
 
-export interface ShardPlan {
+export interface ShardOptions {
   /** Shared by all shards of a fleet: `<repository>/.skein`, or any directory. */
   readonly home: string;
   /** For shards on several machines: where their server is, as for `openHost`. */
@@ -52,19 +52,24 @@ export interface ShardPlan {
   readonly scope?: fleet.Scope;
   /** What it can do: a function for each capability. */
   readonly work?: Readonly<Record<string, WorkHandler>>;
-  /** Handlers that run at the same time; default 4. */
+  /** The maximum number of handlers that run at the same time. Default: 4. */
+  readonly concurrency?: number;
+  /** @deprecated Use `concurrency`. */
   readonly atOnce?: number;
   readonly timing?: Partial<FleetTiming>;
   /** When the fleet gets more shards, when fewer, and how many at most. `helpersMax: 0`: never. The one that leads goes by its own. */
   readonly growth?: Partial<GrowthRules>;
   /** How a helper of this shard is started, with `work` for what it has to do; default: in this process, by `openShard`. */
-  readonly start?: (helper: ShardPlan) => unknown;
+  readonly start?: (helper: ShardOptions) => unknown;
   /** The shard that it helps; set for helpers. */
   readonly origin?: string;
   /** Somebody said something new of an entity, this shard included. */
   readonly onChange?: (entity: Entity) => void;
   readonly onAlert?: HostPlan['onAlert'];
 }
+
+/** @deprecated Use `ShardOptions`. */
+export type ShardPlan = ShardOptions;
 
 export interface NeedOptions {
   readonly urgency?: fleet.Urgency;
@@ -93,8 +98,11 @@ export interface Entity {
 }
 
 /** Rejects as `openHost` does. */
-export async function openShard(plan: ShardPlan): Promise<Shard> {
-  const { home, name, kind = 'domain', scope = {}, work = {}, atOnce, timing, growth, origin, onAlert, onChange } = plan;
+export async function openShard(plan: ShardOptions): Promise<Shard> {
+  const { home, name, kind = 'domain', scope = {}, work = {}, timing, growth, origin, onAlert, onChange } = plan;
+  const atOnce = plan.concurrency ?? plan.atOnce;
+  if (plan.atOnce !== undefined && plan.atOnce !== atOnce)
+    throw new TypeError(`shard ${name}: "concurrency" and its deprecated alias "atOnce" have different values; remove "atOnce"`);
   const realm = plan.fleet ?? 'fleet';
   for (const capability of Object.keys(work))
     if (!fleet.CAPABILITY.test(capability))
@@ -112,7 +120,7 @@ export async function openShard(plan: ShardPlan): Promise<Shard> {
   const start = async ({ name: helper, kind: like, capabilities }: fleet.StartCall): Promise<null> => {
     const { onChange: _, ...same } = plan;
     const its = Object.fromEntries(Object.entries(work).filter(([capability]) => capabilities.includes(capability)));
-    const helping: ShardPlan = { ...same, name: helper, kind: like, work: its, origin: me };
+    const helping: ShardOptions = { ...same, name: helper, kind: like, work: its, origin: me };
     if (plan.start === undefined) {
       const started = inPlace(helping, await register.promise, helpers, closing.signal);
       starting.add(started);
@@ -161,7 +169,7 @@ export async function openShard(plan: ShardPlan): Promise<Shard> {
 }
 
 /** Starts a helper here while it holds its place among the few that there are in the whole fleet. */
-async function inPlace(plan: ShardPlan, register: Register, helpers: Set<Shard>, closed: AbortSignal): Promise<void> {
+async function inPlace(plan: ShardOptions, register: Register, helpers: Set<Shard>, closed: AbortSignal): Promise<void> {
   closed.throwIfAborted();
   const { name, origin = '' } = plan;
   const held = Promise.withResolvers<void>();
