@@ -1,43 +1,59 @@
 /**
- * Goals: what finds work where nobody wrote a task. A pack says for each goal which programs it adds to a run; the run starts them
- * like any agent or check, in its sandbox and within its limits. Packs are data: planning one reads the commit and starts nothing.
+ * Goals find work without a task list. A goal names the programs that it adds to a run, and the run starts them like any agent or
+ * check: in its sandbox and within its limits. Planning a goal reads the commit and starts nothing.
  */
 import type { work } from '../../contracts/index.ts';
 
+/** A named set of goals. Pass packs to `Fleet.prepare` in `RunRequest.packs`. */
 export interface GoalPack {
   readonly name: string;
   readonly goals: readonly Goal[];
 }
 
+/** A goal with every default filled in. Create one with `defineGoal`. */
 export interface Goal {
-  /** What a person types after `--goal`: `types`. */
+  /** The value of `--goal` that selects it, such as `types`. */
   readonly name: string;
-  /** One line: `types that are true, under strict`. */
+  /** `GoalDefinition.description`. */
   readonly says: string;
-  /** The repository asks for it by itself: part of a run without tasks and goals, in the pack's order. */
+  /** `GoalDefinition.runByDefault`. */
   readonly unasked: boolean;
-  /** Rejects never for what a repository may look like: a goal that does not apply says so in `notes` and adds nothing. */
+  /** Returns the programs to run. A goal that does not apply to the repository returns only `notes`. */
   plan(scene: GoalScene): Promise<GoalPlan>;
 }
 
-/** What a goal may look at: the commit, not the working tree. */
+/** A goal as its author writes it: the default export of a `--goal` module, or the argument of `defineGoal`. */
+export interface GoalDefinition {
+  /** Letters, digits, `.`, `_` and `-`; at most 64 characters. */
+  readonly name: string;
+  /** One line that states what the goal looks for. */
+  readonly description: string;
+  /** Whether the goal runs when its pack is loaded and no goal is selected. Default: false. */
+  readonly runByDefault?: boolean;
+  /** Returns the programs to run. A goal that does not apply to the repository returns only `notes`. */
+  plan(scene: GoalScene): GoalPrograms | Promise<GoalPrograms>;
+}
+
+/** The input of `plan`. It describes the commit, not the working tree. */
 export interface GoalScene {
-  /** Absolute path of the top of the repository; installed packages may be looked up under it. */
+  /** Absolute path of the repository root. */
   readonly repository: string;
   readonly commit: string;
-  /** Tracked files that people write. */
+  /** Tracked files, without generated, vendored and minified ones. */
   readonly files: readonly string[];
-  /** A tracked file's text; null = there is none, or it is larger than 1 MiB. */
+  /** Returns the text of a tracked file, or null if it is missing or larger than 1 MiB. */
   read(path: string): Promise<string | null>;
   readonly checks: readonly work.CheckSpec[];
-  /** What stood after the goal's name: `codemod rules/x.yaml` gives `rules/x.yaml`. */
+  /** The text after the goal's name: `--goal "codemod rules/x.yaml"` gives `rules/x.yaml`. */
   readonly argument: string | null;
-  /** Agents that the person asked for: they compete too, as rivals of the goal's own. */
+  /** Names of the agents given with `--agent`. */
   readonly agents: readonly string[];
   readonly sandbox: work.RunSpec['sandbox'];
+  /** Whether `--mutants` was given. */
   readonly mutants: boolean;
 }
 
+/** The programs of a goal, with every default filled in. */
 export interface GoalPlan {
   readonly probes: readonly work.ProbeSpec[];
   /** With `only` set to the goal's name. */
@@ -45,4 +61,18 @@ export interface GoalPlan {
   readonly checks: readonly work.CheckSpec[];
   readonly services: readonly work.ServiceSpec[];
   readonly notes: readonly string[];
+}
+
+/** What `GoalDefinition.plan` returns. Timeouts are in milliseconds; `docs/guides/goals.md` lists the defaults. */
+export interface GoalPrograms {
+  /** Programs that inspect the repository and print findings and tasks. */
+  readonly probes?: readonly (Pick<work.ProbeSpec, 'argv'> & Partial<work.ProbeSpec>)[];
+  /** Programs that work on those tasks. */
+  readonly agents?: readonly (Pick<work.AgentSpec, 'name' | 'argv'> & Partial<work.AgentSpec>)[];
+  /** Shell commands that every change of the run must pass, in addition to the repository's checks. */
+  readonly checks?: readonly (Pick<work.CheckSpec, 'command'> & Partial<work.CheckSpec>)[];
+  /** Long-running helpers, such as a compiler server. */
+  readonly services?: readonly work.ServiceSpec[];
+  /** Lines to show to the user. */
+  readonly notes?: readonly string[];
 }

@@ -1,10 +1,9 @@
-/**
- * From the goals of a run to the programs they add to it. Reads the commit and asks the packs; starts nothing. What two goals bring
- * under one name is the same program and is taken once.
- */
+/** Selects the goals of a run and collects the programs that they add to it. Reads the commit and starts nothing. */
+import { isDeepStrictEqual } from 'node:util';
 import type { work } from '../../contracts/index.ts';
 import type { OpenRepository, ReadTree } from '../../runtime/embedded/index.ts';
 import { compiledAmong, isHandWritten, linguistOf } from './core/screening/hand-written.ts';
+import { messageOf, planFrom } from './goal-definition.ts';
 import type { Goal, GoalPlan, GoalScene } from './goal-types.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
@@ -26,7 +25,7 @@ export function wantedGoals(
     const goal = known.find((each) => each.name === name);
     if (goal === undefined) {
       const lines = known.map((each) => `--goal ${each.name}`.padEnd(20) + each.says);
-      return refuse('usage', `there is no goal "${name}"`, lines, 'name one of these');
+      return refuse('usage', `unknown goal "${name}"`, lines, 'choose one of these, or name your own module: --goal ./goal.ts');
     }
     if (!wanted.some((each) => each.goal === goal && each.argument === (rest.join(' ') || null)))
       wanted.push({ goal, argument: rest.join(' ') || null });
@@ -36,7 +35,13 @@ export function wantedGoals(
 
 const NOTHING: GoalPlan = { probes: [], agents: [], checks: [], services: [], notes: [] };
 
-export async function planGoals(
+export async function planGoals(...given: Parameters<typeof planGoalPrograms>): Promise<GoalPlan> {
+  const planned = await planGoalPrograms(...given);
+  if (!planned.ok) throw new Error(planned.problem.what);
+  return planned.value;
+}
+
+export async function planGoalPrograms(
   wanted: readonly { readonly goal: Goal; readonly argument: string | null }[],
   at: {
     readonly opened: OpenRepository;
@@ -46,9 +51,9 @@ export async function planGoals(
     readonly agents: readonly work.AgentSpec[];
     readonly sandbox: work.RunSpec['sandbox'];
   },
-): Promise<GoalPlan> {
+): Promise<Outcome<GoalPlan>> {
   const { opened, tree, request } = at;
-  if (wanted.length === 0) return NOTHING;
+  if (wanted.length === 0) return { ok: true, value: NOTHING };
   // The top's own: what the others say is heeded when a probe looks at the files themselves.
   const compiled = compiledAmong(tree.treeFiles);
   const linguist = linguistOf([{ directory: '', text: (await tree.readFile('.gitattributes')) ?? '' }]);
@@ -57,34 +62,44 @@ export async function planGoals(
     commit: opened.head,
     files: tree.treeFiles.filter((path) => !compiled.has(path) && isHandWritten(path, '', linguist)),
     read: (path) => tree.readFile(path),
-    checks: at.checks,
+    checks: structuredClone(at.checks), // a goal must not be able to edit the checks of the run
     agents: at.agents.map((agent) => agent.name),
     sandbox: at.sandbox,
     mutants: request.mutants,
   };
-  const plans: GoalPlan[] = [];
-  for (const { goal, argument } of wanted) plans.push(await goal.plan({ ...scene, argument }));
-  const once = <T extends { readonly name: string }>(taken: readonly { readonly name: string }[], rows: readonly T[]): T[] => {
-    const names = new Set(taken.map((row) => row.name));
-    return rows.filter((row) => !names.has(row.name) && names.add(row.name));
-  };
-  return {
-    probes: once(
-      [],
-      plans.flatMap((plan) => plan.probes),
-    ),
-    agents: once(
-      at.agents,
-      plans.flatMap((plan) => plan.agents),
-    ),
-    checks: once(
-      at.checks,
-      plans.flatMap((plan) => plan.checks),
-    ),
-    services: once(
-      [],
-      plans.flatMap((plan) => plan.services),
-    ),
-    notes: [...new Set(plans.flatMap((plan) => plan.notes))],
-  };
+  let all = NOTHING;
+  for (const { goal, argument } of wanted) {
+    try {
+      const plan = planFrom(await goal.plan({ ...scene, argument }), goal, argument);
+      all = {
+        probes: merged('probe', [], all.probes, plan.probes, (probe) => [probe.argv, probe.argument]),
+        agents: merged('agent', at.agents, all.agents, plan.agents, (agent) => agent.argv),
+        checks: merged('check', at.checks, all.checks, plan.checks, (check) => [check.command, check.directory]),
+        services: merged('service', [], all.services, plan.services, (service) => service.argv),
+        notes: [...new Set([...all.notes, ...plan.notes])],
+      };
+    } catch (error) {
+      const next = 'fix the goal or leave it out; nothing was started';
+      return refuse('missing', `cannot plan goal ${goal.name}: ${messageOf(error)}`, [], next);
+    }
+  }
+  return { ok: true, value: all };
+}
+
+/** Adds `added` to `earlier`. A program that the run already has is taken once; a different one of the same name is an error. */
+function merged<T extends { readonly name: string }>(
+  kind: string,
+  ofRun: readonly T[],
+  earlier: readonly T[],
+  added: readonly T[],
+  command: (spec: T) => unknown,
+): T[] {
+  const specs = [...earlier];
+  for (const spec of added) {
+    const other = [...ofRun, ...specs].find(({ name }) => name === spec.name);
+    if (other === undefined) specs.push(spec);
+    else if (!isDeepStrictEqual(command(other), command(spec)))
+      throw new Error(`the run already has a different ${kind} named "${spec.name}"`);
+  }
+  return specs;
 }

@@ -1,7 +1,4 @@
-/**
- * The goal packs of a run: modules that export `pack`. Skein's own is one of them and has no door that others have not; it is loaded
- * only when a run has goals, because it knows compilers and linters.
- */
+/** Loads the built-in goals. Only a run that has goals pays for the import. */
 import type { GoalPack } from '../../../features/run/index.ts';
 
 const PACKS = ['skein/delegation'];
