@@ -3,9 +3,10 @@ import { existsSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, extname, isAbsolute, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { OWN_CODE } from '../../platform/sandbox-paths.ts';
+import { OWN_CODE, seeing } from '../../platform/sandbox-paths.ts';
 import type { Exec } from '../../runtime/embedded/exec.ts';
 import { realPath } from '../../runtime/embedded/paths.ts';
+import type { Places } from '../../runtime/embedded/places.ts';
 
 /** Runs that version 0.1.0 stored name the built-in programs at `dist/apps/delegation/<x>.js` or `apps/delegation/<x>.ts`. */
 const RELEASED = /^(\/.*?)\/(?:dist\/)?apps\/delegation\/((?:codemod|health|lint|mutants|types)\/[\w-]+)\.[jt]s$/;
@@ -15,6 +16,14 @@ const SOURCE_FLAGS = ['--conditions=skein-source', '--disable-warning=Experiment
 /** Starts built-in goal programs from their present location, whatever location a stored run names. */
 export function relocating(exec: Exec): Exec {
   return (argv, options) => exec(relocated(argv), options);
+}
+
+/** Starts the services of a run. They see every clone of it, including those that do not exist yet. */
+export function execOfGoalServices(exec: Exec, repository: string, places: Places, run: string): Exec {
+  return relocating((argv, options) => {
+    const visible = [...OWN_CODE, ...programDirectories(argv), places.workspaces(run)];
+    return seeing(exec, repository, visible, [places.home])(argv, options);
+  });
 }
 
 export function relocated(argv: readonly string[]): readonly string[] {
