@@ -9,6 +9,7 @@ process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'node-compile-cache');
 
 /** Not in a plain `npm test`: mostly whole runs, many processes or real waits. CI runs them, and so does `npm test -- <path>`. */
 const SLOW = [
+  'test/manual/*.test.ts',
   'examples/memory/main.test.ts',
   'src/features/run/goals/health/health.test.ts',
   'src/features/run/goals/lint/lint.test.ts',

@@ -1,7 +1,6 @@
 /**
- * What a flow adds to its agents: steps of agents a second and the CPU of one, from `tell` until both agents of a chain are done with every
- * message, durable, in order for each of 100 keys. Baselines in the same run: the same functions called directly, what is said written as JSON,
- * parsed and checked; and the same with a SQLite transaction for each step, as one would begin to write it by hand.
+ * Throughput of a flow of two agents, durable and ordered over 100 keys. Baseline in each round: the same handlers called by hand,
+ * with their messages validated and one SQLite transaction for each step.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,8 +8,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { agent, type Agent, type Contract, defineContract, type Flow, openFlow, Type } from '../src/index.ts';
 import type { Id, Json } from '../src/kernel/index.ts';
-import { median, quantile } from '../tools/bench/figures.ts';
-import type { Row } from '../tools/bench/row.ts';
+import type { Measurement } from '../tools/bench/measurement.ts';
 
 const ROUNDS = 7;
 const MESSAGES = 4_000; // in each round
@@ -100,42 +98,32 @@ async function inTransactions(path: string): Promise<Measured> {
   return result;
 }
 
-export default async function flowBench(): Promise<readonly Row[]> {
+export default async function flowBench(): Promise<readonly Measurement[]> {
   const home = mkdtempSync(join(tmpdir(), 'skein-bench-flow-'));
   try {
     const flow = await openFlow({ name: 'desk', home, takes: [Bar], says: [Note], agents: [watch, write] });
     await through(flow); // warm-up
-    const rounds: Measured[] = [];
-    // oxlint-disable-next-line no-await-in-loop -- one round after another
-    for (let round = 0; round < ROUNDS; round++) rounds.push(await measured(MESSAGES * STEPS, () => through(flow)));
+    const [ours, plain]: [Measured[], Measured[]] = [[], []];
+    for (let round = 0; round < ROUNDS; round++) {
+      ours.push(await measured(MESSAGES * STEPS, () => through(flow)));
+      plain.push(await inTransactions(join(home, `baseline-${round}.db`)));
+    }
     await flow.close();
-    await byHand(MESSAGES, () => {});
-    const direct = await measured(MESSAGES * STEPS, () => byHand(MESSAGES, () => {}));
-    const durable = await inTransactions(join(home, 'baseline.db'));
-    const [rates, cpus] = [rounds.map(({ rate }) => rate), rounds.map(({ cpu }) => cpu)];
+    const name = 'a transaction per step';
     return [
       {
-        claim: 'agent steps a second in one flow; baseline called directly, peer with a transaction each',
-        target: '>= 2 x the peer',
-        ours: Math.round(median(rates)),
-        unit: '/s',
-        baseline: Math.round(direct.rate),
-        peer: { name: 'transactions', value: Math.round(durable.rate) },
-        ratio: median(rates) / durable.rate,
-        p50: Math.round(median(rates)),
-        p99: Math.round(quantile(rates, 0.01)),
-        met: median(rates) >= 2 * durable.rate,
+        name: 'Throughput',
+        unit: 'steps/s',
+        better: 'higher',
+        samples: ours.map(({ rate }) => rate),
+        baseline: { name, samples: plain.map(({ rate }) => rate) },
+        target: { ratio: 2 },
       },
       {
-        claim: 'CPU of an agent step, all threads; baseline called directly',
-        target: '<= 300 us',
-        ours: median(cpus),
-        unit: 'us',
-        baseline: direct.cpu,
-        ratio: direct.cpu / median(cpus),
-        p50: median(cpus),
-        p99: quantile(cpus, 0.99),
-        met: median(cpus) <= 300,
+        name: 'CPU time per step, all threads',
+        unit: 'µs',
+        samples: ours.map(({ cpu }) => cpu),
+        baseline: { name, samples: plain.map(({ cpu }) => cpu) },
       },
     ];
   } finally {

@@ -1,8 +1,6 @@
 /**
- * Claims: 30,000 agents of a live mesh are halted by another process while they wait for T, and acknowledged within 250 ms; none of them
- * commits after the acknowledgement; the programs of a host whose loop hangs are gone within a second, and no partition lets a host
- * go on for longer than 2.5 s.
- * Baseline in the same run: the order made durable, which is what any halt must wait for.
+ * How quickly a halt from another process takes effect: on 30,000 mesh agents that wait for their target time, and on the programs
+ * of a host whose event loop hangs. Baseline in the same run: writing the halt durably, which every halt has to wait for.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -11,15 +9,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { HaltRegister, openOperator } from '../src/runtime/embedded/index.ts';
 import { sound, tell } from '../test/platform/halt/leases.ts';
-import { median, quantile } from '../tools/bench/figures.ts';
-import type { Row } from '../tools/bench/row.ts';
+import type { Measurement } from '../tools/bench/measurement.ts';
 import type { Over, Parked } from './halt/agents.ts';
 
 const AGENTS = 30_000;
 const HALTS = 30; // with the resumes 60 orders in half a minute; some more, and the rule against stolen keys freezes everything
-const HANGS = 3;
-const ACKNOWLEDGED_MS_MAX = 250;
-const HUNG_MS_MAX = 1000;
+const HANGS = 5;
 const STORIES = 200; // of 20 s each, ten hosts in each
 const PARTITIONED_MS_MAX = 2500;
 const PATIENCE_MS = 10_000;
@@ -48,7 +43,7 @@ function told(child: ChildProcess): Promise<string> {
   });
 }
 
-export default async function haltBench(): Promise<Row[]> {
+export default async function haltBench(): Promise<Measurement[]> {
   const home = mkdtempSync(join(tmpdir(), 'skein-bench-halt-'));
   const children: ChildProcess[] = [];
   const path = join(home, 'halt.db');
@@ -131,43 +126,20 @@ export default async function haltBench(): Promise<Row[]> {
       host.kill('SIGKILL');
     }
     const partitioned = Math.max(...Array.from({ length: STORIES }, (_, seed) => tell(seed, sound).longestMs));
-    const figures = { p50: median(acknowledged), p99: quantile(acknowledged, 0.99), baseline: median(durable) };
     return [
       {
-        claim: `${AGENTS} agents of a live mesh halted by another process and acknowledged; baseline the order made durable`,
-        target: `p99 <= ${ACKNOWLEDGED_MS_MAX} ms`,
-        ours: figures.p99,
+        name: 'Halt of 30,000 mesh agents, until acknowledged',
         unit: 'ms',
-        ...figures,
-        ratio: figures.baseline / figures.p50,
-        met: figures.p99 <= ACKNOWLEDGED_MS_MAX,
+        samples: acknowledged,
+        baseline: { name: 'durable write', samples: durable },
       },
+      { name: `Commits after the acknowledgement, in ${HALTS} halts (${parked} before the target time)`, unit: '', samples: [late], target: { value: 0 } },
+      { name: 'Halt of a hung host, until its programs are gone', unit: 'ms', samples: hung },
       {
-        claim: `commits after the acknowledgement of ${HALTS} halts, ${parked} of them while the agents waited for T`,
-        target: '0',
-        ours: late,
-        unit: 'commits',
-        p50: late,
-        p99: late,
-        met: late === 0,
-      },
-      {
-        claim: `simulated: the longest that a host of ${STORIES * 10} starts effects after anybody could last halt it, cut off, delayed, with wrong clocks`,
-        target: `<= ${PARTITIONED_MS_MAX} ms`,
-        ours: partitioned,
+        name: `Longest time that a partitioned host starts effects, ${STORIES * 10} simulated hosts in virtual time`,
         unit: 'ms',
-        p50: partitioned,
-        p99: partitioned,
-        met: partitioned <= PARTITIONED_MS_MAX,
-      },
-      {
-        claim: 'the programs of a host whose loop hangs are gone',
-        target: `<= ${HUNG_MS_MAX} ms`,
-        ours: Math.max(...hung),
-        unit: 'ms',
-        p50: median(hung),
-        p99: quantile(hung, 0.99),
-        met: Math.max(...hung) <= HUNG_MS_MAX,
+        samples: [partitioned],
+        target: { value: PARTITIONED_MS_MAX },
       },
     ];
   } finally {

@@ -1,12 +1,12 @@
 /**
- * Claim: the queue lands 100 ready changes, 5 % of which break a test, with at most 0.45 runs of the checks for each change. The real
- * room in virtual time, with one place for checks; it knows nothing of the rate and has to find it out as it goes.
- * Baselines on the same changes: one at a time, and batches of the size that is best for the rate, split in halves when they are red.
+ * How often the landing queue runs the checks for 100 ready changes, some of which break a test. The real scheduler runs in virtual
+ * time with one check slot and does not know the failure rate. Baseline on the same changes: fixed batches of the size that is best
+ * for the rate, bisected when they fail. Checking one change at a time would cost 1.
  */
 import { seededRandom } from '../src/kernel/index.ts';
 import { NO_FAULTS, simulate } from '../src/runtime/simulation/index.ts';
 import { agentSpec, BREAKS, PLAN, type Plan, taskSpec, WorkWorld } from '../test/features/run/simulation/work-world.ts';
-import type { Row } from '../tools/bench/row.ts';
+import type { Measurement } from '../tools/bench/measurement.ts';
 
 const CHANGES = 100;
 const SEEDS = 8;
@@ -30,13 +30,13 @@ function badOnes(seed: number, percent: number): boolean[] {
   return bad;
 }
 
-/** Runs of the checks for each change, by the room. */
-function ours(seed: number, bad: readonly boolean[], checksMax: number): { checks: number; hours: number } {
+/** Check runs per change with the landing queue. */
+function ours(seed: number, bad: readonly boolean[]): number {
   const plan: Plan = {
     ...PLAN,
     agents: [agentSpec('honest')],
     tasks: bad.map((breaks, i) => taskSpec(`t${i}`, breaks ? { text: BREAKS } : {})),
-    limits: { agentsMax: CHANGES, checksMax, attemptsMax: 1, wallTime: 1e9, costMax: null },
+    limits: { agentsMax: CHANGES, checksMax: 1, attemptsMax: 1, wallTime: 1e9, costMax: null },
     checkSlowness: 20,
   };
   let world: WorkWorld | null = null;
@@ -48,7 +48,7 @@ function ours(seed: number, bad: readonly boolean[], checksMax: number): { check
   const good = bad.filter((breaks) => !breaks).length;
   if (result.violations.length > 0 || landed !== good) throw new Error(`seed ${seed}: ${landed} of ${good} good changes landed`);
   const started = result.trace.filter((event) => event.includes('start work.check ')).length;
-  return { checks: started / CHANGES, hours: Number(result.trace.at(-1)!.split(' ')[0]) / 3_600_000 };
+  return started / CHANGES;
 }
 
 /** A batch is checked; a red one of several is split, and both halves are checked the same way. */
@@ -63,28 +63,18 @@ function halved(bad: readonly boolean[], size: number): number {
   return checks / bad.length;
 }
 
-export default function bench(): Row[] {
+export default function bench(): Measurement[] {
   return RATES.map(([percent, target]) => {
     const all = Array.from({ length: SEEDS }, (_, seed) => badOnes(seed, percent));
-    const runs = all.map((bad, seed) => ours(seed, bad, 1).checks).toSorted((a, b) => a - b);
-    const two = all.map((bad, seed) => ours(seed, bad, 2));
-    const classic = SIZES.map((size) => ({ size, checks: mean(all.map((bad) => halved(bad, size))) }));
-    const best = classic.toSorted((a, b) => a.checks - b.checks)[0]!;
-    const one = mean(all.map((bad) => halved(bad, 1)));
-    console.log(
-      `${percent} %: ${mean(runs).toFixed(2)} by the room (two places: ${mean(two.map((run) => run.checks)).toFixed(2)}), ` +
-        `${one.toFixed(2)} one at a time, ${classic.map(({ size, checks }) => `${checks.toFixed(2)} in ${size}s`).join(', ')}`,
+    const [best] = SIZES.map((size) => ({ name: `batches of ${size}`, samples: all.map((bad) => halved(bad, size)) })).toSorted(
+      (a, b) => mean(a.samples) - mean(b.samples),
     );
     return {
-      claim: `landing ${CHANGES} ready changes, ${percent} % of them break a test; baseline: batches of ${best.size}, halved when red`,
-      target: `at most ${target} runs of the checks for each change`,
-      ours: mean(runs),
-      unit: 'runs/change',
-      baseline: best.checks,
-      ratio: best.checks / mean(runs),
-      p50: runs[Math.floor(runs.length / 2)]!,
-      p99: runs.at(-1)!,
-      met: mean(runs) <= target,
+      name: `Check runs per change, ${percent} % of the changes fail`,
+      unit: '',
+      samples: all.map((bad, seed) => ours(seed, bad)),
+      baseline: best!,
+      target: { value: target },
     };
   });
 }

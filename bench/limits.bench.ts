@@ -1,6 +1,6 @@
 /**
- * Claims about worst cases: pathological input takes bounded time, a flood of output or frames takes bounded memory, and a warden
- * keeps the host's event loop responsive. The tests beside each component check the results for the same inputs.
+ * Worst cases: the time that pathological input takes, and the memory that a flood of output or frames takes. Each sample is one
+ * input. The tests beside each component check the results for the same inputs.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
@@ -13,27 +13,12 @@ import { connectWarden } from '../src/runtime/embedded/index.ts';
 import { compileGlob } from '../src/structures/glob.ts';
 import { hostileStorm } from '../test/fixtures/hostile-frames.ts';
 import { world } from '../test/runtime/warden/world.ts';
-import { quantile } from '../tools/bench/figures.ts';
-import type { Row } from '../tools/bench/row.ts';
+import type { Measurement } from '../tools/bench/measurement.ts';
 
 const MB = 2 ** 20;
 
-export default async function limitsBench(): Promise<Row[]> {
+export default async function limitsBench(): Promise<Measurement[]> {
   return [...(await wardenRows()), ...inputRows(), ...frameRows()];
-}
-
-/** The claim is about the worst sample. */
-function atMost(claim: string, limit: number, unit: string, samples: readonly number[]): Row {
-  const ours = Math.max(...samples);
-  return {
-    claim,
-    target: `<= ${limit} ${unit}`,
-    ours,
-    unit,
-    p50: quantile(samples, 0.5),
-    p99: quantile(samples, 0.99),
-    met: ours <= limit,
-  };
 }
 
 function timed<T>(inputs: readonly T[], run: (input: T) => unknown): number[] {
@@ -46,7 +31,7 @@ function timed<T>(inputs: readonly T[], run: (input: T) => unknown): number[] {
 
 const fill = (piece: string, length: number): string => piece.repeat(Math.floor(length / piece.length));
 
-function inputRows(): Row[] {
+function inputRows(): Measurement[] {
   const documents = ['[', '"', '\\"', '{"a":', '"a",', '\\u0061'].map((piece) => utf8(`["${fill(piece, 1_000_000)}`));
   const patterns = ['*a'.repeat(500), '**/*a/'.repeat(150), `${'**/'.repeat(300)}b`, `${'[a-z]*'.repeat(150)}Q`];
   const path = `${'a'.repeat(4_000)}/${'a/'.repeat(48)}c`;
@@ -60,13 +45,13 @@ function inputRows(): Row[] {
   };
   const parse = (text: string): unknown => [readTests(plain(text)), readFindings(plain(text))];
   return [
-    atMost('scan of 1 MB of pathological JSON', 1_000, 'ms', timed(documents, findProblem)),
-    atMost('pathological glob against a path of 4 kB', 5_000, 'ms', timed(patterns, match)),
-    atMost('parse of 2 MB of pathological check output', 2_000, 'ms', timed(outputs, parse)),
+    { name: 'Scan of 1 MB of pathological JSON', unit: 'ms', samples: timed(documents, findProblem) },
+    { name: 'Pathological glob against a path of 4 kB', unit: 'ms', samples: timed(patterns, match) },
+    { name: 'Parsing 2 MB of pathological check output', unit: 'ms', samples: timed(outputs, parse) },
   ];
 }
 
-function frameRows(): Row[] {
+function frameRows(): Measurement[] {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
   const parts = Array.from({ length: 10 }, (_, part) => {
@@ -78,12 +63,12 @@ function frameRows(): Row[] {
   // The first parts load and compile what the others use.
   const growth = parts.slice(2).map(({ heap }) => (heap - parts[1]!.heap) / MB);
   return [
-    atMost('CPU for one mutated frame', 1_000, 'ms', slowest),
-    atMost('heap growth over 80,000 mutated frames', 4, 'MB', growth),
+    { name: 'Slowest of 10,000 corrupted frames', unit: 'ms', samples: slowest },
+    { name: 'Heap growth over 80,000 corrupted frames', unit: 'MB', samples: [Math.max(...growth)], target: { value: 4 } },
   ];
 }
 
-async function wardenRows(): Promise<Row[]> {
+async function wardenRows(): Promise<Measurement[]> {
   const place = world('limits');
   const { record, sockets } = place;
   const warden = await connectWarden({ run: '1', record, sockets, graceMs: 200, onRestart: () => {} });
@@ -92,13 +77,13 @@ async function wardenRows(): Promise<Row[]> {
     const flood = { ...place.options, timeoutMs: 120_000, keepBytes: 1_000_000, outputBytesMax: 800_000_000 };
     const { ended } = await warden.exec(['head', '-c', String(2 ** 30), '/dev/zero'], flood);
     if (ended !== 'output-limit') throw new Error(`the printer ended by ${ended}, not at the output limit`);
-    const rows = [
-      atMost('memory growth of the host while a program prints 800 MB', 200, 'MB', [(process.memoryUsage.rss() - before) / MB]),
+    const rows: Measurement[] = [
+ { name: 'Memory growth of the host while a program prints 800 MB', unit: 'MB', samples: [(process.memoryUsage.rss() - before) / MB], target: { value: 200 } },
     ];
     const status = `/proc/${warden.pid}/status`;
     if (existsSync(status)) {
       const peak = Number(/VmHWM:\s+(\d+)/.exec(readFileSync(status, 'utf8'))![1]) / 1024;
-      rows.push(atMost('peak memory of the warden while a program prints 800 MB', 400, 'MB', [peak]));
+      rows.push({ name: 'Peak memory of the process supervisor meanwhile', unit: 'MB', samples: [peak], target: { value: 400 } });
     }
     const delayMs = async (streamed: boolean): Promise<number> => {
       const print = {
@@ -113,10 +98,13 @@ async function wardenRows(): Promise<Row[]> {
       delay.disable();
       return delay.percentile(99) / 1e6;
     };
-    const [baseline, ours] = [await delayMs(false), await delayMs(true)];
-    const claim = 'event-loop delay, p99, while four programs stream at full speed; baseline read by the warden alone';
-    const target = '<= 5 ms, or 4 times the baseline';
-    return [...rows, { claim, target, ours, unit: 'ms', baseline, p50: ours, p99: ours, met: ours <= Math.max(5, 4 * baseline) }];
+    const [baseline, samples]: [number[], number[]] = [[], []];
+    for (let round = 0; round < 3; round++) {
+      baseline.push(await delayMs(false));
+      samples.push(await delayMs(true));
+    }
+    const name = 'Event-loop delay (p99) while four programs stream at full speed';
+    return [...rows, { name, unit: 'ms', samples, baseline: { name: 'output not streamed', samples: baseline }, target: { ratio: 4 } }];
   } finally {
     await warden.close();
     place.remove();

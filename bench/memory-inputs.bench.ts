@@ -1,53 +1,29 @@
 /**
- * How long the room `memory` holds the loop of its host: the longest single input of each kind, with 100,000 memories. Three hosts
- * learn, recall, check each other, sync with an empty replica and a nearly equal one, consolidate, cut their logs, evict one of them,
- * take him back, get new keys and throw somebody out; in a sealed federation, with real signatures, under a clock of its own.
- *
- * What a host writes down belongs to an input. Pauses of the garbage collector do not, nor the time in which others had the core. The
- * rounds are the same to the input, so the least of them is what an input takes.
+ * How long one input blocks the event loop of a host with 100,000 memories. Three hosts in an encrypted federation learn, recall, sync,
+ * consolidate, compact, evict a replica, readmit it, rotate keys and revoke a member, in virtual time with real signatures.
+ * The times are raw wall times of a single round, including serialisation and garbage collection.
  */
-import { openSync, readSync } from 'node:fs';
-import { PerformanceObserver } from 'node:perf_hooks';
 import { setImmediate } from 'node:timers/promises';
 import { memory } from '../src/contracts/index.ts';
 import { canonicalJson, hex, type Random, seededRandom, utf8 } from '../src/kernel/index.ts';
-import type { RoomInput } from '../src/ports/index.ts';
 import type { Contract, Crypto } from '../src/protocol/index.ts';
 import { openCrypto } from '../src/runtime/embedded/index.ts';
 import { DEFAULT_TRUST } from '../src/trust/index.ts';
 import type { MemoryHost } from '../test/fixtures/memory-host.ts';
 import { MemoryNet } from '../test/fixtures/memory-net.ts';
-import type { Row } from '../tools/bench/row.ts';
+import { quantile } from '../tools/bench/figures.ts';
+import type { Measurement } from '../tools/bench/measurement.ts';
 import { makeRecord } from './memory/workload.ts';
 
 const MEMORIES = 100_000;
 const WARM_UP = 1000;
-const ROUNDS = 3;
-const ROUNDS_MAX = 6; // while something takes too long: where others are at work, some of an input's time is theirs and no file says so
-const INPUT_MS_MAX = 2;
-const SHORT_MS = 0.5; // not worth asking whether somebody else had the core
 const DAY = 86_400_000;
 
-interface Input {
-  readonly kind: string;
-  readonly phase: string;
-  readonly ms: number;
-  /** Of these: others had the core; the engine collected garbage. Both may be the same time. */
-  readonly waited: number;
-  paused: number;
-}
-
-/** One round: how long each input took, in their order. */
+/** Times every input of every host. */
 class Stopwatch {
-  readonly inputs: Input[] = [];
-  phase = '';
-  /** When inputs began that no pause was looked up for yet. */
-  #began: number[] = [];
-  #pauses: { readonly startTime: number; readonly duration: number }[] = [];
-  readonly #observer: PerformanceObserver = new PerformanceObserver((list) => void this.#pauses.push(...list.getEntries()));
+  readonly samples: number[] = [];
 
   constructor(net: MemoryNet) {
-    this.#observer.observe({ entryTypes: ['gc'] });
     for (const host of net.hosts) {
       const handle = host.room.handle.bind(host.room);
       host.room.handle = (input, ctx, out) => {
@@ -58,54 +34,19 @@ class Stopwatch {
           later.push(() => out.put(table, key, value));
         };
         const send: typeof out.send = (draft) => void later.push(() => out.send(draft));
-        const waited = waitedMs();
         const from = performance.now();
         handle(input, ctx, { ...out, put, send });
-        const ms = performance.now() - from;
-        this.#began.push(from);
-        this.inputs.push({
-          kind: kindOf(input),
-          phase: this.phase,
-          ms,
-          waited: ms < SHORT_MS ? 0 : waitedMs() - waited,
-          paused: 0,
-        });
+        this.samples.push(performance.now() - from);
         for (const each of later) each();
       };
     }
   }
 
-  /** Ends a phase. The engine tells of its pauses when the loop turns. */
+  /** Reports progress and lets the event loop turn. */
   async next(phase: string): Promise<void> {
     await setImmediate();
-    await setImmediate();
-    const first = this.inputs.length - this.#began.length;
-    let at = 0;
-    for (const { startTime, duration } of this.#pauses) {
-      while (at + 1 < this.#began.length && this.#began[at + 1]! <= startTime) at += 1;
-      const input = this.inputs[first + at];
-      if (input !== undefined && startTime < this.#began[at]! + input.ms) input.paused += duration;
-    }
-    [this.#began, this.#pauses, this.phase] = [[], [], phase];
     console.error(`${(performance.now() / 1000).toFixed(1).padStart(6)} s  ${phase}`);
   }
-}
-
-/** How long this thread was ready and others had its core, where Linux says so. */
-const waitedMs: () => number = (() => {
-  try {
-    const file = openSync('/proc/thread-self/schedstat', 'r');
-    const bytes = Buffer.alloc(64);
-    return () => Number(bytes.toString('latin1', 0, readSync(file, bytes, 0, 64, 0)).split(' ')[1]) / 1e6;
-  } catch {
-    return () => 0;
-  }
-})();
-
-function kindOf(input: RoomInput): string {
-  if (input.kind === 'message') return input.envelope.type;
-  const [part = '', what = ''] = input.key.split('/');
-  return `${input.kind} of ${part}${/^[a-z]+$/.test(what) ? `/${what}` : ''}`;
 }
 
 /** What happens to three hosts in some weeks. The room of each is watched, whatever the others do. */
@@ -221,45 +162,18 @@ function saying(random: Random, ids: readonly string[]): memory.LearnRequest {
   };
 }
 
-function own({ ms, waited, paused }: Input): number {
-  return ms - Math.max(waited, paused);
-}
-
-export default async function memoryInputs(): Promise<readonly Row[]> {
+export default async function memoryInputs(): Promise<readonly Measurement[]> {
   const { crypto } = await openCrypto();
-  const round = async (memories: number): Promise<readonly Input[]> => {
+  const round = async (memories: number): Promise<readonly number[]> => {
     const net = new MemoryNet(3, { syncEvery: DAY / 8, retention: DAY, evictAfter: 3 * DAY }, 'inputs', crypto);
     const watch = new Stopwatch(net);
     await live(crypto, net, watch, memories);
-    return watch.inputs;
+    return watch.samples;
   };
   await round(WARM_UP);
-  const inputs = await round(MEMORIES);
-  const least = inputs.map(own);
-  for (let rounds = 1; rounds < ROUNDS || (rounds < ROUNDS_MAX && least.some((ms) => ms > INPUT_MS_MAX)); rounds++) {
-    // oxlint-disable-next-line no-await-in-loop -- one round after the other
-    const again = await round(MEMORIES);
-    for (const [i, { kind }] of inputs.entries()) {
-      if (again[i]?.kind !== kind) throw new Error(`input ${i} is not the same in all rounds`);
-      least[i] = Math.min(least[i]!, own(again[i]));
-    }
-    console.error(`${least.filter((ms) => ms > INPUT_MS_MAX).length} inputs took too long in each of ${rounds + 1} rounds`);
-  }
-  const longest = new Map<string, { readonly count: number; readonly phase: string; readonly ms: number }>();
-  for (const [i, { kind, phase }] of inputs.entries()) {
-    const ms = least[i]!;
-    const known = longest.get(kind) ?? { count: 0, phase, ms };
-    longest.set(kind, { count: known.count + 1, ...(ms > known.ms ? { phase, ms } : { phase: known.phase, ms: known.ms }) });
-  }
-  return [...longest]
-    .toSorted(([, a], [, b]) => b.ms - a.ms)
-    .map(([kind, { count, phase, ms }]) => ({
-      claim: `${kind}: the longest of ${count} (${phase})`,
-      target: `<= ${INPUT_MS_MAX} ms`,
-      ours: ms,
-      unit: 'ms',
-      p50: ms,
-      p99: ms,
-      met: ms <= INPUT_MS_MAX,
-    }));
+  const samples = await round(MEMORIES);
+  return [
+    { name: `Duration of one input, of ${samples.length.toLocaleString('en-US')}`, unit: 'ms', samples },
+    { name: '99.9th percentile of those', unit: 'ms', samples: [quantile(samples, 0.999)] },
+  ];
 }

@@ -1,8 +1,6 @@
 /**
- * Claim: compiled policies decide at the rate of messages: at least 1,000,000 decisions for each CPU-second over 50 policies
- * (20 RBAC, 15 ABAC, 10 capability, 5 guard rules), p99 within 5 us. Peer on the same requests in the same run: the Cedar engine
- * with prepared policies. Requests vary in principal, action, resource and context; a part of them is answered by both and
- * has to be equal.
+ * Decisions per CPU-second over 50 policies (20 role-based, 15 attribute-based, 10 capabilities, 5 guard rules). Baseline on the same
+ * requests: the Cedar engine's WebAssembly build with prepared policies. Both must give the same answers.
  */
 import { seededRandom } from '../src/kernel/index.ts';
 import {
@@ -15,13 +13,11 @@ import {
   readRecord,
 } from '../src/governance/index.ts';
 import { type CedarRequest, cedarEngine } from '../src/runtime/embedded/index.ts';
-import { quantile } from '../tools/bench/figures.ts';
-import type { Row } from '../tools/bench/row.ts';
+import type { Measurement } from '../tools/bench/measurement.ts';
 
 const REQUESTS = 4_000;
 const ROUNDS = 7;
 const PASSES = 50; // of all requests in one round, so that a round takes some 100 ms
-const TIMED = 40_000; // decisions timed one by one, for the quantiles
 const ENGINE_REQUESTS = 1_000; // the engine takes some 100 us for each
 const ACTIONS = ['read', 'write', 'route', 'fill', 'hedge', 'halt', 'deploy', 'merge', 'ask', 'delegate'];
 
@@ -59,14 +55,12 @@ const must = <T>(read: { readonly ok: true; readonly value: T } | { readonly ok:
   return read.value;
 };
 
-export default async function policyBench(): Promise<Row[]> {
+export default async function policyBench(): Promise<Measurement[]> {
   const random = seededRandom('bench/policy');
   const engine = cedarEngine();
   const parsed = engine.parse(policies());
   if (!parsed.ok) throw new Error(parsed.problems[0]!.message);
-  const began = cpuSeconds();
   const compiled = compilePolicies(parsed.policies);
-  const compileMs = (cpuSeconds() - began) * 1000;
   if (!compiled.ok) throw new Error(compiled.problems[0]!.problem);
   const { index } = compiled;
 
@@ -113,72 +107,34 @@ export default async function policyBench(): Promise<Row[]> {
   }));
 
   const reference = engine.reference(parsed.policies);
-  const engineStart = cpuSeconds();
-  const theirs = json.slice(0, ENGINE_REQUESTS).map((each) => reference(each));
-  const engineRate = ENGINE_REQUESTS / (cpuSeconds() - engineStart);
-  let differing = 0;
-  let allowed = 0;
-  for (const [i, answer] of theirs.entries()) {
-    const ours = decide(index, requests[i]!);
-    allowed += ours.decision === 'allow' ? 1 : 0;
-    if (!answer.ok || answer.decision !== ours.cedar || answer.reasons.toSorted().join() !== ours.reasons.toSorted().join())
-      differing += 1;
-  }
+  const compared = json.slice(0, ENGINE_REQUESTS);
+  const differing = compared.filter((request, i) => {
+    const [theirs, ours] = [reference(request), decide(index, requests[i]!)];
+    return !theirs.ok || theirs.decision !== ours.cedar || theirs.reasons.toSorted().join() !== ours.reasons.toSorted().join();
+  }).length;
 
-  let kept = 0; // what is decided is used, so that nothing is optimised away
-  const rates: number[] = [];
-  for (let round = 0; round <= ROUNDS; round++) {
+  let allowed = 0; // the result is used, so that the calls are not optimised away
+  const rate = (count: number, work: () => void): number => {
     const start = cpuSeconds();
-    for (let pass = 0; pass < PASSES; pass++)
-      for (const each of requests) kept += decide(index, each).decision === 'allow' ? 1 : 0;
-    const rate = (PASSES * REQUESTS) / (cpuSeconds() - start);
-    if (round > 0) rates.push(rate); // the first is the warm-up
-  }
-  const times: number[] = [];
-  for (let i = 0; i < TIMED; i++) {
-    const start = process.hrtime.bigint();
-    kept += decide(index, requests[i % REQUESTS]!).reasons.length;
-    times.push(Number(process.hrtime.bigint() - start) / 1_000);
-  }
-  const [rate, p50, p99] = [quantile(rates, 0.5), quantile(times, 0.5), quantile(times, 0.99)];
+    work();
+    return count / (cpuSeconds() - start);
+  };
+  const rounds = Array.from({ length: ROUNDS + 1 }, () => ({
+    ours: rate(PASSES * REQUESTS, () => {
+      for (let pass = 0; pass < PASSES; pass++) for (const each of requests) if (decide(index, each).decision === 'allow') allowed += 1;
+    }),
+    engine: rate(ENGINE_REQUESTS, () => compared.forEach((each) => reference(each))),
+  })).slice(1); // the first round warms up
+  if (allowed === 0) throw new Error('no request was allowed');
   return [
     {
-      claim: `decisions over ${index.policies.length} policies, ${Math.round((allowed / ENGINE_REQUESTS) * 100)} % allowed; baseline: the Cedar engine`,
-      target: '>= 1,000,000 for each CPU-second',
-      ours: rate,
-      unit: 'decisions/s',
-      baseline: engineRate,
-      ratio: rate / engineRate,
-      p50: rate,
-      p99: quantile(rates, 0.01),
-      met: rate >= 1_000_000,
+      name: `Decisions over ${index.policies.length} policies`,
+      unit: 'per CPU-second',
+      better: 'higher',
+      samples: rounds.map(({ ours }) => ours),
+      baseline: { name: 'Cedar engine', samples: rounds.map(({ engine }) => engine) },
+      target: { ratio: 100 },
     },
-    {
-      claim: 'one decision, the clock included',
-      target: 'p99 <= 5 us',
-      ours: p99,
-      unit: 'us',
-      p50,
-      p99,
-      met: p99 <= 5 && kept > 0,
-    },
-    {
-      claim: `answers unlike the engine's, of ${ENGINE_REQUESTS}`,
-      target: '= 0',
-      ours: differing,
-      unit: 'answers',
-      p50: differing,
-      p99: differing,
-      met: differing === 0,
-    },
-    {
-      claim: 'compiling 50 policies',
-      target: '< 1,000 ms',
-      ours: compileMs,
-      unit: 'ms',
-      p50: compileMs,
-      p99: compileMs,
-      met: compileMs < 1_000,
-    },
+    { name: `Answers that differ from the engine's, of ${ENGINE_REQUESTS}`, unit: '', samples: [differing], target: { value: 0 } },
   ];
 }

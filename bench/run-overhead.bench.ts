@@ -7,9 +7,8 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { compiled, type Ran, run } from '../tools/bench/command.ts';
-import { median } from '../tools/bench/figures.ts';
 import { git, temporary } from '../tools/bench/repositories.ts';
-import type { Row } from '../tools/bench/row.ts';
+import type { Measurement } from '../tools/bench/measurement.ts';
 
 interface Workload {
   readonly name: string;
@@ -27,7 +26,6 @@ interface Round {
 }
 
 const ROUNDS = 3;
-const MEGABYTES_MAX = 250;
 
 const TRIVIAL: Workload = {
   name: '200 trivial tasks',
@@ -70,7 +68,7 @@ for task; do
   git worktree remove --force ../worktree
 done`;
 
-export default async function runOverheadBench(): Promise<readonly Row[]> {
+export default async function runOverheadBench(): Promise<readonly Measurement[]> {
   const home = temporary('run-overhead');
   try {
     const bin = compiled();
@@ -123,27 +121,17 @@ function createRepository(place: string, { files }: Workload): string {
   return top;
 }
 
-/** With so few rounds, `p99` holds the worst one. */
-function cpuRow({ name, ratioMax }: Workload, rounds: readonly Round[]): Row {
-  const seconds = rounds.map(({ skein }) => skein.cpuSeconds);
-  const [ours, loop] = [median(seconds), median(rounds.map((round) => round.loop.cpuSeconds))];
+function cpuRow({ name, ratioMax }: Workload, rounds: readonly Round[]): Measurement {
   return {
-    claim: `CPU time of ${name}, with all child processes`,
-    target: `<= ${ratioMax} times the loop`,
-    ours,
+    name: `CPU time of ${name}, all processes`,
     unit: 's',
-    baseline: loop,
-    ratio: loop / ours,
-    p50: ours,
-    p99: Math.max(...seconds),
-    met: ours <= ratioMax * loop,
+    samples: rounds.map(({ skein }) => skein.cpuSeconds),
+    baseline: { name: 'shell loop', samples: rounds.map(({ loop }) => loop.cpuSeconds) },
+    target: { ratio: ratioMax },
   };
 }
 
-function memoryRows({ name }: Workload, rounds: readonly Round[]): Row[] {
-  const peaks = rounds.flatMap(({ skein }) => (skein.peakBytes === null ? [] : [skein.peakBytes / 2 ** 20]));
-  if (peaks.length === 0) return [];
-  const [ours, worst] = [median(peaks), Math.max(...peaks)];
-  const claim = `peak resident memory of the largest process for ${name}`;
-  return [{ claim, target: `< ${MEGABYTES_MAX} MiB`, ours, unit: 'MiB', p50: ours, p99: worst, met: worst < MEGABYTES_MAX }];
+function memoryRows({ name }: Workload, rounds: readonly Round[]): Measurement[] {
+  const samples = rounds.flatMap(({ skein }) => (skein.peakBytes === null ? [] : [skein.peakBytes / 2 ** 20]));
+  return samples.length === 0 ? [] : [{ name: `Peak memory of the largest process, ${name}`, unit: 'MiB', samples }];
 }

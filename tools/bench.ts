@@ -1,48 +1,28 @@
 /**
- * `npm run bench [name...]`: runs bench/<name>.bench.ts, each in a process of its own so that one does not warm or load the
- * other, prints a table and writes bench/results/<name>.json with the machine, the commit and the date. Exit 1 when a target is
- * missed or a bench fails. A bench file exports a default function that returns its rows.
+ * `npm run bench -- [--record] [name...]` runs bench/<name>.bench.ts and prints its table. Each benchmark gets a process of its own,
+ * so that one does not warm up or load another. `--record` also writes the table into docs/performance.md. Exits with 1 when a
+ * benchmark fails or misses a target. A benchmark's default export returns its measurements.
  */
-import { execFileSync, spawn } from 'node:child_process';
-import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
-import { cpus, loadavg, totalmem } from 'node:os';
+import { spawn } from 'node:child_process';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpus, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { checkRows, type Row, table } from './bench/row.ts';
-
-interface Result {
-  readonly name: string;
-  readonly date: string;
-  readonly commit: string;
-  readonly machine: {
-    readonly cores: number;
-    readonly cpu: string;
-    readonly memoryGib: number;
-    readonly platform: string;
-    readonly node: string;
-  };
-  /** Load average over a minute, when it began and when it ended: above the cores, wall times are the machine's. */
-  readonly load: { readonly before: number; readonly after: number };
-  /** Of the whole bench process, its warm-up and baselines included. */
-  readonly cpuSeconds: number;
-  readonly rows: readonly Row[];
-}
+import { parseArgs } from 'node:util';
+import { checkMeasurements, type Measurement, missesTarget, table } from './bench/measurement.ts';
 
 const SUFFIX = '.bench.ts';
+const PAGE = 'docs/performance.md';
 const directory = join(process.cwd(), 'bench');
 
-/** The child's side: runs one bench and hands its rows back on fd 3, because stdout belongs to the bench. */
+/** The child's side. It answers on file descriptor 3, because stdout belongs to the benchmark. */
 async function runOne(name: string): Promise<void> {
-  await import('../src/runtime/embedded/checking.ts'); // benches of contracts and rooms have no runtime of their own
-  const module = (await import(pathToFileURL(join(directory, name + SUFFIX)).href)) as {
-    default: () => unknown;
-  };
-  const rows = checkRows(name, await module.default());
-  const { user, system } = process.cpuUsage();
-  writeFileSync(3, JSON.stringify({ rows, cpuSeconds: (user + system) / 1e6 }));
+  await import('../src/runtime/embedded/checking.ts'); // benchmarks of cores load no runtime themselves
+  const module = (await import(pathToFileURL(join(directory, name + SUFFIX)).href)) as { default: () => unknown };
+  writeFileSync(3, JSON.stringify(checkMeasurements(name, await module.default())));
 }
 
-function inOwnProcess(name: string): Promise<{ rows: readonly Row[]; cpuSeconds: number } | null> {
+function inOwnProcess(name: string): Promise<readonly Measurement[] | null> {
   return new Promise((resolve) => {
     const argv = ['--conditions=skein-source', fileURLToPath(import.meta.url), '--one', name];
     const child = spawn(process.execPath, argv, { stdio: ['ignore', 'inherit', 'inherit', 'pipe'] });
@@ -52,63 +32,44 @@ function inOwnProcess(name: string): Promise<{ rows: readonly Row[]; cpuSeconds:
   });
 }
 
-/** The commit that was measured; `+` when the tree holds changes beside it. */
-function commit(): string {
-  try {
-    const git = (...argv: string[]): string =>
-      execFileSync('git', argv, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }).trim();
-    return (
-      git('rev-parse', '--short=12', 'HEAD') +
-      (git('status', '--porcelain', '--untracked-files=no', '--', ':!bench/results') === '' ? '' : '+')
-    );
-  } catch {
-    return 'unknown';
-  }
+function machine(): string {
+  const cpu = `${cpus().length} cores of ${cpus()[0]?.model.trim() ?? 'an unknown CPU'}`;
+  return `${cpu}, ${Math.round(totalmem() / 2 ** 30)} GiB, ${process.platform}, Node ${process.versions.node}`;
 }
 
-async function runAll(wanted: readonly string[]): Promise<void> {
+/** Replaces what stands between the benchmark's markers in the performance page. */
+function record(name: string, text: string): void {
+  const page = readFileSync(PAGE, 'utf8');
+  const marker = `<!-- bench: ${name} -->\n`;
+  const start = page.indexOf(marker);
+  const end = page.indexOf('<!-- end -->', start);
+  if (start === -1 || end === -1) throw new Error(`${PAGE} has no section for ${name}: add "${marker.trim()}" and "<!-- end -->"`);
+  writeFileSync(PAGE, `${page.slice(0, start)}${marker}\n${text}\n\n${page.slice(end)}`);
+}
+
+async function runAll(wanted: readonly string[], shouldRecord: boolean): Promise<void> {
   const names = readdirSync(directory)
     .filter((file) => file.endsWith(SUFFIX))
     .map((file) => file.slice(0, -SUFFIX.length))
     .toSorted();
   const unknown = wanted.filter((name) => !names.includes(name));
   if (unknown.length > 0) {
-    console.error(`no bench named ${unknown.join(', ')}: there are ${names.join(', ')}`);
+    console.error(`unknown benchmark ${unknown.join(', ')}; choose from ${names.join(', ')}`);
     process.exitCode = 2;
     return;
   }
-  const measured = commit();
-  mkdirSync(join(directory, 'results'), { recursive: true });
   for (const name of wanted.length > 0 ? wanted : names) {
-    const before = loadavg()[0]!;
-    const done = await inOwnProcess(name);
-    if (done === null) {
+    const measurements = await inOwnProcess(name);
+    if (measurements === null || measurements.some(missesTarget)) process.exitCode = 1;
+    if (measurements === null) {
       console.log(`${name}: failed`);
-      process.exitCode = 1;
       continue;
     }
-    const result: Result = {
-      name,
-      date: new Date().toISOString(),
-      commit: measured,
-      machine: {
-        cores: cpus().length,
-        cpu: cpus()[0]?.model.trim() ?? 'unknown',
-        memoryGib: Math.round(totalmem() / 2 ** 30),
-        platform: `${process.platform}-${process.arch}`,
-        node: process.version,
-      },
-      load: { before, after: loadavg()[0]! },
-      cpuSeconds: Math.round(done.cpuSeconds * 1000) / 1000,
-      rows: done.rows,
-    };
-    writeFileSync(join(directory, 'results', `${name}.json`), `${JSON.stringify(result, null, 2)}\n`);
-    console.log(
-      `\n${name} (${result.machine.cores} cores, ${result.machine.cpu}, node ${result.machine.node}, commit ${measured}, ${result.cpuSeconds} CPU-seconds)\n${table(done.rows)}`,
-    );
-    if (done.rows.some((row) => !row.met)) process.exitCode = 1;
+    const text = `${table(measurements)}\n\n\`npm run bench -- ${name}\` on ${machine()}.`;
+    console.log(`\n${text}`);
+    if (shouldRecord) record(name, text);
   }
 }
 
-const [first, second] = process.argv.slice(2);
-await (first === '--one' && second !== undefined ? runOne(second) : runAll(process.argv.slice(2)));
+const { values, positionals } = parseArgs({ options: { one: { type: 'string' }, record: { type: 'boolean' } }, allowPositionals: true });
+await (values.one === undefined ? runAll(positionals, values.record ?? false) : runOne(values.one));

@@ -69,7 +69,7 @@ export function yjsPeer(records: readonly Made[], editsA: readonly Pending[], ed
   });
   const idle = Y.encodeStateAsUpdateV2(a, Y.encodeStateVector(b)).length + Y.encodeStateVector(b).length;
   return {
-    name: 'yjs',
+    name: 'Yjs',
     records: records.length,
     write: writes / records.length,
     load,
@@ -121,7 +121,7 @@ export function loroPeer(records: readonly Made[], editsA: readonly Pending[], e
   });
   const idle = a.export({ mode: 'update', from: b.version() }).length + b.version().encode().length;
   return {
-    name: 'loro',
+    name: 'Loro',
     records: records.length,
     write: writes / records.length,
     load,
@@ -184,7 +184,7 @@ export function automergePeer(records: readonly Made[], editsA: readonly Pending
     return sum + (Object.keys(conflicts ?? {}).length > 1 ? 2 : 0);
   }, 0);
   return {
-    name: 'automerge',
+    name: 'Automerge',
     records: records.length,
     write: write / records.length,
     load,

@@ -4,20 +4,25 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { checkRows } from '../../tools/bench/row.ts';
+import { median, quantile } from '../../tools/bench/figures.ts';
+import { checkMeasurements, missesTarget } from '../../tools/bench/measurement.ts';
 
 const tool = fileURLToPath(new URL('../../tools/bench.ts', import.meta.url));
-const row = {
-  claim: 'geese arrive together',
-  target: '<= 5 ms',
-  ours: 2.345678,
-  unit: 'ms',
-  baseline: 10,
-  ratio: 4.26,
-  p50: 2.3,
-  p99: 3,
-  met: true,
-};
+const row = { name: 'Latency', unit: 'ms', samples: [2, 9, 3], baseline: { name: 'plain', samples: [12] }, target: { ratio: 0.5 } };
+
+it('takes percentiles by nearest rank, so that p99 of few samples is the worst', () => {
+  const upTo = (count) => Array.from({ length: count }, (_, i) => count - i);
+  expect([quantile(upTo(30), 0.99), quantile(upTo(100), 0.99), quantile(upTo(100), 0.07), quantile(upTo(5), 0)]).toEqual([30, 99, 7, 1]);
+  expect([median([10, 1, 2]), median([1, 10])]).toEqual([2, 5.5]);
+});
+
+it('judges a target by the median and never by the best round', () => {
+  expect(missesTarget(row)).toBe(false);
+  expect(missesTarget({ ...row, samples: [1, 7, 8] })).toBe(true);
+  expect(missesTarget({ ...row, better: 'higher', samples: [100, 5, 5] })).toBe(true);
+  expect(missesTarget({ ...row, samples: [0], baseline: { name: 'plain', samples: [0] } })).toBe(true);
+  expect(missesTarget({ ...row, target: { value: 2 } })).toBe(true);
+});
 
 describe('npm run bench', () => {
   let project = '';
@@ -32,35 +37,38 @@ describe('npm run bench', () => {
     return { code: result.status, out: result.stdout + result.stderr };
   };
 
-  it('prints a table and keeps each result with its machine, commit and date', () => {
-    bench('geese', `console.log('a word of its own');\nexport default () => [${JSON.stringify(row)}];`);
-    const { code, out } = run('geese');
-    expect(code).toBe(0);
-    expect(out).toMatch(/geese arrive together +<= 5 ms +2\.35 ms +2\.3 +3 +10 +- +4\.26x +met/);
-    const result = JSON.parse(readFileSync(join(project, 'bench/results/geese.json'), 'utf8'));
-    expect(result).toMatchObject({ name: 'geese', commit: 'unknown', machine: { node: process.version }, rows: [row] });
-    expect(Date.parse(result.date)).toBeGreaterThan(0);
-    expect(result.cpuSeconds).toBeGreaterThan(0);
+  it('prints the median, the worst round and the ratio, and records them on request', () => {
+    bench('geese', `console.log('its own output');\nexport default () => [${JSON.stringify(row)}];`);
+    const page = join(project, 'docs/performance.md');
+    mkdirSync(join(project, 'docs'));
+    writeFileSync(page, 'before\n<!-- bench: geese -->\nstale\n<!-- end -->\nafter\n');
+    const line = '| Latency | 3 ms | 9 ms | plain: 12 ms | 0.25× | ≤ 0.5×, met |';
+    expect(run('geese')).toEqual({ code: 0, out: expect.stringContaining(line) });
+    expect(readFileSync(page, 'utf8')).toContain('stale');
+    expect(run('--record', 'geese').code).toBe(0);
+    const recorded = readFileSync(page, 'utf8');
+    expect(recorded).toContain(line);
+    expect(recorded).toMatch(/^before\n<!-- bench: geese -->\n\n\|[^]*Node [\d.]+\n\n<!-- end -->\nafter\n$/);
   });
 
   it('fails when a target is missed or a bench breaks, and still runs the others', () => {
     bench('a-broken', "export default () => { throw new Error('no wind'); };");
-    bench('b-missed', `export default async () => [${JSON.stringify({ ...row, met: false })}];`);
+    bench('b-missed', `export default async () => [${JSON.stringify({ ...row, samples: [7] })}];`);
     const { code, out } = run();
     expect(code).toBe(1);
     expect(out).toContain('no wind');
     expect(out).toContain('a-broken: failed');
-    expect(out).toContain('MISSED');
+    expect(out).toContain('**missed**');
   });
 
   it('names the benches there are when asked for another', () => {
     bench('geese', '');
-    expect(run('ducks')).toMatchObject({ code: 2, out: 'no bench named ducks: there are geese\n' });
+    expect(run('ducks')).toMatchObject({ code: 2, out: 'unknown benchmark ducks; choose from geese\n' });
   });
 
   it('keeps no row that could not be compared later', () => {
-    expect(() => checkRows('geese', [])).toThrow('at least one');
-    expect(() => checkRows('geese', [{ ...row, p99: Number.NaN }])).toThrow('a figure that is no number');
-    expect(() => checkRows('geese', [{ ...row, met: 'yes' }])).toThrow('whether it was met');
+    expect(() => checkMeasurements('geese', [])).toThrow('at least one');
+    expect(() => checkMeasurements('geese', [{ ...row, samples: [Number.NaN] }])).toThrow('only finite numbers');
+    expect(() => checkMeasurements('geese', [{ ...row, baseline: undefined }])).toThrow('no baseline');
   });
 });

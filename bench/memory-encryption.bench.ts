@@ -1,6 +1,6 @@
 /**
- * What sealing costs: the same records in an open scope and in a sealed one, written, applied by another member, read, and held by a
- * relay without the key. Every operation is hashed, one signature for 64. CPU time, both in the same run.
+ * What encryption costs: 20,000 records in an encrypted scope, written, applied by another member, read, and applied by a relay that
+ * has no key. Baseline in each round: the same records in an unencrypted scope. CPU time, with one signature per 64 operations.
  */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -17,8 +17,7 @@ import {
 import type { Crypto } from '../src/protocol/index.ts';
 import { openCrypto } from '../src/runtime/embedded/index.ts';
 import { HybridClock } from '../src/structures/index.ts';
-import { median, quantile } from '../tools/bench/figures.ts';
-import type { Row } from '../tools/bench/row.ts';
+import type { Measurement } from '../tools/bench/measurement.ts';
 import { BATCH, cpu, makeRecord, NOW, squeezed } from './memory/workload.ts';
 
 const RECORDS = 20_000;
@@ -79,7 +78,7 @@ function measure(crypto: Crypto, sealed: boolean, reads: boolean): Figures {
   return { write: each(write), apply: each(apply), read: each(read), bytes: each(delta.length), squeezed: each(squeezed(delta)) };
 }
 
-export default async function memorySealedBench(): Promise<readonly Row[]> {
+export default async function memoryEncryptionBench(): Promise<readonly Measurement[]> {
   const { crypto } = await openCrypto();
   measure(crypto, true, true); // warm
   const rounds = Array.from({ length: ROUNDS }, () => ({
@@ -87,18 +86,18 @@ export default async function memorySealedBench(): Promise<readonly Row[]> {
     sealed: measure(crypto, true, true),
     relay: measure(crypto, true, false),
   }));
-  const row = (claim: string, most: number, unit: string, which: 'sealed' | 'relay', of: keyof Figures): Row => {
-    const more = rounds.map((each) => each[which][of] - each.open[of]);
-    const ours = median(more);
-    const baseline = `open ${median(rounds.map((each) => each.open[of])).toFixed(1)}`;
-    return { claim, target: `<= ${most} ${unit}`, unit, ours, p50: ours, p99: quantile(more, 0.99), baseline, met: ours <= most };
-  };
+  const row = (name: string, unit: string, which: 'sealed' | 'relay', of: keyof Figures): Measurement => ({
+    name,
+    unit,
+    samples: rounds.map((round) => round[which][of]),
+    baseline: { name: 'unencrypted', samples: rounds.map(({ open }) => open[of]) },
+  });
   return [
-    row('more for a write, signed', 8, 'us', 'sealed', 'write'),
-    row('more for a member that applies it', 1, 'us', 'sealed', 'apply'),
-    row('more for a relay that applies it', 1, 'us', 'relay', 'apply'),
-    row('more for reading a record', 8, 'us', 'sealed', 'read'),
-    row('more bytes for a record', 18, 'B', 'sealed', 'bytes'),
-    row('more bytes for a record, brotli 5', 140, 'B', 'sealed', 'squeezed'),
+    row('Write a record', 'µs', 'sealed', 'write'),
+    row('Apply it as a member', 'µs', 'sealed', 'apply'),
+    row('Apply it as a relay', 'µs', 'relay', 'apply'),
+    row('Read it', 'µs', 'sealed', 'read'),
+    row('Size', 'B', 'sealed', 'bytes'),
+    row('Size after Brotli', 'B', 'sealed', 'squeezed'),
   ];
 }

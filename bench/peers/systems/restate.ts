@@ -1,0 +1,33 @@
+/** One service handler with three journaled steps, called through the ingress with an idempotency key. */
+import { once } from 'node:events';
+import { Agent, request } from 'node:http';
+import { createServer } from 'node:http2';
+import type { AddressInfo } from 'node:net';
+import { json } from 'node:stream/consumers';
+import { type Context, createEndpointHandler, service } from '@restatedev/restate-sdk';
+import { type Item, type Pipeline, step, STEPS } from '../workload.ts';
+
+const agent = new Agent({ keepAlive: true });
+
+export async function open(_directory: string, [ingress, admin]: readonly number[]): Promise<Pipeline> {
+  const run = async (ctx: Context, item: Item): Promise<Item> => {
+    for (const name of STEPS) item = await ctx.run(name, () => step(item));
+    return item;
+  };
+  const server = createServer(createEndpointHandler({ services: [service({ name: 'pipeline', handlers: { run } })] }));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  await post(admin!, '/deployments', { uri: `http://127.0.0.1:${(server.address() as AddressInfo).port}` });
+  return {
+    run: async (item) => (await post(ingress!, '/pipeline/run', item, { 'idempotency-key': item.id })) as Item,
+    close: () => void server.close(),
+  };
+}
+
+function post(port: number, path: string, body: unknown, headers: Readonly<Record<string, string>> = {}): Promise<unknown> {
+  const options = { host: '127.0.0.1', port, path, method: 'POST', agent, headers: { 'content-type': 'application/json', ...headers } };
+  return new Promise((resolve, reject) => {
+    request(options, (response) => resolve(json(response)))
+      .on('error', reject)
+      .end(JSON.stringify(body));
+  });
+}

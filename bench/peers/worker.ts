@@ -1,0 +1,42 @@
+/** One round of one system: a warm-up, a concurrent batch, then items one at a time. Every result and the step count are checked. */
+import { median } from '../../tools/bench/figures.ts';
+import { cpuSecondsBelow, megabytesBelow } from './resources.ts';
+import { CONCURRENCY, createItem, executed, type Pipeline, STEPS, type WorkerResult } from './workload.ts';
+
+const WARM_UP = 200;
+const BATCH = 2000;
+const SERIAL = 200;
+
+const [module, directory, ...ports] = process.argv.slice(2) as [string, string, ...string[]];
+const { open } = (await import(`./systems/${module}.ts`)) as { open: (directory: string, ports: readonly number[]) => Promise<Pipeline> };
+const pipeline = await open(directory, ports.map(Number));
+let items = 0;
+
+/** Runs `count` items with `width` in flight, and returns the latency of each in milliseconds. */
+async function runItems(width: number, count: number): Promise<number[]> {
+  const end = items + count;
+  const latencies: number[] = [];
+  const lane = async (): Promise<void> => {
+    while (items < end) {
+      const [item, start] = [createItem(items++), performance.now()];
+      const result = await pipeline.run(item);
+      if (result.id !== item.id || result.n !== STEPS.length) throw new Error(`wrong result: ${JSON.stringify(result)}`);
+      latencies.push(performance.now() - start);
+    }
+  };
+  await Promise.all(Array.from({ length: width }, lane));
+  return latencies;
+}
+
+await runItems(CONCURRENCY, WARM_UP);
+// The parent's descendants are this process and the server.
+const [cpuBefore, start] = [cpuSecondsBelow(process.ppid), performance.now()];
+await runItems(CONCURRENCY, BATCH);
+const itemsPerSecond = (BATCH * 1000) / (performance.now() - start);
+const cpuMs = ((cpuSecondsBelow(process.ppid) - cpuBefore) * 1000) / BATCH;
+const memoryMb = megabytesBelow(process.ppid);
+const latencyMs = median(await runItems(1, SERIAL));
+if (executed.steps !== items * STEPS.length) throw new Error(`${executed.steps} steps ran for ${items} items`);
+await pipeline.close();
+const result: WorkerResult = { itemsPerSecond, cpuMs, latencyMs, memoryMb, items };
+process.stdout.write(`RESULT ${JSON.stringify(result)}\n`, () => process.exit(0));
