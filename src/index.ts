@@ -17,6 +17,11 @@ export { allHosts, CannotStart, type HostPlan, type HostRule, openHost, type Ope
 export { hostAddress } from './platform/host-address.ts';
 export {
   type Agent,
+  type AgentOptions,
+  type AgentRelease,
+  type CanaryOptions,
+  type FlowOutput,
+  NonRetryableError,
   agent,
   type AgentTerms,
   type Flow,
@@ -27,7 +32,7 @@ export {
   type Turn,
 } from './features/flow/open.ts';
 export { fuzzAgent, type Fuzzed, type FuzzFinding } from './features/flow/fuzz.ts';
-export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow } from './features/flow/replay.ts';
+export { agentsIn, type FlowDifference, type FlowReplayed, type ReplayFlowOptions, replayFlow } from './features/flow/replay.ts';
 export { decideEdition, type EditionDecided, type FlowReading, readFlows } from './features/flow/inspect.ts';
 export type { FlowMessage, FlowStatus, Release, SaidOutside } from './features/flow/core/index.ts';
 /** What a host's own rooms and messages are made of. */
@@ -141,6 +146,7 @@ export {
   type NeedOptions,
   openShard,
   type Shard,
+  type ShardOptions,
   type ShardPlan,
   type ShardWork,
   type WorkHandler,
