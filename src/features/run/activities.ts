@@ -1,8 +1,6 @@
 /** What the activity names of the room `work` mean on this machine: the room's own rules put together with git, checks and processes. */
 import { extname } from 'node:path';
-import type { work } from '../../contracts/index.ts';
 import {
-  type ActivityFunction,
   type ActivityIo,
   agentActivity,
   composeActivity,
@@ -20,14 +18,12 @@ import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { preparedWorkspace } from './workspace/prepared-workspace.ts';
 import { runChecks } from './verification/run-checks.ts';
 import { screenedTake } from './verification/screened-take.ts';
-import type { WorkTableOptions } from './activity-options.ts';
+import type { WorkTable, WorkTableOptions } from './activity-options.ts';
 import { failureText } from './core/landing/failure-text.ts';
 import { compiledAmong, isHandWritten, linguistOf } from './core/screening/hand-written.ts';
 import { agentScopes } from './core/held.ts';
 
-export type WorkTable = {
-  readonly [N in keyof work.WorkActivities]: ActivityFunction<work.WorkActivities[N][0], work.WorkActivities[N][1]>;
-};
+export type { WorkTable };
 
 /** The thread for this assembly's pure functions; their module has this file's own extension. */
 export function pureThread(): PureThread {

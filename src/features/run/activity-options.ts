@@ -1,8 +1,12 @@
 /** What the activities of a run are given when the run starts or resumes. */
 import type { work } from '../../contracts/index.ts';
-import type { Meter, Places, PureThread } from '../../runtime/embedded/index.ts';
+import type { ActivityFunction, Meter, Places, PureThread } from '../../runtime/embedded/index.ts';
 import type { Services } from './io/index.ts';
 import type { RunNews } from './types.ts';
+
+export type WorkTable = {
+  readonly [N in keyof work.WorkActivities]: ActivityFunction<work.WorkActivities[N][0], work.WorkActivities[N][1]>;
+};
 
 /** Records what a running agent has used so far; resolves once that is durable. */
 export type OnUsage = (payload: work.AgentPayload, usage: work.AgentUsage) => Promise<void>;

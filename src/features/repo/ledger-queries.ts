@@ -1,0 +1,135 @@
+/** Operations on the ledgers of a repository: verify, prove, replay, explain, fork and dead letters. */
+import { stat } from 'node:fs/promises';
+import type { host } from '../../contracts/index.ts';
+import { StoreError } from '../../ports/store.ts';
+import type { VerifyOptions } from '../../runtime/embedded/index.ts';
+import { allocateRun, ensureBranch } from '../../runtime/embedded/repository/open.ts';
+import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
+import { proveEntry } from '../../runtime/embedded/store/proof.ts';
+import { deadLettersOf, settleLetter } from '../../platform/dead-letters.ts';
+import { storePath as meshStore } from '../../platform/mesh-store-path.ts';
+import { POLICY_LEDGER, policyStore } from '../../platform/policy/ledger.ts';
+import { refuse } from '../../platform/problem.ts';
+import { viewOf } from '../run/projection.ts';
+import { verifyRun } from '../run/evidence/receipts.ts';
+import type { DeadLetterDone, Explanation, Outcome } from '../../platform/types.ts';
+import type { LedgerReport, ReplayReport } from '../run/types.ts';
+import type { EntryProofReport, FleetLedgers, ForkReport } from '../ledger/types.ts';
+import { hostStore, storesOf, verifyFleet } from '../ledger/verify-all.ts';
+import { type Site, missingRun, runsWithStore } from './run-records.ts';
+
+export function verifyOne(site: Site, run: string, options: VerifyOptions = {}): Promise<Outcome<LedgerReport>> {
+  return withLedger(site, run, () => {
+    const path = ledgerPath(site, run);
+    const { witness } = site.places;
+    const isRun = path === site.places.store(run);
+    const value = isRun
+      ? verifyRun(path, { ...options, witness, name: `run/${run}` })
+      : verifyLedger(path, { ...options, witness });
+    const [first, ...others] = value.findings;
+    if (first?.problem !== 'unnamed' || others.length > 0) return { ok: true, value };
+    const what = `what was kept elsewhere does not speak of ${isRun ? `run ${run}` : run}: it is older, or of another place`;
+    return refuse('missing', what, [], `skein verify ${run}`);
+  });
+}
+
+export async function verifyAll(site: Site, against: string | null): Promise<Outcome<FleetLedgers>> {
+  const runs = await runsWithStore(site);
+  try {
+    return verifyFleet(site.places, runs, against);
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    return refuse('missing', `the witness cannot be read: ${error.message}`, [], `the file is ${site.places.witness}`);
+  }
+}
+
+export function prove(site: Site, run: string, entry: number): Promise<Outcome<EntryProofReport>> {
+  return withLedger(site, run, () => {
+    const value = proveEntry(ledgerPath(site, run), entry);
+    if (value !== null) return { ok: true, value };
+    const what = `run ${run} has no ledger entry ${entry} that can be proven`;
+    return refuse('missing', what, ['a run of an older version has proofs once it was resumed'], `skein verify ${run}`);
+  });
+}
+
+export function replay(site: Site, run: string): Promise<Outcome<ReplayReport>> {
+  return withLedger(site, run, async () =>
+    (await import('../run/evidence/replay.ts')).replayRun(site.places, site.repository, run),
+  );
+}
+
+export async function explain(site: Site, run: string, subject: string): Promise<Outcome<Explanation>> {
+  if (subject.startsWith('halt/')) return site.halts.explain(subject);
+  if (run === '') return explainAcrossLedgers(site, subject);
+  const { explainRun } = await import('../ledger/explain.ts');
+  return withLedger(site, run, () => explainRun(site.places, run, subject));
+}
+
+async function explainAcrossLedgers(site: Site, message: string): Promise<Outcome<Explanation>> {
+  const { stores } = storesOf(site.places, await runsWithStore(site));
+  const { explainMessage } = await import('../ledger/explain.ts');
+  try {
+    return explainMessage(stores, message);
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    return refuse('missing', `not every ledger here can be read: ${error.message}`, [], 'skein verify --all');
+  }
+}
+
+export async function fork(site: Site, from: string, entry: number): Promise<Outcome<ForkReport>> {
+  const { stateAt, writeFork } = await import('../ledger/fork.ts');
+  const state = await withLedger(site, from, () => stateAt(site.places, site.repository, from, entry));
+  if (!state.ok) return state;
+  const records = state.value;
+  const view = viewOf(records);
+  if (view === null) {
+    const what = `at entry ${entry} run ${from} had not begun: there is nothing to go on with`;
+    return refuse('refused', what, [], `skein explain TASK --run ${from}`);
+  }
+  const run = await allocateRun(site.io, site.repository, view.run.spec.base);
+  await ensureBranch(site.io, site.repository, run, view.run.tip);
+  await writeFork(site.places, site.repository, { from, run, entry }, records);
+  return { ok: true, value: { run, from, entry, records: records.length, branch: `skein/${run}` } };
+}
+
+export async function deadLetters(site: Site, run: string): Promise<Outcome<readonly host.DeadLetter[]>> {
+  const path = ledgerPath(site, run);
+  if ((await stat(path).catch(() => null)) === null) return missingRun(site, run);
+  try {
+    return { ok: true, value: deadLettersOf(path) };
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    return refuse('missing', `the dead letters of ${run} cannot be read: ${error.message}`, [], `the file is ${path}`);
+  }
+}
+
+export function settleDeadLetter(
+  site: Site,
+  run: string,
+  key: string,
+  action: 'retry' | 'drop',
+): Promise<Outcome<DeadLetterDone>> {
+  return settleLetter({ run, store: ledgerPath(site, run) }, key, action);
+}
+
+/** `name` is a run, a mesh, another host of this state directory, or the policy ledger. */
+function ledgerPath(site: Site, name: string): string {
+  if (name === POLICY_LEDGER) return policyStore(site.places.home);
+  if (/^mesh\/\d+$/.test(name)) return meshStore(site.places.home, name.slice('mesh/'.length));
+  return (name.startsWith('host/') ? hostStore(site.places, name) : null) ?? site.places.store(name);
+}
+
+/** Calls `look` if the ledger exists, and turns a store error into an outcome. */
+async function withLedger<T>(site: Site, run: string, look: () => Outcome<T> | Promise<Outcome<T>>): Promise<Outcome<T>> {
+  const path = ledgerPath(site, run);
+  if ((await stat(path).catch(() => null)) === null) {
+    if (run !== POLICY_LEDGER) return missingRun(site, run);
+    return refuse('missing', 'no policy was activated here', [], 'skein policy activate --key FILE');
+  }
+  try {
+    return await look();
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    return refuse('missing', `the ledger of run ${run} cannot be read: ${error.message}`, [], `the file is ${path}`);
+  }
+}
