@@ -14,7 +14,7 @@ it('land refuses work that is red or cannot be checked on the branch as it is to
     return (await fleetOf(top)).land('1', []);
   };
 
-  expect(await landWith('test ! -e note')).toMatchObject({ problem: { what: expect.stringContaining('does not pass') } });
+  expect(await landWith('test ! -e note')).toMatchObject({ problem: { what: expect.stringContaining('fail the checks') } });
   expect(await landWith('no-such-tool')).toMatchObject({ problem: { what: expect.stringContaining('could not be checked') } });
   expect(git(top, 'ls-files')).toBe('check.sh');
   expect(await landWith('true')).toMatchObject({ value: { verdicts: [{ status: 'green' }] } });

@@ -28,7 +28,7 @@ export function verifyOne(site: Site, run: string, options: VerifyOptions = {}):
       : verifyLedger(path, { ...options, witness });
     const [first, ...others] = value.findings;
     if (first?.problem !== 'unnamed' || others.length > 0) return { ok: true, value };
-    const what = `what was kept elsewhere does not speak of ${isRun ? `run ${run}` : run}: it is older, or of another place`;
+    const what = `the saved checkpoint does not cover ${isRun ? `run ${run}` : run}: it is older, or from another repository`;
     return refuse('missing', what, [], `skein verify ${run}`);
   });
 }
@@ -48,7 +48,7 @@ export function prove(site: Site, run: string, entry: number): Promise<Outcome<E
     const value = proveEntry(ledgerPath(site, run), entry);
     if (value !== null) return { ok: true, value };
     const what = `run ${run} has no ledger entry ${entry} that can be proven`;
-    return refuse('missing', what, ['a run of an older version has proofs once it was resumed'], `skein verify ${run}`);
+    return refuse('missing', what, ['a run from an earlier version of Skein has proofs only after it is resumed'], `skein verify ${run}`);
   });
 }
 
@@ -72,7 +72,7 @@ async function explainAcrossLedgers(site: Site, message: string): Promise<Outcom
     return explainMessage(stores, message);
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    return refuse('missing', `not every ledger here can be read: ${error.message}`, [], 'skein verify --all');
+    return refuse('missing', `a ledger in this repository cannot be read: ${error.message}`, [], 'skein verify --all');
   }
 }
 
@@ -83,7 +83,7 @@ export async function fork(site: Site, from: string, entry: number): Promise<Out
   const records = state.value;
   const view = viewOf(records);
   if (view === null) {
-    const what = `at entry ${entry} run ${from} had not begun: there is nothing to go on with`;
+    const what = `run ${from} cannot be forked at entry ${entry}: it had not started yet`;
     return refuse('refused', what, [], `skein explain TASK --run ${from}`);
   }
   const run = await allocateRun(site.io, site.repository, view.run.spec.base);
@@ -92,7 +92,7 @@ export async function fork(site: Site, from: string, entry: number): Promise<Out
   return { ok: true, value: { run, from, entry, records: records.length, branch: `skein/${run}` } };
 }
 
-export async function deadLetters(site: Site, run: string): Promise<Outcome<readonly host.DeadLetter[]>> {
+export async function readLetters(site: Site, run: string): Promise<Outcome<readonly host.DeadLetter[]>> {
   const path = ledgerPath(site, run);
   if ((await stat(path).catch(() => null)) === null) return missingRun(site, run);
   try {
@@ -103,7 +103,7 @@ export async function deadLetters(site: Site, run: string): Promise<Outcome<read
   }
 }
 
-export function settleDeadLetter(
+export function decideLetter(
   site: Site,
   run: string,
   key: string,
@@ -124,7 +124,7 @@ async function withLedger<T>(site: Site, run: string, look: () => Outcome<T> | P
   const path = ledgerPath(site, run);
   if ((await stat(path).catch(() => null)) === null) {
     if (run !== POLICY_LEDGER) return missingRun(site, run);
-    return refuse('missing', 'no policy was activated here', [], 'skein policy activate --key FILE');
+    return refuse('missing', 'no policy has been activated in this repository', [], 'skein policy activate --key FILE');
   }
   try {
     return await look();

@@ -10,7 +10,7 @@ import type { Fleet, OpenFleet } from './types.ts';
 import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport } from './run-records.ts';
 import { land, publish } from './land.ts';
 import { orderHalt } from './run-halts.ts';
-import { verifyOne, verifyAll, prove, replay, explain, fork, deadLetters, settleDeadLetter } from './ledger-queries.ts';
+import { verifyOne, verifyAll, prove, replay, explain, fork, readLetters, decideLetter } from './ledger-queries.ts';
 
 export { schemaLibrary } from '../../runtime/embedded/checking.ts'; // loading this module registers the schema library
 
@@ -78,7 +78,7 @@ function fleetAt(site: Site): Fleet {
     replay: (run) => replay(site, run),
     explain: (run, subject) => explain(site, run, subject),
     fork: (run, entry) => fork(site, run, entry),
-    deadLetters: (run) => deadLetters(site, run),
-    settleDeadLetter: (run, key, action) => settleDeadLetter(site, run, key, action),
+    deadLetters: (run) => readLetters(site, run),
+    settleDeadLetter: (run, key, action) => decideLetter(site, run, key, action),
   };
 }

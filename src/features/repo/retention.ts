@@ -43,7 +43,7 @@ export async function dropRun(
   if (unmerged > 0 && !options.force) {
     return refuse(
       'refused',
-      `run ${run} has ${unmerged} landed ${unmerged === 1 ? 'commit' : 'commits'} that no other branch has`,
+      `run ${run} has ${unmerged} landed ${unmerged === 1 ? 'commit' : 'commits'} not merged into any other branch`,
       [],
       `skein land ${run}, or skein runs drop ${run} --force`,
     );
@@ -53,7 +53,7 @@ export async function dropRun(
     await removeRun(site.io, site.repository, run);
   } catch (error) {
     if (!(error instanceof ActivityError)) throw error;
-    return refuse('refused', error.message, [], `then skein runs drop ${run}`);
+    return refuse('refused', error.message, [], `fix the cause, then repeat skein runs drop ${run}`);
   }
   if (stored.ok) await rememberSpent(site.places.money, run, stored.value.view);
   await rm(site.places.workspaces(run), { recursive: true, force: true });

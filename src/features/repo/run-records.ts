@@ -152,10 +152,10 @@ export async function missingRun(site: Site, run: string): Promise<{ readonly ok
 async function notStarted(site: Site, run: string): Promise<{ readonly ok: false; readonly problem: Problem }> {
   const claimedAt = await emptyClaim(site.io, site.repository, run);
   if (claimedAt !== null && claimedAt > Date.now() - STARTING_MS)
-    return refuse('refused', `run ${run} is being started and has no record yet`, [], `skein status ${run}`);
+    return refuse('refused', `run ${run} is still starting and has no record yet`, [], `skein status ${run}`);
   return refuse(
     'refused',
-    `run ${run} has no record: it never began, or its directory was removed`,
+    `run ${run} has no record: it never started, or its directory was removed`,
     [],
     `skein runs drop ${run}`,
   );
@@ -185,11 +185,11 @@ export function agentsOf({ agents, reviewer }: Pick<work.RunSpec, 'agents' | 're
 }
 
 export function unknownRun(run: string): { readonly ok: false; readonly problem: Problem } {
-  if (run.startsWith('host/')) return refuse('usage', `there is no ${run} here`, [], 'skein verify --all');
-  return refuse('usage', `there is no run ${run} here`, [], '`skein runs` lists the runs of this repository');
+  if (run.startsWith('host/')) return refuse('usage', `there is no ledger ${run} in this repository`, [], 'skein verify --all');
+  return refuse('usage', `there is no run ${run} in this repository`, [], 'skein runs');
 }
 
 export function liveProblem(run: string, pid: number | null): { readonly ok: false; readonly problem: Problem } {
   const who = pid === null ? 'another process' : `process ${pid}`;
-  return refuse('refused', `run ${run} is being worked on by ${who}`, [], `skein status ${run}`);
+  return refuse('refused', `run ${run} is already running in ${who}`, [], `skein status ${run}`);
 }

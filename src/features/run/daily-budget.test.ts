@@ -41,11 +41,11 @@ it('leaves a run what others have neither used within 24 hours nor may still use
   expect(await share('3', null, 10, runs)).toBe(10 - 2 - 5);
   expect(await share('4', 1, 10, runs)).toMatchObject({
     kind: 'policy',
-    what: 'the 10.00 USD for all runs of 24 hours are used or taken',
+    what: 'the daily budget of 10.00 USD is spent or reserved',
     details: [
-      'run 1 has used 2.00 USD',
-      'run 2 has used 1.00 USD, and may use 4.00 USD more',
-      'run 3 has used 0.00 USD, and may use 3.00 USD more',
+      'run 1 has spent 2.00 USD',
+      'run 2 has spent 1.00 USD, and has reserved 4.00 USD more',
+      'run 3 has spent 0.00 USD, and has reserved 3.00 USD more',
     ],
   });
 });

@@ -64,16 +64,16 @@ export async function shareOfDay(
     const left = max - used.reduce((sum, [, { spent, open }]) => sum + spent + open, 0);
     if (left < Math.max(1, least)) {
       const details = used.map(([each, { spent, open }]) => {
-        const may = open > 0 ? `, and may use ${usd(open)} more` : '';
-        return `run ${each} has used ${usd(spent)}${may}`;
+        const may = open > 0 ? `, and has reserved ${usd(open)} more` : '';
+        return `run ${each} has spent ${usd(spent)}${may}`;
       });
       const free = new Date(Math.min(...used.map(([, { at }]) => at)) + DAY_MS);
-      const rest = left <= 0 ? 'are used or taken' : `leave ${usd(left)}, too little for one attempt`;
-      const what = `the ${usd(max)} for all runs of 24 hours ${rest}`;
+      const rest = left <= 0 ? 'is spent or reserved' : `has ${usd(left)} left, too little for one attempt`;
+      const what = `the daily budget of ${usd(max)} ${rest}`;
       const time = `${String(free.getHours()).padStart(2, '0')}:${String(free.getMinutes()).padStart(2, '0')}`;
       return [
         null,
-        refuse('policy', what, details, `--max-cost-day with more, or wait: the first of it is free again at ${time}`),
+        refuse('policy', what, details, `raise --max-cost-day, or wait: the oldest spending leaves the 24-hour window at ${time}`),
       ];
     }
     const share = Math.min(amount ?? left, left);

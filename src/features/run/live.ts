@@ -240,7 +240,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
           return { ok: true };
         }
         default:
-          return { ok: false, detail: `this host knows ping, status, metrics, drain, kill and review, not ${request.verb}` };
+          return { ok: false, detail: `unknown command ${request.verb}: this host supports ping, status, metrics, drain, kill and review` };
       }
     });
     const control = await orCannotStart(serving);
@@ -326,7 +326,7 @@ export class RunIsLive extends Error {
   override readonly name = 'RunIsLive';
 
   constructor(run: string) {
-    super(`run ${run} is being worked on by another process`);
+    super(`run ${run} is already running in another process`);
   }
 }
 
@@ -353,7 +353,7 @@ async function finish(host: WorkHost, places: Places, run: string, closeAll: () 
 
 function viewOf(host: WorkHost): RunView {
   const view = host.view();
-  if (view === null) throw new Error('the run has not begun');
+  if (view === null) throw new Error('the run has not started');
   return view;
 }
 

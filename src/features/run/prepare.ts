@@ -78,13 +78,13 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
       fatal.todo,
     );
 
-  const sandbox = request.sandbox ? await detectSandbox() : { mode: 'none' as const, why: 'you said --no-sandbox' };
+  const sandbox = request.sandbox ? await detectSandbox() : { mode: 'none' as const, why: 'disabled by --no-sandbox' };
   if (request.sandboxRequired === true && sandbox.mode !== 'full')
     return refuse(
       'policy',
-      `skein.yaml wants a full sandbox, and this run would have: ${sandbox.mode}${sandbox.why === '' ? '' : ` (${sandbox.why})`}`,
+      `skein.yaml requires a full sandbox, but the sandbox of this run would be: ${sandbox.mode}${sandbox.why === '' ? '' : ` (${sandbox.why})`}`,
       [],
-      'skein doctor says what is in the way; or take sandbox: full out of policies: in skein.yaml',
+      'run skein doctor to find the cause, or remove "sandbox: full" from "policies" in skein.yaml',
     );
   const wanted = wantedGoals(request, tasks.value.list.length > 0);
   if (!wanted.ok) return wanted;
@@ -120,7 +120,7 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
   const planned = agents.value.length > 0 ? tasks.value.list : tasks.value.list.map((task) => ({ ...task, agent: null }));
   const { durations, failures } = await fromRuns(opened.top, tasks.value.list);
   const plan = makePlan(planned, { agents: agents.value, checks, limits, durations });
-  if (!plan.ok) return refuse('missing', 'these tasks make no plan', plan.problems, 'correct the task file; nothing was started');
+  if (!plan.ok) return refuse('missing', 'the tasks cannot be scheduled', plan.problems, 'correct the task file; nothing was started');
   const byId = new Map(tasks.value.list.map((task) => [task.id, task]));
   const ordered = inOrderOfNeeds(plan.order.map((id) => byId.get(id)!)).map((task) => ({ ...task, ...warned(task, failures) }));
   const setup = request.setup ?? detected.setup;
@@ -199,7 +199,7 @@ export function unavailableNote({ check, cause, todo }: Prepared['unavailable'][
 /** Whoever takes up a task that an earlier run left open hears why. */
 function warned({ id, text }: work.TaskSpec, failures: ReadonlyMap<string, string>): Partial<work.TaskSpec> {
   const failure = failures.get(id);
-  return failure === undefined ? {} : { text: `${text}\n\nAn earlier attempt was refused: ${failure}`.trim() };
+  return failure === undefined ? {} : { text: `${text}\n\nAn earlier attempt was rejected: ${failure}`.trim() };
 }
 
 function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, path: string): Outcome<work.AgentSpec[]> {
@@ -223,9 +223,9 @@ function pricelessAgent(agents: readonly work.AgentSpec[], { costMax, allowances
   if (silent === undefined) return null;
   return {
     kind: 'usage',
-    what: `agent ${silent.name} does not say what it costs, so nobody could keep a cap of ${capOf(silent.name)! / 1e6} USD`,
-    details: ['under agents: in skein.yaml, price: 0.50 is what an attempt costs; price: 0 where it costs nothing'],
-    next: 'declare its price, or leave the money cap away',
+    what: `agent ${silent.name} does not report its cost, so a cost limit of ${capOf(silent.name)! / 1e6} USD cannot be enforced`,
+    details: ['in skein.yaml, "price: 0.50" under the agent declares USD per attempt; use "price: 0" for a free agent'],
+    next: 'declare its price, or remove the cost limit',
   };
 }
 
@@ -235,12 +235,12 @@ function agentProblem(tasks: readonly work.TaskSpec[], agents: readonly work.Age
   const wanted = tasks.find((task) => task.agent !== null && !known.has(task.agent));
   if (wanted === undefined) return null;
   const defined = request.agentsDefined.includes(wanted.agent!);
-  const what = `task ${wanted.id} wants the agent ${wanted.agent}, which ${defined ? 'skein.yaml defines but nobody asked for' : 'this run does not have'}`;
+  const what = `task ${wanted.id} requires the agent ${wanted.agent}, which ${defined ? 'is defined in skein.yaml but was not selected' : 'this run does not have'}`;
   return {
     kind: 'missing',
     what,
     details: [],
-    next: defined ? `--agent ${wanted.agent}` : `--agent ${wanted.agent}, or define it under agents: in skein.yaml`,
+    next: defined ? `add --agent ${wanted.agent}` : `add --agent ${wanted.agent}, or define it under agents: in skein.yaml`,
   };
 }
 
@@ -268,15 +268,15 @@ async function absentProgram(
     });
     if (isAbsolute(program)) {
       if ((await stat(program).catch(() => null)) === null)
-        return refused(`there is no ${program}`, 'name a program that is there');
+        return refused(`${program} does not exist`, 'correct the path of the program');
     } else if (program.includes('/')) {
       if (/^\.\.|node_modules\//.test(program) || at.committed.has(normalize(program))) continue;
       return refused(
-        `${program} is not in the commit, and agents work in a clone of it`,
-        `git add ${program} && git commit, or give its whole path: --agent '${resolve(at.cwd, program)} {task}'`,
+        `${program} is not committed, and agents run in a clone of the last commit`,
+        `git add ${program} && git commit, or use its absolute path: --agent '${resolve(at.cwd, program)} {task}'`,
       );
     } else if (findOnPath(program, at.path) === null)
-      return refused(`${program} is not on PATH`, 'install it, or give the whole path of a program');
+      return refused(`${program} is not on PATH`, 'install it, or use the absolute path of the program');
   }
   return null;
 }
@@ -340,7 +340,7 @@ function commandsOf(spec: Prepared['spec'], machines: readonly string[]): Planne
       source: `looks for ${probe.says}`,
     });
   for (const service of spec.services)
-    commands.push({ what: 'service', name: service.name, command: service.argv.map(shellWord).join(' '), source: 'for these' });
+    commands.push({ what: 'service', name: service.name, command: service.argv.map(shellWord).join(' '), source: 'used by goals' });
   for (const agent of [...spec.agents, ...(spec.reviewer === undefined ? [] : [spec.reviewer])]) {
     if (spec.tasks.length + spec.probes.length === 0) break; // nothing for them to do
     commands.push({

@@ -22,7 +22,7 @@ export async function readTasks(request: Pick<RunRequest, 'cwd' | 'tasksFile' | 
   if (request.tasksFile !== null) {
     const isPiped = request.tasksFile === '-';
     const path = resolve(request.cwd, request.tasksFile);
-    const shown = isPiped ? 'what was piped in' : isAbsolute(request.tasksFile) ? request.tasksFile : relative(request.cwd, path);
+    const shown = isPiped ? 'standard input' : isAbsolute(request.tasksFile) ? request.tasksFile : relative(request.cwd, path);
     let bytes: Buffer;
     try {
       bytes = isPiped ? await readAll(process.stdin) : await readFile(path);
@@ -33,7 +33,7 @@ export async function readTasks(request: Pick<RunRequest, 'cwd' | 'tasksFile' | 
           ? `there is no task file ${path}`
           : `the task file ${shown} cannot be read: ${(error as Error).message}`,
         [],
-        "name one that is there, or say the task in words: skein run -m 'fix the parser' --agent <agent>",
+        "correct the path, or give the task directly: skein run -m 'fix the parser' --agent <agent>",
       );
     }
     const parsed = await parseTaskFile(bytes, shown);

@@ -21,7 +21,7 @@ export const readCsv: CsvReader = (text, delimiter) => {
   } catch (error) {
     if (!(error instanceof CsvError)) throw error;
     const what = error.code === 'CSV_QUOTE_NOT_CLOSED' ? 'a quoted value is never closed' : error.code;
-    return { line, what: `not valid CSV: ${what}`, todo: 'close the quote, and write a quote inside a value twice' };
+    return { line, what: `not valid CSV: ${what}`, todo: 'close the quote, and double any quote inside a value' };
   }
   return rows;
 };

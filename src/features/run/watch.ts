@@ -30,7 +30,7 @@ export class RunWatch {
     const run = this.#watched.view()?.run;
     const not = [
       this.#watched.halted(),
-      run === undefined ? 'it has not begun' : '',
+      run === undefined ? 'the run has not started' : '',
       run !== undefined && run.phase !== 'baseline' && run.phase !== 'working'
         ? `the run is ${run.phase}: ${run.detail || run.reason}`
         : '',

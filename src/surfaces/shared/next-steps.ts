@@ -8,15 +8,15 @@ export function nextStep(run: string, { spec, state, attempts }: work.TaskRecord
   const last = attempts.at(-1);
   if ((state !== 'open' && state !== 'failed') || last === undefined) return '';
   const logs = `skein logs ${run} ${shellWord(spec.id)}`;
-  const retry = `skein resume ${run} tries again`;
+  const retry = `retry with skein resume ${run}`;
   if (last.outcome === 'agent-failed') return `${logs} shows why the agent failed; ${retry}`;
   const [first] = last.violations;
   const change = last.change === null ? '' : `git show ${last.change.slice(0, 12)} shows the change; `;
   switch (first?.rule ?? 'none') {
     case 'outside-claim':
-      return `add the file to the task's claims: and run it again, or ${retry} within them`;
+      return `add the file to the task's claims and start a new run, or ${retry}`;
     case 'empty-change':
-      return `${logs} shows what the agent said; reword the task, or ${retry}`;
+      return `${logs} shows the agent's output; reword the task, or ${retry}`;
     case 'secret':
       return `withhold the variable from agents (--pass-env), or ${retry}`;
     case 'check-could-not-run':
@@ -26,6 +26,6 @@ export function nextStep(run: string, { spec, state, attempts }: work.TaskRecord
     case 'forbidden':
       return `${change}skein policy shows the policy in force; ${retry}`;
     default:
-      return `${change}${retry} with the error`;
+      return `${change}${retry}`;
   }
 }

@@ -5,6 +5,40 @@ import { money, plural } from './terminal.ts';
 export type Task = RunSummary['tasks'][number];
 export type Verdict = Task['verdicts'][number];
 
+const STOP_REASONS: Readonly<Record<string, string>> = {
+  time: 'time limit',
+  budget: 'cost limit',
+  limit: 'resource limit',
+  'agent-failing': 'agent keeps failing',
+  quota: 'quota exhausted',
+  login: 'login failed',
+  review: 'waiting for review',
+  'baseline-failed': 'checks unusable',
+  'landing-refused': 'landing blocked',
+};
+const OUTCOMES: Readonly<Record<string, string>> = {
+  refused: 'rejected',
+  held: 'needs review',
+  nothing: 'no change',
+  'agent-failed': 'agent failed',
+};
+const CHECK_STATUSES: Readonly<Record<string, string>> = { green: 'passed', red: 'failed', 'timed-out': 'timed out' };
+
+/** The `reason` of a run in prose. Like the next two, it returns a value that needs no translation unchanged. */
+export function stopReasonText(reason: string): string {
+  return STOP_REASONS[reason] ?? reason;
+}
+
+/** The `outcome` of an attempt in prose. */
+export function outcomeText(outcome: string): string {
+  return OUTCOMES[outcome] ?? outcome;
+}
+
+/** The `status` of a verdict in prose. */
+export function checkStatusText(status: string): string {
+  return CHECK_STATUSES[status] ?? status;
+}
+
 /** What to type, in this order, so that a run goes on; what was killed never does. */
 export function goesOn({ run, halts, exit, reason, tasks }: RunSummary): string[] {
   if (halts.some(({ ends }) => ends === '')) return [];
@@ -17,7 +51,7 @@ export function goesOn({ run, halts, exit, reason, tasks }: RunSummary): string[
 
 /** Of a task that nobody gave up. */
 export function whenLeft(summary: RunSummary): string {
-  return goesOn(summary).length > 0 ? 'goes on with skein resume' : 'killed: nothing goes on with it';
+  return goesOn(summary).length > 0 ? 'continues with skein resume' : 'killed: cannot be resumed';
 }
 
 /** What is known about a landed task: whether it is verified, and what was accepted to land it. */
@@ -36,5 +70,5 @@ export function tipVerdicts(summary: RunSummary): readonly Verdict[] | null {
 export function costText(cost: RunSummary['cost']): string {
   const cap = cost.cap === null ? '' : ` of ${money(cost.cap)}`;
   if (cost.total !== 'unknown') return `${money(cost.total)}${cap}`;
-  return `unknown${cap}: ${plural(cost.unknownAttempts, 'attempt')} reported none (known: ${money(cost.spent)})`;
+  return `unknown${cap}: ${plural(cost.unknownAttempts, 'attempt')} reported no cost (known: ${money(cost.spent)})`;
 }

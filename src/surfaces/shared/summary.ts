@@ -5,6 +5,7 @@ import type { Prepared, RunView, SwarmView } from '../../features/run/index.ts';
 import type { work } from '../../contracts/index.ts';
 import { completionText } from '../../protocol/completion.ts';
 import { nextStep } from './next-steps.ts';
+import { stopReasonText } from './summary-text.ts';
 import { formatDuration } from '../../kernel/duration.ts';
 import type { PlanDocument, RunSummary } from './schema.ts';
 
@@ -95,35 +96,38 @@ export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'int
     return { code: paid ? 1 : 4, why: `${what}. ${run.detail} ${ways}` };
   }
   if (run.reason === 'baseline-failed')
-    return { code: 4, why: because(run, 'the checks could not be run on the commit as it is') };
-  if (context.interrupted) return { code: 1, why: `its process died; skein resume ${run.spec.run} goes on` };
+    return { code: 4, why: because(run, 'the checks could not run on the starting commit') };
+  if (context.interrupted) return { code: 1, why: `the run's process died; continue with skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && (run.reason === 'budget' || run.reason === 'time'))
     return { code: 3, why: run.reason === 'budget' ? moneyEnded(run) : timeEnded(run) };
   if (run.phase === 'stopped' && run.reason === 'limit') return { code: 3, why: because(run, 'stopped by a limit') };
   if (run.phase === 'stopped' && run.reason === 'agent-failing')
-    return { code: 4, why: `${because(run, 'stopped')}; once it works, skein resume ${run.spec.run} goes on` };
+    return { code: 4, why: `${because(run, 'stopped')}; fix the agent, then run skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && run.reason === 'quota')
-    return { code: 3, why: `${run.detail}; when the quota is back, run skein resume ${run.spec.run}` };
+    return { code: 3, why: `${run.detail}; when the quota resets, run skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && run.reason === 'login')
     return { code: 4, why: `${run.detail}; log in or set the key, then run skein resume ${run.spec.run}` };
-  if (run.phase !== 'finished' && run.phase !== 'stopped') return { code: 1, why: 'still going on' };
+  if (run.phase !== 'finished' && run.phase !== 'stopped') return { code: 1, why: 'still running' };
   // Not by whoever watches it: a halt that is over by now, or a halt record that nobody could read.
   if (run.phase === 'stopped' && run.reason === 'killed' && !['', 'asked to stop at once'].includes(run.detail))
-    return { code: 3, why: `${because(run, 'stopped')}; skein resume ${run.spec.run} goes on` };
+    return { code: 3, why: `${because(run, 'stopped')}; continue with skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && run.reason === 'landing-refused')
     return {
       code: 1,
-      why: `${because(run, 'nothing more could land')}; when that is settled, skein resume ${run.spec.run} goes on`,
+      why: `${because(run, 'nothing more could land')}; resolve that, then run skein resume ${run.spec.run}`,
     };
   const held = tasks.filter(({ state }) => state === 'held').map(({ spec }) => spec.id);
-  if (held.length > 0)
-    return { code: 1, why: `${held.join(', ')} ${held.length === 1 ? 'needs' : 'need'} review: skein review ${run.spec.run}` };
+  if (held.length > 0) {
+    const failed = missing.filter(({ state }) => state === 'open' || state === 'failed');
+    const review = `${held.join(', ')} ${held.length === 1 ? 'needs' : 'need'} review: skein review ${run.spec.run}`;
+    return { code: 1, why: failed.length === 0 ? review : `${notDoneText(failed)}; ${review}` };
+  }
   const limited = missing.filter((task) => task.state === 'open' && task.attempts.at(-1)?.over !== undefined);
   if (limited.length > 0 && missing.every((task) => limited.includes(task) || task.state === 'blocked'))
     return { code: 3, why: `stopped by a limit: ${limited[0]!.detail}` };
   if (missing.length > 0)
-    return { code: 1, why: `${missing.length} of the given tasks not done: ${missing.map((task) => task.spec.id).join(', ')}` };
-  if (run.phase === 'stopped') return { code: 1, why: because(run, `stopped (${run.reason}) before it was finished`) };
+    return { code: 1, why: notDoneText(missing) };
+  if (run.phase === 'stopped') return { code: 1, why: because(run, `stopped (${stopReasonText(run.reason)}) before it finished`) };
   if (context.failOnOpen) {
     // What was found and nobody was there to try is an offer, except a check that is red.
     const offered = ({ spec, attempts }: work.TaskRecord): boolean =>
@@ -131,16 +135,20 @@ export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'int
     const open = tasks.filter((task) => task.state !== 'landed' && !offered(task)).map((task) => task.spec.id);
     const bad = tasks.length > 0 ? [] : (run.baseline?.verdicts ?? []).filter((verdict) => verdict.status !== 'green');
     const left = [...open, ...bad.map((verdict) => verdict.check)];
-    if (left.length > 0) return { code: 1, why: `left open (--fail-on open): ${left.join(', ')}` };
+    if (left.length > 0) return { code: 1, why: `not done or failing (--fail-on open): ${left.join(', ')}` };
   }
-  if (tasks.some((task) => task.spec.given)) return { code: 0, why: 'every given task is done' };
+  if (tasks.some((task) => task.spec.given)) return { code: 0, why: 'all tasks landed' };
   if (tasks.length > 0) {
     const landed = tasks.filter((task) => task.state === 'landed').length;
-    const found = `${tasks.length} ${tasks.length === 1 ? 'task was' : 'tasks were'} found here`;
-    return { code: 0, why: landed === 0 ? `${found}; an offer, no failure` : `${found}, ${landed} landed; the rest is an offer` };
+    const found = `${tasks.length} ${tasks.length === 1 ? 'task was' : 'tasks were'} found`;
+    return { code: 0, why: landed === 0 ? `${found}; suggested tasks are not failures` : `${found}, ${landed} landed${landed < tasks.length ? '; the rest are suggestions' : ''}` };
   }
   const bad = (run.baseline?.verdicts ?? []).some((verdict) => verdict.status !== 'green');
-  return { code: 0, why: bad ? 'no task was given; --fail-on open counts what is red' : 'no task was given' };
+  return { code: 0, why: bad ? 'no task was given; use --fail-on open to exit 1 for failing checks' : 'no task was given' };
+}
+
+function notDoneText(tasks: readonly work.TaskRecord[]): string {
+  return `${tasks.length} ${tasks.length === 1 ? 'task is' : 'tasks are'} not done: ${tasks.map(({ spec }) => spec.id).join(', ')}`;
 }
 
 function moneyEnded(run: work.RunRecord): string {
@@ -148,13 +156,13 @@ function moneyEnded(run: work.RunRecord): string {
   const more =
     costMax === null
       ? ''
-      : `; skein resume ${run.spec.run} --max-cost ${Math.max(1, Math.ceil((2 * costMax) / 1e6))} --yes goes on`;
-  return `${because(run, 'stopped by the money cap')}${more}`;
+      : `; continue with skein resume ${run.spec.run} --max-cost ${Math.max(1, Math.ceil((2 * costMax) / 1e6))} --yes`;
+  return `${because(run, 'stopped by the cost limit')}${more}`;
 }
 
 function timeEnded(run: work.RunRecord): string {
   const minutes = Math.max(1, Math.ceil((2 * run.spec.limits.wallTime) / 60_000));
-  return `stopped by the time box of ${formatDuration(run.spec.limits.wallTime)}; skein resume ${run.spec.run} --max-minutes ${minutes} --yes goes on`;
+  return `stopped by the time limit of ${formatDuration(run.spec.limits.wallTime)}; continue with skein resume ${run.spec.run} --max-minutes ${minutes} --yes`;
 }
 
 function because(run: work.RunRecord, otherwise: string): string {
@@ -246,7 +254,7 @@ export function endOf({ id, scope, level, there }: Pick<HaltRow, 'id' | 'scope' 
   if (level === 'KILLED') return '';
   if (!id.startsWith('halt/')) return 'skein lease follow PLACE'; // no order, but no lease
   const ends = level === 'FROZEN' ? `skein thaw ${scope === 'global' ? 'all' : scope}` : `skein resume ${there ?? id}`;
-  return there === undefined ? ends : `${ends}, on the machine that is followed here`;
+  return there === undefined ? ends : `${ends}, on the machine whose halts this one follows`;
 }
 
 /** Who used how much. One attempt that nobody knows the cost of makes the sum unknown; so do tokens that nobody reported. */

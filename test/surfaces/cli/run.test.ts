@@ -68,11 +68,11 @@ describe('skein run on a terminal', () => {
     expect(said).toContain('green-turned-red npm test: parse > empty input was green and is red');
     expect(said).toContain('suppression-added src/lex.ts: // eslint-disable-next-line');
     expect(out).toMatch(/○ {2}lex .* after 2 attempts$/m);
-    expect(said).toContain('‖ docs write down the lexer waits for lex');
-    expect(out).toMatch(/^open {2}2 tasks$/m);
-    expect(said).toContain('cost unknown of $5.00: 1 attempt reported none (known: $0.42)');
-    expect(said).toContain('exit 1 2 of the given tasks not done: lex, docs');
-    expect(out.trimEnd().split('\n').slice(-3)).toEqual(['git diff HEAD...skein/12', 'skein land 12', 'skein pr 12']);
+    expect(said).toContain('‖ docs write down the lexer waiting for lex');
+    expect(out).toMatch(/^not done {2}2 tasks$/m);
+    expect(said).toContain('cost unknown of $5.00: 1 attempt reported no cost (known: $0.42)');
+    expect(said).toContain('exit 1 2 tasks are not done: lex, docs');
+    expect(out.trimEnd().split('\n').slice(-4)).toEqual(['next steps', '  git diff HEAD...skein/12', '  skein land 12', '  skein pr 12']);
     expect(said).toContain('report /nowhere/.skein/runs/12/report.html');
   });
 
@@ -93,14 +93,14 @@ describe('skein run on a terminal', () => {
     });
     const { err, code } = await skein(RUN, { world, env: { NO_COLOR: '1' }, width: 120 }).done;
     expect(err.split('\n')[0]).toBe(
-      '2 tasks · 1 agent at once (claude) · at most 6 attempts · at most 10 min · at most $5.00 · sandbox full',
+      '2 tasks · 1 concurrent agent (claude) · at most 6 attempts · at most 10 min · at most $5.00 · sandbox full',
     );
     expect(code).toBe(4);
     const uncapped = prepared();
     const limits = { ...uncapped.spec.limits, costMax: null };
     const plan = { ok: true as const, value: { ...uncapped, spec: { ...uncapped.spec, limits } } };
     const start = world.fleet.start!;
-    expect((await skein(RUN, { world: fleetOf({ plan, start }), width: 120 }).done).err).toContain('money cap unknown');
+    expect((await skein(RUN, { world: fleetOf({ plan, start }), width: 120 }).done).err).toContain('no cost limit');
   });
 
   test('what an agent prints cannot move the cursor', async () => {
@@ -123,7 +123,7 @@ describe('skein run on a terminal', () => {
 
   test('the live view is rewritten in place and gone at the end', async () => {
     const { err } = await whole(RUN, { env: { NO_COLOR: '1' } });
-    expect(err).toContain('✗ lex refused: test-disappeared: npm test: lex > keywords\n');
+    expect(err).toContain('✗ lex rejected: test-disappeared: npm test: lex > keywords\n');
     expect(err.match(REWRITE)?.length).toBeGreaterThan(1);
     expect(err.endsWith('\u001b[0J')).toBe(true);
   });
@@ -203,9 +203,9 @@ describe('skein run without tasks or without agents', () => {
     expect(said).toContain('✗ npm run lint 2 findings 3.1 s package.json scripts.lint');
     const unavailable = said.findIndex((line) => line.startsWith('? make check unavailable'));
     expect(said[unavailable + 1]).toBe('make: not found');
-    expect(said).toContain('◆ two runs of the same tree disagree: npm test: a > b');
-    expect(said).toContain(`skein run -m 'make "npm run lint" green' --agent codex`);
-    expect(said).toContain('starts: codex exec --json {prompt}');
+    expect(said).toContain('◆ unstable (two runs on the same commit gave different results): npm test: a > b');
+    expect(said).toContain(`skein run -m 'make "npm run lint" pass' --agent codex`);
+    expect(said).toContain('runs: codex exec --json {prompt}');
     expect((await whole(['run', '--fail-on', 'open'], { last: view([], { baseline }) })).code).toBe(1);
   });
 
@@ -217,7 +217,7 @@ describe('skein run without tasks or without agents', () => {
     const last = view([task('lex', 'lex', { state: 'ready' })], { baseline, reason: 'baseline-failed', detail });
     const { code, out } = await whole(['run'], { last });
     expect([code, out.match(/\.env/g).length]).toEqual([4, 2]);
-    expect(stripVTControlCharacters(out)).toMatch(/^checks {2}red: npm test/m);
+    expect(stripVTControlCharacters(out)).toMatch(/^checks {2}failed: npm test/m);
     expect(stripVTControlCharacters(out)).toMatch(/^exit {4}4 {2}no agent was started[^]*--allow\s+unusable-check/m);
   });
 
@@ -226,7 +226,7 @@ describe('skein run without tasks or without agents', () => {
     const world = fleetOf({ plan: { ok: true, value: { ...plan, spec: { ...plan.spec, agents: [] } } } });
     const { code, err } = await skein(['run', 'a b.md', '--max-cost=2'], { world, env: { NO_COLOR: '1' } }).done;
     expect([code, world.started.length]).toEqual([4, 0]);
-    expect(err).toContain("  skein run 'a b.md' --max-cost=2 --agent codex    # starts: codex exec --json {prompt}\n");
+    expect(err).toContain("  skein run 'a b.md' --max-cost=2 --agent codex    # runs: codex exec --json {prompt}\n");
   });
 });
 
@@ -242,8 +242,8 @@ describe('stopping', () => {
     live.end(view(working().tasks, { phase: 'stopped', reason: 'killed' }));
     const { code, out, err } = await call.done;
     expect(code).toBe(1);
-    expect(err).toContain('work in hand finishes and lands');
-    expect(out).toContain('\nskein resume 12\n');
+    expect(err).toContain('finishing running tasks and starting no new ones');
+    expect(out).toContain('\n  skein resume 12\n');
   });
 
   test.each(['SIGTERM', 'SIGHUP'] as const)('%s stops at once and leaves a run that can be resumed', async (signal) => {
@@ -254,7 +254,7 @@ describe('stopping', () => {
     expect(live.calls).toEqual(['kill']);
     live.end(view(working().tasks, { phase: 'stopped', reason: 'killed' }));
     const { err } = await call.done;
-    expect(err).toContain(`${signal}: stopping; skein resume 12 goes on`);
+    expect(err).toContain(`${signal}: stopping; continue with skein resume 12`);
   });
 
   test.each([
@@ -285,8 +285,8 @@ describe('stopping', () => {
       live.end(last);
       return (await call.done).out;
     };
-    expect(await ended(rows)).toMatch(/parser +goes on with skein resume\n[^]*exit +3 +halt\/2: everything is HALTED/);
-    expect(await ended([{ ...row, id: 'halt/2', level: 'KILLED' }])).toMatch(/parser +killed: nothing goes on with it\n/);
+    expect(await ended(rows)).toMatch(/parser +continues with skein resume\n[^]*exit +3 +halt\/2: everything is HALTED/);
+    expect(await ended([{ ...row, id: 'halt/2', level: 'KILLED' }])).toMatch(/parser +killed: cannot be resumed\n/);
   });
 
   test('everything given landed is exit 0, and what nobody gave counts only with --fail-on open', async () => {
@@ -299,8 +299,8 @@ describe('stopping', () => {
     const detail = `denied: forbidden by infra-is-for-people, decision effect/${'host/'.repeat(8)}2@${'d1'.repeat(32)}`;
     const last = view([task('move', 'move it', { state: 'open', attempts: [], detail })]);
     const { out, err } = await whole(RUN, { last, env: { NO_COLOR: '1' } });
-    expect(err).toContain('○ move move it is open: denied: forbidden by infra');
-    expect(lines(out).join(' ')).toContain(`○ move move it not tried ${detail}`);
+    expect(err).toContain('○ move move it is not done: denied: forbidden by infra');
+    expect(lines(out).join(' ')).toContain(`○ move move it not attempted ${detail}`);
   });
 
   test('a run whose branch could not be moved says why', async () => {
@@ -308,7 +308,7 @@ describe('stopping', () => {
     const { code, out } = await whole(RUN, { last: view([task('parse', 'x', { state: 'queued', landing: null })], run) });
     expect(code).toBe(1);
     expect(lines(stripVTControlCharacters(out)).join(' ')).toContain(
-      'exit 1 nothing more could land: denied: forbidden by freeze; when that is settled, skein resume 12 goes on',
+      'exit 1 nothing more could land: denied: forbidden by freeze; resolve that, then run skein resume 12',
     );
   });
 
@@ -320,7 +320,7 @@ describe('stopping', () => {
     const { code, err } = await call.done;
     expect(code).toBe(1);
     expect(err).toContain(
-      'skein: run 12 lost its host: database or disk is full\nnext:  what had landed stays landed; skein resume 12\n',
+      'skein: run 12 failed: database or disk is full\nnext:  landed changes are kept; continue with skein resume 12\n',
     );
   });
 });
@@ -343,7 +343,7 @@ describe('skein run without anybody to do the tasks', () => {
     const { code, out, err } = await skein(['run', 'tasks.md'], { world: seen, env: { NO_COLOR: '1' }, width: 120 }).done;
     expect(code).toBe(4);
     expect(seen.started).toEqual([]);
-    expect(out).toMatch(/^rehearsal {2}2 tasks, 2 agents at once; nothing was started or done$/m);
+    expect(out).toMatch(/^estimate {2}2 tasks, 2 concurrent agents; simulated, nothing was started$/m);
     expect(out).toMatch(/^ {2}would land {2}2 of 2 tasks/m);
     expect(out).toContain('cost        unknown');
     expect(out).toContain('(2 of 2 measured');

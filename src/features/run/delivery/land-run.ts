@@ -35,7 +35,7 @@ export async function landRun(
   const halted = await halts.refusal(scopes);
   if (halted !== null) return { ok: false, problem: halted };
   if (view.run.landed === 0)
-    return refuse('refused', `run ${run} landed nothing, so there is nothing to put on a branch`, [], `skein runs open ${run}`);
+    return refuse('refused', `run ${run} has no landed changes to put on your branch`, [], `skein runs open ${run}`);
   const plan = await planLand(io, repository, run, tasks.length === 0 ? undefined : tasks);
   if (!plan.ok) return refuse('refused', plan.message, plan.paths, plan.todo);
   const report = {
@@ -44,7 +44,7 @@ export async function landRun(
     to: plan.to,
     tasks: plan.commits.map((commit) => commit.task),
   };
-  const foreign = plan.foreign === 0 ? [] : [`commits on skein/${run} that no task made were not landed: ${plan.foreign}`];
+  const foreign = plan.foreign === 0 ? [] : [`commits on skein/${run} that belong to no task were skipped: ${plan.foreign}`];
   if (plan.kind === 'nothing') return { ok: true, value: { ...report, how: 'already there', verdicts: [], notes: foreign } };
   const checked = await recheck(site, view, plan, scopes).catch((error: unknown) => error as Error);
   const since = await halts.refusal(scopes); // it ended the checks, and the branch is not to move
@@ -54,19 +54,19 @@ export async function landRun(
     const details = checked.violations.map((violation) => `${violation.rule}: ${violation.detail}`);
     return refuse(
       'refused',
-      `the work of run ${run} does not pass the checks on today's ${report.branch}`,
+      `the changes of run ${run} fail the checks on the current ${report.branch}`,
       details,
       `skein runs show ${run}`,
     );
   }
   if (checked.untested !== undefined) {
     const next = `install the changed dependencies with network access once, then: skein land ${run}`;
-    return refuse('refused', `the work of run ${run} could not be checked on today's ${report.branch}`, [checked.untested], next);
+    return refuse('refused', `the changes of run ${run} could not be checked on the current ${report.branch}`, [checked.untested], next);
   }
   const unjudged = (checked.review ?? []).filter(({ kind }) => kind === 'unusable-check').map(({ detail }) => detail);
   if (unjudged.length > 0 && !acceptsUnusableChecks(view)) {
-    const next = `repair the check and run skein land ${run} again, or take the work unchecked: git merge skein/${run}`;
-    return refuse('refused', `the work of run ${run} could not be checked on today's ${report.branch}`, unjudged, next);
+    const next = `repair the check and run skein land ${run} again, or merge without checks: git merge skein/${run}`;
+    return refuse('refused', `the changes of run ${run} could not be checked on the current ${report.branch}`, unjudged, next);
   }
   const { provide } = await import('../../../runtime/embedded/environment/dependencies.ts');
   const final = await applyCommitRules(io, repository, plan, {

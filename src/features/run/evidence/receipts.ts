@@ -67,9 +67,9 @@ const WORDS: Readonly<Record<keyof Sums | keyof Attempt | 'limits', string>> = {
   landed: 'tasks landed',
   spent: 'micro-units spent',
   unknownCosts: 'attempts of unknown cost',
-  used: 'used by agents',
+  used: 'usage by agent',
   agent: 'agent',
-  cost: 'micro-units',
+  cost: 'cost in micro-units',
   end: 'outcome',
   limits: 'limits',
 };
@@ -134,7 +134,7 @@ export function unfounded(view: RunView | null, entries: readonly LedgerEntry[])
     return compared(view, entries);
   } catch (error) {
     if (!(error instanceof InvariantError)) throw error;
-    return [`the records hold what no run writes: ${error.message}`]; // a fraction, for one
+    return [`the records contain an invalid value: ${error.message}`]; // a fraction, for one
   }
 }
 
@@ -145,9 +145,9 @@ export function haveRecords(entries: readonly LedgerEntry[]): boolean {
 
 function compared(view: RunView | null, entries: readonly LedgerEntry[]): readonly string[] {
   const erased = entries.find(({ body, header }) => body === null && COUNTED.has(decodeLedgerHeader(header)?.kind ?? ''));
-  if (erased !== undefined) return [`what the records say cannot be shown any more: entry ${erased.index} was erased`];
+  if (erased !== undefined) return [`the records can no longer be verified: ledger entry ${erased.index} was erased`];
   const told = toldBy(entries);
-  if (view === null) return told.tasks + told.found.length > 0 ? ['the ledger says that the run began, and no record does'] : [];
+  if (view === null) return told.tasks + told.found.length > 0 ? ['the ledger shows that the run started, but the run has no record'] : [];
   const { run, tasks, probes } = view;
   const found = [...differing('the run', { ...sumsOf(run), end: endOf(run), limits: run.spec.limits }, told.run)];
   const earlier: [string, Attempt][] = [];
@@ -158,25 +158,25 @@ function compared(view: RunView | null, entries: readonly LedgerEntry[]): readon
     else if (shown.end !== '') earlier.push([name, shown]);
   }
   if (told.inherited?.decided !== undefined && told.inherited.decided !== hashOf(earlier))
-    found.push('the records do not say of its tasks what was so when this run was forked');
+    found.push('the task records differ from their state when this run was forked');
   const began = tasks.filter(({ order }) => order < told.tasks).map(specOf);
   if (began.length !== told.tasks)
-    found.push(`the ledger begins with ${told.tasks} tasks, the records know ${began.length} of them`);
+    found.push(`the ledger starts with ${told.tasks} tasks, but the records have ${began.length} of them`);
   else if (told.asked !== undefined && told.asked !== hashOfRequest(run.spec, began))
-    found.push('the records do not say what the run was asked for: its tasks, agents, checks or sandbox were others');
+    found.push('the recorded tasks, agents, checks or sandbox differ from the request in the ledger');
   const specs = new Map(tasks.map(({ spec }) => [spec.id, spec]));
   for (const { tasks: names, asked } of told.found) {
     const missing = names.filter((name) => !specs.has(name));
-    for (const name of missing) found.push(`the ledger speaks of task ${name}, no record does`);
+    for (const name of missing) found.push(`task ${name} is in the ledger but has no record`);
     if (missing.length === 0 && asked !== undefined && asked !== hashOfRecords(names.map((name) => specs.get(name))))
-      found.push(`the records do not say what was found to do: ${names.join(', ')}`);
+      found.push(`the records of discovered tasks differ from the ledger: ${names.join(', ')}`);
   }
-  for (const name of told.attempts.keys()) found.push(`the ledger speaks of ${name}, no record does`);
+  for (const name of told.attempts.keys()) found.push(`${name} is in the ledger but has no record`);
   for (const { spec, state, attempts } of tasks)
     if (state === 'landed' && attempts.every(({ outcome }) => outcome !== 'landed'))
-      found.push(`the record of task ${spec.id} says landed, and no attempt of it did`);
+      found.push(`task ${spec.id} is recorded as landed, but none of its attempts landed`);
   if (told.records !== null && told.records !== hashOfRecords([run, ...tasks, ...probes]))
-    found.push('the records are not those of which the ledger has the hash');
+    found.push('the records do not match their hash in the ledger');
   return found;
 }
 
@@ -185,7 +185,7 @@ type Compared = Partial<Sums & Attempt & Pick<work.RunSpec, 'limits'>>;
 function* differing(name: string, shown: Compared, told: Compared): Generator<string> {
   for (const each of Object.keys(told) as (keyof typeof told)[]) {
     const [ours, theirs] = [shown[each], told[each]].map((value) => canonicalJson(value as unknown as Json));
-    if (ours !== theirs) yield `the record of ${name} says ${WORDS[each]}: ${ours}, its ledger ${theirs}`;
+    if (ours !== theirs) yield `the record of ${name} has ${WORDS[each]}: ${ours}, but the ledger has ${theirs}`;
   }
 }
 

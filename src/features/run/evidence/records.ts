@@ -51,11 +51,11 @@ export function gapsOf(logs: Logs, only: number | null = null): readonly string[
   const journaled = new Set(lives.map(({ incarnation }) => incarnation));
   const unknown = [...reached.keys()].filter((incarnation) => !journaled.has(incarnation));
   return [
-    ...unknown.map((incarnation) => `sitting ${incarnation} was not journaled`),
+    ...unknown.map((incarnation) => `session ${incarnation} was not journaled`),
     ...lives.flatMap(({ incarnation, gaps, commits }) => {
       const [last, end] = [commits.at(-1)?.sequence ?? 0, reached.get(incarnation) ?? 0];
       const cut = last < end ? [`commits ${last + 1} to ${end} are missing`] : [];
-      return [...gaps, ...cut].map((gap) => `sitting ${incarnation}: ${gap}`);
+      return [...gaps, ...cut].map((gap) => `session ${incarnation}: ${gap}`);
     }),
     ...changedOutcomes({ ...logs, lives }).map(({ detail }) => detail),
   ];
@@ -82,7 +82,7 @@ export function changedOutcomes({ entries, lives }: Logs): readonly ChangedOutco
     const { kind, incarnation, commit } = decodeLedgerHeader(entry.header) ?? {};
     const { key, outcome } = (kind === 'activity.outcome' ? bodyOf(entry) : {}) as { key?: string; outcome?: string };
     if (outcome === undefined || told.get(`${incarnation}/${commit}`)?.has(`${key} ${outcome}`) !== false) return [];
-    const detail = `the journal does not say what ${key} came to: the hash in entry ${entry.index} is of something else`;
+    const detail = `the journaled outcome of ${key} does not match its hash in ledger entry ${entry.index}`;
     return [{ entry: entry.index, step: stepOf(incarnation!, commit!, key!), detail }];
   });
 }
@@ -103,11 +103,11 @@ export function stepOf(incarnation: number, commit: number, key: string): string
 
 /** `shownBy`: the verb that shows the same. */
 export function unsound(run: string, verb: string, details: readonly string[], shownBy = 'verify'): Outcome<never> {
-  const what = `run ${run} cannot be ${verb}: what was kept of it is not what its ledger says`;
+  const what = `run ${run} cannot be ${verb}: its stored data does not match its ledger`;
   return refuse('refused', what, details.slice(0, 10), `skein ${shownBy} ${run}`);
 }
 
 export function uncovered(run: string, verb: string, gaps: readonly string[]): Outcome<never> {
-  const what = `run ${run} cannot be ${verb}: its journal does not cover it`;
-  return refuse('missing', what, gaps.slice(0, 10), 'skein run --record keeps every input of the next run');
+  const what = `run ${run} cannot be ${verb}: its journal is incomplete`;
+  return refuse('missing', what, gaps.slice(0, 10), 'start the next run with --record to journal every input');
 }

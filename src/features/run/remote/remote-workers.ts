@@ -95,13 +95,13 @@ class Machine {
         if (this.#connected?.line === line) this.#lost(why);
       },
     );
-    const late = setTimeout(() => hello.reject(new Error(`nothing was heard for ${CONNECT_MS / 1000} s`)), CONNECT_MS);
+    const late = setTimeout(() => hello.reject(new Error(`no response within ${CONNECT_MS / 1000} s`)), CONNECT_MS);
     try {
       const { version, places, sandbox, tips } = await hello.promise;
-      if (version !== this.#version) throw new Error(`skein ${version} is there and ${this.#version} is here: bring both to one`);
+      if (version !== this.#version) throw new Error(`it has skein ${version} and this machine has ${this.#version}; install the same version on both`);
       if (this.#sandbox === 'full' && sandbox !== 'full')
         throw new Error(
-          `its sandbox is ${sandbox}, and agents of this run have a full one: skein doctor says there what is in the way`,
+          `its sandbox is ${sandbox}, but this run uses a full sandbox`,
         );
       this.#connected = { line, stream, places, tips: new Set(tips) };
       if (this.#isClosed) await this.close(); // meanwhile
@@ -120,7 +120,7 @@ class Machine {
     this.#connected = null;
     const left = [...this.#trying.values()];
     this.#trying.clear();
-    for (const { reject } of left) reject(new InterruptedError(`${this.name} was lost: ${why}`));
+    for (const { reject } of left) reject(new InterruptedError(`the connection to ${this.name} was lost: ${why}`));
     this.#reconnect();
   }
 
@@ -202,7 +202,7 @@ export class Machines {
     const problems = tried.flatMap((one) => (one.status === 'rejected' ? [(one.reason as Error).message] : []));
     if (problems.length === 0) return { ok: true, value: all };
     await all.close();
-    const next = 'there, in a clone of this repository: npx skein doctor';
+    const next = 'run skein doctor on that machine, in its clone of this repository';
     return refuse('missing', problems[0]!, problems.slice(1), next);
   }
 

@@ -139,7 +139,7 @@ export async function workFor(
       const { table, io: always } = await host;
       const io: ActivityIo = { ...always, signal, idempotencyKey: `${run}/${id}` };
       await bases.catch((cause: Error) => {
-        throw new InterruptedError(`what the clone stands on was not kept: ${cause.message}`);
+        throw new InterruptedError(`the base commit could not be stored on the worker: ${cause.message}`);
       });
       const { path } = await table['work.workspace']({ ...workspace, ...here }, io);
       const argv = agent.agent.argv.map((word) => word.replaceAll(`${agent.repository}/`, `${top}/`));
@@ -152,7 +152,7 @@ export async function workFor(
         { ...here, task: agent.task.id, fence, workspace: path, base, spec: agent.task },
         io,
       );
-      if (taken === null) throw new InterruptedError('what the agent did is gone with its workspace');
+      if (taken === null) throw new InterruptedError('the workspace was removed before the change could be collected');
       const printed = result.output === null ? Buffer.alloc(0) : await io.blobs.get(result.output);
       const change = await packOf(io, top, taken.commit, [base]);
       const violations = taken.violations.filter(({ rule }) => SEEN_HERE.has(rule));

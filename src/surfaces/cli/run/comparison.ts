@@ -31,9 +31,9 @@ export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
   ] as const)
     if (only.length > 0) differences.push(`only run ${run} had ${named(only)}`);
   const checks = ({ checks: list }: RunSummary): string => JSON.stringify(list.map((check) => check.command).toSorted());
-  if (checks(a) !== checks(b)) differences.push('they were held to different checks');
+  if (checks(a) !== checks(b)) differences.push('the runs used different checks');
   if (a.limits.attemptsMax !== b.limits.attemptsMax)
-    differences.push(`a task had ${a.limits.attemptsMax} attempts in run ${a.run}, ${b.limits.attemptsMax} in run ${b.run}`);
+    differences.push(`the attempt limit was ${a.limits.attemptsMax} in run ${a.run}, ${b.limits.attemptsMax} in run ${b.run}`);
   const rows = common.map((task) => ({
     id: task.id,
     title: task.title,
@@ -61,7 +61,7 @@ export function compareAgents(run: RunSummary): Comparison {
   const differences =
     names.length > 1 && shared < run.tasks.length
       ? [
-          `${shared} of ${plural(run.tasks.length, 'task')} were tried by all ${names.length} agents: the totals are of different tasks`,
+          `${shared} of ${plural(run.tasks.length, 'task')} were attempted by all ${names.length} agents, so the totals cover different tasks`,
         ]
       : [];
   const sides = names.map((name) => ({ run: run.run, agent: name, label: name }));
@@ -118,15 +118,15 @@ function sum(all: readonly Figures[]): Figures {
 }
 
 function sentence(sides: Comparison['sides'], totals: readonly Figures[]): string {
-  if (totals.every((each) => each.attempts === 0)) return 'Nobody tried anything that could be compared.';
+  if (totals.every((each) => each.attempts === 0)) return 'There are no attempts to compare.';
   const each = sides.map(({ label }, i) => {
     const { landed, tasks, saidDone, workMs, cost } = totals[i]!;
-    const price = cost === 'unknown' ? 'a cost it did not tell' : cost === 0 ? 'nothing' : money(cost);
+    const price = cost === 'unknown' ? 'an unknown cost' : `a cost of ${money(cost)}`;
     const did = `${label} landed ${landed} of ${plural(tasks, 'task')}`;
     // Of two all is said; of more the table says the rest.
     return sides.length > 2
-      ? `${did}, called ${saidDone} done`
-      : `${did} in ${formatDuration(workMs)} of work for ${price}; it called ${saidDone} done`;
+      ? `${did} and submitted ${plural(saidDone, 'change')}`
+      : `${did} in ${formatDuration(workMs)} of agent time at ${price}; it submitted ${plural(saidDone, 'change')}`;
   });
   return `${each.join(sides.length > 2 ? '; ' : '. ')}.`;
 }
@@ -145,10 +145,10 @@ export function compareText(comparison: Comparison, style: Style): string[] {
   const { sides, totals, tasks, differences } = comparison;
   const lines = wrap(style, clean(comparison.sentence), 0);
   for (const difference of differences)
-    lines.push(...wrap(style, style.paint('alarm', `not the same question: ${clean(difference)}`), 0));
+    lines.push(...wrap(style, style.paint('alarm', `not directly comparable: ${clean(difference)}`), 0));
   const some = totals.some((each) => each.outscored > 0);
   const dim = (text: string): Cell => ({ text, tone: 'dim' });
-  const head = ['', 'landed', 'refused', 'attempts', 'said done', 'verified', some ? 'outscored' : '', 'work', 'cost'].map(dim);
+  const head = ['', 'landed', 'rejected', 'attempts', 'submitted', 'verified', some ? 'outscored' : '', 'time', 'cost'].map(dim);
   const rows = sides.map(({ label }, i): Cell[] => {
     const { landed, refused, attempts, saidDone, verified, outscored, workMs, cost } = totals[i]!;
     const believed: Cell['tone'] = landed + outscored < saidDone ? 'alarm' : 'plain';
@@ -172,11 +172,11 @@ export function compareText(comparison: Comparison, style: Style): string[] {
 }
 
 function cellOf(figure: Figures | null): Cell {
-  if (figure === null || figure.attempts === 0) return { text: 'not tried', tone: 'dim' };
-  const { landed, attempts, refused, outscored, workMs, cost } = figure;
-  const what = landed > 0 ? 'landed' : outscored > 0 ? 'outscored' : refused > 0 ? 'refused' : 'no change';
+  if (figure === null || figure.attempts === 0) return { text: 'not attempted', tone: 'dim' };
+  const { landed, attempts, refused, saidDone, outscored, workMs, cost } = figure;
+  const what = landed > 0 ? 'landed' : outscored > 0 ? 'outscored' : refused > 0 ? 'rejected' : saidDone > 0 ? 'not landed' : 'no change';
   const price = cost === 'unknown' || cost === 0 ? '' : `, ${money(cost)}`;
-  const tries = attempts === 1 ? '' : ` after ${attempts}`;
+  const tries = attempts === 1 ? '' : ` after ${attempts} attempts`;
   return {
     text: `${what}${tries}, ${formatDuration(workMs)}${price}`,
     tone: landed > 0 ? 'plain' : refused > 0 ? 'alarm' : 'dim',

@@ -18,7 +18,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
   if (plan.tasks.length === 0) {
     const looks = spec.probes.map((probe) => clean(probe.says));
     const words =
-      looks.length === 0 ? 'make the baseline and say what is red' : `make the baseline, then look for ${looks.join('; ')}`;
+      looks.length === 0 ? 'run the checks and report failures' : `run the checks, then look for ${looks.join('; ')}`;
     lines.push(...wrap(style, `no tasks: a run would ${words}`, 2));
   }
   const rows = plan.tasks
@@ -35,11 +35,11 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
   if (plan.tasks.length > 0) {
     const arrow = style.unicode ? ' → ' : ' -> ';
     lines.push(...wrap(style, `critical path: ${plan.criticalPath.map(clean).join(arrow)}`, 2));
-    const faster = plan.makespanMs < plan.sequentialMs ? ` (${formatDuration(plan.sequentialMs)} one after the other)` : '';
+    const faster = plan.makespanMs < plan.sequentialMs ? ` (${formatDuration(plan.sequentialMs)} with one agent)` : '';
     lines.push(
       ...wrap(
         style,
-        `expected: ${formatDuration(plan.makespanMs)} with ${plural(plan.agentsAtOnce, 'agent')} at once${faster}; an estimate, not a promise`,
+        `estimated time: ${formatDuration(plan.makespanMs)} with ${plural(plan.agentsAtOnce, 'concurrent agent')}${faster}`,
         2,
       ),
     );
@@ -53,20 +53,20 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
       style,
       [
         limit('time', formatDuration(limits.wallTime), settings.wallTimeMs.from),
-        limit('agents at once', String(limits.agentsMax), settings.agentsMax.from),
-        limit('attempts a task', String(limits.attemptsMax), settings.attemptsMax.from),
-        limit('money', moneyCap(limits) ?? 'unknown: no cap (--max-cost USD sets one)', settings.costMax.from),
+        limit('concurrent agents', String(limits.agentsMax), settings.agentsMax.from),
+        limit('attempts per task', String(limits.attemptsMax), settings.attemptsMax.from),
+        limit('cost', moneyCap(limits) ?? 'no limit (set one with --max-cost USD)', settings.costMax.from),
         ...(prepared.costDayMax === undefined
           ? []
-          : [limit('money of 24 hours', `${money(prepared.costDayMax)} for all runs here`, settings.costDayMax.from)]),
+          : [limit('cost per 24 hours', `${money(prepared.costDayMax)} for all runs`, settings.costDayMax.from)]),
         ...AMOUNTS.flatMap(([what, name, text]) => {
           const [each, all] = [limits.each?.[what], limits.all?.[what]];
-          const words = [each === undefined ? '' : `${text(each)} each attempt`, all === undefined ? '' : `${text(all)} the run`];
+          const words = [each === undefined ? '' : `${text(each)} per attempt`, all === undefined ? '' : `${text(all)} per run`];
           const said = words.filter((word) => word !== '').join(', ');
           return said === '' ? [] : [limit(name, said, 'default')];
         }),
         ...(limits.agents ?? []).map((own) => limit(`agent ${own.name}`, ownLimits(own), 'default')),
-        limit('sandbox', spec.sandbox === 'none' ? 'none: only notices changes outside' : spec.sandbox, 'default'),
+        limit('sandbox', spec.sandbox === 'none' ? 'none: git changes are only detected' : spec.sandbox, 'default'),
       ],
       [2, 1],
     ),
@@ -77,7 +77,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
   const labelWidth = Math.max(0, ...granted.map(([label]) => label.length));
   for (const [label, values] of granted) lines.push(`  ${label.padEnd(labelWidth)}  ${clean(values.join(', '))}`);
 
-  head('commands', prepared.commands.length === 0 ? 'none' : 'all that would run');
+  head('commands', prepared.commands.length === 0 ? 'none' : 'everything that the run would start');
   // Never clipped: a command that is shown in part has not been shown.
   const width = Math.max(0, ...prepared.commands.map((command) => command.what.length));
   for (const command of prepared.commands) {
@@ -108,7 +108,7 @@ function grantRows({ allow = [], tasks, access, passEnv }: Prepared['spec']): (r
 
 function foundLines(prepared: Prepared, style: Style, head: (text: string, rest: string) => void): string[] {
   if (prepared.agentsFound.length === 0) return [];
-  head('on PATH', 'only named here; started when you ask for them, because they cost money');
+  head('agents on PATH', 'started only if you select them, because they cost money');
   return prepared.agentsFound.flatMap((agent) => [`  --agent ${agent.name}`, style.paint('dim', `      ${agent.command}`)]);
 }
 
@@ -117,11 +117,11 @@ export function preamble(prepared: Prepared, style: Style): string[] {
   const { limits, tasks, agents, reviewer, allow = [] } = prepared.spec;
   if (tasks.length === 0) return [];
   const known = moneyCap(limits);
-  const cap = known === null ? 'money cap unknown (none was given)' : `at most ${known}`;
+  const cap = known === null ? 'no cost limit' : `at most ${known}`;
   const dot = ` ${symbol(style, 'between')} `;
   const text = [
     plural(tasks.length, 'task'),
-    `${plural(prepared.plan.agentsAtOnce, 'agent')} at once (${agents.map((agent) => agent.name).join(', ')})`,
+    `${plural(prepared.plan.agentsAtOnce, 'concurrent agent')} (${agents.map((agent) => agent.name).join(', ')})`,
     `at most ${plural(attemptsMost(prepared), 'attempt')}`,
     `at most ${formatDuration(limits.wallTime)}`,
     cap,
@@ -141,7 +141,7 @@ const AMOUNTS = [
 
 function ownLimits({ atOnce, wallTime, cost, ...own }: work.AgentAllowance): string {
   return [
-    atOnce === undefined ? '' : `${atOnce} at once`,
+    atOnce === undefined ? '' : `${atOnce} concurrent`,
     wallTime === undefined ? '' : formatDuration(wallTime),
     cost === undefined ? '' : money(cost),
     ...AMOUNTS.map(([what, name, text]) => (own[what] === undefined ? '' : `${text(own[what])} ${name}`)),
@@ -153,7 +153,7 @@ function ownLimits({ atOnce, wallTime, cost, ...own }: work.AgentAllowance): str
 /** What an agent does not report cannot be counted; a cap that a person gave refuses such an agent. */
 function moneyCap({ costMax, all }: work.Limits): string | null {
   if (costMax !== null) return money(costMax);
-  return all?.cost === undefined ? null : `${money(all.cost)} of what is known`;
+  return all?.cost === undefined ? null : `${money(all.cost)} of reported cost`;
 }
 
 function limit(name: string, value: string, from: string): Cell[] {

@@ -8,6 +8,7 @@ import { type Activity, activityText } from './agent-activity.ts';
 import { type Cell, clean, clip, clock, money, plural, type Style, symbol, table } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../kernel/duration.ts';
 import { newAlerts } from './events.ts';
+import { checkStatusText } from '../../shared/summary-text.ts';
 import { titleBeside } from '../../shared/titles.ts';
 
 export const ROWS_MAX = 12; // below the fold nobody looks; the rest is counted
@@ -36,10 +37,10 @@ export function frame(
   const active = tasks.filter((task) => ['preparing', 'working', 'taking', 'vetting', 'queued', 'landing'].includes(task.state));
   const rows = active.map((task) => activeRow(task, now, style));
   const shown = rows.slice(0, Math.max(1, rowsMax));
-  const lines = [headLine(view, now, style, run.phase === 'draining' ? 'finishing work in hand' : run.phase)];
+  const lines = [headLine(view, now, style, run.phase === 'draining' ? 'finishing running tasks' : run.phase)];
   if (run.phase === 'baseline') {
     const names = run.spec.checks.map((check) => check.name).join(', ');
-    const text = `  ${symbol(style, 'working')} baseline, twice, in fresh clones: ${clean(names) || 'no checks'}`;
+    const text = `  ${symbol(style, 'working')} running the baseline checks: ${clean(names) || 'no checks'}`;
     lines.push(style.paint('dim', clip(style, text, style.width)));
   }
   for (const probe of probes.filter((each) => each.state === 'running')) {
@@ -61,7 +62,7 @@ export function frame(
     addDetail(`  ${symbol(style, 'waiting')}  ${clean(task.spec.id)}  ${clean(task.detail)}`);
   const more = rows.length - shown.length;
   const waiting = tasks.filter((task) => task.state === 'waiting' || task.state === 'ready').length;
-  const counts = [more > 0 ? `${more} more at work` : '', waiting > 0 ? `${waiting} waiting` : ''].filter((text) => text !== '');
+  const counts = [more > 0 ? `${more} more running` : '', waiting > 0 ? `${waiting} waiting` : ''].filter((text) => text !== '');
   if (counts.length > 0) lines.push(style.paint('dim', `  ${symbol(style, 'waiting')} ${counts.join(', ')}`));
   return lines;
 }
@@ -71,9 +72,11 @@ function isPaused({ state, detail, attempts }: work.TaskRecord): boolean {
   return state === 'ready' && detail !== '' && attempts.at(-1)?.outcome === 'interrupted';
 }
 
+const STATE_LABELS: Partial<Record<work.TaskState, string>> = { held: 'needs review', open: 'not done', taking: 'collecting', vetting: 'evaluating' };
+
 /** A task's state as people read it. */
 export function stateText({ state, reviewer = null }: work.TaskRecord): string {
-  return state === 'held' ? 'needs review' : state === 'vetting' && reviewer !== null ? 'reviewing' : state;
+  return state === 'vetting' && reviewer !== null ? 'reviewing' : (STATE_LABELS[state] ?? state);
 }
 
 /** Where the run stands, in one line. */
@@ -87,7 +90,7 @@ export function headLine(view: RunView, now: number, style: Style, label: string
   if (tasks.length > 0) parts.push(`${run.landed}/${tasks.length} landed`);
   const held = tasks.filter((task) => task.state === 'held').length;
   if (held > 0) parts.push(`${held} to review`);
-  if (open > 0) parts.push(`${open} open`);
+  if (open > 0) parts.push(`${open} not done`);
   parts.push(time);
   if (tasks.length > 0) parts.push(cost);
   const text = clip(style, parts.join(style.width < 70 ? ' ' : '  '), style.width);
@@ -126,7 +129,7 @@ export function newsLines(news: Exclude<RunNews, { kind: 'progress' }>, style: S
     verdict.failed > 0 ? `${verdict.failed} failed` : '',
     verdict.findings > 0 ? plural(verdict.findings, 'finding') : '',
   ].filter((text) => text !== '');
-  const said = good ? ['green', ...counts, time].join(', ') : [verdict.status, ...counts].join(', ');
+  const said = [counts.length === 0 ? checkStatusText(verdict.status) : counts.join(', '), ...(verdict.status === 'timed-out' && counts.length > 0 ? ['timed out'] : []), ...(good ? [time] : [])].join(', ');
   const cause = verdict.cause === '' ? '' : `: ${clean(verdict.cause)}`;
   const line = clip(style, `${symbol(style, good ? 'landed' : 'refused')} ${clean(verdict.check)}  ${said}${cause}`, style.width);
   return [style.paint(good ? 'dim' : verdict.status === 'unavailable' ? 'plain' : 'alarm', line)];
@@ -140,16 +143,16 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
       if (verdict.status === 'green' || !verdict.cached) continue; // what was just found out was said when its check ended
       const cause = verdict.cause === '' ? '' : `: ${clean(verdict.cause)}`;
       news.push(
-        clip(style, `${symbol(style, 'unavailable')} baseline ${verdict.status}: ${clean(verdict.check)}${cause}`, style.width),
+        clip(style, `${symbol(style, 'unavailable')} baseline ${checkStatusText(verdict.status)}: ${clean(verdict.check)}${cause}`, style.width),
       );
     }
     for (const name of after.run.baseline.unstable)
       news.push(
-        style.paint('conflict', clip(style, `${symbol(style, 'conflict')} two baselines disagree: ${clean(name)}`, style.width)),
+        style.paint('conflict', clip(style, `${symbol(style, 'conflict')} unstable at baseline: ${clean(name)}`, style.width)),
       );
   }
   for (const { state, rule, detail, runbook } of newAlerts(before?.run, after.run)) {
-    const text = state === 'firing' ? `${symbol(style, 'open')} ${rule}: ${clean(detail)} (${runbook})` : `${rule} is over`;
+    const text = state === 'firing' ? `${symbol(style, 'open')} ${rule}: ${clean(detail)} (${runbook})` : `${rule} is resolved`;
     news.push(style.paint(state === 'firing' ? 'alarm' : 'dim', clip(style, text, style.width)));
   }
   const earlier = new Map((before?.tasks ?? []).map((task) => [task.spec.id, task]));
@@ -166,7 +169,7 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
       const because = first === undefined ? '' : `: ${first.rule}: ${clean(first.detail)}`;
       if (attempt.outcome === 'refused')
         news.push(
-          style.paint('alarm', clip(style, `${symbol(style, 'refused')} ${clean(task.spec.id)} refused${because}`, style.width)),
+          style.paint('alarm', clip(style, `${symbol(style, 'refused')} ${clean(task.spec.id)} rejected${because}`, style.width)),
         );
       if (attempt.outcome === 'agent-failed')
         news.push(
@@ -180,14 +183,14 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
           ),
         );
       if ((attempt.outcome === 'refused' || attempt.outcome === 'agent-failed') && (attempt.said ?? '') !== '')
-        news.push(style.paint('dim', clip(style, `  it said: ${clean(attempt.said!)}`, style.width)));
+        news.push(style.paint('dim', clip(style, `  agent output: ${clean(attempt.said!)}`, style.width)));
       if (attempt.outcome === 'conflict')
         news.push(
           style.paint(
             'conflict',
             clip(
               style,
-              `${symbol(style, 'conflict')} ${clean(task.spec.id)} met another change; it goes on from the new tip`,
+              `${symbol(style, 'conflict')} ${clean(task.spec.id)} conflicts with a landed change; retrying on the new tip`,
               style.width,
             ),
           ),
@@ -201,7 +204,7 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
     }
     if (task.state === 'open' && old?.state !== 'open') {
       const why = task.attempts.length === 0 ? `: ${clean(task.detail)}` : ` after ${plural(task.attempts.length, 'attempt')}`;
-      news.push(style.paint('alarm', clip(style, `${symbol(style, 'open')} ${name} is open${why}`, style.width)));
+      news.push(style.paint('alarm', clip(style, `${symbol(style, 'open')} ${name} is not done${why}`, style.width)));
     }
   }
   return news;

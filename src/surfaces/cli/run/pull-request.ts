@@ -1,7 +1,7 @@
 /** The text of a pull request, from the summary of a run. Pure. */
-import { costText, standingOf, tipVerdicts } from '../../shared/summary-text.ts';
+import { checkStatusText, costText, standingOf, tipVerdicts } from '../../shared/summary-text.ts';
 import type { RunSummary } from '../../shared/schema.ts';
-import { clean } from '../../shared/terminal.ts';
+import { clean, plural } from '../../shared/terminal.ts';
 import { titleBeside } from '../../shared/titles.ts';
 
 const VIOLATIONS_SHOWN = 3; // per attempt
@@ -27,7 +27,7 @@ export function pullRequestText(summary: RunSummary): { title: string; body: str
   const verdicts = tipVerdicts(summary) ?? [];
   body.push('', '## Checks', '');
   for (const verdict of verdicts)
-    body.push(`- ${cell(verdict.check)}: ${verdict.status}${verdict.passed > 0 ? `, ${verdict.passed} passed` : ''}`);
+    body.push(`- ${cell(verdict.check)}: ${checkStatusText(verdict.status)}${verdict.passed > 0 ? ` (${plural(verdict.passed, 'test')} passed)` : ''}`);
   if (verdicts.length === 0) body.push('- none ran');
   const accepted = landed.flatMap(({ id, accepted: own = [] }) => own.map((reason) => ({ id, ...reason })));
   if (accepted.length > 0) body.push('', '## Changes that needed review', '');
@@ -43,12 +43,12 @@ export function pullRequestText(summary: RunSummary): { title: string; body: str
       }),
     ),
   );
-  if (refused.length > 0) body.push('', '## Refused on the way', '');
+  if (refused.length > 0) body.push('', '## Rejected attempts', '');
   for (const { task, attempt, violation, more } of refused.slice(0, LISTED_MAX))
     body.push(`- ${cell(task.id)} by ${cell(attempt.agent)}: ${violation.rule}: ${cell(violation.detail.slice(0, 300))}${more}`);
   const open = summary.tasks.filter((task) => task.state !== 'landed');
-  if (open.length > 0) body.push('', `Left open: ${open.map((task) => cell(task.id)).join(', ')}`);
-  body.push('', `Cost: ${costText(summary.cost)}. Sandbox: ${summary.sandbox}. Green means that these checks passed, no more.`);
+  if (open.length > 0) body.push('', `Not included: ${open.map((task) => cell(task.id)).join(', ')}`);
+  body.push('', `Cost: ${costText(summary.cost)}. Sandbox: ${summary.sandbox}. Only the checks listed above were run.`);
   return { title: heading.length > 100 ? `${heading.slice(0, 97)}...` : heading, body: `${body.join('\n')}\n` };
 }
 

@@ -73,32 +73,32 @@ export function rehearsalLines(rehearsal: RehearsalDocument, style: Style): stri
   const rows: readonly (readonly [string, string])[] = [
     [
       'time',
-      `half of ${plural(rehearsal.runs, 'virtual run')} would end within ${formatDuration(makespanMs.p50)}, nine of ten within ${formatDuration(makespanMs.p90)}`,
+      `median ${formatDuration(makespanMs.p50)}, p90 ${formatDuration(makespanMs.p90)}, over ${plural(rehearsal.runs, 'simulated run')}`,
     ],
-    ['attempts', `${attempts.p50} in the middle, up to ${attempts.p90}`],
+    ['attempts', `median ${attempts.p50}, p90 ${attempts.p90}`],
     [
       'would land',
-      `${wouldLand.p50} of ${plural(tasks, 'task')} (nine of ten runs: at least ${wouldLand.p10}); ${wouldLandInTime.p50} of them within the time box`,
+      `${wouldLand.p50} of ${plural(tasks, 'task')} (at least ${wouldLand.p10} in 90 % of runs); ${wouldLandInTime.p50} within the time limit`,
     ],
     [
       'cost',
       cost === 'unknown'
-        ? 'unknown: no agent in skein.yaml declares the price of an attempt'
+        ? 'unknown: no agent in skein.yaml declares a price'
         : `${money(cost.low)} to ${money(cost.high)}`,
     ],
     [
       'agents',
-      `${byAgents.map((each) => `${each.agents}: ${formatDuration(each.makespanMs)}`).join(dot)}; more than ${rehearsal.agentsThatPay} would hardly pay`,
+      `${byAgents.map((each) => `${each.agents}: ${formatDuration(each.makespanMs)}`).join(dot)}; more than ${rehearsal.agentsThatPay} would save little time`,
     ],
     [
       'assumed',
-      `an attempt takes ${formatDuration(model.attemptMs)} where its task says nothing else, nine of ten at most ${model.spread} times that; ` +
-        `${percent(model.refusedShare)} are refused by the checks, ${percent(model.failedShare)} end without a change; ` +
+      `an attempt takes ${formatDuration(model.attemptMs)} unless its task has an estimate, and p90 is ${model.spread} times that; ` +
+        `${percent(model.refusedShare)} are rejected by the checks, ${percent(model.failedShare)} end without a change; ` +
         `the checks of one landing take ${formatDuration(gate.ms)} (${gate.measured} of ${gate.checks} measured, the others ${formatDuration(model.checkMs)}); ` +
         `no conflicts; seed ${model.seed}`,
     ],
   ];
-  const title = `${style.paint('strong', 'rehearsal')}  ${style.paint('dim', `${plural(tasks, 'task')}, ${plural(rehearsal.agentsAtOnce, 'agent')} at once; nothing was started or done`)}`;
+  const title = `${style.paint('strong', 'estimate')}  ${style.paint('dim', `${plural(tasks, 'task')}, ${plural(rehearsal.agentsAtOnce, 'concurrent agent')}; simulated, nothing was started`)}`;
   const width = Math.max(...rows.map(([name]) => name.length)) + 4;
   return [
     title,

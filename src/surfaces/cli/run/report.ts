@@ -4,20 +4,20 @@ import type { RunSummary } from '../../shared/schema.ts';
 import { beside, type Cell, clean, clip, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../kernel/duration.ts';
 import { titleBeside } from '../../shared/titles.ts';
-import { whenLeft, goesOn, standingOf, tipVerdicts, costText, type Task, type Verdict } from '../../shared/summary-text.ts';
+import { checkStatusText, outcomeText, stopReasonText, whenLeft, goesOn, standingOf, tipVerdicts, costText, type Task, type Verdict } from '../../shared/summary-text.ts';
 type Attempt = Task['attempts'][number];
 
 const WITHOUT_RULE: Record<Attempt['outcome'], string> = {
-  running: 'still at work',
-  candidate: 'waits for its rivals',
+  running: 'still running',
+  candidate: 'waiting for competing candidates',
   landed: 'landed',
   held: 'needs review',
-  outscored: 'a rival did more',
-  nothing: 'had nothing to propose',
-  refused: 'no rule was named',
-  conflict: 'met another change on the branch',
-  interrupted: 'cut short; counts against nobody',
-  'agent-failed': 'its program failed and left no change',
+  outscored: 'another candidate scored higher',
+  nothing: 'proposed no change',
+  refused: 'no reason was recorded',
+  conflict: 'conflicted with another change on the branch',
+  interrupted: 'interrupted; does not count as an attempt',
+  'agent-failed': 'the agent failed and made no change',
 };
 const VIOLATIONS_SHOWN = 3; // per attempt; the rest is in the JSON
 const FINDINGS_SHOWN = 5; // of one kind; the page and the JSON have all
@@ -42,19 +42,21 @@ export function report(summary: RunSummary, style: Style): string[] {
     lines.push('', ...checksLine(summary, style), ...cautionLines(summary, style));
   }
   lines.push(...footer(summary, style));
-  if (summary.phase === 'interrupted' || summary.phase === 'stopped') lines.push('', ...goesOn(summary));
-  if (summary.landed > 0) lines.push('', ...nextLines(summary));
-  return lines;
+  const next = [
+    ...(summary.phase === 'interrupted' || summary.phase === 'stopped' ? goesOn(summary) : []),
+    ...(summary.landed > 0 ? [`git diff HEAD...skein/${summary.run}`, `skein land ${summary.run}`, `skein pr ${summary.run}`] : []),
+  ];
+  return [...lines, ...nextPart(next, style)];
 }
 
-/** Copyable as they are. */
-export function nextLines(summary: RunSummary): string[] {
-  return [`git diff HEAD...skein/${summary.run}`, `skein land ${summary.run}`, `skein pr ${summary.run}`];
+/** Commands are never wrapped or annotated, so that they can be copied. */
+export function nextPart(commands: readonly string[], style: Style): string[] {
+  return commands.length === 0 ? [] : ['', style.paint('strong', 'next steps'), ...commands.map((command) => `  ${command}`)];
 }
 
 function headline(summary: RunSummary, style: Style): string {
   const ended = summary.phase === 'finished' || summary.phase === 'stopped';
-  const why = summary.phase === 'stopped' ? ` (${summary.reason})` : '';
+  const why = summary.phase === 'stopped' ? ` (${stopReasonText(summary.reason)})` : '';
   const words = ended ? `${summary.phase}${why} after` : `${summary.phase}, started`;
   const time = `${words} ${formatDuration(summary.durationMs)}${ended ? '' : ' ago'}`;
   const tone = summary.exit.code === 0 ? 'dim' : summary.phase === 'finished' || !ended ? 'plain' : 'alarm';
@@ -67,7 +69,7 @@ function title(style: Style, text: string, count: string): string {
 
 function landedPart(tasks: readonly Task[], style: Style): string[] {
   const landed = tasks.filter((task) => task.state === 'landed');
-  if (landed.length === 0) return ['', title(style, 'landed', `nothing of ${plural(tasks.length, 'task')}`)];
+  if (landed.length === 0) return ['', title(style, 'landed', `0 of ${plural(tasks.length, 'task')}`)];
   const rows = landed.map((task): Cell[] => {
     const winner = task.attempts.findLast((attempt) => attempt.outcome === 'landed');
     const files = winner?.files ?? [];
@@ -81,7 +83,7 @@ function landedPart(tasks: readonly Task[], style: Style): string[] {
       { text: clean(winner?.agent ?? ''), tone: 'dim' },
       { text: plural(winner?.filesTotal ?? 0, 'file'), tone: 'dim' },
       { text: `+${added} -${removed}`, tone: 'dim' },
-      { text: closes === 0 ? '' : `closes ${closes}`, tone: 'dim' },
+      { text: closes === 0 ? '' : `fixes ${closes}`, tone: 'dim' },
       { text: (task.commit ?? '').slice(0, 9), tone: 'dim' },
     ];
   });
@@ -137,7 +139,7 @@ function refusedPart(tasks: readonly Task[], style: Style): string[] {
       .map((attempt) => ({ task, attempt })),
   );
   if (refused.length === 0) return [];
-  const lines = ['', title(style, 'refused', plural(refused.length, 'attempt'))];
+  const lines = ['', title(style, 'rejected', plural(refused.length, 'attempt'))];
   for (const { task, attempt } of refused) {
     const number = task.attempts.indexOf(attempt) + 1;
     const later = task.state === 'landed' ? style.paint('dim', ' (landed later)') : '';
@@ -145,7 +147,7 @@ function refusedPart(tasks: readonly Task[], style: Style): string[] {
     lines.push(`  ${style.paint('alarm', symbol(style, 'refused'))} ${who}${later}`);
     lines.push(...reasons(attempt, style));
     if (attempt.said !== undefined && attempt.filesTotal === 0)
-      lines.push(...beside(style, `      ${style.paint('dim', 'said')}  `, 12, clean(attempt.said), DETAIL_LINES));
+      lines.push(...beside(style, `      ${style.paint('dim', 'agent output')}  `, 20, clean(attempt.said), DETAIL_LINES));
   }
   return lines;
 }
@@ -176,7 +178,7 @@ function offeredPart({ tasks, agentsFound }: RunSummary, style: Style): string[]
   const first = singleQuoted(clean(offers[0]!.title));
   return [
     '',
-    title(style, 'offered', `${plural(offers.length, 'task')} that any agent may be given, for example`),
+    title(style, 'suggested', `${plural(offers.length, 'task')} that you can give to an agent, for example:`),
     `  skein run -m ${first} --agent ${agent}`,
   ];
 }
@@ -196,7 +198,7 @@ function openPart(summary: RunSummary, style: Style): string[] {
   ]);
   return [
     '',
-    title(style, 'open', plural(left.length, 'task')),
+    title(style, 'not done', plural(left.length, 'task')),
     ...table(style, rows, [2, 1]).flatMap((line, i) => [
       line,
       ...(isUntried(left[i]!) ? whyUntried(left[i]!, style) : []),
@@ -219,15 +221,15 @@ function forWhom(task: Task, summary: RunSummary): string {
   switch (task.state) {
     case 'open':
       if (task.goal !== null && task.detail !== '') return clean(task.detail);
-      return task.attempts.length === 0 ? 'not tried' : `after ${plural(task.attempts.length, 'attempt')}`;
+      return task.attempts.length === 0 ? 'not attempted' : `after ${plural(task.attempts.length, 'attempt')}`;
     case 'blocked':
-      return `waits for ${task.needs.filter((need) => state.get(need) !== 'landed').join(', ')}`;
+      return `waiting for ${task.needs.filter((need) => state.get(need) !== 'landed').join(', ')}`;
     case 'failed':
       return clean(task.detail);
     default:
       if (summary.reason === 'baseline-failed') return 'not started';
       if (summary.reason === 'review' && task.state === 'waiting' && task.needs.length > 0)
-        return `waits for ${task.needs.filter((need) => state.get(need) !== 'landed').join(', ')}`;
+        return `waiting for ${task.needs.filter((need) => state.get(need) !== 'landed').join(', ')}`;
       return summary.phase === 'stopped' || summary.phase === 'interrupted' ? whenLeft(summary) : task.state;
   }
 }
@@ -236,8 +238,8 @@ function whatIsHere(summary: RunSummary, style: Style): string[] {
   const lines: string[] = [];
   const verdicts = summary.baseline?.verdicts ?? [];
   const sources = new Map(summary.checks.map((check) => [check.name, check.source]));
-  const none = summary.checks.length === 0 ? 'none found' : 'stopped before they had ended';
-  lines.push('', title(style, 'checks', verdicts.length === 0 ? none : `on ${summary.base.commit.slice(0, 9)}, as committed`));
+  const none = summary.checks.length === 0 ? 'none found' : 'stopped before they finished';
+  lines.push('', title(style, 'checks', verdicts.length === 0 ? none : `on commit ${summary.base.commit.slice(0, 9)}`));
   const rows = table(
     style,
     verdicts.map((verdict) => verdictRow(verdict, sources.get(verdict.check) ?? '', style)),
@@ -251,22 +253,22 @@ function whatIsHere(summary: RunSummary, style: Style): string[] {
     for (const { command, source } of summary.checks)
       lines.push(`  ${clip(style, `${clean(command)}  (${clean(source)})`, style.width - 2)}`);
   if (summary.checks.length === 0)
-    lines.push(...wrap(style, 'Name them in skein.yaml under checks:, or give --check "npm test".', 2));
+    lines.push(...wrap(style, 'Pass --check "npm test", or list them under "checks" in skein.yaml.', 2));
   for (const name of summary.baseline?.unstable ?? [])
-    lines.push(`  ${style.paint('conflict', symbol(style, 'conflict'))} two runs of the same tree disagree: ${clean(name)}`);
-  if (summary.baseline?.serial === true) lines.push(...wrap(style, 'Tests run one at a time, because two at once disagreed.', 2));
+    lines.push(`  ${style.paint('conflict', symbol(style, 'conflict'))} unstable (two runs on the same commit gave different results): ${clean(name)}`);
+  if (summary.baseline?.serial === true) lines.push(...wrap(style, 'Tests run serially, because concurrent runs gave different results.', 2));
   const said = summary.baseline?.notes ?? [];
   for (const note of said.slice(0, NOTES_SHOWN)) lines.push(...wrap(style, clean(note), 2));
   if (said.length > NOTES_SHOWN) lines.push(style.paint('dim', `  and ${said.length - NOTES_SHOWN} more notes: --json`));
 
   lines.push(...findingsPart(summary, style));
   const red = verdicts.filter((verdict) => verdict.status === 'red' || verdict.status === 'timed-out');
-  lines.push('', title(style, 'agents', summary.agentsFound.length === 0 ? 'none on PATH' : 'on PATH; none was started'));
-  const job = red.length === 0 ? `-m 'what to do'` : `-m 'make "${clean(red[0]!.check).replaceAll(/['"]/g, '')}" green'`;
+  lines.push('', title(style, 'agents', summary.agentsFound.length === 0 ? 'none on PATH' : 'found on PATH, not started'));
+  const job = red.length === 0 ? `-m 'what to do'` : `-m 'make "${clean(red[0]!.check).replaceAll(/['"]/g, '')}" pass'`;
   for (const agent of summary.agentsFound) {
     lines.push(`  ${agent.name}`);
     lines.push(`      skein run ${job} --agent ${agent.name}`);
-    lines.push(style.paint('dim', `      starts: ${agent.command}`));
+    lines.push(style.paint('dim', `      runs: ${agent.command}`));
   }
   if (summary.agentsFound.length === 0) lines.push(`      skein run ${job} --agent './your-agent.sh {task}'`);
   return lines;
@@ -286,7 +288,7 @@ function findingsPart({ run, probes }: RunSummary, style: Style): string[] {
         lines.push(style.paint('dim', `      ${clean(finding.show)}`)); // never clipped: it is there to be copied
       }
       const more = some.length - FINDINGS_SHOWN;
-      if (more > 0) lines.push(style.paint('dim', `  and ${more} more of ${kind}: skein runs show ${run} --json`));
+      if (more > 0) lines.push(style.paint('dim', `  and ${more} more ${kind} findings: skein runs show ${run} --json`));
     }
   }
   const measures = probes.flatMap((probe) => probe.measures).filter((measure) => measure.name !== 'detection-power');
@@ -300,7 +302,7 @@ function findingsPart({ run, probes }: RunSummary, style: Style): string[] {
       lines.push(
         ...wrap(
           style,
-          `${clean(probe.says)}: ${probe.state === 'failed' ? 'could not be looked for' : 'not looked for'}${why}`,
+          `${probe.state === 'failed' ? 'failed' : 'skipped'}: the search for ${clean(probe.says)}${why}`,
           2,
         ),
       );
@@ -324,7 +326,7 @@ export function verdictRow(verdict: Verdict, source: string, style: Style): Cell
   ].filter((text) => text !== '');
   const good = verdict.status === 'green';
   const unavailable = verdict.status === 'unavailable';
-  const said = good ? counts.join(', ') || 'green' : unavailable ? verdict.status : counts.join(', ') || verdict.status;
+  const said = (unavailable ? '' : counts.join(', ')) || checkStatusText(verdict.status);
   return [
     good
       ? { text: symbol(style, 'landed'), tone: 'dim' }
@@ -350,14 +352,15 @@ function checksLine(summary: RunSummary, style: Style): string[] {
     green.length === 0
       ? []
       : [
-          `${style.paint('strong', 'checks')}  ${style.paint('dim', clip(style, `${tipVerdicts(summary) === null ? 'green at baseline' : 'green'}: ${names(green)}`, style.width - 8))}`,
+          `${style.paint('strong', 'checks')}  ${style.paint('dim', clip(style, `${tipVerdicts(summary) === null ? 'passed at baseline' : 'passed'}: ${names(green)}`, style.width - 8))}`,
         ];
-  if (green.length > 0) lines.push(...wrap(style, `detection power: ${detectionPower(summary)}`, 8));
+  if (green.length > 0) lines.push(...wrap(style, `mutation score: ${detectionPower(summary)}`, 8));
   for (const { status, check, cause } of bad) {
+    const word = checkStatusText(status);
     const why = cause === '' ? '' : `: ${clean(cause)}`;
-    const said = clip(style, `${status}: ${clean(check)}${why}`, style.width - 8);
+    const said = clip(style, `${word}: ${clean(check)}${why}`, style.width - 8);
     lines.push(
-      `${lines.length === 0 ? `${style.paint('strong', 'checks')}  ` : ' '.repeat(8)}${style.paint(status === 'unavailable' ? 'plain' : 'alarm', said.slice(0, status.length))}${said.slice(status.length)}`,
+      `${lines.length === 0 ? `${style.paint('strong', 'checks')}  ` : ' '.repeat(8)}${style.paint(status === 'unavailable' ? 'plain' : 'alarm', said.slice(0, word.length))}${said.slice(word.length)}`,
     );
   }
   return lines;
@@ -383,7 +386,7 @@ function footer(summary: RunSummary, style: Style): string[] {
 export function openTasks(summary: RunSummary, style: Style): string[] {
   const open = summary.tasks.filter((task) => !['landed', 'blocked'].includes(task.state));
   const page = summary.report === null ? [] : [`${style.paint('strong', 'report'.padEnd(8))}${clean(summary.report)}`];
-  if (open.length === 0) return [`run ${summary.run} has no open task`, ...page];
+  if (open.length === 0) return [`run ${summary.run} has no open tasks`, ...page];
   const lines: string[] = [...page, ...(page.length > 0 ? [''] : [])];
   for (const task of open) {
     lines.push(`${style.paint('alarm', symbol(style, 'open'))} ${style.paint('strong', clean(task.id))}  ${clean(task.title)}`);
@@ -391,7 +394,7 @@ export function openTasks(summary: RunSummary, style: Style): string[] {
     for (const attempt of task.attempts) {
       const number = task.attempts.indexOf(attempt) + 1;
       lines.push(
-        style.paint('dim', `  attempt ${number} by ${clean(attempt.agent)}: ${attempt.outcome}`),
+        style.paint('dim', `  attempt ${number} by ${clean(attempt.agent)}: ${outcomeText(attempt.outcome)}`),
         ...reasons(attempt, style),
       );
     }
@@ -400,7 +403,7 @@ export function openTasks(summary: RunSummary, style: Style): string[] {
     if (last?.change != null) {
       const change = last.change.slice(0, 12);
       lines.push(
-        '  its last change, to look at or to start from:',
+        '  to inspect or apply its last change:',
         `      git show ${change}`,
         `      git cherry-pick -n ${change}`,
       );

@@ -108,16 +108,16 @@ async function until(
   let interrupts = 0;
   const forget = surface.onSignal((signal) => {
     if (signal !== 'SIGINT') {
-      say(`${signal}: stopping; skein resume ${live.run} goes on`);
+      say(`${signal}: stopping; continue with skein resume ${live.run}`);
       live.kill();
       return;
     }
     interrupts += 1;
     if (interrupts === 1) {
-      say('work in hand finishes and lands, nothing new starts; Ctrl-C again stops at once');
+      say('finishing running tasks and starting no new ones; press Ctrl-C again to stop immediately');
       live.drain();
     } else {
-      say(`stopping at once; skein resume ${live.run} goes on`);
+      say(`stopping immediately; continue with skein resume ${live.run}`);
       live.kill();
     }
   });
@@ -147,12 +147,12 @@ export async function superviseRun(
   try {
     view = await watch.follow(live, new ActivityWatch(options.fleet.repository, live.run));
   } catch (error) {
-    const what = `run ${live.run} lost its host: ${(error as Error).message}`;
-    const next = `what had landed stays landed; skein resume ${live.run}`;
+    const what = `run ${live.run} failed: ${(error as Error).message}`;
+    const next = `landed changes are kept; continue with skein resume ${live.run}`;
     return fail(surface, options.json, { kind: 'refused', what, details: [], next });
   }
   const { failOnOpen, agentsFound } = options;
-  const meanwhile = (await live.meanwhile()).map((change) => `while it ran, in your own tree: ${change}`);
+  const meanwhile = (await live.meanwhile()).map((change) => `changed in your working tree during the run: ${change}`);
   const held = view.run.phase === 'stopped' ? await options.fleet.halts() : null;
   const halts = held?.ok === true ? held.value : [];
   const notes = [...options.notes, ...unguarded(view), ...meanwhile];
@@ -168,6 +168,6 @@ export async function superviseRun(
 /** A run whose checks were all red or absent at the start lands what nobody looked at; its owner has to hear that first. */
 function unguarded({ run }: RunView): string[] {
   if (run.baseline === null || run.landed === 0 || run.baseline.verdicts.some((verdict) => verdict.status === 'green')) return [];
-  const why = run.baseline.verdicts.length === 0 ? 'no check was found' : 'no check was green at the start';
-  return [`${why}: hardly anything guarded what landed; read it before you use it`];
+  const why = run.baseline.verdicts.length === 0 ? 'no check was found' : 'no check passed at the start';
+  return [`${why}, so the landed changes are largely unchecked; review them before you use them`];
 }

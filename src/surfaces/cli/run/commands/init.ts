@@ -46,17 +46,17 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const more = changes.length > LINES_MAX ? [`and ${changes.length - LINES_MAX} more lines`] : [];
     return fail(surface, json, {
       kind: 'usage',
-      what: `${path} is there already, and skein init never overwrites`,
+      what: `${path} already exists, and skein init never overwrites it`,
       details:
         changes.length === 0
-          ? ['it says what would be written']
-          : ['what would be written differs in:', ...changes.slice(0, LINES_MAX), ...more],
-      next: 'skein init --print shows all of it; move yours away to have it written',
+          ? ['it is identical to the generated file']
+          : ['the generated file differs in these lines:', ...changes.slice(0, LINES_MAX), ...more],
+      next: 'skein init --print shows the generated file; rename yours to write it',
     });
   }
   emit(surface, json, documentOf(path, true, text), () => [
     `wrote ${path}`,
-    'As it stands it says what a run without it does: change it, or take it away. skein plan shows what it does.',
+    'It holds the detected defaults. Edit it, then run skein plan to see the effect.',
   ]);
   return 0;
 }

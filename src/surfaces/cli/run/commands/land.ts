@@ -32,7 +32,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const name = branch.replace('refs/heads/', '');
     const move =
       how === 'already there'
-        ? `holds this work already, at ${to.slice(0, 9)}`
+        ? `already contains these changes, at ${to.slice(0, 9)}`
         : `${from.slice(0, 9)}..${to.slice(0, 9)} (${how})`;
     return [
       `${style.paint('strong', name)}  ${move}  ${style.paint('dim', plural(tasks.length, 'task'))}`,
@@ -42,8 +42,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
         [2],
       ),
       ...notes.map((note) => clean(note)),
-      ...(left === 0 ? [] : [`not included: ${plural(left, 'unfinished task')}; skein status ${run.value}`]),
-      ...(how === 'already there' ? [] : ['', `git reset --keep ${from.slice(0, 12)}   undoes this`]),
+      ...(left === 0 ? [] : [`not included: ${plural(left, 'unfinished task')}; see skein status ${run.value}`]),
+      ...(how === 'already there' ? [] : ['', `to undo: git reset --keep ${from.slice(0, 12)}`]),
     ];
   });
   return 0;

@@ -7,6 +7,7 @@ import { RunTranscripts, type Transcript, type TranscriptEvent } from '../../../
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { chosenRun, type ExitCode, fail, runNumber, styleOf, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { outcomeText } from '../../../shared/summary-text.ts';
 import { clean } from '../../../shared/terminal.ts';
 import { eventLines } from '../transcript-text.ts';
 
@@ -95,7 +96,7 @@ async function* attemptsSoFar(
       const own = transcripts.read(key, agent);
       if (own !== null && own.events.length > 0) {
         const isCut = !isRunning && own.events.at(-1)?.type !== 'end';
-        yield { ...own, outcome, note: isCut ? 'the transcript has no end: Skein was killed or the disk was full' : null };
+        yield { ...own, outcome, note: isCut ? 'the transcript is incomplete: Skein was killed or the disk was full' : null };
       } else if (isRunning) yield { ...key, role: 'agent', agent, outcome, events: [], note: null };
       // oxlint-disable-next-line no-await-in-loop -- one attempt in memory at a time
       else yield { ...key, role: 'agent', agent, outcome, ...(await rebuild(task, attempt)) };
@@ -154,7 +155,7 @@ function textPrinter(surface: Surface, { reading, task: wanted }: Selection, ful
       const key = `${role}/${fence}/${task}`;
       const since = began.get(key) ?? events[0]?.at;
       if (since !== undefined) began.set(key, since);
-      const about = [role === 'reviewer' ? `reviewer ${agent}` : agent, role === 'reviewer' ? '' : (outcome ?? '')].join('  ');
+      const about = [role === 'reviewer' ? `reviewer ${agent}` : agent, role === 'reviewer' ? '' : outcomeText(outcome ?? '')].join('  ');
       const heading = `${style.paint('strong', `${clean(task)}#${fence}`)}  ${style.paint('dim', clean(about).trimEnd())}`;
       const lines = [
         ...(key === current ? [] : current === '' ? [heading] : ['', heading]),

@@ -15,7 +15,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!read.ok) return fail(surface, json, read.problem);
   const { summary } = read.value;
   if (summary.landed === 0) {
-    const what = `run ${run.value} landed nothing, so there is nothing to propose`;
+    const what = `run ${run.value} has no landed changes to put in a pull request`;
     return fail(surface, json, { kind: 'refused', what, details: [], next: `skein runs open ${run.value}` });
   }
   const text = pullRequestText(summary);
@@ -33,7 +33,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
           style.paint('strong', text.title),
           '',
           text.body.trimEnd(),
-          ...(flags.on('print') ? [] : ['', style.paint('dim', `not opened: ${result.why}`), ...result.commands]),
+          ...(flags.on('print') ? [] : ['', style.paint('dim', `no pull request was opened: ${result.why}`), ...result.commands]),
         ],
   );
   return 0;

@@ -17,7 +17,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const word = flags.words[0];
   if (word?.startsWith('halt/') === true) return resumeHalt(fleet, word, flags, json, surface);
   if (flags.text('reason') !== null) {
-    const wrong = usage('a reason is kept with the end of a halt, not with a run', 'skein resume halt/N --reason TEXT');
+    const wrong = usage('--reason applies to lifting a halt, not to resuming a run', 'skein resume halt/N --reason TEXT');
     return fail(surface, json, wrong.problem);
   }
   // The file's limits were the first sitting's: only what is said now changes them. The money of the day is of all runs.
@@ -51,7 +51,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   };
   const raised = await fleet.raised(run.value, changed);
   if (raised.ok && raised.value.length > 0) {
-    const loosens = [`run ${run.value} may use more than before:`, ...raised.value.map((each) => `  ${raisedText(each)}`)];
+    const loosens = [`this raises limits of run ${run.value}:`, ...raised.value.map((each) => `  ${raisedText(each)}`)];
     const refused = await refusalToLoosen(flags, surface, loosens);
     if (refused !== null) return fail(surface, json, refused);
   }
@@ -78,7 +78,7 @@ async function resumeHalt(fleet: Fleet, id: string, flags: Parsed, json: boolean
   emit(surface, json, { schema: 'skein.resume-halt.v1', ...report }, (style) => [
     !over
       ? waitsFor(report)
-      : `${id} is over: ${share === 100 ? `${whole} may go on` : `${share} % of ${isOfMesh(scope) ? `the programs of ${whole}` : whole} may go first, then 50 %, then all`}`,
+      : `${id} is lifted: ${share === 100 ? `${whole} may continue` : `${isOfMesh(scope) ? 'programs' : 'agents'} of ${whole} restart in stages: ${share} %, then 50 %, then all`}`,
     ...(still.length === 0 ? [] : ['also in force:', ...still.map((row) => `  ${rowText(row, style)}`)]),
     ...(over ? [`${style.paint('dim', 'next:')}  ${covers === undefined ? runGoesOn(scope) : endOf(covers)}`] : []),
   ]);

@@ -31,15 +31,15 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
 function noAgent(prepared: Prepared, flags: Parsed): Problem | null {
   const { tasks, agents } = prepared.spec;
   if (tasks.length === 0 || agents.some((agent) => agent.only === null)) return null;
-  const found = prepared.agentsFound.map((agent) => `${flags.commandLine('--agent', agent.name)}    # starts: ${agent.command}`);
+  const found = prepared.agentsFound.map((agent) => `${flags.commandLine('--agent', agent.name)}    # runs: ${agent.command}`);
   return {
     kind: 'missing',
-    what: `${plural(tasks.length, 'task')}, and no agent to do ${tasks.length === 1 ? 'it' : 'them'}: an agent is started only when you ask for it`,
+    what: `no agent was selected for ${plural(tasks.length, 'task')}: Skein starts an agent only if you name it with --agent`,
     details:
-      found.length > 0 ? ['on PATH, each with the line that would use it:', ...found] : ['no agent program was found on PATH'],
+      found.length > 0 ? ['to use an agent found on PATH:', ...found] : ['no agent program was found on PATH'],
     next:
       found.length > 0
-        ? 'choose one of these lines, or give any command'
+        ? 'run one of these commands, or pass your own command to --agent'
         : flags.commandLine('--agent', './your-agent.sh {task}'),
   };
 }

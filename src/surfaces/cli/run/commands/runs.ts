@@ -5,6 +5,7 @@ import { type Parsed, usage } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { readRun } from '../../../shared/reading.ts';
 import { openTasks, report } from '../report.ts';
+import { stopReasonText } from '../../../shared/summary-text.ts';
 import { iso } from '../../../shared/summary.ts';
 import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { bytes, type Cell, plural, type Style, table } from '../../../shared/terminal.ts';
@@ -17,7 +18,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const action = flags.words[0] ?? 'list';
   if (!ACTIONS.includes(action)) {
-    const wrong = usage(`skein runs cannot "${action}"${hint(action, ACTIONS)}`, `skein runs [${ACTIONS.join('|')}]`);
+    const wrong = usage(`skein runs has no subcommand "${action}"${hint(action, ACTIONS)}`, `skein runs [${ACTIONS.join('|')}]`);
     return fail(surface, json, wrong.problem);
   }
   const here = await surface.openFleet(surface.cwd);
@@ -26,7 +27,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (action === 'list') return list(fleet, json, surface);
   if (action === 'prune') return prune(fleet, flags, json, surface);
   if (action === 'drop' && flags.words[1] === undefined)
-    return fail(surface, json, usage('skein runs drop needs the run to remove', 'skein runs drop 12').problem);
+    return fail(surface, json, usage('skein runs drop needs the number of the run to remove', 'skein runs drop 12').problem);
   const run = await chosenRun(fleet, flags.words[1]);
   if (!run.ok) return fail(surface, json, run.problem);
   if (action === 'drop') {
@@ -53,7 +54,7 @@ async function list(fleet: Fleet, json: boolean, surface: Surface): Promise<Exit
   const rows = await fleet.list();
   const runs = rows.map((row) => ({ ...row, startedAt: iso(row.startedAt) }));
   emit(surface, json, { schema: 'skein.runs.v1', runs }, (style) =>
-    rows.length === 0 ? ['no runs yet: skein run'] : listText(rows, style),
+    rows.length === 0 ? ['no runs yet; start one with skein run'] : listText(rows, style),
   );
   return 0;
 }
@@ -64,7 +65,7 @@ export function listText(rows: readonly RunRow[], style: Style): string[] {
     rows.map((row): Cell[] => [
       { text: row.run, tone: 'strong' },
       { text: row.phase, tone: row.phase === 'interrupted' || row.phase === 'unreadable' ? 'alarm' : 'dim' },
-      { text: row.reason === row.phase ? '' : row.reason, tone: 'dim' },
+      { text: row.reason === 'done' ? '' : stopReasonText(row.reason), tone: 'dim' },
       { text: row.tasks === 0 ? 'no tasks' : `${row.landed} of ${plural(row.tasks, 'task')} landed` },
       { text: row.startedAt === 0 ? '' : iso(row.startedAt).slice(0, 16).replace('T', ' '), tone: 'dim' },
       { text: row.branch.replace('refs/heads/', ''), tone: 'dim' },
@@ -94,7 +95,7 @@ async function prune(fleet: Fleet, flags: Parsed, json: boolean, surface: Surfac
   const word = dryRun ? 'would be removed' : 'removed';
   const text =
     removed.length === 0
-      ? `nothing to prune: the last ${keep} runs and those of ${plural(days, 'day')} are kept`
+      ? `nothing to prune: the newest ${plural(keep, 'run')} and runs younger than ${plural(days, 'day')} are kept`
       : `${plural(removed.length, 'run')} ${word}: ${removed.join(', ')}`;
   emit(surface, json, { schema: 'skein.removed.v1', removed, dryRun }, () => [text]);
   return 0;

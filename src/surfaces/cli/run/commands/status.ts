@@ -3,8 +3,9 @@ import type { work } from '../../../../contracts/index.ts';
 import { type Activity, activityText, ActivityWatch } from '../agent-activity.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { headLine, stateText } from '../progress.ts';
+import { nextPart } from '../report.ts';
 import { readRun, type Read } from '../../../shared/reading.ts';
-import { costText, goesOn } from '../../../shared/summary-text.ts';
+import { costText, goesOn, outcomeText } from '../../../shared/summary-text.ts';
 import { costOf, endOf, haltWords, iso } from '../../../shared/summary.ts';
 import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { bytes, type Cell, clean, clock, money, plural, type Style, symbol, table } from '../../../shared/terminal.ts';
@@ -66,7 +67,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   emit(surface, json, document, (style) => [
     ...next.flatMap((halt) => [
       style.paint('alarm', clean(haltWords(halt))),
-      ...(endOf(halt) === '' ? [] : [`  ends with  ${endOf(halt)}`]),
+      ...(endOf(halt) === '' ? [] : [`  to lift it: ${endOf(halt)}`]),
     ]),
     ...statusText(read.value, surface.now(), style, agents),
   ]);
@@ -100,11 +101,11 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
   const title = (text: string, rest: string): string => `${style.paint('strong', text)}  ${style.paint('dim', rest)}`;
   if (reading.state === 'stored') {
     const over = summary.phase === 'finished' || summary.phase === 'stopped';
-    const text = over ? `ended; as of ${iso(at)}` : `interrupted: its process is gone; as of ${iso(at)}`;
+    const text = over ? `ended; as of ${iso(at)}` : `interrupted: its process died; as of ${iso(at)}`;
     lines.push(over ? style.paint('dim', `  ${text}`) : style.paint('alarm', `  ${symbol(style, 'open')} ${text}`));
   }
   for (const halt of summary.halts) lines.push(style.paint('alarm', `  ${symbol(style, 'open')} ${clean(haltWords(halt))}`));
-  if (reading.state === 'stored' && summary.phase !== 'finished') lines.push('', ...goesOn(summary));
+  if (reading.state === 'stored' && summary.phase !== 'finished') lines.push(...nextPart(goesOn(summary), style));
   const tasks = view.tasks.slice(0, TASKS_SHOWN).map((task): Cell[] => [
     {
       text: symbol(style, MARKS[task.state]),
@@ -124,7 +125,7 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
     .slice(0, AGENTS_SHOWN)
     .map((activity): Cell[] => [{ text: `${clean(activity.task)}#${activity.fence}` }, { text: activityText(activity, style) }]);
   if (agents.length > 0)
-    lines.push('', title('agents', `skein logs ${run} shows everything`), ...table(style, activities, [1, 0]));
+    lines.push('', title('agents', `skein logs ${run} has the full transcripts`), ...table(style, activities, [1, 0]));
   if (agents.length > AGENTS_SHOWN) lines.push(style.paint('dim', `  and ${agents.length - AGENTS_SHOWN} more: --json`));
   lines.push('', title('processes', reading.processes.length === 0 ? 'none' : String(reading.processes.length)));
   const rows = reading.processes.map((process): Cell[] => [
@@ -146,7 +147,7 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
       { text: clean(attempt.agent), tone: 'dim' },
       // What waits for its turn or its check is no agent at work.
       {
-        text: attempt.outcome === 'running' && task.state !== 'working' ? stateText(task) : attempt.outcome,
+        text: attempt.outcome === 'running' && task.state !== 'working' ? stateText(task) : outcomeText(attempt.outcome),
         tone: ['refused', 'agent-failed'].includes(attempt.outcome) ? 'alarm' : 'dim',
       },
       { text: leaseCost(task, attempt) },
