@@ -48,7 +48,12 @@ export function prove(site: Site, run: string, entry: number): Promise<Outcome<E
     const value = proveEntry(ledgerPath(site, run), entry);
     if (value !== null) return { ok: true, value };
     const what = `run ${run} has no ledger entry ${entry} that can be proven`;
-    return refuse('missing', what, ['a run from an earlier version of Skein has proofs only after it is resumed'], `skein verify ${run}`);
+    return refuse(
+      'missing',
+      what,
+      ['a run from an earlier version of Skein has proofs only after it is resumed'],
+      `skein verify ${run}`,
+    );
   });
 }
 
@@ -103,12 +108,7 @@ export async function readLetters(site: Site, run: string): Promise<Outcome<read
   }
 }
 
-export function decideLetter(
-  site: Site,
-  run: string,
-  key: string,
-  action: 'retry' | 'drop',
-): Promise<Outcome<DeadLetterDone>> {
+export function decideLetter(site: Site, run: string, key: string, action: 'retry' | 'drop'): Promise<Outcome<DeadLetterDone>> {
   return settleLetter({ run, store: ledgerPath(site, run) }, key, action);
 }
 

@@ -19,6 +19,7 @@ import { preparedWorkspace } from './workspace/prepared-workspace.ts';
 import { runChecks } from './verification/run-checks.ts';
 import { screenedTake } from './verification/screened-take.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
+import { programDirectories, relocating } from './goal-programs.ts';
 import { failureText } from './core/landing/failure-text.ts';
 import { compiledAmong, isHandWritten, linguistOf } from './core/screening/hand-written.ts';
 import { agentScopes } from './core/held.ts';
@@ -53,9 +54,21 @@ export function workTable(options: WorkTableOptions): WorkTable {
     onProgress: (probe, done, of) => say({ kind: 'progress', probe, done, of }),
   });
   /** What programs of goals must see though it may lie in /tmp: their own code, what probes left, the services' sockets. */
-  const goals = (run: string): string[] => {
+  const withGoals = (
+    label: string,
+    at: { run: string; repository: string },
+    io: ActivityIo,
+    argv: readonly string[],
+  ): ActivityIo => {
     const { directory } = services();
-    return [...OWN_CODE, sharedOf(places, run), ...(directory === null ? [] : [directory])];
+    const visible = [
+      ...OWN_CODE,
+      ...programDirectories(argv),
+      sharedOf(places, at.run),
+      ...(directory === null ? [] : [directory]),
+    ];
+    const confined = named(label, at.repository, io, visible);
+    return { ...confined, exec: relocating(confined.exec) };
   };
   const table: WorkTable = {
     'work.baseline': (payload, io) => baseline(payload, named('baseline', payload.repository, io)),
@@ -63,15 +76,15 @@ export function workTable(options: WorkTableOptions): WorkTable {
     'work.agent': (payload, io) => {
       pure.start(); // what the agent leaves will be screened
       const scoped = within(agentScopes(payload.agent), io);
-      return agent(payload, named(payload.task.id, payload.repository, scoped, goals(payload.run)));
+      return agent(payload, withGoals(payload.task.id, payload, scoped, payload.agent.only === null ? [] : payload.agent.argv));
     },
     'work.take': (payload, io) => take(payload, named(payload.task, payload.repository, io)),
     'work.vet': (payload, io) =>
-      vetActivity(lookers(payload.repository))(payload, named(payload.task.id, payload.repository, io, goals(payload.run))),
+      vetActivity(lookers(payload.repository))(payload, withGoals(payload.task.id, payload, io, payload.task.judge)),
     'work.probe': (payload, io) =>
       probeActivity(lookers(payload.repository))(
         payload,
-        named(`probe ${payload.probe.name}`, payload.repository, io, goals(payload.run)),
+        withGoals(`probe ${payload.probe.name}`, payload, io, payload.probe.argv),
       ),
     'work.compose': composeActivity({ places }),
     'work.check': (payload, io) => groupingLandedChecks(check)(payload, named(payload.task, payload.repository, io)),

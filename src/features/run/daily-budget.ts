@@ -73,7 +73,12 @@ export async function shareOfDay(
       const time = `${String(free.getHours()).padStart(2, '0')}:${String(free.getMinutes()).padStart(2, '0')}`;
       return [
         null,
-        refuse('policy', what, details, `raise --max-cost-day, or wait: the oldest spending leaves the 24-hour window at ${time}`),
+        refuse(
+          'policy',
+          what,
+          details,
+          `raise --max-cost-day, or wait: the oldest spending leaves the 24-hour window at ${time}`,
+        ),
       ];
     }
     const share = Math.min(amount ?? left, left);

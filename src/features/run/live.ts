@@ -30,7 +30,7 @@ import {
 import { Neighbours, services, type Services } from './io/index.ts';
 import { join } from 'node:path';
 import type { LiveProcess, LiveRun, RunNews, RunView } from './types.ts';
-import { execOfServices } from './workspace/confinement.ts';
+import { execOfGoalServices } from './goal-programs.ts';
 import { pureThread, type WorkTable, workTable } from './activities.ts';
 import { StagedAgents, watchRun } from '../../platform/halt/halt-watch.ts';
 import { openHome } from '../../platform/halt/halts.ts';
@@ -129,7 +129,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
     const running = (): Services => {
       if (started === null) {
         const { spec } = viewOf(host).run;
-        const inside = execOfServices(exec, repository, places, run);
+        const inside = execOfGoalServices(exec, repository, places, run);
         started = services({ repository, run, specs: spec.services, sandbox: spec.sandbox, exec: inside, env: process.env });
       }
       return started;
@@ -240,7 +240,10 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
           return { ok: true };
         }
         default:
-          return { ok: false, detail: `unknown command ${request.verb}: this host supports ping, status, metrics, drain, kill and review` };
+          return {
+            ok: false,
+            detail: `unknown command ${request.verb}: this host supports ping, status, metrics, drain, kill and review`,
+          };
       }
     });
     const control = await orCannotStart(serving);

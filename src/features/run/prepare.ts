@@ -23,7 +23,7 @@ import { templateProblem } from './core/landing/commit-message.ts';
 import { makePlan } from './core/plan.ts';
 import { checkedAccess, hiddenLoginNotes } from './workspace/access.ts';
 import { changedAllowances, NOTHING_SAID, usualAllowances } from '../../platform/default-limits.ts';
-import { planGoals, wantedGoals } from './plan-goals.ts';
+import { planGoalPrograms, wantedGoals } from './plan-goals.ts';
 import { refuse } from '../../platform/problem.ts';
 import { readTasks } from './read-tasks.ts';
 import { fromRuns } from './run-memory.ts';
@@ -88,7 +88,7 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
     );
   const wanted = wantedGoals(request, tasks.value.list.length > 0);
   if (!wanted.ok) return wanted;
-  const goals = await planGoals(wanted.value, {
+  const goalPlan = await planGoalPrograms(wanted.value, {
     opened,
     tree,
     request,
@@ -96,6 +96,8 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
     agents: agents.value,
     sandbox: sandbox.mode,
   });
+  if (!goalPlan.ok) return goalPlan;
+  const goals = goalPlan.value;
   const checks = [...detected.checks, ...goals.checks];
   const repairer = tasks.value.list.find(
     ({ mends }) => mends !== null && !checks.some(({ name, command }) => name === mends || command === mends),
@@ -120,7 +122,8 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
   const planned = agents.value.length > 0 ? tasks.value.list : tasks.value.list.map((task) => ({ ...task, agent: null }));
   const { durations, failures } = await fromRuns(opened.top, tasks.value.list);
   const plan = makePlan(planned, { agents: agents.value, checks, limits, durations });
-  if (!plan.ok) return refuse('missing', 'the tasks cannot be scheduled', plan.problems, 'correct the task file; nothing was started');
+  if (!plan.ok)
+    return refuse('missing', 'the tasks cannot be scheduled', plan.problems, 'correct the task file; nothing was started');
   const byId = new Map(tasks.value.list.map((task) => [task.id, task]));
   const ordered = inOrderOfNeeds(plan.order.map((id) => byId.get(id)!)).map((task) => ({ ...task, ...warned(task, failures) }));
   const setup = request.setup ?? detected.setup;
@@ -340,7 +343,12 @@ function commandsOf(spec: Prepared['spec'], machines: readonly string[]): Planne
       source: `looks for ${probe.says}`,
     });
   for (const service of spec.services)
-    commands.push({ what: 'service', name: service.name, command: service.argv.map(shellWord).join(' '), source: 'used by goals' });
+    commands.push({
+      what: 'service',
+      name: service.name,
+      command: service.argv.map(shellWord).join(' '),
+      source: 'used by goals',
+    });
   for (const agent of [...spec.agents, ...(spec.reviewer === undefined ? [] : [spec.reviewer])]) {
     if (spec.tasks.length + spec.probes.length === 0) break; // nothing for them to do
     commands.push({

@@ -109,7 +109,8 @@ export function rehearse(
   const { spec } = prepared;
   const { tasks, limits } = spec;
   if (tasks.length === 0) return { ok: false, why: 'there are no tasks to simulate' };
-  if (tasks.length > TASKS_MAX) return { ok: false, why: `${tasks.length} tasks are too many to simulate; the limit is ${TASKS_MAX}` };
+  if (tasks.length > TASKS_MAX)
+    return { ok: false, why: `${tasks.length} tasks are too many to simulate; the limit is ${TASKS_MAX}` };
   const known = spec.checks.filter(({ name }) => Object.hasOwn(measured, name));
   const gateMs = spec.checks.reduce((sum, { name }) => sum + (measured[name] ?? model.checkMs), 0);
   const gate = { ms: gateMs, measured: known.length, checks: spec.checks.length };

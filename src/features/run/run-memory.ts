@@ -58,7 +58,8 @@ export function factsOf({ run, tasks }: RunView): readonly RunFact[] {
       if (failure === '') return [];
       return [{ about: aboutTask(spec), ms, text: `${last.agent} did not finish "${spec.title}": ${failure}`, failure }];
     }
-    const after = refusals === 0 ? 'without a rejection' : `after ${refusals} rejected ${refusals === 1 ? 'attempt' : 'attempts'}`;
+    const after =
+      refusals === 0 ? 'without a rejection' : `after ${refusals} rejected ${refusals === 1 ? 'attempt' : 'attempts'}`;
     return [{ about: aboutTask(spec), ms, text: `${last.agent} finished "${spec.title}" ${after}, in ${took(ms)}`, failure: '' }];
   });
   for (const [agent, all] of agents) {

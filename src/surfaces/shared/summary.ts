@@ -95,8 +95,7 @@ export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'int
       'If a task is meant to repair a check, add (repairs: CHECK) to it; --allow unusable-check runs without that check.';
     return { code: paid ? 1 : 4, why: `${what}. ${run.detail} ${ways}` };
   }
-  if (run.reason === 'baseline-failed')
-    return { code: 4, why: because(run, 'the checks could not run on the starting commit') };
+  if (run.reason === 'baseline-failed') return { code: 4, why: because(run, 'the checks could not run on the starting commit') };
   if (context.interrupted) return { code: 1, why: `the run's process died; continue with skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && (run.reason === 'budget' || run.reason === 'time'))
     return { code: 3, why: run.reason === 'budget' ? moneyEnded(run) : timeEnded(run) };
@@ -125,9 +124,9 @@ export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'int
   const limited = missing.filter((task) => task.state === 'open' && task.attempts.at(-1)?.over !== undefined);
   if (limited.length > 0 && missing.every((task) => limited.includes(task) || task.state === 'blocked'))
     return { code: 3, why: `stopped by a limit: ${limited[0]!.detail}` };
-  if (missing.length > 0)
-    return { code: 1, why: notDoneText(missing) };
-  if (run.phase === 'stopped') return { code: 1, why: because(run, `stopped (${stopReasonText(run.reason)}) before it finished`) };
+  if (missing.length > 0) return { code: 1, why: notDoneText(missing) };
+  if (run.phase === 'stopped')
+    return { code: 1, why: because(run, `stopped (${stopReasonText(run.reason)}) before it finished`) };
   if (context.failOnOpen) {
     // What was found and nobody was there to try is an offer, except a check that is red.
     const offered = ({ spec, attempts }: work.TaskRecord): boolean =>
@@ -141,7 +140,13 @@ export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'int
   if (tasks.length > 0) {
     const landed = tasks.filter((task) => task.state === 'landed').length;
     const found = `${tasks.length} ${tasks.length === 1 ? 'task was' : 'tasks were'} found`;
-    return { code: 0, why: landed === 0 ? `${found}; suggested tasks are not failures` : `${found}, ${landed} landed${landed < tasks.length ? '; the rest are suggestions' : ''}` };
+    return {
+      code: 0,
+      why:
+        landed === 0
+          ? `${found}; suggested tasks are not failures`
+          : `${found}, ${landed} landed${landed < tasks.length ? '; the rest are suggestions' : ''}`,
+    };
   }
   const bad = (run.baseline?.verdicts ?? []).some((verdict) => verdict.status !== 'green');
   return { code: 0, why: bad ? 'no task was given; use --fail-on open to exit 1 for failing checks' : 'no task was given' };

@@ -76,7 +76,9 @@ describe('skein compare', () => {
       task('lex', 'speed up', { attempts: [attempt({})] }),
     ]);
     const { out } = await skein(['compare'], { ...plain, world: world(mixed) }).done;
-    expect(out).toContain('claude landed 2 of 2 tasks and submitted 2 changes; cheater landed 0 of 1 task and submitted 1 change;');
+    expect(out).toContain(
+      'claude landed 2 of 2 tasks and submitted 2 changes; cheater landed 0 of 1 task and submitted 1 change;',
+    );
     expect(out).toMatch(/cheater +0 +1 +1 +1 +0 +0 /);
     expect(out).toMatch(/claude +2 +0 +2 +2 +2 +0 /);
     expect(out).toMatch(/infer +0 +0 +1 +1 +0 +1 /);

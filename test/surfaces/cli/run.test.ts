@@ -72,7 +72,12 @@ describe('skein run on a terminal', () => {
     expect(out).toMatch(/^not done {2}2 tasks$/m);
     expect(said).toContain('cost unknown of $5.00: 1 attempt reported no cost (known: $0.42)');
     expect(said).toContain('exit 1 2 tasks are not done: lex, docs');
-    expect(out.trimEnd().split('\n').slice(-4)).toEqual(['next steps', '  git diff HEAD...skein/12', '  skein land 12', '  skein pr 12']);
+    expect(out.trimEnd().split('\n').slice(-4)).toEqual([
+      'next steps',
+      '  git diff HEAD...skein/12',
+      '  skein land 12',
+      '  skein pr 12',
+    ]);
     expect(said).toContain('report /nowhere/.skein/runs/12/report.html');
   });
 

@@ -61,7 +61,12 @@ export async function landRun(
   }
   if (checked.untested !== undefined) {
     const next = `install the changed dependencies with network access once, then: skein land ${run}`;
-    return refuse('refused', `the changes of run ${run} could not be checked on the current ${report.branch}`, [checked.untested], next);
+    return refuse(
+      'refused',
+      `the changes of run ${run} could not be checked on the current ${report.branch}`,
+      [checked.untested],
+      next,
+    );
   }
   const unjudged = (checked.review ?? []).filter(({ kind }) => kind === 'unusable-check').map(({ detail }) => detail);
   if (unjudged.length > 0 && !acceptsUnusableChecks(view)) {

@@ -37,6 +37,11 @@ export async function publishRun(
   if (since !== null) return { ok: false, problem: since };
   const made = await asUser(repository, ['gh', 'pr', 'create', ...flags, '--title', text.title, '--body-file', '-'], text.body);
   if (made.exitCode !== 0)
-    return refuse('missing', `gh pr create failed with exit code ${made.exitCode}`, [made.stderr.toString().trim()], commands[1]!);
+    return refuse(
+      'missing',
+      `gh pr create failed with exit code ${made.exitCode}`,
+      [made.stderr.toString().trim()],
+      commands[1]!,
+    );
   return { ok: true, value: { published: true, url: made.stdout.toString().trim().split('\n').at(-1) ?? '' } };
 }

@@ -147,7 +147,8 @@ function compared(view: RunView | null, entries: readonly LedgerEntry[]): readon
   const erased = entries.find(({ body, header }) => body === null && COUNTED.has(decodeLedgerHeader(header)?.kind ?? ''));
   if (erased !== undefined) return [`the records can no longer be verified: ledger entry ${erased.index} was erased`];
   const told = toldBy(entries);
-  if (view === null) return told.tasks + told.found.length > 0 ? ['the ledger shows that the run started, but the run has no record'] : [];
+  if (view === null)
+    return told.tasks + told.found.length > 0 ? ['the ledger shows that the run started, but the run has no record'] : [];
   const { run, tasks, probes } = view;
   const found = [...differing('the run', { ...sumsOf(run), end: endOf(run), limits: run.spec.limits }, told.run)];
   const earlier: [string, Attempt][] = [];

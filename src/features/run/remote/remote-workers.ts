@@ -98,11 +98,10 @@ class Machine {
     const late = setTimeout(() => hello.reject(new Error(`no response within ${CONNECT_MS / 1000} s`)), CONNECT_MS);
     try {
       const { version, places, sandbox, tips } = await hello.promise;
-      if (version !== this.#version) throw new Error(`it has skein ${version} and this machine has ${this.#version}; install the same version on both`);
+      if (version !== this.#version)
+        throw new Error(`it has skein ${version} and this machine has ${this.#version}; install the same version on both`);
       if (this.#sandbox === 'full' && sandbox !== 'full')
-        throw new Error(
-          `its sandbox is ${sandbox}, but this run uses a full sandbox`,
-        );
+        throw new Error(`its sandbox is ${sandbox}, but this run uses a full sandbox`);
       this.#connected = { line, stream, places, tips: new Set(tips) };
       if (this.#isClosed) await this.close(); // meanwhile
     } catch (cause) {

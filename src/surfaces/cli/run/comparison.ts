@@ -174,7 +174,8 @@ export function compareText(comparison: Comparison, style: Style): string[] {
 function cellOf(figure: Figures | null): Cell {
   if (figure === null || figure.attempts === 0) return { text: 'not attempted', tone: 'dim' };
   const { landed, attempts, refused, saidDone, outscored, workMs, cost } = figure;
-  const what = landed > 0 ? 'landed' : outscored > 0 ? 'outscored' : refused > 0 ? 'rejected' : saidDone > 0 ? 'not landed' : 'no change';
+  const what =
+    landed > 0 ? 'landed' : outscored > 0 ? 'outscored' : refused > 0 ? 'rejected' : saidDone > 0 ? 'not landed' : 'no change';
   const price = cost === 'unknown' || cost === 0 ? '' : `, ${money(cost)}`;
   const tries = attempts === 1 ? '' : ` after ${attempts} attempts`;
   return {

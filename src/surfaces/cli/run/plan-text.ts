@@ -17,8 +17,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
   head('plan', `on ${spec.base.slice(0, 9)}; nothing was started`);
   if (plan.tasks.length === 0) {
     const looks = spec.probes.map((probe) => clean(probe.says));
-    const words =
-      looks.length === 0 ? 'run the checks and report failures' : `run the checks, then look for ${looks.join('; ')}`;
+    const words = looks.length === 0 ? 'run the checks and report failures' : `run the checks, then look for ${looks.join('; ')}`;
     lines.push(...wrap(style, `no tasks: a run would ${words}`, 2));
   }
   const rows = plan.tasks

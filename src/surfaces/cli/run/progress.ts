@@ -72,7 +72,12 @@ function isPaused({ state, detail, attempts }: work.TaskRecord): boolean {
   return state === 'ready' && detail !== '' && attempts.at(-1)?.outcome === 'interrupted';
 }
 
-const STATE_LABELS: Partial<Record<work.TaskState, string>> = { held: 'needs review', open: 'not done', taking: 'collecting', vetting: 'evaluating' };
+const STATE_LABELS: Partial<Record<work.TaskState, string>> = {
+  held: 'needs review',
+  open: 'not done',
+  taking: 'collecting',
+  vetting: 'evaluating',
+};
 
 /** A task's state as people read it. */
 export function stateText({ state, reviewer = null }: work.TaskRecord): string {
@@ -129,7 +134,11 @@ export function newsLines(news: Exclude<RunNews, { kind: 'progress' }>, style: S
     verdict.failed > 0 ? `${verdict.failed} failed` : '',
     verdict.findings > 0 ? plural(verdict.findings, 'finding') : '',
   ].filter((text) => text !== '');
-  const said = [counts.length === 0 ? checkStatusText(verdict.status) : counts.join(', '), ...(verdict.status === 'timed-out' && counts.length > 0 ? ['timed out'] : []), ...(good ? [time] : [])].join(', ');
+  const said = [
+    counts.length === 0 ? checkStatusText(verdict.status) : counts.join(', '),
+    ...(verdict.status === 'timed-out' && counts.length > 0 ? ['timed out'] : []),
+    ...(good ? [time] : []),
+  ].join(', ');
   const cause = verdict.cause === '' ? '' : `: ${clean(verdict.cause)}`;
   const line = clip(style, `${symbol(style, good ? 'landed' : 'refused')} ${clean(verdict.check)}  ${said}${cause}`, style.width);
   return [style.paint(good ? 'dim' : verdict.status === 'unavailable' ? 'plain' : 'alarm', line)];
@@ -143,7 +152,11 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
       if (verdict.status === 'green' || !verdict.cached) continue; // what was just found out was said when its check ended
       const cause = verdict.cause === '' ? '' : `: ${clean(verdict.cause)}`;
       news.push(
-        clip(style, `${symbol(style, 'unavailable')} baseline ${checkStatusText(verdict.status)}: ${clean(verdict.check)}${cause}`, style.width),
+        clip(
+          style,
+          `${symbol(style, 'unavailable')} baseline ${checkStatusText(verdict.status)}: ${clean(verdict.check)}${cause}`,
+          style.width,
+        ),
       );
     }
     for (const name of after.run.baseline.unstable)

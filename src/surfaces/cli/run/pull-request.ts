@@ -27,7 +27,9 @@ export function pullRequestText(summary: RunSummary): { title: string; body: str
   const verdicts = tipVerdicts(summary) ?? [];
   body.push('', '## Checks', '');
   for (const verdict of verdicts)
-    body.push(`- ${cell(verdict.check)}: ${checkStatusText(verdict.status)}${verdict.passed > 0 ? ` (${plural(verdict.passed, 'test')} passed)` : ''}`);
+    body.push(
+      `- ${cell(verdict.check)}: ${checkStatusText(verdict.status)}${verdict.passed > 0 ? ` (${plural(verdict.passed, 'test')} passed)` : ''}`,
+    );
   if (verdicts.length === 0) body.push('- none ran');
   const accepted = landed.flatMap(({ id, accepted: own = [] }) => own.map((reason) => ({ id, ...reason })));
   if (accepted.length > 0) body.push('', '## Changes that needed review', '');

@@ -82,9 +82,7 @@ export function rehearsalLines(rehearsal: RehearsalDocument, style: Style): stri
     ],
     [
       'cost',
-      cost === 'unknown'
-        ? 'unknown: no agent in skein.yaml declares a price'
-        : `${money(cost.low)} to ${money(cost.high)}`,
+      cost === 'unknown' ? 'unknown: no agent in skein.yaml declares a price' : `${money(cost.low)} to ${money(cost.high)}`,
     ],
     [
       'agents',

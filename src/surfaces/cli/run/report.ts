@@ -4,7 +4,18 @@ import type { RunSummary } from '../../shared/schema.ts';
 import { beside, type Cell, clean, clip, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../kernel/duration.ts';
 import { titleBeside } from '../../shared/titles.ts';
-import { checkStatusText, outcomeText, stopReasonText, whenLeft, goesOn, standingOf, tipVerdicts, costText, type Task, type Verdict } from '../../shared/summary-text.ts';
+import {
+  checkStatusText,
+  outcomeText,
+  stopReasonText,
+  whenLeft,
+  goesOn,
+  standingOf,
+  tipVerdicts,
+  costText,
+  type Task,
+  type Verdict,
+} from '../../shared/summary-text.ts';
 type Attempt = Task['attempts'][number];
 
 const WITHOUT_RULE: Record<Attempt['outcome'], string> = {
@@ -44,7 +55,9 @@ export function report(summary: RunSummary, style: Style): string[] {
   lines.push(...footer(summary, style));
   const next = [
     ...(summary.phase === 'interrupted' || summary.phase === 'stopped' ? goesOn(summary) : []),
-    ...(summary.landed > 0 ? [`git diff HEAD...skein/${summary.run}`, `skein land ${summary.run}`, `skein pr ${summary.run}`] : []),
+    ...(summary.landed > 0
+      ? [`git diff HEAD...skein/${summary.run}`, `skein land ${summary.run}`, `skein pr ${summary.run}`]
+      : []),
   ];
   return [...lines, ...nextPart(next, style)];
 }
@@ -255,8 +268,11 @@ function whatIsHere(summary: RunSummary, style: Style): string[] {
   if (summary.checks.length === 0)
     lines.push(...wrap(style, 'Pass --check "npm test", or list them under "checks" in skein.yaml.', 2));
   for (const name of summary.baseline?.unstable ?? [])
-    lines.push(`  ${style.paint('conflict', symbol(style, 'conflict'))} unstable (two runs on the same commit gave different results): ${clean(name)}`);
-  if (summary.baseline?.serial === true) lines.push(...wrap(style, 'Tests run serially, because concurrent runs gave different results.', 2));
+    lines.push(
+      `  ${style.paint('conflict', symbol(style, 'conflict'))} unstable (two runs on the same commit gave different results): ${clean(name)}`,
+    );
+  if (summary.baseline?.serial === true)
+    lines.push(...wrap(style, 'Tests run serially, because concurrent runs gave different results.', 2));
   const said = summary.baseline?.notes ?? [];
   for (const note of said.slice(0, NOTES_SHOWN)) lines.push(...wrap(style, clean(note), 2));
   if (said.length > NOTES_SHOWN) lines.push(style.paint('dim', `  and ${said.length - NOTES_SHOWN} more notes: --json`));
@@ -300,11 +316,7 @@ function findingsPart({ run, probes }: RunSummary, style: Style): string[] {
     const why = probe.detail === '' ? '' : `: ${clean(probe.detail)}`;
     if (probe.state === 'passed-over' || probe.state === 'failed')
       lines.push(
-        ...wrap(
-          style,
-          `${probe.state === 'failed' ? 'failed' : 'skipped'}: the search for ${clean(probe.says)}${why}`,
-          2,
-        ),
+        ...wrap(style, `${probe.state === 'failed' ? 'failed' : 'skipped'}: the search for ${clean(probe.says)}${why}`, 2),
       );
     for (const note of probe.notes) lines.push(...wrap(style, clean(note), 2));
   }
@@ -402,11 +414,7 @@ export function openTasks(summary: RunSummary, style: Style): string[] {
     const last = task.attempts.findLast((attempt) => attempt.change !== null);
     if (last?.change != null) {
       const change = last.change.slice(0, 12);
-      lines.push(
-        '  to inspect or apply its last change:',
-        `      git show ${change}`,
-        `      git cherry-pick -n ${change}`,
-      );
+      lines.push('  to inspect or apply its last change:', `      git show ${change}`, `      git cherry-pick -n ${change}`);
     }
     lines.push('');
   }

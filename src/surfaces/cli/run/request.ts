@@ -2,6 +2,7 @@
 import type { Fleet } from '../../../features/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { Prepared } from '../../../features/run/index.ts';
+import { withGoalModules } from '../../../features/run/goal-modules.ts';
 import { limitsOfNobody } from '../../shared/limits.ts';
 import { requestOf, type Settings, settingsOf } from '../config/config.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -27,7 +28,9 @@ export async function prepareFrom(flags: Parsed, surface: Surface, alone = false
   if (!settings.ok) return settings;
   const hasTasks = flags.words.length > 0 || flags.all('message').length > 0;
   const packs = hasTasks && flags.all('goal').length === 0 ? [] : await surface.packs();
-  const request = requestOf(surface.cwd, flags, surface.env, file, settings.value, packs);
+  const given = requestOf(surface.cwd, flags, surface.env, file, settings.value, packs);
+  if (!given.ok) return given;
+  const request = await withGoalModules(given.value, { cwd: surface.cwd, repository: fleet.repository });
   if (!request.ok) return request;
   const prepared = await fleet.prepare(alone ? { ...request.value, agents: [] } : request.value);
   if (!prepared.ok) return prepared;

@@ -155,7 +155,10 @@ function textPrinter(surface: Surface, { reading, task: wanted }: Selection, ful
       const key = `${role}/${fence}/${task}`;
       const since = began.get(key) ?? events[0]?.at;
       if (since !== undefined) began.set(key, since);
-      const about = [role === 'reviewer' ? `reviewer ${agent}` : agent, role === 'reviewer' ? '' : outcomeText(outcome ?? '')].join('  ');
+      const about = [
+        role === 'reviewer' ? `reviewer ${agent}` : agent,
+        role === 'reviewer' ? '' : outcomeText(outcome ?? ''),
+      ].join('  ');
       const heading = `${style.paint('strong', `${clean(task)}#${fence}`)}  ${style.paint('dim', clean(about).trimEnd())}`;
       const lines = [
         ...(key === current ? [] : current === '' ? [heading] : ['', heading]),

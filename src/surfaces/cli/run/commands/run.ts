@@ -35,8 +35,7 @@ function noAgent(prepared: Prepared, flags: Parsed): Problem | null {
   return {
     kind: 'missing',
     what: `no agent was selected for ${plural(tasks.length, 'task')}: Skein starts an agent only if you name it with --agent`,
-    details:
-      found.length > 0 ? ['to use an agent found on PATH:', ...found] : ['no agent program was found on PATH'],
+    details: found.length > 0 ? ['to use an agent found on PATH:', ...found] : ['no agent program was found on PATH'],
     next:
       found.length > 0
         ? 'run one of these commands, or pass your own command to --agent'
