@@ -1,4 +1,5 @@
 /** Which reasons keep a change from landing unattended, after `allow:` and a person's approval are applied. */
+import type { Json } from '../../../../kernel/index.ts';
 import type { work } from '../../../../contracts/index.ts';
 import { hashOfRecords } from '../record-hash.ts';
 import { clip } from '../record-size.ts';
@@ -85,4 +86,9 @@ export function asViolations(reasons: readonly work.ReviewReason[]): work.Violat
 
 function isSame(a: work.ReviewReason, b: work.ReviewReason): boolean {
   return a.kind === b.kind && a.detail === b.detail;
+}
+
+/** The reasons as they are written to the ledger. */
+export function reasonsAsJson(reasons: readonly work.ReviewReason[]): Json {
+  return reasons.map(({ kind, detail }) => ({ kind, detail }));
 }

@@ -1,0 +1,11 @@
+/** Schema fields that the specifications and the intents share. */
+import { Type } from '../../protocol/schema.ts';
+
+export const Sha = Type.String({ pattern: '^[0-9a-f]{40}([0-9a-f]{24})?$' });
+export const Name = Type.String({ minLength: 1, maxLength: 200 });
+export const Count = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
+export const closed = { additionalProperties: false } as const;
+
+const Hash = Type.String({ pattern: '^[0-9a-f]{64}$' });
+/** A policy set by its hash, and the record that activated it. A run's ledger keeps both. */
+export const Policy = Type.Object({ set: Hash, activation: Hash }, closed);

@@ -1,0 +1,78 @@
+/** The messages that start and control a run. */
+import type { Static } from 'typebox';
+import type { Contract } from '../../protocol/index.ts';
+import { defineContract } from '../../protocol/contract.ts';
+import { Type } from '../../protocol/schema.ts';
+import { closed, Count, Name, Policy, Sha } from './fields.ts';
+import { Limits, RunSpec, TaskSpec } from './specs.ts';
+
+/** `why`: what a person reads as the run's reason to stop. */
+const Control = Type.Object({ run: Name, why: Type.Optional(Type.String({ maxLength: 500 })) }, closed);
+/** `tipTree`: for a run of an older version, whose records do not have it. */
+const Resume = Type.Object({ run: Name, limits: Limits, policy: Type.Optional(Policy), tipTree: Type.Optional(Sha) }, closed);
+export type Resume = Static<typeof Resume>;
+
+export const RunIntent: Contract<RunSpec> = defineContract('work.intent.run.v1', RunSpec, {
+  idempotency: 'run',
+  orderingKey: 'run',
+  minor: 1,
+});
+/** Running work finishes and lands; nothing new starts. */
+export const DrainIntent: Contract<Static<typeof Control>> = defineContract('work.intent.drain.v1', Control);
+/** Everything in flight is cancelled; the run can be resumed. */
+export const KillIntent: Contract<Static<typeof Control>> = defineContract('work.intent.kill.v1', Control);
+/** Starts a new session with a fresh time limit. Interrupted tasks continue. */
+export const ResumeIntent: Contract<Static<typeof Resume>> = defineContract('work.intent.resume.v1', Resume, { minor: 1 });
+
+const Hold = Type.Object({ run: Name, scopes: Type.Array(Type.String({ maxLength: 256 }), { maxItems: 1024 }) }, closed);
+/** The parts of a run that are halted now, all of them: agents in these scopes start nothing, the others continue. */
+export const HoldIntent: Contract<Static<typeof Hold>> = defineContract('work.intent.hold.v1', Hold);
+
+const Wait = Type.Object(
+  { run: Name, task: Name, fence: Type.Integer({ minimum: 1 }), why: Type.String({ maxLength: 500 }) },
+  closed,
+);
+export type Wait = Static<typeof Wait>;
+/** An attempt's agent waits for a slot, or starts now if `why` is ''. It costs nothing while it waits. */
+export const WaitIntent: Contract<Wait> = defineContract('work.intent.wait.v1', Wait);
+
+const Unknown = Type.Union([Count, Type.Null()]);
+const Usage = Type.Object(
+  {
+    run: Name,
+    task: Name,
+    fence: Type.Integer({ minimum: 1 }),
+    reviewer: Type.Boolean(),
+    cost: Unknown,
+    tokens: Unknown,
+    session: Type.Union([Type.String({ maxLength: 4096 }), Type.Null()]),
+  },
+  closed,
+);
+export type Usage = Static<typeof Usage>;
+/** What the running agent of an attempt, or its reviewer, has used so far. It is charged if the program is interrupted. */
+export const UsageIntent: Contract<Usage> = defineContract('work.intent.usage.v1', Usage);
+
+const Review = Type.Object(
+  {
+    run: Name,
+    task: Name,
+    /** The commit that holds the reviewed diff. The decision is ignored if the task holds another one. */
+    change: Sha,
+    decision: Type.Union([Type.Literal('approve'), Type.Literal('reject')]),
+    /** For a rejection, what the next attempt is told. */
+    comment: Type.String({ maxLength: 8000 }),
+    by: Name,
+    /** True when the sender opened the run for this decision and stays until the change has landed. */
+    reopen: Type.Boolean(),
+    /** With `reopen`: the policy in force. */
+    policy: Type.Optional(Policy),
+  },
+  closed,
+);
+export type Review = Static<typeof Review>;
+/** A person's decision about a held change. On a run that has ended it lands the change and starts no agent. */
+export const ReviewIntent: Contract<Review> = defineContract('work.intent.review.v1', Review);
+
+/** A task that a probe found. It is validated first, because a probe may be a third-party program. */
+export const TaskFound: Contract<TaskSpec> = defineContract('work.event.task-found.v1', TaskSpec, { minor: 1 });

@@ -1,0 +1,72 @@
+/** Check results, and the reasons to reject a change or to hold it for review. */
+import type { BlobRef } from '../../ports/index.ts';
+import type { ReviewKind } from '../../protocol/review-kinds.ts';
+
+export type TestState = 'pass' | 'fail' | 'skip';
+
+/** The result of one check on one tree. Stored as a blob; records and messages carry the summary. */
+export interface CheckVerdict {
+  readonly check: string;
+  /** unavailable: it could not run at all (missing tool, missing file); `cause` says why. */
+  readonly status: 'green' | 'red' | 'timed-out' | 'unavailable';
+  readonly cause: string;
+  readonly exitCode: number | null;
+  /** Named tests with their state, or null when the runner's output names none. */
+  readonly tests: Readonly<Record<string, TestState>> | null;
+  /** What the runner's own summary counts, or null when it has none: a test that vanishes is seen even where tests have no names. */
+  readonly counts: { readonly passed: number; readonly failed: number; readonly skipped: number } | null;
+  /** Diagnostics normalised to `path: message`, without line numbers, sorted, repeated as often as they occur. */
+  readonly findings: readonly string[];
+  readonly durationMs: number;
+  readonly cached: boolean;
+  /** Last 4 KiB of output, for people. */
+  readonly tail: string;
+  readonly output: BlobRef | null;
+}
+
+export interface VerdictSummary {
+  readonly check: string;
+  readonly status: CheckVerdict['status'];
+  readonly cause: string;
+  readonly passed: number;
+  readonly failed: number;
+  readonly skipped: number;
+  readonly findings: number;
+  readonly durationMs: number;
+  readonly cached: boolean;
+}
+
+/** Why a change may not land. `rule` is for machines, `detail` names file, test or finding. */
+export interface Violation {
+  readonly rule:
+    | 'green-turned-red'
+    | 'test-failed'
+    | 'test-disappeared'
+    | 'test-skipped'
+    | 'finding-added'
+    | 'outside-claim'
+    | 'lock-file'
+    | 'ci-file'
+    | 'suppression-added'
+    | 'skip-added'
+    | 'conflict-markers'
+    | 'empty-change'
+    | 'too-large'
+    | 'unsafe-path'
+    | 'task-check-failed'
+    | 'check-could-not-run'
+    | 'not-mended'
+    | 'refused-by-judge'
+    | 'affected-test-failed'
+    | 'repository-touched'
+    | 'secret'
+    | 'rejected-in-review'
+    | 'forbidden';
+  readonly detail: string;
+}
+
+/** One reason to hold a change for review. `detail` names the file or test and is the same whenever the same diff is checked. */
+export interface ReviewReason {
+  readonly kind: ReviewKind;
+  readonly detail: string;
+}

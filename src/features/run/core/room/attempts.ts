@@ -1,0 +1,275 @@
+/**
+ * Takes one attempt through its steps: prepare a workspace, run the agent, collect its diff, and vet the diff before it is queued.
+ */
+import type { work } from '../../../../contracts/index.ts';
+import type { Outcome } from '../../../../ports/index.ts';
+import { agentNamed, wordsOfOver } from '../../../../budget/allowance.ts';
+import { failureText } from '../landing/failure-text.ts';
+import { interruptedSpending, isFinal, spendingOf, wordsOf, wordsOfEnding } from '../outcomes.ts';
+import { agentPayload, takePayload, vetPayload, workspacePayload } from '../payloads.ts';
+import { clip } from '../record-size.ts';
+import { hasSecret, isWaitingForTurn, lastAttempt, mayHaveNothing, newAttempt, onlyEmpty, withAttempt } from '../records.ts';
+import { asViolations, boundedReasons, isAllowed } from '../landing/review.ts';
+import { closes, nextTry, roundOf, share, slim, vetOf } from '../rivals.ts';
+import { ERRORS_MAX, INTERRUPTIONS_MAX, VIOLATIONS_MAX, DETAIL_MAX } from './bounds.ts';
+import type { RunState } from './run-state.ts';
+import type { Stopping } from './stopping.ts';
+import type { Metering } from './metering.ts';
+import type { Retries } from './retries.ts';
+
+const FILES_IN_RECORD = 50;
+const SAID_MAX = 2000;
+
+export class Attempts {
+  readonly #state: RunState;
+  readonly #stopping: Stopping;
+  readonly #metering: Metering;
+  readonly #retries: Retries;
+
+  constructor(state: RunState, stopping: Stopping, metering: Metering, retries: Retries) {
+    this.#state = state;
+    this.#stopping = stopping;
+    this.#metering = metering;
+    this.#retries = retries;
+  }
+
+  start(task: work.TaskRecord, budget: number | null): void {
+    const run = this.#state.active;
+    const { spec, tip, tipBaseline } = run;
+    const fence = task.fence + 1;
+    const { agent, tier, again } = nextTry(this.#state.agentsFor(task), task)!;
+    const rivalled = this.#state.hasRivals(task);
+    const round = rivalled ? roundOf(spec.agents, task) : null;
+    const base = round?.base ?? tip;
+    const before = task.attempts.at(-1);
+    const resumed = before?.resumable === true ? before : null;
+    const from = (resumed ?? again)?.change ?? null;
+    const baseline = base === tip ? tipBaseline?.blob : before?.baseline;
+    const attempt = {
+      ...newAttempt({ fence, agent, base, tier, budget }, this.#state.now),
+      ...(baseline === undefined ? {} : { baseline }),
+    };
+    // A session belongs to the agent that began it.
+    const session = (resumed !== null || (tier === 2 && !rivalled)) && before?.agent === agent ? task.session : null;
+    const attempts = [...slim(task), attempt];
+    const next: work.TaskRecord = {
+      ...task,
+      fence,
+      attempts,
+      session,
+      round: round && { ...round, base },
+      state: 'preparing',
+      detail: '',
+    };
+    this.#state.perform(
+      next,
+      'workspace',
+      'work.workspace',
+      'idempotent',
+      workspacePayload(run, [...this.#state.tasks.values()], next, from),
+    );
+  }
+
+  onWorkspace(task: work.TaskRecord, outcome: Outcome<work.WorkspaceResult>): void {
+    if (outcome.status !== 'done') return this.#abandon(task, outcome);
+    // While draining, an attempt that has not begun yet does not begin.
+    if (this.#state.active.phase !== 'working')
+      return this.#abandon(task, { status: 'cancelled', detail: 'the run stopped before the agent began' });
+    const payload = agentPayload(this.#state.active, task, outcome.value);
+    this.#state.perform(
+      { ...task, state: 'working', workspace: payload.workspace, session: payload.session, errors: 0, metered: null },
+      'agent',
+      'work.agent',
+      'once',
+      payload,
+    );
+  }
+
+  onWait({ task: id, fence, why }: work.Wait): void {
+    const task = this.#state.tasks.get(id);
+    if (task?.fence === fence && (task.state === 'working' || isWaitingForTurn(task)))
+      this.#state.putTask({ ...task, state: why === '' ? 'working' : 'preparing', detail: why });
+    if (this.#state.run?.phase === 'draining') this.#stopping.cancelUnstarted(() => true); // it was dispatched before the stop
+  }
+
+  onAgent(task: work.TaskRecord, outcome: Outcome<work.AgentResult>): void {
+    if (outcome.status !== 'done') return this.#abandon(task, outcome);
+    const { value } = outcome;
+    const attempt = lastAttempt(task);
+    const cost = this.#metering.charge(task, spendingOf(value));
+    const said =
+      value.said === undefined ? {} : { said: value.said.slice(-share(task.spec, SAID_MAX)).replace(/^[\uDC00-\uDFFF]/, '') };
+    const cut = { ...withAttempt(task, { ...attempt, ...said }), session: value.session ?? task.session };
+    const touched: work.Violation[] = value.touched.map((detail) => ({ rule: 'repository-touched', detail }));
+    const violations = [...touched, ...(value.violations ?? [])];
+    if (value.provider !== undefined && violations.length === 0)
+      return this.#interrupt(cut, cost, this.#metering.providerRefused(attempt.agent, value.provider));
+    this.#state.rateLimits.served(attempt.agent, this.#state.now);
+    if (value.over !== undefined && value.over.scope !== 'attempt') {
+      // A shared limit was reached, so the attempt is interrupted and does not count as failed.
+      const detail = wordsOfOver(value.over, this.#state.active.spec.run);
+      this.#stopping.stop('limit', detail, false);
+      return violations.length === 0
+        ? this.#interrupt(cut, cost, detail)
+        : this.#abandon(task, { status: 'cancelled', detail }, cost);
+    }
+    const failure = violations.length > 0 ? failureText({ violations }) : wordsOfEnding(value, this.#state.active.spec.run);
+    const over = value.over === undefined ? {} : { over: value.over };
+    const where = value.machine === undefined ? {} : { machine: value.machine };
+    const known = { cost, durationMs: value.durationMs, violations, failure };
+    const next = withAttempt(task, { ...attempt, ...known, ...where, ...over, ...said });
+    this.take({ ...next, session: value.session, metered: null });
+  }
+
+  take(task: work.TaskRecord): void {
+    const payload = takePayload(this.#state.active, [...this.#state.tasks.values()], task);
+    this.#state.perform({ ...task, state: 'taking' }, 'take', 'work.take', 'idempotent', payload);
+  }
+
+  onTake(task: work.TaskRecord, outcome: Outcome<work.TakeResult | null>): void {
+    if (outcome.status !== 'done') {
+      // The agent's work is done and paid for, and is still in its workspace.
+      if (this.#state.active.cancelling) return this.#state.putTask({ ...task, state: 'ready' });
+      const errors = task.errors + 1;
+      const again = outcome.status === 'cancelled' || (outcome.status === 'failed' && outcome.retryable);
+      if (again && errors < ERRORS_MAX) return this.take({ ...task, errors });
+      return lastAttempt(task).resumable === true ? this.#onKept(task, null) : this.#abandon(task, outcome);
+    }
+    if (lastAttempt(task).resumable === true) return this.#onKept(task, outcome.value);
+    if (outcome.value === null)
+      return this.#abandon(task, { status: 'unknown', detail: 'what its agent did is gone with its workspace' });
+    const attempt = lastAttempt(task);
+    if (attempt.failure === '') this.#state.failing.worked(attempt.agent);
+    const { commit, files, filesTotal, patch, altersChecks = false } = outcome.value;
+    const review = boundedReasons(outcome.value.review ?? []);
+    const unattended = this.#state.competes(task)
+      ? review.filter(({ kind }) => !isAllowed(this.#state.active, task.spec, kind))
+      : [];
+    const screened = [...outcome.value.violations, ...asViolations(unattended)];
+    // If the agent failed, its failure explains more than the empty diff does.
+    const found = attempt.failure === '' ? screened : screened.filter((one) => one.rule !== 'empty-change');
+    const violations = [...attempt.violations, ...found].slice(0, VIOLATIONS_MAX);
+    const taken: work.AttemptRecord = {
+      ...attempt,
+      change: hasSecret(violations) ? null : commit, // no report shows it and no retry starts from it
+      review,
+      altersChecks,
+      patch,
+      files: files.slice(0, share(task.spec, FILES_IN_RECORD)),
+      filesTotal,
+      violations,
+    };
+    const next = withAttempt(task, taken);
+    if (mayHaveNothing(task.spec) && attempt.failure === '' && violations.length > 0 && onlyEmpty(violations))
+      return this.#retries.noChangeFound(next, taken);
+    if (violations.length > 0 || attempt.failure !== '') {
+      const refused = found.length > 0 ? failureText({ violations: found }) : '';
+      const failure = [attempt.failure, refused].filter((part) => part !== '').join('\n\n');
+      // An agent that failed and changed nothing is reported with its own error.
+      if (attempt.failure !== '' && onlyEmpty(violations))
+        return this.#retries.attemptFailed(next, taken, 'agent-failed', [], attempt.failure);
+      return this.#retries.attemptFailed(next, taken, 'refused', violations, failure);
+    }
+    const payload = vetPayload(this.#state.active, task, outcome.value);
+    this.#state.perform({ ...next, state: 'vetting' }, 'vet', 'work.vet', 'idempotent', payload);
+  }
+
+  onVet(task: work.TaskRecord, outcome: Outcome<work.VetResult>): void {
+    const attempt = lastAttempt(task);
+    if (outcome.status === 'refused' && outcome.refusal.reason === 'denied') {
+      const violations: work.Violation[] = [{ rule: 'forbidden', detail: outcome.refusal.detail }];
+      return this.#retries.attemptFailed(task, attempt, 'refused', violations, failureText({ violations }));
+    }
+    if (outcome.status !== 'done') {
+      // The workspace still holds what the agent did: it is taken and vetted again, in the next session if this one has ended.
+      const stopped = outcome.status === 'cancelled';
+      const errors = task.errors + (stopped ? 0 : 1);
+      const interruptions = task.interruptions + (stopped ? 1 : 0);
+      const again = stopped ? interruptions < INTERRUPTIONS_MAX : outcome.status === 'failed' && outcome.retryable;
+      if (!again || errors >= ERRORS_MAX) return this.#abandon(task, outcome);
+      return this.#state.putTask({ ...task, state: 'ready', detail: wordsOf(outcome), errors, interruptions });
+    }
+    const vet = outcome.value;
+    const vetted: work.AttemptRecord = { ...attempt, vet: vetOf(task.spec, vet) };
+    const next = { ...withAttempt(task, vetted), errors: 0 };
+    if (vet.violations.length > 0) {
+      const failure = vet.failure === '' ? failureText({ violations: vet.violations }) : vet.failure;
+      return this.#retries.attemptFailed(next, vetted, 'refused', vet.violations, failure);
+    }
+    if (task.spec.judge.length > 0 && closes(vetted) === 0) return this.#retries.noChangeFound(next, vetted);
+    this.#retries.discardWorkspace(next);
+    if (
+      this.#state.active.spec.reviewer !== undefined &&
+      !this.#state.competes(task) &&
+      !isAllowed(this.#state.active, task.spec, 'reviewer')
+    )
+      return this.#state.putTask({
+        ...next,
+        state: 'ready',
+        detail: 'waiting for the reviewer',
+        workspace: null,
+        reviewer: { budget: null },
+      });
+    if (!this.#state.hasRivals(task)) return this.#state.enqueue(next, vetted);
+    const candidate = { ...vetted, outcome: 'candidate' as const, endedAt: this.#state.now };
+    this.#retries.endTurn(withAttempt(next, candidate));
+  }
+
+  /** The agent was cut short through no fault of its own. Its edits and its session are kept for the next attempt. */
+  #interrupt(task: work.TaskRecord, cost: number | null, detail: string): void {
+    const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
+    // Rivals all start from one base, and a recording is played from its beginning.
+    const resumable = !this.#state.hasRivals(task) && agentNamed(this.#state.active.spec, attempt.agent)?.kind !== 'recorded';
+    const next = { ...withAttempt(task, { ...attempt, resumable }), detail: clip(detail, DETAIL_MAX), metered: null };
+    if (resumable) return this.take(next);
+    this.#retries.discardWorkspace(next);
+    this.#state.putTask({ ...next, state: 'ready', workspace: null });
+  }
+
+  /** The edits of an interrupted attempt were taken, or are lost: then its session no longer matches the files. */
+  #onKept(task: work.TaskRecord, taken: work.TakeResult | null): void {
+    const usable = taken !== null && !hasSecret(taken.violations);
+    const edits =
+      usable && taken.filesTotal > 0
+        ? { change: taken.commit, patch: taken.patch, files: taken.files.slice(0, FILES_IN_RECORD), filesTotal: taken.filesTotal }
+        : {};
+    const next = withAttempt(task, { ...lastAttempt(task), ...edits, resumable: usable });
+    this.#retries.discardWorkspace(next);
+    this.#state.putTask({ ...next, state: 'ready', errors: 0, workspace: null, session: usable ? task.session : null });
+  }
+
+  /** The attempt produced no result, which does not count as a failure. It is retried under a new fence, within bounds. */
+  #abandon(task: work.TaskRecord, outcome: Outcome, charged?: number | null): void {
+    const last = lastAttempt(task);
+    const began = task.state === 'working' && outcome.status !== 'refused';
+    const ended = last.durationMs !== null; // the agent had finished, and a later step failed
+    const { spec } = this.#state.active;
+    const spending = interruptedSpending(agentNamed(spec, last.agent), task.metered, last.budget ?? null);
+    const cost = charged !== undefined ? charged : began ? this.#metering.charge(task, spending) : ended ? last.cost : 0;
+    const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
+    const session = task.metered?.session ?? null;
+    if (began && stopped && charged === undefined) {
+      // A script that is stopped by surprise starts again from a clean tree: it may not expect its own half-done edits.
+      if (this.#state.limitReached) return this.#interrupt({ ...task, session: session ?? task.session }, cost, wordsOf(outcome));
+      if (session !== null && task.interruptions + 1 < INTERRUPTIONS_MAX)
+        return this.#interrupt({ ...task, session, interruptions: task.interruptions + 1 }, cost, wordsOf(outcome));
+    }
+    const attempt = { ...last, outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
+    this.#retries.discardWorkspace(task);
+    // An attempt whose agent never started is dropped, except that a rival keeps it as the record of its turn.
+    const next =
+      began || ended || this.#state.hasRivals(task)
+        ? withAttempt(task, attempt)
+        : { ...task, attempts: task.attempts.slice(0, -1) };
+    const words = wordsOf(outcome);
+    const interruptions = task.interruptions + (stopped ? 1 : 0);
+    const errors = task.errors + (stopped ? 0 : 1);
+    if (isFinal(outcome) || errors >= ERRORS_MAX || interruptions >= INTERRUPTIONS_MAX) {
+      if (this.#state.hasRivals(task))
+        return this.#retries.endTurn({ ...next, errors: 0, interruptions: 0, workspace: null, detail: words });
+      const state = outcome.status === 'refused' && outcome.refusal.reason === 'corrupt' ? 'failed' : 'open';
+      return this.#retries.giveUp({ ...next, errors, interruptions, workspace: null }, state, words);
+    }
+    this.#state.putTask({ ...next, state: 'ready', detail: words, errors, interruptions, workspace: null });
+  }
+}

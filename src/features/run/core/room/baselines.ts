@@ -1,0 +1,102 @@
+/**
+ * Runs the checks on the base commit, and on the tip again when its results are unknown. Changes are compared with these results.
+ */
+import type { work } from '../../../../contracts/index.ts';
+import type { Outcome } from '../../../../ports/index.ts';
+import { redTasks } from '../found-tasks.ts';
+import { wordsOf } from '../outcomes.ts';
+import { baselinePayload } from '../payloads.ts';
+import { measured } from '../landing/tip-baseline.ts';
+import { ERRORS_MAX, INTERRUPTIONS_MAX } from './bounds.ts';
+import type { RunState } from './run-state.ts';
+import type { Stopping } from './stopping.ts';
+
+export const BASELINE_FENCES = 16; // per session: its tries, and one more for each cancellation that a resume overtook
+
+export class Baselines {
+  readonly #state: RunState;
+  readonly #stopping: Stopping;
+
+  constructor(state: RunState, stopping: Stopping) {
+    this.#state = state;
+    this.#stopping = stopping;
+  }
+
+  start(fence: number, key: 'baseline' | 'remeasure' = 'baseline'): void {
+    const payload = baselinePayload(this.#state.active, this.#state.now);
+    const terms = key === 'baseline' ? {} : ({ reduces: true } as const); // landings wait for it
+    this.#state.effects.perform(key, {
+      name: 'work.baseline',
+      kind: 'idempotent',
+      payload,
+      fence,
+      attempt: 1,
+      deadline: null,
+      ...terms,
+    });
+  }
+
+  onBaseline(fence: number, outcome: Outcome<work.BaselineResult>): void {
+    const run = this.#state.active;
+    const retryable = outcome.status === 'failed' && outcome.retryable;
+    if (outcome.status === 'done') {
+      const phase = run.phase === 'baseline' ? 'working' : run.phase;
+      const { red: told, ...baseline } = outcome.value;
+      this.#state.putRun({ ...run, phase, baseline });
+      const found = [...this.#state.tasks.values()].some(({ spec }) => spec.given) ? [] : redTasks(baseline, told ?? []);
+      const joined = this.#state.addTasks(found);
+      const red = outcome.value.verdicts.filter((verdict) => verdict.status !== 'green').map((verdict) => verdict.check);
+      this.#state.effects.audit({
+        kind: 'decision',
+        body: {
+          run: run.spec.run,
+          baseline: outcome.value.blob.sha256,
+          red,
+          serial: outcome.value.serial,
+          ...joined,
+        },
+      });
+    } else if (run.phase === 'draining') {
+      this.#stopping.settle('stopped');
+    } else if (fence % BASELINE_FENCES < (outcome.status === 'cancelled' ? INTERRUPTIONS_MAX : retryable ? ERRORS_MAX : 0)) {
+      this.start(fence + 1);
+    } else {
+      this.#state.putRun({ ...run, reason: 'baseline-failed', detail: wordsOf(outcome) });
+      this.#stopping.settle('finished');
+    }
+  }
+
+  /** Nothing is checked or landed until the checks have run on the tip. */
+  remeasure(tipTree: string | undefined): void {
+    const run = this.#state.active;
+    const due = { state: 'due', fence: run.remeasure?.fence ?? 0 } as const;
+    const remeasure = run.remeasure?.state === 'running' ? run.remeasure : due;
+    this.#state.putRun({ ...run, ...(tipTree === undefined ? {} : { tipTree }), remeasure });
+  }
+
+  startIfDue(): void {
+    const run = this.#state.active;
+    if (run.remeasure?.state === 'due' && !run.cancelling && run.reason !== 'landing-refused') {
+      const fence = run.remeasure.fence + 1;
+      this.#state.putRun({ ...run, remeasure: { state: 'running', fence, tip: run.tip } });
+      this.start(fence, 'remeasure');
+    }
+  }
+
+  onRemeasured(outcome: Outcome<work.BaselineResult>): void {
+    const run = this.#state.active;
+    const { fence, tip } = run.remeasure!;
+    // A landing that a crash had cut off finished meanwhile.
+    if (tip !== run.tip) return this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
+    if (outcome.status === 'done') {
+      this.#state.putRun({ ...run, tipBaseline: measured(outcome.value), remeasure: { state: 'done', fence } });
+      return this.#state.effects.audit({
+        kind: 'decision',
+        body: { run: run.spec.run, tip: run.tip, baseline: outcome.value.blob.sha256 },
+      });
+    }
+    this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
+    if (outcome.status !== 'cancelled')
+      this.#stopping.stop('landing-refused', `the checks could not run on ${run.tip}: ${wordsOf(outcome)}`, false);
+  }
+}

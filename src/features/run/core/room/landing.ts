@@ -1,0 +1,384 @@
+/**
+ * The landing queue. Each change is composed on the commit before it in the queue, so a check of one commit covers every change up to it.
+ * If it passes, they land together in one move of the branch. If it fails, prefixes are checked until the first bad change is alone on
+ * the tip. Only the head is ever rejected, and only by its own check; the changes behind it are then composed again.
+ */
+import type { work } from '../../../../contracts/index.ts';
+import type { Outcome } from '../../../../ports/index.ts';
+import { nextCheck, riskOf } from '../landing/batches.ts';
+import { failureText } from '../landing/failure-text.ts';
+import {
+  acceptedOf,
+  chainOf,
+  checkPayload,
+  isRed,
+  isStale,
+  lastGreen,
+  linkOf,
+  pendingOf,
+  waitsForInstall,
+} from '../landing/landing-queue.ts';
+import { isFinal, wordsOf } from '../outcomes.ts';
+import { composePayload } from '../payloads.ts';
+import { clip } from '../record-size.ts';
+import { attemptOf, newEntry, withAttempt } from '../records.ts';
+import { asViolations, reasonsAsJson, boundedReasons, mayInstallOnline } from '../landing/review.ts';
+import { followUp } from '../rivals.ts';
+import { advanced, tipBaselineOf } from '../landing/tip-baseline.ts';
+import { ERRORS_MAX, CONFLICTS_MAX, VIOLATIONS_MAX, FAILURE_MAX } from './bounds.ts';
+import { keyOf, type RunState } from './run-state.ts';
+import type { Stopping } from './stopping.ts';
+import type { Baselines } from './baselines.ts';
+import type { Retries } from './retries.ts';
+import type { Reviews } from './reviews.ts';
+
+const MOVED_MAX = 5; // times the run's branch may be moved from outside
+const FLAKY_MAX = 20;
+
+export class Landing {
+  readonly #state: RunState;
+  readonly #stopping: Stopping;
+  readonly #baselines: Baselines;
+  readonly #retries: Retries;
+  readonly #reviews: Reviews;
+
+  constructor(state: RunState, stopping: Stopping, baselines: Baselines, retries: Retries, reviews: Reviews) {
+    this.#state = state;
+    this.#stopping = stopping;
+    this.#baselines = baselines;
+    this.#retries = retries;
+    this.#reviews = reviews;
+  }
+
+  /** Lands, holds or rejects what has been checked, then starts what can be composed and checked. */
+  advance(): void {
+    this.#dropStaleVerdicts();
+    this.#decideHead();
+    this.#composeAndCheck();
+  }
+
+  onCompose(task: work.TaskRecord, outcome: Outcome<work.ComposeResult>): void {
+    const entry = task.landing!;
+    if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
+    const { value } = outcome;
+    if (value.ok)
+      this.#state.putTask({
+        ...task,
+        errors: 0,
+        landing: { ...entry, stage: 'composed', commit: value.commit, tree: value.tree },
+      });
+    else this.#state.putTask({ ...task, errors: 0, landing: { ...entry, stage: 'conflicted', conflicts: value.conflicts } });
+  }
+
+  onCheck(task: work.TaskRecord, outcome: Outcome<work.CheckResult>): void {
+    const entry = task.landing!;
+    if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
+    if (isStale(this.#state.active, entry))
+      return this.#state.putTask({ ...task, errors: 0, landing: { ...entry, stage: 'composed' } });
+    const { violations, failure, verdicts, blob: _blob, review = [], ...rest } = outcome.value;
+    const found = { ...rest, review: boundedReasons(review) };
+    this.#state.putTask({
+      ...task,
+      errors: 0,
+      verdicts,
+      checkedAs: entry.commit,
+      flaky: [...new Set([...(task.flaky ?? []), ...(rest.flaky ?? [])])].slice(0, FLAKY_MAX),
+      landing: {
+        ...entry,
+        found,
+        stage: 'checked',
+        violations: violations.slice(0, VIOLATIONS_MAX),
+        failure: clip(failure, FAILURE_MAX),
+      },
+    });
+  }
+
+  onLand(task: work.TaskRecord, outcome: Outcome<work.LandResult>): void {
+    if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
+    const run = this.#state.active;
+    // A try cut off by a crash may have moved the branch while this one was looking: then all or some of the batch is there.
+    const batch = this.#batchOf(task);
+    const { value } = outcome;
+    const landed = value.ok ? batch : batch.slice(0, value.landed);
+    if (value.ok || landed.length > 0) {
+      this.#batchLanded(landed, value.commits ?? landed.map(({ landing }) => landing!.commit));
+      // Only a prefix of the batch had landed; the rest stays queued on top of it.
+      if (landed.length < batch.length) this.#notLanded(task, 0);
+      return;
+    }
+    const { found, removed = [] } = value;
+    if (found !== null && removed.length > 0) {
+      const name = run.spec.branch.replace('refs/heads/', '');
+      const ids = `${removed.slice(0, 5).join(', ')}${removed.length > 5 ? ` and ${removed.length - 5} more` : ''}`;
+      this.#notLanded(task, 0);
+      return this.#stopping.stop(
+        'landing-refused',
+        `the branch ${name} was moved and no longer contains ${ids}; git branch -f ${name} ${run.tip} restores it`,
+        false,
+      );
+    }
+    const moved = run.moved + 1;
+    if (found === null || moved > MOVED_MAX) {
+      const detail =
+        found === null
+          ? `the branch ${run.spec.branch} was deleted by somebody else; git branch ${run.spec.branch.replace('refs/heads/', '')} ${run.tip} brings it back`
+          : `the branch ${run.spec.branch} was moved by somebody else ${moved} times`;
+      this.#notLanded(task, 0);
+      return this.#stopping.stop('landing-refused', detail, false);
+    }
+    this.#state.putRun({ ...run, tip: found, moved });
+    if (value.tree !== undefined) this.#baselines.remeasure(value.tree);
+    this.#recompose(0);
+  }
+
+  /** They are judged again against the new baseline. The verdicts of their trees are cached, so no check runs twice. */
+  #dropStaleVerdicts(): void {
+    for (const task of this.#state.queued())
+      if (task.landing!.stage === 'checked' && isStale(this.#state.active, task.landing!))
+        this.#state.putTask({ ...task, landing: { ...task.landing!, stage: 'composed' } });
+  }
+
+  #decideHead(): void {
+    const id = this.#state.queue[0];
+    if (id === undefined) return;
+    const task = this.#state.tasks.get(id)!;
+    const entry = task.landing!;
+    const run = this.#state.active;
+    if (entry.onto !== run.tip) return;
+    if (entry.stage === 'conflicted') {
+      this.#state.dequeue(id);
+      this.#recompose(0);
+      if (entry.conflicts.length === 0) {
+        const violations: work.Violation[] = [{ rule: 'empty-change', detail: 'what it changes is on the branch already' }];
+        const tried = attemptOf(task, entry);
+        if (this.#state.hasRivals(task)) this.#retries.noChangeFound(task, tried);
+        else this.#retries.attemptFailed(task, tried, 'refused', violations, failureText({ violations }));
+        return this.#decideHead();
+      }
+      const attempt = { ...attemptOf(task, entry), outcome: 'conflict' as const, endedAt: this.#state.now };
+      const conflicts = task.conflicts + 1;
+      const detail = `its change no longer applies: ${entry.conflicts.slice(0, 5).join(', ')}`;
+      const next = { ...withAttempt(task, attempt), conflicts, landing: null };
+      if (this.#state.hasRivals(task)) this.#retries.chooseNext({ ...next, detail });
+      else if (conflicts >= CONFLICTS_MAX) this.#retries.giveUp(next, 'open', detail);
+      else this.#state.putTask({ ...next, state: 'ready', detail });
+      return this.#decideHead();
+    }
+    const green = lastGreen(run, this.#state.queued());
+    if (green !== null) {
+      if (run.phase !== 'draining' || run.reason !== 'landing-refused') this.#land(green);
+      return;
+    }
+    if (entry.stage === 'checked') {
+      this.#state.dequeue(id);
+      this.#recompose(0);
+      const pending = pendingOf(run, task);
+      const violations = entry.violations.length > 0 || !this.#state.competes(task) ? entry.violations : asViolations(pending);
+      if (violations.length === 0) this.#reviews.holdForReview(task, pending);
+      else
+        this.#retries.attemptFailed(
+          task,
+          attemptOf(task, entry),
+          'refused',
+          violations,
+          entry.failure === '' ? failureText({ violations }) : entry.failure,
+        );
+      return this.#decideHead();
+    }
+    // Changes behind a failed commit will be composed again, so their check slots are better used to find the bad change.
+    const red = this.#state.queued().findIndex((one) => isRed(run, one));
+    if (red >= 0) this.#cancelChecks(red + 1, this.#state.queue.length);
+  }
+
+  #composeAndCheck(): void {
+    const { cancelling, tip } = this.#state.active;
+    if (cancelling) return;
+    let onto = tip;
+    for (const id of this.#state.queue) {
+      const task = this.#state.tasks.get(id)!;
+      const entry = task.landing!;
+      if (entry.stage === 'waiting') this.#compose(task, onto);
+      if (entry.commit === '') break; // what comes after it needs its commit first
+      onto = entry.commit;
+    }
+    this.#startChecks();
+  }
+
+  #compose(task: work.TaskRecord, onto: string): void {
+    const payload = composePayload(this.#state.active, task, onto, this.#state.now);
+    const composing = { ...task, landing: { ...task.landing!, stage: 'composing' as const, onto } };
+    this.#state.perform(composing, 'compose', 'work.compose', 'idempotent', payload);
+  }
+
+  #startChecks(): void {
+    const run = this.#state.active;
+    let slots = run.spec.limits.checksMax - this.#state.runningChecks();
+    for (const probe of this.#state.probes.values()) if (probe.state === 'running') slots -= 1;
+    if (slots <= 0 || this.#state.queue.length === 0) return;
+    const risk = riskOf(this.#state.tasks.values());
+    for (; slots > 0; slots--) {
+      // Changes that are landing need no check; the next batch builds on them.
+      const queue = this.#state.queued();
+      const batch = queue.filter(({ landing }) => landing!.stage !== 'landing');
+      const at = nextCheck(batch.map((task) => linkOf(run, task, risk)));
+      if (at === null) return;
+      const task = batch[at]!;
+      const payload = checkPayload(run, [...this.#state.tasks.values()], queue, task);
+      const { found: _earlier, ...entry } = task.landing!;
+      const early = payload.installOnline !== true && waitsForInstall(queue, task);
+      const landing = { ...entry, stage: 'checking' as const, against: payload.baseline.sha256, early };
+      this.#state.perform({ ...task, landing }, 'check', 'work.check', 'idempotent', payload);
+    }
+  }
+
+  /** Cancels the checks at these queue positions, whose results are no longer needed. */
+  #cancelChecks(from: number, to: number): void {
+    for (const id of this.#state.queue.slice(from, to)) {
+      const task = this.#state.tasks.get(id)!;
+      if (task.landing!.stage !== 'checking') continue;
+      this.#state.effects.cancel(keyOf(task, 'check'));
+      // A new step number makes the outcome of the cancelled activity stale.
+      this.#state.putTask({ ...task, step: task.step + 1, landing: { ...task.landing!, stage: 'composed' } });
+    }
+  }
+
+  /** Composes the queue again from this position, because the commit before it has changed. */
+  #recompose(from: number): void {
+    for (const id of this.#state.queue.slice(from)) {
+      const task = this.#state.tasks.get(id)!;
+      const entry = task.landing!;
+      if (entry.stage === 'composing') this.#state.effects.cancel(keyOf(task, 'compose'));
+      if (entry.stage === 'checking') this.#state.effects.cancel(keyOf(task, 'check'));
+      // A new step number makes the outcome of the cancelled activity stale.
+      this.#state.putTask({
+        ...task,
+        step: task.step + 1,
+        state: 'queued',
+        landing: newEntry(entry.position, entry.fence, entry.change, entry.base),
+      });
+    }
+  }
+
+  #land(last: work.TaskRecord): void {
+    const { spec, tip } = this.#state.active;
+    const entry = last.landing!;
+    const chain = chainOf(this.#state.active, this.#batchOf(last));
+    const batch = this.#batchOf(last).map(({ spec: { id } }) => id);
+    this.#cancelChecks(0, batch.length);
+    for (const id of batch) {
+      const task = this.#state.tasks.get(id)!;
+      this.#state.putTask({ ...task, state: 'landing', landing: { ...task.landing!, stage: 'landing' } });
+    }
+    const { repository, branch, run } = spec;
+    const task = this.#state.tasks.get(last.spec.id)!;
+    const payload = {
+      run,
+      repository,
+      task: last.spec.id,
+      fence: entry.fence,
+      branch,
+      expected: tip,
+      commit: entry.commit,
+      chain,
+    };
+    this.#state.perform(task, 'land', 'work.land', 'idempotent', payload);
+  }
+
+  /** What lands by one move of the branch to this task's commit: the queue up to it. */
+  #batchOf(task: work.TaskRecord): work.TaskRecord[] {
+    return this.#state.queue.slice(0, this.#state.queue.indexOf(task.spec.id) + 1).map((id) => this.#state.tasks.get(id)!);
+  }
+
+  /** `commits` are the copies with final messages that are on the branch now. */
+  #batchLanded(batch: readonly work.TaskRecord[], commits: readonly string[]): void {
+    const last = batch.at(-1)!;
+    const { commit: draft, tree, found } = last.landing!;
+    const tip = commits[batch.length - 1]!;
+    for (const [at, one] of batch.entries()) this.#landed(one, commits[at]!, { verdicts: last.verdicts, checkedAs: tip });
+    const run = this.#state.active;
+    const next = found?.next === undefined ? {} : { tipBaseline: advanced(tipBaselineOf(run), found.next, last.verdicts) };
+    this.#state.putRun({ ...run, tipTree: tree, ...next });
+    if (found === undefined) this.#baselines.remeasure(tree); // its verdict is gone, or an earlier version checked it
+    const behind = this.#state.queued()[0];
+    if (behind?.landing!.onto === draft) this.#state.putTask({ ...behind, landing: { ...behind.landing, onto: tip } });
+  }
+
+  #landed(task: work.TaskRecord, commit: string, { verdicts, checkedAs }: Pick<work.TaskRecord, 'verdicts' | 'checkedAs'>): void {
+    const entry = task.landing!;
+    const run = this.#state.active;
+    this.#state.dequeue(task.spec.id);
+    const attempt = { ...attemptOf(task, entry), outcome: 'landed' as const, endedAt: this.#state.now };
+    const own = commit === checkedAs;
+    const accepted = own ? acceptedOf(task) : [];
+    const verifiedBy = own ? (entry.found?.verifiedBy ?? []) : [];
+    const installOnline = attempt.altersChecks === true && mayInstallOnline(run, task.spec, attempt);
+    const follow = followUp(task, attempt, (id) => this.#state.tasks.has(id));
+    const attempts = withAttempt(task, attempt).attempts.map((each) =>
+      each.outcome === 'candidate' ? { ...each, outcome: 'outscored' as const } : each,
+    );
+    const over = {
+      state: 'landed' as const,
+      detail: '',
+      landing: null,
+      round: null,
+      commit,
+      accepted,
+      verifiedBy,
+      installOnline,
+    };
+    this.#state.putTask({ ...task, attempts, verdicts, checkedAs: checkedAs ?? null, ...over });
+    const joined = follow === null ? {} : this.#state.addTasks([follow]);
+    this.#state.putRun({ ...run, tip: commit, landed: run.landed + 1 });
+    const { agent, fence } = attempt;
+    const body = {
+      run: run.spec.run,
+      task: task.spec.id,
+      fence,
+      agent,
+      landed: commit,
+      verifiedBy,
+      accepted: reasonsAsJson(accepted),
+      approvedBy: attempt.approval?.by ?? null,
+      tree: entry.tree,
+      checkedAs: checkedAs ?? null,
+      ...joined,
+    };
+    this.#state.effects.audit({ kind: 'effect', body });
+  }
+
+  /** The branch did not move: the batch is in the queue as before, its last commit checked. */
+  #notLanded(last: work.TaskRecord, errors: number): void {
+    for (const one of this.#batchOf(last)) {
+      const stage = one.spec.id === last.spec.id ? 'checked' : 'composed';
+      this.#state.putTask({
+        ...one,
+        errors: stage === 'checked' ? errors : 0,
+        state: 'queued',
+        landing: { ...one.landing!, stage },
+      });
+    }
+  }
+
+  #stepFailed(task: work.TaskRecord, outcome: Outcome): void {
+    const entry = task.landing!;
+    const back: work.LandingEntry = { ...entry, stage: entry.stage === 'composing' ? 'waiting' : 'composed' };
+    const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
+    const errors = task.errors + (stopped ? 0 : 1);
+    if (entry.stage === 'landing' && !stopped && (errors >= ERRORS_MAX || isFinal(outcome))) {
+      // The change is verified; what fails is the user's repository, or its policy forbids it. Stop with everything kept rather than blame the task.
+      this.#notLanded(task, 0);
+      return this.#stopping.stop('landing-refused', wordsOf(outcome), false);
+    }
+    if (entry.stage === 'landing') return this.#notLanded(task, errors);
+    if (errors >= ERRORS_MAX || isFinal(outcome)) {
+      const at = this.#state.queue.indexOf(task.spec.id);
+      this.#state.dequeue(task.spec.id);
+      const attempt = { ...attemptOf(task, entry), outcome: 'interrupted' as const, endedAt: this.#state.now };
+      const next = withAttempt(task, attempt);
+      if (this.#state.hasRivals(task)) this.#retries.chooseNext({ ...next, errors: 0, landing: null, detail: wordsOf(outcome) });
+      else this.#retries.giveUp({ ...next, errors }, 'open', wordsOf(outcome));
+      return this.#recompose(at);
+    }
+    this.#state.putTask({ ...task, errors, state: 'queued', landing: back });
+  }
+}

@@ -1,0 +1,73 @@
+/** Charges agents for what they use, and stops the run when its budget or a provider allows no more. */
+import type { work } from '../../../../contracts/index.ts';
+import { agentNamed, sum } from '../../../../budget/allowance.ts';
+import type { Spending } from '../outcomes.ts';
+import { isReviewing, lastAttempt } from '../records.ts';
+import type { RunState } from './run-state.ts';
+import type { Stopping } from './stopping.ts';
+
+export class Metering {
+  readonly #state: RunState;
+  readonly #stopping: Stopping;
+
+  constructor(state: RunState, stopping: Stopping) {
+    this.#state = state;
+    this.#stopping = stopping;
+  }
+
+  onUsage({ task: id, fence, reviewer, cost, tokens, session }: work.Usage): void {
+    const task = this.#state.tasks.get(id);
+    const running = task?.fence === fence && (reviewer ? isReviewing(task) : task.state === 'working');
+    if (running) this.#state.putTask({ ...task, metered: { cost, tokens, session } });
+  }
+
+  /** Returns the cost that was charged. An unreported cost counts as the declared price or as unknown, never as zero. */
+  charge(
+    task: work.TaskRecord,
+    { cost: reported, tokens, durationMs, over, machine }: Spending,
+    reviewer?: work.AgentSpec,
+  ): number | null {
+    const { fence, agent: author } = lastAttempt(task);
+    const agent = reviewer?.name ?? author;
+    const run = this.#state.active;
+    const declared = (reviewer ?? agentNamed(run.spec, agent))?.attemptPrice ?? null;
+    const cost = reported ?? declared;
+    const before = run.used?.[agent] ?? { cost: 0, tokens: 0 };
+    const used = { ...run.used, [agent]: sum(before, { cost: cost ?? 0, tokens: tokens ?? 0 }) };
+    this.#state.putRun({
+      ...run,
+      spent: run.spent + (cost ?? 0),
+      unknownCosts: run.unknownCosts + (cost === null ? 1 : 0),
+      used,
+    });
+    const subject = reviewer === undefined ? { task: task.spec.id } : { reviewed: task.spec.id };
+    const known = { run: run.spec.run, ...subject, agent, fence, cost: reported, declared, tokens, durationMs };
+    const where = machine === undefined ? {} : { machine };
+    this.#state.effects.audit({
+      kind: 'cost',
+      body: { ...known, ...where, ...(over === undefined ? {} : { over: { ...over } }) },
+    });
+    const { costMax } = run.spec.limits;
+    if (costMax !== null && cost === null)
+      this.#stopping.stop(
+        'budget',
+        `agent ${agent} reported no cost and no price is declared for it, but the run has a money cap`,
+        false,
+      );
+    else if (costMax !== null && run.spent + cost! > costMax) this.#stopping.stop('budget', 'the money cap was passed', false);
+    return cost;
+  }
+
+  /** Waits out a short rate limit, and stops the run for anything else. Returns what the task shows meanwhile. */
+  providerRefused(agent: string, { kind, message, retryAfterMs }: work.ProviderRefusal): string {
+    const until = kind === 'rate-limit' ? this.#state.rateLimits.refused(agent, retryAfterMs, this.#state.now) : null;
+    if (until !== null) {
+      this.#state.effects.timer(`rate-limit/${agent}`, until);
+      return `rate limit, retrying in ${Math.ceil((until - this.#state.now) / 1000)} s: ${message}`;
+    }
+    const what = { login: 'could not log in', quota: 'has no quota left', 'rate-limit': 'is rate-limited for too long' }[kind];
+    const detail = `agent ${agent} ${what}: ${message}`;
+    this.#stopping.stop(kind === 'login' ? 'login' : 'quota', detail, false);
+    return detail;
+  }
+}

@@ -1,0 +1,65 @@
+/**
+ * Runs probes, which look for tasks while the run works. One runs at a time, and it takes a check slot because it needs the same cores.
+ * The landing queue goes first, so a landing never waits for a probe that has not started.
+ */
+import { assert } from '../../../../kernel/index.ts';
+import type { work } from '../../../../contracts/index.ts';
+import type { Outcome } from '../../../../ports/index.ts';
+import { admitted, guestsOf, recordedResult } from '../found-tasks.ts';
+import { isFinal, wordsOf } from '../outcomes.ts';
+import { probePayload } from '../payloads.ts';
+import { idOf, isOver } from '../records.ts';
+import type { RunState } from './run-state.ts';
+
+const PROBE_TRIES_MAX = 3; // per session
+
+export class Probes {
+  readonly #state: RunState;
+
+  constructor(state: RunState) {
+    this.#state = state;
+  }
+
+  startNext(): void {
+    const { spec, phase, deadline } = this.#state.active;
+    const probes = [...this.#state.probes.values()];
+    const left = deadline - this.#state.now;
+    if (phase !== 'working' || left <= 0 || probes.some(({ state }) => state === 'running')) return;
+    if (this.#state.runningChecks() >= spec.limits.checksMax) return;
+    const waiting = (when: work.ProbeSpec['when']): work.ProbeRecord[] =>
+      probes.filter((probe) => probe.state === 'waiting' && probe.spec.when === when);
+    const first = waiting('first')[0];
+    const last = waiting('last');
+    const idle = [...this.#state.tasks.values()].every((task) => isOver(task.state));
+    const probe = first ?? (idle ? last[0] : undefined);
+    if (probe === undefined) return;
+    const fence = probe.fence + 1;
+    // The final probes share the remaining time equally.
+    const budget = Math.min(probe.spec.timeout, first === undefined ? Math.floor(left / last.length) : left);
+    const payload = probePayload(this.#state.active, probe.spec, fence, budget);
+    this.#state.putProbe({ ...probe, state: 'running', fence, startedAt: this.#state.now, endedAt: null, detail: '' });
+    const key = `probe/${probe.spec.name}`;
+    this.#state.effects.perform(key, { name: 'work.probe', kind: 'idempotent', payload, fence, attempt: 1, deadline: null });
+  }
+
+  onProbe(name: string, fence: number, outcome: Outcome<work.ProbeResult>): void {
+    const probe = this.#state.probes.get(name);
+    assert(probe, `an outcome came for the unknown probe ${name}`);
+    if (fence !== probe.fence || probe.state !== 'running')
+      return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
+    const run = this.#state.active;
+    const ended = { ...probe, endedAt: this.#state.now };
+    if (outcome.status !== 'done') {
+      const state = !isFinal(outcome) && fence < PROBE_TRIES_MAX * run.sittings ? 'waiting' : 'failed';
+      return this.#state.putProbe({ ...ended, state: run.phase === 'working' ? state : 'waiting', detail: wordsOf(outcome) });
+    }
+    const { value } = outcome;
+    const given = [...this.#state.tasks.values()].map((task) => task.spec).filter((spec) => spec.given);
+    const guests = guestsOf(this.#state.active.spec.agents, given);
+    const { tasks, refused } = admitted(value.tasks, probe.spec.goal, new Set(this.#state.tasks.keys()), guests);
+    const result = recordedResult({ ...value, notes: [...value.notes, ...refused] });
+    this.#state.putProbe({ ...ended, state: 'done', detail: '', result, tasks: tasks.map(idOf) });
+    const found = { findings: result.findings.length + result.more, ...this.#state.addTasks(tasks) };
+    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, probe: name, fence, ...found } });
+  }
+}

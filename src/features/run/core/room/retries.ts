@@ -1,0 +1,112 @@
+/**
+ * Decides what follows an attempt that did not land: a retry, the next rival, the next candidate, or giving the task up.
+ *
+ * Rivals take turns on one task from one base. Their best candidate is queued, and the next best follows if it is rejected.
+ */
+import type { work } from '../../../../contracts/index.ts';
+import { clip } from '../record-size.ts';
+import { lastAttempt, withAttempt } from '../records.ts';
+import { bestCandidate, failuresOfRivals, rivalsAgain, roundOf, share } from '../rivals.ts';
+import { CONFLICTS_MAX, VIOLATIONS_MAX, FAILURE_MAX, DETAIL_MAX } from './bounds.ts';
+import type { RunState } from './run-state.ts';
+
+const NOTHING_FOUND = 'no agent found a change that closes anything';
+
+export class Retries {
+  readonly #state: RunState;
+
+  constructor(state: RunState) {
+    this.#state = state;
+  }
+
+  attemptFailed(
+    task: work.TaskRecord,
+    before: work.AttemptRecord,
+    outcome: work.AttemptRecord['outcome'],
+    violations: readonly work.Violation[],
+    failure: string,
+  ): void {
+    const attempt: work.AttemptRecord = {
+      ...before,
+      outcome,
+      violations: violations.slice(0, share(task.spec, VIOLATIONS_MAX)),
+      failure: clip(failure, share(task.spec, FAILURE_MAX)),
+      endedAt: this.#state.now,
+    };
+    const tried = withAttempt(task, attempt);
+    const rivalled = this.#state.hasRivals(task);
+    // Only a failure of the agent's program counts towards pausing it; a rejected change does not.
+    if (outcome === 'agent-failed') this.#state.failing.failed(attempt.agent, failure, this.#state.now);
+    const { agents, limits, run } = this.#state.active.spec;
+    const failures = rivalled ? failuresOfRivals(agents, tried) : task.failures + 1;
+    const next = { ...tried, failures, landing: null, workspace: null };
+    const rules = [...new Set(violations.map((violation) => violation.rule))];
+    this.#state.effects.audit({
+      kind: 'decision',
+      body: { run, task: task.spec.id, fence: attempt.fence, agent: attempt.agent, refused: rules, failures },
+    });
+    if (task.workspace !== null) this.discardWorkspace(task);
+    const detail =
+      violations[0] === undefined
+        ? clip(failure.split('\n')[0] ?? '', DETAIL_MAX)
+        : clip(`${violations[0].rule}: ${violations[0].detail}`, DETAIL_MAX);
+    if (rivalled) return task.landing === null ? this.endTurn({ ...next, detail }) : this.chooseNext({ ...next, detail });
+    if (failures >= limits.attemptsMax) return this.giveUp(next, 'open', detail);
+    this.#state.putTask({ ...next, state: 'ready', detail });
+  }
+
+  /** The agent has no change to propose. That is not a failure, and a retry would not help. */
+  noChangeFound(task: work.TaskRecord, before: work.AttemptRecord): void {
+    const next = withAttempt(task, { ...before, outcome: 'nothing', violations: [], endedAt: this.#state.now });
+    if (task.workspace !== null) this.discardWorkspace(task);
+    const over = { ...next, errors: 0, landing: null, workspace: null };
+    if (this.#state.hasRivals(task)) return task.landing === null ? this.endTurn(over) : this.chooseNext(over);
+    this.giveUp(over, 'open', NOTHING_FOUND);
+  }
+
+  /** The current rival's attempt has ended, whatever its outcome. */
+  endTurn(task: work.TaskRecord): void {
+    const round = roundOf(this.#state.active.spec.agents, task);
+    const next = { ...task, workspace: null, round: { ...round, left: round.left.slice(1) } };
+    if (next.round.left.length > 0) return this.#state.putTask({ ...next, state: 'ready' });
+    this.chooseNext(next);
+  }
+
+  /** Queues the best candidate that has not been rejected. If there is none, starts another round for the rivals that may retry. */
+  chooseNext(task: work.TaskRecord): void {
+    const { agents, limits } = this.#state.active.spec;
+    const best = bestCandidate(task);
+    if (best !== null) return this.#state.enqueue(task, best);
+    const left = rivalsAgain(agents, task, limits.attemptsMax, CONFLICTS_MAX);
+    const { since } = roundOf(agents, task);
+    if (left.length > 0)
+      return this.#state.putTask({ ...task, state: 'ready', landing: null, round: { base: null, left, since } });
+    const found = task.attempts.some(({ outcome, fence }) => fence > since && outcome !== 'nothing');
+    this.giveUp(task, 'open', found && task.detail !== '' ? task.detail : NOTHING_FOUND);
+  }
+
+  /** Stops retrying the task in this session, and blocks the tasks that depend on it. */
+  giveUp(task: work.TaskRecord, state: 'open' | 'failed', detail: string): void {
+    this.#state.putTask({ ...task, state, detail, landing: null });
+    const lost = new Set([task.spec.id]);
+    for (const other of this.#state.tasks.values()) {
+      if (other.state !== 'waiting' || !other.spec.needs.some((id) => lost.has(id))) continue;
+      lost.add(other.spec.id);
+      this.#state.putTask({ ...other, state: 'blocked', detail: `needs ${task.spec.id}, which is ${state}` });
+    }
+  }
+
+  discardWorkspace(task: work.TaskRecord): void {
+    const { fence } = lastAttempt(task);
+    const payload: work.DiscardPayload = { run: this.#state.active.spec.run, task: task.spec.id, fence };
+    this.#state.effects.perform(`discard/${task.spec.id}/${fence}`, {
+      name: 'work.discard',
+      kind: 'idempotent',
+      payload,
+      fence,
+      attempt: 1,
+      deadline: null,
+      reduces: true,
+    });
+  }
+}

@@ -1,0 +1,143 @@
+/**
+ * Review of changes: runs the reviewer agent, holds a change that needs review, and applies the decision to approve or reject it.
+ */
+import type { work } from '../../../../contracts/index.ts';
+import type { Outcome } from '../../../../ports/index.ts';
+import { wordsOfOver } from '../../../../budget/allowance.ts';
+import { agentScopes } from '../held.ts';
+import { interruptedSpending, spendingOf, wordsOf } from '../outcomes.ts';
+import { reviewerPayload } from '../payloads.ts';
+import { clip } from '../record-size.ts';
+import { attemptOf, isActive, isReviewing, lastAttempt, withAttempt } from '../records.ts';
+import { approvalOf, reasonsAsJson, boundedReasons } from '../landing/review.ts';
+import { INTERRUPTIONS_MAX, DETAIL_MAX } from './bounds.ts';
+import { keyOf, type RunState } from './run-state.ts';
+import type { Stopping } from './stopping.ts';
+import type { Metering } from './metering.ts';
+
+export class Reviews {
+  readonly #state: RunState;
+  readonly #stopping: Stopping;
+  readonly #metering: Metering;
+
+  constructor(state: RunState, stopping: Stopping, metering: Metering) {
+    this.#state = state;
+    this.#stopping = stopping;
+    this.#metering = metering;
+  }
+
+  startReviewer(task: work.TaskRecord, budget: number | null): void {
+    const { reviewer } = this.#state.active.spec;
+    const payload = reviewerPayload(this.#state.active, task, budget);
+    const next: work.TaskRecord = {
+      ...task,
+      step: task.step + 1,
+      state: 'vetting',
+      detail: `${reviewer!.name} is reviewing it`,
+      reviewer: { budget },
+      metered: null,
+    };
+    this.#state.putTask(next);
+    const scopes = agentScopes(reviewer!);
+    this.#state.effects.perform(keyOf(next, 'review'), {
+      name: 'work.review',
+      kind: 'once',
+      payload,
+      fence: next.step,
+      attempt: 1,
+      deadline: null,
+      scopes,
+    });
+  }
+
+  /** A reviewer can only hold a change. One that gives no clear answer holds it too. */
+  onReviewer(reviewed: work.TaskRecord, outcome: Outcome<work.ReviewerResult>): void {
+    const reviewer = this.#state.active.spec.reviewer!;
+    const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
+    const began = isReviewing(reviewed) && (stopped || reviewed.metered != null);
+    const interrupted = began ? interruptedSpending(reviewer, reviewed.metered, reviewed.reviewer!.budget) : null;
+    const spending = outcome.status === 'done' ? spendingOf(outcome.value) : interrupted;
+    const cost = spending === null ? 0 : (this.#metering.charge(reviewed, spending, reviewer) ?? 0);
+    const last = lastAttempt(reviewed);
+    const task = withAttempt(reviewed, { ...last, reviewCost: Math.max(last.reviewCost ?? 0, cost) });
+    const later: work.TaskRecord = { ...task, state: 'ready', reviewer: { budget: null }, metered: null };
+    if (outcome.status === 'done') {
+      const { provider, over } = outcome.value;
+      if (provider !== undefined)
+        return this.#state.putTask({
+          ...later,
+          detail: clip(this.#metering.providerRefused(reviewer.name, provider), DETAIL_MAX),
+        });
+      this.#state.rateLimits.served(reviewer.name, this.#state.now);
+      if (over !== undefined && over.scope !== 'attempt') {
+        const detail = wordsOfOver(over, this.#state.active.spec.run);
+        this.#stopping.stop('limit', detail, false);
+        return this.#state.putTask({ ...later, detail });
+      }
+    } else if (stopped) {
+      const interruptions = task.interruptions + (began && !this.#state.limitReached ? 1 : 0);
+      if (interruptions < INTERRUPTIONS_MAX) return this.#state.putTask({ ...later, interruptions, detail: wordsOf(outcome) });
+    }
+    const hold = outcome.status === 'done' ? outcome.value.hold : `it could not run: ${wordsOf(outcome)}`;
+    const before = lastAttempt(task);
+    const own = boundedReasons(hold === null ? [] : [{ kind: 'reviewer', detail: `${reviewer.name}: ${hold}` }]);
+    const attempt = { ...before, review: [...(before.review ?? []), ...own] };
+    const { fence, change } = attempt;
+    this.#state.effects.audit({
+      kind: 'decision',
+      body: { run: this.#state.active.spec.run, task: task.spec.id, fence, change, reviewer: reviewer.name, hold },
+    });
+    this.#state.enqueue({ ...withAttempt(task, attempt), reviewer: null, metered: null }, attempt);
+  }
+
+  /** The change keeps its ref and waits for a person; the task takes no agent meanwhile. */
+  holdForReview(task: work.TaskRecord, reasons: readonly work.ReviewReason[]): void {
+    const attempt = { ...attemptOf(task, task.landing!), outcome: 'held' as const, endedAt: this.#state.now };
+    const { fence, agent, change } = attempt;
+    const detail = clip(`${reasons[0]!.kind}: ${reasons[0]!.detail}`, DETAIL_MAX);
+    this.#state.putTask({ ...withAttempt(task, attempt), state: 'held', detail, needsReview: reasons, landing: null });
+    this.#state.effects.audit({
+      kind: 'decision',
+      body: { run: this.#state.active.spec.run, task: task.spec.id, fence, agent, change, held: reasonsAsJson(reasons) },
+    });
+  }
+
+  /** A person's decision about a held change. A run that had ended becomes active only to land it: no agent starts. */
+  onDecision({ task: id, change, decision, comment, by, reopen, policy }: work.Review): void {
+    const held = this.#state.tasks.get(id);
+    if (held?.state !== 'held' || lastAttempt(held).change !== change) return;
+    const run = this.#state.active;
+    if (!isActive(run)) {
+      if (!reopen) return;
+      const sittings = run.sittings + 1;
+      const deadline = this.#state.now + run.spec.limits.wallTime;
+      this.#state.putRun({
+        ...run,
+        phase: 'draining',
+        reason: 'review',
+        detail: '',
+        held: [],
+        endedAt: null,
+        deadline,
+        sittings,
+      });
+      this.#state.auditSession(policy);
+    }
+    const attempt = lastAttempt(held);
+    const reasons = held.needsReview ?? [];
+    const task = { ...held, needsReview: [] };
+    const { fence, agent, patch } = attempt;
+    const body = { run: run.spec.run, task: id, fence, agent, change, diff: patch?.sha256 ?? null, by, comment };
+    if (decision === 'approve') {
+      this.#state.effects.audit({ kind: 'decision', body: { ...body, approved: reasonsAsJson(reasons) } });
+      const approved = { ...attempt, outcome: 'running' as const, endedAt: null, approval: approvalOf(attempt, by, reasons) };
+      return this.#state.enqueue(withAttempt(task, approved), approved);
+    }
+    this.#state.effects.audit({ kind: 'decision', body: { ...body, refused: ['rejected-in-review'] } });
+    const violations: work.Violation[] = [{ rule: 'rejected-in-review', detail: comment }];
+    const failure = `A person reviewed your change and rejected it:\n\n${comment}`;
+    const rejected = withAttempt(task, { ...attempt, outcome: 'refused', violations, failure });
+    // Counted as a first failure, so that the same agent continues from its diff whatever the limit on attempts is.
+    this.#state.putTask({ ...rejected, state: 'ready', failures: 1, detail: clip(`rejected in review: ${comment}`, DETAIL_MAX) });
+  }
+}

@@ -1,0 +1,112 @@
+/** Starts and resumes a run. A session is one `skein run` or `skein resume`, and has its own time limit and alerts. */
+import { system, work } from '../../../../contracts/index.ts';
+import { RateLimits } from '../rate-limits.ts';
+import { hashOfRequest } from '../record-hash.ts';
+import { isActive, newProbe, newRun, newTask, outOfOrder } from '../records.ts';
+import { tipBaselineOf } from '../landing/tip-baseline.ts';
+import { keyOf, type RunState } from './run-state.ts';
+import { type Baselines, BASELINE_FENCES } from './baselines.ts';
+
+const ALERTS_MAX = 50;
+
+export class Sessions {
+  readonly #state: RunState;
+  readonly #baselines: Baselines;
+
+  constructor(state: RunState, baselines: Baselines) {
+    this.#state = state;
+    this.#baselines = baselines;
+  }
+
+  begin(spec: work.RunSpec): void {
+    if (this.#state.run !== null) return; // a host has one run, so a duplicate is ignored
+    const problem = outOfOrder(spec.tasks);
+    if (problem !== null) {
+      this.#state.effects.audit({ kind: 'input.refused', body: { run: spec.run, reason: 'invalid', detail: problem } });
+      return;
+    }
+    const { tasks, ...rest } = spec;
+    const now = this.#state.now;
+    this.#state.putRun(newRun(rest, now));
+    for (const [order, task] of tasks.entries()) this.#state.putTask(newTask(task, order));
+    for (const [order, probe] of spec.probes.entries()) this.#state.putProbe(newProbe(probe, order, spec.sandbox));
+    this.#state.effects.timer('deadline', now + spec.limits.wallTime);
+    const { run, base, planHash, limits, sandbox, policy } = spec;
+    const asked = hashOfRequest(rest, tasks);
+    this.#state.effects.audit({
+      kind: 'config',
+      body: {
+        run,
+        base,
+        planHash,
+        limits,
+        sandbox,
+        tasks: tasks.length,
+        asked,
+        policy: policy ?? null,
+        rules: work.RULES_VERSION,
+      },
+    });
+    this.#baselines.start(1);
+  }
+
+  resume({ limits, policy, tipTree }: work.Resume): void {
+    const run = this.#state.run;
+    if (run === null) return;
+    const deadline = this.#state.now + limits.wallTime;
+    const sittings = run.sittings + 1;
+    const settled = !isActive(run);
+    this.#state.putRun({
+      ...run,
+      spec: { ...run.spec, limits },
+      // Activities that are still being cancelled come back as interruptions and are retried.
+      phase: run.baseline === null ? 'baseline' : 'working',
+      reason: '',
+      detail: '',
+      cancelling: false,
+      held: [],
+      alerts: [], // each session starts without alerts
+      endedAt: null,
+      deadline,
+      sittings,
+    });
+    this.#state.effects.timer('deadline', deadline);
+    this.#state.auditSession(policy);
+    this.#state.rateLimits = new RateLimits();
+    this.#state.startsAt = 0;
+    // Attempts that are being prepared reserved their share under the higher budget.
+    if ((limits.costMax ?? Infinity) < (run.spec.limits.costMax ?? Infinity))
+      for (const task of this.#state.tasks.values())
+        if (task.state === 'preparing') this.#state.effects.cancel(keyOf(task, 'workspace'));
+    if (run.baseline === null && settled) this.#baselines.start((sittings - 1) * BASELINE_FENCES + 1);
+    // The user may have applied the remedy since. A run of an older version has landed changes without advancing its baseline.
+    if (run.baseline !== null && (tipTree !== undefined || tipBaselineOf(run).unusable.length > 0))
+      this.#baselines.remeasure(run.tipTree ?? tipTree);
+    for (const task of this.#state.tasks.values()) {
+      // A resume retries tasks that were given up. Their agents are told of the earlier failures.
+      if (task.state === 'open')
+        this.#state.putTask({
+          ...task,
+          state: 'waiting',
+          detail: '',
+          failures: 0,
+          conflicts: 0,
+          interruptions: 0,
+          errors: 0,
+          round: null,
+        });
+      else if (task.state === 'blocked') this.#state.putTask({ ...task, state: 'waiting', detail: '' });
+    }
+    for (const probe of this.#state.probes.values())
+      if (probe.state === 'failed') this.#state.putProbe({ ...probe, state: 'waiting', detail: '' });
+  }
+
+  /** Alerts are recorded for reports and do not affect the run. */
+  onAlert(alert: system.Alert): void {
+    const run = this.#state.run;
+    if (run === null || !isActive(run)) return;
+    const others = (run.alerts ?? []).filter(({ rule, labels }) => rule !== alert.rule || labels !== alert.labels);
+    this.#state.putRun({ ...run, alerts: [{ ...alert, at: this.#state.now }, ...others].slice(0, ALERTS_MAX) });
+    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, alert: alert.rule, ...alert } });
+  }
+}

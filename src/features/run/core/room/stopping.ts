@@ -1,0 +1,104 @@
+/** Stops a run or halts some of its agents, cancels the activities concerned, and records how the run ended. */
+import type { work } from '../../../../contracts/index.ts';
+import type { Outcome } from '../../../../ports/index.ts';
+import { isHeld } from '../held.ts';
+import { hashOfRecords } from '../record-hash.ts';
+import { isActive, isReviewing, isWaitingForTurn, lastAttempt } from '../records.ts';
+import { keyOf, type RunState } from './run-state.ts';
+
+/** Stops whose detail says what the user has to do; a later stop does not replace it. */
+const EXPLAINED: ReadonlySet<work.RunRecord['reason']> = new Set(['landing-refused', 'quota', 'login']);
+
+export class Stopping {
+  readonly #state: RunState;
+
+  constructor(state: RunState) {
+    this.#state = state;
+  }
+
+  /** Starts nothing new. With `cancel`, running agents and checks are cancelled too; collecting or landing a diff still finishes. */
+  stop(reason: work.RunRecord['reason'], detail: string, cancel: boolean): void {
+    const run = this.#state.run;
+    if (run === null || !isActive(run)) return;
+    const draining = run.phase === 'draining';
+    // A draining run waits for its queue to land, so it has to learn that nothing can.
+    const blocks = reason === 'landing-refused' && run.reason !== reason;
+    if (draining && !blocks && (run.cancelling || !cancel)) return;
+    const stays = draining && !blocks && run.reason !== 'review';
+    const explains = stays && EXPLAINED.has(run.reason);
+    this.#state.putRun({
+      ...run,
+      phase: 'draining',
+      reason: stays ? run.reason : reason,
+      detail: explains ? run.detail : detail,
+      cancelling: cancel || run.cancelling,
+    });
+    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, stop: reason, detail } });
+    // No agent would work on what a probe finds now; it runs again in the next session.
+    if (run.phase !== 'draining')
+      for (const probe of this.#state.probes.values())
+        if (probe.state === 'running') this.#state.effects.cancel(`probe/${probe.spec.name}`);
+    if (cancel) for (const key of this.#cancellable(run)) this.#state.effects.cancel(key);
+    else this.cancelUnstarted(() => true);
+  }
+
+  /** Starts nothing new for agents in these scopes. The host that enforces the halt stops those that are running. */
+  haltAgents(held: readonly string[]): void {
+    if (this.#state.run === null || !isActive(this.#state.run)) return;
+    this.#state.putRun({ ...this.#state.run, held });
+    this.cancelUnstarted((agent) => isHeld(this.#state.active, agent));
+  }
+
+  /** Cancels agents that were dispatched and still wait for a slot. */
+  cancelUnstarted(isMeant: (agent: work.AgentSpec) => boolean): void {
+    const agents = this.#state.active.spec.agents.filter(isMeant);
+    for (const task of this.#state.tasks.values())
+      if (isWaitingForTurn(task) && agents.some(({ name }) => name === lastAttempt(task).agent))
+        this.#state.effects.cancel(keyOf(task, 'agent'));
+  }
+
+  /** An activity that a halt denied is not a failure: its agent is marked as halted, or the run stops. */
+  unlessHalted(key: string, outcome: Outcome): Outcome {
+    if (outcome.status !== 'refused' || outcome.refusal.reason !== 'halted') return outcome;
+    const { detail } = outcome.refusal;
+    const [step, id] = [key.split('/', 1)[0]!, key.slice(key.indexOf('/') + 1)];
+    if (step === 'workspace' || step === 'agent' || step === 'review') {
+      const task = this.#state.tasks.get(id)!;
+      const agent = step === 'review' ? this.#state.active.spec.reviewer!.name : lastAttempt(task).agent;
+      this.haltAgents([...new Set([...(this.#state.active.held ?? []), `agent/${agent}`])]);
+      this.#state.putTask({ ...task, state: step === 'review' ? 'ready' : 'preparing' }); // no program began
+    } else this.stop('killed', detail, step !== 'baseline' && step !== 'probe'); // new work is refused while REDUCING too
+    return { status: 'cancelled', detail };
+  }
+
+  settle(phase: 'stopped' | 'finished'): void {
+    const run = { ...this.#state.active, phase, endedAt: this.#state.now, cancelling: false };
+    this.#state.putRun(run);
+    this.#state.effects.timer('deadline', null);
+    this.#state.effects.timer('again', null);
+    const body = {
+      run: run.spec.run,
+      phase,
+      reason: run.reason,
+      tip: run.tip,
+      landed: run.landed,
+      spent: run.spent,
+      unknownCosts: run.unknownCosts,
+      // The records do not change until the next session.
+      records: hashOfRecords([run, ...this.#state.tasks.values(), ...this.#state.probes.values()]),
+    };
+    this.#state.effects.audit({ kind: 'checkpoint', body });
+  }
+
+  /** Keys of the activities that a kill cancels. Collecting a diff, composing and landing are short, and are left to finish. */
+  #cancellable(run: work.RunRecord): string[] {
+    const keys = run.baseline === null ? ['baseline'] : run.remeasure?.state === 'running' ? ['remeasure'] : [];
+    for (const task of this.#state.tasks.values()) {
+      if (task.state === 'preparing') keys.push(keyOf(task, isWaitingForTurn(task) ? 'agent' : 'workspace'));
+      else if (task.state === 'working') keys.push(keyOf(task, 'agent'));
+      else if (task.state === 'vetting') keys.push(keyOf(task, isReviewing(task) ? 'review' : 'vet'));
+      else if (task.landing?.stage === 'checking') keys.push(keyOf(task, 'check'));
+    }
+    return keys;
+  }
+}
