@@ -55,6 +55,23 @@ obj.require('x6'); import.meta.url; exports.import = 1
     expect(importsOf(text)).toEqual({ computed: false, imports: [] });
   });
 
+  it('reads past a non-null assertion and a closing JSX tag', () => {
+    const text = "const a = b! / 2, c = require('./c')\nfunction F() { return <p>{a}</p> }\nrequire('./d')";
+    expect(importsOf(text).imports).toEqual([
+      { specifier: './c', kind: 'load' },
+      { specifier: './d', kind: 'load' },
+    ]);
+  });
+
+  it.each([
+    ['string', `'${'\\a'.repeat(500_000)}'`],
+    ['template', `\`${'$a'.repeat(500_000)}\``],
+    ['comment', `/*${'*a'.repeat(500_000)}*/`],
+    ['regular expression', `x = /${'[a]'.repeat(330_000)}/`],
+  ])('reads past a %s of a million characters', (_kind, literal) => {
+    expect(importsOf(`${literal};require('./a')`)).toEqual({ computed: false, imports: [{ specifier: './a', kind: 'load' }] });
+  });
+
   it('says when a name is computed, and never throws', () => {
     expect(importsOf('const x = require(name)').computed).toBe(true);
     expect(importsOf("require(path.join(__dirname, 'x.js'))")).toEqual({

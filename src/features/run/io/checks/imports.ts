@@ -1,8 +1,8 @@
 /**
- * What a JavaScript or TypeScript file imports, read without a compiler: one pass that knows comments, strings, templates and
- * regular expressions, and how deep in braces it stands. It never resolves and never runs anything; where a name is computed it
- * says so instead of guessing.
+ * Finds the imports of a JavaScript or TypeScript file without a compiler. It resolves and runs nothing, and reports a computed
+ * specifier instead of guessing it.
  */
+import { lex, type Lexeme } from './js-lexer.ts';
 
 export interface Import {
   readonly specifier: string;
@@ -16,29 +16,28 @@ export interface ImportsOfFile {
   readonly computed: boolean;
 }
 
-interface Token {
-  readonly kind: 'word' | 'string' | 'mark';
-  readonly text: string;
-  readonly depth: number;
-}
-
 /** A longer file is data or a bundle: nothing in it is worth the time. */
 const FILE_CHARS_MAX = 1024 * 1024;
 
 export function importsOf(text: string): ImportsOfFile {
-  if (text.length > FILE_CHARS_MAX) return { imports: [], computed: true };
-  const tokens = tokenize(text);
+  const tokens = codeOf(text);
+  return tokens === null ? { imports: [], computed: true } : importsIn(tokens);
+}
+
+function importsIn(tokens: readonly Lexeme[]): ImportsOfFile {
   const imports: Import[] = [];
   let computed = false;
+  /** No clause ends between the current token and this one, so no token is scanned twice. */
+  let scanned = 0;
   const at = (i: number): string => tokens[i]?.text ?? '';
-  const isMark = (i: number, mark: string): boolean => tokens[i]?.kind === 'mark' && at(i) === mark;
+  const isMark = (i: number, mark: string): boolean => tokens[i]?.kind === 'punctuator' && at(i) === mark;
   for (let i = 0; i < tokens.length; i += 1) {
     const token = tokens[i]!;
     if (token.kind === 'string') {
       if (/^\.{1,2}\//.test(token.text)) add(token.text, 'path');
       continue;
     }
-    if (token.kind !== 'word' || (isMark(i - 1, '.') && !/^(?:resolve|join)$/.test(token.text))) continue;
+    if (token.kind !== 'word' || ((isMark(i - 1, '.') || isMark(i - 1, '?.')) && !/^(?:resolve|join)$/.test(token.text))) continue;
     const lazy = token.depth > 0 || inArrow(i) ? 'lazy' : 'load';
     if (token.text === 'require' && isMark(i + 1, '(')) call(i + 1, lazy);
     else if (token.text === 'import' && isMark(i + 1, '(')) call(i + 1, 'lazy');
@@ -58,8 +57,8 @@ export function importsOf(text: string): ImportsOfFile {
 
   /** `() => require('x')`: a body without braces. */
   function inArrow(i: number): boolean {
-    for (let j = i - 1; j > 0 && j > i - 40 && !(tokens[j]!.kind === 'mark' && /^[;{}]$/.test(at(j))); j -= 1)
-      if (isMark(j, '>') && isMark(j - 1, '=')) return true;
+    for (let j = i - 1; j > 0 && j > i - 40 && !(tokens[j]!.kind === 'punctuator' && /^[;{}]$/.test(at(j))); j -= 1)
+      if (isMark(j, '=>')) return true;
     return false;
   }
 
@@ -91,13 +90,14 @@ export function importsOf(text: string): ImportsOfFile {
     }
     if (verb === 'export' && !isMark(i + 1, '{') && !isMark(i + 1, '*') && at(i + 1) !== 'type') return;
     const type = at(i + 1) === 'type' && at(i + 2) !== 'from' && !isMark(i + 2, ',');
-    for (let j = i + 1; j < tokens.length && j < i + 4000; j += 1) {
+    for (let j = Math.max(i + 1, scanned); j < tokens.length && j < i + 4000; j += 1) {
+      scanned = j;
       const one = tokens[j]!;
       if (one.kind === 'word' && one.text === 'from' && tokens[j + 1]?.kind === 'string') {
         add(at(j + 1), type ? 'type' : 'load');
         return;
       }
-      if (one.kind === 'mark' && /^[=;(]$/.test(one.text)) return;
+      if (one.kind === 'punctuator' && /^[=;(]$/.test(one.text)) return;
     }
   }
 }
@@ -113,94 +113,13 @@ function unique(imports: readonly Import[]): Import[] {
   return [...best.values()];
 }
 
-/** Words after which a slash begins a regular expression. */
-const BEFORE_REGEX = /^(?:return|typeof|instanceof|in|of|new|delete|void|throw|case|do|else|yield|await|default|extends)$/;
-
-function tokenize(text: string): Token[] {
-  const tokens: Token[] = [];
-  const word = /[\p{ID_Start}$_][\p{ID_Continue}$\u200c\u200d]*/uy;
-  /** Brace depths at which a template's `${` was opened. */
-  const templates: number[] = [];
-  let depth = 0;
-  let at = text.startsWith('#!') ? Math.max(text.indexOf('\n'), 0) : 0;
-  while (at < text.length) {
-    const char = text[at]!;
-    const next = text[at + 1];
-    if (char === '/' && next === '/') at = end(text.indexOf('\n', at));
-    else if (char === '/' && next === '*') at = end(text.indexOf('*/', at + 2)) + 2;
-    else if (char === '"' || char === "'") at = quoted(at, char);
-    else if (char === '`') at = template(at + 1);
-    else if (char === '/' && regexMayStand()) at = regex(at);
-    else if (char === '}' && templates.at(-1) === depth) {
-      templates.pop();
-      depth -= 1;
-      at = template(at + 1);
-    } else {
-      word.lastIndex = at;
-      const match = word.exec(text);
-      if (match !== null) {
-        tokens.push({ kind: 'word', text: match[0], depth });
-        at += match[0].length;
-      } else {
-        if (char === '}') depth = Math.max(0, depth - 1);
-        if (!/\s/.test(char)) tokens.push({ kind: 'mark', text: char, depth });
-        if (char === '{') depth += 1;
-        at += 1;
-      }
-    }
-  }
-  return tokens;
-
-  function end(found: number): number {
-    return found < 0 ? text.length : found;
-  }
-
-  function quoted(start: number, quote: string): number {
-    let i = start + 1;
-    while (i < text.length && text[i] !== quote && text[i] !== '\n') i += text[i] === '\\' ? 2 : 1;
-    tokens.push({ kind: 'string', text: text.slice(start + 1, i), depth });
-    return i + 1;
-  }
-
-  /** Until the backquote, or `${`, whose inside is code. Only a template without a hole is a string. */
-  function template(start: number): number {
-    for (let i = start; i < text.length; i += text[i] === '\\' ? 2 : 1) {
-      if (text[i] === '`') {
-        tokens.push({
-          kind: text[start - 1] === '`' ? 'string' : 'mark',
-          text: text[start - 1] === '`' ? text.slice(start, i) : '`',
-          depth,
-        });
-        return i + 1;
-      }
-      if (text[i] === '$' && text[i + 1] === '{') {
-        depth += 1;
-        templates.push(depth);
-        tokens.push({ kind: 'mark', text: '${', depth });
-        return i + 2;
-      }
-    }
-    return text.length;
-  }
-
-  function regexMayStand(): boolean {
-    const before = tokens.at(-1);
-    if (before === undefined) return true;
-    if (before.kind === 'string') return false;
-    if (before.kind === 'word') return BEFORE_REGEX.test(before.text);
-    return !/^[)\]}`]$/.test(before.text) && !/^\d$/.test(before.text);
-  }
-
-  function regex(start: number): number {
-    let set = false;
-    for (let i = start + 1; i < text.length && text[i] !== '\n'; i += text[i] === '\\' ? 2 : 1) {
-      if (text[i] === '[') set = true;
-      else if (text[i] === ']') set = false;
-      else if (text[i] === '/' && !set) {
-        tokens.push({ kind: 'mark', text: ')', depth }); // a value: a slash behind it divides
-        return i + 1;
-      }
-    }
-    return start + 1; // it was a division
+/** Null for a file that is too large to read. */
+function codeOf(text: string): Lexeme[] | null {
+  if (text.length > FILE_CHARS_MAX) return null;
+  try {
+    return lex(text).filter(({ kind }) => kind !== 'comment');
+  } catch (error) {
+    if (error instanceof RangeError) return null;
+    throw error;
   }
 }
