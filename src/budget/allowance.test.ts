@@ -19,17 +19,17 @@ describe('before the next attempt', () => {
     const sitting = { ...run({}, { wallTime: 600_000, agents: [{ name: 'claude', wallTime: 90_000 }] }), deadline: 1_600_000 };
     expect([timeUsedUp(sitting, 'claude', 1_089_999), timeUsedUp(sitting, 'script', 1_600_000)]).toEqual([null, null]);
     expect(wordsOfOver(timeUsedUp(sitting, 'claude', 1_090_000)!, '12')).toBe(
-      'agent claude used 1.5 minutes, and 1.5 minutes is the limit for all of its attempts: skein resume 12 --limit claude.minutes=3 --yes goes on',
+      'agent claude used 1.5 minutes, and 1.5 minutes is the limit for all of its attempts; continue with skein resume 12 --limit claude.minutes=3 --yes',
     );
   });
 
   it('the sentence names the limit, for whom it is, and the command that goes on', () => {
     const over = { scope: 'attempt', who: 'parse', what: 'memory', used: 4.2e9, max: 4e9 } as const;
     expect(wordsOfOver(over, '12')).toBe(
-      'the agent on task parse used 4.2 GB of memory, and 4 GB is the limit for each attempt: skein resume 12 --limit each.memory=8G --yes goes on',
+      'the agent on task parse used 4.2 GB of memory, and 4 GB is the limit for each attempt; continue with skein resume 12 --limit each.memory=8G --yes',
     );
     const money = { scope: 'run', who: '12', what: 'cost', used: 20_100_000, max: 20_000_000 } as const;
-    expect(wordsOfOver(money, '12')).toMatch(/used 20\.10 USD, .*: skein resume 12 --max-cost 40 --yes goes on$/);
+    expect(wordsOfOver(money, '12')).toMatch(/used 20\.10 USD, .*; continue with skein resume 12 --max-cost 40 --yes$/);
   });
 
   it('tokens for one more attempt have to be left, as much as those before took, beside those at work', () => {
@@ -52,7 +52,7 @@ describe('before the next attempt', () => {
     expect(allot(all, [...ended, task('gemini', null), task('gemini', null)], 'gemini', 4)).toEqual({ kind: 'wait' });
     const over = allot(all, ended, 'codex', 4);
     expect(over.kind === 'over' && wordsOfOver(over.over, '12')).toBe(
-      'run 12 has 200 tokens left of 900, too little for one more attempt: skein resume 12 --limit run.tokens=1800 --yes goes on',
+      'run 12 has 200 tokens left of 900, too little for one more attempt; continue with skein resume 12 --limit run.tokens=1800 --yes',
     );
   });
 

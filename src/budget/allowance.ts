@@ -134,14 +134,14 @@ function over(scope: work.Over['scope'], who: string, allowed: work.Allowance | 
   return null;
 }
 
-/** `agent claude used 5.2 M tokens, and 5 M is the limit for all of its attempts: skein resume 12 --limit claude.tokens=10M goes on`. */
+/** `agent claude used 5.2 M tokens, and 5 M is the limit for all of its attempts; continue with skein resume 12 --limit claude.tokens=10M`. */
 export function wordsOfOver(
   { scope, who, what, used, max, share }: work.Over,
   run: string,
   { all, again }: { readonly all: string; readonly again: string } = { all: 'the run', again: `skein resume ${run}` },
 ): string {
   if (share === true)
-    return `the agent on task ${who} used ${amount(used, what)}, and ${amount(max, what)} was its share of what the limits leave: ${again} --max-agents 1 gives it more at a time`;
+    return `the agent on task ${who} used ${amount(used, what)}, and ${amount(max, what)} was its share of the remaining limit; for a larger share, continue with ${again} --max-agents 1`;
   const whom = { attempt: `the agent on task ${who}`, agent: `agent ${who}`, run: all === 'the run' ? `run ${who}` : all }[scope];
   const allowed = { attempt: 'for each attempt', agent: 'for all of its attempts', run: `for ${all}` }[scope];
   const key = { attempt: 'each', agent: who, run: 'run' }[scope];
@@ -150,8 +150,8 @@ export function wordsOfOver(
   // Raising a limit asks for confirmation, and a command that is copied from a log has no terminal to ask on.
   const raised = `${flag}${twice(max, what)}${all === 'the run' ? ' --yes' : ''}`;
   if (used < max)
-    return `${whom} has ${amount(max - used, what)} left of ${limit}, too little for one more attempt: ${again} ${raised} goes on`;
-  return `${whom} used ${amount(used, what)}, and ${limit} is the limit ${allowed}: ${again} ${raised} goes on`;
+    return `${whom} has ${amount(max - used, what)} left of ${limit}, too little for one more attempt; continue with ${again} ${raised}`;
+  return `${whom} used ${amount(used, what)}, and ${limit} is the limit ${allowed}; continue with ${again} ${raised}`;
 }
 
 const UNITS = { cost: 'USD', tokens: 'tokens', memory: 'B of memory', processes: 'processes', files: 'open files' } as const;

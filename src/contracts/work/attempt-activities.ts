@@ -1,6 +1,5 @@
 /** Payloads and results of the activities of an attempt: workspace, agent, reviewer, take, vet and discard. */
 import type { BlobRef } from '../../ports/index.ts';
-import type { closed } from './fields.ts';
 import type { AgentSpec, Allowance, CheckSpec, RunSpec, TaskSpec } from './specs.ts';
 import type { ReviewReason, Violation } from './verdicts.ts';
 

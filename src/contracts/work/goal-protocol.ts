@@ -1,6 +1,5 @@
 /** What a goal's probes and judges read and print, and the activity that runs a probe. */
 import type { BlobRef } from '../../ports/index.ts';
-import type { closed } from './fields.ts';
 import type { CheckSpec, ProbeSpec, RunSpec, TaskSpec } from './specs.ts';
 import type { CheckVerdict } from './verdicts.ts';
 

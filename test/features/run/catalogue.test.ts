@@ -126,7 +126,7 @@ describe('a repository with everything in it, in a path with spaces and letters 
   });
 
   it('dirty tree: work goes on from HEAD, and the plan says so', () => {
-    expect(notes.join('\n')).toMatch(/work goes on from HEAD: 1 uncommitted path \(a\.txt\) is not seen by agents/);
+    expect(notes.join('\n')).toMatch(/the run starts from HEAD: 1 uncommitted path \(a\.txt\) is not visible to agents/);
     expect(exit(view).code).toBe(0);
   });
 
@@ -264,9 +264,9 @@ describe.concurrent('agents without a sandbox', () => {
     expect(git(top, 'log', '--format=%s', `${base}..skein/1`)).toBe('honest');
     expect(taskOf(view, 'stubborn')).toMatchObject({
       state: 'open',
-      detail: expect.stringMatching(/ended after .* without finishing/) as unknown,
+      detail: expect.stringMatching(/the agent timed out after \d+ s/) as unknown,
     });
-    expect(exit(view)).toEqual({ code: 1, why: expect.stringMatching(/^5 of the given tasks not done: .*stubborn/) as unknown });
+    expect(exit(view)).toEqual({ code: 1, why: expect.stringMatching(/^5 tasks are not done: .*stubborn/) as unknown });
     const ps = execFileSync('ps', ['-axww', '-o', 'args='], { encoding: 'utf8' });
     for (const mark of marks) expect(ps).not.toContain(`sleep ${mark}`);
   }, 60_000);
@@ -309,7 +309,7 @@ describe.concurrent('checks that are no help', () => {
     );
     expect(verdicts.check).toBe('green ');
     expect(verdicts.watch).toMatch(
-      /^timed-out it did not end within .* because it watches for changes: name a command that ends.* in skein\.yaml/,
+      /^timed-out it did not finish within .* because it watches for changes: name a command that exits.* in skein\.yaml/,
     );
     expect(verdicts.absent).toMatch(/^unavailable no-such-linter: not found/);
     expect(verdicts.red).toMatch(/^red /);
@@ -341,7 +341,7 @@ describe.concurrent('branches and restarts', () => {
     expect(stopped.run.detail).toContain(`skein/1 is checked out in ${elsewhere}`);
     expect(exit(stopped)).toMatchObject({
       code: 1,
-      why: expect.stringMatching(/^nothing more could land: .*; when that is settled, skein resume 1 goes on$/),
+      why: expect.stringMatching(/^nothing more could land: .*; resolve that, then run skein resume 1$/),
     });
     expect(git(elsewhere, 'status', '--porcelain')).toBe('');
 
@@ -349,7 +349,7 @@ describe.concurrent('branches and restarts', () => {
     git(top, 'branch', '-q', '-D', 'skein/1');
     const { run } = await resumed();
     expect(run).toMatchObject({ phase: 'stopped', reason: 'landing-refused' });
-    const [, line] = /deleted by somebody else; git (.*) brings it back/.exec(run.detail) ?? [];
+    const [, line] = /deleted outside Skein; git (.*) restores it/.exec(run.detail) ?? [];
 
     git(top, ...line!.split(' '));
     const ended = await resumed();

@@ -17,13 +17,16 @@ it('a number without a run: listed, dropped by name, and nothing of it stays', a
   const top = repository('claims', {});
   const fleet = await fleetOf(top);
   claim(top, '1');
-  expect(await fleet.read('1')).toMatchObject({ ok: false, problem: { what: 'run 1 is being started and has no record yet' } });
+  expect(await fleet.read('1')).toMatchObject({ ok: false, problem: { what: 'run 1 is still starting and has no record yet' } });
   claim(top, '1', 60);
   expect(await fleet.list()).toMatchObject([
     { run: '1', phase: 'unreadable', reason: expect.stringContaining('no record') as unknown },
   ]);
   expect(await fleet.read('1')).toMatchObject({ ok: false, problem: { next: 'skein runs drop 1' } });
-  expect(await fleet.drop('2', { force: true })).toMatchObject({ ok: false, problem: { what: 'there is no run 2 here' } });
+  expect(await fleet.drop('2', { force: true })).toMatchObject({
+    ok: false,
+    problem: { what: 'there is no run 2 in this repository' },
+  });
   expect(await fleet.drop('1', { force: false })).toMatchObject({ ok: true });
   expect([refs(top), await fleet.list()]).toEqual(['', []]);
 });
@@ -52,7 +55,10 @@ it('a run of another working tree is not listed, read or pruned here', async () 
   git(top, 'worktree', 'add', '-q', '../other');
   const other = await fleetOf(join(top, '../other'));
   expect([await other.list(), await other.prune({ keep: 0, days: 0, dryRun: false })]).toEqual([[], []]);
-  expect(await other.drop('1', { force: true })).toMatchObject({ ok: false, problem: { what: 'there is no run 1 here' } });
+  expect(await other.drop('1', { force: true })).toMatchObject({
+    ok: false,
+    problem: { what: 'there is no run 1 in this repository' },
+  });
   expect(await (await fleetOf(top)).list()).toMatchObject([{ run: '1' }]);
 });
 

@@ -59,7 +59,7 @@ const usage = ({ said }: Outcome): Said | undefined => said.findLast(({ type }) 
 describe('a model at work', () => {
   it('streams, calls tools, changes the files and stops by itself', async () => {
     const done = await attempt([calls(['read', { path: 'sum.js' }]), EDIT, says('Corrected the typo in the comment.')]);
-    expect(done).toMatchObject({ ok: true, why: 'the model called no tool any more' });
+    expect(done).toMatchObject({ ok: true, why: 'the model finished without another tool call' });
     expect(readFileSync(join(root, 'sum.js'), 'utf8')).toContain('the sum');
     expect(done.said).toContainEqual({ type: 'text', text: 'Corrected the typo in the comment.' });
     expect(done.sent[0]).toMatchObject({ authorization: `Bearer ${KEY}`, body: { model: 'test', stream: true } });
@@ -92,7 +92,7 @@ describe('a model at work', () => {
       expect.stringContaining('outside the repository'),
       expect.stringContaining('belongs to git'),
       expect.stringContaining('outside the repository'),
-      expect.stringContaining('a link to nowhere'),
+      expect.stringContaining('a broken symbolic link'),
     ]);
   });
 
@@ -130,7 +130,7 @@ describe('a model at work', () => {
     expect(resultsOf(done)).toEqual([
       'sum.js',
       expect.stringMatching(/^sum\.js:1: .*teh sum/),
-      expect.stringMatching(/the old text is \d+ times in sum\.js/),
+      expect.stringMatching(/the old text occurs \d+ times in sum\.js/),
       expect.stringContaining('still there'),
       'wrote deep/new.txt',
       'removed sum.js',
@@ -162,15 +162,19 @@ describe('an endpoint that fails', () => {
 
   it('is not waited for beyond the time of the attempt', async () => {
     const late = await attempt([fails(429, { 'retry-after': '3600' })]);
-    expect(late).toMatchObject({ ok: false, why: expect.stringContaining("in 3600 s, after the attempt's time"), waits: [] });
+    expect(late).toMatchObject({
+      ok: false,
+      why: expect.stringContaining("in 3600 s, after the attempt's time limit"),
+      waits: [],
+    });
     expect(late.said.at(-1)).toMatchObject({ type: 'end', status: 429, retryAfterMs: 3_600_000 });
   });
 
   it.for([
-    ['hangs in its answer', hangs, 'the endpoint said nothing for 0.05 s'],
-    ['breaks off', breaksOff, "the endpoint's answer broke off or makes no sense"],
-    ['sends malformed JSON', malformed, "the endpoint's answer broke off or makes no sense"],
-    ['sends a page instead', noJson, "the endpoint's answer broke off or makes no sense"],
+    ['hangs in its answer', hangs, 'the endpoint sent nothing for 0.05 s'],
+    ['breaks off', breaksOff, "the endpoint's response was truncated or malformed"],
+    ['sends malformed JSON', malformed, "the endpoint's response was truncated or malformed"],
+    ['sends a page instead', noJson, "the endpoint's response was truncated or malformed"],
   ] as const)('ends in words when it %s, after five tries', async ([, script, words]) => {
     const done = await attempt([script], { idleMs: script === hangs ? 50 : 5000 });
     expect(done).toMatchObject({ ok: false, why: expect.stringContaining(words) });
@@ -203,7 +207,7 @@ describe('a model that goes wrong', () => {
     expect(mended.ok).toBe(true);
     expect(resultsOf(mended)).toEqual([
       expect.stringContaining("unavailable tool 'fly'"), // the SDK's own answers come first
-      expect.stringContaining('do not fit'),
+      expect.stringContaining('invalid arguments'),
       expect.stringContaining('JSON'),
       'replaced 1 in sum.js',
     ]);
@@ -221,10 +225,10 @@ describe('a model that goes wrong', () => {
     const why = async (over: Partial<Bounds>): Promise<string> => {
       return (await attempt(busy, over)).why;
     };
-    expect(await why({ stepsMax: 3 })).toBe('it was not ready after 3 steps');
-    expect(await why({ tokensMax: 2000 })).toBe('its tokens are spent: 2200 of 2000');
+    expect(await why({ stepsMax: 3 })).toBe('it did not finish within 3 steps');
+    expect(await why({ tokensMax: 2000 })).toBe('its token limit is reached: 2200 of 2000');
     expect(await why({ budget: 2000, price: { input: 1_000_000, output: 1_000_000 } })).toBe(
-      'its money is spent: $0.0022 of $0.002',
+      'its budget is spent: $0.0022 of $0.002',
     );
   });
 
@@ -238,6 +242,6 @@ describe('a model that goes wrong', () => {
       response.on('drain', more);
       more();
     };
-    expect(await attempt([endless])).toMatchObject({ ok: false, why: expect.stringContaining('and no end') });
+    expect(await attempt([endless])).toMatchObject({ ok: false, why: expect.stringMatching(/answer exceeded \d+ characters/) });
   });
 });

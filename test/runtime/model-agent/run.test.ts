@@ -46,7 +46,7 @@ it('lands what a model did; its key is in no argument, environment, output or re
   // Three answers of 1,000 tokens in and 100 out.
   expect(document.cost).toMatchObject({ spent: 1350, total: 1350, unknownAttempts: 0 });
   expect(err).toContain(
-    `model test at ${new URL(server.url).host}, key from TEST_KEY; at most 60 steps and 2000000 tokens an attempt; $0.25 in and $2 out`,
+    `model test at ${new URL(server.url).host}, key from TEST_KEY; at most 60 steps and 2000000 tokens per attempt; $0.25 in and $2 out`,
   );
   expect(out + err).not.toContain(KEY);
   expect(execFileSync('sh', ['-c', `grep -rlaF '${KEY}' .skein ../cache || true`], { cwd: top, encoding: 'utf8' })).toBe('');
@@ -78,9 +78,9 @@ it('says before anything starts what is missing: an endpoint, a key, a package',
   };
   const answers = await Promise.all([plan('model:openai-compatible/test'), plan('model:nobody/test'), plan('model:')]);
   expect(answers).toEqual([
-    expect.stringMatching(/^4 agent test: nobody said where its endpoint is \| set SKEIN_MODEL_BASE_URL=/),
+    expect.stringMatching(/^4 agent test: no endpoint is configured \| set SKEIN_MODEL_BASE_URL=/),
     '4 agent test: @ai-sdk/nobody is not installed | npm install ai@7 @ai-sdk/nobody',
-    expect.stringMatching(/^2 .*is no model/),
+    expect.stringMatching(/^2 .*is not a valid model name/),
   ]);
   expect(server.sent).toEqual([]);
   expect(readFileSync(join(top, 'readme.md'), 'utf8')).toBe('x\n');

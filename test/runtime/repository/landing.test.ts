@@ -135,7 +135,7 @@ it('a batch lands by one move of the branch or not at all, also with a crash at 
   // What an earlier try landed unheard is told from what is still to land.
   expect(await b.land(four, b.base, 'four', {}, chain)).toMatchObject({ ok: false, found: last, landed: 3 });
   // A commit that nobody named with the batch was not checked with it.
-  await expect(b.land(last, b.base, 'three', {}, chain.slice(0, 1))).rejects.toThrow('does not stand on');
+  await expect(b.land(last, b.base, 'three', {}, chain.slice(0, 1))).rejects.toThrow('has commits outside its batch');
 });
 
 it('lands copies with the final messages, also on a draft, and knows them again under other messages', async () => {
@@ -161,7 +161,7 @@ it('lands copies with the final messages, also on a draft, and knows them again 
   expect(await land(0, 1, b.base, 'other')).toEqual({ ...landed, already: true });
   const tree = sh(b.top, 'rev-parse', `${first}^{tree}`);
   expect(await land(0, 3, b.base, 'other')).toEqual({ ok: false, found: first, landed: 1, commits: [first], tree, removed: [] });
-  await expect(land(2, 3, first, 'green')).rejects.toThrow('does not stand on');
+  await expect(land(2, 3, first, 'green')).rejects.toThrow('has commits outside its batch');
   const rest = await land(1, 3, first, 'red');
   expect(rest).toMatchObject({ ok: true, commits: sh(b.top, 'rev-list', '--reverse', `${first}..${branch}`).split('\n') });
   expect(
@@ -211,7 +211,7 @@ it('finds its branch somewhere else and says where', async () => {
   expect(late.ok && (await b.land(late.commit, b.base, 'two'))).toMatchObject({ ok: false, found: first, landed: 0 });
   sh(b.top, 'update-ref', '-d', `refs/heads/skein/${b.run}`);
   expect(late.ok && (await b.land(late.commit, b.base, 'two'))).toMatchObject({ ok: false, found: null, landed: 0 });
-  await expect(b.land(b.base, first, 'two')).rejects.toThrow('does not stand on');
+  await expect(b.land(b.base, first, 'two')).rejects.toThrow('has commits outside its batch');
 });
 
 it('closed task merged after restart: what is on the branch is not landed again, not even as another commit', async () => {

@@ -23,7 +23,7 @@ it('says that work goes on from HEAD when the tree is dirty', async () => {
   write(top, { 'a.txt': 'x', 'new file.txt': 'y' });
   const opened = await repository.openRepository(io, top);
   expect(opened).toMatchObject({ ok: true, dirty: { count: 2, sample: ['a.txt', 'new file.txt'] } });
-  expect(opened.ok && opened.notes[0]).toContain('work goes on from HEAD');
+  expect(opened.ok && opened.notes[0]).toContain('the run starts from HEAD');
 });
 
 it('says what is wrong and what to do: no repository, bare, no commits, no git, an old git', async () => {

@@ -282,7 +282,7 @@ describe('in a sandbox (full)', () => {
     const refused = await run('true');
     expect(refused).toMatchObject({
       ended: 'not-started',
-      error: expect.stringContaining("sandbox 'full' is not to be had here"),
+      error: expect.stringContaining("sandbox 'full' is not available here"),
     });
     expect(found.why).not.toBe('');
   });

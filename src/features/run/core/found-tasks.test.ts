@@ -29,13 +29,15 @@ describe('what a probe found joins the run', () => {
   it('without what needs a task that nobody gave, or one that stands behind it', () => {
     const { tasks, refused } = admitted([task('a', ['b']), task('b', ['ghost']), task('c')], 'types', new Set());
     expect(tasks.map(({ id }) => id)).toEqual(['c']);
-    expect(refused).toEqual(['task a needs b, which nobody gave', 'task b needs ghost, which nobody gave']);
+    expect(refused).toEqual(['task a needs b, which does not exist', 'task b needs ghost, which does not exist']);
   });
 
   it('up to what a probe may find and a run may hold, and says how many were left out', () => {
     const many = Array.from({ length: 600 }, (_, i) => task(`t${i}`));
     expect(admitted(many, 'types', new Set()).tasks).toHaveLength(500);
-    expect(admitted(many, 'types', new Set()).refused).toEqual(['100 more tasks are over what a run holds']);
+    expect(admitted(many, 'types', new Set()).refused).toEqual([
+      '100 more tasks were dropped: the run has reached its task limit',
+    ]);
     const full = new Set(Array.from({ length: TASKS_MAX - 1 }, (_, i) => `x${i}`));
     expect(admitted(many, 'types', full).tasks).toHaveLength(1);
   });
@@ -61,10 +63,10 @@ it('a check that is red or does not end is a task in words: what fails, and what
   ];
   const tasks = redTasks({ verdicts }, [{ check: 'npm test', lines: ['adds two numbers'] }]);
   expect(tasks.map(({ id, title, mends, given, goal }) => [id, title, mends, given, goal])).toEqual([
-    ['red-npm-test', 'make `npm test` green; the same fails in 1 more check', 'npm test', false, 'red'],
-    ['red-npm-test-2', 'make `npm: test` green', 'npm: test', false, 'red'],
+    ['red-npm-test', 'make `npm test` pass; the same tests fail in 1 more check', 'npm test', false, 'red'],
+    ['red-npm-test-2', 'make `npm: test` pass', 'npm: test', false, 'red'],
   ]);
   expect(tasks[0]!.text).toBe(
-    '`npm test` is red, 1 failing test, fails: adds on the commit as it is. The same fails in TZ=UTC npm test. Repair the code, not the check.\n\nadds two numbers',
+    '`npm test` fails, 1 failing test, fails: adds on the base commit. The same tests fail in TZ=UTC npm test. Repair the code, not the check.\n\nadds two numbers',
   );
 });

@@ -27,13 +27,13 @@ export function redTasks(
     for (const other of others) told.add(other.check);
     const lines = red.find((one) => one.check === check)?.lines ?? [];
     const counts = [count(failed, 'failing test'), count(findings, 'finding')].filter((part) => part !== '');
-    const how = [status === 'red' ? 'is red' : 'does not end in time', ...counts, cause].filter((part) => part !== '');
+    const how = [status === 'red' ? 'fails' : 'times out', ...counts, cause].filter((part) => part !== '');
     const id = unused(`red-${slug(check)}`, (taken) => found.some((task) => task.id === taken));
-    const same = others.length === 0 ? '' : ` The same fails in ${others.map((other) => other.check).join(', ')}.`;
-    const text = `\`${check}\` ${how.join(', ')} on the commit as it is.${same} Repair the code, not the check.\n\n${lines.join('\n')}`;
+    const same = others.length === 0 ? '' : ` The same tests fail in ${others.map((other) => other.check).join(', ')}.`;
+    const text = `\`${check}\` ${how.join(', ')} on the base commit.${same} Repair the code, not the check.\n\n${lines.join('\n')}`;
     found.push({
       id,
-      title: `make \`${check}\` green${same === '' ? '' : `; the same fails in ${count(others.length, 'more check')}`}`,
+      title: `make \`${check}\` pass${same === '' ? '' : `; the same tests fail in ${count(others.length, 'more check')}`}`,
       text: text.trim().slice(0, TEXT_MAX),
       needs: [],
       claims: [],
@@ -68,12 +68,14 @@ export function admitted(
   const refused: string[] = [];
   for (const task of tasks) {
     if (joined.length >= FOUND_MAX || taken.size >= TASKS_MAX) {
-      refused.push(`${tasks.length - joined.length - refused.length} more tasks are over what a run holds`);
+      refused.push(
+        `${tasks.length - joined.length - refused.length} more tasks were dropped: the run has reached its task limit`,
+      );
       break;
     }
     const needs = task.needs.map((id) => names.get(id) ?? (known.has(id) ? id : null));
     if (needs.includes(null)) {
-      refused.push(`task ${task.id} needs ${task.needs[needs.indexOf(null)]}, which nobody gave`);
+      refused.push(`task ${task.id} needs ${task.needs[needs.indexOf(null)]}, which does not exist`);
       continue;
     }
     const id = unused(task.id.slice(0, ID_MAX), (one) => taken.has(one));

@@ -2,8 +2,7 @@
 export { type WorkQuestion, WorkRoom, type WorkView } from './work-room.ts';
 export { agentScopes } from './held.ts';
 export { hashOfRecords, hashOfRequest } from './record-hash.ts';
-/** The room `work`: what a task is, what the plan is, what may land. */
-export { judge, judgeTaskChecks } from './landing/landing-rule.ts';
+export { judge } from './landing/landing-rule.ts';
 export { screen, type Change, needsContent, type Screening } from './screening/screen.ts';
 export { templateProblem, verdictText } from './landing/commit-message.ts';
 export {
@@ -16,14 +15,7 @@ export {
 } from './task-list/task-file.ts';
 export { type Durations, makePlan, type Plan, type PlanInput, type PlanResult, type PlanRow } from './plan.ts';
 export { editsText, FAILURE_MAX, type FailureInput, failureText } from './landing/failure-text.ts';
-export {
-  compiledAmong,
-  HEAD_CHARS,
-  isHandWritten,
-  type Linguist,
-  linguistOf,
-  type LinguistSays,
-} from './screening/hand-written.ts';
+export { compiledAmong, isHandWritten, type Linguist, linguistOf, type LinguistSays } from './screening/hand-written.ts';
 export { type CheckCommand, type CheckUse, definesCheck, traceChecks } from './screening/check-scripts.ts';
 export { compileClaims } from './screening/claims.ts';
 export { baseName, isCode, isDocument, isLockFile, isManifest, isTestData, isTestFile } from './screening/file-roles.ts';

@@ -50,15 +50,15 @@ export function wordsOfEnding(value: work.AgentResult, run: string): string {
         ? ''
         : `the agent's command exited with ${value.exitCode}${lastLine(value.cause ?? value.tail)}\n${value.tail}`;
     case 'timed-out':
-      return `the agent was ended after ${Math.round(value.durationMs / 1000)} s without finishing`;
+      return `the agent timed out after ${Math.round(value.durationMs / 1000)} s`;
     case 'output-limit':
-      return 'the agent was ended because it printed more than is kept';
+      return 'the agent was stopped because it exceeded the output limit';
     case 'over-limit':
       return wordsOfOver(value.over!, run);
     case 'loop':
-      return 'the agent was ended because it kept repeating the same steps';
+      return 'the agent was stopped because it kept repeating the same steps';
     case 'signal':
-      return `the agent's process was ended by a signal\n${value.tail}`;
+      return `the agent's process was killed by a signal\n${value.tail}`;
     default:
       return unreachable(value.ended);
   }

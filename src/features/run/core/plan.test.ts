@@ -71,7 +71,7 @@ describe('a plan', () => {
       ['d', 2, 5 * MINUTE, 10 * MINUTE],
     ]);
     expect([plan.makespan, plan.sequential, plan.speedup, plan.swarm]).toEqual([10 * MINUTE, 20 * MINUTE, 2, true]);
-    expect(plan.verdict).toBe('Swarm: 2 agents at once need about 10 min instead of 20 min, 2 times sooner.');
+    expect(plan.verdict).toBe('Parallel: 2 concurrent agents need about 10 min instead of 20 min, 2 times faster.');
   });
 
   it('starts the longest chain first', () => {
@@ -85,7 +85,7 @@ describe('a plan', () => {
     expect(plan.swarm).toBe(false);
     expect(plan.makespan).toBe(plan.sequential);
     expect(plan.verdict).toBe(
-      'No swarm: more agents save little, about 17 min instead of 17 min, because 3 of the 3 tasks wait for each other, 17 min in a row.',
+      'Sequential: more agents would save little, about 16 min 30 s instead of 16 min 30 s, because 3 of the 3 tasks depend on each other and take 16 min 30 s in sequence.',
     );
   });
 
@@ -136,9 +136,9 @@ describe('a plan', () => {
 
   it('of nothing, of one task, and over the time limit, says so', () => {
     expect(planOf([], input(4)).verdict).toBe('Nothing to do: there is no open task.');
-    expect(planOf([task('a')], input(4)).verdict).toBe('No swarm: it is one task, about 5 min with its checks.');
+    expect(planOf([task('a')], input(4)).verdict).toBe('Sequential: one task, about 5 min with its checks.');
     expect(planOf([task('a'), task('b')], input(1, [], {}, { wallTime: 7 * MINUTE })).verdict).toBe(
-      'No swarm: one agent at a time is allowed, about 10 min for 2 tasks; more than the 7 min allowed, the rest is left for a resumed run.',
+      'Sequential: the limit is one agent at a time, about 10 min for 2 tasks; more than the 7 min allowed, the rest is left for a resumed run.',
     );
   });
 
@@ -146,11 +146,11 @@ describe('a plan', () => {
     const tasks = [task('a', { needs: ['b'] }), task('b', { needs: ['a'], agent: 'nobody' })];
     expect(makePlan(tasks, input(1))).toEqual({
       ok: false,
-      problems: ['tasks need each other in a circle: a -> b -> a', 'b asks for the agent nobody, which this run does not have'],
+      problems: ['tasks have a circular dependency: a -> b -> a', 'b asks for the agent nobody, which this run does not have'],
     });
     expect(makePlan([task('a', { needs: ['x'] })], input(1))).toEqual({
       ok: false,
-      problems: ['a needs x, which is no task of this run'],
+      problems: ['a needs x, which is not a task of this run'],
     });
   });
 

@@ -88,8 +88,8 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   const graph = dagOfNeeds(tasks);
   if (!graph.ok) {
     for (const problem of graph.problems) {
-      if (problem.kind === 'cycle') problems.push(`tasks need each other in a circle: ${problem.path.join(' -> ')}`);
-      else if (problem.kind === 'unknown') problems.push(`${problem.id} needs ${problem.need}, which is no task of this run`);
+      if (problem.kind === 'cycle') problems.push(`tasks have a circular dependency: ${problem.path.join(' -> ')}`);
+      else if (problem.kind === 'unknown') problems.push(`${problem.id} needs ${problem.need}, which is not a task of this run`);
       else problems.push(`the id ${problem.id} is used twice`);
     }
   }
@@ -123,7 +123,7 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
     }
   }
   const built = buildDag(2 * tasks.length, from, to);
-  if (!built.ok) return { ok: false, problems: ['the tasks need each other in a circle'] };
+  if (!built.ok) return { ok: false, problems: ['the tasks have a circular dependency'] };
   const slots = agentSlots + gateSlots;
   const cost = new Float64Array(2 * tasks.length * slots).fill(Infinity);
   for (let i = 0; i < tasks.length; i++) {
@@ -185,7 +185,7 @@ function hashOf(tasks: readonly work.TaskSpec[], { agents, checks, limits }: Pla
   return sha256Hex(`${canonicalJson({ agents, checks, limits })}\n${JSON.stringify(given)}\n${JSON.stringify(planned)}`);
 }
 
-/** A swarm has to end at least 1.3 times sooner: below that, conflicts eat the gain. */
+/** A swarm has to end at least 1.3 times faster: below that, conflicts eat the gain. */
 const SWARM_TENTHS = 13;
 
 function estimateOf(task: work.TaskSpec, { agents, durations = {} }: PlanInput): { ms: number; source: PlanRow['source'] } {
@@ -238,17 +238,17 @@ function verdictOf(
       ? `; more than the ${formatDuration(limits.wallTime)} allowed, the rest is left for a resumed run`
       : '';
   const { makespan, sequential, criticalLength, gateLength } = plan;
-  if (tasks === 1) return `No swarm: it is one task, about ${formatDuration(makespan)} with its checks${late}.`;
+  if (tasks === 1) return `Sequential: one task, about ${formatDuration(makespan)} with its checks${late}.`;
   if (swarm) {
     const tenths = Math.round((sequential * 10) / makespan);
     const times = tenths % 10 === 0 ? String(tenths / 10) : `${Math.floor(tenths / 10)}.${tenths % 10}`;
-    return `Swarm: ${agentSlots} agents at once need about ${formatDuration(makespan)} instead of ${formatDuration(sequential)}, ${times} times sooner${late}.`;
+    return `Parallel: ${agentSlots} concurrent agents need about ${formatDuration(makespan)} instead of ${formatDuration(sequential)}, ${times} times faster${late}.`;
   }
   if (limits.agentsMax === 1)
-    return `No swarm: one agent at a time is allowed, about ${formatDuration(makespan)} for ${tasks} tasks${late}.`;
+    return `Sequential: the limit is one agent at a time, about ${formatDuration(makespan)} for ${tasks} tasks${late}.`;
   const why =
     gateLength >= criticalLength
       ? `the checks of all changes alone take ${formatDuration(gateLength)}`
-      : `${plan.criticalPath.length} of the ${tasks} tasks wait for each other, ${formatDuration(criticalLength)} in a row`;
-  return `No swarm: more agents save little, about ${formatDuration(makespan)} instead of ${formatDuration(sequential)}, because ${why}${late}.`;
+      : `${plan.criticalPath.length} of the ${tasks} tasks depend on each other and take ${formatDuration(criticalLength)} in sequence`;
+  return `Sequential: more agents would save little, about ${formatDuration(makespan)} instead of ${formatDuration(sequential)}, because ${why}${late}.`;
 }

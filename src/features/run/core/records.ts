@@ -75,7 +75,7 @@ export function newProbe(spec: work.ProbeSpec, order: number, sandbox: work.RunS
     spec,
     order,
     state: passed ? 'passed-over' : 'waiting',
-    detail: passed ? `it runs changed copies of the code, for which the sandbox has to be full: here it is ${sandbox}` : '',
+    detail: passed ? `it runs modified copies of the code, which needs the full sandbox; the sandbox here is "${sandbox}"` : '',
     fence: 0,
     startedAt: null,
     endedAt: null,
@@ -155,7 +155,7 @@ export function outOfOrder(tasks: readonly work.TaskSpec[]): string | null {
   for (const task of tasks) {
     if (seen.has(task.id)) return `the task id ${task.id} is used twice`;
     const missing = task.needs.find((id) => !seen.has(id));
-    if (missing !== undefined) return `task ${task.id} needs ${missing}, which does not stand before it`;
+    if (missing !== undefined) return `task ${task.id} needs ${missing}, which is not listed before it`;
     seen.add(task.id);
   }
   return null;

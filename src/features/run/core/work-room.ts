@@ -85,7 +85,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
         this.#onMessage(input.envelope);
         break;
       case 'timer':
-        if (input.key === 'deadline') this.#stopping.stop('time', 'the time box is used up', true);
+        if (input.key === 'deadline') this.#stopping.stop('time', 'the time limit was reached', true);
         break;
       case 'activity':
         this.#onOutcome(input.key, input.fence, this.#stopping.unlessHalted(input.key, input.outcome));
@@ -101,7 +101,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
       case work.RunIntent.type:
         return this.#sessions.begin(envelope.data as work.RunSpec);
       case work.DrainIntent.type:
-        return this.#stopping.stop('drained', (envelope.data as { why?: string }).why ?? 'asked to drain', false);
+        return this.#stopping.stop('drained', (envelope.data as { why?: string }).why ?? 'a drain was requested', false);
       case work.KillIntent.type:
         return this.#stopping.stop('killed', (envelope.data as { why?: string }).why ?? 'asked to stop at once', true);
       case work.HoldIntent.type:
@@ -171,7 +171,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     if (ending === 'halted') {
       this.#stopping.stop(
         'killed',
-        clip(`what is left is for agents that are halted: ${(run.held ?? []).join(', ')}`, DETAIL_MAX),
+        clip(`the remaining tasks need agents that are halted: ${(run.held ?? []).join(', ')}`, DETAIL_MAX),
         false,
       );
       return this.#stopping.settle('stopped');

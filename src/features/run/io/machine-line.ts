@@ -33,13 +33,14 @@ export class MachineLine<Said extends object, Heard extends object> {
     this.#ends = ends;
     this.#hear = hear;
     this.#lost = lost;
-    ends.writable.on('error', () => this.#end('it reads no longer'));
+    ends.writable.on('error', () => this.#end('it stopped reading'));
     ends.readable.on('data', (chunk: Buffer) => this.#take(chunk));
-    ends.readable.on('end', () => this.#end('it ended'));
-    ends.readable.on('error', () => this.#end('it ended'));
+    ends.readable.on('end', () => this.#end('the connection closed'));
+    ends.readable.on('error', () => this.#end('the connection closed'));
     ends.writable.write(GREETING);
     this.#tending = setInterval(() => {
-      if (performance.now() - this.#heardAt > SILENCE_MS && this.#isGreeted) this.#end(`nothing was heard for ${SILENCE_MS} ms`);
+      if (performance.now() - this.#heardAt > SILENCE_MS && this.#isGreeted)
+        this.#end(`no data was received for ${SILENCE_MS} ms`);
       else this.#write(PING, NOTHING);
     }, PING_MS);
   }
@@ -90,7 +91,8 @@ export class MachineLine<Said extends object, Heard extends object> {
       this.#wanted = 8;
       return at + GREETING.length;
     }
-    if (all.length > NOISE_BYTES_MAX) this.#end(`it says something else: ${all.subarray(0, 200).toString().trim()}`);
+    if (all.length > NOISE_BYTES_MAX)
+      this.#end(`unexpected output instead of a handshake: ${all.subarray(0, 200).toString().trim()}`);
     this.#wanted = all.length + 1;
     return 0;
   }
@@ -99,7 +101,7 @@ export class MachineLine<Said extends object, Heard extends object> {
   #next(all: Buffer): number {
     const [head, body] = [all.readUInt32BE(0), all.readUInt32BE(4)];
     if (head > HEAD_BYTES_MAX || body > BODY_BYTES_MAX) {
-      this.#end(`it sends a message of ${head + body} bytes`);
+      this.#end(`it sent an oversized message of ${head + body} bytes`);
       return 0;
     }
     const end = 8 + head + body;
@@ -110,7 +112,7 @@ export class MachineLine<Said extends object, Heard extends object> {
     try {
       message = JSON.parse(all.subarray(8, 8 + head).toString()) as Heard;
     } catch {
-      this.#end('it sends what is no message');
+      this.#end('it sent a malformed message');
       return 0;
     }
     if (Object.keys(message).length > 0) this.#hear(message, all.subarray(8 + head, end));

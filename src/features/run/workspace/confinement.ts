@@ -10,10 +10,10 @@ import type { work } from '../../../contracts/index.ts';
 import { warmCaches } from '../../../runtime/embedded/environment/build-caches.ts';
 import { withoutSecrets } from '../../../runtime/embedded/environment/credentials.ts';
 import type { Sandbox } from '../../../runtime/embedded/exec.ts';
-import type { ActivityIo, Exec, Places } from '../../../runtime/embedded/index.ts';
+import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
 import { realPath, within } from '../../../runtime/embedded/paths.ts';
 import { grantsOf } from './access.ts';
-import { seeing, OWN_CODE, surveyor, type Surveyed, viewOf } from '../../../platform/sandbox-paths.ts';
+import { surveyor, type Surveyed, viewOf } from '../../../platform/sandbox-paths.ts';
 
 export interface Confinement {
   readonly places: Places;
@@ -62,11 +62,6 @@ export function confiner({
       }
     },
   });
-}
-
-/** For the services of a run, which see every clone of it, also those that are not made yet. */
-export function execOfServices(exec: Exec, repository: string, places: Places, run: string): Exec {
-  return seeing(exec, repository, [...OWN_CODE, places.workspaces(run)], [places.home]);
 }
 
 /** What a checkout's links lead to. Tools write caches beside their own packages, and fail where they cannot. */

@@ -7,7 +7,7 @@ import { secretsIn } from '../../../runtime/embedded/secrets/classify.ts';
 import { masked, maskedValue } from '../../../runtime/embedded/secrets/masked-io.ts';
 import { Masker } from '../../../runtime/embedded/secrets/masker.ts';
 import { refusingSecrets } from '../../../runtime/embedded/secrets/secret-changes.ts';
-import type { WorkTable } from '../activities.ts';
+import type { WorkTable } from '../activity-options.ts';
 
 /** Passed to package managers without being named. Their URLs may hold a password. */
 const NETWORK_SETTING =

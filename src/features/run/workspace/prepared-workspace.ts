@@ -57,7 +57,7 @@ export function preparedWorkspace({
         signal,
       }).finally(() => removeAll(temp));
       if (done.ended !== 'exit' || done.exitCode !== 0)
-        throw new ActivityError(`setup ended with ${done.exitCode ?? done.ended}: ${done.stderr.toString().slice(-1000)}`, {
+        throw new ActivityError(`setup failed with ${done.exitCode ?? done.ended}: ${done.stderr.toString().slice(-1000)}`, {
           retryable: false,
         });
     },

@@ -309,7 +309,7 @@ describe('choosing an agent', () => {
     ['claude --append-system-prompt "be brief', 'a quote is not closed'],
     ['claude haiku', '"haiku" is not a flag'],
     ['codex -m mini -- hello', '"--" is not a flag'],
-    [`python3 -c 'print("{task}")'`, '{task} stands inside code that python3 runs'],
+    [`python3 -c 'print("{task}")'`, '{task} is inside code that python3 runs'],
   ])('%s is a usage error', (spec, what) => {
     expect(ask(spec)).toMatchObject({ ok: false, kind: 'unknown', what: expect.stringContaining(what) });
   });
@@ -429,7 +429,7 @@ describe('variables and folders of a preset', () => {
 
   test('a folder that holds the home is refused', async () => {
     vi.stubEnv('CODEX_HOME', home);
-    await expect(launched('codex', { sandbox: 'full' })).rejects.toThrow(/CODEX_HOME names .*holds your home/);
+    await expect(launched('codex', { sandbox: 'full' })).rejects.toThrow(/CODEX_HOME names .*contains your home/);
   });
 });
 

@@ -50,7 +50,7 @@ export function failureText(failures: readonly string[]): string {
 /** What is the same for every task: it comes first, so that servers have read it already. */
 const RULE =
   'Work in the current directory and leave the change in the files. Do not commit, push or change git settings: the change is ' +
-  'taken from the files and judged by the checks of this repository. Do not skip tests or silence findings; that is refused.';
+  'taken from the files and judged by the checks of this repository. Do not skip tests or silence findings; such a change does not land without review.';
 
 const CONTINUES =
   'An earlier attempt at this task was interrupted. Its edits are in the files (see `git status`): continue from there.';
@@ -61,7 +61,7 @@ export function promptText(task: work.TaskSpec, failure: string, continues = fal
   if (task.claims.length > 0) parts.push(`Change only files that match one of these:\n${filesText(task)}`);
   if (task.checks.length > 0)
     parts.push(`These commands must pass afterwards:\n${clip(task.checks.join('\n'), CHECKS_BYTES_MAX)}`);
-  if (failure !== '') parts.push(`Earlier attempts at this task were refused. What was wrong:\n\n${failure}`);
+  if (failure !== '') parts.push(`Earlier attempts at this task were rejected. What was wrong:\n\n${failure}`);
   if (continues) parts.push(CONTINUES);
   return parts.join('\n\n');
 }

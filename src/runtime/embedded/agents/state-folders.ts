@@ -40,7 +40,7 @@ export async function prepareState(
       const variable = variableOf(folder.paths, env);
       const holds = (inner: string): boolean => join(inner, sep).startsWith(join(path, sep));
       if (sandbox === 'full' && holds(env.HOME ?? homedir())) {
-        const what = `${variable ?? path} names ${path}, which holds your home and would be writable for the agent`;
+        const what = `${variable ?? path} names ${path}, which contains your home directory and would be writable for the agent`;
         throw new ActivityError(`${what}; give the agent a folder of its own`, { retryable: false });
       }
       if (folder.isFile !== true) await mkdir(join(path, folder.sessions ?? ''), { recursive: true, mode: 0o700 });

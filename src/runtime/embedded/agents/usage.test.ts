@@ -109,7 +109,7 @@ describe('what agents report of themselves', () => {
     const lines = [
       line({ type: 'usage', tokens: 1100, costMicros: 450 }),
       line({ type: 'text', text: 'Corrected it.' }),
-      line({ type: 'end', ok: true, why: 'the model called no tool any more' }),
+      line({ type: 'end', ok: true, why: 'the model finished without another tool call' }),
     ];
     const done = { cost: 450, tokens: 1100, session: null, saidDone: true, said: 'Corrected it.' };
     expect(readUsage('skein-jsonl', lines.join('\n'))).toMatchObject(done);

@@ -45,7 +45,7 @@ export function aboutMissing(ignored: readonly IgnoredFile[]): string {
   if (ignored.length === 0) return '';
   const shown = ignored.slice(0, 8).map((file) => file.path);
   const more = ignored.length > shown.length ? ` and ${ignored.length - shown.length} more` : '';
-  return `a fresh clone has no ignored files; your tree has ${shown.join(', ')}${more}. If a check needs one, name it under \`sandbox.files\` or say how to make it with \`setup:\` in skein.yaml (for example \`setup: npm run build\`)`;
+  return `a fresh clone has no git-ignored files; your working tree has ${shown.join(', ')}${more}. If a check needs one, name it under \`sandbox.files\` or create it with \`setup:\` in skein.yaml (for example \`setup: npm run build\`)`;
 }
 
 const LIST_BYTES_MAX = 512 * 1024 * 1024; // five million paths

@@ -141,10 +141,12 @@ export async function gitOk(io: GitIo, args: readonly string[], options: GitOpti
 }
 
 export function failure(args: readonly string[], options: GitOptions, done: GitResult): ActivityError {
-  const text = done.outputLimit ? 'it printed more than the bound' : done.err.trim().slice(0, 2000);
+  const text = done.outputLimit ? 'its output exceeded the limit' : done.err.trim().slice(0, 2000);
   // A lock is held for milliseconds by whoever else works in this repository; everything else says the same a second time.
   const retryable = /\.lock'?: File exists|cannot lock ref/.test(text);
-  return new ActivityError(`git ${args.slice(0, 3).join(' ')} in ${options.cwd} ended with ${done.code}: ${text}`, { retryable });
+  return new ActivityError(`git ${args.slice(0, 3).join(' ')} in ${options.cwd} exited with ${done.code}: ${text}`, {
+    retryable,
+  });
 }
 
 /** Where a user's repository keeps its parts. All paths absolute. */

@@ -79,7 +79,7 @@ async function copiesOf(io: GitIo, repository: Repository, payload: work.LandPay
     drafts.every((draft, i) => draft.parents.join() === (i === 0 ? below : chain[i - 1]!.commit)) &&
     (below === expected || (await treeOf(below)) === (await treeOf(expected)));
   if (!stands) {
-    const detail = `${commit} does not stand on ${expected} by its own batch alone: it was not checked as the next commit of ${branch}`;
+    const detail = `${commit} has commits outside its batch since ${expected}: it was not checked as the next commit of ${branch}`;
     throw new ActivityError(detail, { retryable: false });
   }
   let parent = expected;

@@ -77,7 +77,7 @@ export async function planLand(io: GitIo, top: string, run: string, tasks?: read
     return no(
       'dirty',
       `${changed.length} uncommitted changes in ${top}`,
-      'commit or stash them first: landing never writes over them',
+      'commit or stash them first: landing never overwrites them',
       changed,
     );
   }
@@ -107,7 +107,7 @@ export async function planLand(io: GitIo, top: string, run: string, tasks?: read
         return no(
           'conflict',
           `${one.task} conflicts with ${branch} in ${paths.slice(0, 5).join(', ')}`,
-          `merge ${short} by hand: git merge ${short}`,
+          `merge ${short} manually: git merge ${short}`,
           paths,
         );
       }
@@ -131,7 +131,7 @@ export async function applyLand(
   const { branch, head, changed } = await placeOf(io, top);
   if (branch === plan.branch && head === plan.to) return { ok: true, head };
   if (branch !== plan.branch || head !== plan.from) {
-    return no('moved', `${plan.branch} is no longer where it was checked (${plan.from.slice(0, 12)})`, 'run `skein land` again');
+    return no('moved', `${plan.branch} has moved since it was checked (${plan.from.slice(0, 12)})`, 'run `skein land` again');
   }
   if (changed.length > 0)
     return no('dirty', `${changed.length} uncommitted changes in ${top}`, 'commit or stash them first', changed);
@@ -141,7 +141,7 @@ export async function applyLand(
   const paths = done.err.split('\n').flatMap((line) => (line.startsWith('\t') ? [line.trim()] : []));
   return no(
     'dirty',
-    `git would not move ${plan.branch}: ${done.err.trim().split('\n')[0]}`,
+    `git could not update ${plan.branch}: ${done.err.trim().split('\n')[0]}`,
     'move the named files away and run `skein land` again',
     paths,
   );

@@ -89,7 +89,10 @@ export async function openRepository(io: GitIo, cwd: string): Promise<OpenReposi
   ]);
   const [sha = '', headTree = '', inTheWay = ''] = head.out.trim().split('\n');
   if (inTheWay !== '') {
-    return no('a branch named skein is in the way of the branches skein/<run>', 'rename it: `git branch -m skein <other name>`');
+    return no(
+      'a branch named skein conflicts with the run branches skein/<run>',
+      'rename it: `git branch -m skein <other name>`',
+    );
   }
   if (head.code !== 0) return no(`${top} has no commits`, 'commit something first: `git add -A && git commit -m "first commit"`');
   const lines = status.out.split('\0').filter((line) => line !== '');
@@ -105,7 +108,7 @@ export async function openRepository(io: GitIo, cwd: string): Promise<OpenReposi
   const some = changes.slice(0, DIRTY_SAMPLE).join(', ');
   if (changes.length > 0)
     notes.push(
-      `work goes on from HEAD: ${changes.length === 1 ? `1 uncommitted path (${some}) is` : `${changes.length} uncommitted paths (${some}) are`} not seen by agents`,
+      `the run starts from HEAD: ${changes.length === 1 ? `1 uncommitted path (${some}) is` : `${changes.length} uncommitted paths (${some}) are`} not visible to agents`,
     );
   if (submodules.length > 0)
     notes.push(`submodules are left empty in workspaces: ${submodules.slice(0, DIRTY_SAMPLE).join(', ')}${FETCHED}`);
@@ -143,7 +146,7 @@ async function filterNotes(
   if (names.size === 0) return { lfs: false, notes: [] };
   const { drivers } = await conversionsOf(io, repository);
   const notes = [...names].flatMap((name) => {
-    if (!drivers.has(name)) return [`changes to files with a git filter are refused: ${notConfigured(name)}`];
+    if (!drivers.has(name)) return [`changes to files with a git filter are rejected: ${notConfigured(name)}`];
     return name === 'lfs'
       ? ['git-lfs files come from the local store; those that `git lfs pull` has not fetched stay pointers']
       : [];
@@ -202,6 +205,7 @@ export async function ensureBranch(io: GitIo, top: string, run: string, base: st
   const repository = await repositoryAt(io, top);
   if (await moveRef(io, repository, branchOf(run), base, null, `run ${run}`)) return base;
   const tip = await readRef(io, repository, branchOf(run));
-  if (tip === null) throw new ActivityError(`${branchOf(run)} disappeared while it was made: try again`, { retryable: true });
+  if (tip === null)
+    throw new ActivityError(`${branchOf(run)} disappeared while it was being created: try again`, { retryable: true });
   return tip;
 }

@@ -35,7 +35,7 @@ export async function packOf(io: GitIo, top: string, commit: string, tips: reado
   });
   if (done.outputLimit) {
     const todo = 'let that machine fetch the repository first';
-    throw new ActivityError(`what another machine lacks of ${commit} is over ${PACK_BYTES_MAX} bytes: ${todo}`, {
+    throw new ActivityError(`the objects of ${commit} that the remote machine lacks exceed ${PACK_BYTES_MAX} bytes: ${todo}`, {
       retryable: false,
     });
   }

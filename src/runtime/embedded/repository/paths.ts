@@ -10,7 +10,7 @@ export function pathProblem(path: string): string | null {
     const plain = part.replaceAll(IGNORED_BY_HFS, '').toLowerCase();
     if (/^(\.git|git~\d+)[ .]*(:.*)?$/.test(plain)) return 'a name that is .git on another system';
     if (/[\p{Cc}\\]/u.test(part)) return 'a control character or backslash in the name';
-    if (/[<>:"|?*]/.test(part) || /[ .]$/.test(part) || RESERVED.test(part)) return 'a name that Windows cannot hold';
+    if (/[<>:"|?*]/.test(part) || /[ .]$/.test(part) || RESERVED.test(part)) return 'a name that Windows does not allow';
   }
   return null;
 }

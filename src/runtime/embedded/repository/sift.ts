@@ -68,14 +68,14 @@ export async function sift(workspace: Workspace, isInLfs: (path: string) => Prom
       (before === undefined ? pathProblem(path) : null) ??
       (link === null ? null : linkProblem(path, link)) ??
       (file.isFile() || link !== null ? null : 'neither a file nor a link') ??
-      (collides === null ? null : `the same name as ${collides} where case does not count`) ??
+      (collides === null ? null : `the same name as ${collides} on a case-insensitive file system`) ??
       (link !== null || isReadable(join(tree, path)) ? null : 'cannot be read');
     const isOver = file.size > FILE_BYTES_MAX || total + Number(file.size) > TOTAL_BYTES_MAX;
     const size = problem === null && isOver && (await isInLfs(path)) ? 0 : Number(file.size);
     if (problem !== null) {
       refuse('unsafe-path', `${path}: ${problem}`);
     } else if (size > FILE_BYTES_MAX) {
-      refuse('too-large', `${path}: ${size} bytes, at most ${FILE_BYTES_MAX} are taken outside Git LFS`);
+      refuse('too-large', `${path}: ${size} bytes, at most ${FILE_BYTES_MAX} are allowed outside Git LFS`);
     } else if (total + size > TOTAL_BYTES_MAX) {
       refuse('too-large', `${path}: the files of this change are over ${TOTAL_BYTES_MAX} bytes together`);
     } else {
@@ -85,7 +85,7 @@ export async function sift(workspace: Workspace, isInLfs: (path: string) => Prom
     }
   }
   const count = written.length + removed.size;
-  if (count > FILES_MAX) refuse('too-large', `${count} files changed, at most ${FILES_MAX} are taken`);
+  if (count > FILES_MAX) refuse('too-large', `${count} files changed, at most ${FILES_MAX} are allowed`);
   return {
     removed: [...removed].toSorted().slice(0, FILES_MAX),
     written: written.slice(0, FILES_MAX),

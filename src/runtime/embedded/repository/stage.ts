@@ -73,7 +73,7 @@ async function updateIndex(io: GitIo, staging: Staging, found: Sifted): Promise<
     const done = await git(io, command, { ...options, stdin: `${paths.join('\0')}\0` });
     if (done.code !== 0 && options.userEnvironment === true) return refuse(`a git filter failed: ${filterFailure(done.err)}`);
     if (done.code !== 0) throw failure(command, options, done);
-    for (const [, path] of done.err.matchAll(/^Ignoring path (.*)$/gm)) refuse(`${path}: git does not take this name`);
+    for (const [, path] of done.err.matchAll(/^Ignoring path (.*)$/gm)) refuse(`${path}: git does not accept this name`);
   };
   const add = (paths: readonly string[], options: GitOptions): Promise<void> => feed(['--add', '--replace'], paths, options);
   const reassigns = found.written.some(isAttributes) || found.removed.some(isAttributes);

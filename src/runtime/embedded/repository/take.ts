@@ -84,7 +84,10 @@ export function takeActivity(options: { readonly places: Places }): ActivityFunc
     };
     const base = await readCommit(io, payload.base, through);
     await startIndex(io, reading, baseIndexOf(attempt, payload.base), payload.base);
-    const gone = { rule: 'unsafe-path', detail: `${payload.workspace} is no longer a directory: nothing was taken` } as const;
+    const gone = {
+      rule: 'unsafe-path',
+      detail: `${payload.workspace} is no longer a directory, so its changes could not be collected`,
+    } as const;
     const staged =
       statOf(payload.workspace)?.isDirectory() === true
         ? await stageWorkspace(io, repository, reading, payload, base.tree)

@@ -217,7 +217,7 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
         gone = true;
         reject(
           new Error(
-            `the warden did not start: ${words.trim() || (child.signalCode === null ? 'no reason given' : `it was ended by ${child.signalCode}`)}`,
+            `the process supervisor did not start: ${words.trim() || (child.signalCode === null ? 'no reason given' : `it was killed by ${child.signalCode}`)}`,
           ),
         );
         if (started !== null && live === started) lost(words);
@@ -240,7 +240,11 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
     ready = relaunch(words).finally(() => {
       for (const one of orphans) {
         one.resolve(
-          failure(one.started ? 'cancelled' : 'not-started', 'the warden was killed and its programs with it: run it again', one),
+          failure(
+            one.started ? 'cancelled' : 'not-started',
+            'the process supervisor was killed, which stopped its programs: run the command again',
+            one,
+          ),
         );
       }
     });
@@ -261,7 +265,7 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
         words = (cause as Error).message;
       }
     }
-    broken = `the warden died ${RESTARTS_MAX} times within a minute (${words.trim() || 'killed'}): find out who kills it, then resume the run`;
+    broken = `the process supervisor died ${RESTARTS_MAX} times within a minute (${words.trim() || 'killed'}): find out what kills it, then resume the run`;
     await cleanUp(options.record).catch(() => undefined); // no warden left to do it
   };
 
@@ -279,7 +283,7 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
   const exec: Exec = async (argv, given) => {
     const began = performance.now();
     await ready;
-    if (closing || broken !== '') return failure('not-started', closing ? 'the warden is closed' : broken);
+    if (closing || broken !== '') return failure('not-started', closing ? 'the process supervisor is closed' : broken);
     if (given.signal?.aborted === true) return { ...failure('cancelled', ''), retryable: false };
     const { signal, onStdout, onStderr, label = argv[0] ?? '', ...rest } = given;
     next += 1;
@@ -349,7 +353,7 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
         await gone;
       }
       for (const one of pending.values())
-        one.resolve(failure(one.started ? 'cancelled' : 'not-started', 'the warden was closed', one));
+        one.resolve(failure(one.started ? 'cancelled' : 'not-started', 'the process supervisor was closed', one));
       pending.clear();
     },
   };

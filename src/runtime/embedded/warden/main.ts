@@ -94,7 +94,7 @@ function leave(): void {
   if (closing) return;
   closing = true;
   const marks = new Set([...executions.values()].map((execution) => execution.execution));
-  killAll('the host is gone');
+  killAll('the host process has exited');
   if (inode !== null && inodeOf(settings.socket) === inode) rmSync(settings.socket, { force: true }); // else it is a successor's
   rmSync(pipes, { recursive: true, force: true });
   const ended = marks.size > 0 ? killMarked(marks) : Promise.resolve();
@@ -226,7 +226,7 @@ async function answer(line: string): Promise<unknown> {
   }
   if (verb === 'halt') return { ok: true, killed: halt() };
   if (verb === 'status') return { ok: true, ...(await status()) };
-  return { ok: false, reason: `no verb ${JSON.stringify(verb)} here: "halt" and "status" are` };
+  return { ok: false, reason: `unknown command ${JSON.stringify(verb)}: expected "halt" or "status"` };
 }
 
 mkdirSync(dirname(settings.socket), { recursive: true, mode: 0o700 });

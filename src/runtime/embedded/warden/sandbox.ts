@@ -70,7 +70,7 @@ export async function sandboxed(
   if (sandbox === undefined || sandbox.mode === 'none') return { ok: true, argv };
   const { mode, why, backend } = await probed();
   if (backend === undefined || RANK[mode] < RANK[sandbox.mode])
-    return { ok: false, why: `sandbox '${sandbox.mode}' is not to be had here (${mode}): ${why}` };
+    return { ok: false, why: `sandbox '${sandbox.mode}' is not available here (${mode}): ${why}` };
   let relay: PortRelay | undefined;
   let preservation: Preservation | undefined;
   const release = (): string => {
@@ -155,8 +155,8 @@ function tool(name: string): string | null {
 
 /** What the probe must see inside before a way counts. `$1` is writable, `$2` is not, `$3` is a home or empty. */
 const FULL_PROBE = `
-true >"$1/in" || { echo "cannot write where it should"; exit 1; }
-(true >"$2/out") 2>/dev/null && { rm -f "$2/out"; echo "can write where it should not"; exit 1; }
+true >"$1/in" || { echo "the workspace is not writable"; exit 1; }
+(true >"$2/out") 2>/dev/null && { rm -f "$2/out"; echo "paths outside the workspace are writable"; exit 1; }
 [ -z "$3" ] || true >"$3/written" || { echo "cannot write to its home"; exit 1; }
 mount -o remount,bind,rw / 2>/dev/null && { echo "can remount"; exit 1; }
 while read -r key value; do case $key in CapEff:|CapPrm:) [ "$value" = 0000000000000000 ] || { echo "keeps capabilities"; exit 1; };; esac; done </proc/self/status
@@ -185,13 +185,13 @@ async function tryBackend(backend: Backend, mode: 'full' | 'network only'): Prom
         { cwd: inside, env: { PATH: process.env.PATH ?? '' }, timeout: PROBE_MS_MAX },
         (error, stdout, stderr) =>
           resolve(
-            stdout.trim() === 'held'
-              ? ''
-              : ((stdout.trim() || stderr.trim().split('\n')[0] || error?.message) ?? 'it said nothing'),
+            stdout.trim() === 'held' ? '' : ((stdout.trim() || stderr.trim().split('\n')[0] || error?.message) ?? 'no output'),
           ),
       );
     });
-    return failure === '' && existsSync(join(home, 'written')) ? 'what is written to a home reaches the real one' : failure;
+    return failure === '' && existsSync(join(home, 'written'))
+      ? 'writes to HOME in the sandbox reach the real home directory'
+      : failure;
   } catch (cause) {
     return (cause as Error).message;
   }

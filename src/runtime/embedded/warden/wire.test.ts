@@ -41,5 +41,5 @@ it('sends large output in pieces', () => {
 
 it('refuses a length that no sender writes', () => {
   const read = frameReader({ json: () => undefined, bytes: () => undefined });
-  expect(() => read(Buffer.from([0xff, 0xff, 0xff, 0xff, 0]))).toThrow('not from this build');
+  expect(() => read(Buffer.from([0xff, 0xff, 0xff, 0xff, 0]))).toThrow('not this version of Skein');
 });

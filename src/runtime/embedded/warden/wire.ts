@@ -118,7 +118,8 @@ export function frameReader(sink: FrameSink): (chunk: Buffer) => void {
     let all = parts.length === 1 ? chunk : Buffer.concat(parts);
     for (;;) {
       wanted = all.length < 4 ? 5 : all.readUInt32BE(0) + 4;
-      if (wanted > FRAME_BYTES_MAX || wanted < 5) throw new Error(`frame of ${wanted} bytes: not from this build`);
+      if (wanted > FRAME_BYTES_MAX || wanted < 5)
+        throw new Error(`frame of ${wanted} bytes: the peer is not this version of Skein`);
       if (all.length < wanted) break;
       const kind = all[4]!;
       if (kind === FRAME.json) sink.json(JSON.parse(all.toString('utf8', 5, wanted)));

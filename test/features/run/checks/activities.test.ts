@@ -87,7 +87,7 @@ describe('the baseline', () => {
     ]);
     const result = await parts(repository).baseline(payload, repository.io('b'));
     expect(result.verdicts.map((verdict) => verdict.status)).toEqual(['timed-out', 'unavailable']);
-    expect(result.verdicts[0]!.cause).toMatch(/it watches for changes: name a command that ends/);
+    expect(result.verdicts[0]!.cause).toMatch(/it watches for changes: name a command that exits/);
     expect(await readdir(repository.places.verdicts).catch(() => [])).toEqual([]);
   });
 
@@ -97,7 +97,9 @@ describe('the baseline', () => {
     const payload = repository.baseline(repository.tree(), [check('true', { name: 'firm' }), shaky], null, 300);
     const result = await parts(repository).baseline(payload, repository.io('b'));
     expect(result).toMatchObject({ serial: true, unstable: ['shaky'], verdicts: [{ status: 'green' }, { status: 'green' }] });
-    expect(result.notes.join()).toMatch(/the time box had no room to run them one at a time: one result that came and went/);
+    expect(result.notes.join()).toMatch(
+      /the time limit is too short to rerun the checks one at a time: one result that differed/,
+    );
   });
 
   it('tells checks that disturb each other from tests that are unstable', async ({ annotate }) => {
@@ -122,7 +124,7 @@ describe('the baseline', () => {
     const repository = await repositoryOf({ '.gitignore': 'dist/\n.env\n', 'dist/x.js': '', '.env': 'TOKEN=1', a: 'x' });
     const payload = repository.baseline(repository.tree(), [check('ls -a; cat dist/x.js', { kind: 'build' })]);
     const result = await parts(repository).baseline(payload, repository.io('b'));
-    expect(result.notes.join('\n')).toMatch(/not green in a fresh clone;.*dist\/.*`setup:` in skein\.yaml/);
+    expect(result.notes.join('\n')).toMatch(/failed in a fresh clone;.*dist\/.*`setup:` in skein\.yaml/);
     expect((await verdictsOf(repository, result))[0]!.tail).not.toContain('.env');
   });
 

@@ -14,7 +14,7 @@ afterEach(async () => {
 });
 
 const has = (tool: string): boolean => spawnSync('sh', ['-c', `command -v ${tool}`]).status === 0;
-const ours = join(dirname(fileURLToPath(import.meta.url)), '../../node_modules');
+const ours = join(dirname(fileURLToPath(import.meta.url)), '../../../../node_modules');
 
 /** Finds the checks of a repository and runs them: what a person gets who names nothing. */
 async function found(repository: Repository, passed: Record<string, string> = {}): Promise<Record<string, work.CheckVerdict>> {

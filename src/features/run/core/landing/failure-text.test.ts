@@ -32,7 +32,7 @@ describe('the text of a failure', () => {
     });
     expect(text).toBe(
       [
-        'The change was refused:',
+        'The change was rejected:',
         '- test-failed: npm test: parses an empty file',
         '- outside-claim: docs/a.md',
         '',
@@ -40,7 +40,7 @@ describe('the text of a failure', () => {
         '- Fix the code so that the test passes. Edit the test only if the task changes that behaviour; the change then needs review.',
         '- Undo the edits of files that this task may not change.',
         '',
-        'Your edits were kept, the workspace holds them: src/a.ts, docs/a.md.',
+        'Your edits are still in the workspace: src/a.ts, docs/a.md.',
         '',
         'Output of `npm test` (exit code 1):',
         '```',
@@ -53,8 +53,8 @@ describe('the text of a failure', () => {
 
   it('says that edits were taken back, and where a conflict is', () => {
     const text = failureText({ violations: [], conflicts: ['src/a.ts'], edits: { kept: false, files: ['src/a.ts'] } });
-    expect(text).toContain('In conflict: src/a.ts.');
-    expect(text).toContain('Your edits were taken back, these files are as they were before: src/a.ts.');
+    expect(text).toContain('Conflicting files: src/a.ts.');
+    expect(text).toContain('Your edits to these files were reverted: src/a.ts.');
   });
 
   it('keeps the first failure and the last lines of a long output', () => {

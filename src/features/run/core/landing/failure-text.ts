@@ -41,16 +41,16 @@ const advice: Readonly<Record<work.Violation['rule'], string>> = {
   'empty-change': 'Change the files that the task asks for; saying that it is done changes nothing.',
   'too-large': 'Make the change smaller, and leave out build output and installed dependencies.',
   'task-check-failed': 'Make the named task check pass. If it belongs to a task that has landed, keep what that task did.',
-  'not-mended': 'Repair what the red check names; the change must make that check better.',
-  'refused-by-judge': 'Take back the edits that the judge names.',
+  'not-mended': 'Fix what the failing check reports; the change must reduce its failures or findings.',
+  'refused-by-judge': 'Revert the edits that the judge names.',
   'affected-test-failed': 'Fix the code so that the tests that import it pass.',
   'check-could-not-run': 'Fix what stops the check from running: the cause follows its name.',
   'unsafe-path':
-    'Undo what makes these paths unsafe: links out of the tree, repositories inside it, names other systems cannot hold.',
+    'Undo what makes these paths unsafe: links that leave the repository, nested repositories, and names that other systems do not allow.',
   'repository-touched': 'Work in the given directory only; leave branches, settings, hooks and stash of the repository alone.',
   secret: 'Remove the secret from the files, and read it from the environment instead.',
   'rejected-in-review': 'Change your work as the review asks.',
-  forbidden: 'Undo the edits of files that the named policy keeps from agents.',
+  forbidden: 'Undo the edits of files that the named policy does not let agents change.',
 };
 
 /** At most 16 KiB. Never throws. */
@@ -58,12 +58,12 @@ export function failureText(input: FailureInput): string {
   const { violations, verdicts = [], outputs = {}, conflicts = [], edits } = input;
   const parts: string[] = [];
   if (conflicts.length > 0) {
-    parts.push(`Other work landed meanwhile and this change does not fit on it any more. In conflict: ${listed(conflicts)}.`);
+    parts.push(`This change conflicts with work that landed in the meantime. Conflicting files: ${listed(conflicts)}.`);
   }
   if (violations.length > 0) {
     const shown = violations.slice(0, VIOLATIONS_SHOWN).map((violation) => `- ${violation.rule}: ${oneLine(violation.detail)}`);
     if (violations.length > shown.length) shown.push(`- and ${violations.length - shown.length} more`);
-    parts.push(`The change was refused:\n${shown.join('\n')}`);
+    parts.push(`The change was rejected:\n${shown.join('\n')}`);
     const rules = [...new Set(violations.map((violation) => violation.rule))];
     parts.push(`What to do:\n${rules.map((rule) => `- ${advice[rule]}`).join('\n')}`);
   }
@@ -92,8 +92,8 @@ export function failureText(input: FailureInput): string {
 export function editsText(edits: { readonly kept: boolean; readonly files: readonly string[] }): string {
   if (edits.files.length === 0) return 'The workspace holds no earlier edit.';
   return edits.kept
-    ? `Your edits were kept, the workspace holds them: ${listed(edits.files)}.`
-    : `Your edits were taken back, these files are as they were before: ${listed(edits.files)}.`;
+    ? `Your edits are still in the workspace: ${listed(edits.files)}.`
+    : `Your edits to these files were reverted: ${listed(edits.files)}.`;
 }
 
 function listed(files: readonly string[]): string {

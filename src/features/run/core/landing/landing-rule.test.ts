@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { work } from '../../../../contracts/index.ts';
-import { judge, judgeTaskChecks } from './landing-rule.ts';
+import { judge } from './landing-rule.ts';
 
 function verdict(change: Partial<work.CheckVerdict> = {}): work.CheckVerdict {
   return {
@@ -22,10 +22,6 @@ function verdict(change: Partial<work.CheckVerdict> = {}): work.CheckVerdict {
 
 const rules = (violations: readonly work.Violation[]): string[] => [...new Set(violations.map((v) => v.rule))];
 const red = verdict({ status: 'red' });
-
-function own(status: work.CheckVerdict['status']): work.CheckVerdict {
-  return verdict({ check: 'make proof', status, cause: 'no make', exitCode: 2 });
-}
 
 describe('tests that are counted and not named', () => {
   const counted = (passed: number, failed: number, skipped: number): work.CheckVerdict =>
@@ -196,14 +192,6 @@ describe('judge', () => {
     expect(found).toHaveLength(64);
     expect(found[0]).toEqual({ rule: 'test-failed', detail: 'npm test: t0' });
     expect(found.at(-1)!.detail).toBe('npm test: t63 (and 436 more)');
-  });
-
-  it("wants a task's own checks green", () => {
-    expect(judgeTaskChecks([own('green'), own('red'), own('timed-out'), own('unavailable')])).toEqual([
-      { rule: 'task-check-failed', detail: 'make proof: exit code 2' },
-      { rule: 'task-check-failed', detail: 'make proof: did not end in time' },
-      { rule: 'check-could-not-run', detail: 'make proof: no make' },
-    ]);
   });
 
   it('accepts a tree that is its own baseline, whatever the verdicts', () => {

@@ -24,7 +24,7 @@ export function judge(
     const before = baseline.find((verdict) => verdict.check === check);
     const after = now.get(check);
     if (before === undefined || after === undefined || !isBetter(before, after, shaky))
-      found.add('not-mended', `${check}: no test that failed passes now and no finding is gone`);
+      found.add('not-mended', `${check}: no failing test was fixed and no finding was removed`);
   }
   for (const before of baseline) {
     // A check without a result at the baseline has nothing to lose; it is reported as unusable.
@@ -50,7 +50,7 @@ export function countsOf({ tests, counts }: work.CheckVerdict): work.CheckVerdic
 function compare(before: work.CheckVerdict, after: work.CheckVerdict, shaky: ReadonlySet<string>, found: Violations): void {
   const { check } = before;
   if (after.status === 'unavailable') return found.add('check-could-not-run', `${check}: ${after.cause || 'no cause was given'}`);
-  const how = after.status === 'timed-out' ? 'did not end in time' : `exit code ${after.exitCode ?? 'none'}`;
+  const how = after.status === 'timed-out' ? 'timed out' : `exit code ${after.exitCode ?? 'none'}`;
   const ending = `${check}: ${how}${after.cause === '' || after.cause === how ? '' : `, ${after.cause}`}`;
   // The cause of a crash comes first and alone: the tests that did not run because of it say nothing more.
   if (after.status === 'timed-out' || hasCrashed(before, after))
@@ -117,15 +117,4 @@ function isBetter(before: work.CheckVerdict, after: work.CheckVerdict, shaky: Re
 function failing({ check, tests, counts }: work.CheckVerdict, shaky: ReadonlySet<string>): number | null {
   if (tests === null) return counts?.failed ?? null;
   return Object.entries(tests).filter(([test, state]) => state === 'fail' && !isUnstable(check, test, shaky)).length;
-}
-
-/** A task's own checks have no baseline: each has to be green. */
-export function judgeTaskChecks(verdicts: readonly work.CheckVerdict[]): work.Violation[] {
-  const found = new Violations();
-  for (const { check, status, cause, exitCode } of verdicts) {
-    if (status === 'unavailable') found.add('check-could-not-run', `${check}: ${cause || 'no cause was given'}`);
-    else if (status === 'timed-out') found.add('task-check-failed', `${check}: did not end in time`);
-    else if (status === 'red') found.add('task-check-failed', `${check}: exit code ${exitCode ?? 'none'}`);
-  }
-  return found.done();
 }

@@ -48,6 +48,19 @@ describe('the previous tests on new code', () => {
     expect(previousFailures(history, [], false)).toEqual(['unit: its previous version fails on the new code']);
   });
 
+  it('give one reason for a check, which differs for every set of failing tests', () => {
+    const broken = (...names: string[]) => {
+      const previous = verdict({ status: 'red', tests: Object.fromEntries(names.map((name) => [name, 'fail'])) });
+      return previousFailures({ before: passing(...names), after: passing(...names), previous }, [], true);
+    };
+    expect(broken('b', 'a')).toEqual(['unit: the previous version of "a", "b" fails on the new code']);
+    const long = 'a'.repeat(600);
+    expect(broken(long, 'b')).toEqual([
+      expect.stringMatching(/^unit: .{0,250} and 1 more \([0-9a-f]{12}\) fails on the new code$/),
+    ]);
+    expect(broken(long, 'b')).not.toEqual(broken(long, 'c'));
+  });
+
   it('must have run', () => {
     expect(previousFailures({ before: passing('a', 'b'), after: passing('a', 'b'), previous: passing('a') }, [], true)).toEqual([
       'unit: the previous version of "b" does not run on the new code',

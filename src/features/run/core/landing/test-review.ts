@@ -3,6 +3,8 @@
  * show that it does something. It runs no check and never throws.
  */
 import type { work } from '../../../../contracts/index.ts';
+import { hashOfRecords } from '../record-hash.ts';
+import { clip } from '../record-size.ts';
 import { countsOf, isUnstable, judge } from './landing-rule.ts';
 import { pairTests } from './test-names.ts';
 
@@ -80,25 +82,45 @@ export function previousFailures(
   const { check } = before;
   const shaky = new Set(unstable);
   const current = statesIn(before, after);
-  const failing: string[] = [];
+  const broken: string[] = [];
+  const masked: string[] = [];
   const unrun: string[] = [];
   for (const { before: old, after: now } of pairTests(before.tests, previous.tests)) {
     if (old === null || isUnstable(check, now?.name ?? old.name, shaky)) continue;
     const passes = current.get(old.name) === 'pass';
     if (now?.state === 'fail') {
-      if (old.state === 'pass') failing.push(`${check}: the previous version of "${old.name}" fails on the new code`);
-      else if (passes) failing.push(`${check}: "${old.name}" passes only in its edited version`);
-    } else if (old.state === 'pass' && now?.state !== 'pass' && passes && previous.tests !== null)
-      unrun.push(`${check}: the previous version of "${old.name}" does not run on the new code`);
+      if (old.state === 'pass') broken.push(old.name);
+      else if (passes) masked.push(old.name);
+    } else if (old.state === 'pass' && now?.state !== 'pass' && passes && previous.tests !== null) unrun.push(old.name);
   }
+  const onlyEdited = masked.length === 1 ? 'passes only in its edited version' : 'pass only in their edited version';
+  const failing = [
+    ...oneReason(broken, (names) => `${check}: the previous version of ${names} fails on the new code`),
+    ...oneReason(masked, (names) => `${check}: ${names} ${onlyEdited}`),
+  ];
   if (failing.length > 0) return failing;
   const isWorse = judge([before], [previous], unstable).length > 0 && !(sameSettings && missesCoverageOnly(previous));
   if (isWorse) return [`${check}: its previous version fails on the new code`];
-  if (before.tests !== null && previous.tests !== null) return unrun;
+  if (before.tests !== null && previous.tests !== null)
+    return oneReason(unrun, (names) => `${check}: the previous version of ${names} does not run on the new code`);
   const [was, still, is] = [countsOf(before), countsOf(previous), after === null ? null : countsOf(after)];
   if (was === null || shaky.has(check)) return [];
   if (is !== null && (still?.failed ?? 0) > is.failed) return [`${check}: failing tests pass only in their edited version`];
   return (still?.passed ?? 0) < was.passed ? [`${check}: some of its previous tests do not run on the new code`] : [];
+}
+
+/** Characters of test names in one reason, which is clipped at 500. */
+const NAMES_CHARS_MAX = 200;
+
+/** One reason for all of these tests. Those that do not fit are counted and hashed, so that an approval covers exactly this set. */
+function oneReason(tests: readonly string[], sentence: (names: string) => string): string[] {
+  if (tests.length <= 1) return tests.map((name) => sentence(`"${name}"`));
+  const sorted = tests.toSorted();
+  let names = `"${clip(sorted[0]!, NAMES_CHARS_MAX)}"`;
+  let listed = 1;
+  while (listed < sorted.length && names.length + sorted[listed]!.length <= NAMES_CHARS_MAX) names += `, "${sorted[listed++]}"`;
+  const rest = sorted.length - listed;
+  return [sentence(rest === 0 ? names : `${names} and ${rest} more (${hashOfRecords(sorted).slice(0, 12)})`)];
 }
 
 export interface Proof {

@@ -137,7 +137,10 @@ export class Attempts {
     }
     if (lastAttempt(task).resumable === true) return this.#onKept(task, outcome.value);
     if (outcome.value === null)
-      return this.#abandon(task, { status: 'unknown', detail: 'what its agent did is gone with its workspace' });
+      return this.#abandon(task, {
+        status: 'unknown',
+        detail: "the agent's changes were lost because its workspace no longer exists",
+      });
     const attempt = lastAttempt(task);
     if (attempt.failure === '') this.#state.failing.worked(attempt.agent);
     const { commit, files, filesTotal, patch, altersChecks = false } = outcome.value;

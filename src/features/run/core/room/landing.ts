@@ -121,8 +121,8 @@ export class Landing {
     if (found === null || moved > MOVED_MAX) {
       const detail =
         found === null
-          ? `the branch ${run.spec.branch} was deleted by somebody else; git branch ${run.spec.branch.replace('refs/heads/', '')} ${run.tip} brings it back`
-          : `the branch ${run.spec.branch} was moved by somebody else ${moved} times`;
+          ? `the branch ${run.spec.branch} was deleted outside Skein; git branch ${run.spec.branch.replace('refs/heads/', '')} ${run.tip} restores it`
+          : `the branch ${run.spec.branch} was moved outside Skein ${moved} times`;
       this.#notLanded(task, 0);
       return this.#stopping.stop('landing-refused', detail, false);
     }
@@ -149,7 +149,7 @@ export class Landing {
       this.#state.dequeue(id);
       this.#recompose(0);
       if (entry.conflicts.length === 0) {
-        const violations: work.Violation[] = [{ rule: 'empty-change', detail: 'what it changes is on the branch already' }];
+        const violations: work.Violation[] = [{ rule: 'empty-change', detail: 'the change is already on the branch' }];
         const tried = attemptOf(task, entry);
         if (this.#state.hasRivals(task)) this.#retries.noChangeFound(task, tried);
         else this.#retries.attemptFailed(task, tried, 'refused', violations, failureText({ violations }));

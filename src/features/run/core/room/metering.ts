@@ -51,10 +51,10 @@ export class Metering {
     if (costMax !== null && cost === null)
       this.#stopping.stop(
         'budget',
-        `agent ${agent} reported no cost and no price is declared for it, but the run has a money cap`,
+        `agent ${agent} reported no cost and no price is declared for it, but the run has a budget`,
         false,
       );
-    else if (costMax !== null && run.spent + cost! > costMax) this.#stopping.stop('budget', 'the money cap was passed', false);
+    else if (costMax !== null && run.spent + cost! > costMax) this.#stopping.stop('budget', 'the budget was exceeded', false);
     return cost;
   }
 
@@ -65,7 +65,9 @@ export class Metering {
       this.#state.effects.timer(`rate-limit/${agent}`, until);
       return `rate limit, retrying in ${Math.ceil((until - this.#state.now) / 1000)} s: ${message}`;
     }
-    const what = { login: 'could not log in', quota: 'has no quota left', 'rate-limit': 'is rate-limited for too long' }[kind];
+    const what = { login: 'could not log in', quota: 'has no quota left', 'rate-limit': 'has been rate-limited for too long' }[
+      kind
+    ];
     const detail = `agent ${agent} ${what}: ${message}`;
     this.#stopping.stop(kind === 'login' ? 'login' : 'quota', detail, false);
     return detail;

@@ -10,7 +10,7 @@ import { bestCandidate, failuresOfRivals, rivalsAgain, roundOf, share } from '..
 import { CONFLICTS_MAX, VIOLATIONS_MAX, FAILURE_MAX, DETAIL_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 
-const NOTHING_FOUND = 'no agent found a change that closes anything';
+const NOTHING_FOUND = 'no agent found a change that fixes anything';
 
 export class Retries {
   readonly #state: RunState;

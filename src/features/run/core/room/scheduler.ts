@@ -36,7 +36,7 @@ export class Scheduler {
     for (const task of this.#state.tasks.values()) {
       if (task.state !== 'waiting' && task.state !== 'ready') continue;
       if (nextTry(this.#state.agentsFor(task), task) === null) {
-        this.#retries.giveUp(task, 'open', 'no agent was given for it');
+        this.#retries.giveUp(task, 'open', 'no agent is configured for it');
         continue;
       }
       if (task.attempts.length >= ATTEMPTS_MAX && task.reviewer == null && !isTaken(task)) {
@@ -83,7 +83,7 @@ export class Scheduler {
       allotments.set(payer, allotted);
       if (allotted.kind === 'wait') continue;
       if (allotted.kind === 'over' && allotted.over.scope === 'run' && allotted.over.what === 'cost')
-        return this.#stopping.stop('budget', `the next attempt (${task.spec.id}) would go over the money cap`, false);
+        return this.#stopping.stop('budget', `the next attempt (${task.spec.id}) would exceed the budget`, false);
       const over = allotted.kind === 'over' ? allotted.over : (timeUsedUp(run, agent, this.#state.now) ?? usedUp(run, agent));
       if (over !== null) return this.#stopping.stop('limit', wordsOfOver(over, run.spec.run), false);
       const failing = this.#state.failing.ask(agent, this.#state.now);

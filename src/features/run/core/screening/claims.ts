@@ -18,11 +18,6 @@ export function compileClaims(patterns: readonly string[]): Claims {
   };
 }
 
-/** True when one of `claims` names the file at `path`: `package.json` and `src/{a,b}.ts` do, `*.json` and `src/` do not. */
-export function isClaimedByName(claims: readonly string[], path: string): boolean {
-  return compileClaims(claims).names(path);
-}
-
 function endsInName(pattern: string, name: string): boolean {
   const last = baseName(pattern.trim());
   if (last.replaceAll(/\\(.)/g, '$1') === name) return true;

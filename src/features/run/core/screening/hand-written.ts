@@ -13,8 +13,6 @@ export interface LinguistSays {
 }
 export type Linguist = (path: string) => LinguistSays;
 
-/** Characters of a file's beginning that are worth handing in: licence headers are long, minified lines longer. */
-export const HEAD_CHARS = 8192;
 /** More lines of attributes than this belong to no repository that people read. */
 const RULES_MAX = 2000;
 /** Leading comment lines that are looked at: a mark stands above or right below the licence. */
@@ -32,7 +30,7 @@ const BY_NAME =
   /(?:[.-]min\.(?:[cm]?js|css)|\.(?:bundle|pack)\.js|\.(?:js|css|[cm]js)\.map|\.snap|\.(?:gen|generated|g)\.[a-z]+|\.pb\.[a-z]+|_pb2(?:_grpc)?\.pyi?|_pb\.(?:d\.ts|js)|\.designer\.cs)$/i;
 const SOURCE = /\.(?:[cm]?[jt]sx?|css|html?|svg|json)$/i;
 
-/** True for a file that a person keeps. O(head). `head` = the first `HEAD_CHARS` characters. */
+/** True for a file that a person keeps. O(head). `head` = the file's beginning; 8,192 characters get past a licence header. */
 export function isHandWritten(path: string, head: string, linguist: Linguist = () => NOTHING): boolean {
   const says = linguist(path);
   if (says.generated === true || says.vendored === true || LOCKED.test(path)) return false;

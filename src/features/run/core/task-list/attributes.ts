@@ -171,12 +171,13 @@ function readParts(parts: readonly string[], fields: Fields, line: number, diagn
       diagnostics.problem(line, `\`${clip(part.trim())}\` has no key`, 'write `key: value` pairs with commas between');
     } else if (key === 'checks' && continuesCommand(values.at(-1)!, part)) {
       values.push(`${values.pop()!},${part}`);
-      diagnostics.note(line, 'a comma is read as part of a check command; put each command in backticks to say otherwise');
+      diagnostics.note(line, 'a comma is read as part of a check command; put each command in backticks to override this');
     } else values.push(part);
   }
   for (const [name, raw] of found) {
     const given = raw.map(unquote).filter((value) => value !== '');
-    if (!LISTS.has(name) && given.length > 1) diagnostics.problem(line, `\`${name}\` has ${given.length} values`, 'give it one');
+    if (!LISTS.has(name) && given.length > 1)
+      diagnostics.problem(line, `\`${name}\` has ${given.length} values`, 'give it a single value');
     if (given.length === 0 && LIMITS.includes(name)) diagnostics.note(line, `\`${name}\` has no value`);
     fields[name] = LISTS.has(name) ? given : (given[0] ?? '');
   }

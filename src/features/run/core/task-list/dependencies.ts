@@ -42,7 +42,7 @@ export function resolveNeeds(
     const reason = line.map((holder) => waiting.get(holder)).find((one) => one !== undefined);
     if (reason !== undefined) waiting.set(draft, reason);
   }
-  if (fulfilled > 0) diagnostics.note(0, `${fulfilled} needs are done already`);
+  if (fulfilled > 0) diagnostics.note(0, `${fulfilled} ${fulfilled === 1 ? 'dependency is' : 'dependencies are'} already done`);
 
   const withOrder = new Map([...needs].map(([draft, own]) => [draft, [...own, ...draft.after.slice(0, NEEDS_MAX + 1)]]));
   const hasOrder = open.some((draft) => draft.after.length > 0);
@@ -53,8 +53,8 @@ export function resolveNeeds(
   for (const cycle of cyclesOf(graph, ids)) {
     const { path, lines } = cycle;
     const shown = path.length > 12 ? [...path.slice(0, 6), '...', ...path.slice(-5)] : path;
-    const what = `tasks need each other in a circle: ${shown.join(' -> ')} (lines ${lines.slice(0, 12).join(', ')})`;
-    diagnostics.problem(cycle.line, what, 'take one of these needs out');
+    const what = `tasks have a circular dependency: ${shown.join(' -> ')} (lines ${lines.slice(0, 12).join(', ')})`;
+    diagnostics.problem(cycle.line, what, 'remove one of these `needs`');
   }
   const resolved = new Map<Draft, string[]>();
   for (const [draft, own] of graph) {
@@ -116,8 +116,9 @@ function statedNeeds(
       else if (outside.has(name)) append(result.external, draft, name);
       else if (out.problems.length < 20) {
         const close = closest(name, [...ids.values(), ...outside].slice(0, 1_000));
-        const todo = close === null ? 'give the id of a task in this file, or take the need out' : `did you mean \`${close}\`?`;
-        out.problem(draft.line, `\`${ids.get(draft)}\` needs \`${clip(name)}\`, which is no task`, todo);
+        const todo =
+          close === null ? 'give the id of a task in this file, or remove it from `needs`' : `did you mean \`${close}\`?`;
+        out.problem(draft.line, `\`${ids.get(draft)}\` needs \`${clip(name)}\`, which is not a task`, todo);
       }
     }
     for (const reference of draft.dependsOn) {

@@ -17,7 +17,11 @@ export function readYaml(text: string, diagnostics: Diagnostics): Draft[] {
     const lineOf = (node: ParsedNode | null | undefined): number => (node?.range ? counter.linePos(node.range[0]).line : 1);
     const document = parseDocument(text, { lineCounter: counter, prettyErrors: false, logLevel: 'error', uniqueKeys: false });
     for (const error of document.errors)
-      diagnostics.problem(counter.linePos(error.pos[0]).line, `not valid YAML: ${clip(error.message)}`, 'repair the line');
+      diagnostics.problem(
+        counter.linePos(error.pos[0]).line,
+        `not valid YAML: ${clip(error.message)}`,
+        'fix the syntax on that line',
+      );
     if (diagnostics.problems.length > 0) return [];
     // The parser's own search for repeated keys is quadratic.
     const keysOf = (map: YAMLMap<ParsedNode, ParsedNode | null>): string[] => {
@@ -129,14 +133,14 @@ function listKey(keys: readonly string[], isList: (key: string) => boolean, diag
   const others = keys.filter((key) => key !== (found ?? 'tasks'));
   for (const key of others) {
     if (found === null || resembles(key.toLowerCase(), ATTRIBUTES))
-      diagnostics.problem(1, `unknown key \`${clip(key)}\``, 'the file holds a list of tasks, or `tasks` with such a list');
+      diagnostics.problem(1, `unknown key \`${clip(key)}\``, 'write a list of tasks, or a `tasks` key with such a list');
   }
-  if (others.length > 0) diagnostics.note(0, `not used beside the list of tasks: ${clip(others.join(', '))}`);
+  if (others.length > 0) diagnostics.note(0, `top-level keys not used: ${clip(others.join(', '))}`);
   return found;
 }
 
 function noList(todo: string, diagnostics: Diagnostics): Draft[] {
-  if (diagnostics.problems.length === 0) diagnostics.problem(1, 'the file holds no list of tasks', todo);
+  if (diagnostics.problems.length === 0) diagnostics.problem(1, 'the file contains no list of tasks', todo);
   return [];
 }
 
@@ -179,7 +183,7 @@ function parseJson(text: string, line: number, diagnostics: Diagnostics): { valu
     diagnostics.problem(
       line > 0 ? line : text.slice(0, at).split('\n').length,
       `not valid JSON: ${clip(message)}`,
-      'repair the line; JSON has no comments and no comma behind the last entry',
+      'fix the syntax on that line; JSON allows no comments and no trailing comma',
     );
     return null;
   }

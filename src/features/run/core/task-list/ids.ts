@@ -56,14 +56,14 @@ function givenId(draft: Draft, taken: Map<string, number>, diagnostics: Diagnost
   if (typeof id !== 'string' || !/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(id) || /\.\.|\.$|\.lock$/i.test(id)) {
     diagnostics.problem(
       draft.line,
-      `\`${clip(JSON.stringify(value) ?? '')}\` is no id`,
+      `\`${clip(JSON.stringify(value) ?? '')}\` is not a valid id`,
       'use up to 64 letters, digits, `-`, `_` and single dots',
     );
     return 'unreadable';
   }
   const first = taken.get(id.toLowerCase());
   if (first !== undefined)
-    diagnostics.problem(draft.line, `the id \`${id}\` is used twice, first on line ${first}`, 'give one another id');
+    diagnostics.problem(draft.line, `the id \`${id}\` is used twice, first on line ${first}`, 'change one of the two ids');
   else taken.set(id.toLowerCase(), draft.line);
   return id;
 }

@@ -39,7 +39,7 @@ describe('attributes', () => {
     ['- [ ] a (chekcs: false)', 'did you mean `checks`?'],
     ['- [ ] a (claims: x, chekcs:false)', 'did you mean `checks`?'],
     ['- [ ] a (claims: x, checks false)', '`checks false` has no key'],
-    ['- [ ] a\n- [ ] b (allow: lockfile)', '2: `allow` does not know `lockfile`; did you mean `lock-file`?'],
+    ['- [ ] a\n- [ ] b (allow: lockfile)', '2: unknown `allow` kind `lockfile`; did you mean `lock-file`?'],
     ['- [ ] a (allow: everything)', 'known kinds: lock-file, dependency'],
   ])('are refused in %j', (text, expected) => {
     expect(() => read(text)).toThrow(expected);

@@ -128,13 +128,13 @@ class ListReader {
     if (marks.box === '')
       return this.#diagnostics.problem(
         block.line,
-        '`[]` is no checkbox',
+        '`[]` is not a checkbox',
         'write `- [ ]` for an open task, `- [x]` for a done one',
       );
     const state = above.isDone && marks.box === null ? 'done' : marks.state;
     if (marks.title === '' && state === 'open') {
       if (marks.box === null) return this.#noteUnread(block);
-      return this.#diagnostics.problem(block.line, 'a task without a title', 'write behind the box what is to be done');
+      return this.#diagnostics.problem(block.line, 'a task without a title', 'describe the task after the checkbox');
     }
     if (marks.state === 'done' && marks.box === null) this.#diagnostics.note(block.line, 'marked as done; left out');
     if (state === 'postponed') this.#diagnostics.note(block.line, `[${marks.box}] is neither open nor done; left out`);

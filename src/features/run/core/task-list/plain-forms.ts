@@ -43,7 +43,7 @@ export function headingTasks({ blocks, lines }: Outline, diagnostics: Diagnostic
     for (const heading of chosen)
       diagnostics.note(
         heading.line,
-        'headings are read as tasks, with their sections as text; write `- [ ]` items to say otherwise',
+        'headings are read as tasks, with their sections as text; write `- [ ]` items to override this',
       );
   }
   // Beside task headings a list is never a task.

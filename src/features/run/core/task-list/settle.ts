@@ -15,7 +15,7 @@ export function settle(drafts: readonly Draft[], outside: readonly string[], dia
     diagnostics.problem(open[TASKS_MAX]!.line, `more than ${TASKS_MAX} tasks`, 'split the file into several runs');
     return [];
   }
-  if (drafts.length === 0 && diagnostics.problems.length === 0) diagnostics.problem(1, 'the file holds no task', EXAMPLE);
+  if (drafts.length === 0 && diagnostics.problems.length === 0) diagnostics.problem(1, 'the file contains no task', EXAMPLE);
   const done = drafts.filter((draft) => draft.state === 'done').length;
   if (done > 0) diagnostics.note(0, done === drafts.length ? `all ${done} tasks are done` : `${done} done, left out`);
   for (const { state, line } of drafts) if (state === 'cancelled') diagnostics.note(line, 'cancelled; left out');

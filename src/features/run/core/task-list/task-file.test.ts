@@ -69,7 +69,7 @@ describe('a Markdown checklist', () => {
         }),
         spec({ id: 'describe-it', title: 'describe it', text: 'Part of: Release > Docs\n\nSome prose.' }),
       ],
-      notes: ['1 done, left out', '1 needs are done already'],
+      notes: ['1 done, left out', '1 dependency is already done'],
     });
   });
 
@@ -125,21 +125,21 @@ describe('a Markdown checklist', () => {
     ['an empty file', ' \n\n', '1: the file is empty: write lines such as `- [ ] fix the parser'],
     ['a single sentence', '# Plan\nPlease fix everything.', '2: the file has one sentence and no list: write lines such as'],
     ['nothing but a comment', '<!-- - [ ] a -->', '1: the file has no task outside comments'],
-    ['a box without a blank', '- [ ] a\n- [] b', '2: `[]` is no checkbox: write `- [ ]`'],
+    ['a box without a blank', '- [ ] a\n- [] b', '2: `[]` is not a checkbox: write `- [ ]`'],
     ['a box without a title', '- [ ]', '1: a task without a title'],
     ['a key with a slip', '- [ ] a (need: b)', '1: unknown key `need`: did you mean `needs`?'],
     ['an unknown key among known ones', '- [ ] a (id: b, prio: 1)', '1: unknown key `prio`: known keys'],
     ['a key twice', '- [ ] a (id: b, id: c)', '1: `id` is given twice'],
-    ['an unknown need', '- [ ] a (id: a)\n- [ ] b (needs: aa)', '2: `b` needs `aa`, which is no task: did you mean `a`?'],
+    ['an unknown need', '- [ ] a (id: a)\n- [ ] b (needs: aa)', '2: `b` needs `aa`, which is not a task: did you mean `a`?'],
     ['a duplicate id', '- [ ] a (id: x)\n- [ ] b (id: X)', '2: the id `X` is used twice, first on line 1'],
-    ['an id that is no ref', '- [ ] a (id: x/../y)', '1: `"x/../y"` is no id'],
-    ['an id that git reserves', '- [ ] a (id: x.lock)', '1: `"x.lock"` is no id'],
+    ['an id that is no ref', '- [ ] a (id: x/../y)', '1: `"x/../y"` is not a valid id'],
+    ['an id that git reserves', '- [ ] a (id: x.lock)', '1: `"x.lock"` is not a valid id'],
     ['a claim outside', '- [ ] a (claims: ../x)', '1: the claim `../x` leaves the repository'],
-    ['an estimate without a unit', '- [ ] a (estimate: 5)', '1: `"5"` is no estimate: write a time such as 90s'],
+    ['an estimate without a unit', '- [ ] a (estimate: 5)', '1: `"5"` is not a valid estimate: write a duration such as 90s'],
     [
       'a cycle',
       '- [ ] a (id: a, needs: b)\n- [ ] b (id: b, needs: a)',
-      '1: tasks need each other in a circle: a -> b -> a (lines 1, 2)',
+      '1: tasks have a circular dependency: a -> b -> a (lines 1, 2)',
     ],
   ])('is refused for %s', (_story, text, expected) => {
     expect(problemsOf(parseTasks(text, 'tasks.md'))[0]).toContain(expected);
@@ -181,7 +181,7 @@ describe('a YAML file', () => {
 
   it.each([
     ['not YAML', '- title: "a', '1: not valid YAML'],
-    ['no list', 'tasks: 5', '1: the file holds no list of tasks'],
+    ['no list', 'tasks: 5', '1: the file contains no list of tasks'],
     ['an unknown top key', 'task:\n  - a', '1: unknown key `task`'],
     ['an unknown key', '- title: a\n- title: b\n  claim: x', '2: unknown key `claim`: did you mean `claims`?'],
     ['a prototype', '- title: a\n  __proto__: {given: false}', '1: unknown key `__proto__`'],
@@ -225,7 +225,7 @@ describe('JSON', () => {
     const text = '{"tasks": [\n  {"title": "a", "needs": ["b", "c"]},\n  {"title": "b"},\n  "c",\n  {"titel": "x"}\n]}';
     expect(problemsOf(parseTasks(text, 'x.json'))).toEqual([
       '5: unknown key `titel`: did you mean `title`?',
-      '5: task `task-4` has no title: say in `title` what is to be done',
+      '5: task `task-4` has no title: describe the task in `title`',
     ]);
     expect(problemsOf(parseTasks('{"title": "a"}\n{"title": \n', 'x.jsonl'))[0]).toContain('2: not valid JSON');
     expect(problemsOf(parseTasks('[\n{"title": "a",}\n]', 'x.json'))[0]).toContain('2: not valid JSON');
@@ -254,7 +254,7 @@ describe('bounds', () => {
     expect(problemsOf(parseTasks(`- [ ] a\n  ${'x'.repeat(40_000)}`, 'a.md'))[0]).toContain('40000 characters of text');
     expect(problemsOf(parseTasks(`- [ ] a (needs: ${'b,'.repeat(300)})`, 'a.md'))[0]).toContain('`needs` has 300 entries');
     expect(problemsOf(parseTasks('x'.repeat(5_000_000), 'a.md'))[0]).toContain('more than');
-    expect(problemsOf(parseTasks('- [ ] a (estimate: 900h)', 'a.md'))[0]).toContain('no estimate');
+    expect(problemsOf(parseTasks('- [ ] a (estimate: 900h)', 'a.md'))[0]).toContain('not a valid estimate');
   });
 
   it('never throws and never hangs, whatever the text', () => {
@@ -314,7 +314,7 @@ describe('a message', () => {
       tasks: [spec({ id: 'fix-12', title: 'fix #12', text: 'It fails on Mondays.' })],
       notes: [],
     });
-    expect(problemsOf(taskFromMessage('  '))[0]).toContain("say what is to be done: -m 'fix #12'");
+    expect(problemsOf(taskFromMessage('  '))[0]).toContain("describe the task: -m 'fix #12'");
   });
 
   it('among others may need them', () => {

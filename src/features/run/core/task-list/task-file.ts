@@ -79,7 +79,7 @@ export function tasksFromMessages(texts: readonly string[], otherIds: readonly s
   const drafts = texts.flatMap((text, i) => {
     const message = text.replace(/\r\n?/g, '\n').trim();
     if (message !== '') return [readMessage(message, i + 1, diagnostics)];
-    diagnostics.problem(i + 1, 'the message is empty', "say what is to be done: -m 'fix #12'");
+    diagnostics.problem(i + 1, 'the message is empty', "describe the task: -m 'fix #12'");
     return [];
   });
   return resultOf(settle(drafts, otherIds, diagnostics), diagnostics, 'message');

@@ -17,7 +17,7 @@ export function specOf(draft: Draft, id: string, needs: string[], diagnostics: D
   const name = `task \`${id}\``;
   const title = textOf(fields.title, 'title', line, diagnostics).replace(/\s+/g, ' ').trim();
   let text = textOf(fields.text, 'text', line, diagnostics);
-  if (title === '') diagnostics.problem(line, `${name} has no title`, 'say in `title` what is to be done');
+  if (title === '') diagnostics.problem(line, `${name} has no title`, 'describe the task in `title`');
   const wholeTitle = title.length > TITLE_MAX ? title : '';
   let context = withoutControls(draft.context);
   if (context !== '' && wholeTitle.length + context.length + text.length + 4 > TEXT_MAX) {
@@ -30,7 +30,7 @@ export function specOf(draft: Draft, id: string, needs: string[], diagnostics: D
   const claims = listOf(fields.claims, 'claims', line, diagnostics);
   for (const claim of claims) {
     const glob = compileGlob(claim);
-    const todo = 'write paths from the top of the repository, such as src/parser/**';
+    const todo = 'write paths relative to the repository root, such as src/parser/**';
     if (!glob.ok) diagnostics.problem(line, `the claim \`${clip(claim)}\` ${glob.why}`, todo);
     else if (/[*/]\S*\s+\S*[*/]|;/.test(claim))
       diagnostics.note(line, `\`${clip(claim)}\` is one claim; separate several with commas`);
@@ -68,7 +68,7 @@ export function listOf(value: unknown, key: keyof typeof LIST_BOUNDS, line: numb
   for (const one of raw) {
     const entry = typeof one === 'number' ? String(one) : one;
     if (typeof entry !== 'string')
-      diagnostics.problem(line, `\`${key}\` holds something that is not text`, 'write a list of texts');
+      diagnostics.problem(line, `\`${key}\` has an entry that is not a string`, 'write a list of strings');
     else if (entry.length > lengthMax)
       diagnostics.problem(line, `an entry of \`${key}\` has ${entry.length} characters, at most ${lengthMax}`, 'shorten it');
     else found.push(unquote(withoutControls(entry).replaceAll('\u00a0', ' ')));
@@ -80,7 +80,7 @@ function textOf(value: unknown, key: Key, line: number, diagnostics: Diagnostics
   if (value === undefined || value === null) return '';
   if (typeof value === 'string') return withoutControls(value);
   if (typeof value === 'number' || typeof value === 'boolean') return String(value);
-  diagnostics.problem(line, `\`${key}\` is ${Array.isArray(value) ? 'a list' : 'not text'}`, 'write text there');
+  diagnostics.problem(line, `\`${key}\` is ${Array.isArray(value) ? 'a list' : 'not text'}`, 'write a string');
   return '';
 }
 
@@ -98,7 +98,7 @@ function allowOf(value: unknown, line: number, diagnostics: Diagnostics): Review
   for (const word of listOf(value, 'allow', line, diagnostics)) {
     const kind = REVIEW_KINDS.find((one) => one === word.toLowerCase());
     if (kind !== undefined) kinds.add(kind);
-    else diagnostics.problem(line, `\`allow\` does not know \`${clip(word)}\``, suggestion(word, REVIEW_KINDS, 'kinds'));
+    else diagnostics.problem(line, `unknown \`allow\` kind \`${clip(word)}\``, suggestion(word, REVIEW_KINDS, 'kinds'));
   }
   return [...kinds];
 }
@@ -118,8 +118,8 @@ function estimateOf(value: unknown, line: number, diagnostics: Diagnostics): num
   if (Number.isSafeInteger(total) && total >= 0 && total <= ESTIMATE_MAX) return total;
   diagnostics.problem(
     line,
-    `\`${clip(JSON.stringify(value) ?? 'nothing')}\` is no estimate`,
-    'write a time such as 90s, 5m or 1h30m, at most 30d',
+    `\`${clip(JSON.stringify(value) ?? 'nothing')}\` is not a valid estimate`,
+    'write a duration such as 90s, 5m or 1h30m, at most 30d',
   );
   return 0;
 }

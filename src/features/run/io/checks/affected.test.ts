@@ -119,7 +119,7 @@ describe('tests of a change', () => {
   it('cannot be told for data, and every test counts where an import cannot be followed', async () => {
     expect(affectedTests(await graphOf(files), tests, ['data/cities.csv'])).toEqual({
       tests: null,
-      why: 'data/cities.csv is no module that the tree imports',
+      why: 'data/cities.csv is not in the import graph',
     });
     const open = await graphOf({ ...files, 'lib/alone.js': "require('../dist/alone.js')" });
     expect(affectedTests(open, tests, ['lib/extra.js'])).toEqual({

@@ -203,7 +203,7 @@ export function affectedTests(graph: ModuleGraph, tests: readonly string[], chan
     }
   for (const path of changed)
     if (!graph.modules.has(path) && !importers.has(path) && !/\.(?:md|markdown|txt|d\.ts)$/i.test(path))
-      return { tests: null, why: `${path} is no module that the tree imports` };
+      return { tests: null, why: `${path} is not in the import graph` };
   const up = (from: readonly string[]): Set<string> => {
     const reached = new Set(from);
     for (const path of reached) for (const importer of importers.get(path) ?? []) reached.add(importer);

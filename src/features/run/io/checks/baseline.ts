@@ -74,7 +74,7 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
         verdicts = both;
         const many = disagreed.length === 1 ? 'one result' : `${disagreed.length} results`;
         notes.push(
-          `the time box had no room to run them one at a time: ${many} that came and went are not held against a change`,
+          `the time limit is too short to rerun the checks one at a time: ${many} that differed between two runs will not count against a change`,
         );
       } else {
         const third = await checks.fresh(payload, again, 'third', io);

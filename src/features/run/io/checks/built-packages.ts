@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join, posix } from 'node:path';
-import type { Tree } from './detect.ts';
+import type { Tree } from './tree.ts';
 
 export interface Buildable {
   readonly directory: string;

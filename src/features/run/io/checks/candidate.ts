@@ -6,11 +6,11 @@ import type { work } from '../../../../contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Checks } from './checker.ts';
 import { firstChecks } from './first-checks.ts';
-import { type Compared, type Described, Judge, type LandingRule } from './judge.ts';
+import { type Compared, Judge, type LandingRule } from './judge.ts';
 import { runChecks } from './retry.ts';
 import { kindOf } from './script.ts';
 import { Diagnosis } from './unusable.ts';
-import { differences, type EarlierTests, readVerdicts, summary, testsIn, type Verdict } from './verdicts.ts';
+import { type Described, differences, type EarlierTests, readVerdicts, summary, testsIn, type Verdict } from './verdicts.ts';
 
 export interface CheckRules {
   readonly judge: LandingRule;

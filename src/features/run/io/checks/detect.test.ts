@@ -104,7 +104,7 @@ describe('npm scripts', () => {
     });
     expect(shown(found)).toEqual(['npm run check:format = prettier --check . (findings)']);
     expect(found.notes.filter((note) => note.includes('left out'))).toEqual([
-      'npm run check: left out of check, it writes or does not end: npm run format',
+      'npm run check: left out of check, it writes files or never exits: npm run format',
     ]);
   });
 
@@ -113,7 +113,7 @@ describe('npm scripts', () => {
       'package.json': { scripts: { test: 'tape t.js', posttest: "npx npm@'>= 10.2' audit --production" } },
     });
     expect(shown(found)).toEqual(['npm test = tape t.js (tests)']);
-    expect(found.notes.join()).toContain("asks a registry, and checks have no network: npx npm@'>= 10.2' audit");
+    expect(found.notes.join()).toContain("contacts a registry, and checks have no network: npx npm@'>= 10.2' audit");
   });
 
   it("counts npm's placeholder as no tests and says so", async () => {
@@ -128,8 +128,8 @@ describe('npm scripts', () => {
     expect(found.unavailable).toEqual([
       {
         check: 'npm test',
-        cause: '`webpack serve` serves or watches and does not end',
-        todo: 'name a command that ends under checks: in skein.yaml',
+        cause: '`webpack serve` runs a server or watcher and never exits',
+        todo: 'name a command that exits under checks: in skein.yaml',
       },
     ]);
   });

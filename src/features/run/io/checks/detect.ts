@@ -7,13 +7,7 @@ import { delimiter, isAbsolute, join } from 'node:path';
 import type { work } from '../../../../contracts/index.ts';
 import { type Buildable, entryPoints, packagesToBuild } from './built-packages.ts';
 import { type Part, ending, expand, kindOf, program, splitChain, WRITER } from './script.ts';
-
-export interface Tree {
-  /** Paths in the commit, relative to the top, `/` between names. */
-  readonly treeFiles: readonly string[];
-  /** Text of a file in the commit; null when there is none. */
-  readFile(path: string): Promise<string | null>;
-}
+import type { Tree } from './tree.ts';
 
 export interface ChecksConfig {
   /** Replaces everything that would be detected. */
@@ -60,10 +54,9 @@ export interface Detection {
   readonly notes: readonly string[];
 }
 
-export const NO_CHECKS =
-  'no checks found: nothing here can tell a good change from a bad one; name commands under checks: in skein.yaml';
+export const NO_CHECKS = 'no checks found, so changes cannot be verified; name commands under checks: in skein.yaml';
 
-/** A check that says nothing for ten minutes is taken to hang; `timeout:` in skein.yaml gives a longer one. */
+/** A check that says nothing for ten minutes is taken to hang; `minutes:` in skein.yaml gives a longer one. */
 const CHECK_TIMEOUT_MS = 600_000;
 /** More packages than this in one repository are named in a note instead of being checked one by one. */
 const PACKAGES_MAX = 64;
@@ -463,8 +456,8 @@ function scriptChecks(
       if (ends === null) {
         unavailable.push({
           check: full,
-          cause: `\`${part.command}\` serves or watches and does not end`,
-          todo: 'name a command that ends under checks: in skein.yaml',
+          cause: `\`${part.command}\` runs a server or watcher and never exits`,
+          todo: 'name a command that exits under checks: in skein.yaml',
         });
         continue;
       }

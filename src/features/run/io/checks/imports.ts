@@ -37,7 +37,8 @@ function importsIn(tokens: readonly Lexeme[]): ImportsOfFile {
       if (/^\.{1,2}\//.test(token.text)) add(token.text, 'path');
       continue;
     }
-    if (token.kind !== 'word' || ((isMark(i - 1, '.') || isMark(i - 1, '?.')) && !/^(?:resolve|join)$/.test(token.text))) continue;
+    if (token.kind !== 'word' || ((isMark(i - 1, '.') || isMark(i - 1, '?.')) && !/^(?:resolve|join)$/.test(token.text)))
+      continue;
     const lazy = token.depth > 0 || inArrow(i) ? 'lazy' : 'load';
     if (token.text === 'require' && isMark(i + 1, '(')) call(i + 1, lazy);
     else if (token.text === 'import' && isMark(i + 1, '(')) call(i + 1, 'lazy');

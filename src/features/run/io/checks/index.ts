@@ -2,11 +2,10 @@
 export { baselineActivity } from './baseline.ts';
 export { type Accepted, checkActivity, type CheckRules, type Examined } from './candidate.ts';
 export { type CheckActivities, Checks, type RunChecks, type TreeOfRun } from './checker.ts';
-export type { Described } from './judge.ts';
 export { type ChangedFile, type FileVersion, Trees } from './mixed-trees.ts';
 export { runChecks } from './retry.ts';
 export { checksStyle, inspectsFiles } from './script.ts';
-export { differences, readVerdicts, summary, testsIn, type Verdict } from './verdicts.ts';
+export { type Described, differences, readVerdicts, summary, testsIn, type Verdict } from './verdicts.ts';
 export {
   type Affected,
   affectedTests,
@@ -25,9 +24,9 @@ export {
   type Detection,
   onPath,
   type PackageManager,
-  type Tree,
   type Unavailable,
 } from './detect.ts';
+export type { Tree } from './tree.ts';
 export { readFindings, readTests } from './parse/index.ts';
 export { type Checkout, runCheck, type RunCheck } from './run.ts';
 export { textCache, type TextCache, verdictCache, type VerdictCache, verdictKey } from './verdict-cache.ts';

@@ -4,6 +4,7 @@ import { successors } from './redetect.ts';
 import { UNSTABLE_RUNS_MAX } from './retry.ts';
 import { type Diagnosis, withoutResult } from './unusable.ts';
 import { differences, testsIn, type Verdict } from './verdicts.ts';
+import type { Described } from './verdicts.ts';
 
 export type LandingRule = (
   baseline: readonly work.CheckVerdict[],
@@ -11,8 +12,6 @@ export type LandingRule = (
   unstable: readonly string[],
   mends: readonly string[],
 ) => readonly work.Violation[];
-
-export type Described = Verdict & { readonly spec: work.CheckSpec };
 
 /** A check of the run. `before` is null when the change adds it, and `after` when the change removes it. */
 export interface Compared {

@@ -3,7 +3,8 @@ import { lstat, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { work } from '../../../../contracts/index.ts';
 import { userPath } from '../../../../runtime/embedded/environment/index.ts';
-import { detectChecks, type Tree } from './detect.ts';
+import { detectChecks } from './detect.ts';
+import type { Tree } from './tree.ts';
 
 const SCRIPT = /(?:^|\/)package\.json scripts\./;
 const OTHER = /(?:^|\/)(?:go\.mod|Cargo\.toml)$|^(?:pytest settings|test_\*\.py|(?:GNUm|[Mm])akefile|\.?[Jj]ustfile)$/;

@@ -145,11 +145,11 @@ describe('what an ended check means', () => {
       'unavailable',
       /could not be started/,
     ],
-    ['a hanging program', { ended: 'timed-out', exitCode: null }, 'x', 'timed-out', /did not end within 5 s: name a command/],
+    ['a hanging program', { ended: 'timed-out', exitCode: null }, 'x', 'timed-out', /did not finish within 5 s: name a command/],
     ['endless output', { ended: 'output-limit', exitCode: null }, 'x', 'red', /more than 64 MiB/],
     ['a killed program', { ended: 'signal', exitCode: null, signalName: 'SIGKILL' }, 'x', 'unavailable', /memory ran out/],
     ['a program killed inside a sandbox', { exitCode: 137 }, 'x', 'unavailable', /memory ran out/],
-    ['a program that crashed', { ended: 'signal', exitCode: null, signalName: 'SIGSEGV' }, 'x', 'red', /ended by SIGSEGV/],
+    ['a program that crashed', { ended: 'signal', exitCode: null, signalName: 'SIGSEGV' }, 'x', 'red', /killed by SIGSEGV/],
   ])('%s', async (_what, ended, text, status, cause) => {
     const verdict = await verdictOf(spec, { ...exited, ...ended }, printed(text), { directory: clone });
     expect(verdict.status).toBe(status);

@@ -48,7 +48,7 @@ const CAUSE_MAX = 500;
 /** A program that cannot start says so at once. */
 const CAUSE_TEXT_MAX = 64 * 1024;
 
-const NOT_FOUND = ': not found; install it or the dependencies that bring it';
+const NOT_FOUND = ': not found; install it or the dependencies that provide it';
 
 /** The name of the program whose absence kept a check from running; null for any other verdict. */
 export function missingProgram({ status, cause }: work.CheckVerdict): string | null {
@@ -143,10 +143,10 @@ export async function verdictOf(
   if (result.ended === 'not-started') return as('unavailable', `it could not be started: ${result.error}`);
   if (result.ended === 'timed-out') {
     const watches = /watching for file changes|waiting for file changes|press (?:h|q|w) to|watch usage/i.test(text);
-    const limit = `it did not end within ${Math.round(spec.timeout / 1000)} s`;
+    const limit = `it did not finish within ${Math.round(spec.timeout / 1000)} s`;
     return as(
       'timed-out',
-      `${limit}${watches ? ' because it watches for changes' : ''}: name a command that ends under checks: in skein.yaml, or give it a longer timeout`,
+      `${limit}${watches ? ' because it watches for changes' : ''}: name a command that exits under checks: in skein.yaml, or raise its \`minutes\``,
     );
   }
   if (result.ended === 'output-limit')
@@ -159,7 +159,7 @@ export async function verdictOf(
       exitCode: null,
     };
   if (result.ended === 'signal' || result.ended === 'cancelled')
-    return { ...as('red', `it was ended by ${result.signalName ?? 'a signal'}`), exitCode: null };
+    return { ...as('red', `it was killed by ${result.signalName ?? 'a signal'}`), exitCode: null };
   if (result.exitCode === 0) return as('green', '');
   const missing = await cannotRun(
     spec,

@@ -129,12 +129,12 @@ export function expand(name: string, scripts: Readonly<Record<string, string>>, 
       if (/^(?:echo\s[^$]*|true|:|date|pwd|clear|(?:node|npm) (?:-v|--version))$/.test(part)) continue;
       const nested = here === at ? called(part) : null;
       if (nested === null || path.includes(nested) || path.length >= NESTING_MAX) {
-        if (/(?:^|\s)(?:--fix|--write)(?:\s|$)/.test(part)) notes.push(`left out of ${script}, it writes: ${part}`);
+        if (/(?:^|\s)(?:--fix|--write)(?:\s|$)/.test(part)) notes.push(`left out of ${script}, it writes files: ${part}`);
         else if (ASKS_REGISTRY.test(part))
-          notes.push(`left out of ${script}, it asks a registry, and checks have no network: ${part}`);
+          notes.push(`left out of ${script}, it contacts a registry, and checks have no network: ${part}`);
         else found.push({ command: part, directory: here, script });
       } else if (WRITER.test(nested)) {
-        notes.push(`left out of ${script}, it writes or does not end: ${part}`);
+        notes.push(`left out of ${script}, it writes files or never exits: ${part}`);
       } else {
         found.push(...run(nested, path, here));
       }

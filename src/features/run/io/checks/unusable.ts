@@ -5,11 +5,10 @@ import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { aboutMissing, childEnv, type IgnoredFile, missingIgnored } from '../../../../runtime/embedded/environment/index.ts';
 import type { Checks, TreeOfRun } from './checker.ts';
 import { onPath } from './detect.ts';
-import type { Described } from './judge.ts';
 import { isLoadFailure } from './parse/crashes.ts';
 import { missingProgram } from './run.ts';
 import { type Cause, causeOutsideCode } from './sandbox-causes.ts';
-import { summary, type Verdict } from './verdicts.ts';
+import { type Described, summary, type Verdict } from './verdicts.ts';
 
 /** `--pass-env` cannot give these back, or they differ in every process. */
 const NOT_PASSABLE = /^(?:npm_|NODE_(?:OPTIONS|PATH|TEST_CONTEXT)$|GIT_|INIT_CWD$|VITEST|JEST_|PYTEST_|RUST_BACKTRACE$)/;
@@ -55,7 +54,7 @@ export class Diagnosis {
     const said = bad.map((verdict) => `${verdict.cause}\n${verdict.tail}`).join('\n');
     const named = ignored.filter((file) => said.includes(file.path.replace(/\/$/, '')));
     const text = aboutMissing(named.length > 0 ? named : ignored);
-    return text === '' ? [] : [`${bad.map((verdict) => verdict.check).join(', ')}: not green in a fresh clone; ${text}`];
+    return text === '' ? [] : [`${bad.map((verdict) => verdict.check).join(', ')}: failed in a fresh clone; ${text}`];
   }
 
   #ignoredFiles(): Promise<readonly IgnoredFile[]> {
@@ -85,8 +84,8 @@ export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | n
   if (status === 'green') return null;
   if (status === 'timed-out')
     return {
-      cause: `It did not end within ${Math.round(spec.timeout / 1000)} s`,
-      remedy: 'Name a command that ends with --check, or give it a longer timeout under checks: in skein.yaml',
+      cause: `It did not finish within ${Math.round(spec.timeout / 1000)} s`,
+      remedy: 'Use --check to name a command that exits, or raise its minutes: under checks: in skein.yaml',
     };
   if (status === 'unavailable') return { cause: `It cannot run: ${cause}`, remedy: remedyForUnavailable(cause) };
   const { passed, failed } = summary(verdict);

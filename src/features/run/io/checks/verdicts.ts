@@ -84,3 +84,5 @@ export function differences(a: readonly work.CheckVerdict[], b: readonly work.Ch
   }
   return found;
 }
+
+export type Described = Verdict & { readonly spec: work.CheckSpec };

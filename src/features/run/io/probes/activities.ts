@@ -171,7 +171,7 @@ class Found {
     if (ran.ended === 'not-started')
       throw new ActivityError(`probe ${this.#probe.name} did not start: ${ran.error}`, { retryable: ran.retryable ?? false });
     const notes = [...this.#notes];
-    if (ran.ended === 'timed-out') notes.push('it used up its time; what it had not looked at is not in here');
+    if (ran.ended === 'timed-out') notes.push('it reached its time limit, so its results are incomplete');
     else if (ran.exitCode !== 0) {
       const why = `probe ${this.#probe.name} ended with ${ran.exitCode ?? ran.ended}: ${said}`;
       if (this.#findings.length + this.#tasks.length + this.#measures.length === 0)

@@ -37,7 +37,7 @@ describe('a line of a probe', () => {
     expect(why('not json')).toContain('not a JSON object');
     expect(why([1])).toContain('not a JSON object');
     expect(why({ finding: { ...finding, show: '' } })).toContain('without the command that shows it');
-    expect(why({ finding: { ...finding, kind: 'Very Slow' } })).toContain('no lower-case word');
+    expect(why({ finding: { ...finding, kind: 'Very Slow' } })).toContain('not a lower-case word');
     expect(why({ task: { title: 'no id' } })).toContain('id');
     expect(why({ task: { id: 'x', title: 'too much', input: 'i'.repeat(20_000) } })).toContain('/input');
     expect(why({ measure: { name: 'm', value: 'many', text: '' } })).toContain('no number');

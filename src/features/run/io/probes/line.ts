@@ -29,7 +29,9 @@ export function readProbeLine(text: string, goal: string): ReadLine | null {
   if (isObject(line.progress)) {
     const { done, of } = line.progress;
     const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
-    return isCount(done) && isCount(of) ? { kind: 'progress', done, of } : { kind: 'bad', why: 'a progress without done and of' };
+    return isCount(done) && isCount(of)
+      ? { kind: 'progress', done, of }
+      : { kind: 'bad', why: 'a progress line without `done` and `of`' };
   }
   if (isObject(line.finding)) return finding(line.finding);
   if (isObject(line.measure)) return measure(line.measure);
@@ -40,7 +42,7 @@ export function readProbeLine(text: string, goal: string): ReadLine | null {
 function finding(value: Record<string, unknown>): ReadLine {
   const { kind, title, detail = '', path = null, line = null, show } = value;
   if (typeof kind !== 'string' || !/^[a-z][a-z-]{0,39}$/.test(kind))
-    return { kind: 'bad', why: 'a finding whose kind is no lower-case word' };
+    return { kind: 'bad', why: 'a finding whose kind is not a lower-case word' };
   if (typeof title !== 'string' || title === '' || typeof show !== 'string' || show === '')
     return { kind: 'bad', why: `a finding of kind ${kind} without title or without the command that shows it` };
   return {
@@ -81,7 +83,7 @@ function task(value: Record<string, unknown>, goal: string): ReadLine {
     goal,
   };
   if (work.TaskFound.check(spec)) return { kind: 'task', task: spec };
-  return { kind: 'bad', why: `a task that is none: ${work.TaskFound.explain(spec)[0] ?? title}` };
+  return { kind: 'bad', why: `an invalid task: ${work.TaskFound.explain(spec)[0] ?? title}` };
 }
 
 /** null when it is no answer. */

@@ -198,7 +198,7 @@ describe('an ACP command', () => {
       argv: ['node', '--say', 'be brief', '*.js', '$HOME', 'x y'],
     });
     expect(parse('acp:node | cat')).toMatchObject({ kind: 'unknown', what: expect.stringContaining('not run by a shell') });
-    expect(parse('acp:node "open')).toMatchObject({ kind: 'unknown', what: expect.stringContaining('not closed') });
+    expect(parse('acp:node "open')).toMatchObject({ kind: 'unknown', what: expect.stringContaining('unclosed quote') });
     expect(parse('acp:./absent')).toMatchObject({ kind: 'missing', what: 'agent a: ./absent is not an executable file' });
   });
 

@@ -7,7 +7,7 @@ import { delimiter, dirname, extname, isAbsolute, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { work } from '../../../../contracts/index.ts';
 import { readableOf } from '../model/choice.ts';
-import { splitWords } from '../presets/preset-command.ts';
+import { splitWords } from '../split-words.ts';
 import { knownAgent } from './known-agents.ts';
 
 /** What the client reads from stdin, as JSON. */
@@ -36,7 +36,7 @@ export function parseAcpCommand(
     next,
   });
   const words = splitWords(wish.spec.slice('acp:'.length));
-  if (words === null) return refuse('unknown', 'its command has a quote that is not closed', 'close the quote');
+  if (words === null) return refuse('unknown', 'its command has an unclosed quote', 'close the quote');
   if (words.some((word) => /^(?:[|&]{1,2}|;|\d?[<>]{1,2}(?:&\d)?)$/.test(word)))
     return refuse('unknown', 'an ACP command is not run by a shell', `put shell syntax in quotes: --agent "acp:sh -c '...'"`);
   const [program = '', ...args] = [...words, ...wish.args];

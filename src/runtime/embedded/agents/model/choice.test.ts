@@ -57,9 +57,11 @@ describe('a model that is asked for', () => {
       const chosen = choose(...args);
       return chosen.ok ? 'taken' : `${chosen.kind}: ${chosen.what}; ${chosen.next}`;
     };
-    expect(said('model:qwen')).toMatch(/^unknown: .*is no model/);
-    expect(said('model:openai-compatible/x', { baseUrl: 'ftp://h' })).toMatch(/^unknown: .*no address/);
-    expect(said('model:openai-compatible/x', { baseUrl: 'https://me:key@h/v1' })).toMatch(/^unknown: .*more than host and path/);
+    expect(said('model:qwen')).toMatch(/^unknown: .*is not a valid model name/);
+    expect(said('model:openai-compatible/x', { baseUrl: 'ftp://h' })).toMatch(/^unknown: .*not a valid endpoint URL/);
+    expect(said('model:openai-compatible/x', { baseUrl: 'https://me:key@h/v1' })).toMatch(
+      /^unknown: .*must contain only a host and a path/,
+    );
     expect(said('model:openai-compatible/x', { baseUrl, apiKeyEnv: 'MY_KEY' })).toMatch(/^missing: .*MY_KEY is not set/);
     expect(said('model:nobody/x', {}, { NOBODY_API_KEY: 'k' })).toMatch(
       /^missing: .*@ai-sdk\/nobody is not installed; npm install ai@7/,

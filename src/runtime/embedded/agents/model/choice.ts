@@ -77,21 +77,24 @@ export function chooseModel(
   });
   const [, provider, name] = /^model:([a-z0-9][a-z0-9-]{0,63})\/([^\s]{1,200})$/.exec(spec) ?? [];
   if (provider === undefined || name === undefined)
-    return unknown(`"${spec}" is no model`, 'write --agent model:<provider>/<name>, for example model:openai-compatible/qwen3');
+    return unknown(
+      `"${spec}" is not a valid model name`,
+      'write --agent model:<provider>/<name>, for example model:openai-compatible/qwen3',
+    );
   let url: URL | null = null;
   if (wish.baseUrl !== null) {
     url = URL.parse(wish.baseUrl);
     if (url === null || !['http:', 'https:'].includes(url.protocol))
-      return unknown(`"${wish.baseUrl}" is no address of an endpoint`, 'write it as https://host/v1');
+      return unknown(`"${wish.baseUrl}" is not a valid endpoint URL`, 'write it as https://host/v1');
     // The address is printed and kept in the ledger.
     if (url.username !== '' || url.password !== '' || url.search !== '')
       return unknown(
-        'the address of its endpoint holds more than host and path',
+        'its endpoint URL must contain only a host and a path',
         'put the key into a variable and name it: apiKeyEnv: MY_KEY',
       );
   }
   if (provider === COMPATIBLE && url === null)
-    return missing('nobody said where its endpoint is', 'set SKEIN_MODEL_BASE_URL=https://host/v1, or baseUrl: in skein.yaml');
+    return missing('no endpoint is configured', 'set SKEIN_MODEL_BASE_URL=https://host/v1, or baseUrl: in skein.yaml');
 
   const absent = [SDK.name, packageOf(provider)].filter((each) => findPackage(each, from.cwd) === null);
   const install = `npm install ai@${SDK.major} ${packageOf(provider)}`;
@@ -162,13 +165,13 @@ export function modelNote(agent: work.AgentSpec): string | null {
   const usd = (micros: number): string => `$${micros / 1e6}`;
   const price =
     model.price !== null
-      ? `${usd(model.price.input)} in and ${usd(model.price.output)} out for a million tokens, as you declared`
+      ? `${usd(model.price.input)} in and ${usd(model.price.output)} out per million tokens, as declared`
       : agent.attemptPrice !== null
-        ? `${usd(agent.attemptPrice)} an attempt, as you declared`
+        ? `${usd(agent.attemptPrice)} per attempt, as declared`
         : 'price unknown';
   const where = model.baseUrl === null ? `the endpoint of ${packageOf(model.provider)}` : new URL(model.baseUrl).host;
   const key = model.keyFrom === '' ? 'no key' : `key from ${model.keyFrom}`;
-  return `agent ${agent.name}: model ${model.name} at ${where}, ${key}; at most ${model.stepsMax} steps and ${model.tokensMax} tokens an attempt; ${price}`;
+  return `agent ${agent.name}: model ${model.name} at ${where}, ${key}; at most ${model.stepsMax} steps and ${model.tokensMax} tokens per attempt; ${price}`;
 }
 
 export function packageOf(provider: string): string {

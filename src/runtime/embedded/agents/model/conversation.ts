@@ -60,7 +60,7 @@ const HISTORY_CHARS_KEPT = 200_000; // of a longer one: cut to the limit each ti
 const INPUT_SHOWN_MAX = 2_000;
 
 const INSTRUCTIONS =
-  'You are a software engineer at work in one repository, alone: nobody answers questions. Look before you change, make the smallest change ' +
+  'You are a software engineer working alone in one repository, and you cannot ask questions. Read the code first, make the smallest change ' +
   'that does the task, and change files only with the tools. When the change is in the files, say in one or two sentences what it is, and call no tool.';
 
 export async function converse(prompt: string, bounds: Bounds, world: World): Promise<Ended> {
@@ -86,7 +86,7 @@ export async function converse(prompt: string, bounds: Bounds, world: World): Pr
     if (answer.text.trim() !== '') world.say({ type: 'text', text: answer.text });
     if (answer.finish === 'length') return end(false, "the model's answer was cut off at its output limit");
     if (answer.finish === 'content-filter') return end(false, 'the endpoint withheld the answer (content filter)');
-    if (answer.calls.length === 0) return end(true, 'the model called no tool any more');
+    if (answer.calls.length === 0) return end(true, 'the model finished without another tool call');
     const asked = JSON.stringify(answer.calls.map(({ tool, input }) => [tool, input]));
     same = asked === before ? same + 1 : 1;
     before = asked;
@@ -98,10 +98,10 @@ export async function converse(prompt: string, bounds: Bounds, world: World): Pr
       return end(false, `the model made calls that cannot be run ${WRONG_MAX} times in a row; the last: ${problems.at(-1)}`);
     const { known, tokens } = spent;
     if (bounds.budget !== null && known >= bounds.budget)
-      return end(false, `its money is spent: $${known / 1e6} of $${bounds.budget / 1e6}`);
-    if (tokens >= bounds.tokensMax) return end(false, `its tokens are spent: ${tokens} of ${bounds.tokensMax}`);
+      return end(false, `its budget is spent: $${known / 1e6} of $${bounds.budget / 1e6}`);
+    if (tokens >= bounds.tokensMax) return end(false, `its token limit is reached: ${tokens} of ${bounds.tokensMax}`);
   }
-  return end(false, `it was not ready after ${bounds.stepsMax} steps`);
+  return end(false, `it did not finish within ${bounds.stepsMax} steps`);
 }
 
 /** Asks until there is an answer, at most so often and for so long. */
@@ -124,7 +124,7 @@ async function persist(
     if (world.now() + waitMs >= bounds.deadline)
       return {
         ...answer,
-        what: `${answer.what}; the next try would be in ${Math.ceil(waitMs / 1000)} s, after the attempt's time`,
+        what: `${answer.what}; the next try would be in ${Math.ceil(waitMs / 1000)} s, after the attempt's time limit`,
       };
     world.say({ type: 'retry', why: answer.what, waitMs });
     // oxlint-disable-next-line no-await-in-loop -- as above
@@ -164,7 +164,7 @@ function shorten(messages: ModelMessage[]): void {
   for (let i = 0; i < messages.length && size > HISTORY_CHARS_KEPT; i++) {
     const message = messages[i]!;
     if (message.role !== 'tool') continue;
-    const output = { type: 'text' as const, value: '[left out to save room: ask again if you need it]' };
+    const output = { type: 'text' as const, value: '[omitted to save space: ask again if you need it]' };
     const content = message.content.map((part) => (part.type === 'tool-result' ? { ...part, output } : part));
     messages[i] = { ...message, content };
     size -= sizes[i]! - JSON.stringify(messages[i]).length;

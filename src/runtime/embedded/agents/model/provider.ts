@@ -117,7 +117,7 @@ async function ask(sdk: Sdk, model: LanguageModel, question: Question): Promise<
       if (part.type === 'text-delta' || part.type === 'reasoning-delta') size += part.text.length;
       if (part.type === 'tool-input-delta') size += part.delta.length;
       if (size > ANSWER_CHARS_MAX)
-        return failed(`the model's answer has over ${ANSWER_CHARS_MAX} characters and no end`, { retryable: false });
+        return failed(`the model's answer exceeded ${ANSWER_CHARS_MAX} characters`, { retryable: false });
       if (part.type === 'tool-call')
         calls.push({
           id: part.toolCallId,
@@ -134,8 +134,8 @@ async function ask(sdk: Sdk, model: LanguageModel, question: Question): Promise<
     if (failure !== null) throw failure;
     return { ok: true, text: await result.text, calls, finish, messages: await result.responseMessages, tokens };
   } catch (error) {
-    if (question.signal.aborted) return failed("the attempt's time is over", { retryable: false });
-    if (idle.signal.aborted) return failed(`the endpoint said nothing for ${question.idleMs / 1000} s`, { retryable: true });
+    if (question.signal.aborted) return failed('the attempt reached its time limit', { retryable: false });
+    if (idle.signal.aborted) return failed(`the endpoint sent nothing for ${question.idleMs / 1000} s`, { retryable: true });
     return failureOf(failure ?? error);
   } finally {
     clearTimeout(timer);
@@ -174,7 +174,7 @@ function failureOf(error: unknown): Answer {
   const what = wordsOf(error);
   // A 200 whose body breaks off or makes no sense is worth another try.
   if (!isApiError(error) || error.statusCode === 200)
-    return failed(`the endpoint's answer broke off or makes no sense: ${what}`, { retryable: true });
+    return failed(`the endpoint's response was truncated or malformed: ${what}`, { retryable: true });
   const { statusCode, isRetryable, responseHeaders = {} } = error;
   const answered = statusCode === undefined ? 'the endpoint cannot be reached' : `the endpoint answered ${statusCode}`;
   const answer = failed(`${answered}: ${what}`, {

@@ -40,7 +40,7 @@ const CHECK_MS_MAX = 10 * 60_000;
 const PASSED_OVER = new Set(['.git', 'node_modules']);
 
 const closed = { additionalProperties: false } as const;
-const Path = Type.String({ minLength: 1, maxLength: 1024, description: 'relative to the top of the repository' });
+const Path = Type.String({ minLength: 1, maxLength: 1024, description: 'relative to the repository root' });
 const Line = Type.Integer({ minimum: 1, maximum: 10_000_000 });
 const Text = Type.String({ maxLength: FILE_BYTES_MAX });
 
@@ -104,12 +104,12 @@ export function toolsOf(workshop: Workshop): Readonly<Record<string, Tool>> {
         const parts = textAt(file).split(old);
         if (parts.length === 1) return bad(`the old text is not in ${path}: read it again and copy it exactly`);
         if (parts.length > 2 && !all)
-          return bad(`the old text is ${parts.length - 1} times in ${path}: give more lines around it`);
+          return bad(`the old text occurs ${parts.length - 1} times in ${path}: give more lines around it`);
         writeFileSync(file, parts.join(replacement));
         return good(`replaced ${parts.length - 1} in ${path}`);
       },
     ),
-    write: tool('Makes a file, or replaces a whole one.', Type.Object({ path: Path, text: Text }, closed), ({ path, text }) => {
+    write: tool('Creates or overwrites a file.', Type.Object({ path: Path, text: Text }, closed), ({ path, text }) => {
       const file = at(path);
       mkdirSync(dirname(file), { recursive: true });
       writeFileSync(file, text);
@@ -121,14 +121,18 @@ export function toolsOf(workshop: Workshop): Readonly<Record<string, Tool>> {
     }),
   };
   if (workshop.checks.length > 0)
-    tools.check = tool('Runs the commands that must pass for this task; takes nothing.', Type.Object({}, closed), async () => {
-      for (const line of workshop.checks) {
-        // oxlint-disable-next-line no-await-in-loop -- one after another, and not after one that failed
-        const answer = await shell(line, root, workshop);
-        if (!answer.ok) return answer;
-      }
-      return good('all of them pass');
-    });
+    tools.check = tool(
+      'Runs the commands that must pass for this task. Takes no arguments.',
+      Type.Object({}, closed),
+      async () => {
+        for (const line of workshop.checks) {
+          // oxlint-disable-next-line no-await-in-loop -- one after another, and not after one that failed
+          const answer = await shell(line, root, workshop);
+          if (!answer.ok) return answer;
+        }
+        return good('all of them pass');
+      },
+    );
   return tools;
 }
 
@@ -139,7 +143,7 @@ function tool<T extends TObject>(says: string, input: T, run: (input: Static<T>)
     run: async (value) => {
       if (!Check(input, value)) {
         const [first] = Errors(input, value);
-        return bad(`these arguments do not fit: ${first?.instancePath ?? ''} ${first?.message ?? ''}`.replaceAll(/\s+/g, ' '));
+        return bad(`invalid arguments: ${first?.instancePath ?? ''} ${first?.message ?? ''}`.replaceAll(/\s+/g, ' '));
       }
       try {
         const { ok, text } = await run(value);
@@ -180,7 +184,7 @@ function inside(root: string, path: string): string {
     } catch {
       // A link to what is not there would be followed by whoever writes.
       if (lstatSync(known, { throwIfNoEntry: false })?.isSymbolicLink() === true)
-        throw new Refused(`${path} is a link to nowhere`);
+        throw new Refused(`${path} is a broken symbolic link`);
       rest.unshift(basename(known));
       known = dirname(known);
     }
@@ -205,11 +209,11 @@ function walk(directory: string, visit: (file: string) => boolean): boolean {
 
 function textAt(file: string): string {
   const found = statSync(file);
-  if (!found.isFile()) throw new Refused('it is no file');
+  if (!found.isFile()) throw new Refused('it is not a regular file');
   const { size } = found;
   if (size > FILE_BYTES_MAX) throw new Refused(`it has ${size} bytes, over ${FILE_BYTES_MAX}`);
   const bytes = readFileSync(file);
-  if (bytes.includes(0)) throw new Refused('it is no text');
+  if (bytes.includes(0)) throw new Refused('it is not a text file');
   return bytes.toString('utf8');
 }
 

@@ -7,7 +7,8 @@ import type { work } from '../../../../contracts/index.ts';
 import { parseAcpCommand } from '../acp/agent.ts';
 import { cloudOf, credentialNames } from '../agent-variables.ts';
 import { argvOf, chooseModel, type ModelWish, NO_WISH } from '../model/choice.ts';
-import { presetArgv, splitWords } from './preset-command.ts';
+import { presetArgv } from './preset-command.ts';
+import { splitWords } from '../split-words.ts';
 import { type Preset, presetBehind, presetOf, PRESETS } from './preset-table.ts';
 import { PLACEHOLDER, placeholderInCode } from '../shell-line.ts';
 import { pathOf } from '../state-folders.ts';
@@ -112,7 +113,7 @@ export function resolveAgent(
   const line = wish.spec.startsWith('sh:') ? wish.spec.slice('sh:'.length) : wish.spec;
   if (!wish.spec.startsWith('sh:') && /^[A-Za-z][\w-]*$/.test(line)) {
     const names = PRESETS.map((row) => row.name).join(', ');
-    const what = `agent "${line}" is not known: it is no preset (${names}) and no name under agents: in skein.yaml`;
+    const what = `agent "${line}" is not known: it is not a preset (${names}) and not defined under agents: in skein.yaml`;
     return {
       ok: false,
       kind: 'unknown',
@@ -127,7 +128,7 @@ export function resolveAgent(
   const inCode = placeholderInCode(command);
   if (inCode !== null)
     return unknown(
-      `${inCode.placeholder} stands inside code that ${inCode.program} runs, so text from a task would be run too`,
+      `${inCode.placeholder} is inside code that ${inCode.program} runs, so text from a task would be run too`,
       `pass ${inCode.placeholder} as an argument of its own or on stdin, or read the variable SKEIN_${inCode.placeholder.slice(1, -1).toUpperCase()} in the code`,
     );
   return { ok: true, agent: { ...shared, kind: 'shell', argv: ['sh', '-c', command], network: true } };
