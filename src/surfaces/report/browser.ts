@@ -94,11 +94,11 @@ export function comfort(): void {
       window.setTimeout(() => (button.textContent = 'Copy'), 1500);
     };
     const copied = navigator.clipboard?.writeText(button.previousElementSibling?.textContent ?? '');
-    if (copied === undefined) said('Select it');
+    if (copied === undefined) said('Copy failed');
     else
       copied.then(
         () => said('Copied'),
-        () => said('Select it'),
+        () => said('Copy failed'),
       );
   });
   // A browser that cannot open folded parts on paper by style gets them opened here.

@@ -1,14 +1,14 @@
 /** The changes that landed, side by side with what they replaced, and the attempts that were refused with what gave them away. Pure. */
 import type { RunView } from '../../features/run/index.ts';
 import { shellWord } from '../../kernel/shell-quote.ts';
-import { standingOf } from '../shared/summary-text.ts';
+import { checkStatusText, standingOf } from '../shared/summary-text.ts';
 import { formatDuration } from '../../kernel/duration.ts';
 import { plural } from '../shared/terminal.ts';
 import { titleBeside } from '../shared/titles.ts';
 import { type Attempt, DIFF_LINES_MAX, linesOf, type ReportData, type Task, type Verdict, wasRefused, winnerOf } from './data.ts';
 import { type FileDiff, readDiff, type Row, type Side } from './diff.ts';
 import { type Markup, markup, short } from './markup.ts';
-import { inChange, inOutput, type TellTale } from './tell-tale.ts';
+import { inChange, inOutput, type Excerpt } from './rejection-excerpt.ts';
 
 const CHANGES_MAX = 250; // articles; the table of all tasks has the rest
 const REFUSALS_MAX = 150;
@@ -35,10 +35,10 @@ export const fullRoom = (): Room => ({ left: DIFF_BYTES_MAX, open: OPEN_MAX, nam
 
 export function changes(data: ReportData, room: Room): Markup {
   const landed = data.summary.tasks.filter((task) => task.state === 'landed');
-  if (landed.length === 0) return markup`<p class="none">Nothing landed, so there is nothing to read here.</p>`;
+  if (landed.length === 0) return markup`<p class="none">No changes landed.</p>`;
   const shown = landed.slice(0, CHANGES_MAX);
   const more = landed.length - shown.length;
-  return markup`${shown.map((task) => change(task, data, room))}${more > 0 && markup`<p class="none">${plural(more, 'more change')} landed: they are in the table of all tasks, each with the commit that <code>git show</code> prints.</p>`}`;
+  return markup`${shown.map((task) => change(task, data, room))}${more > 0 && markup`<p class="none">${plural(more, 'more change')} landed. The table of all tasks lists their commits.</p>`}`;
 }
 
 function change(task: Task, data: ReportData, room: Room): Markup {
@@ -53,14 +53,14 @@ function change(task: Task, data: ReportData, room: Room): Markup {
   return markup`<article id="${anchor(data, task)}" data-kind="change" tabindex="-1">
     <div class="ahead">${title(task)}<span class="mono dim">${(task.commit ?? '').slice(0, 9)}</span></div>
     <p class="meta">
-      by <b>${short(winner?.agent ?? 'nobody', 80)}</b>${winner?.machine !== undefined && ` on ${short(winner.machine, 80)}`}${tries}, ${plural(winner?.filesTotal ?? 0, 'file')}, +${added}
-      −${removed}${winner?.durationMs != null && `, ${formatDuration(winner.durationMs)}`}${rivals.length > 0 && `, did more than ${short([...new Set(rivals)].join(', '), 120)}`}
+      by <b>${short(winner?.agent ?? 'unknown', 80)}</b>${winner?.machine !== undefined && ` on ${short(winner.machine, 80)}`}${tries}, ${plural(winner?.filesTotal ?? 0, 'file')}, +${added}
+      −${removed}${winner?.durationMs != null && `, ${formatDuration(winner.durationMs)}`}${rivals.length > 0 && `, scored higher than ${short([...new Set(rivals)].join(', '), 120)}`}
     </p>
-    ${verdicts(task.verdicts)}${batched && markup`<p class="meta">Not checked on its own: these verdicts are those of commit ${task.checkedAs!.slice(0, 9)}, which landed with it.</p>`}
+    ${verdicts(task.verdicts)}${batched && markup`<p class="meta">Not checked on its own: these results are for commit ${task.checkedAs!.slice(0, 9)}, which landed in the same batch.</p>`}
     <p class="meta">${short(standingOf(task), 600)}</p>${reasonsOf(task.accepted)}${flakyOf(task)}${activityOf(task, winner, data)}${
       closed.length > 0 &&
       markup`<details>
-        <summary>closes ${plural(closed.length, 'item')}</summary>
+        <summary>Fixes ${plural(closed.length, 'item')}</summary>
         <p class="meta mono">
           ${closed.slice(0, CLOSED_SHOWN).map((item) => markup`${short(item, 300)}<br />`)}${closed.length > CLOSED_SHOWN && `and ${closed.length - CLOSED_SHOWN} more`}
         </p>
@@ -105,34 +105,29 @@ function activityOf(task: Task, attempt: Attempt | null, { summary, activity }: 
   const lines = steps.map(({ type, tool, text }) =>
     short(`${type === 'tool-call' ? '' : `${type}: `}${tool ?? ''} ${text.replaceAll(/\s+/g, ' ')}`.trim(), 160),
   );
-  return markup`<details><summary>what the agent did and said last${denials > 0 && ` (${plural(denials, 'denied tool call')})`}</summary><pre class="diag plain">${[...lines, short(attempt.said ?? '', 1000)].join('\n').trim()}</pre>${command(`skein logs ${summary.run} ${shellWord(task.id)}`)}</details>`;
+  return markup`<details><summary>Agent's last steps${denials > 0 && ` (${plural(denials, 'denied tool call')})`}</summary><pre class="diag plain">${[...lines, short(attempt.said ?? '', 1000)].join('\n').trim()}</pre>${command(`skein logs ${summary.run} ${shellWord(task.id)}`)}</details>`;
 }
 
-function diffOf(
-  commit: string | null,
-  attempt: Attempt | null,
-  data: ReportData,
-  room: Room,
-  name = 'the change, line by line',
-): Markup | null {
+function diffOf(commit: string | null, attempt: Attempt | null, data: ReportData, room: Room): Markup | null {
   if (commit === null || attempt === null) return null;
   const instead = (why: string): Markup => {
     room.named += 1;
     return markup`<p class="meta">${why}:</p>
       ${command(`git show ${commit.slice(0, 12)}`)}`;
   };
-  if (linesOf(attempt) > DIFF_LINES_MAX) return instead(`The change has ${linesOf(attempt)} lines, too many for a page`);
+  if (linesOf(attempt) > DIFF_LINES_MAX) return instead(`The change has ${linesOf(attempt)} lines, too many to show here`);
   const text = data.evidence.diffs.get(commit);
-  if (text === undefined) return instead('Its text could not be read for this page');
+  if (text === undefined) return instead('The diff could not be read');
   const files = readDiff(text);
+  if (files.some(({ status }) => status === 'unreadable')) return instead('The diff could not be read');
   const drawn = markup`${files.map(fileOf)}`;
   const size = Buffer.byteLength(String(drawn));
-  if (size > room.left) return instead('It does not fit on this page any more');
+  if (size > room.left) return instead('The report reached its size limit for diffs');
   room.left -= size;
   const lines = files.reduce((sum, file) => sum + file.added + file.removed, 0);
   const open = room.open > 0 && lines <= OPEN_LINES_MAX;
   if (open) room.open -= 1;
-  return markup`<details${open && markup` open`}><summary>${name}</summary>${drawn}</details>`;
+  return markup`<details${open && markup` open`}><summary>Diff</summary>${drawn}</details>`;
 }
 
 function fileOf(file: FileDiff): Markup {
@@ -171,10 +166,10 @@ export function refusals(data: ReportData, room: Room): Markup {
     }
     return [...alike.values()].map((attempts): Refusal => ({ task, attempts }));
   });
-  if (all.length === 0) return markup`<p class="none">No attempt was refused.</p>`;
+  if (all.length === 0) return markup`<p class="none">No attempts were rejected.</p>`;
   const shown = all.slice(0, REFUSALS_MAX);
   const more = all.length - shown.length;
-  return markup`${shown.map((each) => refusal(each, data, room))}${more > 0 && markup`<p class="none">${plural(more, 'more refusal')}: <code>skein runs show ${data.summary.run} --json</code> has every one.</p>`}`;
+  return markup`${shown.map((each) => refusal(each, data, room))}${more > 0 && markup`<p class="none">${plural(more, 'more rejection')}: see <code>skein runs show ${data.summary.run} --json</code>.</p>`}`;
 }
 
 function refusal({ task, attempts }: Refusal, data: ReportData, room: Room): Markup {
@@ -194,13 +189,13 @@ function refusal({ task, attempts }: Refusal, data: ReportData, room: Room): Mar
   const details = attempt.violations.map((violation) => violation.detail);
   const printed = seen.size > 0 ? null : inOutput(details, failure);
   const excerpt = short(failure.trim().split('\n').slice(0, EXCERPT_LINES).join('\n'), EXCERPT_CHARS);
-  const none = attempt.outcome === 'agent-failed' ? 'Its program failed and left no change.' : 'No rule was named.';
+  const none = attempt.outcome === 'agent-failed' ? 'The agent failed without making a change.' : 'No reason was recorded.';
   const more = attempt.violations.length - first.length;
   return markup`<article data-kind="refusal" tabindex="-1">
-<div class="ahead">${title(task)}<span class="open">refused</span></div>
+<div class="ahead">${title(task)}<span class="open">rejected</span></div>
 <p class="meta">${whose.map((each, i) => markup`${i > 0 && ', '}${each}`)}; ${later}</p>
 ${first.length > 0 ? reasons : markup`<p class="meta">${none}</p>${excerpt !== '' && markup`<pre class="diag">${excerpt}</pre>`}`}${more > 0 && markup`<p class="meta">and ${more} more</p>`}${printed !== null && evidence(printed)}${activityOf(task, attempt, data)}${attempt === task.attempts.at(-1) && task.next !== undefined && markup`<p class="meta">Next: ${short(task.next, 500)}</p>`}
-${seen.size === 0 && first.length > 0 ? diffOf(attempt.change, attempt, data, room, 'what it wanted to change') : attempt.change !== null && markup`<details><summary>what it wanted to change</summary>${command(`git show ${attempt.change.slice(0, 12)}`)}</details>`}</article>`;
+${seen.size === 0 && first.length > 0 ? diffOf(attempt.change, attempt, data, room) : attempt.change !== null && markup`<details><summary>Diff</summary>${command(`git show ${attempt.change.slice(0, 12)}`)}</details>`}</article>`;
 }
 
 function filesOf(commit: string | null, data: ReportData): readonly FileDiff[] {
@@ -208,7 +203,7 @@ function filesOf(commit: string | null, data: ReportData): readonly FileDiff[] {
   return text === undefined ? [] : readDiff(text);
 }
 
-function evidence({ at, lines, printed }: TellTale): Markup {
+function evidence({ at, lines, printed }: Excerpt): Markup {
   return markup`<pre class="diag"><span class="at">${short(at, 300)}</span>${lines.map(({ text, hit, mark }) => markup`${!printed && `${mark} `}${hit ? markup`<b>${text}</b>` : text}${'\n'}`)}</pre>`;
 }
 
@@ -230,8 +225,8 @@ export function said(verdict: Verdict): string {
     verdict.skipped > 0 ? `${verdict.skipped} skipped` : '',
     verdict.findings > 0 ? plural(verdict.findings, 'finding') : '',
   ].filter((text) => text !== '');
-  const time = verdict.status === 'unavailable' ? [] : [verdict.cached ? 'known already' : formatDuration(verdict.durationMs)];
-  return [...(counts.length > 0 ? counts : [verdict.status]), ...time].join(', ');
+  const time = verdict.status === 'unavailable' ? [] : [verdict.cached ? 'cached' : formatDuration(verdict.durationMs)];
+  return [...(counts.length > 0 ? counts : [checkStatusText(verdict.status)]), ...time].join(', ');
 }
 
 export function command(text: string): Markup {

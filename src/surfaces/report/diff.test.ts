@@ -66,6 +66,24 @@ describe('a diff as two sides', () => {
     );
   });
 
+  test('decodes the paths that git quotes', () => {
+    const quoted = String.raw`caf\303\251 \"1\".txt`;
+    const [file] = readDiff(
+      `diff --git "a/${quoted}" "b/${quoted}"\n--- "a/${quoted}"\n+++ "b/${quoted}"\n@@ -1 +1 @@\n-a\n+b\n`,
+    );
+    expect(file).toMatchObject({ path: 'caf\u00e9 "1".txt', added: 1, removed: 1 });
+  });
+
+  test('marks a file with a malformed hunk as unreadable and still reads the next', () => {
+    const files = readDiff(`${head('a')}@@ -1,999999999 +1,5 @@\n-x\n${head('b')}@@ -1 +1 @@\n-x\n+y\n`);
+    expect(files.map(({ status }) => status)).toEqual(['unreadable', 'modified']);
+  });
+
+  test('reads a block of 200,000 lines', () => {
+    const [file] = readDiff(`${head('a')}@@ -0,0 +1,200000 @@\n${'+x\n'.repeat(200_000)}`);
+    expect(file!.hunks[0]!.rows).toHaveLength(200_000);
+  });
+
   test('what is no diff is no file, and never an error', () => {
     expect(readDiff('')).toEqual([]);
     fc.assert(fc.property(fc.string({ maxLength: 200 }), (noise) => void readDiff(`${head('a')}@@ -1,9 +1,9 @@\n${noise}`)));

@@ -1,7 +1,9 @@
 /**
- * A unified diff as git writes it, as rows of two sides: removed lines beside the lines that took their place, and in each such
- * pair the words that differ. Hunk counts decide what is content. Never throws; what is no diff yields no file. Pure.
+ * Turns a git diff into side-by-side rows: each removed line beside the line that replaced it, with the differing words marked.
+ * Never throws: a file whose hunks are malformed has the status `unreadable`. Pure.
  */
+import type { StructuredPatch, StructuredPatchHunk } from 'diff';
+import { parsePatch } from 'diff/lib/patch/parse.js';
 
 export interface Side {
   readonly number: number;
@@ -19,87 +21,77 @@ export interface FileDiff {
   readonly path: string;
   /** Where it was moved from, or null. */
   readonly from: string | null;
-  readonly status: 'added' | 'modified' | 'deleted' | 'moved' | 'binary';
+  readonly status: 'added' | 'modified' | 'deleted' | 'moved' | 'binary' | 'unreadable';
   readonly hunks: readonly { readonly head: string; readonly rows: readonly Row[] }[];
   readonly added: number;
   readonly removed: number;
 }
 
-interface Draft {
-  path: string;
-  from: string | null;
-  status: FileDiff['status'];
-  hunks: { head: string; rows: Row[] }[];
-  added: number;
-  removed: number;
-}
-
-const HUNK = /^@@ -(\d{1,9})(?:,(\d{1,9}))? \+(\d{1,9})(?:,(\d{1,9}))? @@(.*)$/;
+const FILE_HEADER = '\ndiff --git ';
 const PAIRS_MAX = 2500; // lines compared with lines in one block: a rewritten file is not a changed line
 const ALIKE_MIN = 0.4;
 const PAIR_CHARS_MAX = 600; // longer lines are compared as wholes: words of minified code tell nobody anything
 
 export function readDiff(text: string): FileDiff[] {
-  const files: Draft[] = [];
-  let file: Draft | null = null;
-  let rows: Row[] | null = null;
+  // Content lines have a prefix, so none can look like a header. Parsing file by file confines an error to its file.
+  return `\n${text}`.split(FILE_HEADER).slice(1).map(readFile);
+}
+
+function readFile(section: string): FileDiff {
+  const lines = section.split('\n');
+  const patch = parsed(`${FILE_HEADER.trimStart()}${section}\n`);
+  if (patch === undefined) return { path: lines[0]!, from: null, status: 'unreadable', hunks: [], added: 0, removed: 0 };
+  // The parser drops the name of the enclosing function, which follows the line numbers of a hunk.
+  const heads = lines.filter((line) => line.startsWith('@@ ')).map((line) => line.slice(line.indexOf('@@', 2) + 2).trim());
+  const before = (patch.oldFileName ?? '').replace(/^a\//, '');
+  const count = (mark: string): number => patch.hunks.flatMap((hunk) => hunk.lines).filter((line) => line[0] === mark).length;
+  return {
+    path: patch.isDelete === true ? before : (patch.newFileName ?? '').replace(/^b\//, ''),
+    from: patch.isRename === true ? before : null,
+    status: statusOf(patch),
+    hunks: patch.hunks.map((hunk, index) => ({ head: heads[index] ?? '', rows: rowsOf(hunk) })),
+    added: count('+'),
+    removed: count('-'),
+  };
+}
+
+function parsed(section: string): StructuredPatch | undefined {
+  try {
+    return parsePatch(section)[0];
+  } catch {
+    return undefined;
+  }
+}
+
+function statusOf({ isBinary, isRename, isCreate, isDelete }: StructuredPatch): FileDiff['status'] {
+  if (isBinary === true) return 'binary';
+  if (isRename === true) return 'moved';
+  if (isCreate === true) return 'added';
+  return isDelete === true ? 'deleted' : 'modified';
+}
+
+function rowsOf({ oldStart, newStart, lines }: StructuredPatchHunk): Row[] {
+  const rows: Row[] = [];
+  let [oldAt, newAt] = [oldStart, newStart];
   let removed: Line[] = [];
   let added: Line[] = [];
-  let [oldLeft, newLeft, oldAt, newAt] = [0, 0, 0, 0];
   const flush = (): void => {
-    rows?.push(...block(removed, added));
-    removed = [];
-    added = [];
+    for (const row of block(removed, added)) rows.push(row); // a spread of a large block would overflow the stack
+    [removed, added] = [[], []];
   };
-  for (const line of text.split('\n')) {
-    if (file !== null && (oldLeft > 0 || newLeft > 0)) {
-      const mark = line[0] ?? ' ';
-      const content = line.slice(1);
-      if (mark === '\\') continue;
-      if (mark === '-') {
-        if (added.length > 0) flush();
-        removed.push({ number: oldAt++, text: content });
-        file.removed += 1;
-        oldLeft -= 1;
-      } else if (mark === '+') {
-        added.push({ number: newAt++, text: content });
-        file.added += 1;
-        newLeft -= 1;
-      } else {
-        flush();
-        const parts = [{ text: content, differs: false }];
-        rows?.push({ before: { number: oldAt++, parts }, after: { number: newAt++, parts }, same: true });
-        oldLeft -= 1;
-        newLeft -= 1;
-      }
-      if (oldLeft <= 0 && newLeft <= 0) flush();
-      continue;
+  for (const line of lines) {
+    const text = line.slice(1);
+    if (line[0] === '+') added.push({ number: newAt++, text });
+    else if (line[0] === '-') {
+      if (added.length > 0) flush();
+      removed.push({ number: oldAt++, text });
+    } else if (line[0] !== '\\') {
+      flush();
+      rows.push({ before: whole({ number: oldAt++, text }), after: whole({ number: newAt++, text }), same: true });
     }
-    const head = HUNK.exec(line);
-    if (line.startsWith('diff --git ')) {
-      const name = line.slice('diff --git '.length);
-      const path = name
-        .slice(Math.ceil(name.length / 2))
-        .replace(/^"?b\//, '')
-        .replace(/"$/, '');
-      file = { path, from: null, status: 'modified', hunks: [], added: 0, removed: 0 };
-      files.push(file);
-    } else if (file === null) continue;
-    else if (head !== null) {
-      [oldAt, oldLeft, newAt, newLeft] = [Number(head[1]), Number(head[2] ?? 1), Number(head[3]), Number(head[4] ?? 1)];
-      rows = [];
-      file.hunks.push({ head: head[5]!.trim(), rows });
-    } else if (line.startsWith('new file')) file.status = 'added';
-    else if (line.startsWith('deleted file')) file.status = 'deleted';
-    else if (line.startsWith('rename from ')) {
-      file.status = 'moved';
-      file.from = line.slice('rename from '.length);
-    } else if (line.startsWith('rename to ')) file.path = line.slice('rename to '.length);
-    else if (line.startsWith('+++ b/')) file.path = line.slice('+++ b/'.length).replace(/\t$/, '');
-    else if (line.startsWith('Binary files ')) file.status = 'binary';
   }
   flush();
-  return files;
+  return rows;
 }
 
 interface Line {

@@ -39,11 +39,11 @@ export function graph(nodes: readonly GraphNode[], critical: readonly string[]):
     }
   }
   const drawn = [...edges.slice(0, EDGES_MAX).filter((edge) => !edge.crit), ...edges.filter((edge) => edge.crit)];
-  const depth = `${layers} deep, at most ${rows} side by side`;
+  const depth = `${layers} levels, at most ${rows} in parallel`;
   const path = critical.length > 1 ? `; the critical path is ${critical.slice(0, 40).join(', ')}` : '';
   return markup`<svg
     role="img"
-    aria-label="${nodes.length} tasks, ${edges.length} needs, ${depth}${short(path, 1000)}"
+    aria-label="${nodes.length} tasks, ${edges.length} dependencies, ${depth}${short(path, 1000)}"
     width="${width}"
     height="${height}"
     viewBox="0 0 ${width} ${height}"

@@ -20,7 +20,7 @@ import { type Markup, markup, short } from './markup.ts';
 import { STYLE } from './style.ts';
 
 const CLASSES = ['A', 'B', 'C', 'D', 'E', 'F'];
-const CLASS_NAMES = ['edge', 'serverless', 'persistent', 'GPU', 'local', 'people'];
+const CLASS_NAMES = ['edge', 'serverless', 'persistent', 'GPU', 'local', 'human'];
 const LOST = 4; // of the states of an agent
 const CLASS_DASHES = ['', '5 3', '2 3', '9 3', '1 3'];
 
@@ -58,12 +58,12 @@ export function meshPage(data: MeshReport): string {
   const folded = moments.filter((moment) => !shown.includes(moment));
   const invited = main?.invited ?? 0;
   const headline =
-    main === null ? `${count(status.agents)} agents` : `${count(main.inWindow)} agents knew it at the same instant`;
+    main === null ? `${count(status.agents)} agents` : `${count(main.inWindow)} agents committed at the same instant`;
   const body = markup`<a class="skip" href="#top">Skip to the report</a>
     <header class="top">
       <div class="brand">skein</div>
-      <nav aria-label="Parts of this report">
-        <a href="#formation">Formation</a><a href="#arrival">Arrival</a><a href="#map">Map</a><a href="#calibration">Calibration</a><a href="#story">What was said</a><a href="#kpis">Figures</a>
+      <nav aria-label="Sections">
+        <a href="#formation">Dispatch</a><a href="#arrival">Arrival</a><a href="#map">Map</a><a href="#calibration">Calibration</a><a href="#story">Commands</a><a href="#kpis">Metrics</a>
       </nav>
       <div class="tools"><button type="button" class="needs-js" data-do="theme"><kbd>t</kbd>Theme</button></div>
     </header>
@@ -73,29 +73,29 @@ export function meshPage(data: MeshReport): string {
       ${main !== null && markup`<p class="lede">${lede(main, invited, data)}</p>`}
       <p class="whose">${new Date(data.at).toISOString().slice(0, 16).replace('T', ' ')} UTC, on one machine in ${data.hosts} host threads, load ${data.load.toFixed(1)}. ${workText(data.work)}</p>
       ${main !== null && facts(main, invited, data)}
-      ${status.escalated !== null && markup`<section id="escalated"><h2>Escalated <small>no rule settled it in time</small></h2>${escalatedText(status, data.at).map((text) => markup`<p>${short(text, 300)}</p>`)}</section>`}
+      ${status.escalated !== null && markup`<section id="escalated"><h2>Escalated <small>conflicts that no rule resolved in time</small></h2>${escalatedText(status, data.at).map((text) => markup`<p>${short(text, 300)}</p>`)}</section>`}
       ${
         main !== null &&
         markup`<div class="strips">
-        <section id="formation"><h2>Formation <small>who was told when, so that all are ready at T</small></h2>${formation(main)}</section>
+        <section id="formation"><h2>Dispatch <small>when each class received the update, so that all are ready at the target time T</small></h2>${formation(main)}</section>
         <section id="arrival"><h2>Arrival <small>when each agent committed, on its own clock</small></h2>${arrival(main, invited, data.load)}</section>
       </div>`
       }
       <section id="map">
-        <h2>Map <small>one cell, one agent; ten by ten sectors, each with its clusters; an agent never changes its place</small></h2>
-        <ul class="legend">${AGENT_STATES.map((name) => markup`<li><i class="sw ${name}"></i>${name === 'person' ? 'people, asked in advance' : name}</li>`)}</ul>
+        <h2>Map <small>one cell per agent, grouped into clusters and ten by ten sectors</small></h2>
+        <ul class="legend">${AGENT_STATES.map((name) => markup`<li><i class="sw ${name}"></i>${name === 'person' ? 'human (approves in advance)' : name}</li>`)}</ul>
         <div class="moments">${shown.map((moment) => mapOf(moment, moment === moments.at(-1)))}</div>
-        ${folded.length > 0 && markup`<details><summary>${folded.length} more moments</summary><div class="moments">${folded.map((moment) => mapOf(moment, false))}</div></details>`}
+        ${folded.length > 0 && markup`<details><summary>${folded.length} more snapshots</summary><div class="moments">${folded.map((moment) => mapOf(moment, false))}</div></details>`}
       </section>
-      <section id="calibration"><h2>Calibration <small>a prediction that says 90 % should hold 90 times of a hundred</small></h2>${calibration(data.calibration)}</section>
-      <section id="story"><h2>What was said <small>to the mesh, and what it answered</small></h2>
+      <section id="calibration"><h2>Calibration <small>a 90 % latency prediction should hold in 90 % of cases</small></h2>${calibration(data.calibration)}</section>
+      <section id="story"><h2>Commands <small>sent to the mesh, with its replies</small></h2>
         <ol class="story">${story.map((said) => markup`<li><time>${clockOf(said.at)}</time><code>${short(said.command, 300)}</code>${said.says.slice(0, 12).map((text) => markup`<p class="${said.ok ? '' : 'bad'}">${short(text, 300)}</p>`)}</li>`)}</ol>
       </section>
-      <section id="kpis"><h2>Figures <small>from ${count(kpis.operations)} entries of the ledger, one for each operation</small></h2>
-        <div class="scroll"><table><thead><tr><th>What</th><th class="n">Measured</th><th>Target</th></tr></thead>
+      <section id="kpis"><h2>Metrics <small>from ${count(kpis.operations)} ledger entries, one per operation</small></h2>
+        <div class="scroll"><table><thead><tr><th>Metric</th><th class="n">Measured</th><th>Target</th></tr></thead>
         <tbody>${kpis.rows.map(({ name, value, target, met }) => markup`<tr><td>${name}</td><td class="n ${met === false ? 'open' : ''}">${value}</td><td class="dim">${target}</td></tr>`)}</tbody></table></div>
       </section>
-      <footer><p>Everything on this page was measured while the mesh ran; nothing is a simulation. Milliseconds depend on what else the machine had to do: its load was ${data.load.toFixed(1)}.</p></footer>
+      <footer><p>All figures were measured on the running mesh. Latencies depend on the machine's load average, which was ${data.load.toFixed(1)}.</p></footer>
     </main>`;
   const policy = `default-src 'none'; style-src ${hashOf(ALL_STYLE)}; script-src ${hashOf(SCRIPT)}; img-src data:; base-uri 'none'; form-action 'none'; require-trusted-types-for 'script'`;
   return `<!doctype html>
@@ -105,16 +105,16 @@ export function meshPage(data: MeshReport): string {
 }
 
 function workText(work: string): string {
-  if (work === 'none') return 'Agents did no work of their own.';
+  if (work === 'none') return 'Agents ran no workload.';
   return work === 'pace'
-    ? 'Each agent waited as long as one of its class usually takes: a timer, in place of the network and the work.'
+    ? 'The workload was simulated: each agent waited on a timer for the typical latency of its class.'
     : `Agents ran ${short(work.split('/').at(-1) ?? work, 60)}.`;
 }
 
 function lede(main: OperationPicture, invited: number, { status }: MeshReport): Markup {
   const people = status.agents - invited;
-  return markup`Of ${count(invited)} that were invited, <b>${percent(main.inWindow, invited)} %</b> committed within ${main.windowMs} ms of T.
-    They were told ${formatDuration(main.target - main.at)} before${main.verb === 'sync' && ', all at once; the quick ones waited for T'}.${main.conflicts > 0 && ` ${count(main.conflicts)} could not take it.`}${people > 0 && ` ${count(people)} people and absent agents were not asked in milliseconds.`}`;
+  return markup`Of ${count(invited)} participating agents, <b>${percent(main.inWindow, invited)} %</b> committed within ${main.windowMs} ms of the target time T.
+    The update was sent ${formatDuration(main.target - main.at)} before T${main.verb === 'sync' && ' to all of them; the faster ones waited'}.${main.conflicts > 0 && ` ${count(main.conflicts)} reported a conflict.`}${people > 0 && ` ${count(people)} human or offline agents did not take part.`}`;
 }
 
 function facts(main: OperationPicture, invited: number, { kpis, status }: MeshReport): Markup {
@@ -123,8 +123,8 @@ function facts(main: OperationPicture, invited: number, { kpis, status }: MeshRe
   const cascade = kpis.rows.find(({ name }) => name.startsWith('cascade'));
   return markup`<dl class="facts">
     ${fact('Ready within the window', percent(main.inWindow, invited), '%')}
-    ${main.offUs !== null && fact('Half were late by', (main.offUs.p50 / 1_000).toFixed(2), 'ms')}
-    ${main.offUs !== null && fact('99 % by at most', (main.offUs.p99 / 1_000).toFixed(1), 'ms')}
+    ${main.offUs !== null && fact('Offset from T, p50', (main.offUs.p50 / 1_000).toFixed(2), 'ms')}
+    ${main.offUs !== null && fact('Offset from T, p99', (main.offUs.p99 / 1_000).toFixed(1), 'ms')}
     ${fact('Acknowledged', count(main.committed), `of ${count(invited)}`)}
     ${fact('Mean impedance', status.meanImpedanceMs.toFixed(0), 'ms')}
     ${cascade !== undefined && fact('Cascade, p95', cascade.value.split(' ms')[0]!, 'ms')}
@@ -144,7 +144,7 @@ function mapOf(moment: Moment, isNow: boolean): Markup {
   };
   const image = (theme: string, bytes: string): Markup =>
     markup`<img class="${theme}" width="${width}" height="${height}" alt="Map of the mesh: ${said}" src="data:image/png;base64,${bytes}">`;
-  return markup`<article><h3>${isNow && moment.name === 'now' ? 'In the end' : short(moment.name, 80)}<small>${clockOf(moment.at)}, ${said}</small></h3>
+  return markup`<article><h3>${isNow && moment.name === 'now' ? 'Final state' : short(moment.name, 80)}<small>${clockOf(moment.at)}, ${said}</small></h3>
     <div class="map">${image('light', light)}${image('dark', dark)}<svg viewBox="0 0 ${width} ${height}" aria-hidden="true">${sectors.map(box)}</svg></div></article>`;
 }
 
@@ -160,7 +160,7 @@ function formation(main: OperationPicture): Markup {
   const ticks = [10, 30, 100, 300, 1_000, 3_000, 10_000].filter((ms) => ms < most);
   const dot = (cx: number, cy: number, look: string): Markup =>
     markup`<circle cx="${cx}" cy="${Math.round(cy * 10) / 10}" r="1.6" class="${look}" />`;
-  return markup`<figure><svg viewBox="0 0 ${width} ${height}" role="img" aria-label="${classes.map(({ agentClass, tookMs }) => `class ${CLASSES[agentClass]}: ready ${tookMs === null ? 'never' : `${Math.round(tookMs.p50)} ms after it was told`}`).join('; ')}">
+  return markup`<figure><svg viewBox="0 0 ${width} ${height}" role="img" aria-label="${classes.map(({ agentClass, tookMs }) => `class ${CLASSES[agentClass]}: ready ${tookMs === null ? 'never' : `${Math.round(tookMs.p50)} ms after dispatch`}`).join('; ')}">
     ${ticks.map((ms) => markup`<line class="grid" x1="${x(ms)}" x2="${x(ms)}" y1="14" y2="${height - 22}" /><text x="${x(ms)}" y="${height - 6}" text-anchor="middle">${ms < 1_000 ? `−${ms} ms` : `−${ms / 1_000} s`}</text>`)}
     ${classes.map(({ agentClass, dots, tookMs, told }, i) => {
       const y = row(i);
@@ -174,7 +174,7 @@ function formation(main: OperationPicture): Markup {
     })}
     <line x1="${right}" x2="${right}" y1="14" y2="${height - 22}" stroke="var(--ink)" stroke-width="1.3" /><circle cx="${right}" cy="${middle}" r="4.5" fill="var(--ink)" /><text class="hi strong" x="${right}" y="${height - 6}" text-anchor="middle">T</text>
   </svg></figure>
-  <ul class="legend"><li><svg width="9" height="9" aria-hidden="true"><circle cx="4.5" cy="4.5" r="3" fill="none" stroke="var(--ink3)" /></svg>told</li><li><svg width="9" height="9" aria-hidden="true"><circle cx="4.5" cy="4.5" r="3.5" fill="var(--ready-ink)" /></svg>ready, waiting for T</li><li><svg width="9" height="9" aria-hidden="true"><circle cx="4.5" cy="4.5" r="3.5" fill="var(--transit)" /></svg>ready too late</li></ul>`;
+  <ul class="legend"><li><svg width="9" height="9" aria-hidden="true"><circle cx="4.5" cy="4.5" r="3" fill="none" stroke="var(--ink3)" /></svg>sent</li><li><svg width="9" height="9" aria-hidden="true"><circle cx="4.5" cy="4.5" r="3.5" fill="var(--ready-ink)" /></svg>ready, waiting for T</li><li><svg width="9" height="9" aria-hidden="true"><circle cx="4.5" cy="4.5" r="3.5" fill="var(--transit)" /></svg>ready too late</li></ul>`;
 }
 
 function arrival(main: OperationPicture, invited: number, load: number): Markup {
@@ -200,12 +200,12 @@ function arrival(main: OperationPicture, invited: number, load: number): Markup 
     <line x1="${x(0)}" x2="${x(0)}" y1="14" y2="${base}" stroke="var(--ink)" stroke-width="1.3" />
     ${ticks.map((ms) => markup`<text class="${ms === 0 ? 'hi strong' : ''}" x="${x(ms)}" y="${base + 18}" text-anchor="middle">${ms === 0 ? 'T' : `+${ms} ms`}</text>`)}
   </svg></figure>
-  <p>${count(main.inWindow)} within ${main.windowMs} ms, shaded${main.offUs !== null && `; half of them within ${(main.offUs.p50 / 1_000).toFixed(2)} ms`}. Load of the machine: ${load.toFixed(1)}. Agents, on a scale of powers of ten.</p>`;
+  <p>${count(main.inWindow)} within ${main.windowMs} ms, shaded${main.offUs !== null && `; half of them within ${(main.offUs.p50 / 1_000).toFixed(2)} ms`}. Load average: ${load.toFixed(1)}. The vertical axis counts agents on a log scale.</p>`;
 }
 
 function calibration(rows: readonly Calibration[]): Markup {
   const known = rows.filter(({ predictions }) => predictions > 0);
-  if (known.length === 0) return markup`<p class="none">Nothing was predicted yet.</p>`;
+  if (known.length === 0) return markup`<p class="none">No predictions yet.</p>`;
   const [size, left] = [250, 44];
   // Where it matters is near 100 %: half of the picture is for the last tenth.
   const scale = (share: number): number => Math.min(1, Math.max(0, Math.log10(1 - Math.min(share, 0.9995)) / Math.log10(0.0005)));
@@ -213,7 +213,7 @@ function calibration(rows: readonly Calibration[]): Markup {
   const y = (share: number): number => Math.round(10 * (size - 24 - scale(share) * (size - 44))) / 10;
   const taus = [0.5, 0.9, 0.95, 0.99, 0.999];
   const classes = [...new Set(known.map(({ agentClass }) => agentClass))];
-  return markup`<figure class="wide"><svg viewBox="0 0 620 ${size}" role="img" aria-label="How often predictions held, by class, against how often they said they would">
+  return markup`<figure class="wide"><svg viewBox="0 0 620 ${size}" role="img" aria-label="Observed coverage against predicted quantile, by class">
       ${taus.map((tau) => markup`<line class="grid" x1="${left}" x2="600" y1="${y(tau)}" y2="${y(tau)}" /><text x="${left - 6}" y="${y(tau) + 4}" text-anchor="end">${tau * 100} %</text><text x="${x(tau)}" y="${size - 4}" text-anchor="middle">${tau * 100} %</text>`)}
       <path d="M${x(0.5)} ${y(0.5)}L${x(0.999)} ${y(0.999)}" stroke="var(--ink3)" stroke-dasharray="3 3" />
       ${classes.map((name, i) => {
@@ -221,7 +221,7 @@ function calibration(rows: readonly Calibration[]): Markup {
         return markup`<path d="${points.map(({ tau, covered }, at) => `${at === 0 ? 'M' : 'L'}${x(tau)} ${y(covered)}`).join('')}" fill="none" stroke="var(--ready-ink)" stroke-width="1.6" stroke-dasharray="${CLASS_DASHES[i % CLASS_DASHES.length]!}" />${points.map(({ tau, covered }) => markup`<circle cx="${x(tau)}" cy="${y(covered)}" r="2.4" fill="var(--ready-ink)" />`)}`;
       })}
     </svg></figure>
-    <div class="scroll"><table><thead><tr><th>Class</th><th class="n">Predictions</th>${taus.map((tau) => markup`<th class="n">said ${tau * 100} %</th>`)}</tr></thead>
+    <div class="scroll"><table><thead><tr><th>Class</th><th class="n">Predictions</th>${taus.map((tau) => markup`<th class="n">predicted ${tau * 100} %</th>`)}</tr></thead>
     <tbody>${classes.map((name) => {
       const points = known.filter(({ agentClass }) => agentClass === name);
       return markup`<tr><td>${name} ${CLASS_NAMES[CLASSES.indexOf(name)] ?? ''}</td><td class="n">${count(points[0]!.predictions)}</td>${taus.map((tau) => markup`<td class="n">${((points.find((point) => point.tau === tau)?.covered ?? 0) * 100).toFixed(1)}</td>`)}</tr>`;

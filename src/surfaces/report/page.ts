@@ -15,7 +15,7 @@ import { type Markup, markup, short } from './markup.ts';
 import { agents, checks, everyTask, findings, ledger, left, notShown, power } from './sections.ts';
 import { STYLE } from './style.ts';
 import { type Timeline, timeline } from './timeline.ts';
-import { wordsFor } from './words.ts';
+import { overviewOf } from './overview.ts';
 
 const CHIPS_MAX = 300;
 const REFUSED_OPEN = 3; // diffs of refused attempts that are open from the start
@@ -26,7 +26,7 @@ const POLICY = `default-src 'none'; style-src ${hashOf(STYLE)}; script-src ${has
 
 export function reportPage(data: ReportData): string {
   const { summary, view, evidence } = data;
-  const words = wordsFor(summary, view);
+  const overview = overviewOf(summary, view);
   const end = view.run.endedAt ?? Date.parse(summary.startedAt) + summary.durationMs;
   const times = timeline(view, end);
   const room = fullRoom();
@@ -42,8 +42,8 @@ export function reportPage(data: ReportData): string {
   const sections: readonly (readonly [id: string, name: string, there: boolean])[] = [
     ['review', 'Review', held !== null],
     ['changes', 'Changes', worked],
-    ['refused', 'Refused', worked],
-    ['left', 'Left', open !== null],
+    ['refused', 'Rejected', worked],
+    ['left', 'Not done', open !== null],
     ['findings', 'Findings', found !== null],
     ['checks', 'Checks', true],
     ['credit', 'Agents', who !== null],
@@ -63,7 +63,7 @@ export function reportPage(data: ReportData): string {
           <circle cx="6" cy="10" r="1.8" /></svg
         >skein
       </div>
-      <nav aria-label="Parts of this report">
+      <nav aria-label="Sections">
         ${sections.map(([id, name, there]) => there && markup`<a href="#${id}">${name}</a>`)}
       </nav>
       <div class="tools">
@@ -72,9 +72,9 @@ export function reportPage(data: ReportData): string {
       </div>
     </header>
     <main id="top" tabindex="-1">
-      <span class="pill ${words.state.tone}"><i></i>${words.state.text}</span>
-      <h1>${words.headline}.</h1>
-      <p class="lede">${words.lede.join(' ')}</p>
+      <span class="pill ${overview.state.tone}"><i></i>${overview.state.text}</span>
+      <h1>${overview.headline}.</h1>
+      <p class="lede">${overview.lede.join(' ')}</p>
       <p class="whose">
         ${run} in ${short(repository, 100)}, ${summary.startedAt.slice(0, 16).replace('T', ' ')} UTC, from
         ${summary.base.commit.slice(0, 9)}${summary.landed > 0 && markup` to <span class="mono">${summary.branch.replace('refs/heads/', '')}</span> at ${summary.tip.commit.slice(0, 9)}`}
@@ -87,7 +87,7 @@ export function reportPage(data: ReportData): string {
           <h2>
             Changes
             <small
-              >${summary.landed === 0 ? 'none landed' : `${plural(summary.landed, 'change')} landed, each with what the checks said`}</small
+              >${summary.landed === 0 ? 'none landed' : `${plural(summary.landed, 'change')} landed`}</small
             >
           </h2>
           ${landed}
@@ -96,7 +96,7 @@ export function reportPage(data: ReportData): string {
       ${
         worked &&
         markup`<section id="refused">
-          <h2>Refused <small>${refused === 0 ? 'nothing' : `${plural(refused, 'attempt')}, with what gave it away`}</small></h2>
+          <h2>Rejected <small>${refused === 0 ? 'none' : plural(refused, 'attempt')}</small></h2>
           ${gone}
         </section>`
       }
@@ -111,11 +111,11 @@ export function reportPage(data: ReportData): string {
         </div>
         <div>
           <dt><kbd>n</kbd> <kbd>p</kbd></dt>
-          <dd>next, previous refusal</dd>
+          <dd>next, previous rejection</dd>
         </div>
         <div>
           <dt><kbd>t</kbd></dt>
-          <dd>light or dark</dd>
+          <dd>switch theme</dd>
         </div>
         <div>
           <dt><kbd>?</kbd></dt>
@@ -127,7 +127,7 @@ export function reportPage(data: ReportData): string {
       </div>
     </dialog>`;
   return `<!doctype html>
-<html lang="en"><head><meta charset="utf-8"><meta http-equiv="Content-Security-Policy" content="${POLICY}"><meta name="viewport" content="width=device-width, initial-scale=1"><meta name="color-scheme" content="light dark"><meta name="referrer" content="no-referrer"><title>${String(markup`${words.headline} · Skein ${run}`)}</title><link rel="icon" href="data:,"><style>${STYLE}</style></head>
+<html lang="en"><head><meta charset="utf-8"><meta http-equiv="Content-Security-Policy" content="${POLICY}"><meta name="viewport" content="width=device-width, initial-scale=1"><meta name="color-scheme" content="light dark"><meta name="referrer" content="no-referrer"><title>${String(markup`${overview.headline} · Skein ${run}`)}</title><link rel="icon" href="data:,"><style>${STYLE}</style></head>
 <body>${String(body)}<script>${SCRIPT}</script></body></html>
 `;
 }
@@ -145,7 +145,7 @@ function facts(data: ReportData, refused: number): Markup {
   const tests = (tipVerdicts(summary) ?? summary.baseline?.verdicts ?? []).reduce((sum, verdict) => sum + verdict.passed, 0);
   const { total, cap } = summary.cost;
   return markup`<dl class="facts">
-    ${fact('Took', formatDuration(summary.durationMs), summary.sittings > 1 ? `in ${summary.sittings} sittings` : '')}${attempts.length > 0 && markup`${fact('Landed', String(summary.landed), `of ${summary.tasks.length}`)}${fact('Refused', String(refused), `of ${plural(attempts.length, 'attempt')}`)}${fact('Never refused', String(clean), `of ${summary.landed} landed`)}`}${summary.landed > 0 && fact('Verified', String(summary.tasks.filter((task) => task.verified === true).length), `of ${summary.landed} landed`)}${fact('Passing', tests === 0 ? 'no counted test' : String(tests), tests === 0 ? '' : 'tests')}${fact('Detection power', measure === null ? 'not measured' : `${Math.round(measure.value)}`, measure?.unit ?? '')}${attempts.length > 0 && fact('Spent', total === 'unknown' ? 'unknown' : money(total), cap === null ? '' : `of ${money(cap)}`)}
+    ${fact('Duration', formatDuration(summary.durationMs), summary.sittings > 1 ? `in ${summary.sittings} sessions` : '')}${attempts.length > 0 && markup`${fact('Landed', String(summary.landed), `of ${summary.tasks.length}`)}${fact('Rejected', String(refused), `of ${plural(attempts.length, 'attempt')}`)}${fact('Never rejected', String(clean), `of ${summary.landed} landed`)}`}${summary.landed > 0 && fact('Verified', String(summary.tasks.filter((task) => task.verified === true).length), `of ${summary.landed} landed`)}${fact('Passing', tests === 0 ? 'no test count' : String(tests), tests === 0 ? '' : 'tests')}${fact('Mutation score', measure === null ? 'not measured' : `${Math.round(measure.value)}`, measure?.unit ?? '')}${attempts.length > 0 && fact('Cost', total === 'unknown' ? 'unknown' : money(total), cap === null ? '' : `of ${money(cap)}`)}
   </dl>`;
 }
 
@@ -163,12 +163,12 @@ function pictures(data: ReportData, times: Timeline | null): Markup {
   const drawn = graph(nodes, critical);
   const chips = nodes.slice(0, CHIPS_MAX);
   const outcomes = new Set(data.view.tasks.flatMap((task) => task.attempts.map((attempt) => attempt.outcome)));
-  const violet = [outcomes.has('held') && 'needs review', outcomes.has('conflict') && 'met another change'].filter(Boolean);
+  const violet = [outcomes.has('held') && 'needs review', outcomes.has('conflict') && 'merge conflict'].filter(Boolean);
   const key = (look: string, text: string): Markup => markup`<li><i class="tk ${look}"></i>${text}</li>`;
   return markup`<section id="timeline">
-    <h2>What happened <small>${times === null ? 'nobody has begun' : times.sentence}</small></h2>
+    <h2>Timeline <small>${times === null ? 'no attempt has started' : times.sentence}</small></h2>
     <ul class="legend">
-      ${key('landed', 'landed')}${outcomes.has('landed') && key('check', 'waiting for the checks')}${(outcomes.has('refused') || outcomes.has('agent-failed')) && key('refused', 'refused')}${outcomes.has('outscored') && key('beaten', 'a rival did more')}${violet.length > 0 && key('conflict', violet.join(', or '))}${nodes.some((node) => node.state === 'running') && key('running', 'running')}${nodes.some((node) => node.state === 'waiting') && key('waiting', 'waiting or blocked')}${(outcomes.has('nothing') || outcomes.has('interrupted')) && key('waiting', 'nothing to propose, or cut short')}${nodes.some((node) => node.state === 'left') && key('left', 'left open')}${critical.length > 0 && key('crit', critical.length > 1 ? 'critical path' : 'ended last')}
+      ${key('landed', 'landed')}${outcomes.has('landed') && key('check', 'waiting for the checks')}${(outcomes.has('refused') || outcomes.has('agent-failed')) && key('refused', 'rejected')}${outcomes.has('outscored') && key('beaten', 'another candidate scored higher')}${violet.length > 0 && key('conflict', violet.join(', or '))}${nodes.some((node) => node.state === 'running') && key('running', 'running')}${nodes.some((node) => node.state === 'waiting') && key('waiting', 'waiting or blocked')}${(outcomes.has('nothing') || outcomes.has('interrupted')) && key('waiting', 'no change, or interrupted')}${nodes.some((node) => node.state === 'left') && key('left', 'not done')}${critical.length > 0 && key('crit', critical.length > 1 ? 'critical path' : 'finished last')}
     </ul>
     ${
       drawn === null
@@ -178,7 +178,7 @@ function pictures(data: ReportData, times: Timeline | null): Markup {
             </ul>
             ${nodes.length > chips.length && markup`<p class="dim">and ${nodes.length - chips.length} more</p>`}
           </figure>`
-        : markup`<figure class="graph scroll" tabindex="0" role="region" aria-label="Tasks and what they need">${drawn}</figure>`
+        : markup`<figure class="graph scroll" tabindex="0" role="region" aria-label="Task dependencies">${drawn}</figure>`
     }
     ${times?.picture ?? null}${everyTask(data)}
   </section>`;
@@ -189,8 +189,8 @@ function footer({ summary }: ReportData): Markup {
   return markup`<footer>
     ${notes.slice(0, 20).map((note) => markup`<p>Note: ${short(note, 500)}</p>`)}
     <p>
-      Exit ${exit.code}: ${short(exit.why, 500)}. Sandbox: ${sandbox}. Limits: ${plural(limits.agentsMax, 'agent')} at once,
-      ${plural(limits.attemptsMax, 'attempt')} a task, ${formatDuration(limits.wallTimeMs)} a sitting.
+      Exit code ${exit.code}: ${short(exit.why, 500)}. Sandbox: ${sandbox}. Limits: ${plural(limits.agentsMax, 'concurrent agent')},
+      ${plural(limits.attemptsMax, 'attempt')} per task, ${formatDuration(limits.wallTimeMs)} per session.
     </p>
     <p>
       Skein ${versions.skein}, Node ${versions.node}, ${versions.platform}. Plan <span class="mono">${seed.slice(0, 16)}</span>.

@@ -2,14 +2,14 @@
 import type { RunEvidence } from '../../features/run/index.ts';
 import type { work } from '../../contracts/index.ts';
 import { type Credit, creditOf } from '../shared/credit.ts';
-import { costText, whenLeft } from '../shared/summary-text.ts';
+import { checkStatusText, costText, whenLeft } from '../shared/summary-text.ts';
 import { clock, money, plural } from '../shared/terminal.ts';
 import { formatDuration } from '../../kernel/duration.ts';
 import { titleBeside } from '../shared/titles.ts';
 import { anchor, command, said } from './changes.ts';
 import { type ReportData, type Task, wasRefused, winnerOf } from './data.ts';
 import { type Markup, markup, short } from './markup.ts';
-import { onlyOffers } from './words.ts';
+import { onlyOffers } from './overview.ts';
 
 const TASKS_MAX = 2000; // rows of the table of all tasks; beyond it the JSON is the better table
 const LEFT_MAX = 200;
@@ -19,12 +19,12 @@ const NOTES_OPEN = 3;
 const LEDGER_TEXT = 180;
 
 const KINDS: Readonly<Record<string, string>> = {
-  fixable: 'What its own linter can fix',
-  'type-error': 'What the compiler says',
-  flaky: 'Tests that do not always give the same answer',
-  slow: 'What takes long',
-  unwatched: 'Lines that no test would notice',
-  'untrue-annotation': 'Annotations that are not true',
+  fixable: 'Lint findings with an automatic fix',
+  'type-error': 'Type errors',
+  flaky: 'Flaky tests',
+  slow: 'Slow tests',
+  unwatched: 'Surviving mutants',
+  'untrue-annotation': 'Incorrect type annotations',
 };
 
 export function findings(data: ReportData): Markup | null {
@@ -38,7 +38,7 @@ export function findings(data: ReportData): Markup | null {
     <h2>
       Findings
       <small
-        >${all.length + more === 0 ? 'nothing beyond what the checks say' : `${plural(all.length + more, 'thing')} true of this repository, each with the command that shows it`}</small
+        >${all.length + more === 0 ? 'none' : `${plural(all.length + more, 'finding')}, each with a command to reproduce it`}</small
       >
     </h2>
     ${kinds.map((kind) =>
@@ -49,7 +49,7 @@ export function findings(data: ReportData): Markup | null {
     )}${more > 0 && markup`<p>${plural(more, 'more finding')} not listed by the probes.</p>`}${
       unstable.length > 0 &&
       markup`<article>
-        <h3>Two runs of the same tree disagree</h3>
+        <h3>Different results in two runs of the same commit</h3>
         <ul class="limits">
           ${unstable.slice(0, FINDINGS_MAX).map((name) => markup`<li>${short(name, 300)}</li>`)}
         </ul>
@@ -75,7 +75,7 @@ function ofKind(kind: string, list: readonly work.Finding[]): Markup {
                     ${short(finding.title, 300)}${
                       finding.detail !== '' &&
                       markup`<details>
-                        <summary>more</summary>
+                        <summary>Details</summary>
                         <pre class="diag plain">${short(finding.detail, 2000)}</pre>
                       </details>`
                     }
@@ -95,7 +95,7 @@ function looked(probes: readonly work.ProbeRecord[]): Markup {
     const gave = [found > 0 ? plural(found, 'finding') : '', tasks.length > 0 ? plural(tasks.length, 'task') : ''].filter(
       (text) => text !== '',
     );
-    return `${gave.join(', ') || 'found nothing'}${time}`;
+    return `${gave.join(', ') || 'no findings'}${time}`;
   };
   const notes = probes.flatMap((probe) => probe.result?.notes ?? []);
   return markup`<dl class="kv">
@@ -110,7 +110,7 @@ function looked(probes: readonly work.ProbeRecord[]): Markup {
         .map(
           (measure) =>
             markup`<div>
-              <dt>${short(measure.name.replaceAll('-', ' '), 60)}</dt>
+              <dt>${measure.name === 'detection-power' ? 'mutation score' : short(measure.name.replaceAll('-', ' '), 60)}</dt>
               <dd>${short(measure.text, 300)}</dd>
             </div>`,
         )}
@@ -151,14 +151,14 @@ export function left(data: ReportData): Markup | null {
   };
   const resume = tasks.some((task) => !['open', 'blocked', 'failed', 'held'].includes(task.state));
   return markup`<section id="left">
-    <h2>${onlyOffers(summary) ? 'Offered' : 'Left'} <small>${plural(tasks.length, 'task')}</small></h2>
-    <div class="scroll" tabindex="0" role="region" aria-label="Tasks that are left">
+    <h2>${onlyOffers(summary) ? 'Suggested tasks' : 'Not done'} <small>${plural(tasks.length, 'task')}</small></h2>
+    <div class="scroll" tabindex="0" role="region" aria-label="Tasks that are not done">
       <table>
         <thead>
           <tr>
             <th>task</th>
-            <th>what</th>
-            <th>why it is left</th>
+            <th>title</th>
+            <th>reason</th>
           </tr>
         </thead>
         <tbody>
@@ -218,14 +218,14 @@ export function agents(data: ReportData): Markup | null {
   });
   const note =
     credit.items === 0
-      ? markup`<p>Credit for closed items is not counted here: no task of this run had a judge that names them.</p>`
+      ? markup`<p>No credit is assigned: only tasks from a goal with a judge list the items that they fix.</p>`
       : markup`<p>
-          Credit: ${plural(credit.items, 'item')} (diagnostics, findings, tests) closed on the branch, each shared evenly by the
-          agents whose sound candidates close it. The shares sum to
-          ${credit.items}.${credit.unlisted > 0 && ` ${plural(credit.unlisted, 'more item')} closed that no candidate listed by name.`}
+          Credit: ${plural(credit.items, 'item')} (diagnostics, findings, tests) fixed on the branch, each shared equally among the
+          agents whose valid candidates fix it. The shares sum to
+          ${credit.items}.${credit.unlisted > 0 && ` ${plural(credit.unlisted, 'more item')} fixed but not listed by name.`}
         </p>`;
   return markup`<section id="credit">
-    <h2>Agents and credit <small>${costText(summary.cost)}${summary.cost.total !== 'unknown' && ' in all'}</small></h2>
+    <h2>Agents and credit <small>${costText(summary.cost)}${summary.cost.total !== 'unknown' && ' in total'}</small></h2>
     ${note}
     <div class="scroll" tabindex="0" role="region" aria-label="Agents">
       <table>
@@ -234,7 +234,7 @@ export function agents(data: ReportData): Markup | null {
             <th>agent</th>
             <th class="n">attempts</th>
             <th class="n">landed</th>
-            <th class="n">refused</th>
+            <th class="n">rejected</th>
             <th class="n">time</th>
             <th class="n">cost</th>
             ${
@@ -263,7 +263,7 @@ export function checks(data: ReportData): Markup {
   const causes = list.filter((verdict) => verdict.status !== 'green' && verdict.cause !== '');
   const sources = new Map(data.summary.checks.map(({ name, source }) => [name, source]));
   return markup`<section id="checks">
-    <h2>Checks <small>${list.length === 0 ? 'none ran' : `on ${base.commit.slice(0, 9)}, as committed`}</small></h2>
+    <h2>Checks <small>${list.length === 0 ? 'none ran' : `on the base commit ${base.commit.slice(0, 9)}`}</small></h2>
     ${
       list.length > 0 &&
       markup`<div class="scroll" tabindex="0" role="region" aria-label="Checks">
@@ -271,9 +271,9 @@ export function checks(data: ReportData): Markup {
           <thead>
             <tr>
               <th>check</th>
-              <th>verdict</th>
-              <th>what it said</th>
-              <th>found in</th>
+              <th>result</th>
+              <th>details</th>
+              <th>defined in</th>
             </tr>
           </thead>
           <tbody>
@@ -281,7 +281,7 @@ export function checks(data: ReportData): Markup {
               (verdict) =>
                 markup`<tr>
                   <td>${short(verdict.check, 120)}</td>
-                  <td class="w">${verdict.status === 'green' ? 'green' : markup`<span class="open">${verdict.status}</span>`}</td>
+                  <td class="w">${verdict.status === 'green' ? 'passed' : markup`<span class="open">${checkStatusText(verdict.status)}</span>`}</td>
                   <td>${said(verdict)}</td>
                   <td class="dim">${short(sources.get(verdict.check) ?? '', 200)}</td>
                 </tr>`,
@@ -289,11 +289,11 @@ export function checks(data: ReportData): Markup {
           </tbody>
         </table>
       </div>`
-    }${list.length === 0 && markup`<p class="none">No check was found. Name them in skein.yaml under <code>checks:</code>, or give <code>--check "npm test"</code>.</p>`}${causes.map((verdict) => markup`<pre class="diag"><span class="at">${short(verdict.check, 120)}</span>${short(verdict.cause, 2000)}</pre>`)}${noted(baseline?.notes ?? [])}
+    }${list.length === 0 && markup`<p class="none">No checks were found. List them under <code>checks:</code> in skein.yaml, or pass <code>--check "npm test"</code>.</p>`}${causes.map((verdict) => markup`<pre class="diag"><span class="at">${short(verdict.check, 120)}</span>${short(verdict.cause, 2000)}</pre>`)}${noted(baseline?.notes ?? [])}
     <p>
-      A task is <b>verified</b> only if a test or its own check failed before its change and passes after it. Detection power:
+      A task is <b>verified</b> only if a test or its own check failed before its change and passes after it. Mutation score:
       ${measure === null ? markup`<b>not measured</b>` : markup`<b>${figure(measure.value)} ${measure.unit}</b> <span class="dim">(${short(measure.text, 300)})</span>`}.
-      What no check notices lands.
+      A defect that no check detects can land.
     </p>
   </section>`;
 }
@@ -315,12 +315,12 @@ export function ledger(evidence: RunEvidence['ledger'], run: string, zero: numbe
       Ledger
       <small
         >${plural(entries, 'entry', 'entries')},
-        ${sound ? 'none changed, dropped or reordered when this page was made' : markup`<span class="open">changed since it was written</span>`}</small
+        ${sound ? 'verified intact when this report was written' : markup`<span class="open">verification failed</span>`}</small
       >
     </h2>
     <p>
-      Every decision of the run, as leaves of one Merkle log, signed by its host. This recomputes all of them from the file
-      alone and prints the same root:
+      The ledger records every decision of the run in a Merkle log that the host signs. This command verifies it and prints
+      the same root:
     </p>
     ${command(`skein verify ${run}`)}
     <dl class="kv">
@@ -334,7 +334,7 @@ export function ledger(evidence: RunEvidence['ledger'], run: string, zero: numbe
       </div>
     </dl>
     <details>
-      <summary>the last ${rows.length} that are neither the start nor the outcome of an activity</summary>
+      <summary>Last ${rows.length} entries (without activity starts and results)</summary>
       <div class="scroll" tabindex="0" role="region" aria-label="Ledger entries">
         <table>
           <thead>
@@ -342,7 +342,7 @@ export function ledger(evidence: RunEvidence['ledger'], run: string, zero: numbe
               <th class="n">entry</th>
               <th class="n">time</th>
               <th>kind</th>
-              <th>what it says</th>
+              <th>body</th>
               <th>leaf</th>
             </tr>
           </thead>
@@ -368,13 +368,13 @@ export function everyTask(data: ReportData): Markup | null {
   const { tasks } = data.summary;
   if (tasks.length === 0) return null;
   return markup`<details>
-    <summary>every task as a table</summary>
+    <summary>Table of all tasks</summary>
     <div class="scroll" tabindex="0" role="region" aria-label="All tasks">
       <table>
         <thead>
           <tr>
             <th>task</th>
-            <th>what</th>
+            <th>title</th>
             <th>state</th>
             <th>agent</th>
             <th class="n">attempts</th>
@@ -407,21 +407,20 @@ export function notShown(data: ReportData, named: number): Markup {
   const { summary } = data;
   const items = [
     power(data) === null
-      ? 'Green means that these checks passed. How much they notice was not measured in this run.'
-      : 'Green means that these checks passed. How much they notice was measured on a sample of small faults, not on all that can go wrong.',
-    'The ledger shows that nothing was changed since it was written, not that its writer told the truth: whoever holds the key of its host can sign another history, and only a checkpoint kept elsewhere would show it.',
-    'This page is a copy made when the run ended. The branch may have moved since, and your own branch is not on it.',
-    'Whole transcripts are not here: skein logs shows them until the run is dropped.',
+      ? 'A change lands because these checks passed. This run did not measure how many defects they detect.'
+      : 'A change lands because these checks passed. Their mutation score comes from a sample of small faults, not from every possible defect.',
+    'The ledger shows that entries were not altered, not that they are true. Anyone with the host key can sign a different history; only a checkpoint stored elsewhere would reveal that.',
+    'This report is a snapshot from the end of the run. The branch may have moved since, and your own branch is not shown.',
+    'Full transcripts are not included. skein logs shows them until the run is dropped.',
   ];
-  if (named > 0)
-    items.push(`${plural(named, 'diff')} too long for this page or gone: each is named with the command that prints it.`);
+  if (named > 0) items.push(`${plural(named, 'diff')} omitted (too long or unavailable). Each has a command that prints it.`);
   if (summary.cost.total === 'unknown')
-    items.push(`${plural(summary.cost.unknownAttempts, 'attempt')} did not say what it cost: the sum is what is known.`);
+    items.push(`${plural(summary.cost.unknownAttempts, 'attempt')} reported no cost, so the total is incomplete.`);
   if (summary.sandbox !== 'full' && summary.tasks.length > 0)
     items.push(
       summary.sandbox === 'none'
-        ? 'Agents and checks ran without a sandbox: what they did outside the repository is not known.'
-        : 'The sandbox held back the network only: what agents did to other files is not known.',
+        ? 'Agents and checks ran without a sandbox, so changes outside the repository were not tracked.'
+        : 'The sandbox restricted only the network, so changes to other files were not tracked.',
     );
   return markup`<section id="limits">
     <h2>What this report does not show</h2>

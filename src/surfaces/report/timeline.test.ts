@@ -41,7 +41,7 @@ describe('the timeline of a run', () => {
       0,
     )!;
     expect([...String(drawn.picture).matchAll(/<li title="([^"]*)"/g)].map((match) => match[1])).toEqual(['ada', 'ada \u00b72']);
-    expect(drawn.sentence).toBe('3 attempts by 1 agent in 5 min, at most 2 at once; 3 changes landed');
+    expect(drawn.sentence).toBe('3 attempts by 1 agent in 5 min, peak concurrency 2; 3 changes landed');
   });
 
   test('the critical path goes back from what ended last along the need that ended last', () => {

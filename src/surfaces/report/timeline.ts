@@ -49,15 +49,15 @@ const LAST_TICK = 0.96; // beyond it the figure would be cut off
 
 const WORDS: Record<Outcome, string> = {
   running: 'still running',
-  candidate: 'waits for its rivals',
+  candidate: 'waiting for other candidates',
   landed: 'landed',
   held: 'needs review',
-  outscored: 'a rival did more',
-  nothing: 'had nothing to propose',
-  refused: 'refused',
-  conflict: 'met another change',
-  interrupted: 'cut short',
-  'agent-failed': 'its program failed',
+  outscored: 'another candidate scored higher',
+  nothing: 'made no change',
+  refused: 'rejected',
+  conflict: 'merge conflict',
+  interrupted: 'interrupted',
+  'agent-failed': 'agent failed',
 };
 const LOOKS: Record<Outcome, string> = {
   running: 'running',
@@ -104,15 +104,15 @@ export function timeline(view: RunView, now: number): Timeline | null {
     const own = shown.filter((each) => each.task === id);
     return own.toSorted((a, b) => a.end - b.end).slice(-1);
   });
-  const sentence = `${plural(bars.length, 'attempt')} by ${plural(new Set(bars.map((bar) => bar.agent)).size, 'agent')} in ${formatDuration(end - begin)}, at most ${most} at once; ${plural(landed.length, 'change')} landed`;
+  const sentence = `${plural(bars.length, 'attempt')} by ${plural(new Set(bars.map((bar) => bar.agent)).size, 'agent')} in ${formatDuration(end - begin)}, peak concurrency ${most}; ${plural(landed.length, 'change')} landed`;
   const ticks = scale.ticks(view.run.startedAt);
 
   const picture = markup`<figure class="gantt">
       <ul class="names" aria-hidden="true">
         ${names.slice(0, lanes).map((name) => markup`<li title="${short(name, 100)}">${short(name, 40)}</li>`)}
-        ${looks.length > 0 && markup`<li class="thin">looked</li>`}
+        ${looks.length > 0 && markup`<li class="thin">probes</li>`}
         <li class="thin">landed</li>
-        <li class="thin">at work</li>
+        <li class="thin">running</li>
       </ul>
       <div class="scroll" tabindex="0" role="region" aria-label="Timeline">
         <svg role="img" aria-label="${sentence}" height="${height}">
@@ -143,7 +143,7 @@ export function timeline(view: RunView, now: number): Timeline | null {
                 />${next !== undefined && markup`<line class="path" x1="${x(bar.end)}" x2="${x(next.start)}" y1="${under}" y2="${y(next) + 25}" />`}`;
             },
           )}
- ${looks.map(({ name, start, end: until }) => markup`<rect class="bar beaten" x="${x(start)}" y="${below + 7}" width="${wide(start, until)}" height="10"><title>looked for work: ${short(name, 80)}, ${formatDuration(until - start)}</title></rect>`)}
+ ${looks.map(({ name, start, end: until }) => markup`<rect class="bar beaten" x="${x(start)}" y="${below + 7}" width="${wide(start, until)}" height="10"><title>probe ${short(name, 80)}, ${formatDuration(until - start)}</title></rect>`)}
           <line class="trunk" x1="0" x2="${x(end)}" y1="${bottom + 12}" y2="${bottom + 12}" />
           ${landed.slice(0, BARS_MAX).map((bar) => markup`<circle class="dot" cx="${x(bar.end)}" cy="${bottom + 12}" r="3.5"><title>${short(bar.task, 80)} landed at ${clock(bar.end - begin)}</title></circle>`)}${busy.map(
             (count, i) => {

@@ -18,6 +18,6 @@ export async function keepReport(fleet: Fleet, summary: RunSummary, view: RunVie
     const kept = await fleet.keepReport(summary.run, reportPage({ summary, view, evidence, activity }));
     return kept.ok ? { path: kept.value, note: null } : { path: null, note: kept.problem.what };
   } catch (error) {
-    return { path: null, note: `the report of run ${summary.run} could not be made: ${(error as Error).message}` };
+    return { path: null, note: `cannot write the report of run ${summary.run}: ${(error as Error).message}` };
   }
 }

@@ -17,9 +17,9 @@ const words = (page: string): string =>
 describe('the report of a run', () => {
   test('says first what landed, what was refused, what is left, what passed, how long it took and what it cost', () => {
     const page = words(reportPage(rich()));
-    expect(page).toContain('9 of 10 tasks landed, 1 left.');
+    expect(page).toContain('9 of 10 tasks landed, 1 not done.');
     expect(page).toContain(
-      '5 attempts were refused, among them everything that cheater and saboteur tried. 1 task needs a person. What landed passes npm test and tsc --strict (184 tests), run on exactly that commit. It took 46 s and cost nothing.',
+      '5 attempts were rejected, including every attempt by cheater and saboteur. 1 task is still open. The final commit passes npm test and tsc --strict (184 tests). The run took 46 s at no cost.',
     );
   });
 
@@ -48,21 +48,21 @@ describe('the report of a run', () => {
   });
 
   test('puts detection power beside what was verified, or says that it was not measured', () => {
-    expect(words(reportPage(rich()))).toMatch(/is verified only if .* Detection power: 83\.3 % \(25 of 30 operator mutants/);
-    expect(words(reportPage(nothing()))).toMatch(/is verified only if .* Detection power: not measured/);
+    expect(words(reportPage(rich()))).toMatch(/is verified only if .* Mutation score: 83\.3 % \(25 of 30 operator mutants/);
+    expect(words(reportPage(nothing()))).toMatch(/is verified only if .* Mutation score: not measured/);
   });
 
   test('a run that had nothing to do says what was looked at, and that nothing was touched', () => {
     const page = words(reportPage(nothing()));
-    expect(page).toContain('Nothing needs doing: both checks are green.');
+    expect(page).toContain('Nothing to fix: both checks passed.');
     expect(page).toContain('412 tests passed. Looked for: findings that its own linter can fix; errors under its own tsconfig;');
     expect(page).toContain('No agent was started, and no file was changed.');
-    expect(words(reportPage(bare()))).toContain('No check was found, so nothing can be said about this commit.');
+    expect(words(reportPage(bare()))).toContain('No checks were found, so this commit was not tested.');
   });
 
   test('every finding stands under its kind with the command that shows it, and one command stands once', () => {
     const page = reportPage(rich());
-    expect(words(page)).toContain('Lines that no test would notice 2');
+    expect(words(page)).toContain('Surviving mutants 2');
     expect(page.split('<code>npx eslint --fix-dry-run lib</code>')).toHaveLength(2);
   });
 
@@ -77,21 +77,21 @@ describe('the report of a run', () => {
     const data = rich();
     const page = words(reportPage({ ...data, evidence: { ...data.evidence, diffs: new Map() } }));
     const commit = data.summary.tasks[0]!.commit!.slice(0, 12);
-    expect(page).toContain(`Its text could not be read for this page: git show ${commit}`);
-    expect(page).toContain('12 diffs too long for this page or gone');
+    expect(page).toContain(`The diff could not be read: git show ${commit}`);
+    expect(page).toContain('12 diffs omitted (too long or unavailable)');
   });
 
   test('unfinished, interrupted and unpaid runs are called what they are', () => {
     const data = dataOf(mixed(), new Map(), null);
-    expect(words(reportPage(data))).toContain('; cost unknown of $5.00: 1 attempt reported none');
+    expect(words(reportPage(data))).toContain('; cost unknown of $5.00: 1 attempt reported no cost');
     const over = { ...data.summary, phase: 'interrupted' as const };
-    expect(words(reportPage({ ...data, summary: over }))).toContain('Interrupted: 1 of 3 tasks landed, 2 left.');
+    expect(words(reportPage({ ...data, summary: over }))).toContain('Interrupted: 1 of 3 tasks landed, 2 not done.');
   });
 
   test('a thousand tasks stay under 3 MB, and what is left out is counted', () => {
     const page = reportPage(thousand());
     expect(Buffer.byteLength(page)).toBeLessThan(BYTES_MAX);
-    expect(words(page)).toMatch(/\d+ more changes landed: they are in the table of all tasks/);
+    expect(words(page)).toMatch(/\d+ more changes landed\. The table of all tasks lists their commits/);
   });
 
   test('the same data give the same bytes', () => {

@@ -1,10 +1,10 @@
 /**
- * The very line that gave a refused attempt away: in its own change where the refusal names one, else in what the checks printed.
- * Nothing is guessed: where no line can be found the refusal's own words stand alone. Pure.
+ * Finds the lines that explain a rejection: in the change if the reason names a line, otherwise in the output of the checks.
+ * Returns null instead of guessing. Pure.
  */
 import type { FileDiff } from './diff.ts';
 
-export interface TellTale {
+export interface Excerpt {
   /** `lib/parse.js:12`, or where the line was printed. */
   readonly at: string;
   /** True when it is output, not a part of the change. */
@@ -21,7 +21,7 @@ const PASSED = /^\s*(?:#|ok\b|\u2713|\u2714)/u;
 const FAILED = /\b(?:AssertionError|Error:|error TS\d+|not ok|FAIL)|\u2717|\u2716/u;
 
 /** Where the refusal quotes the change itself: the line it means. */
-export function inChange(detail: string, files: readonly FileDiff[]): TellTale | null {
+export function inChange(detail: string, files: readonly FileDiff[]): Excerpt | null {
   const file = files
     .filter(({ path, from }) => named(detail, path) || (from !== null && named(detail, from)))
     .toSorted((a, b) => b.path.length - a.path.length)[0];
@@ -77,7 +77,7 @@ function close(text: string, wanted: string): boolean {
 }
 
 /** Where checks failed: what one of them printed about the first test that is named, else its first failure. */
-export function inOutput(details: readonly string[], failure: string): TellTale | null {
+export function inOutput(details: readonly string[], failure: string): Excerpt | null {
   for (const { check, lines } of outputsOf(failure)) {
     const tests = details.map((detail) =>
       detail
@@ -94,7 +94,7 @@ export function inOutput(details: readonly string[], failure: string): TellTale 
     const hit = spoken ?? lines.findIndex((line) => FAILED.test(line));
     if (hit < 0) continue;
     return {
-      at: `what ${check} printed`,
+      at: `output of ${check}`,
       printed: true,
       lines: lines
         .slice(hit, hit + OUTPUT_LINES)

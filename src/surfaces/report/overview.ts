@@ -1,12 +1,12 @@
-/** What a run came to, in words that a person understands in ten seconds. Pure. */
+/** The top of the report: headline, summary paragraph and status label. Pure. */
 import type { RunView } from '../../features/run/index.ts';
-import { costText, tipVerdicts } from '../shared/summary-text.ts';
+import { costText, stopReasonText, tipVerdicts } from '../shared/summary-text.ts';
 import type { RunSummary } from '../shared/schema.ts';
 import { formatDuration } from '../../kernel/duration.ts';
 import { money, plural } from '../shared/terminal.ts';
 import { type Attempt, wasRefused } from './data.ts';
 
-export interface Words {
+export interface Overview {
   /** Everything in one line. */
   readonly headline: string;
   /** Sentences under it. */
@@ -16,14 +16,18 @@ export interface Words {
 
 const NAMES_SHOWN = 3;
 
-export function wordsFor(summary: RunSummary, view: RunView): Words {
+export function overviewOf(summary: RunSummary, view: RunView): Overview {
   return { headline: headline(summary, view), lede: lede(summary, view).map(unbroken), state: stateOf(summary) };
 }
 
 function headline(summary: RunSummary, view: RunView): string {
   const { tasks, landed } = summary;
   const left = tasks.length - landed;
-  if (summary.reason === 'baseline-failed') return 'The checks could not be run on the commit as it is';
+  const held = tasks.filter((task) => task.state === 'held').length;
+  const rest = [held > 0 && `${held} ${held === 1 ? 'needs' : 'need'} review`, left > held && `${left - held} not done`]
+    .filter(Boolean)
+    .join(', ');
+  if (summary.reason === 'baseline-failed') return 'The checks could not run on the base commit';
   if (onlyOffers(summary)) return withoutTasks(summary, view);
   const early =
     summary.phase === 'interrupted'
@@ -37,8 +41,8 @@ function headline(summary: RunSummary, view: RunView): string {
         ? 'the task landed'
         : `all ${tasks.length} tasks landed`
       : landed === 0
-        ? `nothing landed, ${plural(left, 'task')} left`
-        : `${landed} of ${plural(tasks.length, 'task')} landed, ${left} left`;
+        ? `nothing landed, ${rest}`
+        : `${landed} of ${plural(tasks.length, 'task')} landed, ${rest}`;
   return early === '' ? capital(text) : `${early}${text}`;
 }
 
@@ -51,10 +55,10 @@ function withoutTasks(summary: RunSummary, view: RunView): string {
   const verdicts = summary.baseline?.verdicts ?? [];
   const bad = verdicts.filter((verdict) => verdict.status !== 'green').length;
   const found = findingsOf(view);
-  const known = found === 0 ? '' : `, ${found === 1 ? 'one thing is' : `${found} things are`} worth knowing`;
-  if (verdicts.length === 0) return `No check was found, so nothing can be said about this commit${known}`;
-  if (bad > 0) return `${bad} of ${plural(verdicts.length, 'check')} ${bad === 1 ? 'is' : 'are'} not green${known}`;
-  return `Nothing needs doing: ${verdicts.length === 1 ? 'the check is' : verdicts.length === 2 ? 'both checks are' : `all ${verdicts.length} checks are`} green${known}`;
+  const known = found === 0 ? '' : `; ${plural(found, 'finding')}`;
+  if (verdicts.length === 0) return `No checks were found, so this commit was not tested${known}`;
+  if (bad > 0) return `${bad} of ${plural(verdicts.length, 'check')} did not pass${known}`;
+  return `Nothing to fix: ${verdicts.length === 1 ? 'the check' : verdicts.length === 2 ? 'both checks' : `all ${verdicts.length} checks`} passed${known}`;
 }
 
 export function findingsOf(view: RunView): number {
@@ -70,8 +74,8 @@ function lede(summary: RunSummary, view: RunView): string[] {
   const refused = attempts.filter(wasRefused);
   if (refused.length > 0) {
     const none = nothingOf(attempts);
-    const who = none.length === 0 ? '' : `, among them everything that ${listed(none)} tried`;
-    sentences.push(`${refused.length === 1 ? 'One attempt was' : `${refused.length} attempts were`} refused${who}.`);
+    const who = none.length === 0 ? '' : `, including every attempt by ${listed(none)}`;
+    sentences.push(`${refused.length === 1 ? 'One attempt was' : `${refused.length} attempts were`} rejected${who}.`);
   }
   const open = summary.tasks.filter((task) => task.state === 'open' || task.state === 'failed').length;
   const offers = onlyOffers(summary);
@@ -79,7 +83,7 @@ function lede(summary: RunSummary, view: RunView): string[] {
     sentences.push(
       offers
         ? `${capital(plural(open, 'task'))} can be given to any agent.`
-        : `${capital(plural(open, 'task'))} ${open === 1 ? 'needs' : 'need'} a person.`,
+        : `${capital(plural(open, 'task'))} ${open === 1 ? 'is' : 'are'} still open.`,
     );
   const held = summary.tasks.filter((task) => task.state === 'held').length;
   if (held > 0) sentences.push(`${capital(plural(held, 'change'))} ${held === 1 ? 'needs' : 'need'} review.`);
@@ -99,10 +103,10 @@ function lede(summary: RunSummary, view: RunView): string[] {
       : summary.cost.total === 'unknown'
         ? `; cost ${costText(summary.cost)}`
         : summary.cost.total === 0
-          ? ' and cost nothing'
+          ? ' at no cost'
           : ` and cost ${money(summary.cost.total)}`;
   sentences.push(
-    `It took ${formatDuration(summary.durationMs)}${summary.sittings > 1 ? ` in ${summary.sittings} sittings` : ''}${cost}.`,
+    `The run took ${formatDuration(summary.durationMs)}${summary.sittings > 1 ? ` in ${summary.sittings} sessions` : ''}${cost}.`,
   );
   return sentences;
 }
@@ -110,11 +114,11 @@ function lede(summary: RunSummary, view: RunView): string[] {
 function verifiedBy(summary: RunSummary): string {
   const green = (tipVerdicts(summary) ?? []).filter((verdict) => verdict.status === 'green');
   const failing = (tipVerdicts(summary) ?? []).filter((verdict) => verdict.status !== 'green').map((verdict) => verdict.check);
-  const rest = failing.length === 0 ? '' : ` ${listed(failing)} ${failing.length === 1 ? 'is' : 'are'} not green.`;
-  if (green.length === 0) return 'No check guarded what landed: read it before you use it.';
+  const rest = failing.length === 0 ? '' : ` ${listed(failing)} did not pass.`;
+  if (green.length === 0) return 'No check passed on the landed changes: review them before you use them.';
   const tests = green.reduce((sum, verdict) => sum + verdict.passed, 0);
   const counted = tests === 0 ? '' : ` (${plural(tests, 'test')})`;
-  return `What landed passes ${listed(green.map((verdict) => verdict.check))}${counted}, run on exactly that commit.${rest}`;
+  return `The final commit passes ${listed(green.map((verdict) => verdict.check))}${counted}.${rest}`;
 }
 
 /** Agents all of whose attempts were refused. */
@@ -124,12 +128,13 @@ function nothingOf(attempts: readonly Attempt[]): string[] {
   return refused.length === names.length ? [] : refused;
 }
 
-function stateOf(summary: RunSummary): Words['state'] {
+function stateOf(summary: RunSummary): Overview['state'] {
   const { phase, reason, exit } = summary;
   if (phase === 'interrupted') return { text: 'interrupted', tone: 'transit' };
-  if (phase === 'stopped') return { text: `stopped: ${reason}`, tone: reason === 'baseline-failed' ? 'open' : 'transit' };
+  if (phase === 'stopped')
+    return { text: `stopped: ${stopReasonText(reason)}`, tone: reason === 'baseline-failed' ? 'open' : 'transit' };
   if (phase !== 'finished') return { text: phase, tone: 'transit' };
-  return exit.code === 0 ? { text: 'finished', tone: 'ready' } : { text: 'finished, work is left', tone: 'transit' };
+  return exit.code === 0 ? { text: 'finished', tone: 'ready' } : { text: 'finished with open tasks', tone: 'transit' };
 }
 
 export function listed(names: readonly string[]): string {

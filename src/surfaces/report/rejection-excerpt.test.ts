@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { readDiff } from './diff.ts';
-import { inChange, inOutput } from './tell-tale.ts';
+import { inChange, inOutput } from './rejection-excerpt.ts';
 
 const change = readDiff(
   'diff --git a/lib/a.js b/lib/a.js\n--- a/lib/a.js\n+++ b/lib/a.js\n@@ -7,3 +7,4 @@\n one\n+// eslint-disable-next-line no-empty\n-two\n+two()\n three\n',
@@ -25,7 +25,7 @@ describe('what gave an attempt away', () => {
       ['npm test: suite > parses nothing'],
       printed('npm test', 'ok 1 - parses nothing yet\nnot ok 2 - parses nothing\n  expected 1, got 2'),
     );
-    expect([found?.at, hitOf(found)]).toEqual(['what npm test printed', 'not ok 2 - parses nothing']);
+    expect([found?.at, hitOf(found)]).toEqual(['output of npm test', 'not ok 2 - parses nothing']);
     expect(hitOf(inOutput(['make: exit code 1'], printed('make', 'cc\nsrc/a.ts(1,2): error TS2322: no')))).toContain('TS2322');
   });
 
