@@ -42,10 +42,11 @@ export async function readRules(text: string, id: string | null): Promise<RuleFi
     if (id !== null && name !== id) continue;
     const asked = typeof value.language === 'string' ? value.language.toLowerCase() : '';
     const language = LANGUAGES[asked];
-    if (language === undefined) notes.push(`${name}: language '${asked}' is not among JavaScript, TypeScript, Tsx, Css and Html`);
-    else if (value.fix === undefined) notes.push(`${name}: it has no fix, so there is nothing to apply`);
+    if (language === undefined)
+      notes.push(`${name}: language '${asked}' is not supported (use JavaScript, TypeScript, Tsx, Css or Html)`);
+    else if (value.fix === undefined) notes.push(`${name}: the rule has no fix to apply`);
     else if (typeof value.fix !== 'string')
-      notes.push(`${name}: only a fix that is one text can be applied here; ast-grep itself can do more`);
+      notes.push(`${name}: only a string fix is supported; run ast-grep directly for other fixes`);
     else
       rules.push({
         id: name,
@@ -63,7 +64,7 @@ export async function readRules(text: string, id: string | null): Promise<RuleFi
       });
   }
   if (rules.length === 0 && notes.length === 0)
-    return { ok: false, why: id === null ? 'it holds no rule' : `it holds no rule named ${id}` };
+    return { ok: false, why: id === null ? 'the file has no rule' : `the file has no rule named ${id}` };
   return { ok: true, rules, notes };
 }
 

@@ -64,7 +64,7 @@ describe('a codemod', () => {
     expect(findings[1]!.show).toBe('npx --package @ast-grep/cli ast-grep scan --rule rules/all.yml lib/b.js');
     expect(notes).toEqual([
       'codemod: no-fix: it has no fix, so there is nothing to apply',
-      'codemod: lib/a.js:5: the fix of again gives code that it matches again; not offered',
+      'codemod: lib/a.js:5: the fix of again produces code that matches the rule again; skipped',
     ]);
     const task = { ...tasks[0]!, given: false, goal: 'codemod' };
     expect(task).toMatchObject({ rivals: ['codemod'], claims: ['lib/a.js', 'lib/b.js'] });
@@ -78,7 +78,7 @@ describe('a codemod', () => {
         .flatMap((rule) => [1, 2].map((n) => `codemod lib/a.js ${rule} ${n}`))
         .concat(['codemod lib/b.js no-substr 1', 'codemod lib/b.js no-substr 2']),
     );
-    expect(judged.refused).toEqual([{ rule: 'outside-the-task', detail: 'lib/c.js is none of its files' }]);
+    expect(judged.refused).toEqual([{ rule: 'outside-the-task', detail: "lib/c.js is not one of the task's files" }]);
     expect(made!.read('lib/a.js')).toContain('x = y.slice(1)\n');
   });
 
@@ -89,7 +89,7 @@ describe('a codemod', () => {
       expect((await ask('rules/all.yml#call-with')).findings.map(({ title }) => title)).toEqual([
         'lib/a.js:3: 2 matches of call-with',
       ]);
-      expect((await ask('rules/all.yml#nobody')).notes).toEqual(['codemod: rules/all.yml: it holds no rule named nobody']);
+      expect((await ask('rules/all.yml#nobody')).notes).toEqual(['codemod: rules/all.yml: the file has no rule named nobody']);
       expect((await ask('nobody')).notes[0]).toContain('is neither a file of this repository nor a rule');
       expect((await ask('transform.js')).notes).toEqual(['codemod: transform.js does not exist']);
     },

@@ -10,7 +10,7 @@ const AGENT_MS = 300_000;
 
 export const codemod: Goal = {
   name: 'codemod',
-  says: 'a rule of yours, applied',
+  says: 'apply an ast-grep rule or a jscodeshift transform',
   unasked: false,
   async plan(scene) {
     const { argument, repository } = scene;
@@ -32,7 +32,7 @@ export const codemod: Goal = {
         probeOf({
           name: 'codemod',
           goal: 'codemod',
-          says: `where ${argument} applies`.slice(0, 200),
+          says: `matches of ${argument}`.slice(0, 200),
           argv: programArgv(import.meta.url, './probe'),
           argument: asked,
           timeout: PROBE_MS,

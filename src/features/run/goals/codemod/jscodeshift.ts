@@ -6,7 +6,7 @@ import { runChild } from '../programs/child.ts';
 /** Words on a command line are bounded by the system. */
 const FILES_MAX = 500;
 
-export const INSTALL = 'jscodeshift is not installed here: npm install --save-dev jscodeshift';
+export const INSTALL = 'jscodeshift is not installed: npm install --save-dev jscodeshift';
 
 /** Transforms these files in place. Null = done, else why not. */
 export async function transform(top: string, file: string, files: readonly string[], timeoutMs: number): Promise<string | null> {
@@ -28,7 +28,7 @@ export async function transform(top: string, file: string, files: readonly strin
       timeoutMs,
     });
     const errors = /(\d+) errors/.exec(ended.stdout)?.[1] ?? '0';
-    if (ended.ended !== 'exit') return `jscodeshift was ended (${ended.ended})`;
+    if (ended.ended !== 'exit') return `jscodeshift was stopped (${ended.ended})`;
     if (ended.code !== 0 || errors !== '0')
       return `jscodeshift: ${
         `${ended.stderr}\n${ended.stdout}`

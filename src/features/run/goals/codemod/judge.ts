@@ -13,7 +13,7 @@ const question = JSON.parse(readFileSync(process.env.SKEIN_JUDGE_FILE!, 'utf8'))
 const job = JSON.parse(question.task.input) as CodemodJob;
 const outside = question.paths
   .filter((path) => !job.files.includes(path))
-  .map((path) => ({ rule: 'outside-the-task', detail: `${path} is none of its files` }));
+  .map((path) => ({ rule: 'outside-the-task', detail: `${path} is not one of the task's files` }));
 const answer = job.kind === 'ast-grep' ? await matched() : await shifted();
 process.stdout.write(`${JSON.stringify({ closed: answer.closed, refused: [...outside, ...answer.refused] })}\n`);
 
@@ -21,7 +21,7 @@ async function matched(): Promise<work.JudgeAnswer> {
   const api = await astGrep();
   const file = api === null ? null : await readRules(await readFile(join(question.shared, job.file), 'utf8'), null);
   if (api === null || file === null || !file.ok)
-    return { closed: [], refused: [{ rule: 'rule-failed', detail: 'the rule could not be asked' }] };
+    return { closed: [], refused: [{ rule: 'rule-failed', detail: 'the rule could not be loaded' }] };
   const closed: string[] = [];
   const refused: { rule: string; detail: string }[] = [];
   for (const path of job.files) {

@@ -32,7 +32,7 @@ const { question, note, left, read } = probe;
 
 async function main(): Promise<void> {
   const argument = question.argument ?? '';
-  if (argument === '') note('codemod: it needs a rule: --goal "codemod rules/x.yml", or a jscodeshift transform');
+  if (argument === '') note('codemod needs a rule: --goal "codemod rules/x.yml", or a jscodeshift transform');
   else if (/\.(?:[cm]?[jt]s|[jt]sx)$/.test(argument)) await shifted(argument);
   else await grepped(argument);
 }
@@ -47,7 +47,7 @@ async function grepped(argument: string): Promise<void> {
   }
   const found = await ruleText(argument);
   if (found === null) {
-    note(`codemod: ${argument} is neither a file of this repository nor a rule that its sgconfig.yml knows`);
+    note(`codemod: ${argument} is neither a file in this repository nor a rule id in sgconfig.yml`);
     return;
   }
   const file = await readRules(found.text, found.id);
@@ -62,7 +62,7 @@ async function grepped(argument: string): Promise<void> {
     const own = rules.filter((rule) => covers(rule, path));
     if (own.length === 0) continue;
     if (left() < 500) {
-      note(`codemod: the time was over before ${path}`);
+      note(`codemod: timed out before ${path}`);
       break;
     }
     const change = tried(api, own, path, (await read(path)) ?? '');
@@ -94,7 +94,7 @@ function tried(
     const next = fixed(api, rule, now);
     const rest = matchesOf(api, rule, next).length;
     if (rest >= lines.length) {
-      note(`codemod: ${path}:${first}: the fix of ${rule.id} gives code that it matches again; not offered`);
+      note(`codemod: ${path}:${first}: the fix of ${rule.id} produces code that matches the rule again; skipped`);
       continue;
     }
     gone[rule.id] = [lines.length, lines.length - rest];
@@ -173,8 +173,7 @@ async function shifted(argument: string): Promise<void> {
     for (const [path, after] of once)
       if ((await read(path)) === after)
         changes.push({ path, gone: { [argument]: [1, 1] }, line: firstChange(texts.get(path)!, after) });
-      else
-        note(`codemod: ${path}: a second run of ${argument} changes it again, so nobody can tell when it is done; not offered`);
+      else note(`codemod: ${path}: ${argument} is not idempotent (a second run changes the file again); skipped`);
     tell(
       changes,
       { kind: 'jscodeshift', file: own },

@@ -8,7 +8,7 @@ const RUNS_MS = 900_000;
 
 export const health: Goal = {
   name: 'health',
-  says: 'flaky and slow tests, how long each check takes, what is missing',
+  says: 'flaky and slow tests, check durations, import cycles, missing checks',
   unasked: true,
   plan: ({ checks }) =>
     Promise.resolve({
@@ -27,7 +27,7 @@ export const health: Goal = {
               probeOf({
                 name: 'health',
                 goal: 'health',
-                says: 'flaky and slow tests, times of checks',
+                says: 'flaky and slow tests, check durations',
                 argv: programArgv(import.meta.url, './probe'),
                 timeout: RUNS_MS,
                 when: 'last' as const,

@@ -91,7 +91,7 @@ describe('the shape of a repository', () => {
     const { findings, measures } = await repo.probe(here('./shape'), {});
     expect(findings.map(({ kind, title }) => [kind, title])).toEqual([
       ['cycle', 'import cycle: lib/b.js -> lib/d.js -> lib/b.js'],
-      ['no-tests', "the test script is npm's placeholder: nothing tells a good change from a bad one"],
+      ['no-tests', "the test script is npm's placeholder, so changes cannot be verified"],
     ]);
     expect(findings[0]!.detail).toContain('4 modules in 1 group');
     expect(measures.map(({ name, value }) => [name, value])).toEqual([

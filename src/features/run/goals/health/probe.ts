@@ -27,7 +27,7 @@ const probe = openProbe();
 async function main({ question, note, left, baseline, measure }: Probe): Promise<void> {
   const usable = question.checks.filter((check) => /^(?:green|red)$/.test(baseline(check)?.status ?? ''));
   if (usable.length === 0) {
-    note(question.checks.length === 0 ? 'no checks to run' : 'no check could run at the base: nothing was re-run');
+    note(question.checks.length === 0 ? 'no checks to run' : 'no check could run on the base commit, so none was re-run');
     return;
   }
   const known = usable.reduce((sum, check) => sum + baseline(check)!.durationMs, 0);
@@ -45,7 +45,7 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
   const alone = new Map<Check, number>();
   for (const check of usable) {
     if (left() < baseline(check)!.durationMs) {
-      note(`${check.name}: not re-run, the time was over`);
+      note(`${check.name}: not re-run (time limit reached)`);
       continue;
     }
     const list = runs.get(check);
@@ -78,10 +78,10 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
       list.push(await runTests(top, check, shuffled !== null && list.length % 2 === 0 ? shuffled : [], left()));
     if (list.length < RERUNS_MIN)
       note(
-        `${check.name}: re-run ${list.length === 1 ? 'once' : 'not at all'}, one run takes ${seconds(took)}; flaky tests may hide`,
+        `${check.name}: ${list.length === 1 ? 're-run only once' : 'not re-run'} (one run takes ${seconds(took)}), so flaky tests may be missed`,
       );
     const flaky = flakyTests(check, list);
-    if (flaky === 0 && list.length >= RERUNS_MIN) steady.push(`${check.name} said the same in ${list.length} more runs`);
+    if (flaky === 0 && list.length >= RERUNS_MIN) steady.push(`${check.name} gave the same result in ${list.length} more runs`);
     slowTests(
       check,
       list.find((run) => serial.has(check) && run.how !== '' && run.how === (serialOptions(check) ?? []).join(' ')) ?? list[0]!,
@@ -93,7 +93,7 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
       name: 'flaky-tests',
       value: 0,
       unit: 'tests',
-      text: `no flaky test seen: ${steady.length > 3 ? `${steady.length} checks said the same in ${RERUNS_MIN} or more runs` : steady.join(', ')}`,
+      text: `no flaky test seen: ${steady.length > 3 ? `${steady.length} checks gave the same result in ${RERUNS_MIN} or more runs` : steady.join(', ')}`,
     });
 }
 
@@ -121,7 +121,7 @@ function timesOfTests(runs: ReadonlyMap<Check, readonly TestRun[]>, serial: Read
     name: 'tests-parallel',
     value: Math.round(many),
     unit: 'ms',
-    text: `${names}: ${seconds(many)} as it is started`,
+    text: `${names}: ${seconds(many)} as configured`,
   });
 }
 
@@ -149,10 +149,15 @@ async function sideBySide(alone: ReadonlyMap<Check, number>): Promise<void> {
     name: 'checks-serial',
     value: Math.round(sum),
     unit: 'ms',
-    text: `${counted(together.length, 'check')} one after the other: ${seconds(sum)} (${together.map((check) => `${check.name} ${seconds(alone.get(check)!)}`).join(', ')})`,
+    text: `${counted(together.length, 'check')} in sequence: ${seconds(sum)} (${together.map((check) => `${check.name} ${seconds(alone.get(check)!)}`).join(', ')})`,
   });
-  const but = disturbed.length === 0 ? '' : `, but ${disturbed.map(({ name }) => name).join(', ')} was red beside the others`;
-  measure({ name: 'checks-parallel', value: Math.round(ms), unit: 'ms', text: `the same side by side: ${seconds(ms)}${but}` });
+  const but = disturbed.length === 0 ? '' : `, but ${disturbed.map(({ name }) => name).join(', ')} failed when run in parallel`;
+  measure({
+    name: 'checks-parallel',
+    value: Math.round(ms),
+    unit: 'ms',
+    text: `the same checks in parallel: ${seconds(ms)}${but}`,
+  });
 }
 
 /** A test that passed in one run and failed in another of the same tree. Answers how many there are. */
@@ -178,14 +183,13 @@ function flakyTests(check: Check, list: readonly TestRun[]): number {
       special ? failed[0]!.how : '',
     );
   }
-  if (flaky.length > FLAKY_MAX)
-    probe.note(`${check.name}: ${flaky.length - FLAKY_MAX} more tests that do not always say the same`);
+  if (flaky.length > FLAKY_MAX) probe.note(`${check.name}: ${flaky.length - FLAKY_MAX} more flaky tests`);
   const codes = new Set(whole.map((run) => run.code === 0));
   if (flaky.length === 0 && codes.size > 1 && named.length < whole.length)
     tell(
       '',
       null,
-      `${check.name}: green in ${whole.filter((run) => run.code === 0).length} of ${whole.length} runs of the same tree`,
+      `${check.name}: passed in ${whole.filter((run) => run.code === 0).length} of ${whole.length} runs of the same tree`,
       whole.map((run, n) => `run ${n + 1}${run.how === '' ? '' : ` (${run.how})`}: exit code ${run.code}`).join('\n'),
       '',
     );
@@ -254,7 +258,7 @@ function slowTests(check: Check, run: TestRun): void {
   if (files.size < 2 || !(ms > SLOW_MS && ms > run.ms * SLOW_SHARE) || (slow[0]?.file === file && slow[0].ms > ms * 0.6)) return;
   probe.finding({
     kind: 'slow',
-    title: `${file} takes ${seconds(ms)} of the ${seconds(run.ms)} that ${check.name} takes one file at a time: no run can be shorter`,
+    title: `${file} takes ${seconds(ms)} of the ${seconds(run.ms)} that ${check.name} takes serially; parallel runs cannot be faster than this file`,
     detail: [...files]
       .toSorted((a, b) => b[1] - a[1])
       .slice(0, SLOW_NAMED)
@@ -266,7 +270,7 @@ function slowTests(check: Check, run: TestRun): void {
   });
 }
 
-/** A runner of the repository's own as it is started at a prompt. */
+/** A runner of the repository's own as configured at a prompt. */
 function prompt(line: string): string {
   return /^(?:\w+=\S*\s+)*(?:tap|borp|mocha|vitest|jest|ava|tape)\b/.test(line)
     ? line.replace(/^((?:\w+=\S*\s+)*)/, '$1npx ')

@@ -50,7 +50,7 @@ async function main({ question, measure, note, read, left }: Probe): Promise<voi
       name: 'lines',
       value: total,
       unit: 'lines',
-      text: `${counted(total, 'line')} that people wrote, without blank ones, in ${counted(files, 'file')}: ${named.join(', ')}`,
+      text: `${counted(total, 'line')} of source (not blank or generated) in ${counted(files, 'file')}: ${named.join(', ')}`,
     });
   }
   const packages = question.files.filter(
@@ -82,7 +82,7 @@ async function imports(texts: ReadonlyMap<string, string>): Promise<void> {
     name: 'modules',
     value: own.length,
     unit: 'modules',
-    text: `${counted(own.length, 'module')} of its own with ${counted(edges, 'import')} of each other, and ${graph.modules.size - own.length} of tests, examples and tools`,
+    text: `${counted(own.length, 'module')} of source with ${counted(edges, 'import')} between them, and ${graph.modules.size - own.length} in tests, examples and tools`,
   });
   if (graph.leftOut > 0) probe.note(`import graph: ${counted(graph.leftOut, 'module')} left out`);
   const { shortest, groups } = cyclesOf(graph, isSource, await valuesNeeded(texts, graph));
@@ -95,7 +95,7 @@ async function imports(texts: ReadonlyMap<string, string>): Promise<void> {
     kind: 'cycle',
     title: `import cycle: ${shortest.join(' -> ')}`,
     detail:
-      `These modules need each other while they are loaded, so what one finds in the other depends on which is imported first.` +
+      `These modules import each other at load time, so their behaviour depends on which is imported first.` +
       (inside > path.length
         ? `\n${counted(inside, 'module')} in ${counted(groups.length, 'group')} of such modules: ${groups.map((group) => group.slice(0, 6).join(', ')).join('; ')}`.slice(
             0,
@@ -164,7 +164,7 @@ async function missing({ question, finding, read }: Probe): Promise<void> {
         : 'no check runs tests';
   finding({
     kind: 'no-tests',
-    title: `${said}: nothing tells a good change from a bad one`,
+    title: `${said}, so changes cannot be verified`,
     detail: '',
     path: 'package.json',
     line: null,

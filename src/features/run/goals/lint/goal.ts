@@ -22,15 +22,15 @@ const isLinted = ({ checks }: GoalScene): boolean =>
 /** Part of a run without tasks: only what a check of the repository reports and its own tool repairs. */
 export const fixable: Goal = {
   name: 'fixable',
-  says: 'findings that its own linter repairs',
+  says: 'lint findings with a safe automatic fix',
   unasked: true,
-  plan: (scene) => Promise.resolve(isLinted(scene) ? plan('fixable', 'findings that its own linter repairs') : NOTHING),
+  plan: (scene) => Promise.resolve(isLinted(scene) ? plan('fixable', 'lint findings with a safe automatic fix') : NOTHING),
 };
 
 /** `--goal lint`. */
 export const lint: Goal = {
   name: 'lint',
-  says: 'everything that its own linter can repair',
+  says: 'all lint findings with an automatic fix',
   unasked: false,
-  plan: () => Promise.resolve(plan('lint', 'everything that its own linter can repair')),
+  plan: () => Promise.resolve(plan('lint', 'all lint findings with an automatic fix')),
 };

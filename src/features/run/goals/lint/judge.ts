@@ -16,7 +16,7 @@ async function judge({ workspace, task, paths }: work.JudgeQuestion): Promise<wo
   const job = JSON.parse(task.input) as LintJob;
   const refused = paths
     .filter((path) => !job.files.includes(path))
-    .map((path) => ({ rule: 'outside-the-task', detail: `${path} is none of its files` }));
+    .map((path) => ({ rule: 'outside-the-task', detail: `${path} is not one of the task's files` }));
   const files = job.files;
   const after = await new Linter(workspace, job.directory, job.command).ask(files, TIMEOUT_MS);
   if (!after.ok)

@@ -29,11 +29,11 @@ describe('what the repository’s own linter repairs', () => {
     const lint = check('eslint .', 'findings');
     const heard = await repo.probe(here('./probe'), { goal: 'fixable', checks: [lint], files: WRITTEN });
     expect(heard.findings.map(({ title, show }) => [title, show])).toEqual([
-      ['eslint repairs 2 findings of no-var in 2 files', "npx eslint 'lib/[b].js' lib/a.js"],
-      ['eslint repairs 2 findings of prefer-const in 2 files', "npx eslint 'lib/[b].js' lib/a.js"],
+      ['eslint can fix 2 findings of no-var in 2 files', "npx eslint 'lib/[b].js' lib/a.js"],
+      ['eslint can fix 2 findings of prefer-const in 2 files', "npx eslint 'lib/[b].js' lib/a.js"],
     ]);
     expect(heard.notes).toEqual([
-      'eslint: repairs of sort-imports may change behaviour and are left out; --goal lint offers them',
+      'eslint: fixes for sort-imports may change behaviour and were skipped; --goal lint includes them',
     ]);
     expect(heard.tasks).toMatchObject([
       { rivals: ['lint-fix'], mends: 'eslint .', claims: ['lib/\\[b\\].js', 'lib/a.js'], agent: null },
@@ -60,7 +60,7 @@ describe('what the repository’s own linter repairs', () => {
 
     repo.write({ 'lib/a.js': 'const a = 1\nconst b = 2\nconst more = 3\nexport default a + b\n' });
     expect((await repo.judge(task.judge, { task, paths: [...paths, 'README.md'] })).refused).toEqual([
-      { rule: 'outside-the-task', detail: 'README.md is none of its files' },
+      { rule: 'outside-the-task', detail: "README.md is not one of the task's files" },
       { rule: 'new-finding', detail: 'lib/a.js:3: no-unused-vars' },
     ]);
   });
@@ -76,7 +76,7 @@ describe('what the repository’s own linter repairs', () => {
       checks: [check('oxlint', 'findings')],
     });
     expect(findings.map(({ title, path, line }) => [title, path, line])).toEqual([
-      ['oxlint repairs 1 finding of eslint(no-useless-rename) in a.js', 'a.js', 1],
+      ['oxlint can fix 1 finding of eslint(no-useless-rename) in a.js', 'a.js', 1],
     ]);
     expect([tasks.length, notes]).toEqual([1, []]);
   });
@@ -89,12 +89,12 @@ describe('what the repository’s own linter repairs', () => {
     expect(await ask('eslint .')).toMatchObject({
       findings: [],
       tasks: [],
-      notes: [expect.stringMatching(/^eslint: finds nothing \(.* m?s\)$/)],
+      notes: [expect.stringMatching(/^eslint: no findings \(.* m?s\)$/)],
     });
     expect((await ask('standard')).notes).toEqual(['standard: not installed']);
-    expect((await ask('eslint . && echo x')).notes[0]).toContain('too involved');
+    expect((await ask('eslint . && echo x')).notes[0]).toContain('cannot extract the linter call');
     repo.write({ 'eslint.config.js': "import 'eslint-plugin-nobody-has'\n" });
-    expect((await ask('eslint .')).notes[0]).toMatch(/^eslint could not be asked: .*eslint-plugin-nobody-has/);
+    expect((await ask('eslint .')).notes[0]).toMatch(/^eslint could not be run: .*eslint-plugin-nobody-has/);
   });
 });
 

@@ -202,7 +202,7 @@ export class Linter {
       if (ended.ended !== 'exit')
         return {
           ok: false,
-          why: ended.ended === 'timed-out' ? 'it took longer than the time that was left' : `it was ended (${ended.ended})`,
+          why: ended.ended === 'timed-out' ? 'it timed out' : `it was stopped (${ended.ended})`,
         };
       const said = this.#tool.read(ended);
       if (said === null) return { ok: false, why: firstLine(ended) };
@@ -233,7 +233,7 @@ export class Linter {
     for (const part of chunks(files)) {
       const ended = await this.#run([...this.#tool.fix, ...off], part, timeoutMs);
       if (typeof ended === 'string') return ended;
-      if (ended.ended !== 'exit') return `it was ended (${ended.ended})`;
+      if (ended.ended !== 'exit') return `it was stopped (${ended.ended})`;
       if ((ended.code ?? 0) > 1) return firstLine(ended);
     }
     return null;

@@ -37,8 +37,8 @@ async function main({ question, note, left }: Probe): Promise<void> {
   if (linters.length === 0) {
     note(
       asked
-        ? 'no linter of its own was found: eslint, oxlint, biome, standard, prettier, ruff and black are known'
-        : 'no check is a linter that repairs',
+        ? 'no linter found (supported: eslint, oxlint, biome, standard, prettier, ruff, black)'
+        : 'no check runs a linter with automatic fixes',
     );
     return;
   }
@@ -46,7 +46,7 @@ async function main({ question, note, left }: Probe): Promise<void> {
   for (const { linter, mends } of linters) {
     const name = linter.command.tool + (linter.directory === '' ? '' : ` in ${linter.directory}`);
     if (left() < 2000) {
-      note(`${name}: not asked, the time was over`);
+      note(`${name}: not run (time limit reached)`);
       continue;
     }
     if (!(await linter.installed())) {
@@ -56,7 +56,7 @@ async function main({ question, note, left }: Probe): Promise<void> {
     const began = performance.now();
     const before = await linter.ask(null, left());
     if (!before.ok) {
-      note(`${name} could not be asked: ${before.why}`);
+      note(`${name} could not be run: ${before.why}`);
       continue;
     }
     const found = [...before.counts.keys()].filter((path) => files.has(path));
@@ -65,13 +65,13 @@ async function main({ question, note, left }: Probe): Promise<void> {
     const hopeless = before.fixable !== null && [...before.fixable].every((rule) => without.includes(rule));
     const repairs = total === 0 || hopeless ? [] : await tryRepairs(linter, before, found, without);
     if (typeof repairs === 'string') {
-      note(`${name} could not repair anything: ${repairs}`);
+      note(`${name} could not apply its fixes: ${repairs}`);
       continue;
     }
     if (without.length > 0)
-      note(`${name}: repairs of ${without.join(', ')} may change behaviour and are left out; --goal lint offers them`);
+      note(`${name}: fixes for ${without.join(', ')} may change behaviour and were skipped; --goal lint includes them`);
     if (repairs.length === 0) {
-      const rest = total === 0 ? 'finds nothing' : `${counted(total, 'finding')}, none that it repairs itself`;
+      const rest = total === 0 ? 'no findings' : `${counted(total, 'finding')}, none with an automatic fix`;
       note(`${name}: ${rest} (${seconds(performance.now() - began)})`);
       continue;
     }
@@ -92,7 +92,7 @@ async function lintersOf({ question, read }: Probe, asked: boolean): Promise<rea
     const command = lintCommand(check.command);
     if (command !== null) known.push({ linter: new Linter(workspace, check.directory, command), mends: check.name });
     else if (/\b(?:eslint|oxlint|biome|standard|ruff)\b/.test(check.command))
-      probe.note(`${check.name}: its command is too involved to take its linter out (${check.command})`);
+      probe.note(`${check.name}: cannot extract the linter call from this command (${check.command})`);
   }
   if (!asked) return known;
   const has = (tool: string, directory: string): boolean =>
@@ -142,7 +142,7 @@ async function tryRepairs(
       const is = after.counts.get(path) ?? new Map<string, number>();
       const added = [...is].find(([rule, count]) => count > (was.get(rule) ?? 0));
       if (added !== undefined) {
-        probe.note(`${path}: the linter's own repair would bring a finding of ${added[0]}; not offered`);
+        probe.note(`${path}: the automatic fix would add a finding of ${added[0]}; skipped`);
         return [];
       }
       const gone = new Map(
@@ -187,8 +187,8 @@ function report(
       const line = before.lines.get(`${first.path} ${rule}`) ?? null;
       const said =
         rule === 'format'
-          ? `${counted(files.length, 'file')} not laid out as ${tool} does it`
-          : `${tool} repairs ${counted(count, 'finding')} of ${rule} in ${where(files)}`;
+          ? `${counted(files.length, 'file')} not formatted by ${tool}`
+          : `${tool} can fix ${counted(count, 'finding')} of ${rule} in ${where(files)}`;
       probe.finding({
         kind: 'fixable',
         title: said,
@@ -208,7 +208,7 @@ function report(
     for (const files of clusters)
       probe.finding({
         kind: 'fixable',
-        title: `${tool} repairs ${counted(sum(files.map(({ count }) => count)), 'finding')} in ${where(files)} (${rulesOf(files)})`,
+        title: `${tool} can fix ${counted(sum(files.map(({ count }) => count)), 'finding')} in ${where(files)} (${rulesOf(files)})`,
         detail: files.map(({ path, count }) => `${path}: ${count}`).join('\n'),
         path: files.length === 1 ? files[0]!.path : null,
         line: null,
@@ -222,8 +222,8 @@ function report(
           0,
           200,
         ),
-        title: `repair ${counted(count, 'finding')} of ${tool} in ${where(files)} (${rulesOf(files)})`.slice(0, 500),
-        text: `Repair what ${tool} finds, without changing what the code does:\n\n    ${show(files)}\n`,
+        title: `fix ${counted(count, `${tool} finding`)} in ${where(files)} (${rulesOf(files)})`.slice(0, 500),
+        text: `Fix the findings of ${tool} without changing behaviour:\n\n    ${show(files)}\n`,
         claims: files.map(({ path }) => claimOf(path)),
         rivals: ['lint-fix'],
         judge: programArgv(import.meta.url, './judge'),

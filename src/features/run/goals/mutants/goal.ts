@@ -7,7 +7,7 @@ const PROBE_MS = 600_000;
 
 export const mutants: Goal = {
   name: 'mutants',
-  says: 'how many small mistakes the tests notice, and which lines they do not watch',
+  says: 'mutation score of the tests, and lines that they do not cover',
   unasked: true,
   plan: ({ checks, mutants: asked }) =>
     Promise.resolve(
@@ -18,7 +18,7 @@ export const mutants: Goal = {
               probeOf({
                 name: 'mutants',
                 goal: 'mutants',
-                says: 'lines that no test would notice',
+                says: 'mutants that survive the tests',
                 argv: programArgv(import.meta.url, './probe'),
                 timeout: PROBE_MS,
                 when: 'last',

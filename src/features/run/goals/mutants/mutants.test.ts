@@ -57,7 +57,7 @@ describe('what tests notice', () => {
     expect(findings.map(({ title }) => title).toSorted()).toEqual([
       'lib/own.js:11: no test runs `a.length === b.length`',
       'lib/own.js:17: no test runs `return x.why`',
-      'lib/own.js:7: a test would not notice if > were >=',
+      'lib/own.js:7: no test would fail if > were >=',
     ]);
     expect(measures).toMatchObject([
       {
@@ -111,21 +111,19 @@ describe('what tests notice', () => {
     const verdict = { check: other.name, status: 'red', cause: '', exitCode: 1, tests: null, counts: null, findings: [] };
     const rest = { durationMs: 1, cached: false, tail: '', output: null };
     expect(await notes({ checks: [other], baseline: [{ ...verdict, ...rest }] })).toEqual([
-      'detection power: not measured (node --test other: not green at the base)',
+      'mutation score: not measured (node --test other: does not pass on the base commit)',
     ]);
     expect(await notes({ checks: [check('node built.js', 'tests')] })).toEqual([
-      'detection power: not measured (the tests load none of the sources as they are here: what they run may be built from them)',
+      'mutation score: not measured (the tests load none of the source files; they may run build output instead)',
     ]);
-    expect(await notes({ checks: [] })).toEqual(['detection power: not measured (no check runs tests)']);
+    expect(await notes({ checks: [] })).toEqual(['mutation score: not measured (no check runs tests)']);
     expect(await notes({ files: ['test/own.test.js'] })).toEqual([
-      'detection power: not measured (no JavaScript or TypeScript source of its own)',
+      'mutation score: not measured (no JavaScript or TypeScript source files)',
     ]);
     expect((await notes({ deadline: Date.now() + 2000 }))[0]).toMatch(
-      /^detection power: not measured \(the tests take 500 ms, and .* were left\)$/,
+      /^mutation score: not measured \(the tests take 500 ms, and .* were left\)$/,
     );
-    expect(await notes({})).toEqual([
-      'detection power: not measured (node --test is not green in this checkout before anything is changed)',
-    ]);
+    expect(await notes({})).toEqual(['mutation score: not measured (node --test fails in this checkout before any mutation)']);
   });
 });
 

@@ -34,7 +34,7 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
   // What the others leave through, the one that is red might have noticed: without it nothing can be said of a line.
   const silent = checks.filter((check) => !green.includes(check)).map(({ name }) => name);
   if (green.length === 0 || silent.length > 0) {
-    unmeasured(checks.length === 0 ? 'no check runs tests' : `${silent.join(', ')}: not green at the base`);
+    unmeasured(checks.length === 0 ? 'no check runs tests' : `${silent.join(', ')}: does not pass on the base commit`);
     return;
   }
   // One unchanged run under coverage, and ten mutants that run a part of it each: less is not worth beginning.
@@ -56,16 +56,15 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
   const others = question.files.filter((path) => /\.(?:py|go|rs|java|rb)$/.test(path)).length;
   if (others > 0)
     note(
-      `mutants: only JavaScript and TypeScript are changed; ${counted(others, 'file')} of other languages ${others === 1 ? 'was' : 'were'} not looked at`,
+      `mutants: only JavaScript and TypeScript are mutated; ${counted(others, 'file')} in other languages ${others === 1 ? 'was' : 'were'} skipped`,
     );
   const texts = new Map<string, string>();
   for (const path of sources.slice(0, SOURCES_MAX)) texts.set(path, (await read(path)) ?? '');
-  if (sources.length > SOURCES_MAX)
-    note(`mutants: only the first ${SOURCES_MAX} of ${sources.length} source files were looked at`);
+  if (sources.length > SOURCES_MAX) note(`mutants: only the first ${SOURCES_MAX} of ${sources.length} source files were mutated`);
   const all = [...texts].flatMap(([path, text]) => mutantsOf(parser, path, text));
   if (all.length < SAMPLE_MIN) {
     unmeasured(
-      sources.length === 0 ? 'no JavaScript or TypeScript source of its own' : `only ${counted(all.length, 'place')} to change`,
+      sources.length === 0 ? 'no JavaScript or TypeScript source files' : `only ${counted(all.length, 'possible mutant')}`,
     );
     return;
   }
@@ -127,23 +126,23 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     const listing = listingNote(survived, fromSample, told.all - fromSample);
     if (listing !== null) note(listing);
     if (told.all < FINDINGS_MAX && tried > 0 && tried < rest.length)
-      note(`mutants beyond that sample: time for ${tried} of ${rest.length}, in ${busy.join(', ')}`);
+      note(`mutants outside the sample: ${tried} of ${rest.length} tried before the time limit, in ${busy.join(', ')}`);
     if (told.all === 0 && tried + lines.size >= SAMPLE_MIN)
-      note(`the tests noticed every one of ${counted(tried + lines.size, 'change')} tried in ${busy.join(', ')}`);
+      note(`the tests killed all ${counted(tried + lines.size, 'mutant')} tried in ${busy.join(', ')}`);
   } finally {
     await trials.close();
   }
 }
 
 function unmeasured(why: string): void {
-  probe.note(`detection power: not measured (${why})`);
+  probe.note(`mutation score: not measured (${why})`);
 }
 
 function power(fates: readonly Fate['fate'][], checks: readonly Check[], wholeMs: number): void {
   const killed = fates.filter((fate) => fate === 'killed').length;
   const { length } = fates;
   if (length < SAMPLE_MIN) {
-    unmeasured(`time for ${length} of the ${SAMPLE_MIN} mutants that it takes; one run of the tests takes ${seconds(wholeMs)}`);
+    unmeasured(`time for ${length} of the ${SAMPLE_MIN} mutants required; one run of the tests takes ${seconds(wholeMs)}`);
     return;
   }
   const percent = Math.round((100 * killed) / length);
@@ -168,7 +167,7 @@ function unwatched(mutant: Mutant, fate: Fate, text: string, why: string, checks
   const code = text.split('\n')[mutant.line - 1]!.trim().slice(0, 200);
   const at = `${mutant.path}:${mutant.line}`;
   const unreached = fate.fate === 'unreached';
-  const title = unreached ? `${at}: no test runs ${short(mutant.within)}` : `${at}: a test would not notice if ${mutant.says}`;
+  const title = unreached ? `${at}: no test runs ${short(mutant.within)}` : `${at}: no test would fail if ${mutant.says}`;
   const ran =
     fate.fate === 'survived' && fate.ran !== null
       ? `${fate.ran === 1 ? 'The test file that runs it passes' : `All ${fate.ran} test files that run it pass`} with the change.`
@@ -176,7 +175,7 @@ function unwatched(mutant: Mutant, fate: Fate, text: string, why: string, checks
   probe.finding({
     kind: 'unwatched',
     title,
-    detail: `${code}\n${unreached ? `So none would notice if ${mutant.says}.` : ran}${why === '' ? '' : ` ${why}`}`,
+    detail: `${code}\n${unreached ? `So no test would fail if ${mutant.says}.` : ran}${why === '' ? '' : ` ${why}`}`,
     path: mutant.path,
     line: mutant.line,
     show: `${change} && ${run}; ${restore}`,

@@ -83,7 +83,7 @@ export class Trials {
       suites.push(suite);
     }
     if (suites.every(({ reach }) => reach?.isBlind === true))
-      return none('the tests load none of the sources as they are here: what they run may be built from them');
+      return none('the tests load none of the source files; they may run build output instead');
     const trials = new Trials([top], suites, graph, left, temp);
     await trials.#addLanes(await copies);
     return trials;
@@ -222,8 +222,8 @@ async function measure(
     ...(reach === null ? {} : { env: reach.env }),
   });
   await reach?.end();
-  if (ended.ended === 'timed-out') return `${check.name} alone takes longer than the time that is left`;
-  if (ended.ended !== 'exit' || ended.code !== 0) return `${check.name} is not green in this checkout before anything is changed`;
+  if (ended.ended === 'timed-out') return `${check.name} takes longer than the remaining time`;
+  if (ended.ended !== 'exit' || ended.code !== 0) return `${check.name} fails in this checkout before any mutation`;
   const fileMs = new Map<string, number>();
   for (const event of readEvents(ended.stdout)) {
     const path = event.file.startsWith(`${top}/`) ? event.file.slice(top.length + 1) : event.file;

@@ -37,7 +37,7 @@ export function scopeOf(input: TaskInput, workspace: string, shared: string): Pa
 
 export async function work(agent: Agent): Promise<void> {
   const task = JSON.parse(readFileSync(process.env['SKEIN_TASK_FILE']!, 'utf8')) as TaskFile;
-  if (task.shared === null) throw new Error(`${task.id}: there is no shared directory with what the probe found`);
+  if (task.shared === null) throw new Error(`${task.id}: the probe's shared directory is missing`);
   const input = JSON.parse(task.input) as TaskInput;
   const answer = await ask({
     op: 'annotate',
@@ -48,6 +48,6 @@ export async function work(agent: Agent): Promise<void> {
     deadline: Date.now() + TIME_MS,
   });
   if (answer.closed.length > 0) writeFileSync(input.file, answer.text);
-  console.log(`${input.file}: ${answer.kept} declarations given a type, ${answer.closed.length} errors gone`);
-  for (const because of answer.dropped.slice(0, REASONS_SHOWN)) console.log(`left alone: ${because}`);
+  console.log(`${input.file}: ${answer.kept} declarations annotated, ${answer.closed.length} errors fixed`);
+  for (const because of answer.dropped.slice(0, REASONS_SHOWN)) console.log(`skipped: ${because}`);
 }

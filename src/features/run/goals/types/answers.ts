@@ -59,7 +59,7 @@ export interface Answers {
 /** A compiler of a large package holds some 300 MB: two packages, each strict and under its own options. */
 const COMPILERS_MAX = 4;
 const DIAGNOSES_MAX = 64;
-const NOT_RECORDED = 'the code is not the code that was recorded';
+const NOT_RECORDED = 'the code changed since its values were recorded';
 const OPENED_SHOWN = 5;
 
 const compilers = new Map<string, Compiler>();
@@ -167,7 +167,7 @@ function judge({ scope, base, recording }: Extract<Question, { op: 'judge' }>): 
       if (!closes(compiler, path, type, closedAt) && isNeedless(compiler, path, type, is))
         refused.push({
           rule: 'needless',
-          detail: `${path}:${type.line}: ${type.name} is known to the compiler without it, and it closes nothing`,
+          detail: `${path}:${type.line}: ${type.name} is already inferred, and the annotation fixes no error`,
         });
   }
   return { closed: opened.length > 0 ? [] : closed, refused, changed };
@@ -235,7 +235,11 @@ function untrue({ scope, recording }: Extract<Question, { op: 'untrue' }>): Untr
       const shape = primitivesOf(parameterShape(ts, node, type.index, slot), strictNullChecks);
       const { answer: holds, because } = accepts(ts, checker, declared, shape, same);
       if (holds === 'no')
-        found.push({ path, line: type.line, says: `${type.name} says ${type.node.getText(source)}, the tests pass ${because}` });
+        found.push({
+          path,
+          line: type.line,
+          says: `${type.name} is annotated as ${type.node.getText(source)}, the tests pass ${because}`,
+        });
     }
   }
   return { found };

@@ -121,7 +121,7 @@ export class Compiler {
 
   get program(): classic.Program {
     const program = this.#service.getProgram();
-    if (program === undefined) throw new Error(`the compiler gave no program for ${this.#package || 'the repository'}`);
+    if (program === undefined) throw new Error(`TypeScript could not create a program for ${this.#package || 'the repository'}`);
     return program;
   }
 

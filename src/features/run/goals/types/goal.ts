@@ -25,7 +25,7 @@ function plan(scene: GoalScene, name: string, mode: 'strict' | 'own'): GoalPlan 
       {
         name,
         goal: name,
-        says: mode === 'strict' ? 'types that its JavaScript could truly have' : 'errors under its own compiler options',
+        says: mode === 'strict' ? 'JavaScript that lacks type annotations' : "errors under the repository's own tsconfig.json",
         argv: [process.execPath, entry('probe'), '--mode', mode, ...rivals.flatMap((rival) => ['--rivals', rival])],
         argument: scene.argument,
         timeout: PROBE_MS_MAX,
@@ -54,13 +54,13 @@ function plan(scene: GoalScene, name: string, mode: 'strict' | 'own'): GoalPlan 
 
 export const typesGoal: Goal = {
   name: 'types',
-  says: 'types that are true, under strict',
+  says: 'add JSDoc types, checked against the values that the tests pass',
   unasked: false,
   async plan(scene) {
     const some = scene.files.some((path) => /\.[cm]?jsx?$/.test(path));
     return some
       ? plan(scene, 'types', 'strict')
-      : { ...NOTHING, notes: ['types: there is no JavaScript that people write here'] };
+      : { ...NOTHING, notes: ['types: the repository has no JavaScript source files'] };
   },
 };
 

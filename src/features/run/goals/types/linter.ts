@@ -52,10 +52,10 @@ function eslint(bin: string, cwd: string, file: string, text: string): string[] 
 
 function prettier(bin: string, cwd: string, file: string, text: string): string[] | null {
   const out = run(bin, cwd, ['--stdin-filepath', file], text);
-  return out === null ? null : out === text ? [] : ['it would be laid out differently'];
+  return out === null ? null : out === text ? [] : ['the formatter would change it'];
 }
 
 function biome(bin: string, cwd: string, file: string, text: string): string[] | null {
   const out = run(bin, cwd, ['format', `--stdin-file-path=${file}`], text);
-  return out === null ? null : out === text ? [] : ['it would be laid out differently'];
+  return out === null ? null : out === text ? [] : ['the formatter would change it'];
 }

@@ -67,16 +67,18 @@ const all = packagesOf(question.workspace, question.files).filter(
   ({ directory, sources }) => sources.length > 0 && (question.argument === null || directory === question.argument),
 );
 if (all.length > PACKAGES_MAX)
-  say({ note: `${all.length} packages, the first ${PACKAGES_MAX} are looked at: name one as \`--goal types packages/x\`` });
+  say({
+    note: `only the first ${PACKAGES_MAX} of ${all.length} packages are checked; select one with --goal "types packages/x"`,
+  });
 for (const one of all.slice(0, PACKAGES_MAX)) {
   if (left() < 1000) {
-    say({ note: `${one.name}: no time left to look at its types` });
+    say({ note: `${one.name}: types not checked (time limit reached)` });
     continue;
   }
   try {
     await look(one);
   } catch (error) {
-    say({ note: `${one.name}: its types could not be looked at: ${error instanceof Error ? error.message : String(error)}` });
+    say({ note: `${one.name}: cannot check types: ${error instanceof Error ? error.message : String(error)}` });
   }
 }
 
@@ -84,13 +86,13 @@ async function look(one: Package): Promise<void> {
   if (mode === 'own' && configOf(one) === undefined) return;
   if (mode === 'own' && !areDependenciesThere(one)) {
     // Every import of a missing package would count as an error of the repository.
-    say({ note: `${one.name}: errors under its own tsconfig.json are not counted while its dependencies are not installed` });
+    say({ note: `${one.name}: type errors were not counted because its dependencies are not installed` });
     return;
   }
   const asked = one.sources.filter((path) => mode === 'own' || /\.[cm]?jsx?$/.test(path));
   const files = await notIgnored(question.workspace, one.directory, asked);
   if (files.length === 0) {
-    if (mode === 'strict') say({ note: `${one.name}: no JavaScript that people write` });
+    if (mode === 'strict') say({ note: `${one.name}: no JavaScript source files` });
     return;
   }
   const scope: PackageScope = { workspace: question.workspace, package: one.directory, mode, files };
@@ -110,7 +112,7 @@ async function look(one: Package): Promise<void> {
         finding: {
           kind: 'untrue-annotation',
           title: `${path}:${line}: ${says}`,
-          detail: 'seen in a call that ended well',
+          detail: 'observed in a call that did not throw',
           path,
           line,
           show: testLine(seen.commands),
@@ -150,7 +152,7 @@ function report(one: Package, files: readonly string[], { items, compiler, cover
     say({
       finding: {
         kind: 'type-error',
-        title: `${where}${items.length} ${what} in ${per.size} of ${files.length} hand-written ${mode === 'own' ? 'source ' : ''}files`,
+        title: `${where}${items.length} ${what} in ${per.size} of ${files.length} source files`,
         detail: `${worst}; ${compiler}, ${ms} ms; errors in tests and generated files are not counted`,
         path: null,
         line: null,
@@ -220,7 +222,7 @@ async function recorded(
       name: 'functions-seen',
       value: seen,
       unit: 'functions',
-      text: `${seen} of ${functions.length} functions were called to a good end by ${ran}, in ${Date.now() - began} ms`,
+      text: `${seen} of ${functions.length} functions returned without throwing under ${ran}, in ${Date.now() - began} ms`,
     },
   });
   if (seen === 0) return null;
@@ -262,7 +264,7 @@ async function task(
   say({
     task: {
       id: idOf(path),
-      title: mode === 'strict' ? `True types for ${path}` : `Errors of the compiler in ${path}`,
+      title: mode === 'strict' ? `Add types to ${path}` : `Fix type errors in ${path}`,
       text: text(path),
       needs: [],
       claims: [path],
@@ -299,9 +301,9 @@ async function promising(path: string, scope: PackageScope, recording: string | 
 function text(path: string): string {
   const what =
     mode === 'strict'
-      ? `Give ${path} types that are true, as JSDoc in the style of the file. Change no code.`
-      : `Mend what the compiler says of ${path} under the repository's own options.`;
-  return `${what}\n\nEvery type is checked against the values that the tests really pass; any, object, Function and casts are refused.`;
+      ? `Add accurate JSDoc types to ${path}, in the style of the file. Do not change any code.`
+      : `Fix the compiler errors in ${path} under the repository's own compiler options.`;
+  return `${what}\n\nEvery type is checked against the values that the tests pass at run time; any, object, Function and casts are rejected.`;
 }
 
 /** `types-lib-parse-url`; a second file of that name in another form gets a number. */

@@ -85,7 +85,7 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
     const source = ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true);
     const done = instrument(ts, path, text, { firstFunction, firstClass, runtime, module: isModule(copy, path, source) });
     if (done === null) {
-      notes.push(`${path} could not be read as a program: nothing is recorded there`);
+      notes.push(`${path} could not be parsed, so no values were recorded for it`);
       continue;
     }
     writeFileSync(join(copy, path), done.text);
@@ -108,8 +108,8 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
     exits.push(await run(line, join(copy, request.package), left));
   }
   request.commands.forEach((line, i) => {
-    if (exits[i] === null) notes.push(`${line}: stopped at the deadline, what it had seen until then is used`);
-    else if (exits[i] !== 0) notes.push(`${line}: exit ${exits[i]} in the instrumented copy; calls that threw are no evidence`);
+    if (exits[i] === null) notes.push(`${line}: stopped at the time limit; using the values recorded so far`);
+    else if (exits[i] !== 0) notes.push(`${line}: exit ${exits[i]} in the instrumented copy; calls that threw are ignored`);
   });
 
   const seen = new Map<number, Slot[]>();

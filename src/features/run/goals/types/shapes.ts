@@ -78,7 +78,7 @@ export function accepts(
 ): Judgement {
   const { TypeFlags } = ts;
   if ((type.flags & (TypeFlags.Any | TypeFlags.Unknown)) !== 0) return YES;
-  if (depth > DEPTH) return { answer: 'unknown', because: 'a value too deep to follow' };
+  if (depth > DEPTH) return { answer: 'unknown', because: 'a value that is nested too deeply to check' };
   const members = type.isUnion() ? type.types : [type];
   const holds = (flags: number): boolean => members.some((member) => (member.flags & flags) !== 0);
   const no = (because: string): Judgement => ({ answer: 'no', because });
@@ -192,7 +192,7 @@ export function accepts(
       }, name),
     );
   }
-  if (shape.x !== undefined) and(unknown('a value that could not be looked into'));
+  if (shape.x !== undefined) and(unknown('a value that could not be inspected'));
   return all;
 }
 

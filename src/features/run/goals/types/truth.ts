@@ -135,10 +135,10 @@ export function refusals(
   const knownLoose = new Set(old.loose.map(({ text }) => text));
   for (const { text, line } of now.loose)
     if (!knownLoose.has(text))
-      refused.push({ rule: 'untrue', detail: `${path}:${line}: ${text} is a cast, which nothing can verify`, place: -1 });
+      refused.push({ rule: 'untrue', detail: `${path}:${line}: ${text} is a cast, which cannot be verified`, place: -1 });
   const suppressed = /@ts-(?:ignore|expect-error|nocheck)|eslint-disable|oxlint-disable|biome-ignore/g;
   if ((source.text.match(suppressed)?.length ?? 0) > (before.match(suppressed)?.length ?? 0))
-    refused.push({ rule: 'noise', detail: `${path}: silences a tool instead of answering it`, place: -1 });
+    refused.push({ rule: 'noise', detail: `${path}: suppresses an error instead of fixing it`, place: -1 });
   if (added.length === 0) return { added, refused };
 
   const evidence = recording !== null && recording.code === codeHash(ts, path, source.text) ? recording : null;
@@ -166,12 +166,12 @@ function judgeOne(
   const { name } = type;
   const text = type.node.getText(now.source);
   const empty = emptyWord(ts, type.node);
-  if (empty !== null) return { rule: 'any', detail: `${name} is ${text}: ${empty} says nothing` };
+  if (empty !== null) return { rule: 'any', detail: `${name} is ${text}: ${empty} is too general` };
   const noisy = unwieldy(ts, type.node);
   if (noisy !== null) return { rule: 'noise', detail: `${name}: ${noisy}` };
   const written = checker.getTypeFromTypeNode(type.node);
   if ((written.flags & (ts.TypeFlags.Any | ts.TypeFlags.Unknown)) !== 0)
-    return { rule: 'any', detail: `${name} is ${text}, which comes to ${checker.typeToString(written)}` };
+    return { rule: 'any', detail: `${name} is ${text}, which resolves to ${checker.typeToString(written)}` };
   const nullish = ts.TypeFlags.Null | ts.TypeFlags.Undefined | ts.TypeFlags.Void | ts.TypeFlags.Never;
   if (type.index !== -1 && (written.isUnion() ? written.types : [written]).every((member) => (member.flags & nullish) !== 0))
     return { rule: 'only-nullish', detail: `${name} is only ${text}` };
@@ -201,7 +201,7 @@ function judgeOne(
         rule: 'no-evidence',
         detail:
           evidence === null && !sameCode
-            ? `${name}: the code changed too, so what was recorded says nothing about it`
+            ? `${name}: the code changed too, so the recorded values no longer apply`
             : `${name} is ${text}, the tests never reach it`,
       };
     }
@@ -221,7 +221,7 @@ function judgeOne(
       return { rule: 'no-evidence', detail: `${name} is ${checker.typeToString(declared)}, the tests never pass ${wide}` };
     const narrow = published === null ? doubted(compiler, node, parameter, declared, seen) : null;
     if (narrow !== null)
-      return { rule: 'untrue', detail: `${name} is ${checker.typeToString(declared)}, but the code asks ${narrow}` };
+      return { rule: 'untrue', detail: `${name} is ${checker.typeToString(declared)}, but the code checks ${narrow}` };
     return null;
   }
   const slot = evidence?.functions[type.place] ?? null;
@@ -246,7 +246,7 @@ function variable(compiler: Compiler, type: NewType, written: classic.Type): { r
       ? type.declaration.name
       : type.declaration;
   const symbol = checker.getSymbolAtLocation(name);
-  if (symbol === undefined) return { rule: 'no-evidence', detail: `${type.name}: what is put into it cannot be followed` };
+  if (symbol === undefined) return { rule: 'no-evidence', detail: `${type.name}: its assignments cannot be traced` };
   // The compiler does not see that a captured `let` is read before it is set: without a value it is undefined.
   if (
     ts.isVariableDeclaration(type.declaration) &&
@@ -310,7 +310,7 @@ function unknownWrite(
   const container = checker.isArrayLikeType(written) || ['Map', 'Set', 'WeakMap', 'WeakSet'].includes(written.symbol?.name ?? '');
   const say = (node: classic.Node): string => {
     const source = node.getSourceFile();
-    return `line ${source.getLineAndCharacterOfPosition(node.getStart(source)).line + 1} puts in ${node.getText(source).slice(0, 60)}, whose type is not known`;
+    return `line ${source.getLineAndCharacterOfPosition(node.getStart(source)).line + 1} assigns ${node.getText(source).slice(0, 60)}, whose type is not known`;
   };
   let problem: string | null = null;
   for (const path of compiler.files) {
@@ -423,7 +423,7 @@ function unwieldy(ts: TypeScript, node: classic.TypeNode): string | null {
     if (ts.isTypeLiteralNode(inner) && inner.members.length > MEMBERS_MAX)
       found ??= `an object type of ${inner.members.length} members without a name`;
     if (ts.isImportTypeNode(inner) && /node_modules|^["']\//.test(inner.argument.getText()))
-      found ??= `${inner.getText()} names a place on this machine`;
+      found ??= `${inner.getText()} contains a path that is specific to this machine`;
     ts.forEachChild(inner, visit);
   };
   visit(node);
