@@ -6,7 +6,9 @@ import type { work } from '../../contracts/index.ts';
 
 /** A named set of goals. Pass packs to `Fleet.prepare` in `RunRequest.packs`. */
 export interface GoalPack {
+  /** A label for the pack. */
   readonly name: string;
+  /** Those that run by default start in this order. */
   readonly goals: readonly Goal[];
 }
 
@@ -14,9 +16,9 @@ export interface GoalPack {
 export interface Goal {
   /** The value of `--goal` that selects it, such as `types`. */
   readonly name: string;
-  /** `GoalDefinition.description`. */
+  /** One line that states what the goal looks for: `description` in a `GoalDefinition`. */
   readonly says: string;
-  /** `GoalDefinition.runByDefault`. */
+  /** Whether the goal is part of a run without tasks or goals: `runByDefault` in a `GoalDefinition`. */
   readonly unasked: boolean;
   /** Returns the programs to run. A goal that does not apply to the repository returns only `notes`. */
   plan(scene: GoalScene): Promise<GoalPlan>;
@@ -38,16 +40,19 @@ export interface GoalDefinition {
 export interface GoalScene {
   /** Absolute path of the repository root. */
   readonly repository: string;
+  /** The id of the base commit. */
   readonly commit: string;
   /** Tracked files, without generated, vendored and minified ones. */
   readonly files: readonly string[];
   /** Returns the text of a tracked file, or null if it is missing or larger than 1 MiB. */
   read(path: string): Promise<string | null>;
+  /** The checks of the run. */
   readonly checks: readonly work.CheckSpec[];
   /** The text after the goal's name: `--goal "codemod rules/x.yaml"` gives `rules/x.yaml`. */
   readonly argument: string | null;
   /** Names of the agents given with `--agent`. */
   readonly agents: readonly string[];
+  /** The sandbox mode of the run. */
   readonly sandbox: work.RunSpec['sandbox'];
   /** Whether `--mutants` was given. */
   readonly mutants: boolean;
@@ -55,11 +60,15 @@ export interface GoalScene {
 
 /** The programs of a goal, with every default filled in. */
 export interface GoalPlan {
+  /** Programs that inspect the repository and print findings and tasks. */
   readonly probes: readonly work.ProbeSpec[];
-  /** With `only` set to the goal's name. */
+  /** Programs that work on those tasks, with `only` set to the goal's name. */
   readonly agents: readonly work.AgentSpec[];
+  /** Checks in addition to the repository's. */
   readonly checks: readonly work.CheckSpec[];
+  /** Long-running helpers. */
   readonly services: readonly work.ServiceSpec[];
+  /** Lines to show to the user. */
   readonly notes: readonly string[];
 }
 

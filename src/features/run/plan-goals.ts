@@ -35,12 +35,6 @@ export function wantedGoals(
 
 const NOTHING: GoalPlan = { probes: [], agents: [], checks: [], services: [], notes: [] };
 
-export async function planGoals(...given: Parameters<typeof planGoalPrograms>): Promise<GoalPlan> {
-  const planned = await planGoalPrograms(...given);
-  if (!planned.ok) throw new Error(planned.problem.what);
-  return planned.value;
-}
-
 export async function planGoalPrograms(
   wanted: readonly { readonly goal: Goal; readonly argument: string | null }[],
   at: {

@@ -1,7 +1,10 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { RunNews, RunView } from '../../../../src/index.ts';
 import { openFleet } from '../../../../src/index.ts';
-import { git, repository, request } from '../repositories.ts';
+import { defineGoal } from '../../../../src/features/run/goal-definition.ts';
+import { pack as builtIn } from '../../../../src/features/run/goals/index.ts';
+import { blockOf, blocksOf, scratchProject } from '../../../manual/examples.ts';
+import { git, repository, request, runToEnd } from '../repositories.ts';
 import { pack } from './tidy-lines/pack.ts';
 
 describe('a goal of somebody else, through the public types alone', () => {
@@ -48,4 +51,87 @@ describe('a goal of somebody else, through the public types alone', () => {
   it('leaves what a program wrote as it is', () => {
     expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('a.txt');
   });
+});
+
+describe('docs/guides/goals.md', () => {
+  const page = blocksOf('docs/guides/goals.md');
+
+  it('runs a built-in goal', async () => {
+    const project = scratchProject({ git: true, files: { 'a.js': "import './b.js';\n", 'b.js': "import './a.js';\n" } });
+    const { code, stdout, stderr } = await project.run(blockOf(page, { heading: 'Goals', language: 'sh' }));
+    expect(code, stdout + stderr).toBe(0);
+    expect(stdout).toContain('import cycle: ');
+  }, 120_000);
+
+  it("loads the reader's goal, with and without an argument", async () => {
+    const project = scratchProject({ git: true, files: { 'a.txt': 'a  \n', 'b.md': 'b \n' } });
+    project.write(page);
+    const { code, stdout, stderr } = await project.run(blockOf(page, { heading: 'Write your own goal', language: 'sh' }));
+    expect(code, stdout + stderr).toBe(0);
+    expect(git(project.directory, 'diff', '--name-only', 'main', 'skein/1')).toBe('a.txt');
+    expect(git(project.directory, 'diff', '--name-only', 'main', 'skein/2')).toBe('b.md');
+    expect(git(project.directory, 'cat-file', '-s', 'skein/1:a.txt')).toBe('2');
+  }, 120_000);
+
+  it('shows a goal that is outside the repository, in /tmp, to the sandbox', async () => {
+    const project = scratchProject({ git: true, files: { 'a.txt': 'a  \n' } });
+    const outside = scratchProject({ files: page });
+    const { code, stdout, stderr } = await project.run(`skein run --goal ${outside.directory}/tidy-lines/pack.ts`);
+    expect(code, stdout + stderr).toBe(0);
+    expect(git(project.directory, 'diff', '--name-only', 'main', 'skein/1')).toBe('a.txt');
+  }, 120_000);
+
+  it('resolves an installed package from the repository, and explains one that ships TypeScript', async () => {
+    const project = scratchProject({ git: true });
+    project.write({
+      'node_modules/@acme/goals/package.json':
+        '{ "type": "module", "exports": { ".": { "import": "./a.js" }, "./ts": "./a.ts" } }',
+      'node_modules/@acme/goals/a.js':
+        "export default { name: 'a', description: 'a', plan: (s) => ({ notes: [`got ${s.argument}`] }) };",
+      'node_modules/@acme/goals/a.ts': 'export default {};',
+      'node_modules/typo/index.js': 'throw new Error("not named");',
+    });
+    expect((await project.run('skein plan --goal "@acme/goals#a x y"')).stdout).toContain('got x y');
+    expect((await project.run('skein plan --goal @acme/goals/ts')).stdout).toContain('publish the package as JavaScript');
+    const unknown = await project.run('skein plan --goal typos');
+    expect([unknown.code, JSON.parse(unknown.stdout).what]).toEqual([2, 'unknown goal "typos"']);
+  }, 120_000);
+});
+
+describe('a run that names goal programs at the paths of version 0.1.0', () => {
+  it('starts its probes, agents, judges and services, and keeps the stored paths', async () => {
+    const released = (program: string) => `/nowhere/node_modules/skein/dist/apps/delegation/${program}.js`;
+    const codemod = builtIn.goals.find(({ name }) => name === 'codemod')!;
+    const goal = defineGoal({
+      name: 'codemod',
+      description: 'stored',
+      async plan(scene) {
+        const { probes, agents } = await codemod.plan(scene);
+        // The probe of that version printed tasks whose judge is at the old path.
+        const oldJudge = `sed 's|"judge":\\[[^]]*\\]|"judge":["node","${released('codemod/judge')}"]|'`;
+        const service = 'test -S "$SKEIN_SERVICE_TYPES" && echo \'{"note":"service is up"}\'';
+        return {
+          probes: [
+            { ...probes[0]!, argv: ['sh', '-c', `${service}; "$@" | ${oldJudge}`, 'sh', ...probes[0]!.argv] },
+            { name: 'shape', argv: [process.execPath, released('health/shape')] },
+          ],
+          agents: [{ ...agents[0]!, argv: [process.execPath, '/nowhere/apps/delegation/codemod/apply.ts'] }],
+          services: [{ name: 'types', argv: [process.execPath, released('types/service')] }],
+        };
+      },
+    });
+    const top = repository('released', {
+      'a.js': 'old(1);\n',
+      'rule.yml': 'id: rename\nlanguage: JavaScript\nrule:\n  pattern: old($A)\nfix: now($A)\n',
+    });
+    const { view } = await runToEnd(
+      top,
+      request(top, { goals: ['codemod rule.yml'], packs: [{ name: 'stored', goals: [goal] }], checks: [], wallTimeMs: 120_000 }),
+    );
+    expect(view.probes.map(({ state }) => state)).toEqual(['done', 'done']);
+    expect(view.probes.flatMap(({ result }) => result!.notes)).toContain('service is up');
+    expect(view.tasks).toMatchObject([{ state: 'landed', spec: { judge: ['node', released('codemod/judge')] } }]);
+    expect(view.run.spec.services[0]!.argv[1]).toBe(released('types/service'));
+    expect(git(top, 'show', 'skein/1:a.js')).toBe('now(1);');
+  }, 180_000);
 });
