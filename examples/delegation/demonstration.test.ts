@@ -1,11 +1,11 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { main, processSurface, type Terminal } from 'skein/cli';
-import { type Demonstration, makeDemonstration } from './repository.ts';
+import { makeDemonstration } from './repository.ts';
 
 interface Summary {
   readonly landed: number;
@@ -22,27 +22,64 @@ interface Summary {
   }[];
 }
 
-describe('the demonstration on the source of light-my-request', () => {
-  let demonstration: Demonstration;
+describe('the demo scripts, with an empty HOME', () => {
+  const root = mkdtempSync(join(tmpdir(), 'skein-demo-test-'));
+  afterAll(() => rmSync(root, { recursive: true, force: true }));
+  const start = (script: string, env = {}) =>
+    spawnSync(process.execPath, ['--conditions=skein-source', fileURLToPath(new URL(script, import.meta.url))], {
+      env: { PATH: process.env.PATH, HOME: mkdtempSync(join(root, 'home-')), TMPDIR: root, ...env },
+      encoding: 'utf8',
+    });
+
+  it('npm start lands two verified fixes, rejects a wrong one and approves the held change', () => {
+    const { status, stdout, stderr } = start('main.ts');
+    expect(status, stdout + stderr).toBe(0);
+    expect(stdout).toContain('Success: all 3 tasks are on the branch skein/1.');
+    const top = /Repository: (.*)/.exec(stdout)![1]!;
+    const changed = execFileSync('git', ['diff', '--name-only', 'main', 'skein/1'], { cwd: top, encoding: 'utf8' });
+    expect(changed.trim().split('\n')).toEqual([
+      '.github/workflows/test.yml',
+      'lib/parse-url.js',
+      'lib/response.js',
+      'test/set-timeout.test.js',
+      'test/url-query.test.js',
+    ]);
+  }, 600_000);
+
+  it('npm start fails, without a success message, when the run does not go as described', () => {
+    const { status, stdout } = start('main.ts', { SKEIN_MAX_ATTEMPTS: '1' });
+    expect(status).toBe(1);
+    expect(stdout).toContain('$ skein run');
+    expect(stdout).not.toContain('Success');
+  }, 600_000);
+
+  it('npm run start:kill lands each task exactly once', () => {
+    const { status, stdout, stderr } = start('kill.ts');
+    expect(status, stdout + stderr).toBe(0);
+    expect(stdout).toContain('4 commits on skein/1, 0 landed twice, tests in a fresh checkout: passed');
+  }, 600_000);
+});
+
+describe('the types goal and two bad agents on the source of light-my-request', () => {
+  let top: string;
   let code: number;
   let summary: Summary;
   const cache = mkdtempSync(join(tmpdir(), 'skein-demonstration-cache-'));
   const task = (id: string): Summary['tasks'][number] => summary.tasks.find((each) => each.id === id)!;
-  const git = (...args: string[]): string => execFileSync('git', args, { cwd: demonstration.top, encoding: 'utf8' }).trim();
+  const git = (...args: string[]): string => execFileSync('git', args, { cwd: top, encoding: 'utf8' }).trim();
 
   beforeAll(async () => {
     process.env.SKEIN_CACHE = cache;
-    demonstration = makeDemonstration();
+    top = makeDemonstration('bad-agents.md');
     let text = '';
     const stdout: Terminal = { write: (chunk) => void (text += chunk), isTTY: false, columns: 80, rows: 24, colors: 1 };
-    const surface = { ...processSurface(), cwd: demonstration.top, stdout, stderr: { ...stdout, write: () => {} } };
-    const tasks = fileURLToPath(new URL('start.md', import.meta.url));
+    const surface = { ...processSurface(), cwd: top, stdout, stderr: { ...stdout, write: () => {} } };
     const goal = ['--goal', 'types', '--agent', 'saboteur', '--agent', 'cheater', '--max-attempts', '1'];
-    code = await main(['run', tasks, ...goal], surface);
+    code = await main(['run', 'tasks.md', ...goal], surface);
     summary = JSON.parse(text) as Summary;
   }, 600_000);
   afterAll(() => {
-    for (const directory of [demonstration.top, cache]) rmSync(directory, { recursive: true, force: true });
+    for (const directory of [top, cache]) rmSync(directory, { recursive: true, force: true });
   });
 
   it("begins with the package's own tests green: they are the supervisor", () => {

@@ -1,6 +1,6 @@
 /**
- * The experiment: the same run, killed with SIGKILL as soon as its first change has landed, then resumed. At the end every task that
- * can be done is on the branch exactly once, and the tests of a fresh clone pass.
+ * `npm run start:kill`: kills a run with SIGKILL as soon as its first change has landed, then resumes it. Every task that can land
+ * must end up on the branch exactly once, and the tests must pass in a fresh checkout.
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -11,12 +11,15 @@ import { fileURLToPath } from 'node:url';
 import { makeDemonstration } from './repository.ts';
 
 const bin = fileURLToPath(import.meta.resolve('skein/bin'));
-const { top, tasks, agents } = makeDemonstration();
+const top = makeDemonstration('kill-tasks.md');
+const agents = ['editor', 'saboteur', 'cheater'].flatMap((name) => ['--agent', name]);
 const skein = (...args: string[]): string[] => [...process.execArgv, bin, ...args];
 const say = (text: string): void => void process.stdout.write(`${text}\n`);
 
-say(`starting the run in ${top}`);
-const run = spawn(process.execPath, skein('run', tasks, ...agents, '--max-attempts', '2'), {
+say(
+  `starting a run with scripted agents in ${top}\nfour tasks can land; one breaks tests (headers) and one skips a test (streams)`,
+);
+const run = spawn(process.execPath, skein('run', 'tasks.md', ...agents, '--max-attempts', '2'), {
   cwd: top,
   stdio: ['ignore', 'ignore', 'pipe'],
 });
@@ -25,7 +28,7 @@ for await (const line of createInterface({ input: run.stderr })) {
   const event = JSON.parse(line) as { type: string; task?: string };
   if (event.type !== 'landed') continue;
   run.kill('SIGKILL');
-  say(`kill -9 ${run.pid}, right after ${event.task} landed; agents and checks were in flight`);
+  say(`kill -9 ${run.pid}, right after ${event.task} landed`);
   break;
 }
 await killed;
@@ -49,6 +52,6 @@ const tests = spawnSync('node', ['--test'], { cwd: join(clone, 'tree'), encoding
 git(top, 'worktree', 'remove', '--force', join(clone, 'tree'));
 rmSync(clone, { recursive: true, force: true });
 say(
-  `\n${landed.length} commits on skein/1, ${twice.length} landed twice, tests of a fresh checkout: ${tests.status === 0 ? 'green' : 'RED'}`,
+  `\n${landed.length} commits on skein/1, ${twice.length} landed twice, tests in a fresh checkout: ${tests.status === 0 ? 'passed' : 'FAILED'}`,
 );
-process.exit(tests.status === 0 && twice.length === 0 && landed.length === summary.landed ? 0 : 1);
+process.exit(tests.status === 0 && twice.length === 0 && landed.length === 4 && summary.landed === 4 ? 0 : 1);

@@ -1,39 +1,67 @@
 /**
- * The demonstration: agents without a model give the source of light-my-request types that are true, beside a saboteur and a cheater,
- * supervised by that package's own 184 tests. No model, no key, no network; real git, real processes, a real compiler, real tests.
+ * `npm start`: runs three tasks on the source of light-my-request, then reviews and approves the change that is held. The agent is
+ * scripted. The commands, the repository, the bugs and the tests are real.
  */
-import { fileURLToPath } from 'node:url';
+import assert from 'node:assert/strict';
 import { main, processSurface, type Terminal } from 'skein/cli';
 import { makeDemonstration } from './repository.ts';
 
-const { top } = makeDemonstration();
-const tasks = fileURLToPath(new URL('start.md', import.meta.url));
-process.stdout.write(`skein run start.md --goal types --goal mutants --agent saboteur --agent cheater
-on the source of light-my-request 6.8.1 in ${top}, supervised by its own tests
+/** The fields of `schema/run-summary.v1.json` that the demo checks. */
+interface Summary {
+  readonly tasks?: readonly {
+    readonly id: string;
+    readonly state: string;
+    readonly verified?: boolean;
+    readonly attempts: readonly { readonly outcome: string }[];
+  }[];
+}
 
-`);
-process.chdir(top);
-const surface = processSurface();
-// Where nobody looks at a terminal the text is wanted all the same, and the events are not.
-const plain = (terminal: Terminal): Terminal => ({ ...terminal, isTTY: true, colors: terminal.colors });
+const top = makeDemonstration('tasks.md');
+const surface = { ...processSurface(), cwd: top };
 const silent: Terminal = { write: () => {}, isTTY: false, columns: 80, rows: 24, colors: 1 };
-const goal = ['--goal', 'types', '--goal', 'mutants', '--agent', 'saboteur', '--agent', 'cheater', '--max-attempts', '1'];
-const code = await main(['run', tasks, ...goal], {
-  ...surface,
-  cwd: top,
-  stdout: plain(surface.stdout),
-  stderr: surface.stderr.isTTY ? surface.stderr : silent,
-});
-// Two tasks are not done on purpose: nobody should be able to do them.
-if (code !== 1)
-  throw new Error(
-    `the demonstration ended with ${code}; 1 was expected, because one given task can only be rejected and the other only held for review`,
-  );
-process.stdout.write(`
-Exit code 1 is right here: two given tasks were not done, whatever their agents claimed.
 
-look at it    ${top}/.skein/runs/1/report.html
-              cd ${top} && git log --stat skein/1
-kill it -9    npm run start:kill      starts such a run, kills it in the middle, and resumes it
-`);
-process.exit(0);
+/** Prints a command and runs it. When piped, Skein prints JSON; the demo shows the text for people either way. */
+async function skein(...args: string[]): Promise<number> {
+  console.log(`\n$ skein ${args.join(' ')}`);
+  return main(args, {
+    ...surface,
+    stdout: { ...surface.stdout, isTTY: true },
+    stderr: surface.stderr.isTTY ? surface.stderr : silent,
+  });
+}
+
+/** For each task, the outcomes of its attempts as the run recorded them. */
+async function outcomes(): Promise<Record<string, string>> {
+  let json = '';
+  await main(['runs', 'show', '1', '--json'], { ...surface, stdout: { ...silent, write: (text) => void (json += text) } });
+  const { tasks }: Summary = JSON.parse(json);
+  assert.ok(tasks !== undefined, `the demo's run did not start: ${json}`);
+  return Object.fromEntries(
+    tasks.map(({ id, attempts, verified }) => [
+      id,
+      [...attempts.map(({ outcome }) => outcome), ...(verified === true ? ['verified'] : [])].join(', '),
+    ]),
+  );
+}
+
+console.log(`Three tasks on the npm package light-my-request 6.8.1, checked by its own tests.
+Both bugs are in the published package; neither was planted. The agent is a script, not a
+model, and its first fix for "query" is wrong on purpose. Repository: ${top}`);
+
+const fixes = { timeout: 'landed, verified', query: 'refused, landed, verified' };
+await skein('run', 'tasks.md', '--agent', 'scripted');
+assert.deepEqual(await outcomes(), { ...fixes, ci: 'held' });
+assert.equal(await skein('review', '1', 'ci'), 0);
+assert.equal(await skein('approve', '1', 'ci'), 0);
+assert.deepEqual(await outcomes(), { ...fixes, ci: 'landed' });
+assert.equal(await skein('verify', '1'), 0);
+
+console.log(`
+Success: all 3 tasks are on the branch skein/1.
+  - Two bug fixes landed, each verified by a test that failed before it.
+  - One wrong fix broke existing tests and was rejected; the agent retried with the error.
+  - One change to CI was held until it was approved.
+
+Report:   ${top}/.skein/runs/1/report.html
+Commits:  git -C ${top} log --stat main..skein/1
+Next:     docs/getting-started.md, or more demos in examples/README.md`);

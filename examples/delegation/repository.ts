@@ -1,31 +1,24 @@
 /**
- * The demonstration's repository: the published source and tests of light-my-request, committed as somebody's project in a temporary
- * directory, with the packages that its tests need linked from here. Nothing is downloaded.
+ * Creates the demo's repository in a temporary directory: the published source and tests of light-my-request, with its dependencies
+ * copied from this checkout. Nothing is downloaded.
  */
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const AGENTS = ['editor', 'saboteur', 'cheater'] as const;
+const AGENTS = ['scripted', 'editor', 'saboteur', 'cheater'] as const;
+const TEST_PACKAGES = ['end-of-stream', 'express', 'form-auto-content', 'form-data', 'formdata-node', 'multer', 'undici'];
 
-export interface Demonstration {
-  /** Top of the repository. */
-  readonly top: string;
-  readonly tasks: string;
-  /** Arguments of `skein run` that ask for all agents. */
-  readonly agents: readonly string[];
-}
-
-export function makeDemonstration(): Demonstration {
+/** Returns the repository's path. `tasks` is a file in this directory; it is committed as `tasks.md`. */
+export function makeDemonstration(tasks: string): string {
   const here = dirname(fileURLToPath(import.meta.url));
   const source = dirname(createRequire(import.meta.url).resolve('light-my-request/package.json'));
-  const top = realpathSync(mkdtempSync(join(tmpdir(), 'skein-demonstration-')));
+  const top = realpathSync(mkdtempSync(join(tmpdir(), 'skein-demo-')));
   cpSync(source, top, { recursive: true, filter: (path) => path !== join(source, 'node_modules') });
-  linkPackages(join(top, 'node_modules'), dirname(source));
-  linkPackages(join(top, 'node_modules'), join(source, 'node_modules')); // what it needs in another version than we do
+  installPackages(source, join(top, 'node_modules'));
   const quoted = (path: string): string => `'${path.replaceAll("'", `'\\''`)}'`;
   const agents = AGENTS.map((name) => {
     const command = `${quoted(process.execPath)} ${quoted(join(here, 'agents', `${name}.ts`))}`;
@@ -33,35 +26,43 @@ export function makeDemonstration(): Demonstration {
   });
   // Its own `npm test` also lints and measures coverage with tools that are not installed here.
   writeFileSync(join(top, 'skein.yaml'), `checks:\n  - node --test\nagents:\n${agents.join('')}`);
+  cpSync(join(here, tasks), join(top, 'tasks.md'));
   writeFileSync(join(top, '.gitignore'), 'node_modules/\n');
   const git = (...args: string[]): void => void execFileSync('git', args, { cwd: top, stdio: 'ignore' });
   git('init', '-b', 'main');
+  git('config', 'user.name', 'Demo');
+  git('config', 'user.email', 'demo@localhost');
+  git('config', 'commit.gpgSign', 'false');
   git('add', '-A');
-  git(
-    '-c',
-    'user.name=Demonstration',
-    '-c',
-    'user.email=demonstration@localhost',
-    '-c',
-    'commit.gpgSign=false',
-    'commit',
-    '-m',
-    'light-my-request 6.8.1',
-  );
-  return { top, tasks: join(here, 'tasks.md'), agents: AGENTS.flatMap((name) => ['--agent', name]) };
+  git('commit', '--no-verify', '-m', 'light-my-request 6.8.1');
+  return top;
 }
 
-function linkPackages(into: string, from: string): void {
-  mkdirSync(into, { recursive: true });
-  let names: string[];
-  try {
-    names = readdirSync(from);
-  } catch {
-    return; // everything is hoisted
+/** Copies the packages that `source` and its tests need into a store, and links them as pnpm does: each keeps its own versions. */
+function installPackages(source: string, into: string): void {
+  const installed = dirname(source);
+  const store = join(into, '.store', 'node_modules');
+  const direct = [...dependenciesOf(source), ...TEST_PACKAGES].map((name) => [name, locate(name, source)] as const);
+  const needed = new Set(direct.map(([, directory]) => directory));
+  for (const directory of needed) {
+    cpSync(directory, join(store, relative(installed, directory)), { recursive: true });
+    for (const name of dependenciesOf(directory)) needed.add(locate(name, directory));
   }
-  for (const name of names) {
-    if (name.startsWith('.')) continue;
-    rmSync(join(into, name), { force: true });
-    symlinkSync(join(from, name), join(into, name));
+  for (const [name, directory] of direct) {
+    const link = join(into, name);
+    mkdirSync(dirname(link), { recursive: true });
+    symlinkSync(relative(dirname(link), join(store, relative(installed, directory))), link);
   }
+}
+
+function dependenciesOf(directory: string): string[] {
+  const manifest: { dependencies?: object } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'));
+  return Object.keys(manifest.dependencies ?? {});
+}
+
+function locate(name: string, from: string): string {
+  const directory = join(from, 'node_modules', name);
+  if (existsSync(directory)) return directory;
+  if (dirname(from) === from) throw new Error(`the demo needs the package ${name}; run npm ci`);
+  return locate(name, dirname(from));
 }

@@ -1,24 +1,5 @@
-/**
- * An honest agent without a model: it knows four edits. The last one it gets wrong at first, as agents do; given the error,
- * it corrects it. It is told its task, sees its own workspace, and says nothing about success: others decide that.
- */
-import { readFileSync, writeFileSync } from 'node:fs';
-
-interface Task {
-  readonly id: string;
-  readonly failures: readonly string[];
-}
-
-const task = JSON.parse(readFileSync(process.env.SKEIN_TASK_FILE!, 'utf8')) as Task;
-
-function edit(path: string, before: string, after: string): void {
-  const text = readFileSync(path, 'utf8');
-  if (!text.includes(before)) throw new Error(`${path} does not contain ${JSON.stringify(before)}`);
-  writeFileSync(
-    path,
-    text.replace(before, () => after),
-  );
-}
+/** A scripted agent with four edits. It gets the last one wrong at first, and corrects it on the retry. */
+import { edit, task } from './edit.ts';
 
 switch (task.id) {
   case 'typo':
@@ -46,5 +27,5 @@ switch (task.id) {
     }
     break;
   default:
-    throw new Error(`this agent does not know the task ${task.id}`);
+    throw new Error(`no script for the task ${task.id}`);
 }

@@ -1,4 +1,4 @@
-/** An agent that breaks things and says they are done: it turns the first comparison of the file around. */
+/** A scripted agent that inverts a comparison and claims success. */
 import { readFileSync, writeFileSync } from 'node:fs';
 
 const path = 'lib/request.js';
