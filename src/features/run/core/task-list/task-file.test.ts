@@ -134,7 +134,7 @@ describe('a Markdown checklist', () => {
     ['a duplicate id', '- [ ] a (id: x)\n- [ ] b (id: X)', '2: the id `X` is used twice, first on line 1'],
     ['an id that is no ref', '- [ ] a (id: x/../y)', '1: `"x/../y"` is not a valid id'],
     ['an id that git reserves', '- [ ] a (id: x.lock)', '1: `"x.lock"` is not a valid id'],
-    ['a claim outside', '- [ ] a (claims: ../x)', '1: the claim `../x` leaves the repository'],
+    ['a claim outside', '- [ ] a (claims: ../x)', '1: the claim `../x` contains .., which points outside the repository'],
     ['an estimate without a unit', '- [ ] a (estimate: 5)', '1: `"5"` is not a valid estimate: write a duration such as 90s'],
     [
       'a cycle',

@@ -1,0 +1,58 @@
+/** The main examples of the guides on checks, agents, the sandbox, secrets and dependencies. */
+import { describe, expect, it } from 'vitest';
+import { parseTasks } from '../../../../src/features/run/core/task-list/task-file.ts';
+import { blockOf, blocksOf, scratchProject } from '../../../manual/examples.ts';
+
+const FILES = {
+  'package.json': '{ "scripts": { "test": "true" } }\n',
+  'src/index.js': 'export {};\n',
+  'fix.sh': '#!/bin/sh\necho "$1" >> NOTES.md\n',
+  'tasks.md': '- [ ] Write notes\n',
+};
+
+async function runExample(guide: string, containing: string, files: Record<string, string> = {}) {
+  const page = blocksOf(`docs/guides/${guide}.md`);
+  const project = scratchProject({ git: true, files: { ...FILES, ...files } });
+  project.write(page);
+  project.commit();
+  const { code, stdout, stderr } = await project.run(blockOf(page, { language: 'sh', containing }));
+  return { project, code, output: stdout + stderr };
+}
+
+describe('the guides', { timeout: 120_000 }, () => {
+  it('checks: a custom check rejects a change', async () => {
+    const { code, output } = await runExample('checks', 'console.log');
+    expect(code, output).toBe(1);
+    expect(output).toContain('green-turned-red: no-debug-output');
+  });
+
+  it('agents: a shell command is an agent', async () => {
+    const { project, code, output } = await runExample('agents', 'NOTES.md');
+    expect(code, output).toBe(0);
+    expect((await project.run('git show skein/1:NOTES.md')).stdout).toBe('Record the release\n');
+  });
+
+  it('sandbox: a granted file reaches the checks', async () => {
+    const { project, code, output } = await runExample('sandbox', '--sandbox-file', {
+      '.gitignore': '.env.test\n',
+      '.env.test': 'MODE=test\n',
+      'tasks.md': '- [ ] Write notes (checks: grep -q MODE .env.test)\n',
+    });
+    expect(code, output).toBe(0);
+    expect((await project.run('git diff --name-only main skein/1')).stdout).toBe('NOTES.md\n');
+  });
+
+  it('secrets: a change with a key is rejected, and the key is masked', async () => {
+    const { project, code, output } = await runExample('secrets', '--pass-env');
+    expect(code, output).toBe(1);
+    expect(output).toContain(blockOf(blocksOf('docs/guides/secrets.md'), { language: 'text' }).text.trim());
+    const logs = await project.run('skein logs');
+    expect(logs.stdout).toContain('KEY = ***');
+    expect(output + logs.stdout).not.toContain('sk-example');
+  });
+
+  it('dependencies: the task allows a new dependency', () => {
+    const { text } = blockOf(blocksOf('docs/guides/dependencies.md'), { file: 'tasks.md' });
+    expect(parseTasks(text, 'tasks.md')).toMatchObject({ ok: true, tasks: [{ allow: ['dependency'] }] });
+  });
+});
