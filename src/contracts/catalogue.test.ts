@@ -173,7 +173,7 @@ describe('the catalogue', () => {
   });
 });
 
-describe('the messages of the seeds', () => {
+describe('the messages of the catalogue', () => {
   const accepted = (contract: Contract, data: unknown): void => expect(contract.explain(data)).toEqual([]);
 
   it('of shards keep their field names', () => {

@@ -86,30 +86,33 @@ export class Admission {
     const verified = signed === null ? null : (this.#options.verify?.(signed, signed !== envelope) ?? null);
     if (verified !== null) return { ok: false, refusal: verified, authentic: false };
     const target = this.#targets.get(envelope.type);
-    if (target === undefined) return no('unknown-contract', `no room of this host takes ${envelope.type}`);
+    if (target === undefined) return no('unknown-contract', `no actor on this host handles ${envelope.type}`);
     // One that was here once is answered when its turn comes: what was handled before it left is a duplicate.
     if (envelope.place?.host !== this.#own && !this.hears(envelope.audience)) {
-      return no('not-for-me', `message ${envelope.id} is for ${envelope.audience}, this is ${this.#own}`);
+      return no('not-for-me', `message ${envelope.id} is addressed to ${envelope.audience}, but this host is ${this.#own}`);
     }
     const late = outOfTime(envelope, now);
     if (late !== null) return { ok: false, refusal: late, authentic: true };
     const { contract, room, namesSender } = target;
     if (envelope.ttl < contract.ttlMin || envelope.ttl > contract.ttlMax) {
-      return no('invalid', `${envelope.type} lives ${contract.ttlMin}..${contract.ttlMax} ms, not ${envelope.ttl}`);
+      return no(
+        'invalid',
+        `the ttl of ${envelope.type} must be ${contract.ttlMin} to ${contract.ttlMax} ms, got ${envelope.ttl}`,
+      );
     }
     if (envelope.dataschema !== contract.hash) {
       if (!/^[0-9a-f]{64}$/.test(envelope.dataschema))
-        return no('invalid', `"${envelope.dataschema.slice(0, 64)}" is no hash of a contract`);
+        return no('invalid', `dataschema "${envelope.dataschema.slice(0, 64)}" is not a contract hash`);
       const projected = projectMessage(contract, envelope.data);
       if (projected.ok) return said({ ...envelope, data: projected.value }, room, namesSender);
       const under = envelope.dataschema.slice(0, 12);
       return no(
         'invalid',
-        `${envelope.type}, produced under ${under}, does not keep its contract: ${projected.findings.join('; ')}`,
+        `${envelope.type}, sent with contract hash ${under}, does not match its contract: ${projected.findings.join('; ')}`,
       );
     }
     if (contract.check(envelope.data)) return said(envelope, room, namesSender);
-    return no('invalid', `${envelope.type} does not keep its contract: ${contract.explain(envelope.data).join('; ')}`);
+    return no('invalid', `${envelope.type} does not match its contract: ${contract.explain(envelope.data).join('; ')}`);
   }
 
   /** What is asked last of all, in the turn that hands the message to its room. */
@@ -121,8 +124,8 @@ export class Admission {
     if (gate === undefined || !envelope.approvals.some((text) => readApproval(text)?.policy === gate.policy)) {
       const detail =
         gate === undefined
-          ? `this host has no gate, so ${envelope.type} stays outside`
-          : `${envelope.type} needs an approval that names a decision under policy ${gate.policy}: ask for one again`;
+          ? `${envelope.type} requires approval, but this host has no policy gate`
+          : `${envelope.type} needs an approval issued under the active policy ${gate.policy}: request a new approval`;
       return { ok: false, refusal: { reason: 'denied', detail }, decision: null };
     }
     return this.#decided(envelope, check, messageAction(envelope, now, retried));
@@ -132,7 +135,7 @@ export class Admission {
   approve(envelope: Envelope, { risk, check }: Terms, now: Millis, retried: boolean): Gated {
     if (risk !== 'gated') return { ok: true, envelope, decision: null };
     if (this.#options.gate === undefined) {
-      const detail = `this host has no gate, so ${envelope.type} cannot be sent`;
+      const detail = `${envelope.type} cannot be sent: it requires approval, but this host has no policy gate`;
       return { ok: false, refusal: { reason: 'denied', detail }, decision: null };
     }
     const asked = this.#decided(envelope, check, messageAction(envelope, now, retried));
@@ -166,7 +169,7 @@ export class Admission {
     if (this.#options.halt === undefined) return null;
     const { state, record } = this.halts.state(this.scopes([]));
     if (state !== 'FROZEN' || record === null) return null;
-    return { reason: 'halted', detail: `${record.scope} is frozen by ${record.by}: nothing new begins (${record.reason})` };
+    return { reason: 'halted', detail: `${record.scope} is frozen by ${record.by}: no new work starts (${record.reason})` };
   }
 
   /** Everything that a halt may name to reach these scopes of this host. */
@@ -179,7 +182,7 @@ export class Admission {
     if (decision.verdict === 'deny') return { ok: false, refusal: denied(action, decision), decision };
     if (decision.verdict === 'allow') return { ok: true, envelope, decision };
     if (check(decision.input)) return { ok: true, envelope: { ...envelope, data: decision.input }, decision };
-    const detail = `what the gate left of ${envelope.type} (${decision.reason}) does not keep its contract`;
+    const detail = `${envelope.type} does not match its contract after the policy trimmed it (${decision.reason})`;
     return { ok: false, refusal: { reason: 'denied', detail }, decision };
   }
 }
@@ -190,7 +193,7 @@ function said(envelope: Envelope, room: string, namesSender: boolean): Admitted 
   const { source, type } = envelope;
   // `agent:<realm>/shard_abc123`, or in the words of the shards `shard_abc123`.
   if (sender === source || sender === source.slice(source.indexOf('/') + 1)) return { ok: true, envelope, room };
-  return no('invalid', `${type} names ${sender} as its sender, and ${source} said it`);
+  return no('invalid', `${type} names ${sender} as its sender, but was sent by ${source}`);
 }
 
 function no(reason: Refusal['reason'], detail: string): Admitted {
@@ -221,11 +224,11 @@ export function decisionText(action: string, { id, policy, verdict, reason }: De
 /** Not yet, or no longer, at this time of this host. */
 export function outOfTime(envelope: Envelope, now: Millis): Refusal | null {
   if (envelope.time > now + SKEW) {
-    const detail = `message ${envelope.id} comes from ${envelope.time - now} ms in the future`;
+    const detail = `message ${envelope.id} is dated ${envelope.time - now} ms in the future: check the clocks of both hosts`;
     return { reason: 'invalid', detail };
   }
   if (envelope.time + envelope.ttl + SKEW >= now) return null;
-  const detail = `message ${envelope.id} lived ${envelope.ttl} ms and is ${now - envelope.time} ms old`;
+  const detail = `message ${envelope.id} expired: it is ${now - envelope.time} ms old and its ttl is ${envelope.ttl} ms`;
   return { reason: 'expired', detail };
 }
 

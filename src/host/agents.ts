@@ -25,7 +25,7 @@ export class Agents {
   /** Whether a message was brought to where its audience is; null: it was, or it was not brought by the directory. */
   moved({ id, audience, place }: Envelope): Refusal | null {
     if (place === null || (this.#since.get(audience) ?? Number.POSITIVE_INFINITY) <= place.epoch) return null;
-    const detail = `message ${id} is for ${audience}, which is not here since epoch ${place.epoch}: ask the directory`;
+    const detail = `message ${id} is for ${audience}, which is no longer on this host (epoch ${place.epoch}): look up its current host`;
     return { reason: 'moved', detail };
   }
 }

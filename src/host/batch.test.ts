@@ -79,8 +79,8 @@ it('effects that a room kept beyond their input are refused, not given to anothe
   const collector = new Collector('desk', 1, () => '0'.repeat(32) as Id);
   const effects = collector.begin(new Batch(), null, 0, false);
   collector.end();
-  expect(() => effects.put('task', 'a', 1)).toThrow('room desk kept its effects beyond the input they were for');
-  expect(() => effects.timer('a', 1)).toThrow('kept its effects');
+  expect(() => effects.put('task', 'a', 1)).toThrow('actor desk used its Effects object after the handler returned');
+  expect(() => effects.timer('a', 1)).toThrow('after the handler returned');
 });
 
 it('a batch keeps the last write of each record, at the place of its first', () => {

@@ -3,7 +3,7 @@ import { host } from '../contracts/index.ts';
 import { assert, assertCanonical, canonicalJson, type Id, type Json, type Millis, sortedKeys } from '../kernel/index.ts';
 import type { Envelope, Refusal } from '../protocol/index.ts';
 import type { Message } from './inputs.ts';
-import type { Pending } from './outbox.ts';
+import type { Pending } from './pending.ts';
 import type { Activity, AuditEntry, Draft, Effects, LedgerDraft, RecordWrite, Tried } from '../ports/index.ts';
 
 export const RECORD_BYTES_MAX: number = 256 * 1024; // a quarter of a frame: four records still travel together
@@ -158,7 +158,7 @@ export class Batch {
     if (text !== null && text.length > RECORD_BYTES_MAX)
       assert(
         false,
-        `record ${room}/${table}/${key} has ${text.length} characters, the limit is ${RECORD_BYTES_MAX}: put bulk into a blob`,
+        `record ${room}/${table}/${key} has ${text.length} characters, the limit is ${RECORD_BYTES_MAX}: store large data in a blob`,
       );
     this.writes.set(room, version, table, key, text);
   }
@@ -257,7 +257,7 @@ export class Collector {
         const text = canonicalJson(value);
         assert(
           text.length <= host.RESULT_CHARS_MAX,
-          `room ${room} answers ${text.length} characters, the limit is ${host.RESULT_CHARS_MAX}: answer with a reference`,
+          `the answer of actor ${room} has ${text.length} characters, the limit is ${host.RESULT_CHARS_MAX}: answer with a reference instead`,
         );
         batch.answer = text;
       },
@@ -280,13 +280,13 @@ export class Collector {
   }
 
   #at(): Batch {
-    if (this.#batch === null) assert(false, `room ${this.#room} kept its effects beyond the input they were for`);
+    if (this.#batch === null) assert(false, `actor ${this.#room} used its Effects object after the handler returned`);
     return this.#batch;
   }
 
   #beyondLoading(what: string): Batch {
     if (this.#loading)
-      assert(false, `room ${this.#room} called ${what} while loading; only timer, put and measure are allowed there`);
+      assert(false, `actor ${this.#room} called ${what} while loading; only timer, put and measure are allowed there`);
     return this.#at();
   }
 }

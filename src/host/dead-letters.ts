@@ -47,8 +47,8 @@ export class DeadLetters {
       this.#unproven.delete(key);
       return null;
     }
-    const what = said === null ? 'the ledger knows nothing of it' : `the ledger names another ${differs[0]?.[0] ?? 'kind'}`;
-    return { reason: 'corrupt', detail: `dead letter ${key} was changed in the store: ${what}, so it is not handed in; drop it` };
+    const what = said === null ? 'the ledger has no entry for it' : `the ledger records a different ${differs[0]?.[0] ?? 'kind'}`;
+    return { reason: 'corrupt', detail: `dead letter ${key} was modified in the store (${what}) and cannot be retried: drop it` };
   }
 
   /** Lays one down, or another try of it on top. `history`: what was tried before it came here. */
@@ -81,7 +81,12 @@ export class DeadLetters {
     for (const [oldest, { letter: old }] of this.#letters) {
       if ((this.#letters.size <= LETTERS_MAX && this.#chars <= CHARS_MAX) || oldest === key) break;
       this.remove(oldest, batch);
-      const gone = { letter: oldest, type: old.type, reason: 'overloaded', detail: 'it made room for newer dead letters' };
+      const gone = {
+        letter: oldest,
+        type: old.type,
+        reason: 'overloaded',
+        detail: 'evicted to make space for newer dead letters',
+      };
       batch.audit({ kind: 'input.refused', body: gone }, id(), host.messageIn(old), now);
     }
   }

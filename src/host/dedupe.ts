@@ -152,7 +152,7 @@ export class Dedupe {
     if (until <= now) return batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, TABLE, name, null);
     assert(
       this.#keep(key, { until, result, agent }, now),
-      `more idempotency keys are on disk than the ${this.#untils.length} this host may hold: raise idempotencyKeysMax`,
+      `the store has more idempotency keys than this host's limit of ${this.#untils.length}: raise idempotencyKeysMax`,
     );
   }
 

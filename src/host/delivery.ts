@@ -10,7 +10,7 @@ import { type Batch, canonicalMessage, HOST_RECORD_VERSION, type Send } from './
 import type { DeadLetters } from './dead-letters.ts';
 import { Message } from './inputs.ts';
 import type { HostOptions } from './options.ts';
-import type { Pending } from './outbox.ts';
+import type { Pending } from './pending.ts';
 import type { Peers } from './peers.ts';
 
 const NO_APPROVALS: readonly string[] = Object.freeze([]);

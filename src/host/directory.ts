@@ -32,7 +32,7 @@ export function registerDirectory(register: Register): Directory {
 }
 
 function keyOf(agent: string): string {
-  assert(agent.startsWith('agent:'), `${agent} is no name of an agent: agent:<realm>/<path>`);
+  assert(agent.startsWith('agent:'), `${agent} is not a valid agent name: expected agent:<realm>/<path>`);
   return PREFIX + agent;
 }
 

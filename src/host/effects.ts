@@ -9,35 +9,24 @@ import type { Refusal } from '../protocol/index.ts';
 import { type Action, type Activity, type ActivityRequest, approvalText, type Decision, type Outcome } from '../ports/index.ts';
 import { type Admission, denied } from './admission.ts';
 import { type ActivityOrder, type Batch, canonicalWith, HOST_RECORD_VERSION } from './batch.ts';
+import { flightKey, type InFlight } from './in-flight.ts';
 import type { HostOptions } from './options.ts';
 
 export const ACTIVITIES_MAX = 4096; // in flight or queued; an intent beyond it is answered `overloaded`
 const TABLE = 'activity';
-
-export interface InFlight {
-  readonly request: ActivityRequest;
-  /** The outcome is in the inbox; nothing of it may be accepted twice. */
-  settled: boolean;
-  /** Given to the runtime, which owes an outcome for it. */
-  started: boolean;
-  /** How it ends in place of its start. */
-  prevented: Outcome | null;
-  /** What the gate said right before the start; the ledger has it with the outcome. */
-  decision: Decision | null;
-}
 
 /** An intent as it is stored. */
 type Stored = ActivityRequest & { readonly cancelled?: true };
 
 const UNKNOWN: Outcome = {
   status: 'unknown',
-  detail: 'the host stopped while it was in flight; whether it happened is not known',
+  detail: 'the host stopped while it was running, so its outcome is unknown',
 };
 
 const NOT_STARTED: Outcome = { status: 'cancelled', detail: 'it was cancelled before it started' };
 const ONE_TOO_MANY: Outcome = {
   status: 'refused',
-  refusal: { reason: 'overloaded', detail: `${ACTIVITIES_MAX} activities are in flight on this host` },
+  refusal: { reason: 'overloaded', detail: `this host has reached its limit of ${ACTIVITIES_MAX} concurrent activities` },
 };
 
 export class EffectAdapter {
@@ -60,7 +49,7 @@ export class EffectAdapter {
     const known = batch.fences?.get(at) ?? this.#inFlight.get(at)?.request.fence;
     assert(
       known === undefined || fence > known,
-      `activity ${at} is in flight under fence ${known}; replacing it needs a higher one than ${fence}`,
+      `activity ${at} is running with fence ${known}; replacing it needs a higher fence, got ${fence}`,
     );
     batch.fences ??= new Map();
     batch.fences.set(at, fence);
@@ -138,7 +127,7 @@ export class EffectAdapter {
     const scope = scopes.find((each) => each.startsWith('symbol/')) ?? scopes.find((each) => each.startsWith('venue/'));
     if (scope === undefined) return;
     const { host: name, observe } = this.#options;
-    const detail = `${room}/${key} was under way when its host died, and nobody knows what it left at ${scope}`;
+    const detail = `${room}/${key} was running when its host died, so its effect on ${scope} is unknown`;
     observe?.({ kind: 'breach', breach: 'unknown-position', scope, source: `host/${name}`, detail });
   }
 
@@ -196,7 +185,7 @@ export class EffectAdapter {
       if (decision.verdict === 'deny') return denied(action, decision);
       // An approval counts for one decision under the policy in force: nothing starts on one that names no other or another.
       if (decision.id === '' || decision.policy !== gate.policy)
-        return denied(action, { ...decision, reason: `its approval is not of the policy in force, ${gate.policy}` });
+        return denied(action, { ...decision, reason: `its approval was not issued under the active policy ${gate.policy}` });
       if (decision.verdict === 'trim') asked = { ...request, payload: decision.input };
     }
     return this.#admission.haltRefusal(effectScopes(request), request.reduces === true) ?? this.#options.permit(asked) ?? asked;
@@ -222,10 +211,6 @@ export class EffectAdapter {
     flight.settled = true;
     this.#settled(flight, outcome);
   }
-}
-
-export function flightKey(room: string, key: string): string {
-  return `${room}/${key}`;
 }
 
 function effectScopes({ room, scopes }: ActivityRequest): string[] {

@@ -1,7 +1,7 @@
 /**
  * A flood: more than ten times the messages that usually come in a second. What is least urgent is turned away first, before anybody
  * spends a signature check on it, so that control and replies get through; a sender that keeps its messages sends them again.
- * Soft: after a restart it learns anew. Source: seed 3, threats (denial of service).
+ * Soft: after a restart it learns anew.
  */
 import type { Millis, Priority } from '../kernel/index.ts';
 

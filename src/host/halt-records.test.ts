@@ -20,6 +20,6 @@ describe('the halt record of one host', () => {
     records.complete();
     expect(records.epoch).toBe(3);
     expect(records.refusal(['host/a'], false, { until: LATER, epoch: 3 }, NOW)).toBeNull();
-    expect(records.refusal(['global'], false, { until: LATER, epoch: 3 }, NOW)?.detail).toContain('since halt/2');
+    expect(records.refusal(['global'], false, { until: LATER, epoch: 3 }, NOW)?.detail).toContain('(halt/2 by');
   });
 });

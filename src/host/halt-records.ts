@@ -51,7 +51,7 @@ export class HaltRecords {
       const known = scope.halts.get(record.epoch);
       if (known !== undefined && !replaces(known, record)) return false;
       if (known === undefined) this.#count += 1;
-      assert(this.#count <= HALTS_MAX, `the halt record names more than ${HALTS_MAX} halts`);
+      assert(this.#count <= HALTS_MAX, `the halt record has more than ${HALTS_MAX} halts`);
       scope.halts.set(record.epoch, record);
     }
     scope.worst = worstOf(scope);
@@ -77,17 +77,17 @@ export class HaltRecords {
     monotonic: MonotonicMillis,
   ): Refusal | null {
     const { state, record } = this.state(scopes);
-    if (record === null && state !== 'RUNNING') return halted('the halt record was not read yet: try again when the host has it');
+    if (record === null && state !== 'RUNNING') return halted('the host has not read the halt record yet: try again shortly');
     if (record !== null && (SEVERITY[state] >= SEVERITY.HALTED || (state === 'REDUCING' && !reduces)))
       return halted(
-        `${record.scope} is ${state} since ${haltId(record.epoch)} by ${record.by}${record.reason === '' ? '' : `: ${record.reason}`}`,
+        `${record.scope} is ${state} (${haltId(record.epoch)} by ${record.by})${record.reason === '' ? '' : `: ${record.reason}`}`,
       );
-    if (lease === null) return halted('this host has no permission lease: it waits for the holder of the halt record');
+    if (lease === null) return halted('this host has no permission lease: waiting for one from the machine with the halt record');
     if (lease.until <= monotonic)
-      return halted(`the permission lease of this host is over since ${monotonic - lease.until} ms: it waits for a new one`);
+      return halted(`the permission lease of this host expired ${monotonic - lease.until} ms ago: waiting for a new one`);
     if (lease.epoch > this.#epoch)
       return halted(
-        `the permission lease knows epoch ${lease.epoch} of the halt record, this host ${this.#epoch}: it reads again`,
+        `this host has read the halt record up to epoch ${this.#epoch}, but its lease is for epoch ${lease.epoch}: reloading the record`,
       );
     return null;
   }

@@ -32,7 +32,8 @@ import { Batch, HOST_RECORD_VERSION } from './batch.ts';
 import { ClockSteps } from './clock-steps.ts';
 import { DeadLetters } from './dead-letters.ts';
 import { Delivery } from './delivery.ts';
-import { EffectAdapter, type InFlight } from './effects.ts';
+import { EffectAdapter } from './effects.ts';
+import type { InFlight } from './in-flight.ts';
 import { HaltRecords } from './halt-records.ts';
 import { causeOf, type Input, inputName, messageName } from './inputs.ts';
 import { Intake } from './intake.ts';
@@ -172,7 +173,7 @@ export class Host {
     const slot = this.#slots.get(room);
     let answer: unknown;
     try {
-      assert(slot !== undefined || room === HOST, `host ${this.#options.host} has no room ${room}`);
+      assert(slot !== undefined || room === HOST, `host ${this.#options.host} has no actor named ${room}`);
       answer = slot === undefined ? this.#own.answer(asked as own.HostQuestion) : slot.room.query(asked);
     } catch (error) {
       this.#questions.delete(question);
@@ -185,7 +186,7 @@ export class Host {
     this.#isLoaded = false;
     for (const question of this.#questions) {
       this.#questions.delete(question);
-      question.failed(new Error(`host ${this.#options.host} is ${this.#phase}: open it again to ask ${question.room}`));
+      question.failed(new Error(`host ${this.#options.host} is ${this.#phase}: reopen it to query ${question.room}`));
     }
   }
 
@@ -328,7 +329,7 @@ export class Host {
 
   #feed(room: string, input: RoomInput, causation: Id | null, now: Millis, batch: Batch): void {
     const slot = this.#slots.get(room);
-    if (slot === undefined) assert(false, `host ${this.#options.host} has no room ${room}`);
+    if (slot === undefined) assert(false, `host ${this.#options.host} has no actor named ${room}`);
     const orders = batch.orders.length;
     const sends = batch.sends.length;
     const buried = batch.buried.length;
@@ -474,7 +475,7 @@ export class Host {
       this.#effects.cancelAll();
       this.#intake.disown({
         reason: 'unavailable',
-        detail: `host ${host} is reloading from its records: offer the message again`,
+        detail: `host ${host} is reloading its state: send the message again`,
       });
     }
     this.#forgetAll();
@@ -506,7 +507,7 @@ export class Host {
     batch.audit({ kind: 'host.started', body: { host, incarnation, records: records.length } }, this.#nextId(), null, now);
     for (const make of rooms) {
       const room = make();
-      assert(!this.#slots.has(room.name) && room.name !== HOST, `two rooms are called ${room.name}`);
+      assert(!this.#slots.has(room.name) && room.name !== HOST, `two actors are named ${room.name}: give each a unique name`);
       const random = roomRandom(seed, host, room.name, incarnation);
       const slot = new RoomSlot(room, { random, host, incarnation }, this.#nextId, this.#options.journal !== undefined);
       this.#slots.set(room.name, slot);
@@ -552,7 +553,10 @@ export class Host {
     const { room, key } = flight.request;
     const name = inputName({ kind: 'outcome', flight, outcome: { status: 'unknown', detail: '' } });
     if (!this.#strikes.isOut(name)) return null;
-    return { reason: 'corrupt', detail: `the outcome of ${room}/${key} made the room ${room} fail ${STRIKES_MAX} times` };
+    return {
+      reason: 'corrupt',
+      detail: `actor ${room} failed ${STRIKES_MAX} times while handling the outcome of ${room}/${key}`,
+    };
   }
 
   /** A room threw: keep the evidence, start over without this batch, and give the input up when it throws again. */

@@ -2,7 +2,7 @@
 import { canonicalJson, type Id } from '../kernel/index.ts';
 import type { Envelope, KeyFact, Refusal } from '../protocol/index.ts';
 import type { HaltRecord, Outcome } from '../ports/index.ts';
-import { flightKey, type InFlight } from './effects.ts';
+import { flightKey, type InFlight } from './in-flight.ts';
 import type { Acknowledge } from './options.ts';
 
 export class Message {

@@ -49,7 +49,7 @@ export class Intake {
   take(envelope: Envelope, acknowledge: Acknowledge | null, now: Millis): Delivered {
     if (this.#flood?.admit(envelope.priority, now) === false) {
       this.#options.telemetry.measure('skein_host_shed_messages_total', 1);
-      return refused('overloaded', 'far more messages than usual come in, and the least urgent wait: send it again later');
+      return refused('overloaded', 'the message rate is far above normal, so low-priority messages are shed: try again later');
     }
     const admitted = this.#behind.admission.admit(envelope, now);
     const delivered: Delivered = admitted.ok
@@ -75,7 +75,7 @@ export class Intake {
     const { admission, letters, own, nextId } = this.#behind;
     const { envelope, outbox, letter } = input;
     const target = admission.target(envelope.type);
-    if (target === undefined) assert(false, `no room takes ${envelope.type}`);
+    if (target === undefined) assert(false, `no actor handles ${envelope.type}`);
     const { contract, room } = target;
     const durable = contract.durability === 'durable'; // the key of an ephemeral message is in no table
     if (outbox !== null) batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, 'outbox', outbox, null);
@@ -159,22 +159,18 @@ export class Intake {
 
   #place(envelope: Envelope, room: string, acknowledge: Acknowledge | null, received: Envelope, now: Millis): Delivered {
     const { id, type, priority } = envelope;
-    if (this.#behind.struckOut(envelope))
-      return refused('corrupt', `message ${id} made its room fail and is among the dead letters`);
+    if (this.#behind.struckOut(envelope)) return refused('corrupt', `message ${id} made its actor fail and is now a dead letter`);
     const contract = this.#behind.admission.target(type)?.contract;
     const durable = contract?.durability === 'durable';
     const deed = durable ? deedOf(contract, envelope) : null;
     const known = deed === null ? null : this.dedupe.find(deed, envelope, now);
     if (known !== null && !this.dedupe.isPending(known)) {
-      const detail = `${envelope.source} said it before: ${known}`;
+      const detail = `${envelope.source} already sent this message: ${known}`;
       return { ok: false, refusal: { reason: 'duplicate', detail }, result: this.dedupe.resultOf(known) };
     }
     // What is for the host itself may be done twice and must never wait; what is urgent has the reserve as well.
     if (durable && room !== host.HOST_ROOM && this.dedupe.share >= (priority === 0 ? 1 : KEYS_SHARE_MAX))
-      return refused(
-        'overloaded',
-        'this host holds all the idempotency keys it can: try again later, or raise idempotencyKeysMax',
-      );
+      return refused('overloaded', "this host's idempotency key table is full: try again later, or raise idempotencyKeysMax");
     const message = new Message(envelope, null, acknowledge, null, received, deed);
     if (!this.inbox.push(room, message, priority)) {
       const full = `the inbox of host ${this.#options.host} is full (${this.inbox.size} messages): try again later`;

@@ -9,10 +9,11 @@
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, type Json, type Millis, PassingMap } from '../kernel/index.ts';
-import { type Envelope, isRetryable, type Refusal } from '../protocol/index.ts';
+import { isRetryable, type Refusal } from '../protocol/index.ts';
 import { fullJitter } from '../structures/index.ts';
 import { type Batch, canonicalMessage, HOST_RECORD_VERSION } from './batch.ts';
 import { SKEW } from './dedupe.ts';
+import type { Pending } from './pending.ts';
 
 export const REDELIVERIES_MAX = 5;
 export const PEER_PENDING_MAX = 1024; // with the bytes: what one peer may owe before the rooms that fill it wait
@@ -28,22 +29,6 @@ const TABLE = 'peer-outbox';
 const TRIES_TABLE = 'peer-tries'; // beside the message, so that a redelivery does not write it anew
 
 const NO_ROOMS: ReadonlySet<string> = new Set();
-
-export interface Pending {
-  readonly envelope: Envelope;
-  readonly room: string;
-  /** Contract and value of the ordering key; null = none. */
-  readonly order: string | null;
-  readonly gated: boolean;
-  readonly bytes: number;
-  /** Redeliveries so far. */
-  redeliveries: number;
-  history: readonly host.DeadTry[];
-  /** Key of the timer that waits for its acknowledgement, once there is one. */
-  timer: string | null;
-  /** The halt that kept its last try from leaving. */
-  withheld: Refusal | null;
-}
 
 /** What of it is not in its record. */
 type Soft = 'bytes' | 'redeliveries' | 'timer' | 'withheld';
@@ -141,14 +126,14 @@ export class Outbox {
     pending.withheld = null;
     const heard = pending.history.at(-1);
     const unheard =
-      heard === undefined ? `${envelope.audience} acknowledged nothing` : `last heard ${heard.reason}: ${heard.detail}`;
+      heard === undefined ? `no acknowledgement from ${envelope.audience}` : `last error was ${heard.reason}: ${heard.detail}`;
     if (envelope.time + envelope.ttl + SKEW < now) {
-      const detail = `message ${envelope.id} lived ${envelope.ttl} ms: ${unheard}`;
+      const detail = `message ${envelope.id} expired after ${envelope.ttl} ms: ${unheard}`;
       return this.#end(pending, { reason: 'timed-out', detail }, batch);
     }
     if (isAway) return null;
     if (pending.redeliveries >= REDELIVERIES_MAX) {
-      const detail = `message ${envelope.id} was tried ${REDELIVERIES_MAX + 1} times: ${unheard}`;
+      const detail = `message ${envelope.id} was not delivered after ${REDELIVERIES_MAX + 1} attempts: ${unheard}`;
       return this.#end(pending, { reason: heard?.reason ?? 'timed-out', detail }, batch);
     }
     pending.redeliveries += 1;

@@ -65,7 +65,7 @@ export class OwnRoom {
     if (envelope.type === system.HaltIntent.type) return this.#halt(envelope);
     if (envelope.type === system.AlertEvent.type) {
       if (envelope.source !== envelope.audience)
-        return { reason: 'denied', detail: `${envelope.source} keeps its alerts in its own ledger` };
+        return { reason: 'denied', detail: `${envelope.source} may only record alerts in its own ledger` };
       const alert = envelope.data as system.Alert;
       batch.audit({ kind: 'decision', body: { ...alert, alert: alert.rule } }, this.#desk.nextId(), envelope.id, now);
       return null;
@@ -77,7 +77,8 @@ export class OwnRoom {
     }
     const { key } = envelope.data as { readonly key: string };
     const letter = letters.get(key);
-    if (letter === null) return { reason: 'not-found', detail: `there is no dead letter ${key}: it was retried or dropped` };
+    if (letter === null)
+      return { reason: 'not-found', detail: `dead letter ${key} does not exist: it may already have been retried or dropped` };
     const drops = envelope.type === host.DropDead.type;
     const body = { letter: key, done: drops ? 'dropped' : 'retried', by: envelope.source };
     batch.audit({ kind: 'decision', body }, this.#desk.nextId(), host.messageIn(letter) ?? envelope.id, now);
@@ -93,7 +94,7 @@ export class OwnRoom {
     const halted = scope.kind === 'global' || scope.kind === 'realm' ? 'global' : `${scope.kind}/${scope.target}`;
     const own = `agent/${source.slice(source.indexOf('/') + 1)}`;
     if (!isPerson(source) && halted !== own && !halted.startsWith(`${own}/`))
-      return { reason: 'denied', detail: `${source} may halt ${own}, not ${halted}: an operator may` };
+      return { reason: 'denied', detail: `${source} may only halt ${own}; halting ${halted} requires an operator` };
     this.#desk.observe?.({ kind: 'asked', level, scope: halted, by: source, reason });
     return null;
   }
@@ -102,7 +103,10 @@ export class OwnRoom {
     const { agent, since, handled } = envelope.data as host.Adopt;
     const dedupe = this.#desk.dedupe();
     if (!handled.every((one) => dedupe.inherit(one, agent, now, batch)))
-      return { reason: 'overloaded', detail: `this host holds all the idempotency keys it can: ${agent} has to go elsewhere` };
+      return {
+        reason: 'overloaded',
+        detail: `this host's idempotency key table is full: move ${agent} to another host, or raise idempotencyKeysMax`,
+      };
     if (since !== null) this.#place(agent, since, envelope, now, batch);
     return null;
   }

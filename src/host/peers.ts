@@ -10,7 +10,8 @@ import { type Envelope, makeEnvelope, type Place, type Refusal, Routes } from '.
 import type { Admission } from './admission.ts';
 import type { Batch } from './batch.ts';
 import type { HostOptions } from './options.ts';
-import type { Ended, Outbox, Pending } from './outbox.ts';
+import type { Ended, Outbox } from './outbox.ts';
+import type { Pending } from './pending.ts';
 
 const DETAIL_MAX = 4000;
 const SEND = `${host.HOST_ROOM}\u0000send/`;

@@ -160,7 +160,7 @@ describe('a replay of one life', () => {
       'a message to somebody else',
       (input, context, out) => counts(input, context, { ...out, send: (draft) => out.send({ ...draft, audience: 'third' }) }),
       'message test.event.counted.v1 of counter',
-      'to third about a',
+      'to third with subject a',
     ],
     [
       'a ledger entry',
@@ -223,7 +223,7 @@ describe('a replay of one life', () => {
   it('says that a room of then is unknown to this build', () => {
     const { life, entries } = written();
     expect(replay({ rooms: [], seed: 'seed', host: HOST, life, entries })).toMatchObject({
-      divergence: { expected: 'a room counter', actual: 'this build has none' },
+      divergence: { expected: 'an actor named counter', actual: 'no such actor in this build' },
     });
   });
 });

@@ -108,11 +108,11 @@ function fed(
   for (const input of commit.inputs) {
     const slot = slots.get(input.room);
     const what = `input ${nameOf(input)}`;
-    if (slot === undefined) return { what, expected: `a room ${input.room}`, actual: 'this build has none' };
+    if (slot === undefined) return { what, expected: `an actor named ${input.room}`, actual: 'no such actor in this build' };
     try {
       feed(slot, input, life, batch);
     } catch (error) {
-      return { what, expected: 'handled', actual: `the room threw: ${error instanceof Error ? error.message : String(error)}` };
+      return { what, expected: 'handled', actual: `the actor threw: ${error instanceof Error ? error.message : String(error)}` };
     }
   }
   return null;
@@ -142,8 +142,8 @@ function compareWrites(commit: JournaledCommit, batch: Batch): Difference | null
   try {
     return compareRecords(commit, batch) ?? compareIntents(commit, batch) ?? compareMessages(commit, batch);
   } catch (error) {
-    const actual = `the journal was changed: ${error instanceof Error ? error.message : String(error)}`;
-    return { what: `the records of commit ${commit.sequence}`, expected: 'as a host writes them', actual };
+    const actual = `the journal was modified: ${error instanceof Error ? error.message : String(error)}`;
+    return { what: `the records of commit ${commit.sequence}`, expected: 'well-formed records', actual };
   }
 }
 
@@ -221,7 +221,7 @@ function messageText(
   { audience, subject, causation }: Pick<Envelope, 'audience' | 'subject' | 'causation'>,
   data: string,
 ): { readonly what: string; readonly text: string } {
-  const text = `to ${audience} about ${subject}, caused by ${causation ?? 'nothing'}: ${data}`;
+  const text = `to ${audience} with subject ${subject}, caused by ${causation ?? 'nothing'}: ${data}`;
   return { what: `message ${type} of ${room}`, text };
 }
 

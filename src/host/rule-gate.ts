@@ -18,7 +18,7 @@ export interface GateRule {
 const RULES_MAX = 1000; // read one after the other for each action
 
 export function ruleGate(rules: readonly GateRule[]): Gate {
-  assert(rules.length <= RULES_MAX, `a gate of rules has at most ${RULES_MAX}, not ${rules.length}: use a policy engine`);
+  assert(rules.length <= RULES_MAX, `a host can have at most ${RULES_MAX} rules, got ${rules.length}: use a policy file instead`);
   const policy = sha256Hex(canonicalJson(rules));
   return {
     policy,

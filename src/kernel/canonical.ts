@@ -18,13 +18,13 @@ export function canonicalJson(value: unknown, depth = 0): string {
     case 'boolean':
       return value ? 'true' : 'false';
     case 'number':
-      if (!Number.isSafeInteger(value)) assert(false, `canonical JSON holds safe integers only, not ${value}`);
+      if (!Number.isSafeInteger(value)) assert(false, `canonical JSON allows only safe integers, got ${value}`);
       return String(value);
     case 'object':
       if (value === null) return 'null';
       return Array.isArray(value) ? listOf(value, depth) : objectOf(value as Record<string, unknown>, depth);
     default:
-      assert(false, `canonical JSON cannot hold a ${typeof value}`);
+      assert(false, `canonical JSON does not allow values of type ${typeof value}`);
   }
 }
 
@@ -76,7 +76,7 @@ export function sortedKeys(object: object): string[] {
 
 function refuseInstance(object: object): void {
   const prototype: unknown = Object.getPrototypeOf(object);
-  if (prototype !== Object.prototype && prototype !== null) assert(false, 'canonical JSON holds plain objects and arrays only');
+  if (prototype !== Object.prototype && prototype !== null) assert(false, 'canonical JSON allows only plain objects and arrays');
 }
 
 /** Throws where `canonicalJson` would: for what has to be fit for it and is not written. */

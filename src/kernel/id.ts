@@ -16,7 +16,7 @@ export interface IdSource {
 
 /** `host` is 12 hexadecimal digits, `incarnation` a 32-bit unsigned integer. */
 export function idSource(host: string, incarnation: number): IdSource {
-  assert(/^[0-9a-f]{12}$/.test(host), `a host id is 12 hexadecimal digits, not "${host}"`);
+  assert(/^[0-9a-f]{12}$/.test(host), `a host id must be 12 hexadecimal digits, got "${host}"`);
   assert(
     Number.isInteger(incarnation) && incarnation >= 0 && incarnation < 2 ** 32,
     `incarnation ${incarnation} is not a 32-bit integer`,

@@ -17,7 +17,7 @@ const HIGH = words[1] === 0 ? 0 : 1; // which half holds the exponent
 
 /** The natural logarithm of a normal positive number. */
 export function naturalLog(x: number): number {
-  if (!(x >= 2.2250738585072014e-308 && x < Infinity)) assert(false, `the logarithm of ${x}`);
+  if (!(x >= 2.2250738585072014e-308 && x < Infinity)) assert(false, `the logarithm of ${x} is undefined`);
   float[0] = x;
   const high = words[HIGH]!;
   let exponent = (high >>> 20) - 1023;
@@ -36,7 +36,7 @@ export function naturalLog(x: number): number {
 
 /** e to the x, for x in -700..700. */
 export function naturalExp(x: number): number {
-  if (!(x >= -700 && x <= 700)) assert(false, `e to the ${x}: -700 to 700`);
+  if (!(x >= -700 && x <= 700)) assert(false, `exponent ${x} is outside the range -700 to 700`);
   const k = Math.round(x / Math.LN2);
   const r = x - k * LN2_HIGH - k * LN2_LOW;
   let sum = 0;

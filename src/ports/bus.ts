@@ -22,15 +22,18 @@ export interface Membership {
   leave(address: string, from: string): void;
 }
 
-/** Where the NATS servers are that carry between machines, and what they ask for. */
+/** How to connect to the NATS servers that link hosts on several machines. */
 export interface NatsPlace {
-  /** `nats://10.0.0.5:4222`, `tls://…`; several of one cluster with a comma between them. Before an @: a token, or user:password. */
+  /** `nats://10.0.0.5:4222` or `tls://…`, comma-separated for a cluster. A token or `user:password` may precede an @. */
   readonly servers: string;
   readonly token?: string;
   readonly user?: string;
   readonly password?: string;
-  /** Files in PEM; without `ca` the authorities of the system count. */
+  /** Paths of PEM files. Without `ca`, the system's certificate authorities are used. */
   readonly tls?: { readonly ca?: string; readonly certificate?: string; readonly key?: string };
-  /** Servers that keep a copy of what hosts agree on, when the first host makes it; default 1. */
+  /**
+   * Replicas of the coordination store, set by the first host of a realm. Default: 1. With more than one, some server versions
+   * let two hosts win the same compare-and-swap.
+   */
   readonly copies?: 1 | 3 | 5;
 }

@@ -40,9 +40,15 @@ const VALUE_CHARS_MAX = 64 * 1024; // a lease, a halt, a placement; what is larg
 
 /** A caller's mistake, not a state of the register. */
 export function assertFits(key: string, value: string | null): void {
-  assert(key.length >= 1 && key.length <= KEY_CHARS_MAX, `a key of ${key.length} characters: 1 to 256 are allowed`);
+  assert(
+    key.length >= 1 && key.length <= KEY_CHARS_MAX,
+    `a coordination store key must have 1 to 256 characters, got ${key.length}`,
+  );
   const length = value?.length ?? 0;
-  assert(length <= VALUE_CHARS_MAX, `${key}: a value of ${length} characters does not belong into a register`);
+  assert(
+    length <= VALUE_CHARS_MAX,
+    `the value of ${key} has ${length} characters, the coordination store's limit is ${VALUE_CHARS_MAX}`,
+  );
 }
 
 export interface Register {

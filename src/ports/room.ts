@@ -5,7 +5,7 @@
 import type { Id, Json, Millis, Priority, Random } from '../kernel/index.ts';
 import type { Contract, Envelope, LedgerKind, Refusal, Routing } from '../protocol/index.ts';
 
-/** A record as it was written: `value` is what the room put, `version` the room's record version at that time. */
+/** A record that an actor stored with `put`. `version` is the actor's `recordVersion` at the time of the write. */
 export interface StoredRecord {
   readonly table: string;
   readonly key: string;
@@ -14,31 +14,35 @@ export interface StoredRecord {
 }
 
 /**
- * pure: computation without any effect, on a worker thread; idempotent: run again after a crash with the same idempotency key;
- * once: never run again, after a crash the room gets `unknown` and decides.
+ * How an activity is recovered after a crash. `pure`: a computation without side effects, run on a worker thread. `idempotent`:
+ * run again with the same idempotency key. `once`: never run again; the actor receives the outcome `unknown`.
  */
 export type ActivityKind = 'pure' | 'idempotent' | 'once';
 
-/** Something slow or outside. The intent is durable before it starts; exactly one outcome comes back for each attempt. */
+/**
+ * Slow or external work that an actor requests with `perform`. The request is durable before the work starts, and each attempt
+ * produces exactly one outcome.
+ */
 export interface Activity<P = unknown> {
-  /** Name in the runtime's table of functions. */
+  /** The function to call, from the host's `activities.table`. */
   readonly name: string;
   readonly kind: ActivityKind;
   readonly payload: P;
-  /** Grows with every new holder of the key; an outcome under an older fence is dropped and counted. */
+  /** Fencing token: raise it to replace the activity under the same key. An outcome with an older fence is dropped. */
   readonly fence: number;
-  /** Counts re-runs under one fence, from 1. */
+  /** The attempt number under this fence, from 1. */
   readonly attempt: number;
-  /** Host time after which the runtime ends it as `timed-out`; null = the payload bounds itself. */
+  /** Host time in ms after which the activity ends as `timed-out`, or null for no deadline. */
   readonly deadline: Millis | null;
-  /** What a halt may name beside the host and the room: `agent/a17`, `venue/x`. At most 16. */
+  /** Additional halt scopes, such as `agent/a17` or `venue/x`. At most 16. */
   readonly scopes?: readonly string[];
-  /** It only takes back: started also while its scope is REDUCING. */
+  /** The activity only winds work down, so it may start while its scope is draining (`REDUCING`). */
   readonly reduces?: true;
-  /** The message that it is done for, where that is not the one at hand: what waited begins when something else has ended. */
+  /** The message that the activity is for. Default: the message being handled. */
   readonly causation?: Id | null;
 }
 
+/** How one attempt of an activity ended. `unknown`: the host stopped while a `once` activity was running. */
 export type Outcome<R = unknown> =
   | { readonly status: 'done'; readonly value: R }
   | { readonly status: 'failed'; readonly retryable: boolean; readonly detail: string }
@@ -47,6 +51,7 @@ export type Outcome<R = unknown> =
   | { readonly status: 'refused'; readonly refusal: Refusal }
   | { readonly status: 'unknown'; readonly detail: string };
 
+/** What an actor handles: a message, a timer that fired, or the outcome of an activity. */
 export type RoomInput =
   | { readonly kind: 'message'; readonly envelope: Envelope }
   | { readonly kind: 'timer'; readonly key: string }
@@ -58,30 +63,40 @@ export type RoomInput =
       readonly outcome: Outcome;
     };
 
+/** Deterministic time, randomness and ids for one input. Use these instead of `Date.now()` and `Math.random()`. */
 export interface Context {
+  /** Host time in ms since the Unix epoch. */
   readonly now: Millis;
-  /** Seeded by host, room and incarnation. */
+  /** Seeded by host, actor and incarnation. */
   readonly random: Random;
   nextId(): Id;
   readonly host: string;
+  /** Increases each time the host starts. */
   readonly incarnation: number;
-  /** The id of the message, or of the message that led to this timer or outcome; null where nothing did. */
+  /** The id of the message, or of the message that led to this timer or outcome; null if there is none. */
   readonly causation: Id | null;
 }
 
-/** What a room says; the host adds who, when and under which session. */
+/** A message that an actor sends. The host adds the id, the sender and the time. */
 export interface Draft<T = unknown> {
   readonly contract: Contract<T>;
   readonly data: T;
+  /** The receiver: a host address (see `hostAddress`), an agent name, or a group such as `allHosts(realm)`. */
   readonly audience: string;
+  /** What the message is about, such as an order id. */
   readonly subject: string;
   readonly correlation?: Id;
   readonly causation?: Id | null;
+  /** Messages with the same key, contract, sender and audience are handled once. Default: the message id. */
   readonly idempotencyKey?: string;
-  /** The idempotency key of an earlier message of this room to another host: as long as nobody took that one, this host forgets it, also
-   *  where it had given it up. */
+  /**
+   * The idempotency key of an earlier message from this actor to another host. If that message has not been accepted yet, it is
+   * discarded, even if it is already a dead letter.
+   */
   readonly revokes?: string;
+  /** Time to live in ms. Default: the contract's `ttlMax`. */
   readonly ttl?: Millis;
+  /** 0 (control and replies) to 3 (bulk). */
   readonly priority?: Priority;
   readonly routing?: Routing;
 }
@@ -96,37 +111,60 @@ export interface Tried extends Refusal {
   readonly at: Millis;
 }
 
-/** Everything a room can cause. Collected during one input; nothing happens before the batch is durable. */
+/** Everything an actor can do. Effects are collected while it handles one input, and none takes place before all are durable. */
 export interface Effects {
-  /** null deletes. Keyed within the room; at most 256 KiB of canonical JSON (integers only). */
+  /** Stores a record of this actor, or deletes it if `value` is null. At most 256 KiB of JSON; numbers must be integers. */
   put(table: string, key: string, value: Json | null): void;
+  /** Sends a message. A durable one stays in the outbox until its receiver acknowledges it. */
   send<T>(draft: Draft<T>): void;
-  /** Fires once at or after `at`; null disarms. Never stored: `load` arms it again from a record's deadline. */
+  /** Sets a timer that fires once, at or after `at` (ms); null cancels it. Timers are not stored: set them again in `load`. */
   timer(key: string, at: Millis | null): void;
-  /** Starts an activity, or replaces the one under the same key by one with a higher fence. */
+  /** Starts an activity, or replaces the one under the same key if the new fence is higher. */
   perform(key: string, activity: Activity): void;
+  /** Cancels an activity. The actor still receives its outcome. */
   cancel(key: string): void;
-  /** The result of the message at hand, at most 4 KiB of canonical JSON: kept with its idempotency key and given to whoever sends it again. */
+  /** Sets the result of the current message, at most 4 KiB of JSON. A duplicate of the message gets the same result. */
   answer(value: Json): void;
+  /** Appends an entry to the host's ledger. */
   audit(entry: AuditEntry): void;
   /**
-   * Lays a message that this room took and gave up among the dead letters of its host, with the tries before the last. Retried it comes
-   * back as it is here: its audience, within the host, may say which part of the room it is for.
+   * Moves a message that this actor accepted to the host's dead letters, with its earlier attempts. A retry delivers the
+   * envelope as given here.
    */
   bury(envelope: Envelope, refusal: Refusal, tries: readonly Tried[]): void;
+  /** Records a metric. */
   measure(name: string, value: number): void;
 }
 
-/** `I` is kept open for rooms that declare their inputs more narrowly. */
+/**
+ * An actor: a deterministic state machine that a host feeds one input at a time. Its durable state is exactly what it stores
+ * with `put`. It must not await, read a clock or do I/O; it requests an activity for that.
+ *
+ * @example
+ * ```ts
+ * const echo: Room = {
+ *   name: 'echo',
+ *   recordVersion: 1,
+ *   contracts: [Ping],
+ *   load() {},
+ *   handle(input, _context, out) {
+ *     if (input.kind === 'message') out.answer(input.envelope.subject);
+ *   },
+ *   query: () => null,
+ * };
+ * ```
+ */
 export interface Room<I = RoomInput, Q = unknown, A = unknown> {
+  /** Unique within the host. Records are stored under it. */
   readonly name: string;
+  /** Stored with each record. Raise it when the shape of the records changes, and migrate old ones in `load`. */
   readonly recordVersion: number;
-  /** Contracts whose messages this room takes. */
+  /** The contracts of the messages that this actor handles. */
   readonly contracts: readonly Contract[];
-  /** Rebuilds all durable state from records sorted by table and key. Only `timer`, `put` (upcasts) and `measure` are allowed on `out`. */
+  /** Rebuilds the state from records sorted by table and key. Only `timer`, `put` and `measure` are allowed on `out`. */
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void;
-  /** At most 2 ms at p99; checks everything before the first mutation; never awaits. Throwing drops the whole batch. */
+  /** Handles one input synchronously; aim for under 2 ms. If it throws, its effects are discarded and the actor is reloaded. */
   handle(input: I, ctx: Context, out: Effects): void;
-  /** Read-only and bounded. */
+  /** Answers `host.ask`. Must not change the state. */
   query(question: Q): A;
 }

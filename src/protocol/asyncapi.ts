@@ -32,11 +32,11 @@ export interface AsyncApiInfo {
 }
 
 const KINDS = {
-  intent: 'asks for something to be done',
-  event: 'says what happened',
-  state: 'says how something is now; the latest value of its key counts',
-  audit: 'is kept for ever',
-  dlq: 'is what was given up',
+  intent: 'requests an action',
+  event: 'reports something that happened',
+  state: 'reports current state; the latest value for each key applies',
+  audit: 'is a permanent audit record',
+  dlq: 'is a dead letter',
 } as const;
 
 export function asyncApiOf(registry: ContractRegistry, { title, version, aliases }: AsyncApiInfo): AsyncApi {
@@ -74,7 +74,11 @@ export function asyncApiOf(registry: ContractRegistry, { title, version, aliases
   }
   return {
     asyncapi: '3.1.0',
-    info: { title, version, description: 'Every message between hosts. Closed at the producer, projected at the consumer.' },
+    info: {
+      title,
+      version,
+      description: 'The messages that hosts exchange. Producers send only declared fields; consumers ignore unknown fields.',
+    },
     defaultContentType: 'application/json',
     channels,
     operations,
@@ -82,10 +86,12 @@ export function asyncApiOf(registry: ContractRegistry, { title, version, aliases
       messages,
       schemas: { Envelope: ENVELOPE, ...schemas },
       parameters: {
-        realm: { description: 'The name space of one fleet' },
+        realm: { description: 'The namespace of one fleet' },
         bucket: { description: `Hash of the ordering key: 0 to ${TOPIC_BUCKETS - 1}` },
       },
-      correlationIds: { correlation: { description: 'What belongs to one deed', location: '$message.header#/correlation' } },
+      correlationIds: {
+        correlation: { description: 'Shared by all messages of one operation', location: '$message.header#/correlation' },
+      },
     },
   };
 }
@@ -102,7 +108,7 @@ function termsOf(contract: Contract, number: number, aliases: readonly string[])
 /** The schema under the name of its contract; what it refers to beside it, so that every reference is one of this document. */
 function addSchema({ type, schema }: Contract, schemas: Record<string, JsonSchema>): void {
   const { root, defs, trouble, malformed } = bundle(schema);
-  assert(trouble.length === 0 && malformed === null, `${type} cannot be written down: ${malformed ?? trouble[0]}`);
+  assert(trouble.length === 0 && malformed === null, `${type} cannot be exported to AsyncAPI: ${malformed ?? trouble[0]}`);
   const moved = (part: JsonSchema): JsonSchema => {
     if (!isSchemaObject(part)) return part;
     const out = mapSchemas(part, moved);

@@ -64,8 +64,8 @@ describe('a delegation certificate', () => {
   it('lasts a day at most', () => {
     const of = (life: number) => (): Uint8Array => issueCertificate({ ...DELEGATION, until: T0 + life }, key);
     expect(of(CERTIFICATE_LIFE_MAX)).not.toThrow();
-    expect(of(CERTIFICATE_LIFE_MAX + 1)).toThrow('a certificate lasts');
-    expect(of(0)).toThrow('a certificate lasts');
+    expect(of(CERTIFICATE_LIFE_MAX + 1)).toThrow('a certificate must be valid for');
+    expect(of(0)).toThrow('a certificate must be valid for');
   });
 
   it('lets the host say what it names, for whom it names, in its time and the skew around it', () => {

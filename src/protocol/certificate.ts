@@ -34,16 +34,16 @@ export interface Delegation {
 /** Throws `InvariantError` for names, kinds or times that a certificate cannot hold: the caller chose them. */
 export function issueCertificate(delegation: Delegation, key: Signer): Uint8Array {
   const { agent, host, kinds, from, until } = delegation;
-  assert(isPrincipal(agent) && agent.startsWith('agent:'), `"${agent}" is no agent that could delegate`);
-  assert(isPrincipal(host) && host.startsWith('host:'), `"${host}" is no host that could speak for an agent`);
-  assert(kinds.length > 0, 'a certificate for no kind of message says nothing');
+  assert(isPrincipal(agent) && agent.startsWith('agent:'), `"${agent}" is not a valid agent name`);
+  assert(isPrincipal(host) && host.startsWith('host:'), `"${host}" is not a valid host name`);
+  assert(kinds.length > 0, 'a certificate must cover at least one message kind');
   assert(
     Number.isSafeInteger(from) &&
       Number.isSafeInteger(until) &&
       from >= 0 &&
       until > from &&
       until - from <= CERTIFICATE_LIFE_MAX,
-    `a certificate lasts 1 to ${CERTIFICATE_LIFE_MAX} ms, not from ${from} until ${until}`,
+    `a certificate must be valid for 1 to ${CERTIFICATE_LIFE_MAX} ms, got ${from} to ${until}`,
   );
   const head = new Uint8Array(HEAD_BYTES);
   const view = new DataView(head.buffer);
@@ -67,7 +67,7 @@ export type OpenedCertificate =
 export function openCertificate(bytes: Uint8Array, ring: KeyRing, now: Millis): OpenedCertificate {
   const end = bytes.length - SIGNATURE_BYTES;
   if (bytes.length > CERTIFICATE_BYTES_MAX || end < HEAD_BYTES || end !== HEAD_BYTES + bytes[2]! + bytes[3]!) {
-    return refuse('invalid', `${bytes.length} bytes are no certificate`);
+    return refuse('invalid', `malformed certificate (${bytes.length} bytes)`);
   }
   const body = bytes.subarray(0, end);
   const id = body.subarray(4, 4 + KEY_ID_BYTES);
@@ -75,15 +75,15 @@ export function openCertificate(bytes: Uint8Array, ring: KeyRing, now: Millis): 
   if (bad !== null) return { ok: false, refusal: bad };
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const [layout, bits] = [body[0]!, body[1]!];
-  if (layout !== 1 || bits === 0 || bits >= 1 << KINDS.length) return refuse('invalid', 'a certificate of another layout');
+  if (layout !== 1 || bits === 0 || bits >= 1 << KINDS.length) return refuse('invalid', 'unsupported certificate format');
   const [from, until] = [Number(view.getBigUint64(20)), Number(view.getBigUint64(28))];
   if (!Number.isSafeInteger(until) || until <= from || until - from > CERTIFICATE_LIFE_MAX) {
-    return refuse('invalid', `a certificate from ${from} until ${until}: it lasts at most ${CERTIFICATE_LIFE_MAX} ms`);
+    return refuse('invalid', `the certificate is valid from ${from} to ${until}, but the limit is ${CERTIFICATE_LIFE_MAX} ms`);
   }
   const agent = ascii(body.subarray(HEAD_BYTES, HEAD_BYTES + body[2]!));
   const host = ascii(body.subarray(HEAD_BYTES + body[2]!));
-  if (!agent.startsWith('agent:') || !host.startsWith('host:')) return refuse('invalid', 'a certificate with other names');
-  if (ring.memberOf(id) !== agent) return refuse('bad-signature', `the key of ${ring.memberOf(id)} does not speak for ${agent}`);
+  if (!agent.startsWith('agent:') || !host.startsWith('host:')) return refuse('invalid', 'the certificate has invalid names');
+  if (ring.memberOf(id) !== agent) return refuse('bad-signature', `the key of ${ring.memberOf(id)} may not sign for ${agent}`);
   const kinds = KINDS.filter((_, bit) => (bits & (1 << bit)) !== 0);
   return { ok: true, delegation: { agent, host, kinds, from, until }, key: keyText(id) };
 }
@@ -95,13 +95,13 @@ export function speaksFor(
   now: Millis,
 ): Refusal | null {
   const { agent, host, kinds, from, until } = delegation;
-  const may = `${host} for ${agent}`;
+  const may = `the certificate of ${host} for ${agent}`;
   if (said.agent !== agent || said.host !== host) {
-    return { reason: 'bad-signature', detail: `${said.host} spoke for ${said.agent} by a certificate of ${may}` };
+    return { reason: 'bad-signature', detail: `${said.host} sent a message as ${said.agent} using ${may}` };
   }
-  if (!kinds.includes(said.kind)) return { reason: 'denied', detail: `${may}: messages of kind ${said.kind} are not delegated` };
-  if (now < from - SKEW) return { reason: 'bad-signature', detail: `${may}: not before ${from - now} ms from now` };
-  if (now >= until + SKEW) return { reason: 'expired', detail: `${may} ended ${now - until} ms ago: renew the certificate` };
+  if (!kinds.includes(said.kind)) return { reason: 'denied', detail: `${may} does not cover messages of kind ${said.kind}` };
+  if (now < from - SKEW) return { reason: 'bad-signature', detail: `${may} is not valid for another ${from - now} ms` };
+  if (now >= until + SKEW) return { reason: 'expired', detail: `${may} expired ${now - until} ms ago: renew it` };
   return null;
 }
 

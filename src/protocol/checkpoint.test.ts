@@ -53,7 +53,7 @@ describe('a signed checkpoint', () => {
   it('does not open with another key, also one of the same name, and keeps beside it the signature of a witness', () => {
     const other = { name, publicKey: publicKey.map((byte) => byte ^ 1) };
     expect(openNote(note, [other], verifies, sha256)).toMatchObject({
-      detail: expect.stringContaining('none of the known keys'),
+      detail: expect.stringContaining('no known key signed it'),
     });
     const witnessed = `${note}— witness ${Buffer.alloc(68).toString('base64')}\n`;
     expect(openNote(witnessed, [signer], verifies, sha256)).toMatchObject({ ok: true, checkpoint });

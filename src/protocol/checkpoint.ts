@@ -72,14 +72,14 @@ export function checkpointText({ origin, size, root, at }: Checkpoint): string {
 }
 
 export function signNote(text: string, signer: NoteSigner, hash: Hash): string {
-  assert(NAME.test(signer.name), `"${signer.name}" cannot sign: a key's name has no blanks and no +`);
+  assert(NAME.test(signer.name), `invalid signer name "${signer.name}": it must not contain spaces or +`);
   const signature = base64(concat(keyHash(signer, hash), signer.sign(utf8(text))));
   return `${text}\n— ${signer.name} ${signature}\n`;
 }
 
 /** The note with one more signature. What it says must have been checked before: see `witness.ts`. */
 export function countersign(note: string, witness: NoteSigner, at: Millis, hash: Hash): string {
-  assert(NAME.test(witness.name) && witness.witness === true, `"${witness.name}" is no witness`);
+  assert(NAME.test(witness.name) && witness.witness === true, `"${witness.name}" is not a valid witness`);
   const seconds = Math.floor(at / 1000);
   const text = note.slice(0, note.lastIndexOf('\n\n') + 1);
   const time = new Uint8Array(TIME_BYTES);
@@ -133,7 +133,7 @@ export function openNote(
   hash: Hash,
 ): OpenedNote {
   const parsed = parseNote(note);
-  if (parsed === null) return { ok: false, detail: 'it is no checkpoint in a signed note' };
+  if (parsed === null) return { ok: false, detail: 'it is not a checkpoint in signed-note format' };
   const { checkpoint, text, signatures } = parsed;
   let signedBy: NoteKey | null = null;
   const witnesses: Countersignature[] = [];
@@ -143,13 +143,13 @@ export function openNote(
     const seconds = key.witness === true ? secondsOf(signature) : 0;
     const [signed, tag] =
       key.witness === true ? [countersigned(text, seconds), signature.subarray(TIME_BYTES)] : [utf8(text), signature];
-    if (!verify(key.publicKey, signed, tag)) return { ok: false, detail: `the signature of ${name} does not fit its text` };
+    if (!verify(key.publicKey, signed, tag)) return { ok: false, detail: `the signature of ${name} does not match the text` };
     if (key.witness === true) witnesses.push({ name, at: seconds * 1000 });
     else signedBy ??= key;
   }
   if (signedBy !== null) return { ok: true, checkpoint, key: signedBy, witnesses };
   const names = signatures.map(({ name }) => name).join(', ');
-  return { ok: false, detail: `none of the known keys signed it, only ${names}` };
+  return { ok: false, detail: `no known key signed it (signed by ${names})` };
 }
 
 function secondsOf(signature: Uint8Array): number {

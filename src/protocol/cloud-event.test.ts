@@ -154,7 +154,7 @@ describe('a CloudEvent', () => {
     ['1970-01-01T00:00:00+01:00', null],
   ])('reads the time %s', (time, millis) => {
     const got = read({ ...foreign, time });
-    if (millis === null) expect(got).toMatch(/its time is no time of RFC 3339/);
+    if (millis === null) expect(got).toMatch(/its time is not an RFC 3339 time/);
     else expect(got).toMatchObject({ time: millis });
   });
 
@@ -162,40 +162,40 @@ describe('a CloudEvent', () => {
     [
       'an attribute that an envelope cannot keep',
       { ...foreign, partitionkey: 'a' },
-      /the attribute "partitionkey", which an envelope cannot keep/,
+      /the attribute "partitionkey" is not supported/,
     ],
     ['binary data', { ...foreign, data_base64: 'AA==' }, /the attribute "data_base64"/],
     ['another version', { ...foreign, specversion: '0.3' }, /specversion is not 1.0/],
     ['another content type', { ...foreign, datacontenttype: 'text/xml' }, /datacontenttype is not application\/json/],
-    ['two names for its deed', { ...foreign, id: 'A234-1234', idempotencykey: 'a' }, /its id is its key/],
+    ['two names for its deed', { ...foreign, id: 'A234-1234', idempotencykey: 'a' }, /omit it to use the id as the key/],
     ['a cause of another making', { ...foreign, causation: 'A234-1234' }, /an id is not 32 hexadecimal digits/],
     ['no source', { ...foreign, source: undefined }, /its source is missing/],
-    ['an empty type', { ...foreign, type: '' }, /its type is no text, or empty/],
+    ['an empty type', { ...foreign, type: '' }, /its type is empty or not a string/],
     [
       'a schema that is no hash',
       { ...foreign, dataschema: 'https://example/schema.json' },
       /dataschema does not begin with nih:/,
     ],
-    ['a priority of 4', { ...foreign, priority: 4 }, /its priority or routing is none/],
-    ['a number where text belongs', { ...foreign, ttl: 30 }, /its ttl is no text/],
-    ['a number with a leading zero', { ...foreign, ttl: '030' }, /its ttl is no decimal number/],
-    ['a counter above 48 bits', { ...foreign, sequence: '281474976710656' }, /its sequence is no decimal number/],
+    ['a priority of 4', { ...foreign, priority: 4 }, /its priority or routing is invalid/],
+    ['a number where text belongs', { ...foreign, ttl: 30 }, /its ttl is empty or not a string/],
+    ['a number with a leading zero', { ...foreign, ttl: '030' }, /its ttl is not a decimal string/],
+    ['a counter above 48 bits', { ...foreign, sequence: '281474976710656' }, /its sequence is not a decimal string/],
     ['half a coordination', { ...foreign, arrival: '2026-11-20T19:30:00Z' }, /its verb is missing/],
     ['a coordination without its arrival', { ...foreign, verb: 'act' }, /the attribute "verb"/],
-    ['too much confidence', { ...event, confidence: 1001 }, /its coordination is none/],
-    ['a list that is none', { ...foreign, approvals: '{"a":1}' }, /its approvals is no JSON list/],
+    ['too much confidence', { ...event, confidence: 1001 }, /its coordination attributes are invalid/],
+    ['a list that is none', { ...foreign, approvals: '{"a":1}' }, /its approvals is not a JSON list/],
     ['a control character', { ...foreign, subject: 'a\u0007' }, /a control character/],
     ['a name of 1,025 characters', { ...foreign, subject: 'x'.repeat(1025) }, /longer than 1024/],
-    ['a list', [foreign], /is a JSON object/],
+    ['a list', [foreign], /must be a JSON object/],
     ['a key twice', `{"specversion":"1.0","specversion":"1.0"}`, /twice in one object/],
-    ['a number that no double holds', `${JSON.stringify(foreign).slice(0, -1)},"data":1e999}`, /no finite number/],
+    ['a number that no double holds', `${JSON.stringify(foreign).slice(0, -1)},"data":1e999}`, /not a finite number/],
     ['data that is too deep', { ...foreign, data: JSON.parse('['.repeat(64) + ']'.repeat(64)) as unknown }, /deeper than 64/],
   ])('is refused with %s', (_, what, why) => {
     expect(read(what)).toMatch(why);
   });
 
   it.each<[string, Partial<Envelope>, RegExp]>([
-    ['a payload that JSON would change', { data: { at: new Date(0) } }, /no plain object/],
+    ['a payload that JSON would change', { data: { at: new Date(0) } }, /not a plain object/],
     ['a payload with a hole', { data: [undefined] }, /undefined/],
     [
       'a payload that its reader would refuse',

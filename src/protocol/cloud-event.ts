@@ -46,10 +46,12 @@ const SPANS = [
 /** `invalid`: it holds what a CloudEvent cannot say, or breaks a limit of foreign JSON that its reader would refuse. */
 export function writeCloudEvent(envelope: Envelope): Result<Uint8Array> {
   const problem = findUnsayable(envelope);
-  if (problem !== null) return refused(`message ${envelope.id} cannot be a CloudEvent: ${problem}`);
+  if (problem !== null) return refused(`message ${envelope.id} cannot be written as a CloudEvent: ${problem}`);
   const bytes = utf8(JSON.stringify(attributesOf(envelope)));
   const broken = findProblem(bytes);
-  return broken === null ? { ok: true, value: bytes } : refused(`message ${envelope.id} cannot be a CloudEvent: ${broken}`);
+  return broken === null
+    ? { ok: true, value: bytes }
+    : refused(`message ${envelope.id} cannot be written as a CloudEvent: ${broken}`);
 }
 
 function attributesOf(envelope: Envelope): Record<string, unknown> {
@@ -96,20 +98,21 @@ function findUnsayable(envelope: Envelope): string | null {
   const { id, correlation, causation, source, type, dataschema, idempotencyKey, approvals, coordination, place } = envelope;
   if (![id, correlation, causation ?? id].every(isId)) return 'an id is not 32 hexadecimal digits';
   if ([source, type, idempotencyKey, place?.host].includes('')) return 'its source, type, place or idempotency key is empty';
-  if (dataschema !== '' && !/^[0-9a-f]{64}$/.test(dataschema)) return 'its schema is not named by a SHA-256';
+  if (dataschema !== '' && !/^[0-9a-f]{64}$/.test(dataschema)) return 'its dataschema is not a SHA-256 hash';
   const names = [source, type, idempotencyKey, place?.host ?? '', ...NAMES.map(([, field]) => envelope[field])];
   if (names.some((name) => name.length > NAME_UNITS_MAX)) return `a name is longer than ${NAME_UNITS_MAX} characters`;
-  if (names.some((name) => UNSAYABLE.test(name))) return 'a name holds a control character or half a surrogate pair';
+  if (names.some((name) => UNSAYABLE.test(name))) return 'a name contains a control character or an unpaired surrogate';
   for (const list of [approvals, coordination?.requires ?? []]) {
-    if (!isNameList(list)) return `a list has more than ${LIST_MAX} names, or one that no message may have`;
+    if (!isNameList(list)) return `a list has more than ${LIST_MAX} names, or an invalid name`;
   }
   const times = [envelope.time, coordination?.targetArrival ?? 0];
   if (!times.every((time) => isWhole(time) && time <= TIME_MAX)) return 'a time is not in the years 1970 to 9999';
   const counters = [place?.epoch ?? 0, ...COUNTERS.map(([, field]) => envelope[field])];
   const wholes = [...counters, ...SPANS.map(([, field]) => coordination?.[field] ?? 0)];
-  if (!wholes.every(isWhole)) return 'a counter or span is no integer in 0..2^48 - 1';
-  if (![0, 1, 2, 3].includes(envelope.priority) || !ROUTINGS.includes(envelope.routing)) return 'its priority or routing is none';
-  if (coordination !== null && !isCoordinated(coordination)) return 'its coordination is none';
+  if (!wholes.every(isWhole)) return 'a counter or duration is not an integer in 0..2^48 - 1';
+  if (![0, 1, 2, 3].includes(envelope.priority) || !ROUTINGS.includes(envelope.routing))
+    return 'its priority or routing is invalid';
+  if (coordination !== null && !isCoordinated(coordination)) return 'its coordination attributes are invalid';
   // Where JSON.stringify would drop or change something, the wire form says no.
   const probe = new Writer();
   if (!ANY_SHAPE.write(envelope.data, probe) || probe.flushText() < 0) return probe.explain();
@@ -152,11 +155,11 @@ export function readCloudEvent(bytes: Uint8Array, now: Millis): Result<Envelope>
   const parsed = parseForeignJson(bytes);
   if (!parsed.ok) return parsed;
   const event = parsed.value;
-  if (typeof event !== 'object' || event === null || Array.isArray(event)) return refused('a CloudEvent is a JSON object');
+  if (typeof event !== 'object' || event === null || Array.isArray(event)) return refused('a CloudEvent must be a JSON object');
   const taken = new Attributes(event as Readonly<Record<string, Json>>);
   const envelope = envelopeOf(taken, now);
   const problem = taken.problem ?? taken.unknown() ?? findUnsayable(envelope);
-  return problem === null ? { ok: true, value: envelope } : refused(`a CloudEvent was refused: ${problem}`);
+  return problem === null ? { ok: true, value: envelope } : refused(`invalid CloudEvent: ${problem}`);
 }
 
 function envelopeOf(from: Attributes, now: Millis): Envelope {
@@ -170,7 +173,9 @@ function envelopeOf(from: Attributes, now: Millis): Envelope {
   const foreign = isOurs ? null : namesOfForeign(source, { id: theirs, isTimed, finer });
   const id = foreign?.id ?? (theirs as Id);
   if (foreign !== null && from.has('idempotencykey'))
-    from.refuse('it has an idempotencykey, and no time of ours or an id that is not 32 hexadecimal digits: its id is its key');
+    from.refuse(
+      'idempotencykey requires an id of 32 hexadecimal digits and a time in whole milliseconds; omit it to use the id as the key',
+    );
   const schema = from.text('dataschema', '');
   if (schema !== '' && !schema.startsWith(SCHEMA_PREFIX)) from.refuse(`its dataschema does not begin with ${SCHEMA_PREFIX}`);
   return {
@@ -231,9 +236,7 @@ class Attributes {
   /** An attribute that nobody asked for has no place in an envelope. */
   unknown(): string | null {
     const name = Object.keys(this.#event).find((each) => !this.#asked.has(each));
-    return name === undefined
-      ? null
-      : `it has the attribute "${name.slice(0, 100)}", which an envelope cannot keep: leave it out`;
+    return name === undefined ? null : `the attribute "${name.slice(0, 100)}" is not supported: remove it`;
   }
 
   any(name: string): Json {
@@ -249,7 +252,7 @@ class Attributes {
     const value = this.any(name);
     if (value === null && otherwise !== undefined) return otherwise;
     if (typeof value === 'string' && value !== '') return value;
-    this.refuse(`its ${name} is ${value === null ? 'missing' : 'no text, or empty'}`);
+    this.refuse(`its ${name} is ${value === null ? 'missing' : 'empty or not a string'}`);
     return '';
   }
 
@@ -257,26 +260,26 @@ class Attributes {
     const value = this.any(name);
     if (value === null) return otherwise;
     if (typeof value === 'number') return value;
-    this.refuse(`its ${name} is no number`);
+    this.refuse(`its ${name} is not a number`);
     return otherwise;
   }
 
   counter(name: string): number {
     const value = this.text(name, '0');
     if (/^(0|[1-9][0-9]{0,14})$/.test(value) && Number(value) <= WHOLE_MAX) return Number(value);
-    this.refuse(`its ${name} is no decimal number in 0..2^48 - 1, as text`);
+    this.refuse(`its ${name} is not a decimal string in 0..2^48 - 1`);
     return 0;
   }
 
   instant(name: string): Instant {
     const instant = instantOf(this.text(name));
-    if (instant === null) this.refuse(`its ${name} is no time of RFC 3339 to the nanosecond, 1970 to 9999`);
+    if (instant === null) this.refuse(`its ${name} is not an RFC 3339 time from 1970 to 9999 with at most nanosecond precision`);
     return instant ?? { time: 0, finer: '' };
   }
 
   time(name: string): number {
     const { time, finer } = this.instant(name);
-    if (finer !== '') this.refuse(`its ${name} is finer than a millisecond`);
+    if (finer !== '') this.refuse(`its ${name} is more precise than a millisecond`);
     return time;
   }
 
@@ -284,7 +287,7 @@ class Attributes {
     const text = this.text(name, '[]');
     const parsed = parseForeignJson(utf8(text));
     if (parsed.ok && isNameList(parsed.value)) return parsed.value;
-    this.refuse(`its ${name} is no JSON list of at most ${LIST_MAX} names`);
+    this.refuse(`its ${name} is not a JSON list of at most ${LIST_MAX} names`);
     return [];
   }
 

@@ -32,7 +32,7 @@ describe('a registry of contracts', () => {
     expect(() => registry.add(make('a.event.a.v1', 0, { b: Type.String() }))).toThrow('raise minor');
     expect(() => registry.add(make('a.event.a.v1'), 7)).toThrow('has the number 4096, not 7');
     expect(() => registry.add(make('b.event.b.v1'), FLEET_CONTRACTS_FROM)).toThrow('belongs to a.event.a.v1');
-    expect(() => registry.add(make('b.event.b.v1'), CONTRACT_NUMBER_MAX + 1)).toThrow('no number of a contract');
+    expect(() => registry.add(make('b.event.b.v1'), CONTRACT_NUMBER_MAX + 1)).toThrow('not a valid contract number');
     registry.add(make('b.event.b.v1'), CONTRACT_NUMBER_MAX);
   });
 });
@@ -62,7 +62,7 @@ describe('two hosts that meet', () => {
       refusal: { reason: 'unknown-contract', detail: expect.stringContaining('only v2') },
     });
     expect(byNumber.get(503)).toMatchObject({
-      refusal: { detail: expect.stringContaining('no contract z.event.z.v1 is known here') },
+      refusal: { detail: expect.stringContaining('unknown contract z.event.z.v1') },
     });
   });
 

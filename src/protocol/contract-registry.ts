@@ -47,14 +47,17 @@ export class ContractRegistry {
       const same = known.hash === contract.hash && known.minor === contract.minor;
       assert(
         same,
-        `${contract.type} is registered with hash ${known.hash.slice(0, 12)}, not ${contract.hash.slice(0, 12)}: raise minor`,
+        `${contract.type} is already registered with hash ${known.hash.slice(0, 12)}, not ${contract.hash.slice(0, 12)}: raise minor`,
       );
       const at = this.#numbers.get(contract.type);
       assert(number === undefined || number === at, `${contract.type} has the number ${at}, not ${number}`);
       return;
     }
     const at = number ?? this.#next;
-    assert(Number.isInteger(at) && at >= 1 && at <= CONTRACT_NUMBER_MAX, `${contract.type}: ${at} is no number of a contract`);
+    assert(
+      Number.isInteger(at) && at >= 1 && at <= CONTRACT_NUMBER_MAX,
+      `${contract.type}: ${at} is not a valid contract number`,
+    );
     const holder = this.#byNumber.get(at);
     assert(holder === undefined, `the number ${at} of ${contract.type} belongs to ${holder?.type}`);
     this.#byType.set(contract.type, contract);
@@ -95,15 +98,19 @@ export class ContractRegistry {
       const wellFormed =
         TYPE.test(type) && HASH.test(hash) && Number.isSafeInteger(minor) && minor >= 0 && Number.isInteger(number);
       if (!wellFormed || number < 1 || number > CONTRACT_NUMBER_MAX || byNumber.has(number) || seen.has(type))
-        return refuse(`the list of contracts names ${JSON.stringify(type).slice(0, 100)} (number ${number}) twice or wrongly`);
+        return refuse(
+          `the contract list has a duplicate or invalid entry for ${JSON.stringify(type).slice(0, 100)} (number ${number})`,
+        );
       seen.add(type);
       const own = this.#byType.get(type);
       if (own === undefined) byNumber.set(number, { how: 'unknown', refusal: this.unknown(type) });
       else if (own.hash === hash && own.minor === minor) byNumber.set(number, { how: 'same', contract: own });
       else if (own.minor !== minor) byNumber.set(number, { how: 'projected', contract: own });
       else {
-        const detail = `${type} minor ${minor} has hash ${own.hash.slice(0, 12)} here and ${hash.slice(0, 12)} there`;
-        return refuse(`${detail}: one of the two changed without a new version; skein contracts check says which it needs`);
+        const detail = `${type} minor ${minor} has hash ${own.hash.slice(0, 12)} on this host and ${hash.slice(0, 12)} on the other`;
+        return refuse(
+          `${detail}: the contract changed without a new version; run skein contracts check to see which version it needs`,
+        );
       }
     }
     return { ok: true, byNumber };
@@ -116,8 +123,8 @@ export class ContractRegistry {
     const known = others.map((each) => `v${each.version}`).join(', ');
     const detail =
       known === ''
-        ? `no contract ${type.slice(0, 200)} is known here: register it, or do not send it to this host`
-        : `${type} is not known here, only ${known}: send one of those, or upgrade this host`;
+        ? `unknown contract ${type.slice(0, 200)}: register it, or do not send it to this host`
+        : `this host does not know ${type}, only ${known}: send one of those, or upgrade this host`;
     return { reason: 'unknown-contract', detail };
   }
 }

@@ -111,7 +111,7 @@ describe('the version of a contract', () => {
     const hashes = [0, 1, 2].map((minor) => defineContract('a.event.b.v1', S, { minor }).hash);
     expect(new Set(hashes).size).toBe(3);
     expect(defineContract('a.event.b.v1', S).hash).toBe(hashes[0]);
-    expect(() => defineContract('a.event.b.v1', S, { minor: -1 })).toThrow('minor -1');
+    expect(() => defineContract('a.event.b.v1', S, { minor: -1 })).toThrow('minor must be a non-negative integer, got -1');
   });
 
   it('does not change with words for people, but with a property that is called like one', () => {
@@ -127,12 +127,14 @@ describe('the version of a contract', () => {
 
 describe('the terms of a contract', () => {
   it('are refused when the ttl is no range', () => {
-    expect(() => defineContract('a.event.b.v1', Order, { ttlMin: 5000, ttlMax: 1000 })).toThrow('ttl 5000..1000 ms is no range');
+    expect(() => defineContract('a.event.b.v1', Order, { ttlMin: 5000, ttlMax: 1000 })).toThrow(
+      'ttlMin (5000 ms) must be between 1 and ttlMax (1000 ms)',
+    );
   });
 
   it('are refused when they order or deduplicate by a field that does not exist', () => {
-    expect(() => defineContract('a.event.b.v1', Order, { orderingKey: 'account' })).toThrow('account is no field');
-    expect(() => defineContract('a.event.b.v1', Order, { idempotency: 'toString' })).toThrow('toString is no field');
+    expect(() => defineContract('a.event.b.v1', Order, { orderingKey: 'account' })).toThrow('account is not a field');
+    expect(() => defineContract('a.event.b.v1', Order, { idempotency: 'toString' })).toThrow('toString is not a field');
     expect(defineContract('a.event.b.v1', Order, { idempotency: 'symbol' }).idempotency).toBe('symbol');
   });
 });

@@ -8,26 +8,33 @@ import { type Checker, checking } from './schema.ts';
 
 export type ContractKind = 'intent' | 'event' | 'state' | 'audit' | 'dlq';
 
+/** The delivery options of a contract. All of them are part of its hash. */
 export interface ContractTerms {
-  /** Raised by every change that leaves both sides of version N able to talk: see `evolution`. */
+  /** Raise it for each compatible change within one version. Default: 0. */
   readonly minor: number;
-  /** ephemeral: at least once while the sender lives; durable: in the sender's outbox until acknowledged. */
+  /** `durable` (default): kept in the sender's outbox until acknowledged. `ephemeral`: delivered while the sender runs. */
   readonly durability: 'ephemeral' | 'durable';
+  /** How much the journal keeps of these messages for replay. Default: `full`. */
   readonly journal: 'full' | 'window' | 'none';
+  /** `each`: every message carries its author's signature. Otherwise only its frame is authenticated. Default: `frame`. */
   readonly signing: 'each' | 'frame' | 'session';
-  /** gated: refused without an approval that names the decision and the policy hash. */
+  /** `gated`: rejected unless it carries an approval from the active policy. Default: `open`. */
   readonly risk: 'open' | 'gated';
-  /** Field of the payload by which messages are kept in order, or null. */
+  /** The payload field by which messages are kept in order. Default: null. */
   readonly orderingKey: string | null;
-  /** `id`: every message is new; a field name: the same value is the same deed. */
+  /** The payload field that identifies duplicates if the sender gives no idempotency key. Default: `id`, the message id. */
   readonly idempotency: string;
+  /** The shortest allowed time to live, in ms. Default: 1. */
   readonly ttlMin: Millis;
+  /** The longest allowed time to live, in ms. Default: 24 hours. */
   readonly ttlMax: Millis;
-  /** Handling time promised, in ms. */
+  /** Target median handling latency, in ms. Default: 1. */
   readonly p50: Millis;
+  /** Target 95th-percentile handling latency, in ms. Default: 10. */
   readonly p95: Millis;
 }
 
+/** A message type: its name, JSON Schema and delivery options. Create one with `defineContract`. */
 export interface Contract<T = unknown> extends ContractTerms {
   /** `domain.kind.name.vN`. */
   readonly type: string;
@@ -36,12 +43,11 @@ export interface Contract<T = unknown> extends ContractTerms {
   readonly name: string;
   readonly version: number;
   readonly schema: TSchema;
-  /** SHA-256 of the canonical schema and terms without words for people, 64 hexadecimal digits; computed when first asked for. */
+  /** SHA-256 of the schema and options, without annotations such as `description`, as 64 hexadecimal digits. */
   readonly hash: string;
-  /** What a producer must satisfy: exactly the schema, which is closed where its objects say `additionalProperties: false`. Compiled at
-   *  the first call, about a millisecond. */
+  /** Whether the value matches the schema. The validator is compiled on the first call. */
   check(value: unknown): value is T;
-  /** Why `check` said no: at most ten findings, each `path: message`. Slow path. */
+  /** Why `check` failed: at most ten findings, each `path: message`. */
   explain(value: unknown): readonly string[];
 }
 
@@ -61,22 +67,40 @@ const DEFAULTS: ContractTerms = {
 
 const NAME = /^([a-z][a-z0-9-]*)\.(intent|event|state|audit|dlq)\.([a-z][a-z0-9-]*)\.v([1-9][0-9]*)$/;
 
-/** Throws `InvariantError` for a name that is not `domain.kind.name.vN`. Define once, at module load: the hash and the checker wait until they are asked for. */
+/**
+ * Defines a message type. Call it once, when the module loads.
+ *
+ * @param type - `domain.kind.name.vN`, where kind is `intent`, `event`, `state`, `audit` or `dlq`.
+ * @param schema - The JSON Schema of the payload, usually built with `Type`. Numbers in the schema must be integers.
+ * @param terms - Delivery options. By default messages are durable and live for up to 24 hours.
+ * @throws `InvariantError` if the name, the schema or an option is invalid.
+ * @example
+ * ```ts
+ * const Order = Type.Object({ order_id: Type.String() }, { additionalProperties: false });
+ * const Ship = defineContract('shop.intent.ship.v1', Order, { idempotency: 'order_id' });
+ * ```
+ */
 export function defineContract<S extends TSchema>(
   type: string,
   schema: S,
   terms: Partial<ContractTerms> = {},
 ): Contract<Static<S>> {
   const match = NAME.exec(type);
-  assert(match, `a contract is named domain.kind.name.vN, not "${type}"`);
+  assert(
+    match,
+    `invalid contract name "${type}": expected domain.kind.name.vN, where kind is intent, event, state, audit or dlq`,
+  );
   const [, domain, kind, name, version] = match;
   const full = { ...DEFAULTS, ...terms };
-  assert(full.ttlMin >= 1 && full.ttlMin <= full.ttlMax, `${type}: ttl ${full.ttlMin}..${full.ttlMax} ms is no range`);
+  assert(
+    full.ttlMin >= 1 && full.ttlMin <= full.ttlMax,
+    `${type}: ttlMin (${full.ttlMin} ms) must be between 1 and ttlMax (${full.ttlMax} ms)`,
+  );
   for (const field of [full.orderingKey, full.idempotency]) {
     const known = field === null || field === 'id' || Object.hasOwn((schema as { properties?: object }).properties ?? {}, field);
-    assert(known, `${type}: ${field} is no field of its schema, so it can neither order nor deduplicate`);
+    assert(known, `${type}: ${field} is not a field of its schema, so it cannot be the ordering or idempotency key`);
   }
-  assert(Number.isSafeInteger(full.minor) && full.minor >= 0, `${type}: minor ${full.minor} is no whole number`);
+  assert(Number.isSafeInteger(full.minor) && full.minor >= 0, `${type}: minor must be a non-negative integer, got ${full.minor}`);
   refuseFractions(schema, type);
   const named = { type, domain: domain!, kind: kind as ContractKind, name: name!, version: Number(version), schema };
   return Object.freeze(Object.assign(new Meaning<Static<S>>(type, schema, full), full, named));
@@ -120,7 +144,7 @@ class Meaning<T> {
 /** A schema with fractions has no canonical text: said when it is defined, not when somebody first asks for its hash. */
 function refuseFractions(value: unknown, type: string): void {
   if (typeof value === 'number')
-    assert(Number.isSafeInteger(value), `${type}: canonical JSON holds safe integers only, not ${value}`);
+    assert(Number.isSafeInteger(value), `${type}: numbers in a schema must be safe integers, got ${value}`);
   if (typeof value === 'object' && value !== null) for (const each of Object.values(value)) refuseFractions(each, type);
 }
 

@@ -71,7 +71,7 @@ describe('JSON of foreigners', () => {
 
   it('has no key that would change what an object is, by whatever spelling', () => {
     for (const key of ['__proto__', 'constructor', 'prototype', '\\u005f_proto__', 'con\\u0073tructor']) {
-      expect(parse(`[{"a":{"${key}":1}}]`)).toMatch(/a key named (__proto__|constructor|prototype)/);
+      expect(parse(`[{"a":{"${key}":1}}]`)).toMatch(/the key (__proto__|constructor|prototype) is not allowed/);
     }
     expect(parse('["__proto__",{"a":"constructor"}]')).toMatchObject({ value: ['__proto__', { a: 'constructor' }] });
   });
@@ -92,7 +92,7 @@ describe('JSON of foreigners', () => {
       '"\\',
       '{"\\ud8',
     ]) {
-      expect(parse(text), text).toMatch(/^invalid: a JSON document was refused/);
+      expect(parse(text), text).toMatch(/^invalid: invalid JSON document/);
     }
     for (const bytes of [
       [0x22, 0xff, 0x22],

@@ -28,7 +28,7 @@ export function parseForeignJson(bytes: Uint8Array): Result<Json> {
 }
 
 function refused(detail: string): Result<never> {
-  return { ok: false, refusal: { reason: 'invalid', detail: `a JSON document was refused: ${detail}` } };
+  return { ok: false, refusal: { reason: 'invalid', detail: `invalid JSON document: ${detail}` } };
 }
 
 /**
@@ -84,11 +84,11 @@ function endOfString(bytes: Uint8Array, start: number): number | string {
     at += 1;
     if (bytes[at] !== LETTER_U) continue;
     const unit = hex4(bytes, at + 1);
-    if (unit < 0) return 'it has an escape that is none';
+    if (unit < 0) return 'it has an invalid escape sequence';
     if (unit >= 0x80) length += unit < 0x800 || (unit & 0xf800) === 0xd800 ? 1 : 2; // half of a pair is half of four bytes
     at += 4;
   }
-  return 'a string does not end';
+  return 'a string is not terminated';
 }
 
 function hex4(bytes: Uint8Array, at: number): number {
@@ -108,10 +108,10 @@ function keyProblem(literal: Uint8Array, keys: Set<string>): string | null {
   try {
     key = JSON.parse(fromUtf8(literal)); // also takes back escapes: "\u005f_proto__" is that key too
   } catch {
-    return 'a key is no text';
+    return 'a key is not a valid string';
   }
-  if (typeof key !== 'string') return 'a key is no text';
-  if (isForbiddenKey(key)) return `it has a key named ${key}`;
+  if (typeof key !== 'string') return 'a key is not a valid string';
+  if (isForbiddenKey(key)) return `the key ${key} is not allowed`;
   if (keys.has(key)) return `it has the key "${key.slice(0, 100)}" twice in one object`;
   if (keys.size === KEYS_MAX) return `an object has more than ${KEYS_MAX} keys`;
   keys.add(key);

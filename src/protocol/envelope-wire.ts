@@ -88,7 +88,7 @@ function write(to: Writer, envelope: Envelope, table: WireTable, start: number):
   const routing = ROUTINGS.indexOf(envelope.routing);
   const { priority } = envelope;
   if (routing < 0 || !(priority === 0 || priority === 1 || priority === 2 || priority === 3)) {
-    return to.refuse(`it has the routing ${envelope.routing} and the priority ${priority}`);
+    return to.refuse(`its routing (${envelope.routing}) or priority (${priority}) is invalid`);
   }
   if (!to.reserve(HEAD_BYTES_MAX + 2 * (approvals.length + requires))) return false;
   const { bytes } = to;
@@ -187,7 +187,7 @@ function putCoordination(to: Writer, coordination: Coordination): boolean {
   const verb = VERBS.indexOf(coordination.verb);
   const expectation = TRINARIES.indexOf(coordination.expectation);
   if (verb < 0 || expectation < 0)
-    return to.refuse(`it has the verb ${coordination.verb} and expects ${coordination.expectation}`);
+    return to.refuse(`its verb (${coordination.verb}) or expectation (${coordination.expectation}) is invalid`);
   if (!Number.isInteger(confidence) || confidence < 0 || confidence > 1000) {
     return to.refuse(`its confidence is ${confidence}, not an integer in 0..1000`);
   }
@@ -208,7 +208,7 @@ function putCoordination(to: Writer, coordination: Coordination): boolean {
 /** 32 lower-case hexadecimal digits as 16 bytes. */
 function putId(to: Writer, at: number, id: string): boolean {
   if (id.length === 32 && hexInto(id, to.bytes, at)) return true;
-  return to.refuse(`"${id.slice(0, 40)}" is no id of 32 hexadecimal digits`);
+  return to.refuse(`"${id.slice(0, 40)}" is not an id of 32 hexadecimal digits`);
 }
 
 function appendId(to: Writer, id: string): boolean {
@@ -222,7 +222,7 @@ function appendWhole(to: Writer, value: number): boolean {
 }
 
 function putWhole(to: Writer, at: number, value: number): boolean {
-  if (!Number.isInteger(value) || value < 0 || value > WHOLE_MAX) return to.refuse(`${value} is no integer in 0..2^48 - 1`);
+  if (!Number.isInteger(value) || value < 0 || value > WHOLE_MAX) return to.refuse(`${value} is not an integer in 0..2^48 - 1`);
   putU16(to.bytes, at, Math.floor(value / 0x1_0000_0000));
   putU32(to.bytes, at + 2, value >>> 0);
   return true;
@@ -233,7 +233,7 @@ function putLength(to: Writer, at: number, name: string): boolean {
   putU16(to.bytes, at, name.length);
   if (name === '') return true;
   if (name.length > NAME_UNITS_MAX) return to.refuse(`a name has ${name.length} characters, the limit is ${NAME_UNITS_MAX}`);
-  return !endsInHalf(name) || to.refuse('a name holds half a surrogate pair');
+  return !endsInHalf(name) || to.refuse('a name contains an unpaired surrogate');
 }
 
 function appendName(to: Writer, name: string): boolean {
@@ -321,14 +321,12 @@ export class WireMessage {
     const names = numbers + u32(this.#bytes, start + 10);
     const text = names + u16(this.#bytes, start + 8);
     const end = start + this.length;
-    if (!(text <= end)) return corrupt('its parts are longer than the whole');
+    if (!(text <= end)) return corrupt('its parts exceed its declared length');
     const shape = number === 0 ? ANY_SHAPE : this.#table.at(number)?.shape;
-    if (shape === undefined) return corrupt(`its contract number ${number} was not agreed`);
+    if (shape === undefined) return corrupt(`its contract number ${number} was not negotiated`);
     const from = new Reader(this.#bytes, numbers, names, text, end);
     const value = shape.read(from);
-    return from.isDone
-      ? { ok: true, value }
-      : corrupt(from.problem === '' ? 'its payload is longer than its form' : from.problem);
+    return from.isDone ? { ok: true, value } : corrupt(from.problem === '' ? 'its payload has trailing data' : from.problem);
   }
 
   envelope(): Result<Envelope> {
@@ -377,15 +375,15 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   const hasCorrelation = (more & HAS_CORRELATION) !== 0;
   const hasCoordination = (flags & HAS_COORDINATION) !== 0;
   const entry = table.at(number);
-  if (number !== 0 && entry === undefined) return `its contract number ${number} was not agreed`;
+  if (number !== 0 && entry === undefined) return `its contract number ${number} was not negotiated`;
   const lists = listsAt(start, flags, more);
   const approvals = (more & HAS_LISTS) === 0 ? 0 : bytes[lists]!;
   const requires = (more & HAS_LISTS) === 0 ? 0 : bytes[lists + 1]!;
-  if (!hasCoordination && requires > 0) return 'it needs capabilities for nothing';
+  if (!hasCoordination && requires > 0) return 'it requires capabilities but has no coordination';
   if (approvals > LIST_MAX || requires > LIST_MAX) return `a list is longer than ${LIST_MAX}`;
   const names = numbersAt(bytes, start) + u32(bytes, start + 10);
   const length = u16(bytes, start + 8);
-  if (!(names + length <= start + u32(bytes, start))) return 'its names are longer than the whole';
+  if (!(names + length <= start + u32(bytes, start))) return 'its names exceed its declared length';
   const ids = 16 * (1 + (hasCorrelation ? 1 : 0) + (hasCause ? 1 : 0));
   for (let i = 0; i < ids; i++) {
     const byte = bytes[start + ID_AT + i]!;
@@ -405,7 +403,7 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   const subject = from.next(u16(bytes, start + 28));
   const shared = bytes[start + 32]!;
   if (shared > source.length || (shared > 0 && source.charCodeAt(shared - 1) >= 0x80))
-    return 'its audience begins with more than its source has';
+    return 'the prefix that its audience shares with its source is longer than the source';
   const rest = from.next(u16(bytes, start + 30));
   const audience = shared === 0 ? rest : source.substring(0, shared) + rest;
   if (audience.length > NAME_UNITS_MAX) return `its audience is longer than ${NAME_UNITS_MAX} characters`;
@@ -423,7 +421,7 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   let coordination: Coordination | null = null;
   if (hasCoordination) {
     coordination = readCoordination(bytes, at, requires, from);
-    if (coordination === null) return 'its coordination is none';
+    if (coordination === null) return 'its coordination is invalid';
     at += COORDINATION_BYTES + 2 * requires;
   }
   let place: Place | null = null;
@@ -434,7 +432,7 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   }
   const type = entry === undefined ? named(true) : entry.contract.type;
   const dataschema = entry === undefined ? named(true) : entry.contract.hash;
-  if (!from.isDone) return 'its names do not have the lengths that it states';
+  if (!from.isDone) return 'its names do not have their declared lengths';
   return {
     id,
     source,

@@ -1,6 +1,6 @@
 /**
  * The message as hosts and rooms see it: a CloudEvent 1.0.2 with the attributes a fleet needs.
- * Frozen and decoded; bytes, signatures and frames belong to the codec. Source: DESIGN of the fleet, seed 3 (2.4).
+ * Frozen and decoded; bytes, signatures and frames belong to the codec.
  */
 import { type Id, type Millis, type Priority, sha256Hex, sortedJson } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
@@ -10,7 +10,7 @@ export type Routing = 'direct' | 'broadcast' | 'scatter-gather' | 'pipeline';
 export type Verb = 'observe' | 'orient' | 'decide' | 'act' | 'record' | 'sync';
 export type Trinary = 'ready' | 'conflict' | 'transit';
 
-/** What a coordinated arrival adds to a message (seed 3). All times in milliseconds of host time. */
+/** What a coordinated arrival adds to a message. All times in milliseconds of host time. */
 export interface Coordination {
   readonly targetArrival: Millis;
   readonly window: Millis;
@@ -31,36 +31,43 @@ export interface Place {
   readonly epoch: number;
 }
 
+/** A message as an actor receives it: the payload in `data`, and CloudEvents 1.0.2 attributes with extensions. */
 export interface Envelope<T = unknown> {
   readonly id: Id;
-  /** `agent:<realm>/<path>` or `host:<realm>/<host>`: a name, never an address. */
+  /** The sender: `agent:<realm>/<path>` or `host:<realm>/<host>`. */
   readonly source: string;
   /** The contract, `domain.kind.name.vN`. */
   readonly type: string;
+  /** When it was sent, in ms since the Unix epoch. */
   readonly time: Millis;
   readonly subject: string;
   /** Hash of the contract that the producer used. */
   readonly dataschema: string;
   readonly data: T;
+  /** Shared by all messages of one operation. */
   readonly correlation: Id;
+  /** The id of the message that caused this one, or null. */
   readonly causation: Id | null;
-  /** The sender's own name for the deed; the same as `id` where it gives none: see `deedOf`. */
+  /** The sender's key for deduplication. Equal to `id` if the sender gave none. */
   readonly idempotencyKey: string;
+  /** Time to live, in ms. */
   readonly ttl: Millis;
+  /** 0 (control and replies) to 3 (bulk). */
   readonly priority: Priority;
+  /** The receiver: a host, an agent or a group. */
   readonly audience: string;
-  /** Where its sender knows its audience to be; null: the audience itself is where it goes. */
+  /** The host where the sender expects the audience to be; null if the audience is itself an address. */
   readonly place: Place | null;
   readonly routing: Routing;
   readonly keyId: string;
   readonly session: string;
   readonly sequence: number;
   readonly haltEpoch: number;
-  /** Decision ids with the policy hash they were made under. */
+  /** Policy decision ids, each with the hash of the policy that made it. */
   readonly approvals: readonly string[];
   readonly traceparent: string;
   readonly coordination: Coordination | null;
-  /** Commit sequence of the sending host that must be durable before this leaves it; 0 = depends on nothing. */
+  /** The commit of the sending host that must be durable before the message leaves it; 0 for none. */
   readonly dependsOn: number;
 }
 

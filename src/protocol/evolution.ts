@@ -108,7 +108,7 @@ class Side {
   explain(document: unknown, as: 'strict' | 'live'): { readonly path: string; readonly rule: string } {
     const said = as === 'live' ? this.projector.project(document).value : document;
     const [first] = this.#compiled.Errors(said)[1];
-    const rule = first?.message === 'schema is false' ? 'is not known here' : (first?.message ?? 'is refused');
+    const rule = first?.message === 'schema is false' ? 'is not allowed by the schema' : (first?.message ?? 'is rejected');
     return { path: first?.instancePath || '/', rule };
   }
 }
@@ -119,7 +119,7 @@ function included(from: Side, to: Side, as: 'strict' | 'live'): Answer {
   if (malformed !== null) return { answer: 'unsure', path: '/', rule: malformed };
   if (plainText(meaningOf(from.schema)) === plainText(meaningOf(to.schema))) return { answer: 'yes' };
   if (isMisread(from.schema) || isMisread(to.schema))
-    return { answer: 'unsure', path: '/', rule: 'unevaluatedProperties is decided only beside `type: object`' };
+    return { answer: 'unsure', path: '/', rule: 'unevaluatedProperties can only be compared together with `type: object`' };
   const trouble = [...from.of.trouble, ...to.of.trouble];
   let not: NotShown | null = { path: '', rule: trouble[0] ?? '' };
   const part = (of: Bundle): Part[] => [{ schema: of.root, of }];
@@ -154,7 +154,7 @@ function prove(inner: readonly Part[], outer: readonly Part[]): NotShown | null 
     return new Inclusion(new Effort(EFFORT_MAX)).show(inner, outer);
   } catch (error) {
     if (error instanceof Undecided) return { path: '', rule: error.message };
-    if (error instanceof RangeError) return { path: '', rule: 'too many alternatives inside one another' };
+    if (error instanceof RangeError) return { path: '', rule: 'too many nested alternatives' };
     throw error;
   }
 }
@@ -216,17 +216,17 @@ function shrink(document: unknown, refuted: (document: unknown) => boolean): unk
 type TermChange = Evolution['terms'][number];
 
 const TERM_RULES: { readonly [K in keyof ContractTerms]: readonly [bump: Bump, why: string] } = {
-  minor: ['none', 'the number itself'],
+  minor: ['none', 'the minor version number'],
   durability: ['major', 'one side would wait for an acknowledgement that the other does not send'],
-  signing: ['major', 'one side would refuse what the other calls signed'],
-  risk: ['major', 'one side would ask for an approval that the other does not attach'],
+  signing: ['major', "one side would reject the other's signatures"],
+  risk: ['major', 'one side would require an approval that the other does not attach'],
   orderingKey: ['major', 'the same messages would go to different buckets, so their order is lost'],
-  idempotency: ['major', 'one side would take two deeds for one, or one for two'],
-  ttlMin: ['major', 'one side would refuse lifetimes that the other grants'],
-  ttlMax: ['major', 'one side would refuse lifetimes that the other grants'],
-  journal: ['minor', 'replay covers another part'],
-  p50: ['minor', 'another promise, the same messages'],
-  p95: ['minor', 'another promise, the same messages'],
+  idempotency: ['major', 'the two sides would disagree on which messages are duplicates'],
+  ttlMin: ['major', 'one side would reject a ttl that the other allows'],
+  ttlMax: ['major', 'one side would reject a ttl that the other allows'],
+  journal: ['minor', 'replay would cover different messages'],
+  p50: ['minor', 'only the latency target changes'],
+  p95: ['minor', 'only the latency target changes'],
 };
 
 /** Only terms that both sides state are compared. */

@@ -146,7 +146,7 @@ export class Exchange {
 
   attach(address: string, receive: Receive): void {
     const queue = this.#queueOf(address);
-    assert(queue, `${ADDRESSES_MAX} addresses are known here: detach some before ${address} is attached`);
+    assert(queue, `cannot attach ${address}: the bus has reached its limit of ${ADDRESSES_MAX} addresses; detach some first`);
     assert(queue.receive === null, `${address} already has a receiver on this bus`);
     queue.receive = receive;
     this.#reopen(queue);
@@ -176,7 +176,10 @@ export class Exchange {
   join(address: string, to: string): void {
     assertJoinable(address, to);
     const [queue, target] = [this.#queueOf(address), this.#queueOf(to)];
-    assert(queue && target, `${ADDRESSES_MAX} addresses are known here: leave some groups before ${address} joins ${to}`);
+    assert(
+      queue && target,
+      `${address} cannot join ${to}: the bus has reached its limit of ${ADDRESSES_MAX} addresses; leave some groups first`,
+    );
     if (queue.memberOf.has(target)) return;
     queue.memberOf.add(target);
     target.members = [...target.members, queue];
@@ -193,7 +196,7 @@ export class Exchange {
 
   /** Offers what is ready, at most 256 messages to an address. What is sent meanwhile is for the next turn. */
   deliver(now: Millis): void {
-    assert(!this.#delivering, 'a receiver called deliver: it would be called while it is at work');
+    assert(!this.#delivering, 'a receiver must not call deliver: delivery is not reentrant');
     this.#delivering = true;
     const turn = this.#ready;
     this.#ready = [];
@@ -286,7 +289,7 @@ export class Exchange {
 
   #file(queue: Queue, envelope: Envelope): void {
     if (this.#push(queue, envelope)) return;
-    const detail = `${envelope.type} to ${queue.address} found ${queue.lanes.size} messages waiting: send again when it answers`;
+    const detail = `cannot deliver ${envelope.type}: the queue of ${queue.address} is full (${queue.lanes.size} messages); try again later`;
     this.#options.onUndelivered(envelope, { reason: 'overloaded', detail });
   }
 
@@ -297,7 +300,7 @@ export class Exchange {
       return;
     }
     this.#cut(queue);
-    const detail = `${queue.address} had no room for its copy of ${envelope.type} to ${envelope.audience}: it has to read what it missed`;
+    const detail = `${queue.address} missed ${envelope.type} to ${envelope.audience} because its queue is full`;
     this.#options.onUndelivered(envelope, { reason: 'overloaded', detail });
   }
 
@@ -345,15 +348,15 @@ export class Exchange {
       queue,
       grade,
       grade === 'warned'
-        ? 'it takes less than it is sent'
-        : 'it gets a batch for each resume, and what is urgent; cut when its queue is full',
+        ? 'it consumes messages more slowly than they arrive'
+        : 'it now receives only urgent messages and one batch per resume, and is removed from its groups when its queue is full',
     );
   }
 
   #recover(queue: Queue): void {
     if (queue.grade === 'well' || queue.lanes.size > this.#queueMax * RECOVERED_AT) return;
     queue.grade = 'well';
-    this.#notice(queue, 'recovered', 'it has caught up and is sent everything again');
+    this.#notice(queue, 'recovered', 'it has caught up and receives all messages again');
   }
 
   #cut(queue: Queue): void {
@@ -361,7 +364,7 @@ export class Exchange {
     if (left.length === 0) return; // cut before; its last copies are still on their way
     for (const target of left) this.leave(queue.address, target.address);
     const names = left.map(({ address }) => address).join(', ');
-    this.#notice(queue, 'cut', `its queue is full: it left ${names}; join again and read what was missed`);
+    this.#notice(queue, 'cut', `its queue is full, so it was removed from ${names}; rejoin and fetch the missed data`);
   }
 
   #notice(queue: Queue, state: ConsumerNotice['state'], what: string): void {
@@ -372,12 +375,12 @@ export class Exchange {
 
   #expire(queue: Queue, envelope: Envelope, now: Millis): void {
     const late = now - envelope.time - envelope.ttl;
-    const detail = `${envelope.type} to ${queue.address} expired ${late} ms ago (ttl ${envelope.ttl}) before it was taken`;
+    const detail = `${envelope.type} to ${queue.address} expired ${late} ms ago (ttl ${envelope.ttl} ms) before it was delivered`;
     this.#options.onUndelivered(envelope, { reason: 'expired', detail });
   }
 
   #refuseAddress(envelope: Envelope): void {
-    const detail = `${ADDRESSES_MAX} addresses are known here and ${envelope.audience} is not one of them: send again later`;
+    const detail = `cannot queue a message for ${envelope.audience}: the bus has reached its limit of ${ADDRESSES_MAX} addresses; try again later`;
     this.#options.onUndelivered(envelope, { reason: 'unavailable', detail });
   }
 
@@ -432,8 +435,8 @@ export class Exchange {
 
 /** A caller's mistake, wherever the exchange is. */
 export function assertJoinable(address: string, to: string): void {
-  assert(hasMembers(to), `${to} has no members: join a group, a topic or a pool`);
-  assert(!hasMembers(address), `${address} is no address of its own: it cannot be a member of ${to}`);
+  assert(hasMembers(to), `cannot join ${to}: it is not a group, a topic or a pool`);
+  assert(!hasMembers(address), `${address} cannot join ${to}: only an individual address can be a member`);
 }
 
 export function hasMembers(address: string): boolean {

@@ -1,13 +1,10 @@
-/** Bounds and rules of what is built on a bus, beyond what its suite shows. */
+/** Subjects, routes and the exchange, beyond what the conformance suite of a bus covers. */
 import { describe, expect, it } from 'vitest';
 import { Type } from 'typebox';
 import type { Id } from '../kernel/index.ts';
 import { defineContract } from './contract.ts';
 import { type Envelope, makeEnvelope } from './envelope.ts';
 import { Exchange } from './exchange.ts';
-import { Gather } from './gather.ts';
-import { passOn, setOut, stagedSchema, STAGES_MAX } from './itinerary.ts';
-import { Requests } from './requests.ts';
 import { Routes } from './routes.ts';
 import { bucketOf, controlSubject, parseSubject, subjectOf, topicSubject } from './subject.ts';
 
@@ -43,68 +40,6 @@ describe('subjects', () => {
     for (let n = 0; n < 6400; n++) counts[bucketOf(`agent:r/${n}`)]! += 1;
     expect(Math.min(...counts)).toBeGreaterThan(50);
     expect(Math.max(...counts)).toBeLessThan(170);
-  });
-});
-
-describe('requests', () => {
-  it('are at most 1,024, answered by whom they were asked, and refused inside another correlation', () => {
-    const requests = new Requests<number>();
-    for (let n = 0; n < 1024; n++) expect(requests.ask(said(n), 1000 + n, 'host:r/a', n)).toBe(true);
-    expect(requests.ask(said(5000), 1000, null, 0)).toBe(false);
-    const reply = (source: string): Envelope => said(9000, { source, correlation: id(3) });
-    expect(requests.answer(reply('host:r/somebody'))).toEqual({ ok: false, reason: 'denied' });
-    expect(requests.answer(reply('host:r/a'))).toMatchObject({ ok: true, awaited: { context: 3 } });
-    expect(requests.answer(reply('host:r/a'))).toEqual({ ok: false, reason: 'not-found' });
-    expect(requests.expire(1000)).toEqual([]);
-    expect(requests.expire(1010).map(({ context }) => context)).toEqual([0, 1, 2, 4, 5, 6, 7, 8, 9]);
-    expect(requests.next).toBe(1010);
-    expect(() => requests.ask(said(1, { correlation: id(2) }), 0, null, 0)).toThrow(/begin one of its own/);
-  });
-});
-
-describe('a gathering', () => {
-  const gather = (enough: number): Gather<unknown> =>
-    new Gather({ correlation: id(1), invited: ['a', 'b', 'c'], enough, deadline: 100 });
-  const reply = (source: string): Envelope => said(2, { source, correlation: id(1) });
-
-  it('counts a reply in the last instant and none after it, each member once', () => {
-    const asked = gather(2);
-    expect(asked.answer(reply('a'), 100)).toBe('counted');
-    expect(asked.answer(reply('a'), 100)).toBe('again');
-    expect(asked.result(100)).toBeNull();
-    expect(asked.answer(reply('b'), 101)).toBe('late');
-    expect(asked.result(101)).toMatchObject({ verdict: 'short', missing: ['c'], late: ['b'] });
-  });
-
-  it('ends early when all have replied or its owner has enough', () => {
-    const all = gather(1);
-    for (const member of ['a', 'b', 'c']) all.answer(reply(member), 1);
-    expect(all.result(1)).toMatchObject({ verdict: 'complete', missing: [] });
-    const some = gather(1);
-    some.answer(reply('b'), 1);
-    some.close();
-    expect(some.answer(reply('c'), 1)).toBe('late');
-    expect(some.result(1)).toMatchObject({ verdict: 'enough', missing: ['a'], late: ['c'] });
-    expect(() => gather(4)).toThrow(/cannot be enough/);
-  });
-});
-
-describe('a way through stages', () => {
-  const Walk = defineContract('test.intent.walk.v1', stagedSchema(Type.Integer()), { durability: 'ephemeral' });
-  const spoken = { id: id(1), source: 'host:r/a', time: 0, subject: '', ttl: 100 };
-
-  it('goes home after its last stage and nowhere from there, within the life time of its first message', () => {
-    const first = setOut(Walk, { stages: ['host:r/b'], home: 'host:r/a' }, 1, spoken);
-    expect(first).toMatchObject({ audience: 'host:r/b', correlation: id(1), routing: 'pipeline' });
-    const home = passOn(first, Walk, 2, { id: id(2), source: 'host:r/b', time: 60 });
-    expect(home).toMatchObject({ ok: true, envelope: { audience: 'host:r/a', ttl: 40, correlation: id(1), causation: id(1) } });
-    expect(home.ok && Walk.check(home.envelope.data)).toBe(true);
-    const beyond = home.ok && passOn(home.envelope, Walk, 3, { id: id(3), source: 'host:r/a', time: 61 });
-    expect(beyond).toMatchObject({ ok: false, refusal: { reason: 'invalid' } });
-    const late = passOn(first, Walk, 2, { id: id(2), source: 'host:r/b', time: 100 });
-    expect(late).toMatchObject({ ok: false, refusal: { reason: 'expired' } });
-    const stages = Array.from({ length: STAGES_MAX + 1 }, () => 'host:r/b');
-    expect(() => setOut(Walk, { stages, home: 'host:r/a' }, 1, spoken)).toThrow(/pipeline of 65 stages/);
   });
 });
 
@@ -193,7 +128,7 @@ describe('an exchange', () => {
 
   it('refuses members of what has none, and members that are groups', () => {
     const exchange = make();
-    expect(() => exchange.join('host:r/a', 'sk.r.h.b')).toThrow(/has no members/);
-    expect(() => exchange.join('sk.r.g.a', 'sk.r.g.b')).toThrow(/no address of its own/);
+    expect(() => exchange.join('host:r/a', 'sk.r.h.b')).toThrow(/it is not a group, a topic or a pool/);
+    expect(() => exchange.join('sk.r.g.a', 'sk.r.g.b')).toThrow(/only an individual address can be a member/);
   });
 });

@@ -4,7 +4,12 @@
  * below a millisecond stands behind the key.
  */
 import { type Id, sha256Hex } from '../kernel/index.ts';
-import type { Envelope } from './envelope.ts';
+
+/** The fields of an envelope that identify an event. */
+interface EventNames {
+  readonly id: Id;
+  readonly idempotencyKey: string;
+}
 
 export interface ForeignEvent {
   /** Their name for it. */
@@ -15,14 +20,14 @@ export interface ForeignEvent {
 }
 
 /** Ours for the event of this source. */
-export function namesOfForeign(source: string, { id, isTimed, finer }: ForeignEvent): Pick<Envelope, 'id' | 'idempotencyKey'> {
+export function namesOfForeign(source: string, { id, isTimed, finer }: ForeignEvent): EventNames {
   const key = finer === '' ? id : `${id}+${finer}`;
   const said = JSON.stringify([source, key, finer === '' ? isTimed : 'finer']);
   return { id: sha256Hex(said).slice(0, 32) as Id, idempotencyKey: key };
 }
 
 /** null: it is a message of ours. */
-export function foreignOf({ id, source, idempotencyKey: key }: Envelope): ForeignEvent | null {
+export function foreignOf({ id, source, idempotencyKey: key }: EventNames & { readonly source: string }): ForeignEvent | null {
   if (key === id) return null;
   const cut = key.lastIndexOf('+');
   const readings = [

@@ -108,12 +108,12 @@ describe('a message whose lengths lie, under a right tag', () => {
         view.setUint16(start + 59, view.getUint16(start + 59) + 18);
       }),
     ).messages;
-    expect(refusal(names[0]!.head()).detail).toMatch('its names are longer than the whole');
-    expect(refusal(names[0]!.data()).detail).toMatch('its parts are longer than the whole');
+    expect(refusal(names[0]!.head()).detail).toMatch('its names exceed its declared length');
+    expect(refusal(names[0]!.data()).detail).toMatch('its parts exceed its declared length');
     expect(value(names[1]!.envelope())).toEqual(orderNumber(2));
     const numbers = value(bent((view) => view.setUint32(start + 10, 0xffff_ffff))).messages;
     expect(refusal(numbers[0]!.envelope()).reason).toBe('corrupt');
-    expect(refusal(numbers[0]!.data()).detail).toMatch('its parts are longer than the whole');
+    expect(refusal(numbers[0]!.data()).detail).toMatch('its parts exceed its declared length');
   });
 
   it('has no audience of more than 1,024 characters, with what it takes from its source', () => {
@@ -127,11 +127,11 @@ describe('a message whose lengths lie, under a right tag', () => {
   it('ends where the frame ends, and fills it', () => {
     const detail = (length: (real: number) => number): string =>
       refusal(bent((view) => view.setUint32(start, length(view.getUint32(start))))).detail;
-    for (const length of [0, 48, 0x7fff_ffff, 0xffff_ffff]) expect(detail(() => length)).toMatch('is cut off');
-    expect(detail((real) => real + 1)).toMatch('message 1 of 2 is cut off');
-    expect(detail((real) => 2 * real)).toMatch('message 1 of 2 is cut off');
+    for (const length of [0, 48, 0x7fff_ffff, 0xffff_ffff]) expect(detail(() => length)).toMatch('is truncated');
+    expect(detail((real) => real + 1)).toMatch('message 1 of 2 is truncated');
+    expect(detail((real) => 2 * real)).toMatch('message 1 of 2 is truncated');
     expect(refusal(bent((view) => view.setUint16(6, 1))).detail).toMatch('bytes follow its last message');
-    expect(refusal(bent((view) => view.setUint16(6, 3))).detail).toMatch('is cut off');
+    expect(refusal(bent((view) => view.setUint16(6, 3))).detail).toMatch('is truncated');
   });
 });
 
@@ -258,12 +258,12 @@ describe('the limits of a frame', () => {
       /1025 characters, the limit is 1024/,
     ],
     ['64 approvals', { approvals: Array<string>(64).fill('a') }, { approvals: Array<string>(65).fill('a') }, /65 approvals/],
-    ['whole numbers of 48 bits', { sequence: 2 ** 48 - 1 }, { sequence: 2 ** 48 }, /no integer in 0/],
-    ['whole numbers only', { ttl: 1 }, { ttl: 1.5 }, /no integer in 0/],
-    ['no time before 1970', { time: 0 }, { time: -1 }, /no integer in 0/],
-    ['ids', { correlation: idOf(9) }, { correlation: 'order-17' as Envelope['id'] }, /no id of 32/],
-    ['whole characters', { audience: '😀' }, { audience: '\ud83d', subject: '\ude00' }, /half a surrogate pair/],
-    ['four priorities', { priority: 3 }, { priority: 4 as 3 }, /priority 4/],
+    ['whole numbers of 48 bits', { sequence: 2 ** 48 - 1 }, { sequence: 2 ** 48 }, /not an integer in 0/],
+    ['whole numbers only', { ttl: 1 }, { ttl: 1.5 }, /not an integer in 0/],
+    ['no time before 1970', { time: 0 }, { time: -1 }, /not an integer in 0/],
+    ['ids', { correlation: idOf(9) }, { correlation: 'order-17' as Envelope['id'] }, /not an id of 32/],
+    ['whole characters', { audience: '😀' }, { audience: '\ud83d', subject: '\ude00' }, /an unpaired surrogate/],
+    ['four priorities', { priority: 3 }, { priority: 4 as 3 }, /priority \(4\) is invalid/],
     [
       '65,535 bytes of names together',
       { approvals: Array<string>(63).fill('x'.repeat(1024)) },

@@ -148,7 +148,7 @@ function writeHeader(bytes: Uint8Array, header: FrameHeader, count: number, leng
 
 function hostBytes(host: string): Uint8Array {
   const bytes = fromHex(host);
-  assert(bytes !== null && bytes.length === 6, `a host is 12 hexadecimal digits, not "${host}"`);
+  assert(bytes !== null && bytes.length === 6, `a host id must be 12 hexadecimal digits, got "${host}"`);
   return bytes;
 }
 
@@ -166,7 +166,7 @@ export interface Frame {
 export function openFrame(bytes: Uint8Array, table: WireTable, unseal: Unseal): Result<Frame> {
   if (bytes.length > FRAME_BYTES_MAX) return refused('invalid', `it has ${bytes.length} bytes, the limit is ${FRAME_BYTES_MAX}`);
   if (bytes.length < FRAME_HEADER_BYTES || !equalBytes(bytes.subarray(0, 4), MAGIC)) {
-    return refused('corrupt', 'it does not begin like a frame of this layout');
+    return refused('corrupt', 'its header has an unknown format');
   }
   const authentication = FRAME_AUTHENTICATIONS[bytes[4]!];
   if (authentication === undefined) return refused('corrupt', `it has the unknown authentication ${bytes[4]}`);
@@ -176,7 +176,7 @@ export function openFrame(bytes: Uint8Array, table: WireTable, unseal: Unseal): 
   }
   const end = bytes.length - TAG_BYTES[authentication];
   if (u32(bytes, 8) !== bytes.length || end < FRAME_HEADER_BYTES + count * MESSAGE_BYTES_MIN) {
-    return refused('corrupt', `it has ${bytes.length} bytes, which is not what its header says`);
+    return refused('corrupt', `it has ${bytes.length} bytes, which does not match its header`);
   }
   const keyEnd = 16 + KEY_BYTES[authentication];
   const sequence = u32(bytes, 32) * 0x1_0000_0000 + u32(bytes, 36);
@@ -203,7 +203,7 @@ export function openFrame(bytes: Uint8Array, table: WireTable, unseal: Unseal): 
   if (!equalBytes(bytes.subarray(56, 56 + FINGERPRINT_BYTES), table.fingerprint)) {
     return refused(
       'unknown-contract',
-      `host ${header.from} numbers its contracts otherwise than this session: agree on them again`,
+      `host ${header.from} used a different contract table than this session: renegotiate the session`,
     );
   }
   const messages: WireMessage[] = [];
@@ -211,7 +211,7 @@ export function openFrame(bytes: Uint8Array, table: WireTable, unseal: Unseal): 
   while (messages.length < count) {
     const length = end - at < MESSAGE_BYTES_MIN ? 0 : u32(bytes, at);
     if (length < MESSAGE_BYTES_MIN || length > end - at)
-      return refused('corrupt', `message ${messages.length} of ${count} is cut off`);
+      return refused('corrupt', `message ${messages.length} of ${count} is truncated`);
     messages.push(new WireMessage(bytes, at, table));
     at += length;
   }
@@ -220,5 +220,5 @@ export function openFrame(bytes: Uint8Array, table: WireTable, unseal: Unseal): 
 }
 
 function refused(reason: Refusal['reason'], detail: string): { readonly ok: false; readonly refusal: Refusal } {
-  return { ok: false, refusal: { reason, detail: `a frame was refused: ${detail}` } };
+  return { ok: false, refusal: { reason, detail: `invalid frame: ${detail}` } };
 }

@@ -104,20 +104,23 @@ export class HaltLog {
     if (order.epoch !== this.#epoch + 1)
       return no(
         'conflict',
-        `order of epoch ${order.epoch}: epoch ${this.#epoch} was read, so only ${this.#epoch + 1} can follow`,
+        `the halt record is at epoch ${this.#epoch}, so the next order must have epoch ${this.#epoch + 1}, not ${order.epoch}`,
       );
     if (this.#orders.length >= ORDERS_MAX)
-      return no('overloaded', `the halt record holds ${ORDERS_MAX} orders: move it away once all runs stand still`);
+      return no('overloaded', `the halt record is full (${ORDERS_MAX} orders): stop all runs, then move the file away`);
     const formed = orderProblem(order);
     if (formed !== null) return no('invalid', formed);
     if (now !== null && order.kind !== 'halt' && Math.abs(now - order.at) > RESUME_LIFE)
-      return no('expired', `this ${order.kind} was signed ${now - order.at} ms ago: look again, then sign anew`);
+      return no(
+        'expired',
+        `this ${order.kind} was signed ${now - order.at} ms ago and has expired: check the current state and sign it again`,
+      );
     const unsigned = this.#signatureProblem(order, signatures);
     if (unsigned !== null) return no('bad-signature', unsigned);
     const unsound = order.names === null ? null : this.#aboutHalt(order, order.names, signatures);
     if (unsound !== null) return unsound;
     if (order.kind === 'relay') {
-      if (this.#followed === null) return no('denied', 'this halt record follows no other one');
+      if (this.#followed === null) return no('denied', 'this halt record does not follow another one');
       const refused = this.#followed.log.admit(order.relayed!, null);
       if (refused !== null) return refused;
     }
@@ -254,14 +257,14 @@ export class HaltLog {
   }
 
   #signatureProblem(order: HaltOrder, signatures: readonly HaltSignature[]): string | null {
-    if (signatures.length === 0) return `${order.kind} of ${order.scope} is signed by nobody`;
+    if (signatures.length === 0) return `${order.kind} of ${order.scope} is not signed`;
     const bytes = orderBytes(order);
     for (const { role, publicKey, signature } of signatures) {
       const known = this.#authority.signers.some((signer) => signer.role === role && signer.publicKey === publicKey);
       if (!known) return `key ${publicKey.slice(0, 16)} may not sign as ${role} here`;
       const [key, proof] = [fromHex(publicKey), fromHex(signature)];
       if (key === null || proof === null || !verifyIn('halt-order', bytes, proof, key, this.#crypto))
-        return `the signature of ${role} is not over this ${order.kind}`;
+        return `the signature of ${role} does not match this ${order.kind}`;
     }
     return null;
   }
@@ -270,21 +273,26 @@ export class HaltLog {
     const { kind, scope, share } = order;
     const halt = this.#halts.get(names);
     const id = haltId(names);
-    if (halt === undefined) return no('not-found', `there is no ${id}: skein halt --list names the halts`);
-    if (halt.scope !== scope) return no('denied', `${id} is about ${halt.scope}: a ${kind} of ${scope} does not end it`);
-    if (halt.level === 'KILLED') return no('denied', `${id} killed ${scope}: that is for ever`);
+    if (halt === undefined) return no('not-found', `${id} does not exist: list the halts with skein halt --list`);
+    if (halt.scope !== scope) return no('denied', `${id} applies to ${halt.scope}, so a ${kind} of ${scope} does not end it`);
+    if (halt.level === 'KILLED') return no('denied', `${id} killed ${scope}, which cannot be undone`);
     const resumed = this.#resumed.get(names);
     if (kind === 'resume') {
-      if (this.#isTheirs(names)) return no('denied', `${id} was ordered by ${halt.by}: it ends here when it is resumed there`);
-      if (resumed !== undefined) return no('duplicate', `${id} is over already, ${resumed.share} % of ${scope} may go`);
+      if (this.#isTheirs(names)) return no('denied', `${id} was ordered by ${halt.by}: resume it on that machine`);
+      if (resumed !== undefined) return no('duplicate', `${id} was already resumed: ${resumed.share} % of ${scope} may run`);
       if (signatures.every(({ role }) => role === HALTS_ONLY) && !this.#thaws(order, signatures))
-        return no('denied', `this key may halt, not end ${id}`);
+        return no('denied', `this key may only halt, so it cannot resume ${id}`);
       const first = halt.level === 'FROZEN' ? 100 : RESUME_STAGES[0];
-      return share === first ? null : no('denied', `a resume of ${id} begins with ${first} %, not ${share} %`);
+      return share === first ? null : no('denied', `a resume of ${id} must start at ${first} %, not ${share} %`);
     }
-    if (resumed === undefined) return no('denied', `${id} is in force: it has no stages before it was resumed`);
+    if (resumed === undefined) return no('denied', `${id} is still active: resume it before raising its stage`);
     const next = RESUME_STAGES[RESUME_STAGES.indexOf(resumed.share) + 1];
-    return share === next ? null : no('denied', `after ${resumed.share} % of ${id} comes ${next ?? 'nothing'}, not ${share} %`);
+    return share === next
+      ? null
+      : no(
+          'denied',
+          `${id} is at ${resumed.share} %: ${next === undefined ? 'there is no next stage' : `the next stage is ${next} %, not ${share} %`}`,
+        );
   }
 }
 

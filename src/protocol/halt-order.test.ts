@@ -152,11 +152,11 @@ describe('a halt is easy, a resume is hard', () => {
     const of = (resumeNeeds: number, ...signers: (readonly [string, string])[]): string | null =>
       authorityProblem({ resumeNeeds, signers: signers.map(([role, publicKey]) => ({ role, publicKey })) });
     expect(of(1, ['operator', a])).toBe(null);
-    expect(of(1, [HALTS_ONLY, a])).toContain('never be more than 0');
-    expect(of(2, ['risk', a], ['compliance', a])).toContain('never be more than 1');
+    expect(of(1, [HALTS_ONLY, a])).toContain('can provide at most 0');
+    expect(of(2, ['risk', a], ['compliance', a])).toContain('can provide at most 1');
     expect(of(2, ['risk', a], ['risk', b], ['compliance', a])).toBe(null);
-    expect(of(3, ['risk', a], ['ops', a], ['law', a], ['risk', b], ['risk', c])).toContain('never be more than 2');
-    expect(of(1, ['Risk', a])).toContain('small letters');
+    expect(of(3, ['risk', a], ['ops', a], ['law', a], ['risk', b], ['risk', c])).toContain('can provide at most 2');
+    expect(of(1, ['Risk', a])).toContain('lower-case role');
   });
 
   it('names one halt of the same scope: never a wider one, never one that killed, never one that is not there', () => {
@@ -164,7 +164,10 @@ describe('a halt is easy, a resume is hard', () => {
     expect(log.admit(both(resume(2, 1, 'global')), AT)).toMatchObject({ reason: 'denied' });
     expect(log.admit(both(resume(2, 7)), AT)).toMatchObject({ reason: 'not-found' });
     expect(log.admit(one(halt(2, 'run/1', 'KILLED')), AT)).toBe(null);
-    expect(log.admit(both(resume(3, 2)), AT)).toMatchObject({ reason: 'denied', detail: expect.stringContaining('for ever') });
+    expect(log.admit(both(resume(3, 2)), AT)).toMatchObject({
+      reason: 'denied',
+      detail: expect.stringContaining('cannot be undone'),
+    });
   });
 
   it('refuses an old resume: it names its epoch and another halt', () => {

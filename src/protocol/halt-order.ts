@@ -94,30 +94,32 @@ export function orderProblem({
 }: HaltOrder): string | null {
   const texts = [by, reason, from].every((text) => typeof text === 'string' && text.length <= TEXT_MAX);
   if (!texts || typeof scope !== 'string' || !isHaltScope(scope))
-    return 'a halt order says who, why, and a scope such as global or run/12';
-  if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(at) || !Number.isInteger(share)) return 'its numbers are no numbers';
-  if (relayed !== undefined && kind !== 'relay') return 'only a relay passes on an order'; // or it would end a halt in its name
+    return 'a halt order needs an author, a reason and a scope such as global or run/12';
+  if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(at) || !Number.isInteger(share))
+    return 'its epoch, time and share must be integers';
+  if (relayed !== undefined && kind !== 'relay') return 'only a relay order may contain another order'; // or it would end a halt in its name
   if (kind === 'operators' || kind === 'follow' || kind === 'relay') {
     const plain = scope === 'global' && level === null && names === null && share === 0;
-    if (!plain || (kind === 'operators' && authority === undefined)) return 'who may sign is said for everything at once';
-    if (kind === 'relay') return typeof relayed?.order === 'object' ? null : 'it passes on no order';
+    if (!plain || (kind === 'operators' && authority === undefined))
+      return 'an order that changes operators or relays another order must have the global scope and no halt fields';
+    if (kind === 'relay') return typeof relayed?.order === 'object' ? null : 'the relay order contains no order';
     return authority === undefined ? null : authorityProblem(authority);
   }
   const sound =
     kind === 'halt'
       ? level !== null && Object.hasOwn(SEVERITY, level) && names === null && share === 0
       : (kind === 'resume' || kind === 'stage') && level === null && Number.isSafeInteger(names) && RESUME_STAGES.includes(share);
-  return sound ? null : 'it is neither a halt, nor a resume, nor a stage of one';
+  return sound ? null : 'it is not a valid halt, resume or resume stage';
 }
 
 /** Why nobody could be held to these operators; null = they are sound. */
 export function authorityProblem({ signers, resumeNeeds }: HaltAuthority): string | null {
   const formed = signers.every(({ role, publicKey }) => /^[a-z][a-z0-9-]{0,31}$/.test(role) && /^[0-9a-f]{64}$/.test(publicKey));
   if (!formed || signers.length > SIGNERS_MAX)
-    return `an operator is a role in small letters and a public key of 64 hexadecimal digits, ${SIGNERS_MAX} at most`;
+    return `each operator needs a lower-case role and a public key of 64 hexadecimal digits; the limit is ${SIGNERS_MAX} operators`;
   const able = peopleAtOnce(signers.filter(({ role }) => role !== HALTS_ONLY));
   if (Number.isSafeInteger(resumeNeeds) && resumeNeeds >= 1 && resumeNeeds <= able) return null;
-  return `a resume takes ${resumeNeeds} people of different roles, and these could never be more than ${able}`;
+  return `a resume would need ${resumeNeeds} operators with different roles, but these operators can provide at most ${able}`;
 }
 
 /** The most people who can sign together, each as another role: a maximum matching. */

@@ -185,7 +185,9 @@ describe('a handshake', () => {
     expect(reasonOf(run.initiator.receive(reply, T0))).toBe('bad-signature');
     // Not even the responder itself: it says that it speaks 2, signs 1, and the initiator speaks both.
     reply.set(keyB.sign('handshake-reply', concat(run.hello, reply.subarray(0, 124))), 124);
-    expect(run.initiator.receive(reply, T0)).toMatchObject({ refusal: { detail: expect.stringContaining('chose version 1') } });
+    expect(run.initiator.receive(reply, T0)).toMatchObject({
+      refusal: { detail: expect.stringContaining('chose protocol version 1') },
+    });
   });
 
   it('refuses an ephemeral key of low order', () => {

@@ -117,7 +117,7 @@ export class Handshake {
   receive(bytes: Uint8Array, now: Millis): HandshakeStep {
     const phase = this.#phase;
     if (phase.at !== 'done' && now >= this.#began + HANDSHAKE_LIFE) {
-      return no('expired', `the handshake began ${now - this.#began} ms ago: begin again`);
+      return no('expired', `the handshake timed out after ${now - this.#began} ms: reconnect`);
     }
     switch (phase.at) {
       case 'hello':
@@ -127,19 +127,19 @@ export class Handshake {
       case 'finish':
         return this.#accept(phase.agreed, bytes, now);
       case 'done':
-        return no('duplicate', 'this handshake is over: a session is made once');
+        return no('duplicate', 'this handshake has already finished');
     }
   }
 
   /** The responder hears hello. */
   #hear(hello: Uint8Array, now: Millis): HandshakeStep {
     const { crypto: primitives, key, name, contracts } = this.#self;
-    if (hello.length !== HELLO_BYTES || hello[0] !== 1 || hello[3] !== 0) return no('invalid', 'no hello of a handshake');
+    if (hello.length !== HELLO_BYTES || hello[0] !== 1 || hello[3] !== 0) return no('invalid', 'malformed handshake hello');
     const peerKeyId = hello.slice(12, 12 + KEY_ID_BYTES);
     const known = this.#peer(peerKeyId, hello, 44, now);
     if ('refusal' in known) return known;
     if (!equalBytes(hello.subarray(28, 44), whom(name, primitives))) {
-      return no('not-for-me', `${known.peer} wants to talk to another host than ${name}`);
+      return no('not-for-me', `${known.peer} tried to connect to a host other than ${name}`);
     }
     const version = this.#common(hello[1]!, hello[2]!);
     if (version === null) return this.#noVersion(known.peer, hello[1]!, hello[2]!);
@@ -163,20 +163,21 @@ export class Handshake {
   /** The initiator hears reply. */
   #finish(hello: Uint8Array, peer: string, reply: Uint8Array, now: Millis): HandshakeStep {
     const { crypto: primitives, ring, key } = this.#self;
-    if (reply.length !== REPLY_BYTES || reply[0] !== 2) return no('invalid', `no reply of ${peer} to a handshake`);
+    if (reply.length !== REPLY_BYTES || reply[0] !== 2) return no('invalid', `malformed handshake reply from ${peer}`);
     const peerKeyId = reply.slice(12, 12 + KEY_ID_BYTES);
     const known = this.#peer(peerKeyId, reply, 60, now);
     if ('refusal' in known) return known;
-    if (known.peer !== peer) return no('bad-signature', `${known.peer} answered for ${peer}`);
+    if (known.peer !== peer) return no('bad-signature', `expected a reply from ${peer}, but ${known.peer} answered`);
     if (!equalBytes(reply.subarray(28, 60), primitives.hash(hello))) {
-      return no('bad-signature', `${peer} answered to another hello`);
+      return no('bad-signature', `${peer} replied to a different hello`);
     }
     const covered = concat(hello, reply.subarray(0, REPLY_SIGNED_BYTES));
     const bad = ring.verify(peerKeyId, 'handshake-reply', covered, reply.subarray(REPLY_SIGNED_BYTES), now);
     if (bad !== null) return { ok: false, refusal: bad };
     const version = this.#common(reply[2]!, reply[3]!);
     if (version === null) return this.#noVersion(peer, reply[2]!, reply[3]!);
-    if (reply[1] !== version) return no('bad-signature', `${peer} chose version ${reply[1]}, though both speak ${version}`);
+    if (reply[1] !== version)
+      return no('bad-signature', `${peer} chose protocol version ${reply[1]}, although both hosts support ${version}`);
     const shared = primitives.agree(this.#ephemeral.secretKey, reply.subarray(60, 92));
     if (shared === null) return no('bad-signature', `${peer} sent an ephemeral key of low order`);
     const secrets = this.#secrets(shared, hello, reply);
@@ -194,15 +195,15 @@ export class Handshake {
     const { crypto: primitives, ring } = this.#self;
     const { hello, reply, peer, peerKeyId, secrets } = agreed;
     if (finish.length !== FINISH_BYTES || finish[0] !== 3 || (finish[1]! | finish[2]! | finish[3]!) !== 0) {
-      return no('invalid', `no end of the handshake with ${peer}`);
+      return no('invalid', `malformed final handshake message from ${peer}`);
     }
     if (!equalBytes(finish.subarray(4, 36), primitives.hash(reply)))
-      return no('bad-signature', `${peer} ended another handshake`);
+      return no('bad-signature', `${peer} finished a different handshake`);
     const bad = ring.verify(peerKeyId, 'handshake-finish', concat(hello, reply), finish.subarray(36, FINISH_TAGGED_BYTES), now);
     if (bad !== null) return { ok: false, refusal: bad };
     const covered = primitives.hash(concat(hello, reply, finish.subarray(0, FINISH_TAGGED_BYTES)));
     if (!equalBytes(finish.subarray(FINISH_TAGGED_BYTES), primitives.mac(secrets.subarray(64, 96), covered))) {
-      return no('bad-signature', `${peer} does not hold the secret of this handshake`);
+      return no('bad-signature', `${peer} did not prove that it has the session secret`);
     }
     return { ok: true, send: null, session: this.#done(agreed, 'responder', now) };
   }
@@ -217,16 +218,19 @@ export class Handshake {
     const { ring, key, name } = this.#self;
     const peer = ring.memberOf(id);
     if (peer === null || !ring.isActive(id, now)) {
-      return no('bad-signature', `key ${keyText(id)} of ${peer ?? 'nobody known here'} may not begin a session now`);
+      return no('bad-signature', `key ${keyText(id)} of ${peer ?? 'an unknown host'} is not currently valid for a session`);
     }
     const ephemeral = bytes.subarray(ephemeralAt, ephemeralAt + 32);
     if (peer === name || equalBytes(id, key.id) || equalBytes(ephemeral, this.#ephemeral.publicKey)) {
       return no('bad-signature', `${name} was offered a session with itself`);
     }
-    if (!peer.startsWith('host:')) return no('denied', `${peer} is no host: sessions are between hosts`);
+    if (!peer.startsWith('host:')) return no('denied', `${peer} is not a host: only hosts can open sessions`);
     const time = Number(new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getBigUint64(4));
     if (Math.abs(now - time) > HANDSHAKE_LIFE + SKEW) {
-      return no('expired', `${peer} wrote its part of the handshake ${now - time} ms ago: begin again`);
+      return no(
+        'expired',
+        `the handshake message of ${peer} is ${now - time} ms old: check the clocks of both hosts and reconnect`,
+      );
     }
     return { peer };
   }
@@ -239,7 +243,10 @@ export class Handshake {
 
   #noVersion(peer: string, min: number, max: number): HandshakeStep {
     const own = `${this.#versions.min} to ${this.#versions.max}`;
-    return no('invalid', `${peer} speaks versions ${min} to ${max}, this host ${own}: upgrade the older one`);
+    return no(
+      'invalid',
+      `${peer} supports protocol versions ${min} to ${max} and this host supports ${own}: upgrade the older one`,
+    );
   }
 
   #secrets(shared: Uint8Array, hello: Uint8Array, reply: Uint8Array): Uint8Array {

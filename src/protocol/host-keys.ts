@@ -26,7 +26,7 @@ export class HostKeys {
 
   /** `host`: `host:<realm>/<id>`. `seed`: 32 bytes, copied. The ring goes on being fed from the membership log. */
   constructor(host: string, seed: Uint8Array, ring: KeyRing, primitives: Crypto) {
-    assert(host.startsWith('host:'), `"${host}" is no name of a host`);
+    assert(host.startsWith('host:'), `"${host}" is not a valid host name`);
     this.host = host;
     this.#chain = new KeyChain(seed, primitives);
     this.#ring = ring;
@@ -46,10 +46,10 @@ export class HostKeys {
   rotate(member: string, now: Millis): Rotation {
     const current = this.signer(member, now);
     if (this.#ring.keyAt(current.id, now)?.state !== 'active') {
-      return { ok: false, refusal: { reason: 'denied', detail: `${member} has no active key: an authority has to admit it` } };
+      return { ok: false, refusal: { reason: 'denied', detail: `${member} has no active key: an authority must admit it` } };
     }
     if (this.#next(member, now) !== null) {
-      return { ok: false, refusal: { reason: 'duplicate', detail: `the next key of ${member} is announced already` } };
+      return { ok: false, refusal: { reason: 'duplicate', detail: `the next key of ${member} is already announced` } };
     }
     const key = this.#chain.key(member, this.#current(member, now) + 1);
     const from = now + KEY_ANNOUNCED;
@@ -66,7 +66,7 @@ export class HostKeys {
   }
 
   #current(member: string, now: Millis): number {
-    assert(member === this.host || member.startsWith('agent:'), `${this.host} holds no key of ${member}`);
+    assert(member === this.host || member.startsWith('agent:'), `${this.host} has no key for ${member}`);
     let generation = this.#generations.get(member) ?? 0;
     // Past what signs no more (the next one then waits for its admission), and on to a successor whose time has come.
     while (ENDED.has(this.#stateOf(member, generation, now)) || BEGUN.has(this.#stateOf(member, generation + 1, now))) {

@@ -105,18 +105,8 @@ export {
 export { admitMember, revokeKey, succeedKey, type Admission, grantAdmission, requestAdmission } from './membership.ts';
 export { REPLAY_WINDOW, ReplayWindow } from './replay-window.ts';
 export { FrameDoor, type FrameDoorOptions, type FrameSeal, sealInSession, sealSigned } from './seal.ts';
-export { Session, SESSION_FRAMES_MAX, SESSION_ID_BYTES, SESSION_LIFE, type SessionTerms } from './session.ts';
-export {
-  BATCH_MAX,
-  checkInBatch,
-  MESSAGE_SIGNATURE_BYTES,
-  signBatch,
-  type SignedBatch,
-  type SignedRoot,
-  signMessage,
-  verifyMessage,
-  verifyRoot,
-} from './signature.ts';
+export { Session, SESSION_FRAMES_MAX, SESSION_LIFE, type SessionTerms } from './session.ts';
+export { MESSAGE_SIGNATURE_BYTES, signMessage, verifyMessage } from './signature.ts';
 export {
   assertJoinable,
   type ConsumerNotice,
@@ -138,18 +128,6 @@ export {
   topicSubject,
 } from './subject.ts';
 export { Routes } from './routes.ts';
-export { type Answered, type Awaited, replyTo, Requests } from './requests.ts';
-export { Gather, type Gathered, type GatherOptions, type GatherVerdict } from './gather.ts';
-export { type PassedOn, passOn, setOut, type Staged, stagedSchema, STAGES_MAX } from './itinerary.ts';
-export {
-  type Chunk,
-  CHUNK_BYTES_MAX,
-  type ChunkRange,
-  type ChunkRead,
-  type Grant,
-  StreamReader,
-  StreamWriter,
-} from './stream.ts';
 export { HostKeys, type Rotation } from './host-keys.ts';
 export { CLOCK_BOUND_MAX, LEASE_LIFE, LEASE_PERIOD, LeaseKeeper, type LeaseWord, type PermissionLease } from './lease-keeper.ts';
 export {

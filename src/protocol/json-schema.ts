@@ -91,20 +91,20 @@ export function bundle(schema: unknown): Bundle {
   const defs: Record<string, JsonSchema> = {};
   const names = namedParts(source, trouble);
 
-  let malformed = isSchema(source) ? null : 'it is no schema: a schema is an object, true or false';
+  let malformed = isSchema(source) ? null : 'it is not a schema: expected an object, true or false';
   const copy = (part: JsonSchema): JsonSchema => {
     if (typeof part === 'boolean') return part;
     malformed ??= shapeFault(part);
     for (const keyword of ['$dynamicRef', '$recursiveRef'])
-      if (part[keyword] !== undefined) trouble.add(`${keyword} depends on who refers here`);
+      if (part[keyword] !== undefined) trouble.add(`${keyword} is resolved dynamically and cannot be compared`);
     const out = withoutNeighbours(mapSchemas(part, copy));
     if (typeof part.$ref !== 'string') return without(out, ['$id', '$anchor', '$dynamicAnchor', '$schema']);
     const siblings = Object.keys(out).length > 1;
     if (siblings && /draft-0[3-7]/.test(String(isSchemaObject(source) ? source.$schema : '')))
-      trouble.add('before 2019-09 a $ref makes its neighbours void');
+      trouble.add('keywords beside $ref are ignored in drafts before 2019-09');
     const target = resolve(part.$ref);
     if (target === undefined) {
-      trouble.add(`$ref ${part.$ref} leads out of the document`);
+      trouble.add(`$ref ${part.$ref} points outside the document`);
       return without(out, ['$id', '$anchor', '$dynamicAnchor', '$schema']);
     }
     let key = keys.get(target);
@@ -130,7 +130,7 @@ export function bundle(schema: unknown): Bundle {
   };
 
   const root = isSchema(source) ? copy(source) : true;
-  if (malformed === null && circular(root, defs)) malformed = 'a $ref leads back to itself without a step into the document';
+  if (malformed === null && circular(root, defs)) malformed = 'a $ref is circular';
   return { root, defs, trouble: [...trouble], malformed };
 }
 
@@ -164,7 +164,7 @@ function shapeFault(part: SchemaObject): string | null {
     else if (keyword === 'multipleOf') fits = typeof value === 'number' && value > 0;
     else if (WORDS.includes(keyword)) fits = typeof value === 'string';
     else if (keyword === 'type') fits = [value].flat().every((name) => TYPES.includes(name as string));
-    if (!fits) return `${keyword}: ${JSON.stringify(value)?.slice(0, 60)} is not what this keyword takes`;
+    if (!fits) return `${keyword}: ${JSON.stringify(value)?.slice(0, 60)} is not a valid value for this keyword`;
   }
   return null;
 }
@@ -228,7 +228,7 @@ function namedParts(source: JsonSchema, trouble: Set<string>): Map<string, JsonS
     if (typeof part.$id === 'string') {
       names.set(part.$id, part);
       if (!top && JSON.stringify(part).includes('"$ref":"#'))
-        trouble.add(`$id ${part.$id} gives the references inside another base`);
+        trouble.add(`$id ${part.$id} changes the base of the references inside it`);
     }
     mapSchemas(part, (each) => (visit(each, false), each));
     for (const holder of HOLDERS) {

@@ -32,7 +32,7 @@ export class KeyHistory {
   /** Takes the next entry, written at that time. Answers why it does not hold, null when it does. */
   next(body: Uint8Array, at: Millis): string | null {
     const fact = factOf(body);
-    if (fact === null) return 'it says nothing about a key';
+    if (fact === null) return 'it is not a key record';
     if ('checkpoints' in fact) {
       this.checkpoints = fact.checkpoints;
       return null;

@@ -150,7 +150,7 @@ describe('a membership record', () => {
       },
       authority,
     );
-    expect(ring.apply(record, T0)?.detail).toContain('does not hold it');
+    expect(ring.apply(record, T0)?.detail).toContain('not signed by the new key');
   });
 
   it('of a succession comes from the active key of the same member, once', () => {

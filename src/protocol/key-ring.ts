@@ -7,7 +7,7 @@
  * verify-only is kept for ever, for old entries of a ledger. What is said *now* under such a key is accepted for an overlap only,
  * because a message may live as long as its ttl: signed before the change, it is not lost to it.
  * Times of the log are times of its entries, never a time that a signer claims: a stolen key can claim any.
- * Source: NIST SP 800-57 part 1, 5.3.4 (states); seed 3, 9.1 (30 days).
+ * Source: NIST SP 800-57 part 1, 5.3.4 (states).
  */
 import { assert, type Millis } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
@@ -108,7 +108,7 @@ export class KeyRing {
   /** Reads the next record of the log, of an entry with this time. Null: it holds from now on. The ring is unchanged by a refusal. */
   apply(bytes: Uint8Array, at: Millis): Refusal | null {
     const signerId = membershipSigner(bytes);
-    if (signerId === null) return { reason: 'invalid', detail: `${bytes.length} bytes are no membership record` };
+    if (signerId === null) return { reason: 'invalid', detail: `malformed membership record (${bytes.length} bytes)` };
     const signer = this.#entries.get(keyText(signerId));
     if (signer === undefined || stateOf(signer, at) !== 'active') {
       const state = signer === undefined ? 'unknown' : stateOf(signer, at);
@@ -128,7 +128,7 @@ export class KeyRing {
         return no('denied', `${signer.member} may not revoke a key of ${member}`);
       }
       const since = signer.authority ? from : Math.max(from, at); // nobody disowns what it has said itself
-      if (entry.revokedFrom <= since) return no('duplicate', `key ${keyText(record.about)} of ${member} is revoked already`);
+      if (entry.revokedFrom <= since) return no('duplicate', `key ${keyText(record.about)} of ${member} is already revoked`);
       entry.revokedFrom = since; // an earlier time only: a revocation is never taken back
       if (!this.#suspects.has(member))
         this.#suspects.set(
@@ -138,19 +138,19 @@ export class KeyRing {
       return null;
     }
     const id = keyText(newKeyId(record, this.#crypto));
-    if (this.#entries.has(id)) return no('duplicate', `key ${id} of ${this.#entries.get(id)!.member} is known already`);
-    if (this.#entries.size >= KEYS_MAX) return no('overloaded', `the ring holds ${KEYS_MAX} keys: start a new realm`);
+    if (this.#entries.has(id)) return no('duplicate', `key ${id} of ${this.#entries.get(id)!.member} is already registered`);
+    if (this.#entries.size >= KEYS_MAX) return no('overloaded', `the key ring is full (${KEYS_MAX} keys): create a new realm`);
     const start = Math.max(from, at); // what is not in the log yet has not begun
     if (until <= start || until - start > KEY_LIFE_MAX) {
-      return no('invalid', `a key of ${member} from ${start} until ${until}: at most ${KEY_LIFE_MAX} ms`);
+      return no('invalid', `a key of ${member} is valid from ${start} to ${until}, but the limit is ${KEY_LIFE_MAX} ms`);
     }
     if (kind === 'admitted' && !signer.authority) return no('denied', `${signer.member} may not admit ${member}`);
     if (kind === 'succeeded') {
       const previous = this.#entries.get(keyText(record.about));
       if (previous !== signer || signer.member !== member || signer.authority) {
-        return no('denied', `${signer.member} may not hand over a key of ${member}`);
+        return no('denied', `${signer.member} may not rotate a key of ${member}`);
       }
-      if (signer.succeeded) return no('conflict', `key ${keyText(record.about)} of ${member} has a successor already`);
+      if (signer.succeeded) return no('conflict', `key ${keyText(record.about)} of ${member} already has a successor`);
       signer.succeeded = true;
       signer.until = Math.min(signer.until, start);
     }
@@ -223,7 +223,7 @@ export class KeyRing {
     const refused = this.#refuses(entry, id, at);
     if (refused !== null) return refused;
     if (verifyIn(context, bytes, signature, entry.publicKey, this.#crypto)) return null;
-    return no('bad-signature', `the signature of ${entry.member} over a ${context} does not hold`);
+    return no('bad-signature', `the ${context} signature of ${entry.member} is invalid`);
   }
 
   #refuses(entry: Entry, id: Uint8Array, at: Millis): Refusal | null {
@@ -232,12 +232,10 @@ export class KeyRing {
       case 'active':
         return null;
       case 'pending':
-        return at >= entry.from - SKEW
-          ? null
-          : no('bad-signature', `${whose} is not active before ${entry.from - at} ms from now`);
+        return at >= entry.from - SKEW ? null : no('bad-signature', `${whose} is not active for another ${entry.from - at} ms`);
       case 'verify-only':
         if (at < entry.until + this.#overlap) return null;
-        return no('expired', `${whose} stopped signing ${at - entry.until} ms ago: sign with its successor`);
+        return no('expired', `${whose} expired ${at - entry.until} ms ago: sign with its successor`);
       case 'revoked':
         return no('bad-signature', `${whose} was revoked`);
     }

@@ -40,7 +40,7 @@ describe('keys from one seed', () => {
     const chain = new KeyChain(SEED, crypto);
     const key = chain.key(HOST, 0);
     chain.wipe();
-    expect(() => key.sign('frame', SEED)).toThrow('signs nothing any more');
+    expect(() => key.sign('frame', SEED)).toThrow('can no longer sign');
     expect(() => chain.key(HOST, 0)).toThrow('was wiped');
     expect(SEED[0]).toBe(7);
   });
@@ -48,10 +48,11 @@ describe('keys from one seed', () => {
   it('are given only to names that hosts and agents have, in generations that fit', () => {
     const chain = new KeyChain(SEED, crypto);
     for (const name of ['a', 'agent:', 'agent:a b', 'agent:ä', `agent:${'x'.repeat(250)}`]) {
-      expect(() => chain.key(name, 0)).toThrow('no name that a key could have');
+      expect(() => chain.key(name, 0)).toThrow('not a valid member name');
     }
     expect(isPrincipal(`agent:${'x'.repeat(249)}`)).toBe(true);
-    for (const generation of [-1, 0.5, 2 ** 32]) expect(() => chain.key(HOST, generation)).toThrow('no u32');
+    for (const generation of [-1, 0.5, 2 ** 32])
+      expect(() => chain.key(HOST, generation)).toThrow('not a 32-bit unsigned integer');
   });
 });
 

@@ -9,7 +9,7 @@
  *
  * The context keeps a signature from meaning something else: what was signed as a frame is no certificate. Hashing first makes
  * a frame of 1 MiB cost one SHA-256 instead of two SHA-512; whoever finds two inputs with one SHA-256 breaks the ledger as well.
- * Sources: RFC 8032, RFC 5869; seed 3, 9.1 (one key pair for each agent).
+ * Sources: RFC 8032, RFC 5869.
  */
 import { assert, concat, hex, utf8 } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
@@ -72,7 +72,7 @@ export class SeedSigner implements Signer {
   }
 
   sign(context: SigningContext, bytes: Uint8Array): Uint8Array {
-    assert(!this.#wiped, `key ${keyText(this.id)} was wiped: it signs nothing any more`);
+    assert(!this.#wiped, `key ${keyText(this.id)} was wiped and can no longer sign`);
     return this.#crypto.sign(this.#secretKey, covered(context, bytes, this.#crypto));
   }
 
@@ -116,9 +116,12 @@ export class KeyChain {
   }
 
   key(member: string, generation: number): Signer {
-    assert(isPrincipal(member), `"${member}" is no name that a key could have: agent:<realm>/<path>`);
-    assert(Number.isInteger(generation) && generation >= 0 && generation < 2 ** 32, `generation ${generation} is no u32`);
-    assert(!this.#wiped, 'the seed of this host was wiped: nothing follows from it any more');
+    assert(isPrincipal(member), `"${member}" is not a valid member name: expected agent:<realm>/<path>`);
+    assert(
+      Number.isInteger(generation) && generation >= 0 && generation < 2 ** 32,
+      `generation ${generation} is not a 32-bit unsigned integer`,
+    );
+    assert(!this.#wiped, 'the seed of this host was wiped, so no more keys can be derived');
     const place = `${generation} ${member}`;
     const known = this.#keys.get(place);
     if (known !== undefined) return known;

@@ -7,7 +7,7 @@
  *   holder ──read at T──▶ everybody     until = T + 2 s, by a clock that states a bound of at most 250 ms; the bound is taken off
  *   host   ──asked at M──▶ holder ──▶ answer   until = M + 2 s, by its monotonic clock alone
  *
- * Pure: times come in, the question to send goes out. Source: research on halts, G1; decisions 036 and 037.
+ * Pure: times come in, the question to send goes out.
  */
 import type { Millis, MonotonicMillis } from '../kernel/index.ts';
 

@@ -98,10 +98,11 @@ export class Meeting {
   hear(bytes: Uint8Array, now: Millis): Result<MeetingStep> {
     const kind = KINDS[bytes[4]! - 1];
     const content = bytes.subarray(RECORD_HEAD_BYTES);
-    if (kind === undefined || (bytes[5]! | bytes[6]! | bytes[7]!) !== 0) return no('invalid', 'no record of a meeting');
+    if (kind === undefined || (bytes[5]! | bytes[6]! | bytes[7]!) !== 0)
+      return no('invalid', 'malformed connection setup record');
     if (kind === 'refusal') return { ok: false, refusal: toldRefusal(bytes) };
     if (kind === 'contracts') {
-      if (this.#theirs !== null) return no('invalid', 'a second list of contracts');
+      if (this.#theirs !== null) return no('invalid', 'received a second contract list');
       this.#theirs = content.slice();
       return this.#conclude(null);
     }
@@ -117,11 +118,11 @@ export class Meeting {
     const [session, theirs] = [this.#session, this.#theirs];
     if (session === null || theirs === null) return { ok: true, value: { send, met: null } };
     if (!equalBytes(this.#self.crypto.hash(theirs), session.peerContracts))
-      return no('bad-signature', `the list of contracts is not the one that ${session.peer} signed`);
+      return no('bad-signature', `the contract list is not the one that ${session.peer} signed`);
     const read = parseForeignJson(theirs);
     if (!read.ok) return read;
     const identities = readIdentities(read.value);
-    if (identities === null) return no('invalid', `${session.peer} sent no list of contracts`);
+    if (identities === null) return no('invalid', `${session.peer} sent no valid contract list`);
     const agreed = this.#self.contracts.meet(identities);
     if (!agreed.ok) return { ok: false, refusal: { ...agreed.refusal, detail: `${session.peer}: ${agreed.refusal.detail}` } };
     const understood = new Map<string, Understanding>();
@@ -148,7 +149,7 @@ function partOf(self: MeetingSelf, now: Millis) {
 
 function record(kind: RecordKind, content: Uint8Array): Uint8Array {
   const length = RECORD_HEAD_BYTES + content.length;
-  assert(length <= RECORD_BYTES_MAX, `a list of contracts takes ${length} bytes, the limit is ${RECORD_BYTES_MAX}`);
+  assert(length <= RECORD_BYTES_MAX, `the contract list has ${length} bytes, the limit is ${RECORD_BYTES_MAX}`);
   const bytes = new Uint8Array(length);
   bytes.set(MAGIC);
   bytes[4] = KINDS.indexOf(kind) + 1;
@@ -175,8 +176,8 @@ export function toldRefusal(bytes: Uint8Array): Refusal {
     Json
   >;
   if (typeof reason !== 'string' || !Object.hasOwn(REFUSALS, reason) || typeof detail !== 'string')
-    return { reason: 'invalid', detail: 'the other host refused and did not say why' };
-  return { reason: reason as Refusal['reason'], detail: `the other host says: ${detail.slice(0, DETAIL_MAX)}` };
+    return { reason: 'invalid', detail: 'the other host rejected the connection without a reason' };
+  return { reason: reason as Refusal['reason'], detail: `the other host reported: ${detail.slice(0, DETAIL_MAX)}` };
 }
 
 function no(reason: Refusal['reason'], detail: string): { readonly ok: false; readonly refusal: Refusal } {

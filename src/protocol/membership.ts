@@ -92,8 +92,8 @@ function write(record: Membership, signer: Signer, holder: Signer | null): Uint8
 }
 
 function bodyOf({ kind, member, from, until, publicKey, about }: Membership, signerId: Uint8Array): Uint8Array {
-  assert(isPrincipal(member), `"${member}" is no name of a member`);
-  assert(Number.isSafeInteger(from) && Number.isSafeInteger(until) && from >= 0, `from ${from} until ${until} are no times`);
+  assert(isPrincipal(member), `"${member}" is not a valid member name`);
+  assert(Number.isSafeInteger(from) && Number.isSafeInteger(until) && from >= 0, `${from} to ${until} is not a valid time range`);
   const head = new Uint8Array(HEAD_BYTES);
   const view = new DataView(head.buffer);
   head[0] = 1;
@@ -120,12 +120,12 @@ export function readMembership(bytes: Uint8Array, signerKey: Uint8Array, primiti
   const end = bodyBytes(bytes);
   const body = bytes.subarray(0, end);
   const signature = bytes.subarray(end, end + SIGNATURE_BYTES);
-  if (!verifyIn('membership', body, signature, signerKey, primitives)) return { why: 'the signature does not hold' };
+  if (!verifyIn('membership', body, signature, signerKey, primitives)) return { why: 'the signature is invalid' };
   const kind = KINDS[body[1]! - 1]!;
   const publicKey = body.slice(36, 68);
   const about = body.slice(68, HEAD_BYTES);
   if (kind !== 'revoked' && !verifyIn('possession', body, bytes.subarray(end + SIGNATURE_BYTES), publicKey, primitives)) {
-    return { why: 'the new key did not sign: whoever sent it does not hold it' };
+    return { why: 'the record is not signed by the new key' };
   }
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const [from, until] = [Number(view.getBigUint64(20)), Number(view.getBigUint64(28))];
@@ -134,7 +134,7 @@ export function readMembership(bytes: Uint8Array, signerKey: Uint8Array, primiti
   const empty = kind === 'revoked' ? until === 0 && equalBytes(publicKey, NO_KEY) : true;
   const named = kind === 'admitted' ? equalBytes(about, NO_ID) : !equalBytes(about, NO_ID);
   if (body[2] !== 0 || !isPrincipal(member) || !empty || !named || !Number.isSafeInteger(from) || !Number.isSafeInteger(until)) {
-    return { why: 'a field holds what no record of its kind has' };
+    return { why: 'a field is invalid for this kind of record' };
   }
   return { record: { kind, member, from, until, publicKey, about } };
 }

@@ -14,12 +14,15 @@ export class ReplayWindow {
   /** Why a frame with this number must not be accepted; null: it is new. Numbers are safe integers from 1 on. */
   refuses(sequence: number): Refusal | null {
     if (!Number.isSafeInteger(sequence) || sequence < 1)
-      return { reason: 'invalid', detail: `${sequence} is no sequence number` };
+      return { reason: 'invalid', detail: `${sequence} is not a valid sequence number` };
     if (sequence > this.#highest) return null;
     if (sequence <= this.#highest - REPLAY_WINDOW) {
-      return { reason: 'duplicate', detail: `frame ${sequence} is older than the last ${REPLAY_WINDOW} before ${this.#highest}` };
+      return {
+        reason: 'duplicate',
+        detail: `frame ${sequence} is outside the replay window (the ${REPLAY_WINDOW} frames up to ${this.#highest})`,
+      };
     }
-    return this.#has(sequence) ? { reason: 'duplicate', detail: `frame ${sequence} has come before` } : null;
+    return this.#has(sequence) ? { reason: 'duplicate', detail: `frame ${sequence} was already received` } : null;
   }
 
   /** After `refuses` said null and the tag held. */

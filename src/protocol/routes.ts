@@ -12,7 +12,7 @@ export class Routes {
   readonly #max: number;
 
   constructor(max: number = ROUTES_MAX) {
-    assert(max >= 1, `a table of ${max} routes knows no way`);
+    assert(max >= 1, `a routing table needs a capacity of at least 1, got ${max}`);
     this.#max = max;
   }
 

@@ -58,7 +58,15 @@ const builders = {
   Unsafe: (schema: Schema) => schema,
 };
 
-/** The builders that contracts use. */
+/**
+ * Builders for contract schemas, compatible with TypeBox: `Any`, `Array`, `Boolean`, `Enum`, `Integer`, `Literal`, `Null`,
+ * `Number`, `Object`, `Optional`, `String`, `Union`, `Unknown` and `Unsafe`.
+ *
+ * @example
+ * ```ts
+ * const Sale = Type.Object({ amount: Type.Integer() }, { additionalProperties: false });
+ * ```
+ */
 export const Type: Builders = builders as unknown as Builders;
 
 type Library = Pick<typeof Checking, 'Check' | 'Compile' | 'Errors'>;
@@ -74,6 +82,6 @@ export function provideChecking(from: () => Library): void {
 
 /** The first call takes as long as loading 235 modules; a host calls it before it opens. */
 export function checking(): Library {
-  assert(library !== null || provided !== null, 'nothing here can check a schema: import a runtime first');
+  assert(library !== null || provided !== null, 'no schema validator is loaded: import a runtime first');
   return (library ??= provided!());
 }

@@ -69,7 +69,7 @@ export class FrameDoor {
     if (this.#byPeer.size >= PEERS_MAX && !this.#byPeer.has(session.peer)) this.#forgetGone(session.since);
     const known = this.#byPeer.get(session.peer) ?? [];
     if (known.length === 0 && this.#byPeer.size >= PEERS_MAX) {
-      return { reason: 'overloaded', detail: `${PEERS_MAX} hosts have sessions here: ${session.peer} has to wait` };
+      return { reason: 'overloaded', detail: `cannot open a session with ${session.peer}: the limit is ${PEERS_MAX} hosts` };
     }
     known.push(session);
     for (const old of known.splice(0, Math.max(0, known.length - SESSIONS_PER_PEER))) this.#drop(old);
@@ -82,11 +82,14 @@ export class FrameDoor {
   unseal(claims: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
     const sender = `host:${this.#realm}/${claims.from}`;
     if (claims.to !== null && claims.to !== this.#host) {
-      return { reason: 'not-for-me', detail: `a frame of ${sender} is for host ${claims.to}, not for ${this.#host}` };
+      return { reason: 'not-for-me', detail: `a frame from ${sender} is for host ${claims.to}, not for ${this.#host}` };
     }
     switch (claims.authentication) {
       case 'stub':
-        return { reason: 'bad-signature', detail: `a frame of ${sender} is not sealed: stubs are for simulations` };
+        return {
+          reason: 'bad-signature',
+          detail: `a frame from ${sender} is not authenticated, which is only allowed in simulations`,
+        };
       case 'signature':
         return this.#signed(sender, claims, bytes, tag, now);
       case 'session':
@@ -113,13 +116,14 @@ export class FrameDoor {
     const signedAt = claims.signedAt * 1000;
     // The clock of its sender may be ahead, by the skew at most: such a frame could be from before.
     if (signedAt <= this.#since + SKEW) {
-      const detail = `a frame of ${sender} was signed before this host started, or soon after: send its messages again`;
+      const detail = `a frame from ${sender} was signed before or just after this host started: send its messages again`;
       return { reason: 'unavailable', detail };
     }
-    if (signedAt > now + SKEW) return { reason: 'invalid', detail: `a frame of ${sender} comes from the future` };
+    if (signedAt > now + SKEW)
+      return { reason: 'invalid', detail: `a frame from ${sender} is dated in the future: check the clocks of both hosts` };
     const member = this.#ring.memberOf(key);
     if (member !== null && member !== sender) {
-      return { reason: 'bad-signature', detail: `a frame of ${sender} names a key of ${member}` };
+      return { reason: 'bad-signature', detail: `a frame from ${sender} uses a key of ${member}` };
     }
     const row = `${sender} ${to ?? '*'}`;
     const windows = this.#windows.get(row) ?? new Map<number, ReplayWindow>();
@@ -129,7 +133,7 @@ export class FrameDoor {
     const bad = this.#ring.verify(key, 'frame', bytes, tag, now);
     if (bad !== null) return bad;
     if (!this.#windows.has(row) && this.#windows.size >= 2 * PEERS_MAX) {
-      return { reason: 'overloaded', detail: `${PEERS_MAX} hosts send frames here: ${sender} has to wait` };
+      return { reason: 'overloaded', detail: `cannot accept frames from ${sender}: the limit is ${PEERS_MAX} hosts` };
     }
     windows.set(incarnation, window);
     if (windows.size > INCARNATIONS_PER_PEER) windows.delete(Math.min(...windows.keys()));
@@ -147,14 +151,14 @@ export class FrameDoor {
   #inSession(sender: string, claims: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
     const session = this.#sessions.get(hex(claims.key));
     if (session === undefined) {
-      return { reason: 'unavailable', detail: `a frame of ${sender} names a session that is not known here: shake hands again` };
+      return { reason: 'unavailable', detail: `a frame from ${sender} uses an unknown session: repeat the handshake` };
     }
     if (session.peer !== sender || claims.to === null) {
-      return { reason: 'bad-signature', detail: `a frame of ${sender} names a session with ${session.peer}` };
+      return { reason: 'bad-signature', detail: `a frame from ${sender} uses the session with ${session.peer}` };
     }
     // The handshake looked at the key; a member that was revoked since then is out at once.
     return this.#ring.accepts(session.peerKeyId, now) ?? session.receive(claims.sequence, bytes, tag, now);
   }
 }
 
-const TOO_OLD: Refusal = { reason: 'duplicate', detail: 'a frame of an incarnation that is long over' };
+const TOO_OLD: Refusal = { reason: 'duplicate', detail: 'a frame comes from an earlier process of its host' };

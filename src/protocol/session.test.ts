@@ -123,6 +123,6 @@ describe('a session', () => {
     expect(open(right, frame)).toBe('expired');
     expect(open(right, { ...frame, tag: crypto.mac(new Uint8Array(32), frame.bytes) })).toBe('expired');
     expect(left.next(T0)).toBe(null);
-    expect(() => left.tag(frame.bytes)).toThrow('seals nothing');
+    expect(() => left.tag(frame.bytes)).toThrow('can no longer authenticate');
   });
 });

@@ -8,7 +8,6 @@ import type { Crypto } from './crypto.ts';
 import { ReplayWindow } from './replay-window.ts';
 import type { Refusal } from './refusal.ts';
 
-export const SESSION_ID_BYTES: number = 8;
 /** After either of these the sender has to have shaken hands again: a stolen key is worth an hour, not a year. */
 export const SESSION_LIFE: Millis = 60 * 60 * 1000;
 export const SESSION_FRAMES_MAX: number = 2 ** 32;
@@ -77,20 +76,24 @@ export class Session {
 
   /** 32 bytes over a frame that is to be sent. Its bytes must hold session id and sequence number: the tag covers nothing else. */
   tag(bytes: Uint8Array): Uint8Array {
-    assert(!this.#wiped, 'a session that was wiped seals nothing: its keys are zeros');
+    assert(!this.#wiped, 'this session was wiped and can no longer authenticate frames');
     return tagOf(this.#sendKey, bytes, this.#crypto);
   }
 
   /** Accepts a frame once. `sequence` as the bytes say it. Age and window first, because they cost nothing; marked only when the tag holds. */
   receive(sequence: number, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
     if (this.isOver(now)) {
-      return { reason: 'expired', detail: `the session with ${this.peer} is ${now - this.since} ms old: shake hands again` };
+      return {
+        reason: 'expired',
+        detail: `the session with ${this.peer} expired after ${now - this.since} ms: repeat the handshake`,
+      };
     }
-    if (sequence > SESSION_FRAMES_MAX) return { reason: 'invalid', detail: `${this.peer} sent frame ${sequence} of a session` };
+    if (sequence > SESSION_FRAMES_MAX)
+      return { reason: 'invalid', detail: `frame ${sequence} from ${this.peer} exceeds the frame limit of a session` };
     const refused = this.#window.refuses(sequence);
     if (refused !== null) return { reason: refused.reason, detail: `${this.peer}: ${refused.detail}` };
     if (!sameTag(tagOf(this.#receiveKey, bytes, this.#crypto), tag)) {
-      return { reason: 'bad-signature', detail: `the tag of frame ${sequence} from ${this.peer} does not hold` };
+      return { reason: 'bad-signature', detail: `frame ${sequence} from ${this.peer} failed authentication` };
     }
     this.#window.accept(sequence);
     return null;

@@ -49,12 +49,12 @@ export class Speakers {
     if (contract === undefined || !needsOwnSignature(contract) || this.#signatures.has(envelope)) return { ok: true, envelope };
     const author = authorOf(envelope.source);
     if (author !== this.#options.host && !author.startsWith('agent:'))
-      return { ok: false, refusal: { reason: 'denied', detail: `${this.#options.host} holds no key of ${author}` } };
+      return { ok: false, refusal: { reason: 'denied', detail: `${this.#options.host} has no key for ${author}` } };
     const key = this.#options.signer(author, now);
     const signed = { ...envelope, keyId: keyText(key.id) };
     const bytes = signedBytes(signed);
     if (bytes === null) {
-      const detail = `${envelope.type} ${envelope.id} holds what cannot be signed: write amounts as text, not as fractions`;
+      const detail = `${envelope.type} ${envelope.id} contains a value that cannot be signed: write fractional numbers as strings`;
       return { ok: false, refusal: { reason: 'invalid', detail } };
     }
     this.#keep(signed, signMessage(bytes, key));
@@ -72,7 +72,10 @@ export class Speakers {
     if (!opened.ok) return opened.refusal;
     const { delegation } = opened;
     if (delegation.host !== host) {
-      return { reason: 'bad-signature', detail: `${host} showed a certificate of ${delegation.agent} for ${delegation.host}` };
+      return {
+        reason: 'bad-signature',
+        detail: `${host} presented a certificate that ${delegation.agent} issued to ${delegation.host}`,
+      };
     }
     const hosts = this.#delegations.get(delegation.agent) ?? new Map<string, Shown>();
     for (const [other, shown] of hosts) if (now >= shown.delegation.until + SKEW) hosts.delete(other);
@@ -95,7 +98,7 @@ export class Speakers {
         : this.#speaksFor(envelope, host, contract, now);
     if (refusal !== null) return refusal;
     if (own && !isItself && !relays && !source.startsWith('agent:') && !source.startsWith('operator:'))
-      return { reason: 'bad-signature', detail: `${host} brought a message of ${source}, which is another host` };
+      return { reason: 'bad-signature', detail: `${host} sent a message in the name of another host, ${source}` };
     if (signature !== null) this.#keep(envelope, signature);
     return null;
   }
@@ -104,7 +107,11 @@ export class Speakers {
   verify(envelope: Envelope, again: boolean, now: Millis): Refusal | null {
     const { source, keyId } = envelope;
     if (authorOf(source) === this.#options.host) return null;
-    if (!again) return { reason: 'bad-signature', detail: `message ${envelope.id} of ${source} did not come over a session` };
+    if (!again)
+      return {
+        reason: 'bad-signature',
+        detail: `message ${envelope.id} from ${source} did not arrive over an authenticated session`,
+      };
     const id = fromHex(keyId);
     return keyId === '' || id === null ? this.revoked(envelope, now) : this.#options.ring.accepts(id, now);
   }
@@ -115,7 +122,7 @@ export class Speakers {
     if (!ring.hasRevoked) return null;
     const author = authorOf(source);
     if (author === host || !ring.isOut(author, now)) return null;
-    return { reason: 'bad-signature', detail: `message ${id} is of ${author}, which was revoked` };
+    return { reason: 'bad-signature', detail: `message ${id} is from ${author}, which was revoked` };
   }
 
   #keep(envelope: Envelope, signature: Uint8Array): void {
@@ -125,29 +132,29 @@ export class Speakers {
 
   #ownSignature(envelope: Envelope, signature: Uint8Array | null, now: Millis): Refusal | null {
     const author = authorOf(envelope.source);
-    const what = `${envelope.type} ${envelope.id} of ${author}`;
+    const what = `${envelope.type} ${envelope.id} from ${author}`;
     if (signature === null)
       return { reason: 'bad-signature', detail: `${what} needs its own signature: no certificate covers it` };
     const { time, ttl } = envelope;
     if (now > time + ttl + SKEW || time > now + SKEW) {
-      return { reason: 'expired', detail: `${what} was signed ${now - time} ms ago to live ${ttl} ms: sign it again` };
+      return { reason: 'expired', detail: `${what} was signed ${now - time} ms ago and its ttl is ${ttl} ms: sign it again` };
     }
     const bytes = signedBytes(envelope);
-    if (bytes === null) return { reason: 'invalid', detail: `${what} holds what cannot be signed` };
+    if (bytes === null) return { reason: 'invalid', detail: `${what} contains a value that cannot be signed` };
     return verifyMessage(bytes, signature, author, this.#options.ring, now);
   }
 
   #speaksFor(envelope: Envelope, host: string, contract: Contract | undefined, now: Millis): Refusal | null {
     const { source, type } = envelope;
     if (!source.startsWith('agent:'))
-      return { reason: 'bad-signature', detail: `${host} spoke for ${source.slice(0, 200)}, which is somebody else` };
+      return { reason: 'bad-signature', detail: `${host} may not send messages as ${source.slice(0, 200)}` };
     const shown = this.#delegations.get(source)?.get(host);
     if (shown === undefined)
-      return { reason: 'bad-signature', detail: `${host} showed no certificate of ${source.slice(0, 200)}` };
+      return { reason: 'bad-signature', detail: `${host} presented no certificate for ${source.slice(0, 200)}` };
     if (this.#options.ring.isRevoked(shown.key, now))
-      return { reason: 'bad-signature', detail: `${host} spoke for ${source} by key ${shown.key}, which was revoked` };
+      return { reason: 'bad-signature', detail: `${host} sent a message as ${source} using key ${shown.key}, which was revoked` };
     const kind = contract?.kind ?? KIND.exec(type)?.[1];
-    if (kind === undefined) return { reason: 'invalid', detail: `"${type.slice(0, 100)}" is no name of a contract` };
+    if (kind === undefined) return { reason: 'invalid', detail: `"${type.slice(0, 100)}" is not a valid contract name` };
     return speaksFor(shown.delegation, { agent: source, host, kind: kind as Contract['kind'] }, now);
   }
 }

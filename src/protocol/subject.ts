@@ -55,13 +55,13 @@ export function parseSubject(text: string): Subject | null {
 
 export function subjectOf(realm: string, kind: 'host' | 'group' | 'pool', name: string): string {
   for (const token of [realm, name]) {
-    assert(TOKEN.test(token), `"${token}" cannot be part of a subject: 1 to 64 letters, digits, _ or -`);
+    assert(TOKEN.test(token), `"${token}" cannot be part of a subject: use 1 to 64 letters, digits, _ or -`);
   }
   return `sk.${realm}.${LETTERS[kind]}.${name}`;
 }
 
 export function controlSubject(realm: string): string {
-  assert(TOKEN.test(realm), `"${realm}" cannot be part of a subject: 1 to 64 letters, digits, _ or -`);
+  assert(TOKEN.test(realm), `"${realm}" cannot be part of a subject: use 1 to 64 letters, digits, _ or -`);
   return `sk.${realm}.c`;
 }
 

@@ -114,7 +114,7 @@ export class Writer {
   string(value: string): boolean {
     if (value === '') return this.byte(0);
     if (!isShort(value)) return this.refuse('a string is longer than 256 KiB');
-    if (endsInHalf(value)) return this.refuse('a string holds half a surrogate pair');
+    if (endsInHalf(value)) return this.refuse('a string contains an unpaired surrogate');
     this.text += value;
     return this.whole(value.length);
   }
@@ -128,7 +128,7 @@ export class Writer {
     if (this.at + text.length * 3 > this.bytes.length && !this.reserve(utf8Length(text))) return -1;
     const written = utf8Into(text, this.bytes.subarray(this.at));
     if (written !== text.length && /\p{Surrogate}/u.test(text)) {
-      this.refuse('a string holds half a surrogate pair');
+      this.refuse('a string contains an unpaired surrogate');
       return -1;
     }
     this.at += written;
@@ -217,7 +217,7 @@ export class Reader {
     const high = first < 128 ? 0 : this.whole();
     const size = low + high * 64;
     if (size > Number.MAX_SAFE_INTEGER || (first >= 128 && high === 0) || (first === 64 && size === 0)) {
-      this.refuse('a number is too large or not in its one form');
+      this.refuse('a number is too large or not canonically encoded');
       return 0;
     }
     return (first & 64) === 0 ? size : -size;

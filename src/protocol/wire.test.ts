@@ -68,22 +68,22 @@ describe('a payload on the wire', () => {
   it('is refused when it would not come back as it was', () => {
     const Point = Type.Object({ x: Type.Integer(), y: Type.Optional(Type.Integer()) }, { additionalProperties: false });
     const cases: [TSchema, unknown, RegExp][] = [
-      [Point, { x: 1, z: 2 }, /a field that its contract does not know/],
+      [Point, { x: 1, z: 2 }, /a field that its contract does not allow/],
       [Point, { y: 1 }, /the field x is missing/],
-      [Point, [1], /is no object/],
-      [Point, { x: 1.5 }, /is not the integer/],
-      [Point, { x: 2 ** 53 }, /is not the integer/],
-      [Type.Integer({ minimum: 0 }), -1, /is not the whole number/],
-      [Type.Number(), Number.NaN, /no finite number/],
-      [Type.Any(), Number.POSITIVE_INFINITY, /no finite number/],
-      [Type.Any(), [undefined], /undefined, which JSON does not have/],
-      [Type.Any(), { a: new Map() }, /no plain object/],
-      [Type.Any(), JSON.parse('{"__proto__":1}'), /a field named __proto__/],
-      [Type.Record(Type.String(), Type.Integer()), { constructor: 1 }, /a field named constructor/],
-      [Type.String(), 'half \ud800', /half a surrogate pair/],
-      [Type.Array(Type.String()), ['\ud83d', '\ude00'], /half a surrogate pair/],
-      [Type.String(), 'in \ud800 the middle', /half a surrogate pair/],
-      [Type.Union([Type.Literal('a'), Type.Literal('b')]), 'c', /none of those/],
+      [Point, [1], /is not an object/],
+      [Point, { x: 1.5 }, /is not an integer/],
+      [Point, { x: 2 ** 53 }, /is not an integer/],
+      [Type.Integer({ minimum: 0 }), -1, /is not a non-negative integer/],
+      [Type.Number(), Number.NaN, /not a finite number/],
+      [Type.Any(), Number.POSITIVE_INFINITY, /not a finite number/],
+      [Type.Any(), [undefined], /undefined, which JSON does not support/],
+      [Type.Any(), { a: new Map() }, /not a plain object/],
+      [Type.Any(), JSON.parse('{"__proto__":1}'), /the field name __proto__ is not allowed/],
+      [Type.Record(Type.String(), Type.Integer()), { constructor: 1 }, /the field name constructor is not allowed/],
+      [Type.String(), 'half \ud800', /an unpaired surrogate/],
+      [Type.Array(Type.String()), ['\ud83d', '\ude00'], /an unpaired surrogate/],
+      [Type.String(), 'in \ud800 the middle', /an unpaired surrogate/],
+      [Type.Union([Type.Literal('a'), Type.Literal('b')]), 'c', /not one of those/],
       [Type.Object({ toString: Type.String() }, { additionalProperties: false }), {}, /the field toString is missing/],
     ];
     for (const [schema, value, why] of cases) expect(written(shapeOf(schema), value)).toMatch(why);
@@ -126,7 +126,7 @@ describe('a payload on the wire', () => {
     }
     expect(read(shapeOf(Type.Record(Type.String(), Type.Null())), [0x81, 0x08, 0], '')).toMatch('1025 fields');
     expect(read(ANY_SHAPE, [7, 2, 1, 0, 1, 0], 'aa')).toMatch('the same field twice');
-    expect(read(ANY_SHAPE, [7, 1, 9, 0], '__proto__')).toMatch('a field named __proto__');
+    expect(read(ANY_SHAPE, [7, 1, 9, 0], '__proto__')).toMatch('the field name __proto__ is not allowed');
   });
 });
 
@@ -145,15 +145,15 @@ describe('bytes that nobody wrote', () => {
         Array.from({ length: 40 }, () => 0x80),
       ),
     ).toMatch('too large');
-    expect(read(shapeOf(Type.Integer()), [64])).toMatch('not in its one form');
-    expect(read(shapeOf(Type.Integer()), [0x80, 0])).toMatch('not in its one form');
+    expect(read(shapeOf(Type.Integer()), [64])).toMatch('not canonically encoded');
+    expect(read(shapeOf(Type.Integer()), [0x80, 0])).toMatch('not canonically encoded');
     expect(read(shapeOf(Type.Number()), [0x7f, 0xf8, 0, 0, 0, 0, 0, 0])).toMatch('not finite');
-    expect(read(shapeOf(Type.Boolean()), [2])).toMatch('none of those');
+    expect(read(shapeOf(Type.Boolean()), [2])).toMatch('not one of those');
     expect(read(shapeOf(Type.Union([Type.String(), Type.Integer()])), [2, 0])).toMatch('none of the alternatives');
     expect(read(shapeOf(Type.Object({ a: Type.Optional(Type.Integer()) }, { additionalProperties: false })), [2])).toMatch(
-      'claims a field',
+      'marked as having a field',
     );
-    expect(read(ANY_SHAPE, [8])).toMatch('unknown kind 8');
+    expect(read(ANY_SHAPE, [8])).toMatch('unknown type tag 8');
   });
 
   it('cannot claim a billion items that take no space', () => {

@@ -107,12 +107,12 @@ function oneOf(values: readonly Literal[]): Shape {
     bytesMin: silent ? 0 : 1,
     write: (value, to) => {
       const at = position.get(value as Literal);
-      if (at === undefined) return to.refuse('a value is none of those that its contract names');
+      if (at === undefined) return to.refuse('a value is not one of those that its contract allows');
       return silent || to.whole(at);
     },
     read: (from) => {
       const at = silent ? 0 : from.whole();
-      if (at >= values.length) from.refuse('a value is none of those that its contract names');
+      if (at >= values.length) from.refuse('a value is not one of those that its contract allows');
       return values[at];
     },
   };
@@ -123,27 +123,27 @@ const WHOLE: Shape = {
   write: (value, to) =>
     Number.isSafeInteger(value) && (value as number) >= 0
       ? to.whole(value as number)
-      : to.refuse('a number is not the whole number that its contract names'),
+      : to.refuse('a number is not a non-negative integer, as its contract requires'),
   read: (from) => from.whole(),
 };
 
 const INTEGER: Shape = {
   bytesMin: 1,
   write: (value, to) =>
-    Number.isSafeInteger(value) ? to.signed(value as number) : to.refuse('a number is not the integer that its contract names'),
+    Number.isSafeInteger(value) ? to.signed(value as number) : to.refuse('a number is not an integer, as its contract requires'),
   read: (from) => from.signed(),
 };
 
 const NUMBER: Shape = {
   bytesMin: 8,
   write: (value, to) =>
-    typeof value === 'number' && Number.isFinite(value) ? to.double(value) : to.refuse('a value is no finite number'),
+    typeof value === 'number' && Number.isFinite(value) ? to.double(value) : to.refuse('a value is not a finite number'),
   read: (from) => from.double(),
 };
 
 const STRING: Shape = {
   bytesMin: 1,
-  write: (value, to) => (typeof value === 'string' ? to.string(value) : to.refuse('a value is no string')),
+  write: (value, to) => (typeof value === 'string' ? to.string(value) : to.refuse('a value is not a string')),
   read: (from) => from.string(),
 };
 
@@ -166,7 +166,7 @@ function anyOf(schemas: readonly unknown[], depth: number): Shape {
     },
     read: (from) => {
       const shape = shapes[from.byte()];
-      if (shape === undefined) from.refuse('a value is none of the alternatives of its contract');
+      if (shape === undefined) from.refuse('a value matches none of the alternatives of its contract');
       return shape?.read(from);
     },
   };
@@ -179,7 +179,7 @@ function arrayOf(schema: Schema, depth: number): Shape {
   return {
     bytesMin: 1,
     write: (value, to) => {
-      if (!Array.isArray(value)) return to.refuse('a value is no array');
+      if (!Array.isArray(value)) return to.refuse('a value is not an array');
       if (!to.whole(value.length)) return false;
       for (let i = 0; i < value.length; i++) if (!item.write(value[i], to)) return to.within(i);
       return true;
@@ -233,7 +233,7 @@ function closedObject(fields: readonly Field[]): Shape {
   return {
     bytesMin: fields.reduce((sum, field) => sum + (field.optional ? 0 : field.shape.bytesMin), bitBytes),
     write: (value, to) => {
-      if (typeof value !== 'object' || value === null || Array.isArray(value)) return to.refuse('a value is no object');
+      if (typeof value !== 'object' || value === null || Array.isArray(value)) return to.refuse('a value is not an object');
       const object = value as Record<string, unknown>;
       const bits = to.at;
       if (!to.reserve(bitBytes)) return false;
@@ -254,7 +254,7 @@ function closedObject(fields: readonly Field[]): Shape {
       return (
         found === countKeys(object) ||
         found === countFields(object) ||
-        to.refuse('an object has a field that its contract does not know')
+        to.refuse('an object has a field that its contract does not allow')
       );
     },
     read: (from) => {
@@ -271,7 +271,7 @@ function closedObject(fields: readonly Field[]): Shape {
         out[name] = shape.read(from);
       }
       if ((bits & 7) !== 0 && present[bitBytes - 1]! >> (bits & 7) !== 0)
-        from.refuse('an object claims a field that no contract has');
+        from.refuse('an object is marked as having a field that is not in its contract');
       return out;
     },
   };
@@ -301,9 +301,9 @@ function recordOf(schema: unknown, depth: number): Shape {
 }
 
 function writeFields(value: unknown, to: Writer, write: (field: unknown) => boolean): boolean {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return to.refuse('a value is no object');
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return to.refuse('a value is not an object');
   const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype !== Object.prototype && prototype !== null) return to.refuse('a value is no plain object');
+  if (prototype !== Object.prototype && prototype !== null) return to.refuse('a value is not a plain object');
   const object = value as Record<string, unknown>;
   const count = countFields(object);
   if (count > KEYS_MAX) return to.refuse(`an object has ${count} fields, the limit is ${KEYS_MAX}`);
@@ -311,7 +311,7 @@ function writeFields(value: unknown, to: Writer, write: (field: unknown) => bool
   for (const name of Object.keys(object)) {
     const field = object[name];
     if (field === undefined) continue;
-    if (isForbiddenKey(name)) return to.refuse(`an object has a field named ${name}`);
+    if (isForbiddenKey(name)) return to.refuse(`the field name ${name} is not allowed`);
     if (!to.string(name) || !write(field)) return to.within(name);
   }
   return true;
@@ -323,7 +323,7 @@ function readFields(from: Reader, read: () => unknown): Record<string, unknown> 
   if (count > KEYS_MAX) from.refuse(`an object has ${count} fields, the limit is ${KEYS_MAX}`);
   for (let left = count; left > 0 && from.problem === ''; left--) {
     const name = from.string();
-    if (isForbiddenKey(name)) from.refuse(`an object has a field named ${name}`);
+    if (isForbiddenKey(name)) from.refuse(`the field name ${name} is not allowed`);
     else if (Object.hasOwn(out, name)) from.refuse('an object has the same field twice');
     else out[name] = read();
   }
@@ -348,7 +348,7 @@ function writeAny(value: unknown, to: Writer, depth: number): boolean {
       return to.byte(value ? TAGS.true : TAGS.false);
     case 'number':
       if (Number.isSafeInteger(value)) return to.byte(TAGS.integer) && to.signed(value);
-      if (!Number.isFinite(value)) return to.refuse('a value is no finite number');
+      if (!Number.isFinite(value)) return to.refuse('a value is not a finite number');
       return to.byte(TAGS.double) && to.double(value);
     case 'string':
       return to.byte(TAGS.string) && to.string(value);
@@ -363,7 +363,7 @@ function writeAny(value: unknown, to: Writer, depth: number): boolean {
       return true;
     }
     default:
-      return to.refuse(`a value is ${typeof value}, which JSON does not have`);
+      return to.refuse(`a value has type ${typeof value}, which JSON does not support`);
   }
 }
 
@@ -394,7 +394,7 @@ function readAny(from: Reader, depth: number): unknown {
       return out;
     }
     default:
-      from.refuse(`a value is of the unknown kind ${tag}`);
+      from.refuse(`a value has the unknown type tag ${tag}`);
       return null;
   }
 }

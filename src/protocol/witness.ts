@@ -62,7 +62,11 @@ export function judgeCheckpoint(
         hash,
       );
       if (!continued.ok)
-        return { kind: 'split', known: one, detail: `${offered.size} entries do not continue its ${size}: ${continued.reason}` };
+        return {
+          kind: 'split',
+          known: one,
+          detail: `its ${offered.size} entries do not extend the earlier ${size}: ${continued.reason}`,
+        };
     }
   }
   return from.length > 0 ? { kind: 'unproven', from } : { kind: 'continued' };
@@ -74,7 +78,7 @@ export function contradiction(a: Checkpoint, b: Checkpoint): string | null {
   if (a.at === undefined || b.at === undefined) return null;
   const [shorter, longer] = a.size < b.size ? [a, b] : [b, a];
   if (shorter.at! < longer.at!) return null;
-  return `it had ${longer.size} entries at ${longer.at} and ${shorter.size} at ${shorter.at}: its end was cut`;
+  return `it had ${longer.size} entries at ${longer.at} and ${shorter.size} at ${shorter.at}: it was truncated`;
 }
 
 /** The root over what each log of a fleet was last, in the order of their origins: one short text for all of them. */

@@ -58,28 +58,26 @@ describe('the capability matcher', () => {
           .slice(0, query.limit);
         const costs = agents.map(({ cost }) => cost);
         expect(matcher.match(query, costs)).toEqual(expected);
-        agents.forEach((each, i) => expect(matcher.whyNot(i, query).length === 0).toBe(fits(each)));
         const left = matcher.whyNobody(query).at(-1)!.leftWithAllBefore;
         expect(left).toBe(agents.filter(fits).length);
       }),
     );
   });
 
-  it('says what an agent lacks and where the candidates end', () => {
+  it('says where the candidates end', () => {
     const matcher = new CapabilityMatcher(3);
     matcher.describe(0, [{ capability: 'gpu', level: 2 }], { sector: 'eu' });
     matcher.describe(1, [{ capability: 'gpu', level: 5 }], { sector: 'us' });
     matcher.describe(2, [{ capability: 'plan' }], { sector: 'eu' });
     const query = { needs: [{ capability: 'gpu', level: 3 }], attributes: { sector: 'eu' }, limit: 1 };
     expect(matcher.match(query)).toEqual([]);
-    expect(matcher.whyNot(2, query)).toEqual(['gpu >= 3']);
     expect(matcher.whyNobody(query)).toEqual([
       { term: 'gpu >= 3', have: 1, leftWithAllBefore: 1 },
       { term: '"sector" = "eu"', have: 2, leftWithAllBefore: 0 },
       { term: 'available', have: 3, leftWithAllBefore: 0 },
     ]);
     matcher.setAvailable(0, false);
-    expect(matcher.whyNot(0, query)).toEqual(['gpu >= 3', 'available']);
+    expect(matcher.whyNobody(query).at(-1)).toMatchObject({ term: 'available', have: 2 });
   });
 
   it('refuses terms above its bound, and has room again when those before are gone', () => {
@@ -87,7 +85,7 @@ describe('the capability matcher', () => {
     const many = Array.from({ length: TERMS_MAX }, (_, i) => ({ capability: `c${i}` }));
     expect(matcher.describe(0, many)).toBe(true);
     expect(matcher.describe(1, [{ capability: 'one more' }])).toBe(false);
-    expect(matcher.whyNot(1, { needs: [], limit: 1 })).toEqual(['available']);
+    expect(matcher.match({ needs: [], limit: 2 })).toEqual([0]);
     matcher.remove(0);
     expect(matcher.describe(1, [{ capability: 'one more' }])).toBe(true);
   });

@@ -113,13 +113,6 @@ export class CapabilityMatcher {
     return best.map(({ agent }) => agent);
   }
 
-  /** What this agent lacks; empty = it matches. */
-  whyNot(agent: number, query: MatchQuery): readonly string[] {
-    const lacks = (bits: Int32Array): boolean => (bits[agent >>> 5]! & (1 << (agent & 31))) === 0;
-    const lacking = this.#required(query).filter((term) => lacks(this.#bits(term)));
-    return lacks(this.#available) ? [...lacking, 'available'] : lacking;
-  }
-
   /** Each term with how many have it, and how many are left with all terms before it: the first 0 is what nobody has together. */
   whyNobody(query: MatchQuery): NoMatch {
     const left = new Int32Array(this.#words).fill(-1);

@@ -46,13 +46,13 @@ function read(pattern: string): Token[][] {
     .normalize('NFC')
     .replace(/\/{2,}/g, '/');
   while (text.startsWith('./')) text = text.slice(2);
-  if (text === '' || text === '.') throw new Refused('is empty: write ** for everything');
-  if (text.startsWith('!')) throw new Refused('starts with !: a claim lists what may change, it cannot take away');
-  if (text.startsWith('/')) throw new Refused('starts with /: paths are relative to the top of the repository');
-  if (text.includes('\0')) throw new Refused('holds a NUL character');
-  if (text.split('/').includes('..')) throw new Refused('leaves the repository by ..');
+  if (text === '' || text === '.') throw new Refused('is empty: use ** to match everything');
+  if (text.startsWith('!')) throw new Refused('starts with !: negated patterns are not supported');
+  if (text.startsWith('/')) throw new Refused('starts with /: paths are relative to the repository root');
+  if (text.includes('\0')) throw new Refused('contains a NUL character');
+  if (text.split('/').includes('..')) throw new Refused('contains .., which points outside the repository');
   return alternatives(text).flatMap((one) => {
-    if (one.startsWith('/') || one.split('/').includes('..')) throw new Refused('leaves the repository');
+    if (one.startsWith('/') || one.split('/').includes('..')) throw new Refused('points outside the repository');
     if (one.endsWith('/')) return [tokenize(`${one}**`)];
     const last = one.slice(one.lastIndexOf('/') + 1);
     return /[*?[]/.test(last) ? [tokenize(one)] : [tokenize(one), tokenize(`${one}/**`)];
@@ -150,7 +150,7 @@ function classOf(body: string): Token {
     if (codes[i + 1] === 45 && i + 2 < codes.length) {
       i += 2;
       if (codes[i] === 92 && i + 1 < codes.length) i++;
-      if (codes[i]! < low) throw new Refused('has a range that runs backwards');
+      if (codes[i]! < low) throw new Refused('has a character range in reverse order');
       ranges.push([low, codes[i]!]);
     } else ranges.push([low, low]);
   }

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { buildDag, type Dag } from './dag.ts';
-import { bounds, cpop, greedy, heft, type Schedule, type ScheduleProblem, speedup, upwardRanks } from './heft.ts';
+import { bounds, heft, type Schedule, type ScheduleProblem, upwardRanks } from './heft.ts';
 import { arabnejad, topcuoglu } from '../../test/fixtures/ten-tasks.ts';
 
 function dagOf(size: number, edges: readonly (readonly [number, number, number])[]): Dag {
@@ -43,7 +43,7 @@ function expectValid(problem: ScheduleProblem, schedule: Schedule): void {
 }
 
 /** Edges go from smaller to larger numbers, shuffled by nothing: every graph is acyclic by construction. */
-const problems = (communication: number, equal: boolean) =>
+const problems = (communication: number) =>
   fc
     .tuple(fc.integer({ min: 1, max: 24 }), fc.integer({ min: 1, max: 5 }))
     .chain(([size, processors]) =>
@@ -52,16 +52,14 @@ const problems = (communication: number, equal: boolean) =>
         fc.constant(processors),
         fc.array(fc.tuple(fc.nat(size - 1), fc.nat(size - 1), fc.nat(communication)), { maxLength: size * 2 }),
         fc.array(fc.nat(50), {
-          minLength: equal ? size : size * processors,
-          maxLength: equal ? size : size * processors,
+          minLength: size * processors,
+          maxLength: size * processors,
         }),
       ),
     )
     .map(([size, processors, pairs, costs]): ScheduleProblem => {
       const edges = pairs.filter(([a, b]) => a !== b).map(([a, b, w]) => [Math.min(a, b), Math.max(a, b), w] as const);
-      const cost = Float64Array.from({ length: size * processors }, (_, k) =>
-        equal ? costs[Math.floor(k / processors)]! : costs[k]!,
-      );
+      const cost = Float64Array.from(costs);
       return { dag: dagOf(size, edges), processors, cost };
     });
 
@@ -81,18 +79,9 @@ describe('the published 10-task example', () => {
     expect([...schedule.processor]).toEqual([2, 0, 2, 1, 2, 1, 2, 0, 1, 1]);
   });
 
-  it('takes 86 by CPOP, the last task on P2 from 79 to 86', () => {
-    const problem = topcuoglu();
-    const schedule = cpop(problem);
-    expectValid(problem, schedule);
-    expect(schedule.makespan).toBe(86);
-    expect([schedule.processor[9], schedule.start[9], schedule.finish[9]]).toEqual([1, 79, 86]);
-  });
-
-  it('has a sibling that takes 133 by HEFT and 167 by CPOP', () => {
+  it('has a sibling that takes 133 by HEFT', () => {
     expectValid(arabnejad(), heft(arabnejad()));
     expect(heft(arabnejad()).makespan).toBe(133);
-    expect(cpop(arabnejad()).makespan).toBe(167);
   });
 
   it('is bounded by its critical path and compared with the best single processor', () => {
@@ -101,31 +90,15 @@ describe('the published 10-task example', () => {
     expect(limits.criticalPath).toEqual([0, 1, 8, 9]);
     expect(limits.lower).toBe(9 + 13 + 12 + 7);
     expect(limits.sequential).toBe(127);
-    expect(speedup(heft(problem), limits)).toBeCloseTo(127 / 80, 12);
   });
 });
 
 describe('schedules of any graph', () => {
   it('respect needs, communication, processors and the lower bound', () => {
     fc.assert(
-      fc.property(problems(30, false), (problem) => {
+      fc.property(problems(30), (problem) => {
         expectValid(problem, heft(problem));
         expectValid(problem, heft(problem, { insertion: false }));
-        expectValid(problem, cpop(problem));
-      }),
-      { numRuns: 300 },
-    );
-  });
-
-  it('by greedy lists never take longer than T1/P + Tinf', () => {
-    fc.assert(
-      fc.property(problems(0, true), (problem) => {
-        const { dag, processors } = problem;
-        const cost = Float64Array.from({ length: dag.size }, (_, i) => problem.cost[i * processors]!);
-        const schedule = greedy(dag, processors, cost);
-        expectValid(problem, schedule);
-        const limits = bounds(problem);
-        expect(schedule.makespan).toBeLessThanOrEqual(limits.area + limits.criticalLength + 1e-6);
       }),
       { numRuns: 300 },
     );
@@ -133,7 +106,7 @@ describe('schedules of any graph', () => {
 
   it('are the same every time', () => {
     fc.assert(
-      fc.property(problems(30, false), (problem) => {
+      fc.property(problems(30), (problem) => {
         expect(heft(problem)).toEqual(heft(problem));
       }),
     );
@@ -144,7 +117,6 @@ describe('schedules of any graph', () => {
     const schedule = heft(problem);
     expect([...schedule.processor]).toEqual([0, 1]);
     expect(schedule.makespan).toBe(7);
-    expect(cpop(problem).makespan).toBe(7);
     expect(() => heft({ ...problem, cost: Float64Array.of(1, 1, Infinity, Infinity) })).toThrow('no processor can run task 1');
   });
 
@@ -162,7 +134,6 @@ describe('schedules of any graph', () => {
   it('of no tasks take no time', () => {
     const problem = { dag: dagOf(0, []), processors: 3, cost: new Float64Array(0) };
     expect(heft(problem).makespan).toBe(0);
-    expect(speedup(heft(problem), bounds(problem))).toBe(1);
   });
 });
 
@@ -176,7 +147,6 @@ describe('recorded workflows', () => {
       const problem = recorded(JSON.parse(readFileSync(join(folder!, name), 'utf8')) as Recorded, 8);
       const schedule = heft(problem);
       expectValid(problem, schedule);
-      expectValid(problem, cpop(problem));
       // Slack for the area, which counts every processor as fast as the fastest.
       expect(schedule.makespan / bounds(problem).lower, name).toBeLessThan(2);
     }

@@ -1,7 +1,7 @@
 /** Pure algorithms and machines: no domain words, no time of their own. */
 export { type Coverage, coverageShares } from './credit.ts';
 export { buildDag, type Dag, dagOfNeeds, type DagResult, type NamedDag, type NameProblem } from './dag.ts';
-export { bounds, type Bounds, cpop, greedy, heft, type Schedule, type ScheduleProblem, speedup, upwardRanks } from './heft.ts';
+export { bounds, type Bounds, heft, type Schedule, type ScheduleProblem, upwardRanks } from './heft.ts';
 export { layered, type Layered } from './layered.ts';
 export { compileGlob, type Glob } from './glob.ts';
 export { type Added, hashKey, type KeySecret, KeyTable } from './key-table.ts';
@@ -68,7 +68,7 @@ export {
 export { LargeMap } from './large-map.ts';
 export { LeaseContender, type LeaseStep, type SharedLease } from './lease-contender.ts';
 export { GcraTable, type RateLimit } from './gcra.ts';
-export { SlidingCounts, SlidingRate } from './sliding-counts.ts';
+export { SlidingCounts } from './sliding-counts.ts';
 export { CapabilityMatcher, LEVELS_MAX, type MatchQuery, type Need, type NoMatch, TERMS_MAX } from './capability-matcher.ts';
 export {
   type Health,

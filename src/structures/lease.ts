@@ -90,7 +90,7 @@ function refusal(record: LeaseRecord, who: string, token: number, now: number): 
 }
 
 function held(holder: string, token: number, now: number, ttlMs: number): LeaseRecord {
-  assert(ttlMs > 0, `a lease of ${ttlMs} ms is none`);
+  assert(ttlMs > 0, `a lease must last longer than 0 ms, got ${ttlMs}`);
   assert(token <= Number.MAX_SAFE_INTEGER, 'the tokens of a lease are used up');
   return { holder, token, expiresAt: now + ttlMs };
 }

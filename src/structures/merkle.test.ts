@@ -131,7 +131,7 @@ describe('a Merkle log', () => {
 
   it('says that there is no such leaf, and refuses sizes that are no counts', () => {
     expect(() => inclusionPath(3, 3, log.read, sha256)).toThrow('no leaf 3 in a log of 3');
-    expect(() => consistencyPath(0, 3, log.read, sha256)).toThrow('does not continue one of 0');
+    expect(() => consistencyPath(0, 3, log.read, sha256)).toThrow('cannot extend one of 0');
     const [leaf, root] = [log.leaves[0]!, rootAt(1)];
     for (const [index, size] of [
       [0, 0],

@@ -137,7 +137,7 @@ export function merkleRoot(size: number, read: ReadMerkleNode, hash: MerkleHash)
 
 /** The path from a leaf to the root of the first `size` leaves, the sibling of the leaf first; at most 2 log2(n) reads. */
 export function inclusionPath(index: number, size: number, read: ReadMerkleNode, hash: MerkleHash): readonly Uint8Array[] {
-  assert(isCount(size) && isCount(index) && index < size, `there is no leaf ${index} in a log of ${size}`);
+  assert(isCount(size) && isCount(index) && index < size, `there is no leaf ${index} in a log of ${size} entries`);
   const path: Uint8Array[] = [];
   let from = 0;
   let to = size;
@@ -158,7 +158,7 @@ export function inclusionPath(index: number, size: number, read: ReadMerkleNode,
 export function consistencyPath(before: number, size: number, read: ReadMerkleNode, hash: MerkleHash): readonly Uint8Array[] {
   assert(
     isCount(size) && isCount(before) && before >= 1 && before <= size,
-    `a log of ${size} does not continue one of ${before}`,
+    `a log of ${size} entries cannot extend one of ${before}`,
   );
   const path: Uint8Array[] = [];
   let from = 0;
@@ -189,22 +189,22 @@ export interface Inclusion {
 
 /** Whether the leaf is at its index in the log that has this root. Never throws; one hash a step. Source: RFC 9162, 2.1.3.2. */
 export function checkInclusion({ index, size, leaf, root, path }: Inclusion, hash: MerkleHash): MerkleCheck {
-  if (!isCount(size) || !isCount(index) || index >= size) return no(`there is no leaf ${index} in a log of ${size}`);
-  if (leaf.length === 0 || leaf.length !== root.length) return no('the leaf is no hash like the root');
+  if (!isCount(size) || !isCount(index) || index >= size) return no(`there is no leaf ${index} in a log of ${size} entries`);
+  if (leaf.length === 0 || leaf.length !== root.length) return no('the leaf and root hashes differ in length');
   let at = index;
   let last = size - 1;
   let node = leaf;
   for (const step of path) {
-    if (last === 0) return no('the path is longer than the log is high');
-    if (step.length !== root.length) return no('a step of the path is no hash');
+    if (last === 0) return no('the proof is too long for the size of the log');
+    if (step.length !== root.length) return no('a proof element is not a hash');
     if (at % 2 === 1 || at === last) {
       node = merkleNode(step, node, hash);
       while (at % 2 === 0 && at !== 0) [at, last] = [at / 2, half(last)];
     } else node = merkleNode(node, step, hash);
     [at, last] = [half(at), half(last)];
   }
-  if (last !== 0) return no('the path is shorter than the log is high');
-  return equalBytes(node, root) ? YES : no('the path leads to another root');
+  if (last !== 0) return no('the proof is too short for the size of the log');
+  return equalBytes(node, root) ? YES : no('the proof leads to a different root');
 }
 
 export interface Consistency {
@@ -218,23 +218,23 @@ export interface Consistency {
 /** Whether the later log only adds to the earlier one. An empty log is continued by every other: that shows nothing and is refused.
  *  Never throws; two hashes a step. Source: RFC 9162, 2.1.4.2. */
 export function checkConsistency({ before, rootBefore, size, root, path }: Consistency, hash: MerkleHash): MerkleCheck {
-  if (!isCount(size) || !isCount(before) || before > size) return no(`a log of ${size} does not continue one of ${before}`);
-  if (before === 0) return no('every log continues an empty one: it shows nothing');
-  if (rootBefore.length === 0 || rootBefore.length !== root.length) return no('the roots are no hashes of one kind');
-  if (path.some((step) => step.length !== root.length)) return no('a step of the path is no hash');
+  if (!isCount(size) || !isCount(before) || before > size) return no(`a log of ${size} entries cannot extend one of ${before}`);
+  if (before === 0) return no('a proof from an empty log proves nothing');
+  if (rootBefore.length === 0 || rootBefore.length !== root.length) return no('the root hashes are empty or differ in length');
+  if (path.some((step) => step.length !== root.length)) return no('a proof element is not a hash');
   if (before === size) {
-    if (path.length > 0) return no('two logs of one size need no path');
-    return equalBytes(rootBefore, root) ? YES : no('two logs of one size have different roots');
+    if (path.length > 0) return no('the proof must be empty for two logs of the same size');
+    return equalBytes(rootBefore, root) ? YES : no('two logs of the same size have different roots');
   }
   let at = before - 1;
   let last = size - 1;
   while (at % 2 === 1) [at, last] = [half(at), half(last)];
   const start = at === 0 ? rootBefore : path[0]; // a complete earlier log is itself a node of the later one
-  if (start === undefined) return no('the path is empty');
+  if (start === undefined) return no('the proof is empty');
   let nodeBefore = start;
   let node = start;
   for (const step of at === 0 ? path : path.slice(1)) {
-    if (last === 0) return no('the path is longer than the log is high');
+    if (last === 0) return no('the proof is too long for the size of the log');
     if (at % 2 === 1 || at === last) {
       nodeBefore = merkleNode(step, nodeBefore, hash);
       node = merkleNode(step, node, hash);
@@ -242,9 +242,9 @@ export function checkConsistency({ before, rootBefore, size, root, path }: Consi
     } else node = merkleNode(node, step, hash);
     [at, last] = [half(at), half(last)];
   }
-  if (last !== 0) return no('the path is shorter than the log is high');
-  if (!equalBytes(nodeBefore, rootBefore)) return no('the path leads to another earlier root');
-  return equalBytes(node, root) ? YES : no('the path leads to another root');
+  if (last !== 0) return no('the proof is too short for the size of the log');
+  if (!equalBytes(nodeBefore, rootBefore)) return no('the proof leads to a different earlier root');
+  return equalBytes(node, root) ? YES : no('the proof leads to a different root');
 }
 
 const YES: MerkleCheck = { ok: true };

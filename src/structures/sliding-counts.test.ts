@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { SlidingCounts, SlidingRate } from './sliding-counts.ts';
+import { SlidingCounts } from './sliding-counts.ts';
 
 describe('sliding counts', () => {
   it('are what counting the buckets of a list gives', () => {
@@ -33,12 +33,5 @@ describe('sliding counts', () => {
     counts.add(0, 25);
     counts.add(0, 3);
     expect([counts.sum(0, 39), counts.sum(0, 40)]).toEqual([2, 0]);
-  });
-
-  it('give the rate of a steady stream, and nothing a while after it ends', () => {
-    const rate = new SlidingRate(10, 100);
-    for (let now = 0; now < 5_000; now += 4) rate.add(now);
-    expect(rate.perSecond(4_999)).toBe(250);
-    expect(rate.perSecond(6_000)).toBe(0);
   });
 });

@@ -59,24 +59,3 @@ export class SlidingCounts {
     this.#newest = bucket;
   }
 }
-
-/** How many a second, over the last `buckets * bucketMs`; the current bucket counts as what has passed of it. */
-export class SlidingRate {
-  readonly #counts: SlidingCounts;
-  readonly #buckets: number;
-
-  constructor(buckets: number, bucketMs: number) {
-    assert(buckets >= 2, 'a rate needs two buckets: the current one may have just begun');
-    this.#counts = new SlidingCounts(1, buckets, bucketMs);
-    this.#buckets = buckets;
-  }
-
-  add(now: number, count = 1): void {
-    this.#counts.add(0, now, count);
-  }
-
-  perSecond(now: number): number {
-    const { bucketMs } = this.#counts;
-    return (this.#counts.sum(0, now) * 1000) / ((this.#buckets - 1) * bucketMs + (now % bucketMs) + 1);
-  }
-}

@@ -12,7 +12,7 @@ describe('too much of everything', () => {
     const { view } = await runToEnd(top, request(top, { messages: ['print'], agents, attemptsMax: 1 }));
     expect(view.tasks[0]).toMatchObject({
       state: 'open',
-      detail: expect.stringMatching(/printed more than is kept/) as unknown,
+      detail: expect.stringMatching(/exceeded the output limit/) as unknown,
     });
     expect(git(top, 'rev-parse', 'skein/1')).toBe(git(top, 'rev-parse', 'main'));
   });

@@ -113,7 +113,7 @@ it('the verb lists, shows, retries and drops, by the end of a key', async () => 
     skein(['dlq', ...words, '--run', '1'], { world: fleetOf(fleet), env: { NO_COLOR: '1' } }).done;
   expect((await call()).out).toMatch(/1 dead letter\n +in\/\.\.\.000000000001 .*corrupt/);
   expect((await call('show', '1')).out).toContain('cannot yet');
-  expect((await call('retry', letter.key)).out).toContain('handed in again');
+  expect((await call('retry', letter.key)).out).toContain('resubmitted');
   expect((await call('drop', '01')).code).toBe(0);
   expect(done).toEqual([`1 retry ${letter.key}`, `1 drop ${letter.key}`]);
   expect(await call('retry', 'nothing')).toMatchObject({ code: 2 });

@@ -1,10 +1,9 @@
-/** What every Bus promises between the hosts of one realm. What is built on a bus is in bus-exchanges.ts. */
+/** What every Bus promises between the hosts of one realm. */
 import { describe, expect, it } from 'vitest';
 import type { Priority } from '../../src/kernel/index.ts';
 import type { Bus } from '../../src/ports/index.ts';
 import type { ConsumerNotice, Envelope } from '../../src/protocol/index.ts';
 import { type BusBench, type MakeBus, message, once } from './bus-bench.ts';
-import { exchangesConformance } from './bus-exchanges.ts';
 
 const TOPIC = 'sk.r.t.work.event.done.v1';
 
@@ -239,7 +238,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       await idle();
       expect(got).toEqual([2]);
       expect(reasons(undelivered)).toEqual(['1 expired']);
-      expect(undelivered[0]!.refusal.detail).toMatch(/^work\.event\.done\.v1 to host:r\/a expired \d+ ms ago \(ttl 1000\)/);
+      expect(undelivered[0]!.refusal.detail).toMatch(/^work\.event\.done\.v1 to host:r\/a expired \d+ ms ago \(ttl 1000 ms\)/);
     });
 
     it('tells the sender of an expiry also when nobody ever attaches, or everything is refused', async () => {
@@ -273,7 +272,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       for (let n = 0; n < 300; n++) bus.send(message('host:r/a', n));
       await idle();
       expect(undelivered.length).toBeGreaterThan(0);
-      expect(undelivered[0]!.refusal).toMatchObject({ reason: 'overloaded', detail: expect.stringContaining('send again') });
+      expect(undelivered[0]!.refusal).toMatchObject({ reason: 'overloaded', detail: expect.stringContaining('try again later') });
       const before = undelivered.length;
       bus.send(message('host:r/a', 1000, { priority: 0 }));
       await idle();
@@ -452,7 +451,7 @@ export function busConformance(name: string, makeBus: MakeBus): void {
         if (n >= ahead + 150 || n % 10 === 0) await idle();
       }
       expect(states(notices)).toEqual(['warned', 'demoted', 'cut'].map((state) => `${state} host:r/slow`));
-      expect(notices[2]!.detail).toMatch(/its queue is full: it left sk\.r\.g\.all; join again/);
+      expect(notices[2]!.detail).toMatch(/its queue is full, so it was removed from sk\.r\.g\.all; rejoin/);
       expect(new Set(reasons(undelivered)).size).toBe(1);
       expect(undelivered[0]!.refusal).toMatchObject({ reason: 'overloaded' });
       expect(got.get('host:r/quick')).toEqual(Array.from({ length: sent }, (_, n) => n));
@@ -471,8 +470,6 @@ export function busConformance(name: string, makeBus: MakeBus): void {
       expect(got.get('host:r/slow')!.at(-1)).toBe(1000);
     });
   });
-
-  exchangesConformance(name, makeBus);
 }
 
 function attachTo(bus: Bus, address: string, got: Map<string, number[]>, room: () => boolean = () => true): void {

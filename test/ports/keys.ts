@@ -80,8 +80,8 @@ export function keysConformance(name: string, makeBench: () => KeysBench): void 
       'sign for their host and its agents only',
       withBench((bench) => {
         const [keys, other] = [bench.open(), bench.openOther()];
-        expect(() => keys.signer(other.host, T0)).toThrow('holds no key of');
-        expect(() => keys.signer('operator:test/root', T0)).toThrow('holds no key of');
+        expect(() => keys.signer(other.host, T0)).toThrow('has no key for');
+        expect(() => keys.signer('operator:test/root', T0)).toThrow('has no key for');
       }),
     );
 

@@ -145,7 +145,7 @@ export function movesConformance(name: string, where: () => Partial<HostPlan>): 
     it('is not taken from a host that lives, and is let go by one that comes back when others have it', async () => {
       const [a, b] = [await open('a'), await open('b')];
       await a.adopt(AGENT);
-      await expect(b.adopt(AGENT)).rejects.toThrow(/lives on .* let it go there first/);
+      await expect(b.adopt(AGENT)).rejects.toThrow(/is owned by .* call release\(\) there/);
       await a.close();
       hosts.delete('a');
       const { epoch } = await new Promise<{ epoch: number }>((resolve) =>

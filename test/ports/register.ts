@@ -89,8 +89,10 @@ export function registerConformance(name: string, makeBench: () => RegisterBench
           await wait(swap(register, key, 0, value));
           expect(await wait(read(register, key))).toMatchObject({ key, value });
         }
-        expect(() => register.swap('k'.repeat(257), 0, '', () => {})).toThrow(/key of 257 characters/);
-        expect(() => register.swap('k', 0, 'v'.repeat(64 * 1024 + 1), () => {})).toThrow(/does not belong into a register/);
+        expect(() => register.swap('k'.repeat(257), 0, '', () => {})).toThrow(/1 to 256 characters, got 257/);
+        expect(() => register.swap('k', 0, 'v'.repeat(64 * 1024 + 1), () => {})).toThrow(
+          /the coordination store's limit is 65536/,
+        );
       }),
     );
 

@@ -45,7 +45,7 @@ describe('contract checking', () => {
         try {
           contract = defineContract('suite.event.case.v1', group.schema as Parameters<typeof defineContract>[1]);
         } catch (error) {
-          expect(String(error)).toContain('safe integers only');
+          expect(String(error)).toContain('must be safe integers');
           refused[file] = (refused[file] ?? 0) + 1;
           continue;
         }

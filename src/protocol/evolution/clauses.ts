@@ -12,8 +12,6 @@ export interface Part {
   readonly of: Bundle;
 }
 
-export type Kind = 'number' | 'string' | 'array' | 'object';
-
 interface Shared {
   /** Parts without alternatives, whose conjunction is this clause exactly. */
   readonly origin: readonly Part[];
@@ -99,7 +97,7 @@ export function satisfies(parts: readonly Part[], value: unknown): boolean {
 export function deref(part: Part): Part {
   const key = String((part.schema as SchemaObject).$ref).slice('#/$defs/'.length);
   const target = part.of.defs[key];
-  if (target === undefined) throw new Undecided('a reference leads out of the document');
+  if (target === undefined) throw new Undecided('a reference points outside the document');
   return { schema: target, of: part.of };
 }
 
@@ -152,7 +150,7 @@ export function clausesOf(parts: readonly Part[], effort: Effort): Clause[] {
       if (schema === false) return;
       if (schema.$ref !== undefined) {
         refs += 1;
-        if (refs > REFS_MAX) throw new Undecided('a reference leads back to itself without a step into the document');
+        if (refs > REFS_MAX) throw new Undecided('a reference is circular');
         queue.push(deref(part));
       }
       if (Array.isArray(schema.allOf)) queue.push(...schema.allOf.map((each) => ({ schema: each as JsonSchema, of })));
@@ -323,6 +321,6 @@ export function matches(pattern: string, name: string): boolean {
   try {
     return new RegExp(pattern, 'u').test(name);
   } catch {
-    throw new Undecided(`${pattern} is no pattern`);
+    throw new Undecided(`${pattern} is not a valid pattern`);
   }
 }

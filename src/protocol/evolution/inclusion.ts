@@ -55,7 +55,7 @@ export class Inclusion {
     this.#effort.spend();
     const goals = outer.filter((part) => part.schema !== true && !inner.some((each) => this.#same(each, part)));
     if (goals.length === 0) return null;
-    if (depth > DEPTH_MAX) throw new Undecided(`${path || '/'}: the schema goes too deep to compare`);
+    if (depth > DEPTH_MAX) throw new Undecided(`${path || '/'}: the schema is nested too deeply to compare`);
     const key = `${this.#key(inner)}<${this.#key(goals)}`;
     const before = this.#shown.get(key);
     if (before !== undefined && before < depth) return null;
@@ -77,7 +77,7 @@ export class Inclusion {
   /** Is every document of `clause` one of `goal`? */
   #fits(clause: Clause, goal: Part, path: string, depth: number, splits: number): NotShown | null {
     this.#effort.spend();
-    if (this.#nesting > NESTING_MAX) throw new Undecided(`${path || '/'}: a reference leads back to itself`);
+    if (this.#nesting > NESTING_MAX) throw new Undecided(`${path || '/'}: a reference is circular`);
     this.#nesting += 1;
     try {
       return this.#fitsHere(clause, goal, path, depth, splits);
@@ -89,7 +89,7 @@ export class Inclusion {
   #fitsHere(clause: Clause, goal: Part, path: string, depth: number, splits: number): NotShown | null {
     const { schema, of } = goal;
     if (schema === true || clause.origin.some((each) => this.#same(each, goal))) return null;
-    if (schema === false) return { path, rule: 'nothing is allowed here any more' };
+    if (schema === false) return { path, rule: 'no value is allowed here any more' };
     if (clause.kind === 'value')
       return satisfies([goal], clause.value)
         ? null
@@ -130,7 +130,7 @@ export class Inclusion {
       const not = this.#fits(clause, part, path, depth, splits);
       if (not === null) {
         if (!one || parts.every((other) => other === part || this.#apart(clause, other, depth))) return null;
-        first = { path, rule: 'oneOf: two of its parts could both apply' };
+        first = { path, rule: 'oneOf: two alternatives could both match' };
       } else first ??= not;
     }
     const goal: Part = {
@@ -356,7 +356,7 @@ export class Inclusion {
       if (not !== null) return not;
     }
     const patterns = [...new Set([...patternsOf(clause), ...patternsOf(outer)])];
-    if (patterns.length > PATTERNS_MAX) throw new Undecided(`${path || '/'}: more than ${PATTERNS_MAX} patterns of names`);
+    if (patterns.length > PATTERNS_MAX) throw new Undecided(`${path || '/'}: more than ${PATTERNS_MAX} property name patterns`);
     for (let bits = 0; bits < 1 << patterns.length; bits++) {
       const matched = new Set(patterns.filter((_, i) => (bits & (1 << i)) !== 0));
       if (!this.#anyName(matched, patterns)) continue;

@@ -34,7 +34,7 @@ describe('an outcome', () => {
     expect(await run(activities, request('much'))).toEqual({
       status: 'failed',
       retryable: false,
-      detail: 'much returned 1048578 bytes of JSON, over 1048576: it has to put bulk into blobs',
+      detail: 'much returned 1048578 bytes of JSON, the limit is 1048576: store large data in a blob',
     });
   });
 

@@ -117,7 +117,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
       const key = keyOf(request);
       assert(
         !live.has(key),
-        `activity ${request.name} of ${request.room}/${request.key} is already running under fence ${request.fence}`,
+        `activity ${request.name} of ${request.room}/${request.key} is already running with fence ${request.fence}`,
       );
       const attempt: Attempt = { request, done, abort: new AbortController(), disarm: () => {}, decided: null };
       live.set(key, attempt);
@@ -137,7 +137,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
         attempt.disarm = callAt(now, deadline, () =>
           stop(attempt, {
             status: 'timed-out',
-            detail: `${request.name} of ${request.key} did not end by its deadline ${new Date(deadline).toISOString()}`,
+            detail: `${request.name} of ${request.key} did not finish by its deadline ${new Date(deadline).toISOString()}`,
           }),
         );
       }
@@ -145,7 +145,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     },
     cancel(room, key, fence) {
       const attempt = live.get(keyOf({ room, key, fence }));
-      if (attempt !== undefined) stop(attempt, { status: 'cancelled', detail: 'stopped before it was done' });
+      if (attempt !== undefined) stop(attempt, { status: 'cancelled', detail: 'stopped before it finished' });
     },
   };
 }
@@ -155,12 +155,12 @@ function keyOf({ room, key, fence }: { readonly room: string; readonly key: stri
 }
 
 function unknown(table: ActivityTable, name: string): Outcome {
-  const detail = `no activity is called "${name}"; there are: ${Object.keys(table).join(', ')}`;
+  const detail = `unknown activity "${name}"; available activities: ${Object.keys(table).join(', ')}`;
   return { status: 'failed', retryable: false, detail };
 }
 
 function crowded(name: string): Outcome {
-  const detail = `${QUEUE_MAX} activities ${name} are waiting already: start it again when some have ended`;
+  const detail = `the queue of activity ${name} is full (${QUEUE_MAX} waiting): try again later`;
   return { status: 'refused', refusal: { reason: 'overloaded', detail } };
 }
 
@@ -168,11 +168,11 @@ function outcomeOf(name: string, value: unknown): Outcome {
   try {
     const bytes = Buffer.byteLength(canonicalJson(value ?? null));
     if (bytes <= OUTCOME_BYTES_MAX) return { status: 'done', value: value ?? null };
-    const detail = `${name} returned ${bytes} bytes of JSON, over ${OUTCOME_BYTES_MAX}: it has to put bulk into blobs`;
+    const detail = `${name} returned ${bytes} bytes of JSON, the limit is ${OUTCOME_BYTES_MAX}: store large data in a blob`;
     return { status: 'failed', retryable: false, detail };
   } catch (error) {
     if (!(error instanceof InvariantError)) return failureOf(error);
-    return { status: 'failed', retryable: false, detail: `${name} returned what a record cannot hold: ${error.message}` };
+    return { status: 'failed', retryable: false, detail: `${name} returned a value that cannot be stored: ${error.message}` };
   }
 }
 

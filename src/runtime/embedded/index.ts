@@ -74,7 +74,6 @@ export {
   type CedarRequest,
   type ParsedPolicies,
 } from './policy/cedar.ts';
-export { parseExact } from './policy/exact-longs.ts';
 export {
   PolicyFiles,
   type PolicySources,

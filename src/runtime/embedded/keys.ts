@@ -52,7 +52,7 @@ export function openSeed(path: string, owner: string, crypto: Crypto): Uint8Arra
     if (error instanceof KeysError) throw error;
     throw new KeysError(
       'unavailable',
-      `${path}: the seed of ${owner} cannot be read or made: ${(error as Error).message}`,
+      `cannot read or create ${path}, the key seed of ${owner}: ${(error as Error).message}`,
       error,
     );
   }
@@ -65,7 +65,7 @@ export function openSeed(path: string, owner: string, crypto: Crypto): Uint8Arra
   if (sound) return seed;
   throw new KeysError(
     'damaged',
-    `${path} is not the seed that was written: restore it, or remove it and have ${owner} admitted anew`,
+    `the key seed ${path} is corrupt: restore it from a backup, or delete it and admit ${owner} again`,
   );
 }
 
@@ -80,12 +80,12 @@ function readSeed(path: string): Uint8Array | null {
   }
   try {
     const found = fstatSync(file);
-    if (!found.isFile()) throw new Error('it is no file');
+    if (!found.isFile()) throw new Error('it is not a regular file');
     const { mode } = found;
     if (process.platform !== 'win32' && (mode & 0o077) !== 0) {
       throw new KeysError(
         'exposed',
-        `${path} can be read by others (mode ${(mode & 0o777).toString(8)}): chmod 600 it, and replace the key if somebody did`,
+        `${path} is accessible to other users (mode ${(mode & 0o777).toString(8)}): run chmod 600 on it, and replace the key if it may have been read`,
       );
     }
     const bytes = new Uint8Array(FILE_BYTES + 1); // one more, so that a longer file is seen

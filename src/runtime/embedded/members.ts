@@ -75,7 +75,7 @@ export class Members {
     const refused = await this.append(
       admitMember({ member, from: now, until: now + KEY_LIFE_MAX, key }, this.#options.operator.key),
     );
-    if (refused !== null) throw new Error(`${member} was not let in: ${refused.detail}`);
+    if (refused !== null) throw new Error(`${member} was not admitted: ${refused.detail}`);
   }
 
   /** The operator takes a member out: whatever any of its keys signs or seals counts nowhere from now on. */
@@ -100,7 +100,7 @@ export class Members {
     const { register, now } = this.#options;
     const key = PREFIX + hex(sha256(record)).slice(0, 32);
     const entry: Entry = { at: now(), record: base64(record) };
-    this.#answers.set(key, { reason: 'duplicate', detail: 'this record is in the log already' });
+    this.#answers.set(key, { reason: 'duplicate', detail: 'this record is already in the membership log' });
     try {
       await new Promise<void>((resolve, reject) =>
         register.swap(key, 0, JSON.stringify(entry), (error) => (error === null ? resolve() : reject(error))),

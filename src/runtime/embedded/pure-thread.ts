@@ -9,7 +9,7 @@ parentPort!.on('message', ({ id, name, payload }: Question) => {
   try {
     answer = Object.hasOwn(functions, name)
       ? { id, ok: true, value: functions[name]!(payload) }
-      : { id, ok: false, detail: `no pure function is called "${name}"` };
+      : { id, ok: false, detail: `unknown pure function "${name}"` };
   } catch (error) {
     answer = { id, ok: false, detail: error instanceof Error ? error.message : String(error) };
   }

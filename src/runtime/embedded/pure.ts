@@ -35,7 +35,7 @@ export class PureThread {
   run(name: string, payload: unknown): Promise<unknown> {
     if (this.#waiting.size >= QUESTIONS_MAX) {
       return Promise.reject(
-        new ActivityError(`${QUESTIONS_MAX} computations are waiting already: ask again later`, { retryable: true }),
+        new ActivityError(`the computation queue is full (${QUESTIONS_MAX} waiting): try again later`, { retryable: true }),
       );
     }
     const id = (this.#next += 1);
@@ -53,7 +53,7 @@ export class PureThread {
   async close(): Promise<void> {
     const worker = this.#worker;
     this.#worker = null;
-    this.#failAll('the computation was cut off: its host is closing');
+    this.#failAll('the computation was cancelled because its host is closing');
     await worker?.terminate();
   }
 
@@ -73,7 +73,7 @@ export class PureThread {
     const died = (why: string): void => {
       if (this.#worker !== worker) return;
       this.#worker = null;
-      this.#failAll(`the thread for computations ended: ${why}`);
+      this.#failAll(`the computation thread exited: ${why}`);
     };
     worker.once('error', (error: Error) => died(error.message));
     worker.once('exit', (code) => died(`exit code ${code}`));

@@ -107,11 +107,12 @@ export class SqliteQuery implements Query {
   #answer(request: QueryRequest): QueryAnswer {
     const { room, table, text = '', filters = [], limit, cursor, places, marks, order = 'key' } = request;
     if (!Number.isInteger(limit) || limit < 1 || limit > LIMIT_MAX) {
-      throw new QueryError('invalid', `limit ${limit}: ask for 1 to ${LIMIT_MAX} records at a time`);
+      throw new QueryError('invalid', `limit must be 1 to ${LIMIT_MAX}, got ${limit}`);
     }
-    if (filters.length > FILTERS_MAX) throw new QueryError('invalid', `${filters.length} filters: at most ${FILTERS_MAX}`);
+    if (filters.length > FILTERS_MAX)
+      throw new QueryError('invalid', `the query has ${filters.length} filters, the limit is ${FILTERS_MAX}`);
     const named = Math.max(places?.length ?? 0, marks?.length ?? 0);
-    if (named > NAMED_MAX) throw new QueryError('invalid', `${named} places or marks: at most ${NAMED_MAX}`);
+    if (named > NAMED_MAX) throw new QueryError('invalid', `the query has ${named} places or marks, the limit is ${NAMED_MAX}`);
     this.#index();
     const conditions = ['room = ?', '"table" = ?'];
     const values: SQLInputValue[] = [room, table];
@@ -265,7 +266,7 @@ function markOf(mark: string): string {
 /** Words of a person's text as FTS5 reads them, each quoted, so that nothing in it is an operator. */
 function wordsOf(text: string): readonly string[] {
   const words = new Set([...text.matchAll(/([\p{L}\p{N}\p{Co}]+)(\*?)/gu)].map(([, word, begins]) => `"${word}"${begins}`));
-  if (words.size > WORDS_MAX) throw new QueryError('invalid', `${words.size} words: at most ${WORDS_MAX}`);
+  if (words.size > WORDS_MAX) throw new QueryError('invalid', `the query has ${words.size} words, the limit is ${WORDS_MAX}`);
   return [...words];
 }
 
@@ -274,7 +275,8 @@ function conditionOf({ field, is, value }: QueryFilter, values: SQLInputValue[])
     .split('/')
     .map((step) => (/^(0|[1-9][0-9]*)$/.test(step) ? `[${step}]` : `.${JSON.stringify(step)}`))
     .join('')}`;
-  if (/["\\]/.test(field)) throw new QueryError('invalid', `${field}: a field with a quote or backslash cannot be asked for`);
+  if (/["\\]/.test(field))
+    throw new QueryError('invalid', `cannot filter on ${field}: a field name must not contain a quote or backslash`);
   const operator = { equal: '=', 'at-least': '>=', 'at-most': '<=' }[is];
   if (value === null || typeof value === 'boolean') {
     if (is !== 'equal') return '0';

@@ -101,7 +101,7 @@ export class SqliteRegister implements Register {
         const current = this.#entry(key);
         if ((current?.revision ?? 0) !== expected) return () => done(null, { ok: false, current });
         if (current === null && value !== null && !this.#hasRoom()) {
-          const full = `${this.#path} holds ${KEYS_MAX} keys: delete some before ${key} is written`;
+          const full = `cannot write ${key}: ${this.#path} has reached its limit of ${KEYS_MAX} keys; delete some first`;
           return () => done(new RegisterError('full', full), null);
         }
         const revision = Number(this.#next.get()!['revision']);
@@ -134,14 +134,14 @@ export class SqliteRegister implements Register {
     this.#closed = true;
     if (this.#looking !== null) clearTimeout(this.#looking);
     this.#watchers.clear();
-    this.#failAll(new RegisterError('unavailable', `the register ${this.#path} was closed`));
+    this.#failAll(new RegisterError('unavailable', `the coordination store ${this.#path} was closed`));
     this.#database.close();
   }
 
   #enqueue(pending: Pending): void {
     if (this.#closed || this.#pending.length >= PENDING_MAX) {
       const why = this.#closed ? 'was closed' : `has ${PENDING_MAX} operations waiting: try again later`;
-      setImmediate(() => pending.fail(new RegisterError('unavailable', `the register ${this.#path} ${why}`)));
+      setImmediate(() => pending.fail(new RegisterError('unavailable', `the coordination store ${this.#path} ${why}`)));
       return;
     }
     this.#pending.push(pending);
@@ -259,7 +259,7 @@ function prepareFile(database: DatabaseSync, path: string): void {
   const tables = Number(database.prepare('SELECT count(*) AS n FROM sqlite_schema').get()!['n']);
   if (tables > 0 && application !== APPLICATION_ID) {
     database.exec('ROLLBACK');
-    throw new RegisterError('failed', `${path} is a database of another program, not a register: move it away`);
+    throw new RegisterError('failed', `${path} is another program's database, not a Skein coordination store: move it away`);
   }
   if (tables === 0) {
     database.exec(`
@@ -278,7 +278,7 @@ function registerError(path: string, cause: unknown): RegisterError {
   const text = cause instanceof Error ? cause.message : String(cause);
   const code = codeOf(cause);
   if (code === SQLITE_BUSY)
-    return new RegisterError('unavailable', `another process has held ${path} for ${LOCK_WAIT_MS} ms (${text})`, { cause });
+    return new RegisterError('unavailable', `another process has locked ${path} for ${LOCK_WAIT_MS} ms (${text})`, { cause });
   if (code === SQLITE_FULL) return new RegisterError('full', `the disk of ${path} is full (${text}): free some space`, { cause });
-  return new RegisterError('failed', `the register ${path} failed: ${text}`, { cause });
+  return new RegisterError('failed', `the coordination store ${path} failed: ${text}`, { cause });
 }

@@ -52,13 +52,13 @@ export class NatsClient {
     const { options, name, copies } = readPlace(typeof place === 'string' ? { servers: place } : place);
     const { connect, jetstream, jetstreamManager } = await loadPackages();
     const connection = await connect(options).catch((cause: unknown) => {
-      const why = `no NATS server let this host in at ${name} (${wordsOf(cause)}): start one with "nats-server -js", or correct the address or what it asks for`;
+      const why = `cannot connect to the NATS server at ${name} (${wordsOf(cause)}): start one with "nats-server -js", or check the address and credentials`;
       throw new RegisterError('unavailable', why, { cause });
     });
     const bytes = connection.info?.max_payload ?? PAYLOAD_BYTES_MIN;
     if (bytes < PAYLOAD_BYTES_MIN) {
       await connection.close();
-      const why = `the NATS server at ${name} takes messages of ${bytes} bytes: set its max_payload to 1MB, the default`;
+      const why = `the NATS server at ${name} limits messages to ${bytes} bytes: set its max_payload to 1MB, the default`;
       throw new RegisterError('failed', why);
     }
     try {
@@ -66,7 +66,7 @@ export class NatsClient {
       return new NatsClient(connection, streams, jetstream(connection, { timeout: REQUEST_MS }), { name, copies });
     } catch (cause) {
       await connection.close();
-      const why = `the NATS server at ${name} keeps nothing (${wordsOf(cause)}): start it with JetStream, "nats-server -js -sd DIRECTORY"`;
+      const why = `JetStream is not available on the NATS server at ${name} (${wordsOf(cause)}): start it with "nats-server -js -sd DIRECTORY"`;
       throw new RegisterError('unavailable', why, { cause });
     }
   }
@@ -108,7 +108,7 @@ function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; rea
     if (url === null || url.hostname === '' || !['nats:', 'tls:'].includes(url.protocol))
       throw new RegisterError(
         'failed',
-        `"${text.replace(/\/\/.*@/, '//…@')}" is no address of a NATS server: nats://10.0.0.5:4222`,
+        `"${text.replace(/\/\/.*@/, '//…@')}" is not a valid NATS server address: expected a URL such as nats://10.0.0.5:4222`,
       );
     return url;
   });
@@ -149,7 +149,7 @@ async function loadPackages(): Promise<Packages> {
     ]);
     return { connect, jetstream, jetstreamManager };
   } catch (cause) {
-    const why = `hosts on several machines need two packages that are not installed: npm install ${PACKAGES}`;
+    const why = `connecting to NATS requires two optional packages: run npm install ${PACKAGES}`;
     throw new RegisterError('unavailable', why, { cause });
   }
 }

@@ -59,7 +59,7 @@ export class NatsLine extends Duplex {
     const plain = this.#options.crypto.unseal(this.#keys.receive, nonceOf(piece), piece.subarray(HEAD_BYTES));
     const number = numberOf(piece);
     if (plain === null || number <= this.#received) return;
-    if (number !== this.#received + 1) return void this.destroy(broken('ECONNRESET', 'the server lost a piece of it'));
+    if (number !== this.#received + 1) return void this.destroy(broken('ECONNRESET', 'the server dropped part of the stream'));
     this.#received = number;
     this.#heardAt = performance.now();
     this.bytesRead += plain.length;
@@ -70,7 +70,7 @@ export class NatsLine extends Duplex {
 
   /** To be called every second or so. */
   tend(now: number): void {
-    if (now - this.#heardAt > SILENT_MS) this.destroy(broken('ETIMEDOUT', `nothing came for ${SILENT_MS} ms`));
+    if (now - this.#heardAt > SILENT_MS) this.destroy(broken('ETIMEDOUT', `no data received for ${SILENT_MS} ms`));
     else if (now - this.#saidAt > QUIET_MS) this.#say('here', new Uint8Array(0));
   }
 
@@ -108,7 +108,7 @@ export class NatsLine extends Duplex {
 }
 
 export function broken(code: 'ECONNREFUSED' | 'ECONNRESET' | 'ETIMEDOUT', why: string): Error {
-  return Object.assign(new Error(`a line over NATS ended: ${why}`), { code });
+  return Object.assign(new Error(`the connection to a host over NATS ended: ${why}`), { code });
 }
 
 /** Once under a key, because the number is counted and the kind goes with it. */

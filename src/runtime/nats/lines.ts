@@ -74,14 +74,14 @@ export class NatsLines {
     if (isAlone && client.refused === null) return lines;
     await lines.close();
     const why = isAlone
-      ? `the NATS server at ${client.name} refuses what hosts say to each other (${client.refused}): let its user publish and subscribe to sk.${realm}.>`
-      : `another process is host ${host} of the realm ${realm} at ${client.name}: give each host a name of its own`;
+      ? `the NATS server at ${client.name} denies messages between hosts (${client.refused}): allow the user to publish and subscribe to sk.${realm}.>`
+      : `host ${host} of realm ${realm} is already connected to ${client.name}: give each host a unique name`;
     throw new RegisterError('failed', why);
   }
 
   constructor(options: NatsLinesOptions) {
     const { client, realm, host } = options;
-    assert(/^[\w-]{1,64}$/.test(realm), `the realm "${realm}" is no token of a subject: 1 to 64 letters, digits, _ or -`);
+    assert(/^[\w-]{1,64}$/.test(realm), `invalid realm "${realm}": use 1 to 64 letters, digits, _ or -`);
     this.#options = options;
     this.#door = `sk.${realm}.h.${host}`;
     this.#own = `${this.#door}.${hex(randomBytes(HOST_BYTES))}`;
@@ -90,7 +90,7 @@ export class NatsLines {
     this.#timers = [setInterval(() => this.#tend(), TEND_MS).unref(), setInterval(() => this.#announce(), PRESENT_MS).unref()];
     this.#unfollow = client.follow((isUp) => {
       if (isUp) return this.#announce();
-      for (const { line } of this.#lines.values()) line.destroy(broken('ECONNRESET', 'the server is away'));
+      for (const { line } of this.#lines.values()) line.destroy(broken('ECONNRESET', 'the server is unreachable'));
     });
   }
 
@@ -110,7 +110,7 @@ export class NatsLines {
     const fresh = new Uint8Array(randomBytes(KEY_BYTES));
     const [id, { line }] = this.#add(fresh, null);
     if (!client.isUp) {
-      setImmediate(() => line.destroy(broken('ECONNRESET', 'the server is away')));
+      setImmediate(() => line.destroy(broken('ECONNRESET', 'the server is unreachable')));
       return line;
     }
     const word = concat(fromHex(self)!, this.#publicOf(fresh));
@@ -166,7 +166,7 @@ export class NatsLines {
     if (entry === undefined) return;
     const { line } = entry;
     if (data.length === 0 && headers?.code === 503)
-      return void line.destroy(broken(line.isOpen ? 'ECONNRESET' : 'ECONNREFUSED', 'the other host is not there'));
+      return void line.destroy(broken(line.isOpen ? 'ECONNRESET' : 'ECONNREFUSED', 'the other host is not connected'));
     if (line.isOpen) return line.hear(data);
     const theirs = this.#unseal('answer', data);
     if (theirs?.length !== KEY_BYTES || reply === undefined) return;

@@ -136,7 +136,7 @@ export class NatsRegister implements Register {
     await new Promise<void>((resolve, reject) => {
       const late = setTimeout(() => {
         this.#waiting.delete(waiting);
-        const why = `the register at ${this.#options.client.name} did not tell its changes for ${REFRESH_MS} ms: does its user have $JS.API.>?`;
+        const why = `the coordination store at ${this.#options.client.name} sent no updates for ${REFRESH_MS} ms: check that the NATS user may use $JS.API.>`;
         reject(new RegisterError('unavailable', why));
       }, REFRESH_MS);
       const done = (): void => {
@@ -179,7 +179,7 @@ export class NatsRegister implements Register {
     const found = await this.#last(subject);
     const theirs = found === null ? owner : (fromUtf8(found.data) ?? '');
     if (theirs === owner) return;
-    const why = `the realm ${realm} at ${client.name} belongs to another key than the realm.seed of this home: copy that file from the home of a host that is in it, or choose another realm`;
+    const why = `realm ${realm} at ${client.name} was created with a different realm.seed: copy that file from the state directory of a host in the realm, or choose another realm`;
     throw new RegisterError('failed', why);
   }
 
@@ -204,7 +204,7 @@ export class NatsRegister implements Register {
       last = await this.#get(key);
       if (expected !== 0) return { ok: false, current: registeredOf(key, last) };
     }
-    throw new RegisterError('unavailable', `${key} was deleted ${SWAPS_MAX} times while it was written: try again later`);
+    throw new RegisterError('unavailable', `${key} was deleted ${SWAPS_MAX} times during this write: try again later`);
   }
 
   /** Takes out records of deleted keys, which watchers heard of long ago; the newest stays, because a watch waits for it. */
@@ -227,7 +227,7 @@ export class NatsRegister implements Register {
     if (opened?.key !== key)
       throw new RegisterError(
         'failed',
-        `somebody without the key of this realm wrote over ${key}: let only its hosts write to the server`,
+        `${key} was overwritten by a client without this realm's key: allow only the realm's hosts to write to the server`,
       );
     return { value: opened.value, revision: found.seq };
   }
@@ -240,11 +240,11 @@ export class NatsRegister implements Register {
   #run<T>(work: () => Promise<T>, done: (error: RegisterError | null, answer: T | null) => void): void {
     const { client } = this.#options;
     const why = this.#closed
-      ? 'the register was closed'
+      ? 'the coordination store was closed'
       : !client.isUp
-        ? `the NATS server at ${client.name} is away: it is tried again by itself`
+        ? `the NATS server at ${client.name} is unreachable: the host reconnects automatically`
         : this.#pending >= PENDING_MAX
-          ? `${PENDING_MAX} operations of this host wait for the register: try again later`
+          ? `${PENDING_MAX} operations of this host are waiting for the coordination store: try again later`
           : null;
     if (why !== null) return void setImmediate(() => done(new RegisterError('unavailable', why), null));
     this.#pending += 1;
@@ -320,10 +320,16 @@ export class NatsRegister implements Register {
     if (cause instanceof RegisterError) return cause;
     const { name } = this.#options.client;
     if (codeOf(cause) === FULL)
-      return new RegisterError('full', `the register at ${name} holds all the keys that it may: delete some`, { cause });
-    return new RegisterError('unavailable', `the register at ${name} did not answer (${wordsOf(cause)}): try again later`, {
-      cause,
-    });
+      return new RegisterError('full', `the coordination store at ${name} has reached its key limit: delete some keys`, {
+        cause,
+      });
+    return new RegisterError(
+      'unavailable',
+      `the coordination store at ${name} did not respond (${wordsOf(cause)}): try again later`,
+      {
+        cause,
+      },
+    );
   }
 }
 

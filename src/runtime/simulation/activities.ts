@@ -196,5 +196,5 @@ export class SimActivities implements Activities {
 
 // oxlint-disable-next-line require-yield -- it fails before its first step
 function* missing(request: ActivityRequest): Generator<ActivityStep, Outcome, void> {
-  return { status: 'failed', retryable: false, detail: `no activity is called ${request.name}` };
+  return { status: 'failed', retryable: false, detail: `unknown activity ${request.name}` };
 }

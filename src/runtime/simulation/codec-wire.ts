@@ -85,7 +85,7 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
       if (authentication === 'session') {
         const session = peerOf(at).hears.get(hex(key));
         if (session?.peer.endsWith(`/${from}`) === true) return session.receive(sequence, bytes, tag, NOW);
-        return { reason: 'unavailable', detail: `a frame of ${from} names a session that is not known here` };
+        return { reason: 'unavailable', detail: `a frame from ${from} uses an unknown session` };
       }
       const signer = keys.get(hex(key));
       if (signer !== undefined && verifyIn('frame', bytes, tag, signer.publicKey, crypto)) return null;
@@ -134,7 +134,7 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
       if (!frame.ok) return null;
       if (frame.value.header.authentication === 'session') {
         const again = openFrame(bytes, table, unseal(at));
-        assert(!again.ok && again.refusal.reason === 'duplicate', `${at} let a recorded frame in`);
+        assert(!again.ok && again.refusal.reason === 'duplicate', `${at} accepted a replayed frame`);
       }
       const envelopes: Envelope[] = [];
       for (const message of frame.value.messages) {

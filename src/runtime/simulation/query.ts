@@ -54,7 +54,7 @@ export class SimQuery implements Query {
   #answer({ room, table, text, filters = [], limit, cursor, places, marks, order = 'key' }: QueryRequest): QueryAnswer {
     if (!Number.isInteger(limit) || limit < 1 || limit > 1000)
       throw new QueryError('invalid', `limit ${limit}: ask for 1 to 1000`);
-    if (filters.length > 16) throw new QueryError('invalid', `${filters.length} filters: at most 16`);
+    if (filters.length > 16) throw new QueryError('invalid', `the query has ${filters.length} filters, the limit is 16`);
     const wanted = [...(text ?? '').toLowerCase().matchAll(/([\p{L}\p{N}\p{Co}]+)(\*?)/gu)];
     const best = order === 'best';
     const found = [...(this.#tables.get(`${room}\0${table}`) ?? [])].flatMap(([key, { version, value }]) => {
@@ -86,7 +86,8 @@ const byTexts: ReadRecord = (_room, _table, value) => ({
 
 function holds(value: Json, { field, is, value: wanted }: QueryFilter): boolean {
   let at: Json | undefined = value;
-  if (/["\\]/.test(field)) throw new QueryError('invalid', `${field}: a field with a quote or backslash cannot be asked for`);
+  if (/["\\]/.test(field))
+    throw new QueryError('invalid', `cannot filter on ${field}: a field name must not contain a quote or backslash`);
   for (const step of field.split('/')) {
     if (typeof at !== 'object' || at === null || !Object.hasOwn(at, step)) return false;
     if (Array.isArray(at) !== /^(0|[1-9][0-9]*)$/.test(step)) return false;

@@ -65,7 +65,7 @@ export class SimRegister {
       open = false;
       done(error, value);
     };
-    const detail = `the register did not answer within ${GIVEN_UP_AFTER} ms: read before you go on`;
+    const detail = `the coordination store did not respond within ${GIVEN_UP_AFTER} ms: read the key before continuing`;
     timeline.after(GIVEN_UP_AFTER, () => open && answer(new RegisterError('unavailable', detail), null));
     if (this.#loses()) return;
     timeline.after(this.#delay(), () => {

@@ -238,7 +238,7 @@ export function simulate(options: SimulationOptions, prepare: (simulation: Simul
     const run = (until: Millis, enough: () => boolean): void => {
       while (!enough()) {
         if (simulation.events > eventsMax) {
-          simulation.violation('runaway', `${eventsMax} events and no end`);
+          simulation.violation('runaway', `the run did not finish within ${eventsMax} events`);
           return;
         }
         if (!simulation.timeline.step(until)) {

@@ -54,9 +54,12 @@ describe('skein simulate', () => {
 
   it('refuses what it does not know before it runs anything', () => {
     const refused = simulate(['--without', 'weather']);
-    expect([refused.status, refused.document.what]).toEqual([2, expect.stringContaining('not "weather"')]);
+    expect([refused.status, refused.document.what]).toEqual([2, expect.stringContaining('unknown fault class "weather"')]);
     const beyond = simulate(['--seed', '1', '--only', '99']);
-    expect([beyond.status, beyond.document.what]).toEqual([2, expect.stringMatching(/seed 1 has \d+ incidents.* take 99/)]);
+    expect([beyond.status, beyond.document.what]).toEqual([
+      2,
+      expect.stringMatching(/--only 99 is out of range: seed 1 has \d+ incidents/),
+    ]);
   });
 
   it('tells of the incidents that happen, and of no other', () => {

@@ -113,7 +113,7 @@ describe('a hub and its spoke', () => {
     spoke.send(link({ do: 'join', address: DESK, other: 'workers' }, Date.now())); // as one that does not look
     while (spoke.connected) await turn();
     await settled();
-    expect(() => spoke.join(DESK, 'workers')).toThrow(/workers has no members/);
+    expect(() => spoke.join(DESK, 'workers')).toThrow(/cannot join workers: it is not a group/);
   });
 
   it('acknowledge each other when both have all under way that they may', async () => {

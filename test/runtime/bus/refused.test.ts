@@ -94,8 +94,8 @@ describe('the hub of a socket bus', () => {
     const good = joins(member(CHILD));
     good.send(say(nameOf(CHILD), nameOf(HUB), 2));
     await until(() => heard.length === 1 && why.length > 0);
-    expect(broken[0]!.refusal).toMatchObject({ reason: 'bad-signature', detail: expect.stringContaining('nobody known here') });
-    expect(why[0]!.detail).toContain('the other host says');
+    expect(broken[0]!.refusal).toMatchObject({ reason: 'bad-signature', detail: expect.stringContaining('an unknown host') });
+    expect(why[0]!.detail).toContain('the other host reported');
     expect(heard.map(({ source }) => source)).toEqual([nameOf(CHILD)]);
   });
 
@@ -136,7 +136,7 @@ describe('the hub of a socket bus', () => {
       const onBroken = (...said: unknown[]): void => resolve(said);
       new SocketTrust({ ...options, identity: member(CHILD).identity, onBroken }, true).link(there!, nameOf(HUB), on).begin();
     });
-    expect(why).toEqual([{ reason: 'overloaded', detail: 'the other host says: no place' }, nameOf(HUB), true]);
+    expect(why).toEqual([{ reason: 'overloaded', detail: 'the other host reported: no place' }, nameOf(HUB), true]);
   });
 
   it('refuses what a host says for another one, tells it so, and cuts it when it goes on', async () => {
@@ -145,7 +145,7 @@ describe('the hub of a socket bus', () => {
     for (let n = 0; n < 20; n++) liar.send(say(nameOf(OTHER), nameOf(HUB), n));
     await until(() => broken.length > 0 && undelivered.length > 0);
     expect(broken[0]).toMatchObject({ peer: nameOf(CHILD), refusal: { reason: 'bad-signature' } });
-    expect(broken[0]!.refusal.detail).toContain('16 messages were refused');
+    expect(broken[0]!.refusal.detail).toContain('16 messages were rejected');
     honest.send(say(nameOf(OTHER), nameOf(HUB), 100));
     await until(() => heard.length === 1);
     expect(heard[0]!.data).toMatchObject({ n: 100 });
@@ -155,7 +155,7 @@ describe('the hub of a socket bus', () => {
     const without = joins(member(CHILD));
     without.send(say(AGENT, nameOf(HUB), 1));
     await until(() => undelivered.length === 1);
-    expect(undelivered[0]!.detail).toContain('showed no certificate');
+    expect(undelivered[0]!.detail).toContain('presented no certificate');
     without.close();
     const own = member(CHILD);
     const from = Date.now() - 1000;
@@ -272,7 +272,7 @@ describe('the hub of a socket bus', () => {
     await until(() => broken.length === 2);
     expect(broken[1]!.refusal).toMatchObject({
       reason: 'unavailable',
-      detail: expect.stringContaining('before this host started'),
+      detail: expect.stringContaining('before or just after this host started'),
     });
     between.close();
     spoke.close();
@@ -281,7 +281,10 @@ describe('the hub of a socket bus', () => {
     early.resume();
     early.write(frame);
     await once(early, 'close');
-    expect(broken.at(-1)!.refusal).toMatchObject({ reason: 'denied', detail: expect.stringContaining('begin with hello') });
+    expect(broken.at(-1)!.refusal).toMatchObject({
+      reason: 'denied',
+      detail: expect.stringContaining('a frame before the handshake'),
+    });
     expect(heard).toHaveLength(before);
   });
 

@@ -115,18 +115,20 @@ describe.skipIf(!hasNats)('hosts that meet over a server (needs nats-server)', (
     await opens('a');
     const home = join(directory, 'stranger');
     const plan = { realm: REALM, name: 'x', home, rooms: [() => notes('x')] };
-    await expect(openHost({ ...plan, nats: server.url })).rejects.toThrow(/copy that file from the home of a host that is in it/);
+    await expect(openHost({ ...plan, nats: server.url })).rejects.toThrow(
+      /copy that file from the state directory of a host in the realm/,
+    );
     copyFileSync(join(directory, 'a', 'realm.seed'), join(home, 'realm.seed'));
-    await expect(openHost({ ...plan, name: 'a', nats: server.url })).rejects.toThrow(/give each host a name of its own/);
+    await expect(openHost({ ...plan, name: 'a', nats: server.url })).rejects.toThrow(/give each host a unique name/);
     const other = server.url.replace(TOKEN, 'guessed');
-    await expect(openHost({ ...plan, nats: other })).rejects.toThrow(/no NATS server let this host in at 127\.0\.0\.1:\d+ /);
+    await expect(openHost({ ...plan, nats: other })).rejects.toThrow(/cannot connect to the NATS server at 127\.0\.0\.1:\d+ /);
     await server.stop();
     server = await NatsServer.start(
       'users: [{ user: "u", password: "p", permissions: { publish: ["$JS.API.>", "$KV.>"], subscribe: "_INBOX.>" } }]',
     );
     const user = { servers: `127.0.0.1:${server.port}`, user: 'u', password: 'p' };
-    await expect(openHost({ ...plan, nats: user })).rejects.toThrow(/let its user publish and subscribe to sk\.r\.>/);
-    await expect(openHost({ ...plan, nats: 'http://127.0.0.1' })).rejects.toThrow(/is no address of a NATS server/);
+    await expect(openHost({ ...plan, nats: user })).rejects.toThrow(/allow the user to publish and subscribe to sk\.r\.>/);
+    await expect(openHost({ ...plan, nats: 'http://127.0.0.1' })).rejects.toThrow(/is not a valid NATS server address/);
     await expect(openHost({ realm: REALM, name: 'x', rooms: [], nats: server.url })).rejects.toThrow(/give `home`/);
   });
 });

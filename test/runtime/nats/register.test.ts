@@ -75,7 +75,10 @@ describe.skipIf(!hasNats)('what hosts agree on over NATS (needs nats-server)', (
     const before = await swap(a, 'lead', 0, 'before');
     await bench.settle();
     await Promise.all([turned(), server.kill()]);
-    await expect(read(a, 'lead')).rejects.toMatchObject({ code: 'unavailable', message: expect.stringContaining('is away') });
+    await expect(read(a, 'lead')).rejects.toMatchObject({
+      code: 'unavailable',
+      message: expect.stringContaining('is unreachable'),
+    });
     await Promise.all([turned(), server.run()]);
     expect(await read(a, 'lead')).toMatchObject({ value: 'before' });
     const after = await swap(a, 'lead', before.ok ? before.revision : 0, 'after');

@@ -53,7 +53,7 @@ describe('skein contracts', () => {
   test('a change that everybody understands is exit 0, with what to raise', async () => {
     const after = file('grown.json', closed({ a: { type: 'integer' }, b: { type: 'string' } }));
     const { code, out } = await skein(['contracts', 'check', before, after], plain).done;
-    expect([code, out]).toEqual([0, expect.stringContaining('minor: old and new understand each other; raise minor')]);
+    expect([code, out]).toEqual([0, expect.stringContaining('minor: old and new are compatible; raise minor')]);
     expect((await json(['check', before, before])).document).toMatchObject({ bump: 'none' });
   });
 
@@ -74,7 +74,7 @@ describe('skein contracts', () => {
   test('what cannot be decided is refused, and says so', async () => {
     const remote = file('remote.json', { $ref: 'https://example.com/other.json' });
     const { code, out } = await skein(['contracts', 'check', before, remote], plain).done;
-    expect([code, out]).toEqual([1, expect.stringContaining('not decided, so refused')]);
+    expect([code, out]).toEqual([1, expect.stringContaining('undecided, so treated as breaking')]);
   });
 
   test('a contract that was written down can be checked against the one that is built in', async () => {
@@ -102,12 +102,12 @@ describe('skein contracts', () => {
   });
 
   test.each([
-    [['lst'], 2, 'skein contracts cannot "lst"; did you mean list?'],
-    [['show'], 2, 'skein contracts show takes 1 name, not 0'],
-    [['show', 'order.intent.rout.v2'], 2, 'there is no contract "order.intent.rout.v2"; did you mean order.intent.route.v2?'],
-    [['check', 'order.intent.route.v2'], 2, 'skein contracts check takes 2 names, not 1'],
-    [['check', join(directory, 'none.json'), before], 4, 'none.json cannot be read'],
-    [['check', file('broken.json', '{'), before], 4, 'broken.json cannot be read'],
+    [['lst'], 2, 'unknown action "lst" for skein contracts; did you mean list?'],
+    [['show'], 2, 'skein contracts show takes 1 argument, got 0'],
+    [['show', 'order.intent.rout.v2'], 2, 'unknown contract "order.intent.rout.v2"; did you mean order.intent.route.v2?'],
+    [['check', 'order.intent.route.v2'], 2, 'skein contracts check takes 2 arguments, got 1'],
+    [['check', join(directory, 'none.json'), before], 4, `cannot read ${join(directory, 'none.json')}`],
+    [['check', file('broken.json', '{'), before], 4, `cannot read ${join(directory, 'broken.json')}`],
     [['check', file('large.json', ' '.repeat(1_048_577)), before], 4, 'is larger than 1 MiB'],
   ])('a mistake in %j is exit %i with what to do', async (args, exit, what) => {
     const { code, out, err } = await skein(['contracts', ...args], plain).done;

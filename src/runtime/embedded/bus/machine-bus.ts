@@ -195,7 +195,7 @@ export class MachineBus implements Bus, Membership {
   #swap(expected: number, entry: HubEntry | null): Promise<number | null> {
     return new Promise((resolve, reject) =>
       this.#options.register.swap(HUB, expected, entry === null ? null : JSON.stringify(entry), (error, swapped) => {
-        if (swapped === null) reject(error ?? new Error('the register did not answer'));
+        if (swapped === null) reject(error ?? new Error('the coordination store did not respond'));
         else resolve(swapped.ok ? swapped.revision : null);
       }),
     );

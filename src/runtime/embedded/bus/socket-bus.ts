@@ -40,7 +40,7 @@ export interface SocketBusOptions {
 
 export function cutStalled(connection: SocketLink, { owedSince }: Outgoing, now: Millis): void {
   if (owedSince === null || now - owedSince < STALLED_MS) return;
-  connection.cut({ reason: 'timed-out', detail: `${connection.peer} acknowledged nothing for ${now - owedSince} ms` });
+  connection.cut({ reason: 'timed-out', detail: `no acknowledgement from ${connection.peer} for ${now - owedSince} ms` });
 }
 
 export function isFromPool({ audience }: Envelope): boolean {

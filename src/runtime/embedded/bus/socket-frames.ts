@@ -218,7 +218,7 @@ export function readUnits(socket: Line, onUnit: (unit: Uint8Array) => void, brok
       const [least, most] = isRecord(rest) ? [12, RECORD_BYTES_MAX] : [FRAME_HEADER_BYTES, FRAME_BYTES_MAX];
       if (length < least || length > most) {
         rest = new Uint8Array(0);
-        return broken({ reason: 'corrupt', detail: `a frame claims ${length} bytes: the connection is closed` });
+        return broken({ reason: 'corrupt', detail: `invalid frame length of ${length} bytes: closing the connection` });
       }
       if (rest.length < length) return;
       const unit = rest.subarray(0, length);

@@ -167,7 +167,10 @@ export class SocketHub implements Bus, Membership {
     if (spoke === undefined) {
       if (this.#spokes.size >= SPOKES_MAX) this.#forgetAbsent();
       if (this.#spokes.size >= SPOKES_MAX) {
-        connection.cut({ reason: 'overloaded', detail: `${SPOKES_MAX} processes are on this bus: ${name} has to wait` });
+        connection.cut({
+          reason: 'overloaded',
+          detail: `${name} cannot connect: the bus has reached its limit of ${SPOKES_MAX} processes`,
+        });
         return null;
       }
       const outgoing = this.#trust.outgoing((envelope, refusal) => {
@@ -271,7 +274,7 @@ export class SocketHub implements Bus, Membership {
     if (said.do === 'join' && (hasMembers(address) || !hasMembers(other)))
       return connection.cut({
         reason: 'invalid',
-        detail: `${spoke.name} may only join a group, a topic or a pool, by an address`,
+        detail: `${spoke.name} sent an invalid join request: an address may only join a group, a topic or a pool`,
       });
     if (said.do === 'attach') this.#attachSpoke(spoke, address);
     else if (said.do === 'join') this.#bus.join(address, other);
@@ -370,7 +373,7 @@ export class SocketHub implements Bus, Membership {
   #undelivered(envelope: Envelope, refusal: Refusal): void {
     const spoke = this.#sources.get(envelope.source);
     if (spoke !== undefined && refusal.reason === 'overloaded' && (spoke.overloads += 1) === OVERLOADS_MAX) {
-      const detail = `${OVERLOADS_MAX} messages of ${spoke.name} found a full queue in a second: send what \`pressured\` allows`;
+      const detail = `${spoke.name} sent ${OVERLOADS_MAX} messages to a full queue within a second: check \`pressured\` before sending`;
       const { link: connection } = spoke;
       setImmediate(() => setImmediate(() => connection?.cut({ reason: 'overloaded', detail }))); // it hears of them first
     }

@@ -102,7 +102,7 @@ export class SocketLink implements FrameLine {
   }
 
   get table(): WireTable {
-    assert(this.#met !== null, 'no frames before the two hosts have met');
+    assert(this.#met !== null, 'frames cannot be sent before the handshake');
     return this.#met.table;
   }
 
@@ -114,7 +114,7 @@ export class SocketLink implements FrameLine {
   /** Says hello, first or once more. */
   begin(): void {
     const { now, peer } = this.#options;
-    assert(peer !== null, 'the side that listens does not begin');
+    assert(peer !== null, 'the listening side must not start the handshake');
     void this.#options.identity.refresh?.();
     const { meeting, send } = Meeting.begin(this.#self, peer, randomBytes(32), now());
     this.#meeting = meeting;
@@ -126,7 +126,8 @@ export class SocketLink implements FrameLine {
   tend(): void {
     const now = this.#options.now();
     if (this.#met === null) {
-      if (now > this.#began + HANDSHAKE_LIFE) this.cut({ reason: 'timed-out', detail: `nobody met within ${HANDSHAKE_LIFE} ms` });
+      if (now > this.#began + HANDSHAKE_LIFE)
+        this.cut({ reason: 'timed-out', detail: `no handshake within ${HANDSHAKE_LIFE} ms` });
       return;
     }
     if (this.#options.peer === null || (this.#meeting !== null && now < this.#meetingSince + HANDSHAKE_LIFE)) return;
@@ -169,15 +170,14 @@ export class SocketLink implements FrameLine {
     if (this.#held !== null) return void this.#held.push(unit);
     if (isRecord(unit)) return this.#hear(unit);
     const met = this.#met;
-    if (met === null)
-      return this.cut({ reason: 'denied', detail: 'a frame came before the two hosts had met: begin with hello' });
+    if (met === null) return this.cut({ reason: 'denied', detail: 'received a frame before the handshake' });
     const { door, identity, now, onForged } = this.#options;
     const opened = openFrame(unit, met.table, (claims, bytes, tag) => {
       const { peer, peerKeyId } = met.session;
       const refusal: Refusal | null =
         `host:${identity.realm}/${claims.from}` === peer
           ? door.unseal(claims, bytes, tag, now())
-          : { reason: 'bad-signature', detail: `${peer} brought a frame of host ${claims.from}` };
+          : { reason: 'bad-signature', detail: `${peer} sent a frame in the name of host ${claims.from}` };
       if (refusal?.reason === 'bad-signature') onForged(refusal, claims.authentication === 'signature' ? claims.key : peerKeyId);
       return refusal;
     });
@@ -212,11 +212,14 @@ export class SocketLink implements FrameLine {
     if (bytes[4] === REFUSAL) return this.cut(toldRefusal(bytes), true);
     if (bytes[4] === HELLO) this.#meeting = null; // the one before was given up
     if (this.#meeting === null) {
-      if (peer !== null) return this.cut({ reason: 'invalid', detail: `${peer} answered what was not asked` });
+      if (peer !== null) return this.cut({ reason: 'invalid', detail: `${peer} sent an unexpected handshake reply` });
       this.#hellos += 1;
       // A hello costs an exchange of keys: at once for a renewal or two, and then one each second.
       if (this.#hellos > 3 + (time - this.#began) / 1000)
-        return this.cut({ reason: 'overloaded', detail: `${this.#hellos} handshakes on one connection: wait between them` });
+        return this.cut({
+          reason: 'overloaded',
+          detail: `too many handshakes on one connection (${this.#hellos}): wait between them`,
+        });
       void this.#options.identity.refresh?.();
       this.#meeting = Meeting.answer(this.#self, randomBytes(32), time);
     }

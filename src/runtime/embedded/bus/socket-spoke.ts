@@ -94,7 +94,7 @@ export class SocketSpoke implements Bus, Membership {
   send(unsigned: Envelope): void {
     const envelope = this.#trust.sign(unsigned);
     if (envelope === null || this.#outgoing.push(envelope)) return;
-    const detail = `${envelope.type} to ${envelope.audience} found ${this.#outgoing.size} messages waiting for the hub: send again later`;
+    const detail = `cannot send ${envelope.type} to ${envelope.audience}: ${this.#outgoing.size} messages are waiting for the hub; try again later`;
     this.#options.onUndelivered(envelope, { reason: 'overloaded', detail });
   }
 

@@ -90,7 +90,7 @@ export class SocketTrust {
     if (said.do === 'certificate') {
       const refusal =
         bytes === null
-          ? ({ reason: 'invalid', detail: 'a certificate that is no base64' } as const)
+          ? ({ reason: 'invalid', detail: 'a certificate is not valid base64' } as const)
           : this.#speakers.learn(bytes, from.peer!, this.#options.now());
       if (refusal !== null) this.#count(refusal, from);
       return true;
@@ -156,7 +156,7 @@ export class SocketTrust {
     const brought = this.#brought.get(from)!;
     brought.refused += 1;
     if (brought.refused !== REFUSED_MAX) return;
-    const detail = `${brought.refused} messages were refused, at last because ${refusal.detail}`;
+    const detail = `${brought.refused} messages were rejected, most recently because ${refusal.detail}`;
     // In the turn after next: their sender hears of each of them first, and does not send them again on its next connection.
     setImmediate(() => setImmediate(() => from.cut({ ...refusal, detail })));
   }

@@ -63,7 +63,7 @@ export class Authority {
     const { now } = this.#simulation;
     for (const scope of [ALL, `host/${this.#names[host]!}`]) {
       if (told.get(scope)?.state === 'HALTED')
-        this.#report('halt', `${what} on host ${host}, which had heard that ${scope} is halted`);
+        this.#report('halt', `${what} on host ${host}, which had received the halt of ${scope}`);
       const durable = this.#durable.get(scope);
       if (durable?.record.state === 'HALTED' && now >= durable.since + LEASE_MS)
         this.#report('halt', `${what} on host ${host}, ${now - durable.since} ms after the halt of ${scope} was durable`);

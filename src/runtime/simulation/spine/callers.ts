@@ -129,7 +129,7 @@ export class Callers {
     if (last === 0 || found >= last) return;
     if (found > 0 && !writes[found - 1]!.answered) return;
     const seen = writes[last - 1]!.seen + 1;
-    this.#report('converged', `${key} holds write ${found}, but write ${last} was made knowing ${seen} and was answered`);
+    this.#report('converged', `${key} holds write ${found}, but the acknowledged write ${last} was made after seeing ${seen}`);
   }
 
   #plan(): void {

@@ -181,7 +181,8 @@ export class FleetWorld implements Scenario {
     const { submitted, acknowledged, added } = this.callers;
     for (const task of submitted) {
       const known = this.#tasks.get(task);
-      if (acknowledged.has(task) && this.#onDisk(task) === null) this.#report('acknowledged', `${task} is on no disk`);
+      if (acknowledged.has(task) && this.#onDisk(task) === null)
+        this.#report('acknowledged', `${task} is not stored on any host`);
       else if (acknowledged.has(task) && !this.#over(known)) this.#report('liveness', `${task} is ${known?.state ?? 'unknown'}`);
     }
     const views = this.#rooms.map(({ counters }) => counters.query());

@@ -80,17 +80,17 @@ export class LedgerWatch {
     }
     if (due.length > 0) return `it ends after ${entries.length} entries, ${due[0]!.size} were signed`;
     const [first] = missing;
-    return first === undefined ? null : `${first} began and no entry says so`;
+    return first === undefined ? null : `${first} started without a ledger entry`;
   }
 
   #wrong({ header, bodyHash, body, leaf }: LedgerEntry, index: number): string | null {
     const read = decodeLedgerHeader(header);
     if (read === null) return 'its header cannot be read';
     if (read.index !== index) return `it was written as entry ${read.index}`;
-    if (read.host !== this.#host || !equalBytes(read.realmHash, this.#realmHash)) return 'it is of another host';
+    if (read.host !== this.#host || !equalBytes(read.realmHash, this.#realmHash)) return 'it belongs to another host';
     if (body !== null && (body.length !== read.bodyLength || !equalBytes(sha256(body), bodyHash)))
       return 'its body is not the one that was written';
-    return equalBytes(ledgerLeafOfHash(header, bodyHash, sha256), leaf) ? null : 'header, body and leaf do not belong together';
+    return equalBytes(ledgerLeafOfHash(header, bodyHash, sha256), leaf) ? null : 'its header, body and leaf do not match';
   }
 }
 
@@ -106,7 +106,7 @@ function proofs(entries: readonly LedgerEntry[], signed: readonly Checkpoint[]):
     if (before === undefined || before.size === 0) continue;
     const path = consistencyPath(before.size, size, read, sha256);
     const continued = checkConsistency({ before: before.size, rootBefore: before.root, size, root, path }, sha256);
-    if (!continued.ok) return `the log of ${size} does not continue that of ${before.size}: ${continued.reason}`;
+    if (!continued.ok) return `the log of ${size} entries does not extend that of ${before.size}: ${continued.reason}`;
   }
   const last = signed.at(-1);
   if (last === undefined || last.size === 0) return null;

@@ -13,20 +13,20 @@ import type { LedgerWatch } from './log.ts';
 
 /** What each checker finds wrong. */
 export const CHECKERS = {
-  acknowledged: 'what a caller was told is safe is gone',
-  twice: 'a message with one idempotency key counted more than once, or never',
-  'stale-fence': 'the world was changed under an older fence than before',
-  'durable-first': 'something left a host before what it depends on was on disk',
-  gate: 'an effect that the policy denies was started, or a message that it denies was let in',
-  halt: 'something risky began after its host had heard of a halt, or when every lease from before it was over',
-  order: 'an entry of a stream was taken out of order',
-  converged: 'boards differ at the end, or hold a write that its writer had replaced',
-  linearizable: 'no order explains what a register answered',
-  timer: 'a timer fired that this incarnation had not armed for then',
-  'late-result': 'a room was given the result of another attempt',
-  disk: 'a store served what was never committed, or a commit by halves',
-  ledger: 'a log is not the one that was signed, or leaves out what began',
-  liveness: 'something was not settled long after the faults ended',
+  acknowledged: 'an acknowledged write was lost',
+  twice: 'a message with one idempotency key was applied more than once, or never',
+  'stale-fence': 'an effect was applied with a stale fencing token',
+  'durable-first': 'a message or effect left a host before the state it depends on was durable',
+  gate: 'an effect or message that the policy denies was allowed',
+  halt: 'a risky effect started after its host received a halt, or after all earlier leases had expired',
+  order: 'a stream entry was processed out of order',
+  converged: 'replicas differ at the end, or hold a write that its writer had replaced',
+  linearizable: 'the history of a register is not linearizable',
+  timer: 'a timer fired that this process had not set for that time',
+  'late-result': 'an actor received the result of a different attempt',
+  disk: 'a store returned uncommitted data or a partial commit',
+  ledger: 'a ledger differs from its signed checkpoint, or omits an effect that started',
+  liveness: 'work was still unfinished long after the faults ended',
 } as const;
 export type Checker = keyof typeof CHECKERS;
 
@@ -58,7 +58,8 @@ export function watchRoom(room: Room, now: () => Millis, risky: Risky, report: R
       if (table === 'taken') {
         const next = (taken.get(key) ?? 0) + 1;
         taken.set(key, next);
-        if (value !== next || step?.number !== next) report('order', `entry ${step?.number} of host ${key} taken as ${next}`);
+        if (value !== next || step?.number !== next)
+          report('order', `entry ${step?.number} of host ${key} was processed as entry ${next}`);
       }
       out.put(table, key, value);
     },
@@ -84,7 +85,7 @@ export function watchRoom(room: Room, now: () => Millis, risky: Risky, report: R
       }
       if (input.kind === 'message' && input.envelope.type === Pay.type) {
         const payment = input.envelope.data as Payment;
-        risky(`the payment of ${payment.task} was let in`, payment);
+        risky(`the payment of ${payment.task} was accepted`, payment);
       }
       step = input.kind === 'message' && input.envelope.type === Step.type ? (input.envelope.data as Progress) : null;
       room.handle(input, context, around(out));

@@ -62,11 +62,13 @@ function misuse(action: string, words: number): Problem | null {
   const wanted: Readonly<Record<string, number>> = { list: 0, asyncapi: 0, show: 1, check: 2 };
   const count = wanted[action];
   if (count === undefined)
-    return usage(`skein contracts cannot "${action}"${hint(action, ACTIONS)}`, `skein contracts [${ACTIONS.join(' | ')}]`)
-      .problem;
+    return usage(
+      `unknown action "${action}" for skein contracts${hint(action, ACTIONS)}`,
+      `skein contracts [${ACTIONS.join(' | ')}]`,
+    ).problem;
   if (words === count) return null;
   const form = { show: 'show <name>', check: 'check <old> <new>' }[action] ?? action;
-  return usage(`skein contracts ${action} takes ${plural(count, 'name')}, not ${words}`, `skein contracts ${form}`).problem;
+  return usage(`skein contracts ${action} takes ${plural(count, 'argument')}, got ${words}`, `skein contracts ${form}`).problem;
 }
 
 interface Description extends ContractTerms {
@@ -107,7 +109,7 @@ function named(registry: ContractRegistry, word: string): Outcome<Contract> {
     word,
     registry.list().map(({ type }) => type),
   );
-  return { ok: false, problem: usage(`there is no contract "${word}"${near}`, 'skein contracts list').problem };
+  return { ok: false, problem: usage(`unknown contract "${word}"${near}`, 'skein contracts list').problem };
 }
 
 interface Side {
@@ -121,7 +123,7 @@ async function side(registry: ContractRegistry, word: string, surface: Surface):
   const known = named(registry, word);
   if (known.ok) return { ok: true, value: { name: known.value.type, schema: known.value.schema, terms: known.value } };
   const missing = (what: string): Outcome<Side> => {
-    const next = 'name a contract (skein contracts list) or a file with a JSON Schema';
+    const next = 'pass a contract name (see skein contracts list) or a JSON Schema file';
     return { ok: false, problem: { kind: 'missing', what, details: [], next } };
   };
   if (!/[./\\]json$|[/\\]/.test(word)) return known;
@@ -131,7 +133,7 @@ async function side(registry: ContractRegistry, word: string, surface: Surface):
     if (bytes.length > FILE_BYTES_MAX) return missing(`${word} is larger than 1 MiB`);
     read = JSON.parse(bytes.toString('utf8'));
   } catch (error) {
-    return missing(`${word} cannot be read: ${(error as Error).message}`);
+    return missing(`cannot read ${word}: ${(error as Error).message}`);
   }
   const document = read as { schema?: unknown; jsonSchema?: unknown; asyncapi?: unknown } | null;
   if (document?.schema === 'skein.contract.v1' && document.jsonSchema !== undefined)
@@ -170,14 +172,14 @@ type Checked = Evolution & { readonly before: string; readonly after: string };
 function checkText({ before, after, live, strict, bump, terms }: Checked, style: Style): string[] {
   const needs = {
     none: 'nothing changed',
-    patch: 'patch: the same messages; raise minor if the hash changed',
-    minor: 'minor: old and new understand each other; raise minor',
-    major: 'major: give it a new version',
+    patch: 'patch: both accept the same messages; raise minor if the hash changed',
+    minor: 'minor: old and new are compatible; raise minor',
+    major: 'major: breaking change; give the contract a new version',
   }[bump];
   const lines = [style.paint('strong', `${clean(before)} -> ${clean(after)}`), ''];
   lines.push(`  ${style.paint(bump === 'major' ? 'alarm' : 'plain', needs)}`, '');
-  lines.push(...readingText('as hosts read it: closed at the producer, projected at the consumer', live, style), '');
-  lines.push(...readingText('as sets of documents', strict, style));
+  lines.push(...readingText('between hosts (readers ignore unknown fields)', live, style), '');
+  lines.push(...readingText('strict validation (unknown fields are not ignored)', strict, style));
   if (terms.length > 0) lines.push('', ...terms.map(({ why }) => `  ${why}`));
   return lines;
 }
@@ -185,8 +187,8 @@ function checkText({ before, after, live, strict, bump, terms }: Checked, style:
 function readingText(title: string, { backward, forward }: Reading, style: Style): string[] {
   return [
     style.paint('dim', `  ${title}`),
-    ...answerText('backward: new readers, old documents', backward, style),
-    ...answerText('forward: old readers, new documents', forward, style),
+    ...answerText('backward: new readers, old messages', backward, style),
+    ...answerText('forward: old readers, new messages', forward, style),
   ];
 }
 
@@ -196,7 +198,7 @@ function answerText(title: string, answer: Answer, style: Style): string[] {
   const why = `${answer.path} ${answer.rule}`;
   const lines = [
     `  ${mark} ${title}`,
-    ...wrap(style, clean(answer.answer === 'no' ? why : `not decided, so refused: ${why}`), 6),
+    ...wrap(style, clean(answer.answer === 'no' ? why : `undecided, so treated as breaking: ${why}`), 6),
   ];
   if (answer.answer === 'no' && answer.counterExample !== null)
     lines.push(`      ${clean(JSON.stringify(answer.counterExample))}`);

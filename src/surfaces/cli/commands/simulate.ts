@@ -25,7 +25,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const most = request.only === undefined ? 0 : SIMULATION.incidents(request);
   const beyond = request.only?.find((index) => index >= most);
   if (beyond !== undefined) {
-    const what = `seed ${request.seed} has ${plural(most, 'incident')}, numbered from 0: --only cannot take ${beyond}`;
+    const what = `--only ${beyond} is out of range: seed ${request.seed} has ${plural(most, 'incident')}, numbered from 0`;
     return fail(surface, json, { kind: 'usage', what, details: [], next: `skein simulate --seed ${request.seed}` });
   }
   const crypto = await simulationCrypto();
@@ -111,12 +111,12 @@ function lines(
   const told = Object.entries(sizes).map(([name, value]) => `${name} ${JSON.stringify(value)}`);
   const drawn = Object.entries(faults).filter(([, value]) => value !== 0 && value !== false);
   const build = `  ${style.paint('dim', `build skein ${skein} (code ${code}), node ${node}, ${platform}`)}`;
-  const sum = `${style.paint(failed === null ? 'dim' : 'alarm', symbol(style, failed === null ? 'landed' : 'refused'))} ${plural(all.seeds, 'seed')}, ${all.failures} failed, ${plural(all.events, 'event')}, hash of all ${all.hash}`;
+  const sum = `${style.paint(failed === null ? 'dim' : 'alarm', symbol(style, failed === null ? 'landed' : 'refused'))} ${plural(all.seeds, 'seed')}, ${all.failures} failed, ${plural(all.events, 'event')}, combined hash ${all.hash}`;
   if (all.seeds > 1 && failed === null && !all.trace) return [sum, build]; // any of them is printed by --seed
   return [
     ...(all.trace ? [...result.trace, ''] : []),
     sum,
-    `seed ${seed}  hash ${result.hash}  ${plural(result.events, 'event')} in ${(result.endedAt / 1000).toFixed(1)} simulated s, ${plural(result.crashes, 'crash', 'crashes')} beside the incidents`,
+    `seed ${seed}  hash ${result.hash}  ${plural(result.events, 'event')} in ${(result.endedAt / 1000).toFixed(1)} simulated s, ${plural(result.crashes, 'crash', 'crashes')} in addition to the incidents`,
     build,
     ...told.map((line) => `  ${style.paint('dim', line)}`),
     `  ${style.paint('dim', `clocks ${clocks.map(({ offset, ppm }) => `${offset} ms ${ppm} ppm`).join(', ')}`)}`,
@@ -126,11 +126,11 @@ function lines(
     ),
     ...result.violations.map(
       ({ checker, detail, at }) =>
-        `${style.paint('alarm', checker)} at ${at} ms: ${detail} (${all.checkers[checker] ?? 'the run itself'})`,
+        `${style.paint('alarm', checker)} at ${at} ms: ${detail} (${all.checkers[checker] ?? 'the simulation itself failed'})`,
     ),
     ...(failed === null
       ? []
-      : [`${style.paint('dim', 'smaller:')} ${failed.shrunk.command}  (${plural(failed.shrunk.runs, 'run')})`]),
+      : [`${style.paint('dim', 'minimal reproduction:')} ${failed.shrunk.command}  (${plural(failed.shrunk.runs, 'run')})`]),
   ];
 }
 
@@ -154,19 +154,19 @@ function readWishes(flags: Parsed, classes: readonly string[], hostsMax: number,
     const text = flags.text(name);
     if (text === null) continue;
     const value = /^[0-9]{1,9}$/.test(text) ? Number(text) : -1;
-    if (value < least || value > most) return no(`--${name} is a whole number from ${least} to ${most}, not "${text}"`);
+    if (value < least || value > most) return no(`--${name} must be an integer from ${least} to ${most}, got "${text}"`);
     numbers[name] = value;
   }
   const { hosts, agents, storm, seeds = 1 } = numbers;
   const seed = flags.text('seed') ?? '1';
-  if (seeds > 1 && !/^[0-9]{1,9}$/.test(seed)) return no(`--seeds counts up from a number, and "${seed}" is none`);
+  if (seeds > 1 && !/^[0-9]{1,9}$/.test(seed)) return no(`--seeds needs a numeric --seed to count from, got "${seed}"`);
   const without = (flags.text('without') ?? '').split(',').filter((word) => word !== '');
   const unknown = without.find((word) => !classes.includes(word));
-  if (unknown !== undefined) return no(`--without knows ${classes.join(', ')}; not "${unknown}"`);
+  if (unknown !== undefined) return no(`unknown fault class "${unknown}" for --without: choose from ${classes.join(', ')}`);
   const only = flags.text('only');
   if (only !== null && only !== 'none' && !/^[0-9]{1,4}(,[0-9]{1,4})*$/.test(only))
-    return no(`--only takes indexes of incidents such as 0,3 or none, not "${only}"`);
-  if (seeds > 1 && only !== null && only !== 'none') return no('--only names incidents of one seed: leave out --seeds');
+    return no(`--only takes incident indexes such as 0,3 or the word none, got "${only}"`);
+  if (seeds > 1 && only !== null && only !== 'none') return no('--only applies to a single seed: remove --seeds');
   return {
     ok: true,
     seeds,
