@@ -10,7 +10,7 @@ import { StoreError } from '../ports/store.ts';
 import { readStore } from '../runtime/embedded/store/reading.ts';
 import { isSealed } from '../runtime/embedded/store/sealed-store.ts';
 import { askHost, changeStored, type HostCommands } from './host-commands.ts';
-import type { OpenHost } from './open-host.ts';
+import type { OpenHost } from './host-handle.ts';
 import { refuse } from './problem.ts';
 import type { DeadLetterDone, Outcome } from './types.ts';
 
@@ -18,7 +18,7 @@ import type { DeadLetterDone, Outcome } from './types.ts';
 export function deadLettersOf(store: string): readonly host.DeadLetter[] {
   const letters = readStore(store, [[host.HOST_ROOM, host.DEAD_TABLE]]).records;
   if (letters.some(({ value }) => isSealed(value)))
-    throw new StoreError('failed', 'they are sealed, and only the program that opens this host has the passphrase');
+    throw new StoreError('failed', 'the dead letters are encrypted: only the program that opens this host has the passphrase');
   return letters.map(({ value }) => JSON.parse(value) as host.DeadLetter).toSorted((a, b) => a.at - b.at);
 }
 
@@ -56,7 +56,7 @@ export async function settleLetter(
       return { write: { ...record, value }, body: { letter: key, done, by: 'operator' }, causation: host.messageIn(letter) };
     });
     if (isDone) return { ok: true, value: done };
-    return refuse('refused', `there is no dead letter ${key}: it was retried or dropped`, [], 'skein dlq');
+    return refuse('refused', `dead letter ${key} does not exist: it may already have been retried or dropped`, [], 'skein dlq');
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     return refuse('refused', error.message, [], next);

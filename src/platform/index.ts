@@ -2,7 +2,7 @@
 export { operatorKey, Halts, openHome } from './halt/halts.ts';
 export type { Left } from './residence.ts';
 export { type KeptRecords, openKeptRecords } from './kept-records.ts';
-export { allHosts, CannotStart, type HostPlan, type HostRule, openHost, type OpenHost } from './open-host.ts';
+export { allHosts, CannotStart, type HostOptions, type HostPlan, type HostRule, openHost, type OpenHost } from './open-host.ts';
 export { hostAddress } from './host-address.ts';
 export { endFollowing, followHalts, type FollowRequest, isFollowing, serveLeases } from './halt/leases.ts';
 export {

@@ -12,13 +12,12 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as soon } from 'node:timers';
-import { type Acknowledge, type Delivered, FLOOD, type GateRule, Host, registerDirectory, ruleGate } from '../host/index.ts';
+import { FLOOD, type GateRule, Host, registerDirectory, ruleGate } from '../host/index.ts';
 import { system } from '../contracts/index.ts';
 import type { Alert } from '../governance/index.ts';
 import type { Id, Json } from '../kernel/index.ts';
 import type {
   Bus,
-  Directory,
   Gate,
   Membership,
   NatsPlace,
@@ -28,7 +27,6 @@ import type {
   QueryAnswer,
   QueryRequest,
   RecordWrite,
-  Register,
   Room,
   Store,
   StoredWrite,
@@ -80,113 +78,104 @@ import { openHome, silentHosts } from './halt/halts.ts';
 import { Member } from './membership.ts';
 import { letterCommands } from './dead-letters.ts';
 import { type HostCommands, serveCommands } from './host-commands.ts';
-import { gateInForce } from './policy/policy.ts';
+import { gateInForce } from './policy/gate.ts';
 import type { Problem } from './types.ts';
-import { type Left, Residence } from './residence.ts';
+import type { OpenHost } from './host-handle.ts';
+import { Residence } from './residence.ts';
 import { HostAlerts } from './host-alerts.ts';
 
 const OFFERS_MAX = 8; // a message that is not acknowledged within so many reloads of the host never will be
 const OFFER_AGAIN_MS = 50; // then twice as long each time: a busy disk makes a reload take seconds
 const FULL_MS = 1; // a host whose inbox is full has turns enough to work on meanwhile
 
-export interface HostPlan {
-  /** One fleet's name space. */
+/** Options of {@link openHost}. */
+export interface HostOptions {
+  /** Namespace of the hosts that belong together: 1 to 64 letters, digits, `_` or `-`. */
   readonly realm: string;
-  /** What people call it; 12 hexadecimal digits are its id as they are. */
+  /** Name of the host, unique in its realm. The host id is derived from it; a name of 12 hexadecimal digits is used as the id. */
   readonly name: string;
-  /** Made anew at every (re)load. */
+  /** Factories of the host's actors. They are called again each time the host loads or reloads its state. */
   readonly rooms: readonly (() => Room)[];
-  /** Shared by all hosts of one machine that belong together: `<repository>/.skein`. Without it a temporary one, gone after `close`. */
+  /**
+   * State directory, shared by the hosts of one machine: usually `<repository>/.skein`. Default: a temporary directory that `close`
+   * removes.
+   */
   readonly home?: string;
-  /** What people call it where its ledger is witnessed: `run/12`; default `host/<realm>/<name>`. */
+  /** Name of the host's ledger in `skein verify --all`. Default: `host/<realm>/<name>`. */
   readonly label?: string;
-  /** Of this host alone; default `<home>/hosts/<id>`. */
+  /** Directory for this host's own files. Default: `<home>/hosts/<id>`. */
   readonly directory?: string;
   /**
-   * Where a NATS server is, `nats://10.0.0.5:4222`: then the hosts of this realm are on all machines that reach it and whose homes have
-   * the same `realm.seed`. Takes a home.
+   * A NATS server, such as `nats://10.0.0.5:4222`. The realm then spans all machines that reach the server and have the same
+   * `realm.seed` in their state directory. Requires `home`.
    */
   readonly nats?: string | NatsPlace;
-  /** machine: finds the hosts of its realm in its home (default where a home is given). none: it is alone and opens no socket. */
+  /**
+   * `machine` connects to the other hosts of the realm in the same state directory; `none` joins no bus. Default: `machine` if `home`
+   * is given, otherwise `none`.
+   */
   readonly peers?: 'machine' | 'none';
-  /** A bus that the caller has already, with what it believes of a message; in place of both. */
+  /** A bus of your own, which also verifies incoming messages. Use it instead of `nats` and `peers`. */
   readonly bus?: Bus & Membership & Pick<MachineBus, 'verify'>;
-  /** What the bus has to know beside the catalogue and what rooms take: contracts of messages that rooms only send. */
+  /** Contracts of messages that the actors only send. Built-in contracts and those that the actors receive are known already. */
   readonly contracts?: readonly Contract[];
-  /** What activities are: the functions, and how they reach the world. Without `exec` programs are children of this process. */
+  /** The functions that perform side effects for the actors. Without `exec`, programs run as children of this process. */
   readonly activities?: Partial<ActivitiesOptions>;
-  /** What is granted here; the policy that is active in the home has the last word. Everything else is denied. */
+  /** The activities and gated messages that this host allows. An active policy can forbid them or permit more; the rest is denied. */
   readonly rules?: readonly HostRule[];
-  /** Default: the policy that is active in the home; null: none. */
+  /** Replaces the policy gate; `own` applies `rules`. `null` applies only `rules`. Default: the active policy of the state directory. */
   readonly policy?: ((own: Gate) => Gate) | null;
+  /** An open halt record to use instead of `<home>/halt.db`. The caller then acknowledges halts and closes the record. */
   readonly halts?: HaltRegister;
-  /** Of the halt record, beside `global` and `host/<id>`. */
+  /** Halt scopes that stop this host, in addition to `global` and `host/<id>`. */
   readonly scopes?: readonly string[];
+  /** A last check of each activity, after policy and halts: returns a refusal, or `null` to allow it. Default: allow. */
   readonly permit?: Permit;
   /**
-   * Durable messages of one day that this host can tell from repetitions, 30 bytes of memory each, and 240 where a room answered;
-   * default 393,216, at most 50 million. When three quarters are taken new ones wait; the alert `idempotency-keys` says so before.
+   * Number of durable messages per day that the host can deduplicate. Each takes 30 bytes of memory, or 240 if an actor replied. At
+   * three quarters of the limit new messages wait; the `idempotency-keys` alert fires before that. Default: 393,216. Maximum: 50 million.
    */
   readonly idempotencyKeysMax?: number;
+  /** Receives every measurement that the host takes. */
   readonly telemetry?: Telemetry;
-  /** Every input is journaled, whatever its contract says. */
+  /** Journals every input, whatever its contract specifies. Default: `false`. */
   readonly record?: boolean;
-  /** Keeps no inputs for replay: what is erased from its records would stay in them. */
+  /** Keeps no journal, so the host cannot be replayed. Use it when data deleted from records must not survive in journaled inputs. */
   readonly unjournaled?: true;
   /**
-   * Any text: what rooms keep and what the ledger says of it is sealed by AES-256-GCM, a key for each table, and inputs are not
-   * journaled. The ledger is verified without it. For a host that is new; what activities keep as blobs lies open.
+   * Encrypts records and ledger bodies with AES-256-GCM, with one key per table, and turns the journal off. The ledger can be verified
+   * without the passphrase. Only a new host can be given one. Blobs that activities store are not encrypted.
    */
   readonly passphrase?: string;
-  /** What stands between the host and its store: seals what must not be readable in the file. */
+  /** Wraps the store, for example to encrypt it with your own keys. */
   readonly seal?: (store: SqliteStore) => Store;
-  /** A rule over what this host measures began or ended to hold; its ledger has it too. */
+  /** Called when an alert fires or resolves. The ledger records it too. */
   readonly onAlert?: (alert: Alert) => void;
-  /** What a command may ask of it from any terminal, beside what every host does. */
+  /** Additional commands that the host serves on its control socket. */
   readonly commands?: (say: OpenHost['say']) => HostCommands;
-  /** After a commit is durable: the only feed of projections. `loaded`: it is all there is. */
+  /** Called after each durable commit. If `loaded` is true, `writes` is the complete state and replaces all earlier writes. */
   readonly onCommitted?: (writes: readonly RecordWrite[], loaded: boolean) => void;
-  /** The host stopped for good; without it the process ends by an uncaught error. */
+  /** Called when the host has stopped permanently, for example on a full disk. Default: the error is thrown as an uncaught exception. */
   readonly onFailed?: (error: Error) => void;
 }
 
-/** Left out: an allowance, for the rooms of this host. */
+/** @deprecated Use {@link HostOptions}. */
+export type HostPlan = HostOptions;
+
+/** A rule in {@link HostOptions.rules}. By default it allows the named message or activity for this host's own actors. */
 export type HostRule = Pick<GateRule, 'kind' | 'name'> & Partial<GateRule>;
 
-export interface OpenHost {
-  /** `host:<realm>/<id>`: the audience of what is for it. */
-  readonly address: string;
-  /** Says something to a room of this host until it is durably handled; the room's answer. Rejects with the refusal's words. */
-  say<T>(contract: Contract<T>, data: T, spoken?: Partial<Spoken<T>>): Promise<Json>;
-  deliver(envelope: Envelope, acknowledge?: Acknowledge): Delivered;
-  /** Asks a room once what its answer depends on is durable; the room `host` answers about itself. Rejects when the host has failed. */
-  ask(room: string, question: unknown): Promise<unknown>;
-  /** Finds committed records. The first question builds the index. */
-  find(request: QueryRequest): Promise<QueryAnswer>;
-  readonly bus: Bus & Membership;
-  /** Of the machine: what a few hosts agree on, and where agents are. Null for a host without peers. */
-  readonly register: Register | null;
-  readonly directory: Directory | null;
-  /** What is said to this agent comes to the rooms of this host from now on. `left`: what `release` answered where it was. */
-  adopt(agent: string, left?: Left): Promise<void>;
-  /** Nothing more for this agent comes in here: it waits for the host that adopts it. What rooms know of it they hand over then. */
-  release(agent: string): Promise<Left>;
-  /** What somebody has to be told now. */
-  readonly alerts: readonly Alert[];
-  /** Who belongs to the realm, and for whom this host speaks. */
-  readonly member: Member | null;
-  close(): Promise<void>;
-}
+export type { OpenHost };
 
-/** Who hears what is said to all hosts of a realm. Only for ephemeral messages: a durable one is for one host. */
+/** The audience that reaches every host of a realm. Only for ephemeral messages: a durable message goes to one host. */
 export function allHosts(realm: string): string {
   return subjectOf(realm, 'group', 'hosts');
 }
 
-/** Something in the home is in the way: its words say what to do about it. */
+/** A host cannot open because of its options or its state directory. The message states the cause and the fix. */
 export class CannotStart extends Error {
   override readonly name = 'CannotStart';
-  /** The same for a surface; null = there are only words. */
+  /** The same error in structured form, or `null` if there is only the message. */
   readonly problem: Problem | null;
 
   constructor(why: string | Problem, options?: ErrorOptions) {
@@ -202,21 +191,33 @@ function keysOf(passphrase: string | undefined, directory: string, id: string): 
   const path = join(directory, 'store.keys');
   const isSealed = existsSync(path);
   if (passphrase === undefined) {
-    if (isSealed) throw new CannotStart(`what ${directory} holds is sealed: open the host with its passphrase`);
+    if (isSealed) throw new CannotStart(`the data in ${directory} is encrypted: open the host with its passphrase`);
     return null;
   }
   if (!isSealed && existsSync(join(directory, 'store.db')))
-    throw new CannotStart(`what ${directory} holds lies open already: seal a host from its beginning, under another name`);
+    throw new CannotStart(
+      `the data in ${directory} is not encrypted: only a new host can have a passphrase, so use another name`,
+    );
   const keys = new SegmentKeys({ path, master: masterOf(passphrase, `host ${id}`) });
   if (!isSealed) keys.rotate('ledger'); // a first one, so that the file says from now on that there is a seal
   return keys;
 }
 
 /**
- * Rejects with `StoreError` (`busy`: another process is this host), `KeysError`, `HaltRecordError`, `CannotStart`, or `RegisterError`
- * where the hosts of its realm cannot be met.
+ * Opens a host: a durable process that runs actors, with its store, ledger, policy gate and halt enforcement. It resumes from its
+ * stored state if it has run before.
+ *
+ * @throws `CannotStart` if the options are invalid, the passphrase is missing, or the active policy does not allow the host to open.
+ * @throws `StoreError` if the store cannot be opened; the code is `busy` if another process has this host open.
+ * @throws `KeysError`, `HaltRecordError` or `RegisterError` if the keys, the halt record or the coordination store cannot be used.
+ * @example
+ * ```ts
+ * const host = await openHost({ realm: 'shop', name: 'orders', home: '.skein', rooms: [() => new Orders()] });
+ * await host.say(PlaceOrder, { item: 'tea' });
+ * await host.close();
+ * ```
  */
-export async function openHost(plan: HostPlan): Promise<OpenHost> {
+export async function openHost(plan: HostOptions): Promise<OpenHost> {
   const { realm, name, rooms, permit = () => null } = plan;
   // Plain JavaScript forgets them without a word, and a host without them dies later, far from here.
   if (!isToken(realm) || typeof name !== 'string' || name === '')
@@ -233,7 +234,7 @@ export async function openHost(plan: HostPlan): Promise<OpenHost> {
     checking(); // now, not when the first message waits for it
     if (plan.nats !== undefined && (plan.home === undefined || plan.peers === 'none' || plan.bus !== undefined))
       throw new CannotStart(
-        'hosts that meet over NATS know each other by the `realm.seed` in their homes: give `home`, and neither `bus` nor `peers: none`',
+        '`nats` requires `home`, whose `realm.seed` authenticates the hosts, and cannot be combined with `bus` or `peers: none`',
       );
     const home = plan.home ?? mkdtempSync(join(tmpdir(), 'skein-host-'));
     if (plan.home === undefined) opened.push(() => rmSync(home, { recursive: true, force: true }));
@@ -376,7 +377,8 @@ export async function openHost(plan: HostPlan): Promise<OpenHost> {
     hear(bus, address, host);
     opened.push(() => bus.detach(address));
     bus.join(address, allHosts(realm));
-    const alone = (): Promise<never> => Promise.reject(new Error(`${address} has no peers: nothing moves to it or from it`));
+    const alone = (): Promise<never> =>
+      Promise.reject(new Error(`${address} has no peers, so it cannot adopt or release agents`));
     return {
       ...spoken,
       deliver: (envelope, acknowledge) => host.deliver(envelope, acknowledge),
@@ -451,7 +453,7 @@ function say<T>(
         if (refusal === null || refusal.reason === 'duplicate') resolve(result);
         else if (left > 0 && (refusal.reason === 'unavailable' || refusal.reason === 'overloaded'))
           setTimeout(offer, OFFER_AGAIN_MS * 2 ** (OFFERS_MAX - left), left - 1);
-        else reject(new Error(`${contract.type} was refused (${refusal.reason}): ${refusal.detail}`));
+        else reject(new Error(`${contract.type} was rejected (${refusal.reason}): ${refusal.detail}`));
       };
       const delivered = host.deliver(envelope, answer);
       if (!delivered.ok) answer(delivered.refusal, delivered.result);
@@ -471,7 +473,7 @@ function both(one: Telemetry, other: Telemetry | undefined): Telemetry {
 }
 
 function gateOf(
-  { rules = [], policy, passphrase }: HostPlan,
+  { rules = [], policy, passphrase }: HostOptions,
   home: string,
   address: string,
   spoken: () => readonly Contract[],

@@ -7,16 +7,9 @@
  */
 import { host as own } from '../contracts/index.ts';
 import type { Directory, Placement } from '../ports/index.ts';
-import type { OpenHost } from './open-host.ts';
+import type { Left, OpenHost } from './host-handle.ts';
 
-/** What an agent leaves behind where it was. Plain data: another process may be told it. */
-export interface Left {
-  readonly agent: string;
-  /** Of the directory, when it was let go. */
-  readonly epoch: number;
-  /** Messages that it has had: nobody does them twice. */
-  readonly handled: readonly own.Handled[];
-}
+export type { Left };
 
 export class Residence {
   readonly #host: Pick<OpenHost, 'address' | 'say' | 'ask'>;
@@ -33,7 +26,7 @@ export class Residence {
     const found = await this.#find(agent);
     const epoch = found?.epoch ?? 0;
     if (found !== null && found.host !== address && left?.epoch !== epoch)
-      throw new Error(`${agent} lives on ${found.host} since epoch ${epoch}: let it go there first, and bring what it left`);
+      throw new Error(`${agent} is owned by ${found.host} (epoch ${epoch}): call release() there and pass the result to adopt()`);
     const handled = left?.handled ?? [];
     for (let at = 0; at < handled.length; at += own.HANDLED_MAX) {
       const some = { agent, since: null, handled: handled.slice(at, at + own.HANDLED_MAX) };
@@ -44,8 +37,8 @@ export class Residence {
     await this.#host.say(own.AdoptAgent, { agent, since: epoch + 1, handled: [] });
     const moved = await new Promise<string | null>((resolve, reject) =>
       this.#directory.place(agent, epoch, address, (error, placed) => {
-        if (placed === null) reject(error ?? new Error('the directory did not answer'));
-        else resolve(placed.ok ? null : `${agent} was moved to ${placed.current?.host ?? 'nowhere'} meanwhile`);
+        if (placed === null) reject(error ?? new Error('the agent directory did not answer'));
+        else resolve(placed.ok ? null : `${agent} was moved to ${placed.current?.host ?? 'no host'} in the meantime`);
       }),
     );
     if (moved === null) return;
@@ -59,7 +52,7 @@ export class Residence {
     for (let more = 1; more > 0;) {
       // oxlint-disable-next-line no-await-in-loop -- one page after another
       const page = await this.#ask({ kind: 'handled', agent, after: handled.at(-1)?.key ?? null });
-      if (page.kind !== 'handled') throw new Error('a host answered another question');
+      if (page.kind !== 'handled') throw new Error('the host returned an unexpected answer');
       handled.push(...page.handled);
       more = page.handled.length;
     }

@@ -50,12 +50,15 @@ export function grantCapability({ key, to, terms, from, authorities, now }: Gran
   const own = readReviewerKey(key);
   if (typeof own === 'string') return refuse('missing', own, [], 'openssl genpkey -algorithm ed25519 -out key.pem');
   const holder = /^[0-9a-f]{64}$/.test(to) ? to : readPublicKey(to);
-  if (holder === null) return refuse('missing', `${to} holds no Ed25519 public key`, [], 'openssl pkey -in key.pem -pubout');
+  if (holder === null) return refuse('missing', `${to} is not an Ed25519 public key`, [], 'openssl pkey -in key.pem -pubout');
   const chain = delegate(from?.chain ?? [], { ...terms, holder }, (bytes) => fromHex(own.sign(bytes))!);
   const checked = verifyCapability(chain, keysOf(authorities), now, PRIMITIVES);
   if (checked.ok) return { ok: true, value: { schema: 'skein.capability.v1', chain } };
-  const next = from === null ? 'a reviewer of the policy in force hands out the first one' : 'only less of it can be passed on';
-  return refuse('policy', `this capability would be worth nothing: ${checked.problem}`, [], next);
+  const next =
+    from === null
+      ? 'sign with the key of a reviewer of the active policy'
+      : 'delegate only a subset of the capability, with the key of its holder';
+  return refuse('policy', `the capability would be invalid: ${checked.problem}`, [], next);
 }
 
 /** From now on the gate in force counts it for this principal. */
@@ -70,12 +73,12 @@ export function acceptCapability(
   }: { readonly key: string; readonly principal: string } & Pick<GrantOptions, 'authorities' | 'now'>,
 ): Outcome<Capability> {
   const own = readReviewerKey(key);
-  if (typeof own === 'string') return refuse('missing', own, [], 'the key that the capability was made out to');
+  if (typeof own === 'string') return refuse('missing', own, [], 'pass the private key of the capability holder');
   const checked = verifyCapability(chain, keysOf(authorities), now, PRIMITIVES);
-  if (!checked.ok) return refuse('policy', `this capability is worth nothing: ${checked.problem}`, [], 'ask for a new one');
+  if (!checked.ok) return refuse('policy', `the capability is invalid: ${checked.problem}`, [], 'ask for a new one');
   const { capability } = checked;
   if (capability.holder !== own.publicKey)
-    return refuse('policy', 'it was made out to another key', [], 'use the key of its holder');
+    return refuse('policy', 'the capability was granted to another key', [], 'use the key of its holder');
   const signature = own.sign(acceptance(capability.id, principal));
   files.putCapability(capability.id, { chain, principal, signature } satisfies Accepted);
   return { ok: true, value: capability };

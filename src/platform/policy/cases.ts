@@ -34,7 +34,7 @@ export function readCases(files: readonly { readonly file: string; readonly json
 const FIELDS = new Set(['name', 'kind', 'type', 'principal', 'resource', 'input', 'at', 'retried', 'expect', 'reason']);
 
 function readCase(file: string, index: number, json: unknown, now: number): PolicyCase | string {
-  if (typeof json !== 'object' || json === null || Array.isArray(json)) return 'a case is an object';
+  if (typeof json !== 'object' || json === null || Array.isArray(json)) return 'a test case must be an object';
   const {
     name,
     kind = 'message',
@@ -48,13 +48,13 @@ function readCase(file: string, index: number, json: unknown, now: number): Poli
     reason,
   } = json as Readonly<Record<string, unknown>>;
   const unknown = Object.keys(json).find((each) => !FIELDS.has(each));
-  if (unknown !== undefined) return `"${unknown}" is not known; known are ${[...FIELDS].join(', ')}`;
-  if (kind !== 'message' && kind !== 'effect') return 'kind is message or effect';
-  if (typeof type !== 'string') return 'type names a contract or an activity';
-  if (typeof principal !== 'string' || typeof resource !== 'string') return 'principal and resource are names';
-  if (expect !== 'allow' && expect !== 'deny' && expect !== 'trim') return 'expect is allow, deny or trim';
+  if (unknown !== undefined) return `unknown field "${unknown}"; the fields are ${[...FIELDS].join(', ')}`;
+  if (kind !== 'message' && kind !== 'effect') return 'kind must be message or effect';
+  if (typeof type !== 'string') return 'type must name a contract or an activity';
+  if (typeof principal !== 'string' || typeof resource !== 'string') return 'principal and resource must be strings';
+  if (expect !== 'allow' && expect !== 'deny' && expect !== 'trim') return 'expect must be allow, deny or trim';
   const when = at === undefined ? now : typeof at === 'string' ? Date.parse(at) : Number.NaN;
-  if (!Number.isFinite(when)) return 'at is a time such as 2026-11-20T12:00:00Z';
+  if (!Number.isFinite(when)) return 'at must be a time such as 2026-11-20T12:00:00Z';
   const action: Action = {
     kind,
     id: `${file}/${index + 1}`,

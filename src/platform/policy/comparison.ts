@@ -45,7 +45,7 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
     const context = readRecord(request.context);
     const [principal, action, resource] = [request.principal, request.action, request.resource].map(readEntityRef);
     if (!own.ok || !context.ok || !principal?.ok || !action?.ok || !resource?.ok)
-      return `a request of the schema cannot be read: ${JSON.stringify(request)}`;
+      return `a request generated from the schema cannot be read: ${JSON.stringify(request)}`;
     const replaced = new Set(own.value.map(({ ref }) => ref.key));
     const all = [...request.entities, ...(entities as readonly unknown[]).filter((_, at) => !replaced.has(listed[at]!.ref.key))];
     let answers = withSchema.map((reference) => reference({ ...request, entities: all }));
@@ -53,7 +53,7 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
     const isTyped = answers.every((each) => each.ok);
     if (!isTyped) answers = withoutSchema.map((reference) => reference({ ...request, entities: [...all, ...actions] }));
     const refused = answers.find((each) => !each.ok);
-    if (refused?.ok === false) return `the engine refuses a request of the schema: ${refused.message}`;
+    if (refused?.ok === false) return `the Cedar engine rejects a request generated from the schema: ${refused.message}`;
     const ours = decide(set.index, {
       principal: principal.value,
       action: action.value,
@@ -67,7 +67,7 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
       theirs.flatMap((each) => each.reasons),
       theirs.flatMap((each) => each.errors),
     );
-    if (left !== right) return `compiled: held ${left}; Cedar: held ${right}; ${JSON.stringify(request)}`;
+    if (left !== right) return `compiled: matched ${left}; Cedar: matched ${right}; ${JSON.stringify(request)}`;
   }
   return null;
 }

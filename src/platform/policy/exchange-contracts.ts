@@ -60,7 +60,7 @@ export function exchangeContracts(changes: readonly ContractChange[], seed: stri
     };
   });
   refused.push(...result.violations.map(({ checker, detail }) => `${checker}: ${detail}`));
-  if (refused.length === 0 && taken < told) refused.push(`${told - taken} of ${told} messages were never taken`);
+  if (refused.length === 0 && taken < told) refused.push(`${told - taken} of ${told} messages were never accepted`);
   return { messages: told, refused };
 }
 

@@ -44,7 +44,7 @@ export function readPolicyLedger(home: string): readonly PolicyEntry[] {
   const [path, witness] = [policyStore(home), witnessOf(home)];
   if (!existsSync(path)) {
     if (readWitness(witness)?.logs.some(({ name }) => name === POLICY_LEDGER) !== true) return [];
-    throw new StoreError('corrupt', `the ledger of policies was countersigned, and ${path} is gone`);
+    throw new StoreError('corrupt', `the policy ledger was countersigned, but ${path} is missing`);
   }
   const [wrong] = verifyLedger(path, { witness }).findings;
   if (wrong !== undefined) throw new StoreError('corrupt', wrong.detail);

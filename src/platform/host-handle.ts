@@ -1,0 +1,50 @@
+/** The handle that `openHost` returns. */
+import type { host } from '../contracts/index.ts';
+import type { Alert } from '../governance/index.ts';
+import type { Acknowledge, Delivered } from '../host/index.ts';
+import type { Json } from '../kernel/index.ts';
+import type { Bus, Directory, Membership, QueryAnswer, QueryRequest, Register } from '../ports/index.ts';
+import type { Contract, Envelope, Spoken } from '../protocol/index.ts';
+import type { Member } from './membership.ts';
+
+/** A running host. */
+export interface OpenHost {
+  /** `host:<realm>/<id>`: the audience of messages for this host. */
+  readonly address: string;
+  /**
+   * Sends a message to an actor of this host. Resolves with the actor's reply once the message is durably handled. Retries while the
+   * host is overloaded or reloading, and rejects with the reason if the message is rejected.
+   */
+  say<T>(contract: Contract<T>, data: T, spoken?: Partial<Spoken<T>>): Promise<Json>;
+  /** Offers a complete envelope once, without retries. `acknowledge` is called when it is durably handled or rejected. */
+  deliver(envelope: Envelope, acknowledge?: Acknowledge): Delivered;
+  /** Queries an actor once the state behind its answer is durable. The actor `host` reports on the host. Rejects if the host has failed. */
+  ask(room: string, question: unknown): Promise<unknown>;
+  /** Searches committed records. The first call builds the index. */
+  find(request: QueryRequest): Promise<QueryAnswer>;
+  /** The message bus that this host is attached to. */
+  readonly bus: Bus & Membership;
+  /** The coordination store of the realm, or `null` for a host without peers. */
+  readonly register: Register | null;
+  /** Maps each agent to the host that owns it, or `null` for a host without peers. */
+  readonly directory: Directory | null;
+  /** Routes an agent's messages to this host. If another host owns the agent, pass the result of `release` on that host as `left`. */
+  adopt(agent: string, left?: Left): Promise<void>;
+  /** Stops accepting an agent's messages, which then wait for the host that adopts it. Actors hand over their own state separately. */
+  release(agent: string): Promise<Left>;
+  /** The alerts that are firing now. */
+  readonly alerts: readonly Alert[];
+  /** This host's membership of the realm, or `null` for a host without peers. */
+  readonly member: Member | null;
+  /** Stops the host and closes its store. */
+  close(): Promise<void>;
+}
+
+/** The result of `release`, to pass to `adopt`. It is plain data, so it can be sent to another process. */
+export interface Left {
+  readonly agent: string;
+  /** The agent's epoch in the directory when it was released. */
+  readonly epoch: number;
+  /** The messages that the agent has handled, so that the new host can deduplicate them. */
+  readonly handled: readonly host.Handled[];
+}

@@ -1,0 +1,167 @@
+/** Activates a policy set with the signatures of two reviewers, and rolls back with one. */
+import {
+  type ActivationRecord,
+  contractChanges,
+  type Evidence,
+  type Reviewer,
+  type ReviewSignature,
+  reviewStatement,
+  SIGNATURES_MIN,
+  validReviews,
+} from '../../governance/index.ts';
+import { PolicyFiles, readReviewerKey } from '../../runtime/embedded/index.ts';
+import { compareWithEngine } from './comparison.ts';
+import { appendPolicy } from './ledger.ts';
+import { refuse } from '../problem.ts';
+import type { Outcome } from '../types.ts';
+import { REPLAYED_MAX, COVERAGE_MIN, testPolicy, shadowPolicy } from './evaluate.ts';
+import type { LoadedPolicy } from './load.ts';
+import { PRIMITIVES, policyState, reviewersOf, storedSet } from './state.ts';
+
+const COMPARED = 10_000; // random requests put to both evaluators; takes a few seconds
+
+export interface ActivationReport {
+  readonly policy: string;
+  readonly previous: string | null;
+  readonly active: boolean;
+  /** Names of the reviewers whose signatures count. */
+  readonly signed: readonly string[];
+  readonly needed: number;
+  readonly evidence: Evidence | null;
+}
+
+export interface ActivateOptions {
+  /** Path of the reviewer's private key, a PEM file. */
+  readonly key: string;
+  /** Milliseconds since the epoch. */
+  readonly now: number;
+  /** Number of random requests to compare with the Cedar engine. Both reviewers must use the same. Default: 10,000. */
+  readonly compared?: number;
+}
+
+/** Checks a set and adds one reviewer's signature. The first signature proposes the set; the second activates it. */
+export async function activatePolicy(
+  loaded: LoadedPolicy,
+  files: PolicyFiles,
+  options: ActivateOptions,
+): Promise<Outcome<ActivationReport>> {
+  const { set } = loaded;
+  const compared = options.compared ?? COMPARED;
+  const state = policyState(files);
+  if (!state.ok) return state;
+  const { active: previous, changes } = state.value;
+  if (previous === set.hash)
+    return refuse('usage', `policy ${set.hash.slice(0, 12)} is already active`, [], 'skein policy explain');
+  const reviewers = previous === null ? set.reviewers : (reviewersOf(files, previous) ?? []);
+  const signer = signerOf(options.key, reviewers);
+  if (!signer.ok) return signer;
+  const tested = testPolicy(loaded);
+  if (tested.failed.length > 0)
+    return refuse('refused', `${tested.failed.length} of ${tested.cases} test cases fail`, [], 'skein policy test');
+  if (tested.coverage < COVERAGE_MIN)
+    return refuse(
+      'refused',
+      `the test cases cover ${tested.coverage} % of the policies (minimum: ${COVERAGE_MIN} %)`,
+      tested.unreached,
+      'add test cases for these policies in policy/tests',
+    );
+  const difference = compareWithEngine(loaded, compared);
+  if (difference !== null)
+    return refuse(
+      'refused',
+      'the compiled policies and the Cedar engine disagree',
+      [difference],
+      'report this as a bug in Skein; the set was not activated',
+    );
+  const contracts = contractChanges((previous === null ? null : storedSet(files, previous))?.contracts ?? [], set.contracts);
+  const breaking = contracts.flatMap(({ problem }) => problem ?? []);
+  const { exchangeContracts } = await import('./exchange-contracts.ts'); // loads the simulator, which nothing else here needs
+  const exchanged = exchangeContracts(breaking.length === 0 ? contracts : [], set.hash);
+  const unfit = [...breaking, ...exchanged.refused];
+  if (unfit.length > 0)
+    return refuse('refused', 'the contract changes are not compatible with the active versions', unfit, CHECK);
+  const proposal = files.proposal(set.hash) as {
+    readonly evidence: Evidence;
+    readonly previous: string | null;
+    readonly signatures: readonly ReviewSignature[];
+    readonly decided: number;
+  } | null;
+  // Running hosts keep adding decisions. Both reviewers must replay the same ones, or their evidence would never match.
+  const decided = proposal?.previous === previous ? proposal.decided : files.decided;
+  const shadow = shadowPolicy(loaded, files, REPLAYED_MAX, decided);
+  const evidence: Evidence = {
+    policies: tested.policies,
+    requestsCompared: compared,
+    cases: tested.cases,
+    coverage: tested.coverage,
+    decisionsReplayed: shadow.replayed,
+    decisionsChanged: shadow.changed,
+    contractsChanged: contracts.length,
+    messagesExchanged: exchanged.messages,
+  };
+  // An earlier signature counts only if it covers the same previous set and the same evidence.
+  const same =
+    proposal !== null && proposal.previous === previous && JSON.stringify(proposal.evidence) === JSON.stringify(evidence);
+  const change = { kind: 'activate', policy: set.hash, previous, evidence } as const;
+  const own = signer.value(change);
+  const signatures = [...(same ? proposal.signatures : []).filter(({ key }) => key !== own.key), own];
+  const signed = validReviews(change, signatures, reviewers, PRIMITIVES);
+  files.putSet(set.hash, loaded.stored);
+  if (reviewersOf(files, set.hash) === null)
+    return refuse(
+      'refused',
+      'the stored policy set does not match the compiled one',
+      [],
+      'report this as a bug in Skein; the set was not activated',
+    );
+  const active = signed.length >= SIGNATURES_MIN;
+  if (!active) files.putProposal(set.hash, { previous, evidence, signatures, decided });
+  else if (!(await appendPolicy(files.home, { ...change, signatures, at: options.now }, changes.length))) return overtaken();
+  return { ok: true, value: { policy: set.hash, previous, active, signed, needed: SIGNATURES_MIN, evidence } };
+}
+
+const CHECK = 'skein contracts check <old> <new> shows what breaks';
+
+function overtaken(): Outcome<never> {
+  return refuse(
+    'refused',
+    'the policy was changed by another command in the meantime',
+    [],
+    'check skein policy explain, then repeat the command',
+  );
+}
+
+/** Restores the previous set. One signature is enough, because two reviewers signed that set. */
+export async function rollbackPolicy(files: PolicyFiles, { key, now }: ActivateOptions): Promise<Outcome<ActivationReport>> {
+  const state = policyState(files);
+  if (!state.ok) return state;
+  const { active, previous, changes } = state.value;
+  if (active === null || previous === null)
+    return refuse(
+      'refused',
+      'there is no previous policy to roll back to',
+      [],
+      'correct the set and have two reviewers activate it',
+    );
+  const change = { kind: 'rollback', policy: previous, previous: active, evidence: null } as const;
+  const reviewers = reviewersOf(files, active) ?? [];
+  const signer = signerOf(key, reviewers);
+  if (!signer.ok) return signer;
+  const signatures = [signer.value(change)];
+  const record: ActivationRecord = { ...change, signatures, at: now };
+  if (!(await appendPolicy(files.home, record, changes.length))) return overtaken();
+  const signed = validReviews(change, signatures, reviewers, PRIMITIVES);
+  return { ok: true, value: { policy: previous, previous: active, active: true, signed, needed: 1, evidence: null } };
+}
+
+type Signer = (change: Parameters<typeof reviewStatement>[0]) => ReviewSignature;
+
+function signerOf(path: string, reviewers: readonly Reviewer[]): Outcome<Signer> {
+  const key = readReviewerKey(path);
+  if (typeof key === 'string') return refuse('missing', key, [], 'openssl genpkey -algorithm ed25519 -out reviewer.pem');
+  if (!reviewers.some((each) => each.key === key.publicKey)) {
+    const who = reviewers.map((each) => `${each.name} ${each.key}`);
+    return refuse('policy', `${key.publicKey} is not the key of a reviewer`, who, 'sign with the key of one of these reviewers');
+  }
+  return { ok: true, value: (change) => ({ key: key.publicKey, signature: key.sign(reviewStatement(change)) }) };
+}

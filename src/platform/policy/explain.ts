@@ -1,0 +1,60 @@
+/** Explains why a policy set allows, trims or denies a request. */
+import { createGate, type PolicyDecision } from '../../governance/index.ts';
+import { type CedarPolicy, PolicyFiles } from '../../runtime/embedded/index.ts';
+import { acceptedCapabilities } from './capabilities.ts';
+import type { PolicyCase } from './cases.ts';
+import type { Outcome } from '../types.ts';
+import { loadPolicy } from './load.ts';
+import type { RecordedDecision } from './evaluate.ts';
+import { policyState, storedSet, openStored } from './state.ts';
+
+export interface PolicyExplanation {
+  readonly policy: string;
+  /** False for an earlier set, and for the set in the policy directory. */
+  readonly inForce: boolean;
+  readonly decisions: readonly {
+    readonly name: string;
+    readonly verdict: string;
+    readonly reason: string;
+    readonly policies: readonly { readonly id: string; readonly text: string }[];
+    readonly errors: PolicyDecision['errors'];
+    readonly trims: PolicyDecision['trims'];
+    readonly halt: boolean;
+  }[];
+}
+
+/** Finds a recorded request by the decision id shown in a denial: `effect/...@<policy>`. */
+export function decidedCase(files: PolicyFiles, decision: string): { readonly deed: PolicyCase; readonly policy: string } | null {
+  const [id] = decision.split('@');
+  const recorded = files.decisions(Infinity) as readonly RecordedDecision[];
+  const found = recorded.findLast(({ action }) => `${action.kind}/${action.id}` === id);
+  if (found === undefined) return null;
+  const { action, policy } = found;
+  return { deed: { file: '', name: action.name, action, expect: 'allow', reason: null }, policy };
+}
+
+/** Explains each case under the set `policy`; without it under the active set, or under the set in `folder` if none is active. */
+export async function explainCases(
+  files: PolicyFiles,
+  folder: string,
+  cases: readonly PolicyCase[],
+  now: number,
+  policy: string | null = null,
+): Promise<Outcome<PolicyExplanation>> {
+  const state = policyState(files);
+  if (!state.ok) return state;
+  const { active } = state.value;
+  const asked = policy !== null && storedSet(files, policy) !== null ? policy : active;
+  const loaded = asked === null ? await loadPolicy(folder, now) : null;
+  if (loaded?.ok === false) return loaded;
+  const set = asked === null ? loaded!.value.set : openStored(files, asked)!;
+  const stored = asked === null ? loaded!.value.stored : files.set(asked);
+  const texts = new Map((stored as { readonly policies: readonly CedarPolicy[] }).policies.map(({ id, text }) => [id, text]));
+  const gate = createGate({ set, capabilities: acceptedCapabilities(files, set.reviewers) });
+  const decisions = cases.map(({ name, action }) => {
+    const { decision, policies, errors, trims, halt } = gate.explain(action);
+    const quoted = policies.map((id) => ({ id, text: texts.get(id) ?? '' }));
+    return { name, verdict: decision.verdict, reason: decision.reason, policies: quoted, errors, trims, halt };
+  });
+  return { ok: true, value: { policy: set.hash, inForce: asked !== null && asked === active, decisions } };
+}

@@ -1,0 +1,129 @@
+/** The policy gate of a running host. It follows activations and rollbacks, and runs without the Cedar engine. */
+import { CATALOGUE, RELEASED_EDITIONS } from '../../contracts/index.ts';
+import {
+  contractDocument,
+  createGate,
+  type PolicyDecision,
+  type PolicyGate,
+  type PolicySet,
+  unreviewedContracts,
+} from '../../governance/index.ts';
+import type { Action, Decision, Gate, Observed } from '../../ports/index.ts';
+import type { Contract } from '../../protocol/index.ts';
+import { PolicyFiles } from '../../runtime/embedded/index.ts';
+import { acceptedCapabilities } from './capabilities.ts';
+import { policyVersion } from './ledger.ts';
+import { refuse } from '../problem.ts';
+import type { Outcome } from '../types.ts';
+import { openSet } from './state.ts';
+
+/** The gate of the active set, which records its decisions; null if no set was ever activated. */
+export function openGate(files: PolicyFiles): Outcome<PolicyGate | null> {
+  const opened = openSet(files);
+  if (!opened.ok) return opened;
+  return { ok: true, value: opened.value === null ? null : gateOf(files, opened.value) };
+}
+
+/** Reports a breach of a `halt_on_breach` limit. The halt rules decide whether it leads to a halt. */
+type Breached = (seen: Observed) => void;
+
+function gateOf(files: PolicyFiles, set: PolicySet, granted?: (action: Action) => boolean, breached?: Breached): PolicyGate {
+  const onDecision = (action: Action, { decision, policies, halt }: PolicyDecision): void => {
+    files.recordDecision({ action, verdict: decision.verdict, reason: decision.reason, policies, policy: decision.policy });
+    const detail = `${action.name} was beyond ${policies.join(', ')}`;
+    if (halt) breached?.({ kind: 'breach', breach: 'limit', scope: null, source: action.principal, detail });
+  };
+  const capabilities = acceptedCapabilities(files, set.reviewers);
+  return createGate({ set, onDecision, capabilities, ...(granted === undefined ? {} : { granted }) });
+}
+
+/**
+ * The gate of a host: it allows what `ownWork` allows unless the active policy forbids it, and follows later activations.
+ * Fails if the host uses contracts that the reviewers have not signed.
+ */
+export function gateInForce(
+  files: PolicyFiles,
+  ownWork: Gate,
+  spoken: () => readonly Contract[],
+  breached?: Breached,
+): Outcome<Gate> {
+  const opened = openSet(files);
+  if (!opened.ok) return opened;
+  const contracts = opened.value?.contracts ?? [];
+  const unseen = contracts.length === 0 ? [] : unreviewedContracts(contracts, spoken(), isOwn, succeeds);
+  if (unseen.length > 0) {
+    const details = unseen.map((one) => `${one.type}: ${files.putUnreviewed(one.type, contractDocument(one))}`);
+    const next = 'copy these files into policy/contracts; then two reviewers run skein policy activate --key FILE';
+    return refuse('policy', 'this host uses contracts that two reviewers have not signed', details, next);
+  }
+  return { ok: true, value: new GateInForce(files, ownWork, opened.value, breached) };
+}
+
+const LOOK_MS = 100; // the longest delay before a host sees a new active policy
+
+class GateInForce implements Gate {
+  readonly #files: PolicyFiles;
+  readonly #ownWork: Gate;
+  readonly #breached: Breached | undefined;
+  #gate: Gate;
+  #version: string;
+  #lookedAt = performance.now();
+
+  constructor(files: PolicyFiles, ownWork: Gate, set: PolicySet | null, breached?: Breached) {
+    this.#breached = breached;
+    this.#files = files;
+    this.#ownWork = ownWork;
+    this.#version = policyVersion(files.home);
+    this.#gate = this.#under(set);
+  }
+
+  /** Refreshes less often than `decide`, so that the hash read right after a decision is the hash of that decision. */
+  get policy(): string {
+    return this.#current(2 * LOOK_MS).policy;
+  }
+
+  decide(action: Action): Decision {
+    return this.#current(LOOK_MS).decide(action);
+  }
+
+  #current(age: number): Gate {
+    const now = performance.now();
+    if (now - this.#lookedAt < age) return this.#gate;
+    this.#lookedAt = now;
+    const version = policyVersion(this.#files.home);
+    if (version === this.#version) return this.#gate;
+    this.#version = version;
+    const opened = openSet(this.#files);
+    return (this.#gate = opened.ok ? this.#under(opened.value) : UNTRUSTED);
+  }
+
+  #under(set: PolicySet | null): Gate {
+    const granted = (action: Action): boolean => this.#ownWork.decide(action).verdict === 'allow';
+    return set === null ? this.#unruled() : gateOf(this.#files, set, granted, this.#breached);
+  }
+
+  /** Effects are recorded even without a policy, so that the first set can be shadow-tested too. */
+  #unruled(): Gate {
+    const { policy } = this.#ownWork;
+    return {
+      policy,
+      decide: (action) => {
+        const decision = this.#ownWork.decide(action);
+        const { verdict, reason } = decision;
+        if (action.kind === 'effect')
+          this.#files.recordDecision({ action, verdict, reason, policies: [], policy }, verdict === 'allow');
+        return decision;
+      },
+    };
+  }
+}
+
+/** Denies everything while the policy ledger cannot be trusted. */
+const UNTRUSTED: Gate = {
+  policy: 'untrusted',
+  decide: ({ kind, id }) => ({ verdict: 'deny', id: `${kind}/${id}`, policy: 'untrusted', reason: 'policy-untrusted' }),
+};
+
+const isOwn = ({ type, hash }: Contract): boolean => CATALOGUE.some(([, own]) => own.type === type && own.hash === hash);
+
+const succeeds = (contract: Contract, reviewed: Contract): boolean => isOwn(contract) && RELEASED_EDITIONS.has(reviewed.hash);

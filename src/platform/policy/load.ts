@@ -1,0 +1,107 @@
+/** Parses, validates and compiles a policy directory with the Cedar engine. */
+import {
+  contractDocument,
+  entityTypeErrors,
+  type GuardrailPack,
+  guardrailPolicies,
+  makePolicySet,
+  type PolicySet,
+  readContract,
+  readPack,
+  readReviewers,
+  reviewDue,
+} from '../../governance/index.ts';
+import type { Contract } from '../../protocol/index.ts';
+import { type CedarPolicy, cedarEngine, readPolicySources } from '../../runtime/embedded/index.ts';
+import { type PolicyCase, readCases } from './cases.ts';
+import { refuse } from '../problem.ts';
+import type { Outcome } from '../types.ts';
+
+/** A valid, compiled policy directory. */
+export interface LoadedPolicy {
+  /** The compiled set, with its hash. */
+  readonly set: PolicySet;
+  /** The parsed policies, including those generated from guardrail packs. */
+  readonly cedar: readonly CedarPolicy[];
+  /** The schema in Cedar's JSON format. */
+  readonly schema: unknown;
+  /** The contents of `entities.json`. */
+  readonly entities: unknown;
+  /** The test cases in `tests/`. */
+  readonly cases: readonly PolicyCase[];
+  /** Warnings that do not make the set invalid. */
+  readonly notes: readonly string[];
+  /** The form in which the set is stored under its hash. */
+  readonly stored: unknown;
+}
+
+/** Parses, validates and compiles a policy directory, and reports all errors together. `now` is in milliseconds since the epoch. */
+export async function loadPolicy(folder: string, now: number): Promise<Outcome<LoadedPolicy>> {
+  const read = await readPolicySources(folder);
+  if (!read.ok) return refuse('missing', `cannot load policies from ${folder}`, read.problems, 'skein policy --help');
+  const { cedar: written, schema: types, packs: tomls, entities, reviewers: named, cases: files, contracts: said } = read.sources;
+  const problems: string[] = [];
+  const packs = tomls.flatMap(({ file, toml }): readonly GuardrailPack[] => {
+    const pack = readPack(toml);
+    if (pack.ok) return [pack.pack];
+    problems.push(...pack.problems.map((each) => `${file}: ${each}`));
+    return [];
+  });
+  const cases = readCases(files, now);
+  if (!cases.ok) problems.push(...cases.problems.map((each) => `tests/${each}`));
+  const contracts = said.flatMap(({ file, json }): readonly Contract[] => {
+    const one = readContract(json);
+    if (!one.ok) problems.push(`contracts/${file}: ${one.problem}`);
+    return one.ok ? [one.contract] : [];
+  });
+  const reviewers = Array.isArray(named) && named.length === 0 ? null : readReviewers(named);
+  if (reviewers?.ok === false) problems.push(`reviewers.json: ${reviewers.problem}`);
+  const engine = cedarEngine();
+  const parsed = engine.parse(`${written.text}\n${guardrailPolicies(packs)}`);
+  const schemaRead = engine.schemaJson(types.text);
+  if (!parsed.ok)
+    problems.push(
+      ...parsed.problems.map(({ policy, message, line }) => `${line === null ? policy : written.at(line)}: ${message}`),
+    );
+  if (!schemaRead.ok)
+    problems.push(...schemaRead.problems.map(({ message, line }) => `${line === null ? 'schema' : types.at(line)}: ${message}`));
+  if (!parsed.ok || !schemaRead.ok || !cases.ok) return broken(folder, problems);
+  problems.push(...engine.validate(parsed.policies, types.text).map(({ policy, message }) => `${policy}: ${message}`));
+  const reviewerList = reviewers?.ok === true ? reviewers.reviewers : [];
+  const { policies } = parsed;
+  const made = makePolicySet({ policies, schema: schemaRead.json, packs, entities, reviewers: reviewerList, contracts });
+  if (!made.ok) problems.push(...made.problems.map(({ policy, problem }) => `${policy}: ${problem}`));
+  else problems.push(...entityTypeErrors(made.set).map((error) => `entities.json: ${error}`));
+  problems.push(...packs.flatMap((pack) => reviewProblem(pack, now)));
+  if (problems.length > 0 || !made.ok) return broken(folder, problems);
+  const notes = reviewerList.length === 0 ? [`no reviewers.json: this set cannot be activated`] : [];
+  for (const { message } of engine.checkEntities(entities, schemaRead.json))
+    notes.push(`entities.json does not match the schema: ${message}`);
+  const stored = {
+    policies: parsed.policies,
+    schema: schemaRead.json,
+    packs: tomls.map(({ toml }) => toml),
+    entities,
+    reviewers: reviewerList,
+    contracts: contracts.map(contractDocument),
+  };
+  const value = { set: made.set, cedar: parsed.policies, schema: schemaRead.json, entities, cases: cases.cases, notes, stored };
+  return { ok: true, value };
+}
+
+const DAY_MS = 86_400_000;
+
+function reviewProblem(pack: GuardrailPack, now: number): readonly string[] {
+  const { name, owner, lastReview } = pack;
+  const day = (at: number): string => new Date(at).toISOString().slice(0, 10);
+  // East of Greenwich it may be tomorrow already.
+  if (lastReview > now + DAY_MS)
+    return [`${name}: last_review ${day(lastReview)} is in the future: set it to the date of the last review`];
+  if (now < reviewDue(pack)) return [];
+  return [`${name}: its review was due ${day(reviewDue(pack))}: ${owner} must review it and update last_review`];
+}
+
+function broken(folder: string, problems: readonly string[]): Outcome<never> {
+  const words = problems.length === 1 ? '1 error' : `${problems.length} errors`;
+  return refuse('refused', `${folder}: ${words} in the policy set`, problems, 'fix the errors, then run skein policy check');
+}

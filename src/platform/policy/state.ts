@@ -1,0 +1,111 @@
+/** Determines the active policy set from the signed policy ledger and the stored sets. */
+import { join } from 'node:path';
+import {
+  type ContractDocument,
+  type History,
+  makePolicySet,
+  type PolicySet,
+  policySetHash,
+  type PolicySetInput,
+  readContract,
+  readPack,
+  replayActivations,
+  type Reviewer,
+} from '../../governance/index.ts';
+import { PolicyFiles, verifyReview } from '../../runtime/embedded/index.ts';
+import { type PolicyEntry, readPolicyLedger } from './ledger.ts';
+import { refuse } from '../problem.ts';
+import type { Outcome } from '../types.ts';
+
+export interface PolicyState {
+  readonly active: string | null;
+  readonly previous: string | null;
+  /** Every activation and rollback, oldest first, with its ledger index. */
+  readonly changes: readonly (PolicyEntry & { /** Names of the reviewers who signed it. */ readonly by: readonly string[] })[];
+}
+
+export const PRIMITIVES: { readonly verify: typeof verifyReview } = { verify: verifyReview };
+
+/** The stored policy state of a repository, in its `.skein` directory. */
+export function policyFiles(repository: string): PolicyFiles {
+  return new PolicyFiles(join(repository, '.skein'));
+}
+
+/** The active set and its history, derived only from the signed records in the policy ledger. */
+export function policyState(files: PolicyFiles): Outcome<PolicyState> {
+  try {
+    const changes = readPolicyLedger(files.home);
+    const records = changes.map(({ record }) => record);
+    const history: History = replayActivations(records, (hash) => reviewersOf(files, hash), PRIMITIVES);
+    if (!history.ok) return untrusted(history.problem);
+    if (history.active !== null && storedSet(files, history.active) === null)
+      return untrusted(`${SET_LOST} ${history.active.slice(0, 12)}`);
+    const { active, previous, signed } = history;
+    return { ok: true, value: { active, previous, changes: changes.map((each, i) => ({ ...each, by: signed[i]! })) } };
+  } catch (error) {
+    return untrusted((error as Error).message); // a tampered ledger or a malformed set
+  }
+}
+
+const SET_LOST = 'missing or changed since it was signed: policy set';
+
+function untrusted(problem: string): Outcome<never> {
+  const next = 'restore .skein from a backup; until then nothing can start';
+  return refuse('policy', 'the policy ledger cannot be trusted', [problem], next);
+}
+
+/** The active set as a run records it in its ledger; null if none is active or the policy ledger cannot be trusted. */
+export function policyOnRecord(repository: string): { readonly set: string; readonly activation: string } | null {
+  const state = policyState(policyFiles(repository));
+  const last = state.ok ? state.value.changes.at(-1) : undefined;
+  return last === undefined ? null : { set: last.record.policy, activation: last.leaf };
+}
+
+/** The reviewers of the active set. */
+export function reviewersInForce(files: PolicyFiles): Outcome<readonly Reviewer[]> {
+  const state = policyState(files);
+  if (!state.ok) return state;
+  const reviewers = state.value.active === null ? null : reviewersOf(files, state.value.active);
+  if (reviewers !== null) return { ok: true, value: reviewers };
+  return refuse(
+    'policy',
+    'no policy is active, so there are no reviewers who can grant a capability',
+    [],
+    'skein policy activate --key FILE',
+  );
+}
+
+export function reviewersOf(files: PolicyFiles, hash: string): readonly Reviewer[] | null {
+  return storedSet(files, hash)?.reviewers ?? null;
+}
+
+type StoredSet = Omit<PolicySetInput, 'packs' | 'contracts'> & {
+  readonly packs: readonly unknown[];
+  readonly contracts: readonly ContractDocument[];
+};
+
+/** A stored set, or null if it is missing or does not match its hash. */
+export function storedSet(files: PolicyFiles, hash: string): PolicySetInput | null {
+  const stored = files.set(hash) as StoredSet | null;
+  if (stored === null) return null;
+  const packs = stored.packs.map(readPack).flatMap((each) => (each.ok ? [each.pack] : []));
+  const contracts = stored.contracts.map(readContract).flatMap((each) => (each.ok ? [each.contract] : []));
+  const { policies, schema, entities, reviewers } = stored;
+  const input = { policies, schema, packs, entities, reviewers, contracts };
+  return policySetHash(input) === hash ? input : null;
+}
+
+/** A stored set, compiled again. Needs no Cedar engine. */
+export function openStored(files: PolicyFiles, hash: string): PolicySet | null {
+  const stored = storedSet(files, hash);
+  const made = stored === null ? null : makePolicySet(stored);
+  return made?.ok === true ? made.set : null;
+}
+
+export function openSet(files: PolicyFiles): Outcome<PolicySet | null> {
+  const state = policyState(files);
+  if (!state.ok) return state;
+  const { active } = state.value;
+  const set = active === null ? null : openStored(files, active);
+  return active !== null && set === null ? untrusted(`${SET_LOST} ${active.slice(0, 12)}`) : { ok: true, value: set };
+}
