@@ -93,14 +93,14 @@ export function replayActivations(
   const signers: (readonly string[])[] = [];
   for (const [i, record] of records.entries()) {
     const wrong = (problem: string): History => ({ ok: false, problem: `activation ${i}: ${problem}` });
-    if (record.previous !== active) return wrong('it does not continue what was in force');
+    if (record.previous !== active) return wrong('it does not follow the previously active set');
     const reviewers = reviewersOf(active ?? record.policy);
     if (reviewers === null) return wrong(`the set ${(active ?? record.policy).slice(0, 12)} is missing`);
     const needed = record.kind === 'rollback' ? 1 : SIGNATURES_MIN;
     const signed = validReviews(record, record.signatures, reviewers, primitives);
-    if (signed.length < needed) return wrong(`${signed.length} of ${needed} signatures of reviewers`);
+    if (signed.length < needed) return wrong(`${signed.length} of ${needed} reviewer signatures`);
     if (record.kind === 'rollback') {
-      if (before.pop() !== record.policy) return wrong('it goes back to what was not in force before');
+      if (before.pop() !== record.policy) return wrong('it rolls back to a set that was not the previous one');
     } else if (active !== null) before.push(active);
     active = record.policy;
     signers.push(signed);
@@ -114,15 +114,16 @@ export type ReadReviewers =
 
 export function readReviewers(json: unknown): ReadReviewers {
   const bad = (problem: string): ReadReviewers => ({ ok: false, problem });
-  if (!Array.isArray(json) || json.length > REVIEWERS_MAX) return bad(`reviewers are a list of up to ${REVIEWERS_MAX}`);
+  if (!Array.isArray(json) || json.length > REVIEWERS_MAX) return bad(`expected a list of up to ${REVIEWERS_MAX} reviewers`);
   const reviewers: Reviewer[] = [];
   for (const each of json as unknown[]) {
     const { name, key } = (each ?? {}) as Readonly<Record<string, unknown>>;
-    if (typeof name !== 'string' || name === '') return bad('a reviewer has a name');
-    if (typeof key !== 'string' || !/^[0-9a-f]{64}$/.test(key)) return bad(`the key of ${name} is 32 bytes in hex`);
-    if (reviewers.some((known) => known.name === name || known.key === key)) return bad(`${name} is there twice`);
+    if (typeof name !== 'string' || name === '') return bad('each reviewer needs a name');
+    if (typeof key !== 'string' || !/^[0-9a-f]{64}$/.test(key)) return bad(`the key of ${name} must be 32 bytes in hex`);
+    if (reviewers.some((known) => known.name === name || known.key === key))
+      return bad(`${name} has the same name or key as another reviewer`);
     reviewers.push({ name, key });
   }
-  if (reviewers.length < SIGNATURES_MIN) return bad(`${SIGNATURES_MIN} reviewers are needed, and ${reviewers.length} are named`);
+  if (reviewers.length < SIGNATURES_MIN) return bad(`${SIGNATURES_MIN} reviewers are required, found ${reviewers.length}`);
   return { ok: true, reviewers };
 }

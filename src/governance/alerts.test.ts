@@ -16,7 +16,9 @@ it('what only grows is judged by how much it grew', () => {
   const watch = new AlertWatch();
   const letters = (value: number) => watch.look([{ metric: 'skein_host_dead_letters_total', labels: '', value }]);
   expect(letters(3)).toEqual([]);
-  expect(letters(9)).toMatchObject([{ rule: 'dead-letters', state: 'firing', detail: '6 messages were given up within 10 s' }]);
+  expect(letters(9)).toMatchObject([
+    { rule: 'dead-letters', state: 'firing', detail: '6 messages became dead letters within 10 s' },
+  ]);
   expect(letters(9)).toMatchObject([{ state: 'resolved' }]);
 });
 

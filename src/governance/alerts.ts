@@ -1,7 +1,7 @@
 /**
  * When somebody has to be told: rules as data over what hosts measure, and the watch that says when one begins and ends to hold.
  * Reads numbers, never a clock; the same rules are written as Prometheus rules, so that both say the same. Each names the part of
- * the runbook that helps. Source: seed 4, observability (p95 over its target in three intervals, dead letters, halt).
+ * the runbook that helps.
  */
 import type { Millis } from '../kernel/index.ts';
 
@@ -38,7 +38,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'value',
     above: 'skein_host_durable_slo_ms',
     intervals: 3,
-    says: 'messages {labels} take {value} ms until they are durable (p95), and {above} ms are promised',
+    says: 'p95 commit latency of messages {labels} is {value} ms, above the target of {above} ms',
   },
   {
     name: 'flow-slo-missed',
@@ -47,7 +47,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'value',
     above: 'skein_flow_slo_ms',
     intervals: 3,
-    says: '{labels} of a flow takes {value} ms for a message (p95), and {above} ms are its target',
+    says: 'p95 latency of flow agent {labels} is {value} ms, above the target of {above} ms',
   },
   {
     name: 'edition-rolled-back',
@@ -56,7 +56,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'increase',
     above: 0,
     intervals: 1,
-    says: 'the next edition of {labels} did worse than the one before it, and has no messages any more',
+    says: 'the canary version of {labels} performed worse than the current version and was rolled back',
   },
   {
     name: 'dead-letters',
@@ -65,7 +65,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'increase',
     above: 4,
     intervals: 1,
-    says: '{value} messages were given up within 10 s',
+    says: '{value} messages became dead letters within 10 s',
   },
   {
     name: 'halt-not-acknowledged',
@@ -74,7 +74,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'value',
     above: 0,
     intervals: 1,
-    says: 'a halt is older than 5 s, and not acknowledged by all: {value} silent',
+    says: 'a halt has not been acknowledged after 5 s (silent hosts: {value})',
   },
   {
     name: 'flood',
@@ -83,7 +83,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'increase',
     above: 0,
     intervals: 1,
-    says: '{value} messages of low priority were turned away: more than ten times the usual rate came in',
+    says: '{value} low-priority messages were shed: the incoming rate is more than ten times the normal rate',
   },
   {
     name: 'idempotency-keys',
@@ -92,7 +92,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'value',
     above: 600, // a fifth of the way is left until the host pushes back at 750
     intervals: 1,
-    says: '{value} of a thousand idempotency keys are taken: at 750 new durable messages from outside wait until older ones are a day old',
+    says: 'the idempotency key table is {value}/1000 full: at 750, new external durable messages wait until older keys expire after a day',
   },
   {
     name: 'agents-ended-by-limits',
@@ -101,7 +101,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'increase',
     above: 2,
     intervals: 1,
-    says: '{value} agents were ended within 10 s because they used more than they may',
+    says: '{value} agents were stopped within 10 s for exceeding a resource limit',
   },
   {
     name: 'hosts-unreachable',
@@ -110,7 +110,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'value',
     above: 0,
     intervals: 2,
-    says: 'the server between the hosts is away: durable messages wait here and go when it is back, leases run out',
+    says: 'the NATS server is unreachable: durable messages are queued until it returns, and leases will expire',
   },
   {
     name: 'hosts-refused',
@@ -119,7 +119,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'increase',
     above: 4, // a key that rotates or a host that restarts ends one or two
     intervals: 1,
-    says: '{value} connections between hosts were refused within 10 s {labels}',
+    says: '{value} connections between hosts were rejected within 10 s {labels}',
   },
   {
     name: 'room-failed',
@@ -128,7 +128,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'increase',
     above: 0,
     intervals: 1,
-    says: 'a room failed {value} times and was loaded again from its records',
+    says: 'an actor threw an error and was reloaded from its stored state (failures: {value})',
   },
   {
     name: 'mesh-lost-agents',
@@ -137,7 +137,7 @@ export const ALERT_RULES: readonly AlertRule[] = [
     of: 'value',
     above: 400,
     intervals: 2, // a thread that is started anew takes its agents along for seconds
-    says: '{value} of a thousand agents of the mesh are gone: only what is critical begins, and for all of them a person has to say yes',
+    says: '{value}/1000 of the mesh agents are lost: only critical commands start, and commands to all agents need confirmation',
   },
 ];
 
@@ -203,7 +203,7 @@ export function prometheusRules(rules: readonly AlertRule[] = ALERT_RULES): stri
     const words = says
       .replaceAll('{value}', '{{ $value }}')
       .replaceAll('{labels}', '{{ $labels }}')
-      .replaceAll('{above} ms', 'less');
+      .replaceAll(' of {above} ms', '');
     return [
       `      - alert: ${name}`,
       `        expr: ${JSON.stringify(`${measured} > ${above}`)}`,

@@ -69,12 +69,14 @@ describe('a capability', () => {
     expect(further({ resources: ['venue:*', 'desk:1'] })).toBe('link 1 widens resources by desk:1');
     expect(further({ limits: { size: 50_001 } })).toBe('link 1 widens the limit of size');
     expect(further({ expires: 1_001 })).toBe('link 1 widens its expiry');
-    expect(check(delegate(chain.slice(0, 1), narrow, thief.sign))).toBe('link 1 is not signed by the holder of the link before');
+    expect(check(delegate(chain.slice(0, 1), narrow, thief.sign))).toBe(
+      'link 1 is not signed by the holder of the previous link',
+    );
     expect(check(delegate([], wide, thief.sign))).toBe('link 0 is not signed by an authority');
     expect(check(chain.slice(1))).toBe('link 0 is not signed by an authority');
     expect(check([chain[0]!, { ...chain[1]!, terms: { ...narrow, holder: thief.hex } }])).toContain('not signed');
     expect(check(chain, 900)).toBe('link 1 expired 0 ms ago');
-    expect(check([])).toBe('a chain has 1 to 8 links');
+    expect(check([])).toBe('a chain must have 1 to 8 links');
   });
 
   it('never covers more than any of its links, however it was narrowed', () => {

@@ -60,7 +60,7 @@ export function verifyCapability(
   now: Millis,
   primitives: Primitives,
 ): CapabilityResult {
-  if (chain.length === 0 || chain.length > LINKS_MAX) return refuse(`a chain has 1 to ${LINKS_MAX} links`);
+  if (chain.length === 0 || chain.length > LINKS_MAX) return refuse(`a chain must have 1 to ${LINKS_MAX} links`);
   for (const [i, { terms, signature }] of chain.entries()) {
     const problem = shapeProblem(terms, signature);
     if (problem !== null) return refuse(`link ${i}: ${problem}`);
@@ -68,7 +68,7 @@ export function verifyCapability(
     const signers = i === 0 ? authorities : [bytesOf(chain[i - 1]!.terms.holder)];
     const bytes = statement(before, terms);
     if (!signers.some((key) => primitives.verify(key, bytes, bytesOf(signature))))
-      return refuse(`link ${i} is not signed by ${i === 0 ? 'an authority' : 'the holder of the link before'}`);
+      return refuse(`link ${i} is not signed by ${i === 0 ? 'an authority' : 'the holder of the previous link'}`);
     if (terms.expires <= now) return refuse(`link ${i} expired ${now - terms.expires} ms ago`);
     const above = i === 0 ? null : chain[i - 1]!.terms;
     const wider = above === null ? null : widening(above, terms);
@@ -105,13 +105,13 @@ function shapeProblem({ actions, resources, limits, expires, holder }: Capabilit
       (each) => Array.isArray(each) && each.length <= NAMES_MAX && each.every((name) => typeof name === 'string'),
     )
   ) {
-    return `actions and resources are lists of up to ${NAMES_MAX} names`;
+    return `actions and resources must be lists of up to ${NAMES_MAX} names`;
   }
   if (!Object.values(limits).every((each) => Number.isSafeInteger(each) && each >= 0))
-    return 'a limit is a whole number of ten-thousandths';
-  if (!Number.isSafeInteger(expires)) return 'it has no time of expiry';
-  if (!/^[0-9a-f]{64}$/.test(holder)) return 'its holder is no public key';
-  return /^[0-9a-f]{128}$/.test(signature) ? null : 'its signature is none';
+    return 'a limit must be a whole number of ten-thousandths';
+  if (!Number.isSafeInteger(expires)) return 'it has no expiry time';
+  if (!/^[0-9a-f]{64}$/.test(holder)) return 'its holder is not a public key';
+  return /^[0-9a-f]{128}$/.test(signature) ? null : 'its signature is malformed';
 }
 
 function widening(above: CapabilityTerms, below: CapabilityTerms): string | null {

@@ -81,17 +81,17 @@ describe('the compiler', () => {
   it('refuses an operator that it does not know', () => {
     expect(refusal(policy({ matches: { left: value('a'), right: value('a') } }))).toBe('the operator "matches" is not supported');
     expect(refusal(policy({ '==': { left: value(1), right: value(1) }, '!=': {} }))).toBe(
-      'an expression has exactly one operator',
+      'an expression must have exactly one operator',
     );
   });
 
   it('refuses templates, floats, nulls and numbers that were rounded', () => {
     expect(refusal(policy(null, { principal: { op: '==', slot: '?principal' } }))).toContain('templates');
     expect(refusal(policy({ '==': { left: value(1.5), right: value(1) } }))).toContain('write a decimal');
-    expect(refusal(policy({ '==': { left: value(null), right: value(1) } }))).toContain('a value is');
-    expect(refusal(policy({ '==': { left: value(2 ** 60), right: value(1) } }))).toContain('was rounded on its way');
-    expect(refusal({ ...policy(null), effect: 'maybe' })).toBe('its effect is maybe');
-    expect(refusal({ ...policy(null), extra: 1 })).toBe('a policy has no part "extra"');
+    expect(refusal(policy({ '==': { left: value(null), right: value(1) } }))).toContain('a value must be');
+    expect(refusal(policy({ '==': { left: value(2 ** 60), right: value(1) } }))).toContain('was rounded during parsing');
+    expect(refusal({ ...policy(null), effect: 'maybe' })).toBe('unknown effect maybe');
+    expect(refusal({ ...policy(null), extra: 1 })).toBe('unknown policy field "extra"');
   });
 
   it('refuses what is nested beyond its bound instead of overflowing a stack', () => {
@@ -133,7 +133,7 @@ describe('entities', () => {
     const compiled = compilePolicies([]);
     for (const each of [circle, twice]) {
       expect(() => compiled.ok && each.ok && withActions(compiled.index, each.value)).toThrow(
-        expect.objectContaining({ message: expect.stringMatching(/own ancestor|there twice/) }),
+        expect.objectContaining({ message: expect.stringMatching(/own ancestor|defined twice/) }),
       );
     }
   });

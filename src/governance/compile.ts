@@ -55,7 +55,7 @@ export function compilePolicies(policies: readonly PolicySource[], actions: read
   const ids = new Set<string>();
   for (const { id, json } of policies) {
     try {
-      if (ids.has(id)) throw new Refusal('a second policy has this id');
+      if (ids.has(id)) throw new Refusal('duplicate policy id');
       ids.add(id);
       translated.push({ id, ...new Translation(constants).policy(json) });
     } catch (error) {
@@ -154,14 +154,14 @@ class Translation {
 
   policy(json: unknown): { effect: 'permit' | 'forbid'; code: string; actions: ActionScope | null } {
     const { effect, principal, action, resource, conditions, ...rest } = node(json, 'a policy');
-    if (effect !== 'permit' && effect !== 'forbid') refuse(`its effect is ${String(effect)}`);
-    for (const key of Object.keys(rest)) if (key !== 'annotations') refuse(`a policy has no part ${JSON.stringify(key)}`);
-    const actions = this.#actionScope(node(action, 'the scope of actions'));
+    if (effect !== 'permit' && effect !== 'forbid') refuse(`unknown effect ${String(effect)}`);
+    for (const key of Object.keys(rest)) if (key !== 'annotations') refuse(`unknown policy field ${JSON.stringify(key)}`);
+    const actions = this.#actionScope(node(action, 'the action scope'));
     const clauses = [this.#scope('q.principal', principal), this.#scope('q.resource', resource)];
-    if (!Array.isArray(conditions)) refuse('its conditions are no list');
+    if (!Array.isArray(conditions)) refuse('its conditions must be a list');
     for (const each of conditions as unknown[]) {
       const { kind, body } = node(each, 'a condition');
-      if (kind !== 'when' && kind !== 'unless') refuse(`a condition is of kind ${String(kind)}`);
+      if (kind !== 'when' && kind !== 'unless') refuse(`unknown condition kind ${String(kind)}`);
       const code = this.#bool(body, 0);
       clauses.push(kind === 'when' ? code : `!${code}`);
     }
@@ -170,7 +170,7 @@ class Translation {
 
   #actionScope({ op, entity, entities }: Node): ActionScope | null {
     if (op === 'All') return null;
-    if (op !== '==' && op !== 'in') return refuse(`the scope of actions has op ${String(op)}`);
+    if (op !== '==' && op !== 'in') return refuse(`unknown action scope operator ${String(op)}`);
     const named: readonly unknown[] = Array.isArray(entities) ? entities : [entity];
     return { keys: named.map(entityKey), within: op === 'in' };
   }
@@ -183,7 +183,7 @@ class Translation {
     if (op === 'All') return '';
     if (op === '==') return `${variable}.key === ${this.#constant(entityKey(rest['entity']))}`;
     if (op === 'in') return inside(rest['entity']);
-    if (op !== 'is' || typeof rest['entity_type'] !== 'string') return refuse(`a scope has op ${String(op)}`);
+    if (op !== 'is' || typeof rest['entity_type'] !== 'string') return refuse(`unknown scope operator ${String(op)}`);
     const type = `${variable}.type === ${this.#constant(rest['entity_type'])}`;
     if (rest['in'] === undefined) return type;
     const within = node(rest['in'], 'a scope');
@@ -212,7 +212,7 @@ class Translation {
     if (++this.#nodes > NODES_MAX) refuse(`it has more than ${NODES_MAX} nodes`);
     if (depth > DEPTH_MAX) refuse(`it is nested deeper than ${DEPTH_MAX}`);
     const [operator, body, ...more] = Object.entries(node(json, 'an expression')).flat();
-    if (typeof operator !== 'string' || more.length > 0) return refuse('an expression has exactly one operator');
+    if (typeof operator !== 'string' || more.length > 0) return refuse('an expression must have exactly one operator');
     const next = depth + 1;
     const binary = BINARY.get(operator) ?? WITH_ENTITIES.get(operator);
     if (binary !== undefined) return this.#binary(operator, binary, body, next);
@@ -316,7 +316,7 @@ class Translation {
   }
 
   #set(body: unknown, depth: number): Piece {
-    if (!Array.isArray(body)) return refuse('a set is a list');
+    if (!Array.isArray(body)) return refuse('a set must be a list');
     const members = body.map((each: unknown) => this.#expression(each, depth));
     const known = members.flatMap((each) => (each.known === undefined ? [] : [each.known]));
     if (known.length === members.length) return this.#known(new SetValue(known));
@@ -325,9 +325,9 @@ class Translation {
 
   #extension(name: string, body: unknown, depth: number): Piece {
     const { arity, gives, call } = EXTENSION_FUNCTIONS.get(name)!;
-    if (!Array.isArray(body)) return refuse(`the arguments of ${name} are a list`);
+    if (!Array.isArray(body)) return refuse(`the arguments of ${name} must be a list`);
     const pieces = body.map((each: unknown) => this.#expression(each, depth));
-    if (pieces.length !== arity) return this.#failure(`${name} takes ${arity} and not ${pieces.length} arguments`, gives);
+    if (pieces.length !== arity) return this.#failure(`${name} takes ${arity} arguments, got ${pieces.length}`, gives);
     const [a, b] = pieces;
     const known = pieces.every((each) => each.known !== undefined);
     try {
@@ -347,14 +347,14 @@ class Translation {
 
   #literal(json: unknown): Piece {
     if (typeof json === 'number' && Number.isInteger(json) && !Number.isSafeInteger(json)) {
-      return refuse(`the number ${json} is beyond 2^53 and was rounded on its way: read the policy with exact longs`);
+      return refuse(`the number ${json} is beyond 2^53 and was rounded during parsing: read the policy with exact longs`);
     }
     const read = readValue(json);
     return read.ok ? this.#known(read.value) : refuse(read.problem);
   }
 
   #long(body: unknown): Piece {
-    if (typeof body !== 'string' || !/^-?[0-9]{1,19}$/.test(body)) return refuse('a long is text of up to 19 digits');
+    if (typeof body !== 'string' || !/^-?[0-9]{1,19}$/.test(body)) return refuse('a long must be a string of up to 19 digits');
     return this.#literal(BigInt(body));
   }
 
@@ -367,7 +367,7 @@ class Translation {
 }
 
 function node(json: unknown, what: string): Node {
-  if (typeof json !== 'object' || json === null || Array.isArray(json)) return refuse(`${what} is no object`);
+  if (typeof json !== 'object' || json === null || Array.isArray(json)) return refuse(`${what} must be an object`);
   return json as Node;
 }
 
@@ -379,7 +379,7 @@ function root(name: unknown): Piece {
   if (name === 'principal' || name === 'action' || name === 'resource' || name === 'context') {
     return { code: `q.${name}`, bool: false };
   }
-  return refuse(`there is no variable ${String(name)}`);
+  return refuse(`unknown variable ${String(name)}`);
 }
 
 function entityKey(json: unknown): string {
@@ -388,13 +388,13 @@ function entityKey(json: unknown): string {
 }
 
 function patternOf(json: unknown): Pattern {
-  if (!Array.isArray(json)) return refuse('a pattern is a list');
+  if (!Array.isArray(json)) return refuse('a pattern must be a list');
   const parts = [''];
   for (const each of json as unknown[]) {
     if (each === 'Wildcard') parts.push('');
     else {
       const { Literal: literal } = node(each, 'a part of a pattern');
-      if (typeof literal !== 'string') return refuse('a part of a pattern is no text');
+      if (typeof literal !== 'string') return refuse('a part of a pattern must be a string');
       parts[parts.length - 1] += literal;
     }
   }

@@ -37,13 +37,14 @@ export class EntityStore {
     base: EntityStore | null = null,
     typed?: (entity: EntityInput) => EntityInput,
   ) {
-    if (entities.length > ENTITIES_MAX) fail(`${entities.length} entities, at most ${ENTITIES_MAX}: pass those of the request`);
+    if (entities.length > ENTITIES_MAX)
+      fail(`${entities.length} entities, at most ${ENTITIES_MAX}: pass only those that the request needs`);
     this.#base = base;
     this.#inputs = entities;
     const inputs = new Map<string, EntityInput>();
     for (const each of entities) {
       const before = inputs.get(each.ref.key);
-      if (before !== undefined && !sameEntity(before, each)) fail(`${each.ref.type}::"${each.ref.id}" is there twice`);
+      if (before !== undefined && !sameEntity(before, each)) fail(`${each.ref.type}::"${each.ref.id}" is defined twice`);
       inputs.set(each.ref.key, each);
     }
     for (const [key, input] of inputs) {
@@ -107,10 +108,10 @@ export function readEntityRef(json: unknown): Read<EntityRef> {
 /** Cedar's JSON form of a list of entities. */
 export function readEntities(json: unknown): Read<readonly EntityInput[]> {
   return attempt(() => {
-    if (!Array.isArray(json)) return fail('entities are a list');
+    if (!Array.isArray(json)) return fail('entities must be a list');
     return json.map((each: unknown) => {
       const { uid, attrs, tags, parents } = objectOf(each);
-      if (!Array.isArray(parents ?? [])) return fail('the parents of an entity are a list');
+      if (!Array.isArray(parents ?? [])) return fail('the parents of an entity must be a list');
       return {
         ref: refOf(uid),
         attributes: attrs === undefined ? NONE : recordOf(attrs, 0),
@@ -131,14 +132,14 @@ const TYPE = /^[A-Za-z_][A-Za-z0-9_]*(::[A-Za-z_][A-Za-z0-9_]*)*$/;
 function refOf(json: unknown): EntityRef {
   const outer = objectOf(json);
   const { type, id } = Object.hasOwn(outer, '__entity') ? objectOf(outer['__entity']) : outer;
-  if (typeof type !== 'string' || typeof id !== 'string' || !TYPE.test(type)) return fail('an entity is named by type and id');
+  if (typeof type !== 'string' || typeof id !== 'string' || !TYPE.test(type)) return fail('an entity needs a type and an id');
   return new EntityRef(type, id);
 }
 
 function recordOf(json: unknown, depth: number, withoutNull = false): RecordValue {
   const object = objectOf(json);
   const prototype: unknown = Object.getPrototypeOf(object);
-  if (prototype !== Object.prototype && prototype !== null) fail('a record is a plain object');
+  if (prototype !== Object.prototype && prototype !== null) fail('a record must be a plain object');
   const record = new Map<string, Value>();
   for (const [name, each] of Object.entries(object)) {
     if (withoutNull && (each === null || each === undefined)) continue;
@@ -155,16 +156,17 @@ function valueOf(json: unknown, depth: number, withoutNull = false): Value {
       return json;
     case 'number':
       if (Number.isSafeInteger(json)) return json === 0 ? 0 : json;
-      return fail(`${json} is no integer of 53 bits: write a decimal, or pass a bigint`);
+      return fail(`${json} is not a 53-bit integer: write a decimal, or pass a bigint`);
     case 'bigint':
-      return fitsLong(json) ? long(json, 'a value') : fail(`${json} is no integer of 64 bits`);
+      return fitsLong(json) ? long(json, 'a value') : fail(`${json} is not a 64-bit integer`);
     default:
   }
   if (Array.isArray(json)) {
     const members = withoutNull ? json.filter((each) => each !== null) : json;
     return new SetValue(members.map((each: unknown) => valueOf(each, depth + 1, withoutNull)));
   }
-  if (json === null || typeof json !== 'object') return fail('a value is a boolean, an integer, a string, a list or an object');
+  if (json === null || typeof json !== 'object')
+    return fail('a value must be a boolean, an integer, a string, a list or an object');
   if (Object.hasOwn(json, '__entity')) return refOf(json);
   if (Object.hasOwn(json, '__extn')) return extensionOf((json as { __extn: unknown }).__extn, depth);
   if (Object.hasOwn(json, '__expr')) return fail('__expr is no longer a value in Cedar');

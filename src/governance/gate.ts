@@ -26,16 +26,19 @@ export interface Trim {
   readonly limit: string;
 }
 
-/** All there is to say about one decision; the port says the short form. */
+/** A decision together with the reasons for it. */
 export interface PolicyDecision {
+  /** The verdict, its reason code and the hash of the policy set. */
   readonly decision: Decision;
-  /** Ids of the policies that determine it. */
+  /** Ids of the policies that determined the verdict. */
   readonly policies: readonly string[];
-  /** All that hold, also permits that a forbid outweighs. */
+  /** Ids of all policies that matched, including permits that a forbid overrides. */
   readonly held: readonly string[];
+  /** Policies that failed to evaluate. Any failure denies the request. */
   readonly errors: readonly PolicyFailure[];
+  /** Input fields that were reduced to a limit. */
   readonly trims: readonly Trim[];
-  /** A pack that asks for a halt was breached. */
+  /** Whether a limit of a pack with `halt_on_breach` was breached. */
   readonly halt: boolean;
 }
 
@@ -50,7 +53,9 @@ export interface PolicyGateOptions {
   readonly onDecision?: (action: Action, decision: PolicyDecision) => void;
 }
 
+/** A gate that evaluates a compiled policy set. */
 export interface PolicyGate extends Gate {
+  /** Evaluates a request like `decide`, with the details and without recording it. */
   explain(action: Action): PolicyDecision;
 }
 

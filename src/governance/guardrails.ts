@@ -65,18 +65,18 @@ const SECTIONS = new Set(['daily_limits', 'per_symbol', 'checks', 'hedging', 'al
 /** `toml` is the parsed file: dates as text, integers and floats as numbers. */
 export function readPack(toml: unknown): PackResult {
   const problems: string[] = [];
-  if (!isTable(toml)) return { ok: false, problems: ['a pack is a table'] };
+  if (!isTable(toml)) return { ok: false, problems: ['a pack must be a TOML table'] };
   const limits: PackLimit[] = [];
   const settings: Record<string, string | boolean> = {};
   const { name, owner, review_cadence_days: days, last_review: reviewed } = toml;
   const pack = typeof name === 'string' && /^[a-z][a-z0-9_]*(\.[a-z0-9_]+)*$/.test(name) ? name : null;
   if (pack === null) problems.push('name is missing: write name = "trading_risk.v1"');
-  if (typeof owner !== 'string' || owner === '') problems.push('owner is missing: somebody has to review the pack');
+  if (typeof owner !== 'string' || owner === '') problems.push('owner is missing: name who reviews the pack');
   if (!isWhole(days) || days < 1 || days > REVIEW_DAYS_MAX)
-    problems.push(`review_cadence_days is a number of days, 1 to ${REVIEW_DAYS_MAX}`);
+    problems.push(`review_cadence_days must be a number of days, 1 to ${REVIEW_DAYS_MAX}`);
   const lastReview =
     typeof reviewed === 'string' && /^\d{4}-\d{2}-\d{2}$/.test(reviewed) ? Date.parse(`${reviewed}T00:00:00Z`) : Number.NaN;
-  if (!Number.isFinite(lastReview)) problems.push('last_review is a day: write last_review = "2026-11-20"');
+  if (!Number.isFinite(lastReview)) problems.push('last_review must be a date: write last_review = "2026-11-20"');
 
   const entry = (section: string, key: string, value: unknown, symbol: string | null): void => {
     const path = `${section}.${key}`;
@@ -84,26 +84,27 @@ export function readPack(toml: unknown): PackResult {
     const row = LIMIT_KEYS[path];
     if (row !== undefined && (section === 'per_symbol') === (symbol !== null)) {
       const max = tenThousandths(value);
-      if (max === null) problems.push(`${shown} is no number from 0 with at most four digits after the point`);
+      if (max === null) problems.push(`${shown} must be a non-negative number with at most four decimal places`);
       else limits.push({ id: `${pack ?? ''}/${shown}`, field: row[0], max, symbol, trims: row[1], group: row[2] });
     } else if (SWITCHES.has(path)) {
       if (typeof value === 'boolean') settings[path] = value;
-      else problems.push(`${shown} is true or false`);
+      else problems.push(`${shown} must be true or false`);
     } else if (TEXTS.has(path) || NUMBERS.has(path)) {
       if (NUMBERS.has(path) ? isWhole(value) : typeof value === 'string') settings[path] = String(value);
-      else problems.push(`${shown} is ${NUMBERS.has(path) ? 'a whole number' : 'text'}`);
-    } else problems.push(`${shown} is not known: remove it, or nobody will enforce it`);
+      else problems.push(`${shown} must be ${NUMBERS.has(path) ? 'a whole number' : 'a string'}`);
+    } else problems.push(`${shown} is not a known key and would not be enforced: correct or remove it`);
   };
 
   for (const [key, value] of Object.entries(toml)) {
     if (HEAD.has(key)) continue;
-    if (!SECTIONS.has(key) || !isTable(value)) problems.push(`${key} is not known: remove it, or nobody will enforce it`);
+    if (!SECTIONS.has(key) || !isTable(value))
+      problems.push(`${key} is not a known key and would not be enforced: correct or remove it`);
     else if (key !== 'per_symbol') for (const [inner, each] of Object.entries(value)) entry(key, inner, each, null);
     else {
       if (Object.keys(value).length > SYMBOLS_MAX) problems.push(`per_symbol has more than ${SYMBOLS_MAX} symbols`);
       for (const [symbol, table] of Object.entries(value)) {
         if (!isTable(table) || !/^[A-Z0-9_./-]{1,20}$/.test(symbol))
-          problems.push(`per_symbol.${symbol} is no table of a symbol`);
+          problems.push(`per_symbol.${symbol} must be a table with a valid symbol name`);
         else for (const [inner, each] of Object.entries(table)) entry(key, inner, each, symbol);
       }
     }

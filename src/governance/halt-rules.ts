@@ -2,7 +2,6 @@
  * Halts that nobody has to ask for: what hosts saw, held against rules that are data. What can only be wrong halts at once; what
  * may be one bad reading takes several reports from different sources; a person's credential that behaves unlike a person freezes
  * until that person has said so again. Decides and remembers for minutes; others sign, write and enforce.
- * Source: governance research (MiFID RTS 6, phantom halts after one bad tick), seed 3, orchestrator compromise.
  */
 import type { Millis } from '../kernel/index.ts';
 import type { Observed } from '../ports/index.ts';

@@ -24,7 +24,7 @@ export type ReadContract = { readonly ok: true; readonly contract: Contract } | 
 export function readContract(json: unknown): ReadContract {
   const { schema, type, jsonSchema, ...terms } = (json ?? {}) as Partial<ContractDocument>;
   if (schema !== 'skein.contract.v1' || typeof type !== 'string' || typeof jsonSchema !== 'object' || jsonSchema === null)
-    return { ok: false, problem: 'it is no contract: skein contracts show <name> --json writes one' };
+    return { ok: false, problem: 'not a contract document: skein contracts show <name> --json writes one' };
   try {
     const { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 } = terms;
     const said = { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 };
@@ -58,7 +58,7 @@ export function contractChanges(before: readonly Contract[], after: readonly Con
     const why = no === undefined || no.answer === 'yes' ? '' : ` (${no.path} ${no.rule})`;
     const problem =
       bump === 'major'
-        ? `${type} would no longer be understood by hosts that speak the one in force${why}: give it a new version`
+        ? `${type} is not compatible with the active version${why}: give it a new version`
         : minor > old.minor
           ? null
           : `${type} was changed and is still minor ${minor}: raise minor to ${old.minor + 1}`;

@@ -1,7 +1,7 @@
 /** What a host is called, wherever somebody works it out. */
 import { createHash } from 'node:crypto';
 
-/** A name that can be worked out anywhere: the same realm and name are always the same host. */
+/** The address of a host, `host:<realm>/<id>`. It depends only on the realm and the name, so any process can compute it. */
 export function hostAddress(realm: string, name: string): string {
   return `host:${realm}/${hostId(realm, name)}`;
 }

@@ -28,13 +28,13 @@ export function serveCommands(store: string, commands: HostCommands): Promise<Co
   return serveControl(socketOf(store), async (request) => {
     const command = Object.hasOwn(commands, request.verb) ? commands[request.verb] : undefined;
     if (command !== undefined) return command(request);
-    return { ok: false, detail: `this host knows ${Object.keys(commands).join(', ')}, not ${request.verb}` };
+    return { ok: false, detail: `unknown command ${request.verb}: this host supports ${Object.keys(commands).join(', ')}` };
   });
 }
 
 /** A text where no host answers: why. */
 export async function askHost(store: string, request: ControlRequest): Promise<ControlAnswer | string> {
-  return existsSync(store) ? callControl(socketOf(store), request, HOST_ANSWERS_MS) : 'is not there';
+  return existsSync(store) ? callControl(socketOf(store), request, HOST_ANSWERS_MS) : 'does not exist';
 }
 
 export interface StoredChange {

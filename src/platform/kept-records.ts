@@ -23,7 +23,7 @@ export async function openKeptRecords(repository: string, name: string): Promise
   try {
     opened = await new Promise((resolve, reject) =>
       store.open((error, value) =>
-        value === null ? reject(error ?? new StoreError('failed', 'it did not open')) : resolve(value),
+        value === null ? reject(error ?? new StoreError('failed', 'the store did not open')) : resolve(value),
       ),
     );
   } catch (error) {

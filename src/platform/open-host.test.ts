@@ -53,16 +53,16 @@ it('what is no message is refused with its place, and the host goes on', async (
   const cycle: Record<string, unknown> = {};
   cycle['again'] = cycle;
   const refused: [unknown, RegExp][] = [
-    [{ order: [1, { total: 10n }] }, /: \/what\/order\/1\/total: a value is bigint, which JSON does not have$/],
-    [{ price: Number.NaN }, /: \/what\/price: a value is no finite number$/],
-    [{ at: new Date(0) }, /: \/what\/at: a value is no plain object$/],
+    [{ order: [1, { total: 10n }] }, /: \/what\/order\/1\/total: a value has type bigint, which JSON does not support$/],
+    [{ price: Number.NaN }, /: \/what\/price: a value is not a finite number$/],
+    [{ at: new Date(0) }, /: \/what\/at: a value is not a plain object$/],
     [cycle, /: \/what(\/again)+: it is deeper than 64 levels$/],
     [nested(70), /: it is deeper than 64 levels$/],
     ['a'.repeat(262_145), /: \/what: a string is longer than 256 KiB$/],
   ];
   for (const [what, why] of refused) {
     const answer = await say(what);
-    expect(answer).toMatch(/^shelf\.intent\.keep\.v1 was refused \(invalid\): /);
+    expect(answer).toMatch(/^shelf\.intent\.keep\.v1 was rejected \(invalid\): /);
     expect(answer).toMatch(why);
   }
   expect(await say({ price: 1.5, left: undefined, all: nested(60) })).toBe('kept');

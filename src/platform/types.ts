@@ -1,17 +1,19 @@
 /** Types that several features share: outcomes, limits and explanations. */
 import type { work } from '../contracts/index.ts';
 
-/** Why something could not be done, ready to be shown. The kind decides the exit code: 1, 2, 3, 4 in this order. */
+/** Why an operation failed, in a form that can be shown to a user. */
 export interface Problem {
+  /** Determines the exit code of the CLI: 1, 2, 3 and 4, in this order. */
   readonly kind: 'refused' | 'usage' | 'policy' | 'missing';
-  /** What happened, to whom. */
+  /** What failed, in one sentence. */
   readonly what: string;
-  /** One line each: `tasks.md:7: needs "parse", which is no task`. */
+  /** Further facts, one per line, such as each error in a file. */
   readonly details: readonly string[];
-  /** What to do next; a command where there is one. */
+  /** What to do next, as a command where possible. Empty if there is nothing to do. */
   readonly next: string;
 }
 
+/** The result of an operation that can fail for an expected reason: a value or a {@link Problem}. */
 export type Outcome<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly problem: Problem };
 
 /** One step on the way from an observation to its outcome. */
@@ -45,9 +47,12 @@ export interface RaisedLimit {
   readonly to: number | null;
 }
 
-/** Limits that somebody said, by whom they are for; what is missing stays as it was or as it usually is. */
+/** Resource limits of a run. A limit that is left out keeps its previous value or its default. */
 export interface Allowances {
+  /** For the whole run. */
   readonly all: work.Allowance;
+  /** For each attempt. */
   readonly each: work.Allowance;
+  /** For all attempts of a named agent together. */
   readonly agents: readonly work.AgentAllowance[];
 }

@@ -20,7 +20,7 @@ it('says in its status that a halt is not acknowledged, and no more when it is',
     const order = { scope: 'agent/7', kind: 'halt', level: 'HALTED', names: null, share: 0, by: operator.name } as const;
     register.append({ ...order, reason: 'test', at: Date.now() }, operator.sign);
     await until('somebody is told', () => mesh.alerts.length > 0, 60_000);
-    expect(await says()).toContain('halt-not-acknowledged: a halt is older than 5 s, and not acknowledged by all: 1 silent');
+    expect(await says()).toContain('halt-not-acknowledged: a halt has not been acknowledged after 5 s (silent hosts: 1)');
     register.acknowledge({ epoch: 1, who: 'warden that hangs', at: Date.now(), stopped: [], left: [], detail: '' });
     await until('it is over', () => mesh.alerts.length === 0, 60_000);
     expect(await says()).not.toContain('alert');

@@ -190,7 +190,7 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
       expect([n, met.code, phase ?? what]).toEqual([
         n,
         3,
-        phase === undefined ? 'everything is HALTED: nothing starts' : 'stopped',
+        phase === undefined ? 'everything is HALTED: nothing can start' : 'stopped',
       ]);
       if (phase !== undefined) expect(met.document.landed).toBe(0);
       expect(leftOver(top)).toEqual([]);

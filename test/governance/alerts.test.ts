@@ -77,7 +77,7 @@ it('says that a promise is missed when the loop of a host is late for three inte
     return interval();
   });
   expect(said).toEqual([[], [], ['message-slo-missed firing'], [], ['message-slo-missed resolved']]);
-  expect(told[0]!.detail).toMatch(/test\.intent\.order\.v1.* take 3\d ms .* 10 ms are promised/);
+  expect(told[0]!.detail).toMatch(/test\.intent\.order\.v1.* is 3\d ms, above the target of 10 ms/);
 });
 
 it('says that what connects the hosts is away for longer than a moment, and that it is back', () => {
@@ -111,7 +111,7 @@ it('says how many were turned away in a flood, while control gets through', () =
   expect(shed).toBe(2 * FLOOD.messagesMin);
   expect(exposition(metrics.read())).toContain(`skein_host_shed_messages_total ${shed}\n`);
   expect(interval()).toEqual(['flood firing']);
-  expect(told[0]!.detail).toContain(`${shed} messages of low priority were turned away`);
+  expect(told[0]!.detail).toContain(`${shed} low-priority messages were shed`);
   expect(control.refusal).toBeNull();
   expect(interval()).toEqual(['flood resolved']);
 });

@@ -49,7 +49,7 @@ it('no host opens with another edition than two reviewers signed, and what it wo
   expect(await signs(order())).toMatchObject({ ok: true, value: { active: true, evidence: { contractsChanged: 1 } } });
   expect(await opens(order())).toBe('open');
   const refused = await opens(open);
-  expect(refused).toContain('two reviewers have to sign what this host would say');
+  expect(refused).toContain('this host uses contracts that two reviewers have not signed');
   const path = join(top, '.skein/policy/unreviewed/desk.intent.order.v1.json');
   expect(refused).toContain(path);
   expect(JSON.parse(readFileSync(path, 'utf8'))).toEqual(contractDocument(open));
@@ -63,7 +63,7 @@ it('hosts and policies that know the released edition of a work contract accept 
   expect(catalogue().meet([{ type: released.type, minor: 0, hash: released.hash, number: 103 }]).ok).toBe(true);
   await signs(released);
   expect(await opens(work.ResumeIntent)).toBe('open');
-  expect(await opens(defineContract(released.type, Type.Object({}, closed)))).toContain('two reviewers have to sign');
+  expect(await opens(defineContract(released.type, Type.Object({}, closed)))).toContain('two reviewers have not signed');
 });
 
 it('a policy that comes into force while a host is at work holds from its next effect on', async ({ annotate }) => {
@@ -109,7 +109,7 @@ it('a change that somebody would not understand is refused, any other was tried 
     return answer.ok ? 'signed' : answer.problem.details.join('; ');
   };
   expect(await words(order({ size: Type.Integer() }))).toBe(
-    'desk.intent.order.v1 would no longer be understood by hosts that speak the one in force (/ must have required properties size): give it a new version',
+    'desk.intent.order.v1 is not compatible with the active version (/ must have required properties size): give it a new version',
   );
   expect(await words(order({}, { risk: 'open' }))).toContain('give it a new version');
   expect(await words(order({ note }))).toContain('raise minor to 1');

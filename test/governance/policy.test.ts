@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
 import { type ActivationReport, compareWithEngine, loadPolicy, openGate, policyFiles } from '../../src/index.ts';
-import { gateInForce } from '../../src/platform/policy/policy.ts';
+import { gateInForce } from '../../src/platform/policy/gate.ts';
 import { policyStore } from '../../src/platform/policy/ledger.ts';
 import { catalogue } from '../../src/contracts/index.ts';
 import { compilePolicies, createGate, type PolicyGate } from '../../src/governance/index.ts';
@@ -207,10 +207,10 @@ describe('skein policy', () => {
     writeFileSync(file, JSON.stringify(cases.slice(0, 1)));
     const poor = await run('test');
     expect(poor).toMatchObject({ code: 1, document: { failed: [] } });
-    expect(poor.text).toContain('no case reaches seniors-cover');
+    expect(poor.text).toContain('no test case covers seniors-cover');
   });
 
-  it('holds a pack to its review, also one without numbers, and refuses one that is still to come', async () => {
+  it('holds a pack to its review, also one without numbers, and refuses one that is in the future', async () => {
     const { run, policy } = desk('reviewed', []);
     const head = 'name = "stops.v1"\nowner = "ann"\nreview_cadence_days = 7\n';
     const write = (day: string): void =>
@@ -221,7 +221,7 @@ describe('skein policy', () => {
     const gate = createGate({ set: stops.value.set });
     expect([NOON, NOON + 7 * 86_400_000].map((at) => gate.decide(order({}, at)).reason)).toEqual(['permitted', 'review-overdue']);
     write('2126-11-18');
-    expect((await run('check')).text).toContain('last_review 2126-11-18 is still to come');
+    expect((await run('check')).text).toContain('last_review 2126-11-18 is in the future');
   });
 
   it('refuses an unknown key of a pack, a template, a float and a policy that the schema does not allow, all at once', async () => {
@@ -234,7 +234,7 @@ describe('skein policy', () => {
     const { code, document } = await run('check');
     expect([code, (document['details'] as string[]).join('\n')]).toEqual([
       1,
-      expect.stringMatching(/daily_limitz is not known[\s\S]*typo: /),
+      expect.stringMatching(/daily_limitz is not a known key[\s\S]*typo: /),
     ]);
     writeFileSync(join(policy, 'desk.cedar'), 'permit (principal == ?principal, action, resource);');
     expect(JSON.stringify((await run('check')).document)).toContain('template');
@@ -263,7 +263,7 @@ describe('skein policy', () => {
     expect(openGate(policyFiles(top))).toEqual({ ok: true, value: null });
     expect(await run('activate', '--key', carol.path)).toMatchObject({
       code: 3,
-      document: { what: expect.stringContaining('no reviewer') },
+      document: { what: expect.stringContaining('not the key of a reviewer') },
     });
     for (const _twice of [1, 2]) expect(await sign(alice)).toMatchObject({ active: false, signed: ['alice'] });
     expect(readFileSync(join(top, '.skein/.gitignore'), 'utf8')).toBe('*\n');
@@ -336,7 +336,7 @@ describe('skein policy', () => {
     );
     const why = await run('explain', asked);
     writeFileSync(asked, JSON.stringify({ type: 'any', principal: 'a', resource: 'b', input: { size: 1.5 } }));
-    expect((await run('explain', asked)).text).toContain('write amounts as text');
+    expect((await run('explain', asked)).text).toContain('write amounts as strings');
     expect(why.text).toContain('size 6.0 -> 5.0, because of trading_risk.v1/per_symbol.XAUUSD.max_position');
 
     expect(await run('rollback', '--key', boris.path)).toMatchObject({ code: 0, document: { policy: first.policy } });

@@ -3,7 +3,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadPolicy, policyFiles, shadowPolicy } from '../../src/index.ts';
-import { gateInForce } from '../../src/platform/policy/policy.ts';
+import { gateInForce } from '../../src/platform/policy/gate.ts';
 import { ruleGate } from '../../src/host/index.ts';
 import { repository, request, runToEnd, shell } from '../features/run/repositories.ts';
 import { activate, NO_AGENTS, reviewer, writePolicy } from './reviewers.ts';

@@ -67,10 +67,12 @@ export interface BackupOptions {
 export async function backUp(repository: string, options: BackupOptions): Promise<Outcome<BackupReport>> {
   const { file } = options;
   const places = placesOf(repository);
-  if (!existsSync(places.home)) return refuse('missing', 'there is nothing to keep here yet', [], 'skein run');
-  if (existsSync(file)) return refuse('usage', `${file} is there already, and a backup replaces no file`, [], 'name another one');
+  if (!existsSync(places.home))
+    return refuse('missing', 'there is nothing to back up: this repository has no .skein directory', [], 'skein run');
+  if (existsSync(file))
+    return refuse('usage', `${file} already exists, and a backup never overwrites a file`, [], 'choose another file name');
   if (!existsSync(dirname(file)))
-    return refuse('missing', `there is no directory ${dirname(file)}`, [], 'make it, or name another one');
+    return refuse('missing', `directory ${dirname(file)} does not exist`, [], 'create it, or choose another path');
   const staging = join(places.home, `backup-${process.pid}`);
   clearStagings(places.home);
   try {
@@ -80,7 +82,7 @@ export async function backUp(repository: string, options: BackupOptions): Promis
       const report = await new Backup(places, repository, staging, options).write();
       if (report !== null) return { ok: true, value: report };
       if (tries === TRIES_MAX)
-        return refuse('refused', 'what belongs together kept changing while this was written', [], 'skein backup again');
+        return refuse('refused', 'no consistent backup could be taken: runs or keys kept changing', [], 'run skein backup again');
     }
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
@@ -89,7 +91,7 @@ export async function backUp(repository: string, options: BackupOptions): Promis
         'missing',
         `the backup was not written: ${message}`,
         [],
-        'nothing was changed; free some space, or mend what it names',
+        'nothing was changed; free disk space or fix the error above, then run skein backup again',
       );
     throw error;
   } finally {
@@ -218,7 +220,7 @@ class Backup {
   ): Promise<string | Uint8Array | null> {
     if (this.#ahead.has(path)) return this.#ahead.get(path) ?? null;
     if (kind === 'bundle') return this.#bundle();
-    if (kind === null) return this.#leave(path, 'nobody knows what it is');
+    if (kind === null) return this.#leave(path, 'not a file that Skein manages');
     const there = join(this.#places.home, path);
     if (!existsSync(there)) return null; // of a run that was dropped
     if (kind === 'store') return this.#store(path, names.get(there));
@@ -262,7 +264,7 @@ class Backup {
     const staged = this.#copied(path);
     if (staged === null) return null;
     // A restore finds each ledger by its name. There is none where a host never finished opening its store.
-    if (name === undefined) return lookAtStore(staged) === null ? null : this.#leave(path, 'no ledger was known there');
+    if (name === undefined) return lookAtStore(staged) === null ? null : this.#leave(path, 'the store has no known ledger');
     const { sound, entries, finding } = judged(this.#staged, name, staged);
     this.#ledgers.push({ name, sound, entries, finding });
     if (!sound && !this.#witnessed.includes(name)) {

@@ -99,7 +99,7 @@ export async function restore(top: string, options: RestoreOptions): Promise<Out
   try {
     await finishRestore(top);
     if (statSync(options.file, { throwIfNoEntry: false })?.isFile() !== true)
-      throw new Refused('missing', `there is no file ${options.file}`, [], 'name one that skein backup wrote');
+      throw new Refused('missing', `file ${options.file} does not exist`, [], 'pass a file that skein backup wrote');
     archive = await Archive.open(options.file);
     const says = readSays(archive);
     const refs = await refsFor(top, says, options.replace);
@@ -117,9 +117,11 @@ export async function restore(top: string, options: RestoreOptions): Promise<Out
   } catch (error) {
     if (error instanceof Refused) return error.outcome;
     if (error instanceof ArchiveError)
-      return refuse('missing', `${options.file} cannot be restored: ${error.message}`, [], 'take another copy of it');
+      return refuse('missing', `${options.file} cannot be restored: ${error.message}`, [], 'use another copy of the backup');
     if (!isExpected(error)) throw error;
-    return counts ? unfinished(error) : refuse('missing', `nothing was restored: ${error.message}`, [], 'mend that, then again');
+    return counts
+      ? unfinished(error)
+      : refuse('missing', `nothing was restored: ${error.message}`, [], 'fix the error, then run skein restore again');
   } finally {
     await archive?.close();
     if (lock !== null && !counts) rmSync(beside, { recursive: true, force: true });
@@ -130,7 +132,7 @@ export async function restore(top: string, options: RestoreOptions): Promise<Out
 /** A file that somebody made up may hold anything, and whoever reads it may stumble. */
 function doubted(error: Error): never {
   const isKnown: boolean = error instanceof Refused || error instanceof ArchiveError || isExpected(error);
-  throw isKnown ? error : new ArchiveError(`what it holds cannot be read: ${error.message}`, { cause: error });
+  throw isKnown ? error : new ArchiveError(`its contents cannot be read: ${error.message}`, { cause: error });
 }
 
 function isExpected(error: unknown): error is Error {
@@ -139,7 +141,12 @@ function isExpected(error: unknown): error is Error {
 }
 
 function unfinished({ message }: Error): ReturnType<typeof refuse> {
-  return refuse('missing', `a restore is not finished yet: ${message}`, [], 'mend that: the next command goes on with it');
+  return refuse(
+    'missing',
+    `a restore is incomplete: ${message}`,
+    [],
+    'fix the error; the next skein command completes the restore',
+  );
 }
 
 /** What counts is put in its place, by whoever comes after a process that was killed there. */
@@ -147,7 +154,8 @@ export async function finishRestore(top: string): Promise<Outcome<null>> {
   if (!isRestoring(top)) return { ok: true, value: null };
   const lock = lockFile(join(top, BESIDE, LOCK), FINISHED_MS);
   try {
-    if (lock === null && existsSync(join(top, BESIDE))) throw new ActivityError('another process is at it', { retryable: true });
+    if (lock === null && existsSync(join(top, BESIDE)))
+      throw new ActivityError('another process is completing it', { retryable: true });
     await finishLocked(top);
     return { ok: true, value: null };
   } catch (error) {
@@ -182,14 +190,14 @@ async function finishLocked(top: string): Promise<void> {
 
 function readSays({ says, parts }: Archive): BackupSays {
   const read = says as unknown as BackupSays;
-  if (read.schema !== 'skein.backup.v1') throw new ArchiveError(`it is of another kind or version: ${String(read.schema)}`);
-  if (!isWhole(read)) throw new ArchiveError('its manifest does not say what a backup says');
+  if (read.schema !== 'skein.backup.v1') throw new ArchiveError(`unsupported backup format: ${String(read.schema)}`);
+  if (!isWhole(read)) throw new ArchiveError('its manifest is invalid');
   const stranger = parts.find(
     ({ path }) => path !== BUNDLE && path !== KEYS && [null, 'soft', 'secret'].includes(partKind(path)),
   );
-  if (stranger !== undefined) throw new ArchiveError(`it holds ${stranger.path}, which no backup does`);
+  if (stranger !== undefined) throw new ArchiveError(`it contains ${stranger.path}, which is not allowed in a backup`);
   const wrong = Object.entries(read.refs).find(([ref, to]) => !isOwnRef(ref) || !/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/.test(to));
-  if (wrong !== undefined) throw new ArchiveError(`it wants to set ${wrong[0]}, which is none of Skein's`);
+  if (wrong !== undefined) throw new ArchiveError(`it would set ${wrong[0]}, which is not a valid Skein ref`);
   return read;
 }
 
@@ -216,15 +224,15 @@ async function refsFor(top: string, { refs }: BackupSays, replace: boolean): Pro
     const names = others.slice(0, 5).map(([ref]) => ref);
     throw new Refused(
       'refused',
-      `${others.length} refs are others here than in the backup`,
+      `${others.length} refs in this repository differ from the backup`,
       names,
-      'skein restore FILE --replace keeps them under refs/skein/before',
+      'skein restore FILE --replace saves the current ones under refs/skein/before',
     );
   }
   const branches = others.flatMap(([ref]) => (ref.startsWith('refs/heads/') ? [ref] : []));
   const inUse = await checkedOutAmong(io, top, branches);
   if (inUse !== null)
-    throw new Refused('refused', `${inUse} is checked out, and is another one here`, [], 'switch to another branch first');
+    throw new Refused('refused', `${inUse} is checked out and differs from the backup`, [], 'switch to another branch first');
   const kept = others.map(([ref]) => [
     ref.replace(/^refs\/(?:heads\/)?skein\//, `refs/skein/before/${Date.now()}/`),
     now.get(ref)!,
@@ -262,17 +270,17 @@ function checkPlace(top: string, replace: boolean): void {
   if (busy !== undefined || halts.isBusy())
     throw new Refused(
       'refused',
-      `somebody is at work here${busy === undefined ? '' : `: ${busy.path}`}`,
+      `cannot restore while a run or host is running${busy === undefined ? '' : `: ${busy.path}`}`,
       [],
-      'skein status; then again when it has ended',
+      'skein status shows it; restore after it has ended',
     );
   const isEmpty = work.length === 0 && holdsNothing(halts);
   if (!isEmpty && !replace)
     throw new Refused(
       'refused',
-      `there is work here already: ledgers of ${stores.length} hosts, ${work.length} files in all`,
+      `this repository already has Skein state (ledgers: ${stores.length}, files: ${work.length})`,
       [],
-      'skein restore FILE --replace keeps what is here beside it',
+      'skein restore FILE --replace moves the current state aside',
     );
 }
 
@@ -288,17 +296,17 @@ function isOpen(store: string): boolean {
 function begin(beside: string, { parts }: Archive): Lock {
   if (existsSync(beside)) {
     const left = lockFile(join(beside, LOCK), 0);
-    if (left === null) throw new Refused('refused', 'another process is restoring here', [], 'wait until it has ended');
+    if (left === null) throw new Refused('refused', 'another restore is in progress', [], 'wait until it has ended');
     left.close();
     rmSync(beside, { recursive: true });
   }
   const needed = parts.reduce((sum, { bytes }) => sum + bytes, 0);
   const { bavail, bsize } = statfsSync(dirname(beside));
-  const what = `it takes ${Math.ceil(needed / 1e6)} MB, and less is free at ${dirname(beside)}`;
+  const what = `the restore needs ${Math.ceil(needed / 1e6)} MB, which is more than the free space at ${dirname(beside)}`;
   if (needed > bavail * bsize) throw new Refused('missing', what, [], 'free some space');
   makeHome(beside);
   const lock = lockFile(join(beside, LOCK), 0);
-  if (lock === null) throw new Refused('refused', 'another process is restoring here', [], 'wait until it has ended');
+  if (lock === null) throw new Refused('refused', 'another restore is in progress', [], 'wait until it has ended');
   return lock;
 }
 
@@ -351,11 +359,11 @@ class Restore {
     for (const { name, sound, entries } of before) {
       const one = now.get(name);
       if (one?.entries !== entries || (sound && !one.sound))
-        throw new ArchiveError(`the ledger of ${name} is not what it was: ${one?.finding ?? 'entries are missing'}`);
+        throw new ArchiveError(`the ledger of ${name} does not match the manifest: ${one?.finding ?? 'entries are missing'}`);
     }
     const known = new Set(before.map(({ name }) => name));
     const stranger = ledgers.find(({ name }) => !known.has(name));
-    if (stranger !== undefined) throw new ArchiveError(`it holds a ledger that it does not name: ${stranger.name}`);
+    if (stranger !== undefined) throw new ArchiveError(`it contains a ledger that its manifest does not list: ${stranger.name}`);
     // What was gone already when the backup was made is gone still.
     const wrong = findings.find((finding) => !finding.endsWith(GONE));
     if (wrong !== undefined) throw new ArchiveError(wrong);
@@ -383,9 +391,14 @@ class Restore {
     const sealed = await this.#archive.read(KEYS);
     const opened = openAtRest(masterOf(passphrase, `backup ${keys}`), sealed.subarray(0, 12), utf8(KEYS), sealed.subarray(12));
     if (opened === null)
-      throw new Refused('missing', 'SKEIN_BACKUP_KEY is not what sealed the keys in this backup', [], 'set it to that');
+      throw new Refused(
+        'missing',
+        'SKEIN_BACKUP_KEY does not decrypt the keys in this backup',
+        [],
+        'set it to the passphrase that was used for the backup',
+      );
     for (const [path, text] of Object.entries(JSON.parse(fromUtf8(opened)) as Record<string, string>)) {
-      if (partKind(path) !== 'secret') throw new ArchiveError(`${path} is no key`);
+      if (partKind(path) !== 'secret') throw new ArchiveError(`${path} is not a key file`);
       mkdirSync(dirname(join(this.#home, path)), { recursive: true, mode: 0o700 });
       writeFileSync(join(this.#home, path), Buffer.from(text, 'base64'), { mode: 0o600 });
     }

@@ -9,10 +9,12 @@ import { type Places, readStore, verifyLedger } from '../../runtime/embedded/ind
 import { refuse } from '../../platform/problem.ts';
 import { viewOf } from '../run/projection.ts';
 import { bodyOf, changedOutcomes, gapsOf, logsIn, stepOf, uncovered, unsound } from '../run/evidence/records.ts';
+import { formatEntry } from './entry-text.ts';
 import type { Explanation, ExplanationLine, Outcome } from '../../platform/types.ts';
 
 const FILES_MAX = 5; // of one change; all of them are in the report
 const TASKS_MAX = 20; // named to somebody who mistyped one
+const CHECK_RESULTS: Readonly<Record<string, string>> = { green: 'passed', red: 'failed' };
 const LINES_MAX = 500; // a task with a hundred attempts; beyond it the last ones are left out and counted
 
 /** The causal path of a task or of a message, oldest first. */
@@ -54,10 +56,10 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
     const names = tasks.slice(0, TASKS_MAX).map(({ spec }) => spec.id);
     return refuse(
       'missing',
-      `nothing in run ${run} is called ${subject}: no task and no message`,
+      `run ${run} has no task or message named ${subject}`,
       [
-        ...(names.length === 0 ? [] : [`its tasks: ${names.join(', ')}${tasks.length > TASKS_MAX ? ', ...' : ''}`]),
-        ...(fork === null ? [] : [`it began ${fork.what}`]),
+        ...(names.length === 0 ? [] : [`tasks: ${names.join(', ')}${tasks.length > TASKS_MAX ? ', ...' : ''}`]),
+        ...(fork === null ? [] : [`the run was ${fork.what}`]),
       ],
       `skein runs show ${run}`,
     );
@@ -70,8 +72,8 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
 
 /** How a task stands of which no entry says that it landed: in a fork it may have, before. */
 function outcomeOf({ spec, state, commit, detail }: work.TaskRecord): Pick<ExplanationLine, 'entry' | 'kind' | 'who' | 'what'> {
-  const became = state === 'landed' ? `had landed by then as ${commit}` : `is ${state}${detail === '' ? '' : `: ${detail}`}`;
-  return { entry: null, kind: 'outcome', who: `${work.WORK_ROOM} about ${spec.id}`, what: `it ${became}` };
+  const became = state === 'landed' ? `already landed as ${commit}` : `${state}${detail === '' ? '' : `: ${detail}`}`;
+  return { entry: null, kind: 'outcome', who: `task ${spec.id}`, what: became };
 }
 
 interface Heard {
@@ -111,7 +113,7 @@ export function explainMessage(logs: ReadonlyMap<string, string>, id: string): O
       if (input.input.kind === 'activity') brought.set(stepOf(incarnation, commit, input.input.key), what);
       const of = input.input.kind === 'message' ? input.input.envelope.id : '';
       if (before.has(of) || after.has(of))
-        lines.push({ of, entry: null, at, incarnation, commit, kind, who, what: `${what} of ${name}` });
+        lines.push({ of, entry: null, at, incarnation, commit, kind, who, what: `${what} on ${name}` });
     }
     for (const { step, detail } of changedOutcomes({ entries, lives })) brought.set(step, detail);
     for (const entry of entries) {
@@ -119,7 +121,7 @@ export function explainMessage(logs: ReadonlyMap<string, string>, id: string): O
       if (header?.causation == null || !after.has(header.causation)) continue;
       const { index, time: at, incarnation, commit, kind, causation: of } = header;
       const body = bodyOf(entry);
-      const words = wordsOf(header, entry, body);
+      const words = formatEntry(header.kind, entry.body === null ? null : body);
       const ended = `${String(body.key)} ended: ${brought.get(stepOf(incarnation, commit, String(body.key))) ?? words}`;
       const what = kind === 'activity.outcome' ? ended : words;
       lines.push({ of, entry: index, at, incarnation, commit, kind, who: name, what });
@@ -134,13 +136,13 @@ export function explainMessage(logs: ReadonlyMap<string, string>, id: string): O
   if (wrong.length > 0)
     return refuse(
       'refused',
-      `message ${id} cannot be explained: a ledger that speaks of it was changed`,
+      `message ${id} cannot be explained: a ledger that refers to it was changed`,
       wrong,
       'skein verify --all',
     );
   if (lines.length === 0) {
     const gaps = reads.flatMap((read) => gapsOf(read).map((gap) => `${read.name}: ${gap}`));
-    return refuse('missing', `no host here heard a message ${id}`, gaps.slice(0, 10), 'skein verify --all');
+    return refuse('missing', `no host in this state directory received message ${id}`, gaps.slice(0, 10), 'skein verify --all');
   }
   const sorted = lines
     .toSorted((a, b) => order.compare(a, b))
@@ -245,14 +247,14 @@ function lineOfInput({ input, room }: JournalInput): Pick<ExplanationLine, 'kind
     const detail =
       outcome.status === 'done'
         ? outcome.value === null && input.key.startsWith('take/')
-          ? 'its workspace was gone'
+          ? 'its workspace no longer existed'
           : resultWords(outcome.value)
         : outcome.status === 'refused'
           ? outcome.refusal.detail
           : outcome.detail;
     return { kind: 'observed', who: input.key, what: `${outcome.status}${detail === '' ? '' : `: ${detail}`}` };
   }
-  return { kind: 'observed', who: 'the clock', what: input.kind === 'timer' ? `the timer ${input.key} was due` : 'loaded' };
+  return { kind: 'observed', who: 'clock', what: input.kind === 'timer' ? `timer ${input.key} fired` : 'loaded' };
 }
 
 /** What an activity of a run brought, as far as it says something to its owner. */
@@ -274,21 +276,21 @@ export function resultWords(value: unknown): string {
     machine === undefined ? '' : `on ${machine}`,
     ...(files ?? []).slice(0, FILES_MAX).map(({ path, added, removed }) => `${path} +${added} -${removed}`),
     (files?.length ?? 0) > FILES_MAX ? `and ${files!.length - FILES_MAX} more files` : '',
-    ...(verdicts ?? []).map(({ check, status, cause }) => `${check} is ${status}${cause === '' ? '' : ` (${cause})`}`),
+    ...(verdicts ?? []).map(
+      ({ check, status, cause }) => `${check} ${CHECK_RESULTS[status] ?? `is ${status}`}${cause === '' ? '' : ` (${cause})`}`,
+    ),
     ...(violations ?? []).map(({ rule, detail }) => `${rule}: ${detail}`),
     violations === undefined || violations.length === 0 ? (failure ?? '') : '', // the same for an agent, with advice
     typeof commit === 'string' ? `commit ${commit.slice(0, 12)}` : '',
     conflicts === undefined
       ? ''
       : conflicts.length === 0
-        ? 'what it changes is there already'
+        ? 'the branch already contains this change'
         : `conflict in ${conflicts.join(', ')}`,
     found === undefined ? '' : 'the branch had moved',
   ];
   return said.filter((words) => words !== '').join(', ');
 }
-
-const UNSAID: ReadonlySet<string> = new Set(['run', 'asked', 'records', 'planHash']);
 
 type EntryLine = ExplanationLine & { readonly key: string };
 
@@ -305,40 +307,14 @@ function lineOfEntry(entry: LedgerEntry, subject: string, named: ReadonlySet<str
     header.causation === subject;
   if (!own) return [];
   const { index, time: at, incarnation, commit } = header;
-  const [who, what] = [whoOf(header, body), wordsOf(header, entry, body)];
+  const [who, what] = [whoOf(header, body), formatEntry(header.kind, entry.body === null ? null : body)];
   return [{ entry: index, at, incarnation, commit, kind: header.kind, key: String(key), who, what }];
 }
 
 function whoOf({ kind, host }: LedgerHeader, body: Readonly<Record<string, unknown>>): string {
   const { agent, room, name } = body;
-  if (kind === 'activity.intent' || kind === 'activity.outcome') return `${String(room)} through ${String(name)}`;
-  return typeof agent === 'string' ? `${work.WORK_ROOM} about ${agent}` : `${work.WORK_ROOM} on ${host}`;
-}
-
-function wordsOf({ kind }: LedgerHeader, entry: LedgerEntry, body: Readonly<Record<string, unknown>>): string {
-  if (entry.body === null) return 'its body was erased';
-  if (kind === 'activity.intent') return `${String(body.key)} was to start${body.attempt === 1 ? '' : ' again'}`;
-  if (kind === 'activity.outcome') return String(body.status);
-  if (kind === 'cost') return costWords(body);
-  if (kind === 'decision' && Array.isArray(body.refused))
-    return `attempt ${String(body.fence)} refused: ${body.refused.join(', ')}`;
-  if (kind === 'effect') return `attempt ${String(body.fence)} landed as ${String(body.landed)}`;
-  return (
-    Object.entries(body)
-      // What nobody knows says nothing, what is an object is for `skein status`, and hashes are for `skein verify`.
-      .filter(([name, value]) => !UNSAID.has(name) && value !== null && (typeof value !== 'object' || Array.isArray(value)))
-      .map(([name, value]) => `${name} ${typeof value === 'string' ? value : JSON.stringify(value)}`)
-      .join(', ')
-  );
-}
-
-function costWords({ fence, cost, declared, tokens, durationMs }: Readonly<Record<string, unknown>>): string {
-  const paid = cost ?? declared;
-  const price =
-    typeof paid === 'number' ? `$${(paid / 1e6).toFixed(2)}${cost === null ? ' as declared' : ''}` : 'an unknown cost';
-  const used = typeof tokens === 'number' ? ` and ${tokens} tokens` : '';
-  const took = durationMs === 0 ? 'was cut short' : `took ${String(durationMs)} ms`; // nobody was there to measure
-  return `attempt ${String(fence)} ${took}, ${price}${used}`;
+  if (kind === 'activity.intent' || kind === 'activity.outcome') return `${String(room)} (${String(name)})`;
+  return typeof agent === 'string' ? `${work.WORK_ROOM} (agent ${agent})` : `${work.WORK_ROOM} on ${host}`;
 }
 
 /** What came before the first entry of a fork is in the run that it comes from; null: it is no fork. */
@@ -347,7 +323,7 @@ function origin([first]: readonly LedgerEntry[], subject: string): ExplanationLi
   const { run, forked, entry } = first === undefined ? {} : bodyOf(first);
   if (header === null || typeof forked !== 'string') return null;
   const { kind, time: at, incarnation, commit } = header;
-  const what = `as run ${forked} was at its entry ${String(entry)}: skein explain ${subject} --run ${forked} has what came before`;
+  const what = `forked from run ${forked} at entry ${String(entry)}: skein explain ${subject} --run ${forked} shows the earlier steps`;
   return { entry: 0, at, incarnation, commit, kind, who: `run ${String(run)}`, what };
 }
 

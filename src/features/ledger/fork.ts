@@ -33,7 +33,7 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
   if (header === undefined)
     return refuse(
       'missing',
-      `run ${run} has no ledger entry ${entry}, it has ${entries.length}`,
+      `run ${run} has no ledger entry ${entry}: its ledger has ${entries.length} entries`,
       [],
       `skein explain TASK --run ${run}`,
     );
@@ -93,19 +93,19 @@ function unfollowed(
   const out = life.commits.find(
     ({ inputs, writes }) => inputs.length === 0 && writes.some(({ room }) => room === work.WORK_ROOM),
   );
-  if (out !== undefined) return `commit ${out.sequence} changes the run, and nothing led to it`;
+  if (out !== undefined) return `commit ${out.sequence} changes the run but has no recorded input`;
   const again = replayed(repository, run, life, entries);
-  if (again.kind === 'refused') return `what led to it cannot be shown any more: ${again.gaps.join('; ')}`;
+  if (again.kind === 'refused') return `the journal no longer covers this entry: ${again.gaps.join('; ')}`;
   if (again.kind === 'diverged') {
     if (isOfEarlierVersion(entries, life.incarnation)) return EARLIER_VERSION;
     const { entry, what } = again.divergence;
-    return `at entry ${entry}, ${what} does not follow from what the run was given: it was changed, or written by another version of Skein`;
+    return `at entry ${entry}, ${what} does not follow from the recorded inputs: it was changed, or written by another version of Skein`;
   }
   const opening = entries.findIndex(({ header }) => decodeLedgerHeader(header)!.incarnation === life.incarnation);
   const earlier = lives.slice(0, -1);
   if (earlier.length === 0 || haveRecords(entries.slice(0, opening))) return null;
   const [left, found] = [recordsAfter(earlier.at(-1)!), life.records!].map((records) => textOf(records));
-  if (left !== found) return `sitting ${life.incarnation} did not begin with the records that the one before it left`;
+  if (left !== found) return `session ${life.incarnation} did not start with the records that the previous session left`;
   return unfollowed(repository, run, earlier, entries);
 }
 

@@ -23,7 +23,7 @@ import type { FleetLedgers } from './types.ts';
 import type { Outcome } from '../../platform/types.ts';
 
 /** Ends a finding about a ledger that is not there. */
-export const GONE = 'was countersigned and is gone';
+export const GONE = 'was countersigned but is missing';
 
 /** `runs`: those that have a store; other hosts of this directory are known by their witness. `against`: such a text, kept elsewhere. */
 export function verifyFleet(places: Places, runs: readonly string[], against: string | null): Outcome<FleetLedgers> {
@@ -37,22 +37,22 @@ export function verifyFleet(places: Places, runs: readonly string[], against: st
     if (fleet === undefined)
       return refuse(
         'usage',
-        'the text to compare with is not one of all runs',
+        'the --against file is not a checkpoint of all ledgers',
         [],
-        'skein verify --all --checkpoint > kept-elsewhere',
+        'skein verify --all --checkpoint > checkpoint.txt',
       );
     for (const note of notes) if (note !== fleet) kept.set(parseNote(note)?.checkpoint.origin ?? '', note);
-    findings.push(...wrongFleet(places, fleet, [...kept.values()], 'the text kept elsewhere'));
+    findings.push(...wrongFleet(places, fleet, [...kept.values()], 'the saved checkpoint'));
     const there = new Set(reading?.logs.map(({ origin }) => origin));
     for (const origin of kept.keys())
       if (!there.has(origin))
-        findings.push(`the ledger ${origin} was there and is not any more: its run was dropped, or taken away`);
+        findings.push(`the ledger ${origin} is in the saved checkpoint but is missing here: its run was dropped or deleted`);
   }
   const { stores, gone } = storesOf(places, runs);
   findings.push(...gone.map((name) => `the ledger of ${name} ${GONE}`));
   // Nobody signs the names, and one name leads to one file.
   for (const { name, origin } of reading?.logs ?? [])
-    if (known.get(name) !== origin) findings.push(`the witness knows two ledgers as ${name}: one of them ${GONE}`);
+    if (known.get(name) !== origin) findings.push(`the witness has two ledgers named ${name}: one of them ${GONE}`);
   const ledgers = [...stores].map(([name, store]) => {
     const own = kept.get(known.get(name) ?? '');
     return judged(places, name, store, own === undefined ? {} : { against: own });
@@ -134,11 +134,11 @@ function storeOf(places: Places, origin: string): string {
 function wrongFleet(places: Places, fleet: string | null, notes: readonly string[], whose: string): readonly string[] {
   if (fleet === null) return [];
   const opened = openNote(fleet, keysBeside(places.witness), verifySignature, sha256);
-  if (!opened.ok) return [`the root over all runs in ${whose} is not signed by the witness: ${opened.detail}`];
+  if (!opened.ok) return [`the combined root in ${whose} is not signed by the witness: ${opened.detail}`];
   const all = fleetRoot(
     notes.flatMap((note) => parseNote(note)?.checkpoint ?? []),
     sha256,
   );
   if (all.size === opened.checkpoint.size && equalBytes(all.root, opened.checkpoint.root)) return [];
-  return [`${whose} signed ${opened.checkpoint.size} ledgers under another root: one was changed, added or left out`];
+  return [`${whose} covers ${opened.checkpoint.size} ledgers with a different root: a ledger was changed, added or removed`];
 }

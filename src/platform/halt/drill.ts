@@ -62,13 +62,13 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
       warden.exec(['sh', '-c', 'sleep 60 & wait'], { ...options, label: `agent ${n + 1}`, scopes: [`agent/${n + 1}`] }),
     );
     const runs = async (count: number): Promise<boolean> => (await warden.status()).processes.length === count;
-    await timed(`${AGENTS} agents run`, START_MS_MAX, () => until(() => runs(AGENTS), START_MS_MAX));
-    await timed('a halt of agent/1 stops it alone', STOPPED_MS_MAX, async () => {
+    await timed(`${AGENTS} agents start`, START_MS_MAX, () => until(() => runs(AGENTS), START_MS_MAX));
+    await timed('halting agent/1 stops only that agent', STOPPED_MS_MAX, async () => {
       if (typeof write('halt', 'agent/1') === 'string') return false;
       return (await running[0]!).ended === 'cancelled' && (await runs(AGENTS - 1));
     });
     let epoch = 0;
-    await timed('a halt of all is durable', DURABLE_MS_MAX, () => {
+    await timed('a halt of all agents is written to disk', DURABLE_MS_MAX, () => {
       const order = write('halt', 'run/drill');
       if (typeof order === 'string') return false;
       epoch = order.epoch;
@@ -96,8 +96,8 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
       });
       return refused.ended === 'not-started' && records.refusal(scopes, false, port.lease(), performance.now()) !== null;
     });
-    await timed('the resume names the halt', null, () => typeof write('resume', 'run/drill', epoch) !== 'string');
-    await timed('the same resume again is refused', null, () => typeof write('resume', 'run/drill', epoch) === 'string');
+    await timed('a resume lifts the halt', null, () => typeof write('resume', 'run/drill', epoch) !== 'string');
+    await timed('a repeated resume is rejected', null, () => typeof write('resume', 'run/drill', epoch) === 'string');
     await warden.close();
     await timed('agents run again', START_MS_MAX, async () => {
       const next = await begin();
@@ -112,7 +112,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
     return { ok: true, value: report };
   } catch (error) {
     if (!(error instanceof HaltRecordError || error instanceof KeysError)) throw error;
-    return refuse('missing', error.message, [], 'mend it, then skein drill again: until then a halt may not work');
+    return refuse('missing', error.message, [], 'fix the error and run skein drill again; until then a halt may not work');
   } finally {
     // oxlint-disable-next-line no-await-in-loop -- the last opened first
     for (const close of closing.toReversed()) await close();

@@ -32,7 +32,12 @@ it('an agent for which the machine has no room says that it waits, and when it b
   await both[1];
   first.resolve();
   await both[0];
-  expect(said).toEqual(['one begins', 'two: waits for its turn: this machine has room for 1 at once', 'two: ', 'two begins']);
+  expect(said).toEqual([
+    'one begins',
+    'two: waits for its turn: this machine has capacity for 1 at a time',
+    'two: ',
+    'two begins',
+  ]);
   register.close();
   rmSync(home, { recursive: true });
 });

@@ -148,8 +148,8 @@ export class StagedAgents {
     const { full, places = () => Infinity } = this.#options;
     const found = this.#stageOf(scopes);
     if (found !== null && found.stage.running.count >= placesAt(found.stage.share, full))
-      return `after ${haltId(found.names)}, ${found.stage.share} % of the agents go first`;
-    return this.#running.count >= places() ? `this machine has room for ${places()} at once` : '';
+      return `after ${haltId(found.names)}, agents resume in stages (now ${found.stage.share} %)`;
+    return this.#running.count >= places() ? `this machine has capacity for ${places()} at a time` : '';
   }
 
   #ended(names: number, { share, gate }: Stage, well: boolean, durationMs: number): void {

@@ -42,7 +42,7 @@ export class Halts {
       'missing',
       `nothing is ${request.level}: ${problem.what}`,
       [],
-      '`skein halt` stops everything also without the record',
+      '`skein halt` stops everything even when the halt record cannot be written',
     );
   }
 
@@ -108,9 +108,9 @@ export class Halts {
   async resume(id: string, reason: string, key: string | null): Promise<Outcome<ResumeReport>> {
     return this.#with(key, async (register, operator) => {
       const names = haltEpoch(id);
-      if (names === null) return refuse('usage', `"${id}" is no halt: a halt is halt/ and a number`, [], LIST);
+      if (names === null) return refuse('usage', `"${id}" is not a halt id such as halt/7`, [], LIST);
       const halt = register.read().halt(names);
-      if (halt === null) return refuse('usage', `there is no ${id} here`, [], LIST);
+      if (halt === null) return refuse('usage', `${id} does not exist`, [], LIST);
       const { scope, level } = halt;
       const at = Date.now();
       const share = level === 'FROZEN' ? 100 : RESUME_STAGES[0]!;
@@ -120,7 +120,12 @@ export class Halts {
       const isOwnPause = level === 'FROZEN' && halt.by === operator.name;
       if (!isOwnPause && may.every(({ publicKey }) => publicKey !== operator.publicKey)) {
         const who = [...new Set(may.map(({ role }) => role))].join(', ');
-        return refuse('refused', `this key may not end ${id}: ${who} may`, [], `skein resume ${id} --key FILE`);
+        return refuse(
+          'refused',
+          `this key cannot lift ${id}: it requires the key of one of these roles: ${who}`,
+          [],
+          `skein resume ${id} --key FILE`,
+        );
       }
       const appended = register.append(draft, operator.sign);
       if (!appended.ok) return refuse('refused', appended.refusal.detail, [], LIST);
@@ -141,7 +146,7 @@ export class Halts {
     const frozen = freezes.filter((row) => row.scope === scope);
     if (frozen.length === 0) {
       const others = freezes.map((row) => `${row.id} froze ${row.scope}: skein thaw ${row.scope}`);
-      return refuse('refused', scope === 'global' ? 'nobody froze everything' : `${scope} is not frozen`, others, LIST);
+      return refuse('refused', scope === 'global' ? 'there is no global freeze' : `${scope} is not frozen`, others, LIST);
     }
     const thawed: ResumeReport[] = [];
     for (const { id } of frozen) {
@@ -181,7 +186,7 @@ export class Halts {
     return this.#with(null, async (register) => {
       const names = haltEpoch(id);
       const log = register.read();
-      if (names === null || log.halt(names) === null) return refuse('usage', `there is no ${id} here`, [], LIST);
+      if (names === null || log.halt(names) === null) return refuse('usage', `${id} does not exist`, [], LIST);
       const line = (at: number, kind: string, who: string, what: string): ExplanationLine => {
         return { entry: null, at, incarnation: 0, commit: 0, kind, who, what };
       };
@@ -222,7 +227,7 @@ export class Halts {
     const asked = await this.#with(key, async (register, operator): Promise<Outcome<Problem | null>> => {
       const signer = register.read().authority.signers.find(({ publicKey }) => publicKey === operator.publicKey);
       if (signer !== undefined && signer.role !== HALTS_ONLY) return { ok: true, value: null };
-      const what = `higher limits for run ${run} take the key of an operator: people were named for that here`;
+      const what = `raising the limits of run ${run} requires an operator's key, because this repository has named operators`;
       const next = `skein resume ${run} with the same limits, or the higher ones with --key FILE`;
       return { ok: true, value: { kind: 'policy', what, details: [], next } };
     });
@@ -237,14 +242,14 @@ export class Halts {
       if (worst === undefined) {
         if (register.heardAgo < LEASE_LIFE) return { ok: true, value: null };
         const { by, reason } = unheard();
-        const what = `${by} halts here, too, and ${reason}: nothing starts`;
+        const what = `nothing can start without a lease from ${by}: ${reason}`;
         return { ok: true, value: { kind: 'policy', what, details: [], next: 'skein lease follow PLACE, and keep it running' } };
       }
       const { id, scope, level, by, reason, there } = rowOf(worst, log);
       const ends = level === 'FROZEN' ? `skein thaw ${scope === 'global' ? 'all' : scope}` : `skein resume ${there ?? id}`;
-      const next = level === 'KILLED' ? '' : there === undefined ? ends : `${ends}, on the machine that is followed here`;
+      const next = level === 'KILLED' ? '' : there === undefined ? ends : `${ends}, on the followed machine`;
       const details = [`${id} by ${by}: ${reason === '' ? 'no reason given' : reason}`];
-      return { ok: true, value: { kind: 'policy', what: `${wholeOf(scope)} is ${level}: nothing starts`, details, next } };
+      return { ok: true, value: { kind: 'policy', what: `${wholeOf(scope)} is ${level}: nothing can start`, details, next } };
     });
     return asked.ok ? asked.value : asked.problem;
   }
@@ -257,7 +262,8 @@ export class Halts {
     let register: HaltRegister | null = null;
     try {
       const own = openHome(this.#places);
-      if (key !== null && !existsSync(key)) return refuse('missing', `there is no key ${key}`, [], `skein operators key ${key}`);
+      if (key !== null && !existsSync(key))
+        return refuse('missing', `key file ${key} does not exist`, [], `skein operators key ${key}`);
       const operator = key === null ? own : openOperator(key);
       register = new HaltRegister({ path: this.#places.haltRecord, authority: own.alone });
       recordPendingHalt(this.#places.haltRecord, register, own);
@@ -265,7 +271,7 @@ export class Halts {
     } catch (error) {
       const isFull = error instanceof Error && 'code' in error && (error.code === 'ENOSPC' || error.code === 'EDQUOT');
       if (!(isFull || error instanceof HaltRecordError || error instanceof KeysError)) throw error;
-      const next = error instanceof KeysError ? 'skein operators says whose keys count' : mend(this.#places.haltRecord);
+      const next = error instanceof KeysError ? 'skein operators lists the accepted keys' : mend(this.#places.haltRecord);
       return refuse('missing', error.message, [], next);
     } finally {
       register?.close();
@@ -317,9 +323,9 @@ export function silentHosts(register: HaltRegister, now: number): number {
 function wordsOf({ kind, level, scope, share, reason }: HaltOrder, ends: boolean): string {
   const why = reason === '' ? '' : `: ${reason}`;
   if (kind === 'halt') return `${level} ${wholeOf(scope)}${why}`;
-  if (kind === 'stage') return `${share} % may go${why}`;
-  const over = share === 100 ? 'over' : `over, ${share} % may go first`;
-  return `${ends ? over : 'its end is confirmed, others have to'}${why}`;
+  if (kind === 'stage') return `${share} % of agents may run${why}`;
+  const over = share === 100 ? 'lifted' : `lifted, ${share} % of agents resume first`;
+  return `${ends ? over : 'resume confirmed, waiting for other operators'}${why}`;
 }
 
 function wholeOf(scope: string): string {
@@ -341,7 +347,7 @@ export function operatorKey(path: string): Outcome<string> {
     return { ok: true, value: openOperator(path).publicKey };
   } catch (error) {
     if (!(error instanceof KeysError)) throw error;
-    return refuse('missing', error.message, [], 'name a file in a folder of your own');
+    return refuse('missing', error.message, [], 'pass a key file in a directory that you own');
   }
 }
 
@@ -353,13 +359,13 @@ export function openHome(places: Pick<Places, 'home' | 'operatorSeed'>): Operato
 
 /** Nothing runs without a lease from the machine that is followed: for whoever asks what is halted, that is a halt. */
 function unheard(): HaltRow {
-  const by = 'the machine that is followed here';
+  const by = 'the followed machine';
   return {
     id: 'no-lease',
     scope: 'global',
     level: 'HALTED',
     by,
-    reason: 'it was not heard for 2 s',
+    reason: 'no lease was received for 2 s',
     at: Date.now(),
     confirmed: [],
   };

@@ -64,7 +64,7 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
     if (why !== told) onChange(why);
     told = why;
   };
-  let [why, heardAt, failures] = ['nobody answered there', -Infinity, 0];
+  let [why, heardAt, failures] = ['the followed machine did not answer', -Infinity, 0];
   const onLease = (): void => {
     [heardAt, failures] = [performance.now(), 0];
     tell(null);

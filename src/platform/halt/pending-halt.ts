@@ -63,7 +63,7 @@ export async function haltWithoutRecord(path: string, failed: Problem): Promise<
       record === null ? [`${who} (process ${host.pid}) was not stopped`] : [],
     ),
   ];
-  return refuse('missing', `no halt is in force: ${failed.what}`, details, failed.next);
+  return refuse('missing', `the halt did not take effect: ${failed.what}`, details, failed.next);
 }
 
 /** Turns a pending halt into an order. Throws `HaltRecordError` while that cannot be written. */

@@ -9,54 +9,64 @@ export interface DrillReport {
   readonly evidence: string;
 }
 
-/** A halt in force. */
+/** An active halt. */
 export interface HaltRow {
-  /** `halt/7`; what `resume` takes. */
+  /** The id to pass to `skein resume`, such as `halt/7`. */
   readonly id: string;
-  /** `global`, `run/12`, `agent/a17`, `venue/x`. */
+  /** What is halted: `global`, `run/12`, `agent/a17` or `venue/x`. */
   readonly scope: string;
   readonly level: HaltLevel;
+  /** The operator or rule that ordered it. */
   readonly by: string;
   readonly reason: string;
+  /** When it was ordered, in milliseconds since the epoch. */
   readonly at: number;
-  /** Roles that have confirmed its end so far, while the first of them is fresh. */
+  /** Roles that have confirmed the resume, until the first confirmation expires. */
   readonly confirmed: readonly string[];
-  /** Its id on the machine that is followed: it ends there and not here. */
+  /** Its id on the followed machine, where it must be lifted. */
   readonly there?: string;
 }
 
-/** What somebody with programs or agents said to a halt. */
+/** The answer of one host or process supervisor to a halt. */
 export interface HaltAnswer {
   /** `warden run/12`, `mesh` */
   readonly who: string;
   readonly acknowledged: boolean;
   readonly stopped: readonly string[];
-  /** By name, what may still run. */
+  /** Names of what may still be running. */
   readonly left: readonly string[];
   readonly detail: string;
 }
 
+/** An order to halt. */
 export interface HaltRequest {
+  /** What to halt: `global`, `run/12`, `agent/a17` or `venue/x`. */
   readonly scope: string;
+  /** `FROZEN` and `REDUCING` let work in progress finish, `HALTED` kills it, and `KILLED` can never be lifted. */
   readonly level: HaltLevel;
+  /** Recorded with the order. May be empty. */
   readonly reason: string;
-  /** File of the operator's key; null = this repository's own. */
+  /** Path of the operator's key file, or `null` for the repository's own key. */
   readonly key: string | null;
 }
 
+/** The result of a halt order. */
 export interface HaltReport extends Omit<HaltRow, 'at' | 'confirmed'> {
+  /** Milliseconds until the order was on disk. */
   readonly durableMs: number;
-  /** null = not everybody answered, or nobody was there to. */
+  /** Milliseconds until all hosts had acknowledged; `null` if one did not, or if none was running. */
   readonly acknowledgedMs: number | null;
+  /** What each host stopped, and what it could not stop. */
   readonly answers: readonly HaltAnswer[];
-  /** Process groups of those who were silent or dead, ended from here. */
+  /** Number of process groups that were killed because their host was silent or dead. */
   readonly fenced: number;
-  /** People of different roles who have to confirm a resume, and the roles there are. */
+  /** Number of operators with different roles who must confirm a resume. */
   readonly resumeNeeds: number;
+  /** The roles that can confirm a resume. */
   readonly roles: readonly string[];
-  /** Where nobody was there to answer: other working trees in which something runs, each with a halt record of its own. */
+  /** If nothing was running here: other working trees in which something is. This halt does not cover them. */
   readonly elsewhere?: readonly string[];
-  /** Something runs, and nobody there is part of what was named: the scopes that there are. The halt holds all the same. */
+  /** If the scope matched nothing that is running: the scopes that are running. The halt is active regardless. */
   readonly unknown?: readonly string[];
 }
 

@@ -58,9 +58,10 @@ export function serveHealth(port: number, metrics: () => string, readiness: () =
   const server: Server = createServer({ requestTimeout: REQUEST_MS_MAX }, (request, response) => {
     const refuse = (code: number, error: string): void =>
       void response.writeHead(code, { 'content-type': 'application/json' }).end(`${JSON.stringify({ error })}\n`);
-    if (!isAskedHere(request)) return refuse(421, 'ask for 127.0.0.1');
+    if (!isAskedHere(request)) return refuse(421, 'the Host header must be 127.0.0.1 or localhost');
     if (request.method !== 'GET') return refuse(405, 'GET only');
-    if (!answerHealth(request, response, metrics, readiness)) refuse(404, '/metrics, /healthz and /readyz are here');
+    if (!answerHealth(request, response, metrics, readiness))
+      refuse(404, 'not found: the endpoints are /metrics, /healthz and /readyz');
   });
   server.maxConnections = CONNECTIONS_MAX;
   return listen(server, port, '127.0.0.1');
@@ -71,7 +72,9 @@ export function listen(server: Server, port: number, host: string): Promise<Heal
   return new Promise((resolve, reject) => {
     server.once('error', (cause: NodeJS.ErrnoException) => {
       const words =
-        cause.code === 'EADDRINUSE' ? 'is taken: choose another one, or 0 for any' : `cannot be used: ${cause.message}`;
+        cause.code === 'EADDRINUSE'
+          ? 'is in use: choose another port, or 0 for any free port'
+          : `cannot be used: ${cause.message}`;
       reject(new Error(`port ${port} of ${host} ${words}`));
     });
     server.listen(port, host, () => {

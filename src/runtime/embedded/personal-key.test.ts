@@ -23,7 +23,7 @@ it('a key with a passphrase asks for it with every use, and is one person as ope
   const hex = publicKey.export({ type: 'spki', format: 'der' }).subarray(-32).toString('hex');
   expect([openOperator(locked, ask).publicKey, openOperator(locked, ask).publicKey]).toEqual([hex, hex]);
   expect(asked).toBe(2);
-  expect(() => openOperator(locked, () => 'ducks')).toThrow('does not open with this passphrase');
+  expect(() => openOperator(locked, () => 'ducks')).toThrow('cannot be decrypted with this passphrase');
   expect(() => openPersonalKey(locked, () => null)).toThrow('there is no terminal to ask for it');
 });
 
@@ -34,5 +34,5 @@ it('a key without one that others can read is refused, and so is any other kind 
   expect(() => openPersonalKey(open)).toThrow('chmod 600');
   const other = join(home, 'other.pem');
   writeFileSync(other, generateKeyPairSync('x25519').privateKey.export({ type: 'pkcs8', format: 'pem' }), { mode: 0o600 });
-  expect(() => openPersonalKey(other)).toThrow('is no Ed25519 key');
+  expect(() => openPersonalKey(other)).toThrow('is not an Ed25519 key');
 });

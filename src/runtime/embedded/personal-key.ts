@@ -39,9 +39,10 @@ export function openPersonalKey(path: string, ask: AskPassphrase = askOnTerminal
   try {
     key = createPrivateKey({ key: pem, ...(locked ? { passphrase } : {}) });
   } catch (error) {
-    throw wrong(locked ? 'does not open with this passphrase' : `is no private key: ${(error as Error).message}`, error);
+    throw wrong(locked ? 'cannot be decrypted with this passphrase' : `is not a private key: ${(error as Error).message}`, error);
   }
-  if (key.asymmetricKeyType !== 'ed25519') throw wrong('is no Ed25519 key: make one with openssl genpkey -algorithm ed25519');
+  if (key.asymmetricKeyType !== 'ed25519')
+    throw wrong('is not an Ed25519 key: create one with openssl genpkey -algorithm ed25519');
   return key;
 }
 
@@ -56,7 +57,7 @@ function askOnTerminal(file: string): string | null {
     return null;
   }
   try {
-    writeSync(terminal, `passphrase of ${file}: `);
+    writeSync(terminal, `passphrase for ${file}: `);
     return execFileSync('sh', ['-c', READ_HIDDEN], { stdio: [terminal, 'pipe', 'ignore'], encoding: 'utf8' });
   } catch {
     return null;

@@ -13,21 +13,21 @@ import { formatDuration } from '../../kernel/duration.ts';
 export async function refusalToLoosen(flags: Parsed, surface: Surface, loosens: readonly string[]): Promise<Problem | null> {
   if (flags.on('yes') || flags.text('key') !== null) return null;
   const lines = loosens.map((line) => `${clean(line)}\n`).join('');
-  const answer = await surface.ask(`${lines}Is that meant? yes or no: `);
+  const answer = await surface.ask(`${lines}Continue? Type yes or no: `);
   if (answer?.trim().toLowerCase() === 'yes') return null;
   if (answer !== null) return { kind: 'refused', what: 'nothing was changed', details: [], next: '' };
-  const what = 'this loosens what holds, and there is no terminal to ask on';
+  const what = 'this command relaxes a restriction and needs confirmation, but there is no terminal';
   return { kind: 'usage', what, details: loosens, next: flags.commandLine('--yes') };
 }
 
 const NAMES: Readonly<Record<string, string>> = {
-  agentsMax: 'agents at once',
-  attemptsMax: 'failed attempts of a task',
-  wallTime: 'time of a sitting',
-  costMax: 'money of the run',
+  agentsMax: 'concurrent agents',
+  attemptsMax: 'failed attempts per task',
+  wallTime: 'session time limit',
+  costMax: 'run budget',
 };
 
-/** `money of the run: 20 -> 50 USD`. */
+/** `run budget: 20 -> 50 USD`. */
 export function raisedText({ what, from, to }: RaisedLimit): string {
   const amount = (value: number | null): string => {
     if (value === null) return 'no limit';

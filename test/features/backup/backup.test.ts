@@ -198,7 +198,7 @@ describe('a backup', () => {
     const copy = repository('copy', {});
     lay(copy, '../.git/refs/skein/x.lock', '');
     expect(await back(copy, (await kept(top)).file)).toMatchObject({
-      problem: { what: expect.stringContaining('not finished') },
+      problem: { what: expect.stringContaining('a restore is incomplete') },
     });
     lay(copy, 'policy/new', 'work');
     rmSync(join(copy, '.git/refs/skein/x.lock'));
@@ -211,7 +211,7 @@ describe('a backup', () => {
   it('is a file that is there', async () => {
     const top = repository('absent', {});
     for (const file of [join(top, 'absent'), top])
-      expect(await back(top, file)).toMatchObject({ ok: false, problem: { what: `there is no file ${file}` } });
+      expect(await back(top, file)).toMatchObject({ ok: false, problem: { what: `file ${file} does not exist` } });
     expect(existsSync(join(top, '.skein'))).toBe(false);
   });
 
@@ -219,15 +219,19 @@ describe('a backup', () => {
     const says = { schema: 'skein.backup.v1', at: '', repository: '', ledgers: [], refs: {}, keys: null, left: [] };
     const head = 'a'.repeat(40);
     const hostile: readonly (readonly [RegExp, string, object])[] = [
-      [/holds policy\/\.\.\/\.\.\/x/, 'policy/../../x', says],
-      [/holds operator\.seed/, 'operator.seed', says],
-      [/holds \.gitignore/, '.gitignore', says],
-      [/wants to set refs\/heads\/main/, 'policy/x', { ...says, refs: { 'refs/heads/main': head } }],
-      [/wants to set refs\/skein\/\.\.\/heads/, 'policy/x', { ...says, refs: { 'refs/skein/../heads/main': head } }],
+      [/contains policy\/\.\.\/\.\.\/x/, 'policy/../../x', says],
+      [/contains operator\.seed/, 'operator.seed', says],
+      [/contains \.gitignore/, '.gitignore', says],
+      [/would set refs\/heads\/main/, 'policy/x', { ...says, refs: { 'refs/heads/main': head } }],
+      [/would set refs\/skein\/\.\.\/heads/, 'policy/x', { ...says, refs: { 'refs/skein/../heads/main': head } }],
       [/its branches are missing/, 'policy/x', { ...says, refs: { 'refs/heads/skein/1': head } }],
-      [/does not say what a backup says/, 'policy/x', { schema: 'skein.backup.v1' }],
-      [/of another kind or version/, 'policy/x', { ...says, schema: 'skein.backup.v2' }],
-      [/the ledger of run\/1 is not what it was/, 'policy/x', { ...says, ledgers: [{ name: 'run/1', sound: true, entries: 3 }] }],
+      [/manifest is invalid/, 'policy/x', { schema: 'skein.backup.v1' }],
+      [/unsupported backup format/, 'policy/x', { ...says, schema: 'skein.backup.v2' }],
+      [
+        /the ledger of run\/1 does not match the manifest/,
+        'policy/x',
+        { ...says, ledgers: [{ name: 'run/1', sound: true, entries: 3 }] },
+      ],
       [/is damaged/, 'halt.db', says],
     ];
     const top = repository('backup-hostile', CALCULATOR);
@@ -253,7 +257,7 @@ describe('a backup', () => {
     const trap = await ArchiveWriter.open(`${path}.kept`);
     await trap.add('register.db', path);
     await trap.finish(says);
-    expect(await back(top, `${path}.kept`)).toMatchObject({ problem: { what: expect.stringContaining('more than tables') } });
+    expect(await back(top, `${path}.kept`)).toMatchObject({ problem: { what: expect.stringContaining('triggers or views') } });
     writeFileSync(join(top, 'empty'), '');
     expect(await back(top, join(top, 'empty'))).toMatchObject({
       ok: false,

@@ -83,24 +83,24 @@ describe('a receipt that lies', () => {
   const run = (change: string): string => `UPDATE record SET value = ${change} WHERE "table" = 'run'`;
   const tasks = (change: string): string => `UPDATE record SET value = ${change} WHERE "table" = 'task'`;
   it.each([
-    [run(`replace(value, '"spent":0', '"spent":7')`), 'micro-units spent: 7, its ledger 0'],
-    [run(`replace(value, '"landed":1', '"landed":2')`), 'tasks landed: 2, its ledger 1'],
+    [run(`replace(value, '"spent":0', '"spent":7')`), 'micro-units spent: 7, but the ledger has 0'],
+    [run(`replace(value, '"landed":1', '"landed":2')`), 'tasks landed: 2, but the ledger has 1'],
     [run(`replace(value, '"reason":"done"', '"reason":"drained"')`), 'finished, drained'],
     [tasks(`replace(value, '"state":"landed"', '"state":"open"')`), 'though its task is open'],
-    [tasks(`replace(value, '"outcome":"landed"', '"outcome":"refused"')`), 'outcome: "refused", its ledger "landed as'],
-    [tasks(`replace(value, '"agent":"fixer"', '"agent":"other"')`), 'agent: "other", its ledger "fixer"'],
-    [tasks(`replace(value, '"attempts":[', '"attempts":[],"before":[')`), 'the ledger speaks of attempt 1 of task'],
-    [tasks(`replace(value, '"given":true', '"given":false')`), 'do not say what the run was asked for'],
-    [run(`replace(value, '"sandbox":"', '"sandbox":"no')`), 'do not say what the run was asked for'],
-    [run(`replace(value, '"attemptsMax":', '"attemptsMax":1')`), 'says limits:'],
+    [tasks(`replace(value, '"outcome":"landed"', '"outcome":"refused"')`), 'outcome: "refused", but the ledger has "landed as'],
+    [tasks(`replace(value, '"agent":"fixer"', '"agent":"other"')`), 'agent: "other", but the ledger has "fixer"'],
+    [tasks(`replace(value, '"attempts":[', '"attempts":[],"before":[')`), 'is in the ledger but has no record'],
+    [tasks(`replace(value, '"given":true', '"given":false')`), 'differ from the request in the ledger'],
+    [run(`replace(value, '"sandbox":"', '"sandbox":"no')`), 'differ from the request in the ledger'],
+    [run(`replace(value, '"attemptsMax":', '"attemptsMax":1')`), 'has limits:'],
     [run(`replace(value, '"startedAt":1', '"startedAt":')`), 'the record of run 1 was changed'],
-    [tasks(`replace(value, '"durationMs":', '"durationMs":9')`), 'of which the ledger has the hash'],
-    [`UPDATE journal SET inputs = replace(inputs, '"exitCode":0', '"exitCode":0.5')`, 'does not say what agent/'],
-    [tasks(`replace(value, '"filesTotal":1', '"filesTotal":0.5')`), 'what no run writes'],
+    [tasks(`replace(value, '"durationMs":', '"durationMs":9')`), 'do not match their hash in the ledger'],
+    [`UPDATE journal SET inputs = replace(inputs, '"exitCode":0', '"exitCode":0.5')`, 'the journaled outcome of agent/'],
+    [tasks(`replace(value, '"filesTotal":1', '"filesTotal":0.5')`), 'contain an invalid value'],
     [tasks(`substr(value, 1, 100)`), 'is damaged'],
     [tasks(`'{}'`), 'is damaged'],
-    [`DELETE FROM record WHERE "table" = 'task'`, 'the ledger begins with 1 tasks, the records know 0'],
-    [`DELETE FROM record WHERE "table" = 'run'`, 'the run began, and no record does'],
+    [`DELETE FROM record WHERE "table" = 'task'`, 'the ledger starts with 1 tasks, but the records have 0'],
+    [`DELETE FROM record WHERE "table" = 'run'`, 'the run started, but the run has no record'],
   ])('is found where a record was changed beside a sound ledger: %s', (change, words) => {
     expect(lookedAt(`UPDATE record SET version = version`)).toMatchObject({ sound: true });
     const { sound, findings } = lookedAt(change);
@@ -161,10 +161,10 @@ describe('a replay', () => {
 
   it.each([
     ['DELETE FROM journal WHERE sequence = 3', 'commits 3 to 3 are missing'],
-    ['DELETE FROM journal', 'sitting 1 was not journaled'],
-    ['DELETE FROM journal WHERE sequence = 0', 'the records it opened with are missing'],
+    ['DELETE FROM journal', 'session 1 was not journaled'],
+    ['DELETE FROM journal WHERE sequence = 0', 'the initial records are missing'],
     ['DELETE FROM journal WHERE sequence > 9', 'commits 10 to '],
-    [`UPDATE journal SET inputs = replace(inputs, '"exitCode":0', '"exitCode":7')`, 'does not say what agent/'],
+    [`UPDATE journal SET inputs = replace(inputs, '"exitCode":0', '"exitCode":7')`, 'the journaled outcome of agent/'],
   ])('names the gap and refuses after %s', async (sql, gap) => {
     await withChanged(sql, async () => {
       for (const asked of [fleet.replay('1'), fleet.fork('1', 3), fleet.explain('1', task)]) {
@@ -185,10 +185,10 @@ describe('an explanation', () => {
     expect(lines[0]).toMatchObject({ entry: null, kind: 'observed', what: expect.stringContaining('work.intent.') as unknown });
     expect(lines.at(-1)!.at).toBeGreaterThanOrEqual(lines[0]!.at);
     const words = lines.map(({ kind, who, what }) => `${kind} ${who}: ${what}`).join('\n');
-    expect(words).toMatch(/activity\.intent work through work\.agent/);
-    expect(words).toMatch(/activity\.outcome work through work\.agent: .* ended: done: exit 0/);
-    expect(words).toMatch(/work\.take: .* ended: done: sum\.js \+1 -1, commit/);
-    expect(words).toMatch(/^cost work about fixer/m);
+    expect(words).toMatch(/activity\.intent work \(work\.agent\)/);
+    expect(words).toMatch(/activity\.outcome work \(work\.agent\): .* ended: done: exit 0/);
+    expect(words).toMatch(/work\.take\): .* ended: done: sum\.js \+1 -1, commit/);
+    expect(words).toMatch(/^cost work \(agent fixer\)/m);
     expect(words).toContain(git(top, 'rev-parse', 'skein/1'));
     const message = /\(message ([0-9a-f]{32})\)/.exec(lines[0]!.what)![1]!;
     expect(value(await fleet.explain('1', message)).lines[0]).toMatchObject({ entry: null, kind: 'observed' });
@@ -211,7 +211,7 @@ describe('an explanation', () => {
   it('says that nothing is called so, and what the tasks are called', async () => {
     expect(await fleet.explain('1', 'nobody')).toMatchObject({
       ok: false,
-      problem: { kind: 'missing', details: [`its tasks: ${task}`] },
+      problem: { kind: 'missing', details: [`tasks: ${task}`] },
     });
   });
 });
@@ -242,9 +242,9 @@ describe('a fork', () => {
   });
 
   it.each([
-    [`replace(inputs, '"spent\\":0', '"spent\\":99000000')`, 'micro-units spent: 99000000, its ledger 0'],
-    [`replace(inputs, 'Correct the typo', 'Delete everything')`, 'what the run was asked for'],
-    [`replace(inputs, '"filesTotal\\":', '"filesTotal\\":9')`, 'of which the ledger has the hash'],
+    [`replace(inputs, '"spent\\":0', '"spent\\":99000000')`, 'micro-units spent: 99000000, but the ledger has 0'],
+    [`replace(inputs, 'Correct the typo', 'Delete everything')`, 'differ from the request in the ledger'],
+    [`replace(inputs, '"filesTotal\\":', '"filesTotal\\":9')`, 'do not match their hash in the ledger'],
   ])('is not made of a state that the ledger does not bear out: %s', async (change, words) => {
     const sql = `UPDATE journal SET inputs = ${change} WHERE incarnation = 2 AND sequence = 0`;
     const forked = await withChanged(sql, () => fleet.fork('2', 4), join(top, '.skein/runs/2/store.db'));
@@ -257,7 +257,7 @@ describe('a fork', () => {
     const lie = `CAST(replace(CAST(writes AS TEXT), '"failures":0', '"failures":2') AS BLOB)`;
     const forked = await withChanged(`UPDATE journal SET writes = ${lie}`, () => fleet.fork('1', intent.entry!));
     expect(forked).toMatchObject({ ok: false, problem: { kind: 'refused' } });
-    expect(forked.ok ? '' : forked.problem.details.join('\n')).toContain('does not follow from what the run was given');
+    expect(forked.ok ? '' : forked.problem.details.join('\n')).toContain('does not follow from the recorded inputs');
   });
 
   it.for(['work.take', 'work.vet'])('begins anew what %s had in hand, and blames nobody for it', async (step, { annotate }) => {
@@ -276,20 +276,20 @@ describe('a fork', () => {
     const told = value(await fleet.explain(run, task)).lines.map(({ what }) => what);
     expect(told).toEqual([
       expect.stringContaining(`skein explain ${task} --run 1`),
-      `it had landed by then as ${git(top, 'rev-parse', 'skein/1')}`,
+      `already landed as ${git(top, 'rev-parse', 'skein/1')}`,
     ]);
     expect(await fleet.explain(run, 'nobody')).toMatchObject({
       ok: false,
-      problem: { details: [`its tasks: ${task}`, expect.stringContaining('skein explain nobody --run 1') as unknown] },
+      problem: { details: [`tasks: ${task}`, expect.stringContaining('skein explain nobody --run 1') as unknown] },
     });
     const { records, entries: written } = readWithEntries(join(top, `.skein/runs/${run}/store.db`));
     const view = viewOf(records)!;
     const lies = view.tasks.map((each) => ({ ...each, commit: 'f'.repeat(40) }));
-    const [hash, then] = ['of which the ledger has the hash', 'when this run was forked'].map((words) =>
+    const [hash, then] = ['do not match their hash in the ledger', 'when this run was forked'].map((words) =>
       expect.stringContaining(words),
     );
     expect(unfounded({ ...view, tasks: lies }, written)).toEqual([then, hash]);
-    expect(unfounded({ ...view, tasks: [] }, written)).toEqual([then, expect.stringContaining('know 0'), hash]);
+    expect(unfounded({ ...view, tasks: [] }, written)).toEqual([then, expect.stringContaining('the records have 0'), hash]);
     const older = written.map((entry) => {
       const {
         sums,
@@ -320,12 +320,12 @@ describe('all runs at once', () => {
     expect(value(await fleet.verifyAll(checkpoint))).toMatchObject({ sound: true, findings: [] });
     const [, ...without] = checkpoint!.split(/(?<=\n)\n(?=skein\/work)/);
     const shortened = checkpoint!.replace(without[0]!, '');
-    expect(value(await fleet.verifyAll(shortened)).findings).toEqual([expect.stringContaining('left out')]);
+    expect(value(await fleet.verifyAll(shortened)).findings).toEqual([expect.stringContaining('changed, added or removed')]);
     const away = join(top, '..', 'away');
     renameSync(join(top, '.skein/runs/1'), away);
     expect(value(await fleet.verifyAll(checkpoint))).toMatchObject({
       sound: false,
-      findings: ['the ledger of run/1 was countersigned and is gone'],
+      findings: ['the ledger of run/1 was countersigned but is missing'],
     });
     renameSync(away, join(top, '.skein/runs/1'));
   });
@@ -336,7 +336,7 @@ describe('all runs at once', () => {
     const renamed = `UPDATE log SET name = 'run/2' WHERE name = 'run/1'`;
     const found = await withChanged(renamed, () => fleet.verifyAll(null), join(top, '.skein/witness/seen.db'));
     renameSync(away, join(top, '.skein/runs/1'));
-    expect(value(found)).toMatchObject({ sound: false, findings: [expect.stringContaining('was countersigned and is gone')] });
+    expect(value(found)).toMatchObject({ sound: false, findings: [expect.stringContaining('was countersigned but is missing')] });
   });
 
   it('are compared with a text that was kept, and a run that began later is newer, not changed', async () => {
@@ -346,7 +346,7 @@ describe('all runs at once', () => {
     expect(value(await fleet.verifyAll(kept))).toMatchObject({ sound: true, findings: [] });
     expect(await fleet.verify(run, { against: kept })).toMatchObject({
       ok: false,
-      problem: { kind: 'missing', what: expect.stringContaining(`does not speak of run ${run}`) as unknown },
+      problem: { kind: 'missing', what: expect.stringContaining(`does not cover run ${run}`) as unknown },
     });
     expect(value(await fleet.verify('1', { against: kept }))).toMatchObject({ sound: true });
     const before = readFileSync(later);
@@ -411,8 +411,8 @@ describe('a message that went from host to host', () => {
     database.close();
     const { lines } = value(await fleet.explain('', id));
     expect(lines.map(({ who, what }) => `${who}: ${what}`)).toEqual([
-      expect.stringMatching(/test\.intent\.go\.v1 \(message c{32}\) reached post of host\/post\/cat$/),
-      expect.stringMatching(/test\.intent\.note\.v1 \(message \w{32}\) reached post of host\/post\/dog$/),
+      expect.stringMatching(/test\.intent\.go\.v1 \(message c{32}\) reached post on host\/post\/cat$/),
+      expect.stringMatching(/test\.intent\.note\.v1 \(message \w{32}\) reached post on host\/post\/dog$/),
       'host/post/dog: noted well',
     ]);
     const note = /message (\w{32})/.exec(lines[1]!.what)![1]!;
@@ -459,7 +459,7 @@ describe('what a host that is no run gave up on', () => {
       expect.stringMatching(words),
     );
     expect(await told(given)).toEqual([...failures, `by operator, done dropped, letter in/${given}`]);
-    const reached = expect.stringMatching(/reached moody of host\/post\/cow$/);
+    const reached = expect.stringMatching(/reached moody on host\/post\/cow$/);
     expect(await told(id)).toEqual([...failures, `by operator, done noted, letter in/${id}`, reached]);
     expect(await fleet.deadLetters('host/post/nobody')).toMatchObject({ ok: false, problem: { kind: 'usage' } });
     const [witness, away] = [join(top, '.skein/witness'), join(top, '../witness')];
@@ -501,14 +501,14 @@ describe('what a host that is no run gave up on', () => {
     works = true;
     expect([await settle(first, 'retry'), await settle(first, 'drop')]).toMatchObject([
       { ok: true, value: 'handed-in' },
-      { ok: false, problem: { what: expect.stringContaining('there is no dead letter') } },
+      { ok: false, problem: { what: expect.stringContaining('it may already have been retried or dropped') } },
     ]);
     await till.close();
     const file = new DatabaseSync(join(top, '.skein/hosts', till.address.split('/')[1]!, 'store.db'));
     file.prepare(`UPDATE record SET value = replace(value, '"amount\\":2', '"amount\\":2000') WHERE key = ?`).run(second);
     file.close();
     till = await open();
-    const changed = { ok: false, problem: { what: expect.stringContaining('the ledger names another sha256') } };
+    const changed = { ok: false, problem: { what: expect.stringContaining('the ledger records a different sha256') } };
     // Twice: that it was refused is no word of the ledger for what it is now.
     expect([await settle(second, 'retry'), await settle(second, 'retry')]).toMatchObject([changed, changed]);
     expect([await settle(third, 'retry'), await settle(second, 'drop')]).toMatchObject([{ ok: true }, { ok: true }]);
@@ -568,8 +568,8 @@ describe('a host with a passphrase', () => {
     await owl.close();
     expect(lies()).toBe(false);
     expect(value(await fleet.verify('host/post/owl')).sound).toBe(true);
-    await expect(open()).rejects.toThrow(/sealed: open the host with its passphrase/);
-    await expect(open('boo')).rejects.toThrow(/another master key/);
+    await expect(open()).rejects.toThrow(/encrypted: open the host with its passphrase/);
+    await expect(open('boo')).rejects.toThrow(/encrypted with a different key/);
     await (await open('hoo')).close();
     expect(heard).toEqual(['the vault is in the attic']);
   });

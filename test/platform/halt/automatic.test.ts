@@ -139,7 +139,7 @@ describe('a halt by rule', () => {
       world.pass(20);
       return told.refusal === null ? 'taken' : told.refusal?.detail;
     };
-    expect(ask('agent:test/b', 'agent', 'order/1')).toContain('may halt agent/b');
+    expect(ask('agent:test/b', 'agent', 'order/1')).toContain('may only halt agent/b');
     expect(ask('agent:test/b', 'agent', 'b/helper')).toBe('taken');
     expect(works()).toBe(true);
     expect(ask('agent:test/operator', 'global', '')).toBe('taken');

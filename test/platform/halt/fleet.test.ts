@@ -72,7 +72,7 @@ it('a halt ends the checks of a landing, and neither the branch nor a pull reque
       answers: [{ who: 'warden land/1', stopped: expect.arrayContaining([expect.stringContaining('baseline')]), left: [] }],
     },
   });
-  expect(await landing).toMatchObject({ ok: false, problem: { kind: 'policy', what: 'run/1 is HALTED: nothing starts' } });
+  expect(await landing).toMatchObject({ ok: false, problem: { kind: 'policy', what: 'run/1 is HALTED: nothing can start' } });
   expect(git(top, 'rev-parse', 'main')).toBe(before);
 
   const remote = join(directory, 'remote');
@@ -135,7 +135,7 @@ it('an attempt that waits for its stage of a resume costs nothing, says so, and 
     if (programs === 3) {
       await until('the other one waits', () => sitting.value.view().tasks.some(({ detail }) => detail !== ''), 20_000);
       const states = sitting.value.view().tasks.map(({ state, detail }) => [state, detail]);
-      const preparing = 'waits for its turn: after halt/1, 10 % of the agents go first';
+      const preparing = 'waits for its turn: after halt/1, agents resume in stages (now 10 %)';
       expect(Object.fromEntries(states)).toEqual({ preparing, working: '' });
       const { stdout } = await typedHere(top, ['status', '1', '--json']);
       const { summary } = JSON.parse(stdout) as { summary: RunSummary };

@@ -109,7 +109,7 @@ it('count only as they were signed for this connection', async () => {
   const changed = (line: string): string => line.replace(/"readAt":\d/, '"readAt":9');
   const isHeard = async (): Promise<void> =>
     void (await until('the halt is there', () => follower!.register.read().inForce(null).length === 1));
-  const why = 'a lease is not signed by anybody who may halt there, for this connection';
+  const why = 'a lease is not signed for this connection by an operator of the followed machine';
   expect(await connected(0, { changed }, isHeard)).toEqual({ leases: 0, why });
 });
 
@@ -120,7 +120,7 @@ it('come from no older copy of the record: who answers there may not know of a h
   holder = place('holder');
   expect(await connected(0, {}, (gaveUp) => gaveUp)).toEqual({
     leases: 0,
-    why: 'the halt record there ends at 0, and 1 was heard: it is another one',
+    why: 'the followed halt record was replaced: it ends at epoch 0, but epoch 1 was already received',
   });
 });
 

@@ -196,7 +196,7 @@ describe('verifyLedger', () => {
       sound: false,
       erased: 0,
       findings: [
-        { index: 3, problem: 'dropped', detail: expect.stringContaining('no entry says that it was erased') as unknown },
+        { index: 3, problem: 'dropped', detail: expect.stringContaining('no entry records an erasure') as unknown },
         { index: 17, problem: 'dropped' },
       ],
     });
@@ -238,7 +238,7 @@ describe('verifyLedger', () => {
     expect(findings).toContainEqual(
       expect.objectContaining({
         problem: 'checkpoint',
-        detail: expect.stringContaining('the checkpoint at 20 signs another root') as unknown,
+        detail: expect.stringContaining('the checkpoint at 20 signs a different root') as unknown,
       }),
     );
     expect(signed).toBe(0);
@@ -250,7 +250,7 @@ describe('verifyLedger', () => {
     expect(verifyLedger(path, { against }).findings).toContainEqual(
       expect.objectContaining({
         problem: 'checkpoint',
-        detail: expect.stringContaining('kept elsewhere signs another root') as unknown,
+        detail: expect.stringContaining('saved checkpoint signs a different root') as unknown,
       }),
     );
   });
@@ -260,17 +260,17 @@ describe('verifyLedger', () => {
     cutTo(path, 20);
     expect(verifyLedger(path)).toMatchObject({ sound: true, entries: 20, signed: 20 });
     expect(verifyLedger(path, { against }).findings).toMatchObject([
-      { index: 20, problem: 'truncated', detail: expect.stringContaining('kept elsewhere signs 40 entries') as unknown },
+      { index: 20, problem: 'truncated', detail: expect.stringContaining('saved checkpoint signs 40 entries') as unknown },
     ]);
   });
 
   it('says that a checkpoint of another host, or no checkpoint at all, shows nothing about this log', () => {
     expect(verifyLedger(path, { against: 'hello' }).findings).toMatchObject([
-      { detail: expect.stringContaining('no checkpoint') as unknown },
+      { detail: expect.stringContaining('not a checkpoint') as unknown },
     ]);
     expect(verifyLedger(path, { keys: '' }).findings).toMatchObject([
-      { detail: expect.stringContaining('none of the known keys') as unknown },
-      { detail: expect.stringContaining('none of the known keys') as unknown },
+      { detail: expect.stringContaining('no known key signed it') as unknown },
+      { detail: expect.stringContaining('no known key signed it') as unknown },
     ]);
   });
 
@@ -408,8 +408,8 @@ describe('a witness', () => {
     expect(verifyLedger(path)).toMatchObject({ sound: true, entries: 50 });
     const { findings, witnessed } = verifyLedger(path, { witness });
     expect(findings.map(({ detail }) => detail)).toEqual([
-      expect.stringContaining('another history of this log: 50 entries do not continue its 41'),
-      expect.stringContaining('the checkpoint that the witness countersigned signs another root'),
+      expect.stringContaining('a different history of this ledger: its 50 entries do not extend the earlier 41'),
+      expect.stringContaining('the checkpoint that the witness countersigned signs a different root'),
     ]);
     expect(witnessed).toMatchObject({ size: 41 });
   });

@@ -99,13 +99,13 @@ describe('an archive', () => {
     symlinkSync('/etc/passwd', join(from, 'link'));
     const path = join(home, 'hostile.tar');
     execFileSync('tar', ['cf', path, '--format=ustar', '-C', from, 'link']);
-    expect(await unpacked(path, join(home, 'out'))).toContain('no header of a backup');
+    expect(await unpacked(path, join(home, 'out'))).toContain('invalid archive header');
     execFileSync('tar', ['cf', path, '--format=ustar', '-C', home, 'hostile']);
-    expect(await unpacked(path, join(home, 'out'))).toContain('no header of a backup');
+    expect(await unpacked(path, join(home, 'out'))).toContain('invalid archive header');
     const large = readFileSync(await written('large', { a: 'small' }));
     large.write('77777777777', 124, 'latin1');
     writeFileSync(path, large);
-    expect(await unpacked(path, join(home, 'out'))).toMatch(/no header|it was cut/);
+    expect(await unpacked(path, join(home, 'out'))).toMatch(/invalid archive header|truncated/);
     expect(existsSync(join(home, 'out'))).toBe(false);
   });
 });

@@ -79,7 +79,7 @@ export class ArchiveWriter {
   async add(path: string, from: string | Uint8Array): Promise<Part | null> {
     const before = this.#parts.at(-1);
     if (before !== undefined && before.path >= path) throw new Error(`${path} comes after ${before.path}`);
-    if (this.#parts.length >= PARTS_MAX) throw new ArchiveError(`there are more than ${PARTS_MAX} files to keep`);
+    if (this.#parts.length >= PARTS_MAX) throw new ArchiveError(`there are more than ${PARTS_MAX} files to back up`);
     const part = await this.#write(path, from);
     if (part !== null) this.#parts.push(part);
     return part;
@@ -177,8 +177,8 @@ export class Archive {
         header = await blockAt(file, at, size)
       ) {
         const { path: name, bytes } = readHeader(header, at);
-        if (found.length > PARTS_MAX) throw new ArchiveError(`it holds more than ${PARTS_MAX} files`);
-        if (at + BLOCK + bytes > size) throw new ArchiveError(`it ends within ${name}: it was cut`);
+        if (found.length > PARTS_MAX) throw new ArchiveError(`it contains more than ${PARTS_MAX} files`);
+        if (at + BLOCK + bytes > size) throw new ArchiveError(`it is truncated inside ${name}`);
         found.push({ path: name, bytes });
         starts.set(name, at + BLOCK);
         at += BLOCK + bytes + paddingOf(bytes);
@@ -186,18 +186,18 @@ export class Archive {
       const last = found.pop();
       const sha256 = /^manifest-([0-9a-f]{64})\.json$/.exec(last?.path ?? '')?.[1];
       if (last === undefined || sha256 === undefined || last.bytes > MANIFEST_BYTES_MAX)
-        throw new ArchiveError('it has no manifest: it was cut, or is no backup');
+        throw new ArchiveError('it has no manifest: the file is truncated or is not a backup');
       if (at + 2 * BLOCK !== size || (await blockAt(file, at + BLOCK, size)).some((byte) => byte !== 0))
-        throw new ArchiveError('something follows its end');
+        throw new ArchiveError('it has extra data after the end marker');
       const archive = new Archive(file, { parts: [{ ...last, sha256 }], says: {}, sha256 }, starts);
       const { parts, ...says } = manifestIn(await archive.read(last.path));
       if (
         parts.length !== found.length ||
         parts.some(({ path: name, bytes }, i) => found[i]!.path !== name || found[i]!.bytes !== bytes)
       )
-        throw new ArchiveError('its manifest names other files than it holds');
+        throw new ArchiveError('its manifest does not match the files that it contains');
       if (parts.some(({ path: name }, i) => i > 0 && parts[i - 1]!.path >= name))
-        throw new ArchiveError('its files are not in the order of their names');
+        throw new ArchiveError('its files are not sorted by name');
       return new Archive(file, { parts, says, sha256 }, starts);
     } catch (error) {
       await file.close();
@@ -240,7 +240,7 @@ export class Archive {
     const padding = Buffer.alloc(paddingOf(bytes));
     await this.#file.read(padding, 0, padding.length, start + bytes);
     if (hash.digest('hex') !== sha256 || padding.some((byte) => byte !== 0))
-      throw new ArchiveError(`${path} is not what was written: the file was changed`);
+      throw new ArchiveError(`${path} does not match its checksum: the backup was changed`);
   }
 }
 
@@ -257,7 +257,7 @@ async function* chunksOf(file: FileHandle, path: string, start: number, bytes: n
 }
 
 async function blockAt(file: FileHandle, at: number, size: number): Promise<Buffer> {
-  if (at + BLOCK > size) throw new ArchiveError('it has no end: it was cut, or is no backup');
+  if (at + BLOCK > size) throw new ArchiveError('it has no end marker: the file is truncated or is not a backup');
   const block = Buffer.alloc(BLOCK);
   await file.read(block, 0, BLOCK, at);
   return block;
@@ -270,7 +270,7 @@ function readHeader(header: Buffer, at: number): Pick<Part, 'path' | 'bytes'> {
   const path = `${prefix === '' ? '' : `${prefix}/`}${text(0, 100)}`;
   const bytes = header[124] === 0x80 ? Number(header.readBigUInt64BE(128)) : Number.parseInt(text(124, 12), 8);
   const same = Number.isSafeInteger(bytes) && bytes >= 0 ? headerOf(path, bytes) : null;
-  if (same === null || !same.equals(header)) throw new ArchiveError(`what is at byte ${at} is no header of a backup`);
+  if (same === null || !same.equals(header)) throw new ArchiveError(`invalid archive header at byte ${at}`);
   return { path, bytes };
 }
 

@@ -24,7 +24,7 @@ export function beginNewLife(path: string, life: number): void {
     const has = (table: string): boolean =>
       database!.prepare("SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?").get(table) !== undefined;
     const others = database.prepare("SELECT sql FROM sqlite_schema WHERE type IN ('trigger', 'view')").all();
-    if (others.some(({ sql }) => !GUARD.test(String(sql)))) throw new Error('it holds more than tables');
+    if (others.some(({ sql }) => !GUARD.test(String(sql)))) throw new Error('it contains triggers or views');
     transaction(database, () => {
       if (has('host')) database!.prepare(STORE).run(life);
       if (has('present')) database!.exec('DELETE FROM present; DELETE FROM permitted');

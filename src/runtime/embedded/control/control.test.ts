@@ -55,7 +55,7 @@ describe('a control socket', () => {
   it('ends a client whose request is over 64 KiB, after telling it', async () => {
     const server = await served(serveControl(join(sockets(), 'a'), () => ({ ok: true })));
     const lines = await talk(server.path, 'x'.repeat(200 * 1024));
-    expect(lines).toEqual(['{"ok":false,"detail":"a request is at most 65536 bytes"}']);
+    expect(lines).toEqual(['{"ok":false,"detail":"a request must be at most 65536 bytes"}']);
     expect(await callControl(server.path, { verb: 'ping' }, 5000)).toEqual({ ok: true });
   });
 

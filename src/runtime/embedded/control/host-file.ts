@@ -33,7 +33,9 @@ export async function serveHost(
   rmSync(beside, { force: true });
   if (!isAlone) {
     await server.close();
-    throw new Error(`a host lives here already (process ${readHostFile(hostFile)?.process.pid ?? 'unknown'}): end it first`);
+    throw new Error(
+      `a host is already running here (process ${readHostFile(hostFile)?.process.pid ?? 'unknown'}): stop it first`,
+    );
   }
   const left = (): void => {
     if (readHostFile(hostFile)?.socket === server.path) rmSync(hostFile, { force: true });
@@ -92,10 +94,10 @@ export type HostReply =
 /** Never rejects; takes at most `timeoutMs`. */
 export async function callHost(hostFile: string, request: ControlRequest, timeoutMs: number): Promise<HostReply> {
   const entry = readHostFile(hostFile);
-  if (entry === null) return { kind: 'no-host', pid: null, detail: `no host is running here (${hostFile} is not there)` };
+  if (entry === null) return { kind: 'no-host', pid: null, detail: `no host is running here (${hostFile} does not exist)` };
   const { pid } = entry.process;
   if (!isAlive(entry.process)) {
-    return { kind: 'dead-host', pid, detail: `the host (process ${pid}) was killed before it ended: what it committed is kept` };
+    return { kind: 'dead-host', pid, detail: `the host (process ${pid}) was killed; its committed state is intact` };
   }
   const answer = await callControl(entry.socket, request, timeoutMs);
   return typeof answer === 'string'
@@ -114,7 +116,10 @@ export function callControl(path: string, request: ControlRequest, timeoutMs: nu
       socket.destroy();
       resolve(answer);
     };
-    const timer = setTimeout(() => end(`lives but did not answer within ${timeoutMs} ms: kill it and resume its run`), timeoutMs);
+    const timer = setTimeout(
+      () => end(`is running but did not answer within ${timeoutMs} ms: kill it and resume its run`),
+      timeoutMs,
+    );
     socket.once('connect', () => socket.write(`${JSON.stringify(request)}\n`));
     socket.on('data', (chunk: Buffer) => {
       chunks.push(chunk);

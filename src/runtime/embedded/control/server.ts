@@ -76,7 +76,7 @@ async function removeStale(path: string): Promise<void> {
   if (!existsSync(path)) return;
   const before = lstatSync(path);
   if (!before.isSocket()) throw new Error(`${path} is in the way of the control socket: move it away`);
-  if (await answers(path)) throw new Error(`a living process already serves ${path}: stop it first`);
+  if (await answers(path)) throw new Error(`a running process already serves ${path}: stop it first`);
   // Two starters may find the same dead socket: only the one that was looked at is removed.
   if (existsSync(path) && lstatSync(path).ino === before.ino) unlinkSync(path);
 }
@@ -146,7 +146,7 @@ function drained(socket: Socket): Promise<void> {
 }
 
 function tooLong(socket: Socket): void {
-  const answer: ControlAnswer = { ok: false, detail: `a request is at most ${REQUEST_BYTES_MAX} bytes` };
+  const answer: ControlAnswer = { ok: false, detail: `a request must be at most ${REQUEST_BYTES_MAX} bytes` };
   socket.end(`${JSON.stringify(answer)}\n`);
   socket.removeAllListeners('data').resume(); // what it still sends is dropped, so that it gets to read why
   setTimeout(() => socket.destroy(), 1000).unref();
@@ -156,7 +156,7 @@ async function answerTo(line: string, handler: ControlHandler): Promise<ControlA
   try {
     const request: unknown = JSON.parse(line);
     if (typeof request !== 'object' || request === null || typeof (request as ControlRequest).verb !== 'string') {
-      return { ok: false, detail: 'a request is one line of JSON with a "verb"' };
+      return { ok: false, detail: 'a request must be one line of JSON with a "verb"' };
     }
     return await handler(request as ControlRequest);
   } catch (error) {

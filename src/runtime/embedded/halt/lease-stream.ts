@@ -136,7 +136,7 @@ export async function followLeases({ readable, writable }: TwoWay, options: Foll
       silence.refresh();
       const said = parse(line, 'skein lease serve') as Said | { readonly protocol: string; readonly authority: HaltAuthority };
       if ('protocol' in said) {
-        if (said.protocol !== PROTOCOL) throw new Error(`the other end speaks ${said.protocol}, not ${PROTOCOL}`);
+        if (said.protocol !== PROTOCOL) throw new Error(`the other end uses protocol ${said.protocol}, not ${PROTOCOL}`);
         send({ session, after: begin(said.authority, register, operator), who });
         owed = register
           .read()
@@ -164,7 +164,7 @@ function parse(line: string, expected: string): unknown {
   try {
     return JSON.parse(line) as unknown;
   } catch {
-    throw new Error(`the other end is no \`${expected}\`; it said: ${line.slice(0, 200)}`);
+    throw new Error(`the other end is not \`${expected}\`; it sent: ${line.slice(0, 200)}`);
   }
 }
 
@@ -173,7 +173,7 @@ function begin(authority: HaltAuthority, register: HaltRegister, operator: Opera
   const { followed } = register.read();
   if (followed !== null) return followed.epoch;
   const problem = authorityProblem(authority);
-  if (problem !== null) throw new Error(`nobody could halt there: ${problem}`);
+  if (problem !== null) throw new Error(`the followed machine has an invalid operator list: ${problem}`);
   append(register, operator, { kind: 'follow', authority });
   return 0;
 }
@@ -184,12 +184,14 @@ function take({ word, orders, publicKey, signature }: Said, session: string, reg
   }
   const { epoch, authority } = register.read().followed!;
   if (word.epoch !== epoch)
-    throw new Error(`the halt record there ends at ${word.epoch}, and ${epoch} was heard: it is another one`);
+    throw new Error(
+      `the followed halt record was replaced: it ends at epoch ${word.epoch}, but epoch ${epoch} was already received`,
+    );
   const { signers } = authority;
   const [key, proof] = [fromHex(publicKey), fromHex(signature)];
   const known = word.session === session && signers.some((signer) => signer.publicKey === publicKey);
   if (!known || !key || !proof || !verifyIn('halt-lease', utf8(canonicalJson(word)), proof, key, primitives))
-    throw new Error('a lease is not signed by anybody who may halt there, for this connection');
+    throw new Error('a lease is not signed for this connection by an operator of the followed machine');
 }
 
 function append(

@@ -63,7 +63,7 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
     append(record, done) {
       let error: Error | null = null;
       try {
-        if (append === undefined) throw new Error('this host signs no orders: skein halt does');
+        if (append === undefined) throw new Error('this host cannot sign halt orders: use skein halt');
         append(record);
         lookedAt = -Infinity;
         look();

@@ -291,7 +291,7 @@ export class HaltRegister {
     for (const { epoch, value, signatures } of this.#after.iterate(this.#row)) {
       this.#row = Number(epoch);
       const why = admitRow(this.#log, String(value), String(signatures), this.#row);
-      if (why !== null) this.#log.distrust(this.#row, `row ${this.#row} of ${this.#path} cannot be believed: ${why}`, 0);
+      if (why !== null) this.#log.distrust(this.#row, `row ${this.#row} of ${this.#path} cannot be trusted: ${why}`, 0);
     }
   }
 
@@ -321,7 +321,7 @@ export class HaltRegister {
   #error(cause: unknown): HaltRecordError {
     if (cause instanceof HaltRecordError) return cause;
     const why = cause instanceof Error ? cause.message : String(cause);
-    return new HaltRecordError(`the halt record ${this.#path} cannot be used: ${why}; nothing starts without it`, { cause });
+    return new HaltRecordError(`the halt record ${this.#path} cannot be used: ${why}; nothing can start without it`, { cause });
   }
 }
 
@@ -335,7 +335,7 @@ function admitRow(log: HaltLog, value: string, signatures: string, epoch: number
   try {
     if (value.length + signatures.length > ROW_CHARS_MAX) return `it has ${value.length + signatures.length} characters`;
     const order = JSON.parse(value) as HaltOrder;
-    if (order.epoch !== epoch) return `it says it is epoch ${order.epoch}`;
+    if (order.epoch !== epoch) return `it claims epoch ${order.epoch}`;
     return log.admit({ order, signatures: JSON.parse(signatures) as HaltSignature[] }, null)?.detail ?? null;
   } catch (error) {
     return error instanceof Error ? error.message : String(error);

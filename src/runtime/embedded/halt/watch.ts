@@ -97,7 +97,7 @@ export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): Ha
   const owes = (): boolean => stopping.length > 0 && register?.isInPlace === true;
 
   const look = (): void => {
-    let why = 'nobody was heard where the halt record is held';
+    let why = 'no lease was received from the followed machine';
     try {
       if (register === null) {
         register = new HaltRegister({ path });

@@ -98,7 +98,7 @@ function create(cedar: typeof Cedar): CedarEngine {
     reference: (policies, schema) => {
       const id = `set-${prepared++}`;
       const answer = cedar.preparsePolicySet(id, named(policies));
-      if (answer.type === 'failure') throw new Error(`policies that parsed before do not any more: ${answer.errors[0]?.message}`);
+      if (answer.type === 'failure') throw new Error(`previously parsed policies no longer parse: ${answer.errors[0]?.message}`);
       if (schema === undefined) return (request) => ask(cedar, { preparsedPolicySetId: id }, request);
       const parsed = cedar.preparseSchema(id, schema as Cedar.Schema);
       if (parsed.type === 'failure') throw new Error(`the schema cannot be prepared: ${parsed.errors[0]?.message}`);
@@ -138,7 +138,7 @@ function partsOf(cedar: typeof Cedar, text: string): readonly string[] | string 
     after.set(part, at + part.length);
     return { part, at };
   });
-  if (places.some(({ at }) => at === -1)) return 'the engine gives back other text than it was given';
+  if (places.some(({ at }) => at === -1)) return 'the Cedar engine returned different policy text than it was given';
   return places.toSorted((a, b) => a.at - b.at).map(({ part }) => part);
 }
 

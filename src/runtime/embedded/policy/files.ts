@@ -76,12 +76,12 @@ export async function readPolicySources(folder: string): Promise<ReadSources> {
     }
   };
   const names = list(folder);
-  if (names === null) return { ok: false, problems: [`there is no folder ${folder}`] };
+  if (names === null) return { ok: false, problems: [`directory ${folder} does not exist`] };
   if (names.length > FILES_MAX) problems.push(`${names.length} files, at most ${FILES_MAX}`);
   const ending = (end: string, from = names): readonly string[] => from.filter((each) => each.endsWith(end)).slice(0, FILES_MAX);
   if (ending('.cedar').length === 0) problems.push('no *.cedar file: write one');
   const [cedar, schema] = [written(ending('.cedar'), text), written(ending('.cedarschema'), text)];
-  if (schema.text === '') problems.push('no *.cedarschema file: policies that nothing validates may mean nothing');
+  if (schema.text === '') problems.push('no *.cedarschema file: a schema is required to validate the policies');
   const packs = [];
   for (const file of ending('.toml')) packs.push({ file, toml: await toml(file, text(file), problems) });
   const within = (inner: string): PolicySources['cases'] =>

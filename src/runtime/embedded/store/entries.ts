@@ -21,7 +21,7 @@ function entriesIn(database: DatabaseSync, path: string): readonly LedgerEntry[]
   const entries: LedgerEntry[] = [];
   for (const { index, header, bodyHash, body, leaf, nodes } of storedEntries(database, layoutOf(database, path))) {
     if (entries.length === ENTRIES_MAX)
-      throw new RangeError(`${path} holds more than the ${ENTRIES_MAX} ledger entries that are read at once`);
+      throw new RangeError(`${path} has more than ${ENTRIES_MAX} ledger entries, the most that can be read at once`);
     entries.push({ index, header, bodyHash, body, leaf, nodes });
   }
   return entries;

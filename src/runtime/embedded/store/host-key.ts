@@ -66,7 +66,10 @@ function existing(file: string): Buffer | null {
     throw error;
   }
   if (/^[0-9a-f]{64}$/.test(text)) return Buffer.from(text, 'hex');
-  throw new StoreError('failed', `${file} is no key (64 hexadecimal digits): restore it, or move it away to sign with a new one`);
+  throw new StoreError(
+    'failed',
+    `${file} is not a key (64 hexadecimal digits): restore it, or move it away to sign with a new one`,
+  );
 }
 
 function fresh(file: string): Buffer {

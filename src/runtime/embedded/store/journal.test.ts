@@ -33,7 +33,10 @@ it('drops the oldest of the window when it is too long, keeps what is kept in fu
   database.exec('DELETE FROM journal WHERE class = 1 AND sequence > 0'); // no writes in these: they only took room
   database.close();
   const [life, next, recorded] = readJournal(path);
-  expect(life).toMatchObject({ incarnation: 1, gaps: [expect.stringContaining('inputs up to commit 6 are gone') as unknown] });
+  expect(life).toMatchObject({
+    incarnation: 1,
+    gaps: [expect.stringContaining('inputs up to commit 6 were discarded') as unknown],
+  });
   expect(life!.commits).toHaveLength(10);
   expect(life!.records).toBe(null);
   expect(next).toMatchObject({ incarnation: 2, records: [], gaps: [] });

@@ -194,18 +194,18 @@ class Life {
       if (kind === 1)
         this.#gaps.push(
           opening.droppedTo === 0
-            ? 'the window of the journal was exceeded: the records it opened with are gone'
-            : `the window of the journal was exceeded: inputs up to commit ${opening.droppedTo} are gone`,
+            ? 'the journal window was exceeded: the initial records were discarded'
+            : `the journal window was exceeded: inputs up to commit ${opening.droppedTo} were discarded`,
         );
       else if (opening.records === undefined)
-        this.#gaps.push(`the ${opening.tooMany} bytes of records it opened with were not kept`);
+        this.#gaps.push(`the initial records (${opening.tooMany} bytes) were too large to keep`);
       else this.#records = opening.records;
       return;
     }
     const row = value as Inputs;
     for (const [name, count] of Object.entries(row.skipped ?? {}))
       this.#gaps.push(
-        `${count} of ${name} before commit ${sequence} were not journaled: their contract says so, or they caused nothing for too long`,
+        `${count} of ${name} before commit ${sequence} were not journaled: their contract disables journaling, or they had no effect for too long`,
       );
     let commit = this.#commits.at(-1);
     if (commit?.sequence !== sequence) this.#commits.push((commit = { sequence, inputs: [], writes: [] }));
@@ -230,7 +230,7 @@ class Life {
         .map(({ room, input, at, causation, ids }) => ({ room, input, at, causation, ids })),
       writes,
     }));
-    if (this.#records === null && this.#gaps.length === 0) this.#gaps.push('the records it opened with are missing');
+    if (this.#records === null && this.#gaps.length === 0) this.#gaps.push('the initial records are missing');
     for (const [i, { sequence }] of commits.entries()) {
       const before = commits[i - 1]?.sequence ?? 0;
       if (sequence !== before + 1) this.#gaps.push(`commits ${before + 1} to ${sequence - 1} are missing`);

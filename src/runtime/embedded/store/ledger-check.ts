@@ -31,7 +31,7 @@ export interface LedgerFinding {
   /** Where in the log; entries before it are sound. */
   readonly index: number;
   /** `checkpoint`: a signed statement about the log was changed, or signs another log. `membership`: a key that nobody let in.
-   *  `unnamed`: what was kept elsewhere does not speak of this log, which says nothing about the log itself. */
+   *  `unnamed`: the saved checkpoint does not cover this ledger, which says nothing about the log itself. */
   readonly problem: 'changed' | 'dropped' | 'reordered' | 'truncated' | 'foreign' | 'checkpoint' | 'membership' | 'unnamed';
   readonly detail: string;
 }
@@ -136,11 +136,10 @@ export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerV
 
 /** What the bytes of one entry contradict among themselves, or null. */
 function wrongBytes({ realm, host, header, body, bodyHash, leaf, misfit }: StoredEntry): string | null {
-  if (header.length !== LEDGER_HEADER_BYTES || header[0] !== 1) return 'its header is not one of layout 1';
-  if (!equalBytes(ledgerLeafOfHash(header, bodyHash, sha256), leaf))
-    return 'its header, body hash and leaf do not belong together';
-  if (body !== null && !equalBytes(sha256(body), bodyHash)) return 'its body is not the one that was written';
-  if (body !== null && viewOf(header).getUint32(4) !== body.length) return 'its header states another length of the body';
+  if (header.length !== LEDGER_HEADER_BYTES || header[0] !== 1) return 'its header is not in layout 1';
+  if (!equalBytes(ledgerLeafOfHash(header, bodyHash, sha256), leaf)) return 'its header, body hash and leaf do not match';
+  if (body !== null && !equalBytes(sha256(body), bodyHash)) return 'its body does not match its hash';
+  if (body !== null && viewOf(header).getUint32(4) !== body.length) return 'its body length does not match its header';
   if (!KINDS.has(header[1]!)) return `its kind ${header[1]} does not exist`;
   if (misfit !== null) return misfit;
   if (hex(header.subarray(72, 78)) !== host) return 'its header names another host';
@@ -169,11 +168,12 @@ class Tree {
     const completed = this.range.append(leaf);
     if (chain === null && this.#holds && !equalBytes(concat(...completed), nodes)) {
       this.#holds = false;
-      if (sound) this.#find(index, 'changed', 'its inner nodes are not those of its leaves: it, or one before it, was replaced');
+      if (sound)
+        this.#find(index, 'changed', 'its Merkle nodes do not match its leaves: this entry or an earlier one was replaced');
     }
     if (chain === null) return;
     if (sound && !equalBytes(ledgerChain(this.#chain, leaf, sha256), chain))
-      this.#find(index, 'changed', 'does not continue the chain: it, or the one before it, was replaced');
+      this.#find(index, 'changed', 'does not continue the hash chain: this entry or the previous one was replaced');
     this.#chain = chain;
   }
 
@@ -229,8 +229,8 @@ class Notes {
   /** With its own among the checkpoints of a fleet. */
   #compare(kept: readonly string[]): void {
     const own = kept.find((note) => note.startsWith(`${this.#origin}\n`)) ?? (kept.length > 1 ? null : (kept[0] ?? ''));
-    if (own !== null) this.#take(own, 'the checkpoint kept elsewhere', null);
-    else this.#find(0, 'unnamed', 'what was kept elsewhere does not speak of this log');
+    if (own !== null) this.#take(own, 'the saved checkpoint', null);
+    else this.#find(0, 'unnamed', 'the saved checkpoint does not cover this ledger');
   }
 
   /** What this log was when it was countersigned last, and what the witness refused to countersign. */
@@ -238,18 +238,18 @@ class Notes {
     const known = reading?.logs.find(({ origin }) => origin === this.#origin);
     const there = reading?.logs.filter((log) => log.name === name) ?? [];
     if (there.length > 0 && there.every(({ origin }) => origin !== this.#origin))
-      this.#find(0, 'foreign', `is of ${this.#origin}, and the witness knows ${name} as ${there[0]!.origin}`);
+      this.#find(0, 'foreign', `belongs to ${this.#origin}, but the witness knows ${name} as ${there[0]!.origin}`);
     for (const { detail } of reading?.splits.filter(({ origin }) => origin === this.#origin) ?? [])
-      this.#find(0, 'checkpoint', `the witness was shown another history of this log: ${detail}`);
+      this.#find(0, 'checkpoint', `the witness saw a different history of this ledger: ${detail}`);
     if (known !== undefined) {
       const opened = this.#take(known.note, 'the checkpoint that the witness countersigned', null, keysBeside(path));
       const seen = opened?.witnesses[0];
       if (opened === null) return;
-      if (seen === undefined) this.#find(0, 'checkpoint', 'what the witness keeps of this log is not what it countersigned');
+      if (seen === undefined) this.#find(0, 'checkpoint', 'the checkpoint that the witness keeps has no valid countersignature');
       else this.witnessed = { by: seen.name, size: opened.checkpoint.size, at: seen.at };
     } else if (this.#countersigned) {
       if (readWitness(path)?.logs.some(({ origin }) => origin === this.#origin) === true) return; // its first look was just now
-      this.#find(0, 'dropped', `it was countersigned, and ${path} knows nothing of it: restore that file`);
+      this.#find(0, 'dropped', `the ledger was countersigned, but ${path} has no record of it: restore that file`);
     }
   }
 
@@ -259,9 +259,9 @@ class Notes {
     if (!opened.ok) return this.#wrong(size, `${what}: ${opened.detail}`);
     const { checkpoint } = opened;
     if (checkpoint.origin !== this.#origin)
-      return this.#wrong(size, `${what} is one of ${checkpoint.origin}, this log is ${this.#origin}`);
+      return this.#wrong(size, `${what} belongs to ${checkpoint.origin}, but this ledger is ${this.#origin}`);
     if (size !== null && checkpoint.size !== size)
-      return this.#wrong(size, `${what} is filed at the wrong place: it signs ${checkpoint.size} entries`);
+      return this.#wrong(size, `${what} is stored at the wrong position: it signs ${checkpoint.size} entries`);
     this.#due.push({ size: checkpoint.size, root: checkpoint.root, note, what, key: noteKey(opened.key, sha256) });
     this.#countersigned ||= size !== null && parseNote(note)!.signatures.some(({ name }) => name === WITNESS_NAME);
     return opened;
@@ -280,7 +280,12 @@ class Notes {
       this.#first ??= key;
       if (key !== (named ?? this.#first)) this.#find(size - 1, 'checkpoint', `${what} is signed with a key that no entry names`);
       if (equalBytes(root, range.root())) [this.newest, this.signed] = [note, size];
-      else this.#find(size - 1, 'checkpoint', `${what} signs another root: entries up to here are not those that were signed`);
+      else
+        this.#find(
+          size - 1,
+          'checkpoint',
+          `${what} signs a different root: the entries up to here are not those that were signed`,
+        );
     }
   }
 
@@ -308,7 +313,7 @@ class Erasures {
   finish(find: Find): Pick<LedgerVerdict, 'erased' | 'erasures'> {
     const erased = this.#gone.filter((index) => this.#by.has(index));
     for (const index of this.#gone)
-      if (!this.#by.has(index)) find(index, 'dropped', 'its body is gone, and no entry says that it was erased');
+      if (!this.#by.has(index)) find(index, 'dropped', 'its body is missing, and no entry records an erasure');
     const erasures = erased.slice(0, FINDINGS_MAX).map((index) => `entry ${index}: body erased by entry ${this.#by.get(index)}`);
     return { erased: erased.length, erasures };
   }

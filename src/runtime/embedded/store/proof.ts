@@ -44,7 +44,7 @@ export function proveEntry(path: string, index: number): EntryProof | null {
     const size = note?.size ?? owner.ledger_length;
     const nodes = ledgerNodes((at) => {
       const place = segments.place(at);
-      if (place === null) throw new StoreError('corrupt', `${path} lacks its ledger entry ${at}: verify it`);
+      if (place === null) throw new StoreError('corrupt', `${path} is missing ledger entry ${at}: run skein verify`);
       return place;
     });
     return {

@@ -32,7 +32,8 @@ export function readStore(path: string, only: Tables | null = null): StoreReadin
 
 export function readingOf(database: DatabaseSync, path: string, only: Tables | null = null): StoreReading {
   const row = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
-  if (row === undefined) throw new StoreError('corrupt', `${path} names no host: it was cut or never finished; start a new run`);
+  if (row === undefined)
+    throw new StoreError('corrupt', `${path} names no host: it is truncated or was never initialized; start a new run`);
   const alive = row.pid !== null && isAlive({ pid: row.pid, started: row.started ?? '' });
   return {
     realm: row.realm,

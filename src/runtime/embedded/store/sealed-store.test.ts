@@ -51,7 +51,7 @@ describe('a sealed store', () => {
     expect(text()).not.toContain('secret');
     expect(readFileSync(path, 'utf8')).not.toContain(master.toString('base64'));
     expect(read(new SealedStore(store, new SegmentKeys({ path, master }), byScope))).toEqual(['a secret']);
-    expect(() => new SegmentKeys({ path, master: randomBytes(32) })).toThrow('another master key');
+    expect(() => new SegmentKeys({ path, master: randomBytes(32) })).toThrow('encrypted with a different key');
   });
 
   it('reads on after its keys and its master were changed, and nothing of a segment whose keys are gone', () => {

@@ -222,7 +222,7 @@ function* entriesOf(row: SegmentRow): Generator<StoredEntry> {
       leaf: hash(row.leaves, i),
       nodes: row.nodes.subarray(nodesFrom * LEDGER_HASH_BYTES, nodesTo * LEDGER_HASH_BYTES),
       chain: null,
-      misfit: isWhole ? (i === count - 1 ? misfit : null) : 'its body is called erased and is there',
+      misfit: isWhole ? (i === count - 1 ? misfit : null) : 'its body is marked as erased but is present',
     };
     bodyFrom = bodyTo;
     nodesFrom = nodesTo;
@@ -231,7 +231,7 @@ function* entriesOf(row: SegmentRow): Generator<StoredEntry> {
 
 /** Bytes that belong to no entry would be proved by nothing. */
 function misfitOf({ first, count, leaves, nodes, headers, body_hashes: bodyHashes, ends, bodies }: SegmentRow): string | null {
-  if (count < 1 || count > SEGMENT_ENTRIES_MAX) return `its row counts ${count} entries: 1 to ${SEGMENT_ENTRIES_MAX}`;
+  if (count < 1 || count > SEGMENT_ENTRIES_MAX) return `its row has ${count} entries, expected 1 to ${SEGMENT_ENTRIES_MAX}`;
   const [end] = endOf(ends, count - 1);
   const fits =
     leaves.length === count * LEDGER_HASH_BYTES &&
@@ -240,7 +240,7 @@ function misfitOf({ first, count, leaves, nodes, headers, body_hashes: bodyHashe
     ends.length === count * END_BYTES &&
     nodes.length === (merkleNodesIn(first + count) - merkleNodesIn(first)) * LEDGER_HASH_BYTES &&
     bodies.length === end;
-  return fits ? null : `its row does not hold what ${count} entries are made of, and nothing else`;
+  return fits ? null : `its row has the wrong size for ${count} entries`;
 }
 
 function endOf(ends: Uint8Array, i: number): readonly [end: number, erased: boolean] {

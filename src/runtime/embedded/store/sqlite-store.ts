@@ -164,12 +164,12 @@ export class SqliteStore implements Store, Ledger, Journal {
   }
 
   read(index: number, max: number, done: ReadDone): void {
-    assert(Number.isInteger(max) && max >= 1 && max <= 1000, `a ledger read is for 1 to 1000 entries, not ${max}`);
+    assert(Number.isInteger(max) && max >= 1 && max <= 1000, `a ledger read must be for 1 to 1000 entries, not ${max}`);
     const refuse = (error: StoreError | null): void => void setImmediate(done, error, []);
     if (this.#state === 'failed') return refuse(this.#failure);
     assert(this.#state === 'open', `ledger read from ${this.#options.path}, which is not open`);
     if (this.#reads.size >= READS_MAX) {
-      return refuse(new StoreError('failed', `${READS_MAX} ledger reads of ${this.#options.path} are waiting: ask again later`));
+      return refuse(new StoreError('failed', `${READS_MAX} ledger reads of ${this.#options.path} are waiting: retry later`));
     }
     const call = this.#nextRead++;
     this.#reads.set(call, done);

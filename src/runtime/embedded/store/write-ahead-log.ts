@@ -89,7 +89,7 @@ export class WriteAheadLog {
     if (this.#database.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get()!['busy'] !== 0)
       throw new StoreError(
         'busy',
-        `${this.#path} is being read: what was deleted stays in its files until it is opened and closed after that`,
+        `${this.#path} is being read: deleted data stays in its files until the store is next opened and closed without a reader`,
       );
     this.#startOver();
   }

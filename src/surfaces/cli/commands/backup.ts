@@ -14,7 +14,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     return fail(
       surface,
       json,
-      usage('--keys seals the private keys by SKEIN_BACKUP_KEY, which is not set', 'set it to a long text').problem,
+      usage(
+        '--keys encrypts the private keys with SKEIN_BACKUP_KEY, which is not set',
+        'set SKEIN_BACKUP_KEY to a long passphrase',
+      ).problem,
     );
   const opened = await surface.openFleet(surface.cwd);
   if (!opened.ok) return fail(surface, json, opened.problem);
@@ -32,13 +35,13 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     { ...written.value, schema: 'skein.backed-up.v1', refs: Object.keys(refs).length, keys: keys !== null },
     (style) => [
       `${style.paint('strong', clean(file))}  ${bytes(size)}`,
-      `  ${plural(ledgers.length, 'ledger')}, ${plural(Object.keys(refs).length, 'ref')}, ${keys === null ? 'no private keys' : 'private keys, sealed by SKEIN_BACKUP_KEY'}`,
-      ...left.map(({ path, why }) => style.paint('alarm', `  not in it: ${clean(path)}: ${clean(why)}`)),
+      `  ${plural(ledgers.length, 'ledger')}, ${plural(Object.keys(refs).length, 'ref')}, ${keys === null ? 'no private keys' : 'private keys encrypted with SKEIN_BACKUP_KEY'}`,
+      ...left.map(({ path, why }) => style.paint('alarm', `  not included: ${clean(path)}: ${clean(why)}`)),
       ...unsound.map(({ name: ledger, finding }) =>
-        style.paint('alarm', `  in it, and not sound here either: ${ledger}: ${clean(finding ?? '')}`),
+        style.paint('alarm', `  included, but fails verification: ${ledger}: ${clean(finding ?? '')}`),
       ),
-      style.paint('dim', `  sha256 of its manifest  ${sha256}`),
-      style.paint('dim', `  skein restore ${clean(name)} puts it in its place, in any clone`),
+      style.paint('dim', `  manifest sha256  ${sha256}`),
+      style.paint('dim', `  restore it in any clone with: skein restore ${clean(name)}`),
     ],
   );
   return left.length === 0 ? 0 : 1;

@@ -15,12 +15,16 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const action = flags.words[0] ?? 'list';
   if (!ACTIONS.includes(action)) {
-    const wrong = usage(`skein dlq cannot "${action}"${hint(action, ACTIONS)}`, `skein dlq [${ACTIONS.join('|')}] [letter]`);
+    const wrong = usage(`unknown dlq action "${action}"${hint(action, ACTIONS)}`, `skein dlq [${ACTIONS.join('|')}] [letter]`);
     return fail(surface, json, wrong.problem);
   }
   const word = flags.words[1];
   if (action !== 'list' && word === undefined)
-    return fail(surface, json, usage(`skein dlq ${action} needs a letter: its key, or the end of it`, 'skein dlq list').problem);
+    return fail(
+      surface,
+      json,
+      usage(`skein dlq ${action} requires the key of a dead letter, or a unique suffix of it`, 'skein dlq list').problem,
+    );
   const here = await surface.openFleet(surface.cwd);
   if (!here.ok) return fail(surface, json, here.problem);
   const fleet = here.value;
@@ -40,7 +44,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const what =
       found.length === 0
         ? `${nameOf(run.value)} has no dead letter "${word}"`
-        : `"${word}" ends the keys of ${found.length} letters`;
+        : `"${word}" matches ${found.length} dead letters: use a longer suffix`;
     return fail(surface, json, usage(what, `skein dlq list --run ${run.value}`).problem);
   }
   const letter = found[0]!;
@@ -63,9 +67,9 @@ async function settle(
   const settled = await fleet.settleDeadLetter(run, key, action);
   if (!settled.ok) return fail(surface, json, settled.problem);
   const words = {
-    dropped: `${key} dropped; the ledger says so`,
-    'handed-in': `${key} handed in again; skein dlq list --run ${run} shows it if it fails again`,
-    noted: `${key} is handed in when ${run.startsWith('host/') ? `${run} is opened again` : `the run goes on: skein resume ${run}`}`,
+    dropped: `${key} dropped and recorded in the ledger`,
+    'handed-in': `${key} resubmitted; skein dlq list --run ${run} shows it if it fails again`,
+    noted: `${key} will be retried when ${run.startsWith('host/') ? `${run} is opened again` : `the run resumes: skein resume ${run}`}`,
   } as const;
   const document = { schema: 'skein.dead-letter-done.v1', run, key, done: settled.value };
   emit(surface, json, document, () => [clean(words[settled.value])]);
@@ -90,11 +94,11 @@ function listText(run: string, letters: readonly host.DeadLetter[], style: Style
       { text: clean(shortKey(letter, letters)) },
       { text: letter.type === '' ? letter.kind : clean(letter.type), tone: 'dim' },
       { text: letter.reason, tone: 'alarm' },
-      { text: plural(letter.triesTotal, 'try', 'tries'), tone: 'dim' },
+      { text: plural(letter.triesTotal, 'attempt'), tone: 'dim' },
       { text: iso(letter.at).slice(0, 16).replace('T', ' '), tone: 'dim' },
       { text: clean(letter.detail), tone: 'dim' },
     ]);
-  const more = letters.length > SHOWN_MAX ? [`and ${letters.length - SHOWN_MAX} older: --json`] : [];
+  const more = letters.length > SHOWN_MAX ? [`and ${letters.length - SHOWN_MAX} older; --json lists all`] : [];
   return [`${nameOf(run)}  ${plural(letters.length, 'dead letter')}`, ...table(style, rows, [5, 1]), ...more];
 }
 
@@ -109,9 +113,16 @@ function letterText(run: string, letter: host.DeadLetter, style: Style): string[
   const { key, type, room, source, audience, history, triesTotal, bytes } = letter;
   const said = type === '' ? [] : [`${type} from ${source} to ${audience}`];
   const shown =
-    bytes === null ? [] : ['', bytes.length > BYTES_SHOWN_MAX ? `${bytes.slice(0, BYTES_SHOWN_MAX)} ... --json has all` : bytes];
+    bytes === null
+      ? []
+      : [
+          '',
+          bytes.length > BYTES_SHOWN_MAX
+            ? `${bytes.slice(0, BYTES_SHOWN_MAX)} ... (truncated; --json has the full message)`
+            : bytes,
+        ];
   return [
-    `${style.paint('strong', clean(key))}  room ${clean(room)}, ${plural(triesTotal, 'try', 'tries')}`,
+    `${style.paint('strong', clean(key))}  actor ${clean(room)}, ${plural(triesTotal, 'attempt')}`,
     ...said.map((line) => clean(line)),
     ...history.map(({ at, reason, detail }) => `  ${iso(at)}  ${style.paint('alarm', reason)}  ${clean(detail)}`),
     ...shown.map((line) => clean(line)),

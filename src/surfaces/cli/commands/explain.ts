@@ -1,4 +1,5 @@
 /** `skein explain`: every step on the way from what was observed to what came of it, for a task, a message or a halt. */
+import { participantName } from '../halt/participant-name.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
@@ -8,7 +9,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const subject = flags.words[0];
   if (subject === undefined)
-    return fail(surface, json, usage('skein explain needs a task, the id of a message or a halt', 'skein explain 3').problem);
+    return fail(surface, json, usage('skein explain requires a task id, a message id or a halt id', 'skein explain 3').problem);
   const here = await surface.openFleet(surface.cwd);
   if (!here.ok) return fail(surface, json, here.problem);
   const isHalt = subject.startsWith('halt/');
@@ -26,7 +27,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     ...lines.map((line) => {
       const place = isHalt || line.kind === 'outcome' ? '' : line.entry === null ? 'journal' : `entry ${line.entry}`;
       const lead = `${clock(Math.max(0, line.at - start)).padStart(8)}  ${place.padEnd(10)}  ${line.kind.padEnd(16)}`;
-      return `  ${style.paint('dim', lead)}  ${clean(line.who)}: ${clean(line.what)}`;
+      return `  ${style.paint('dim', lead)}  ${clean(isHalt ? participantName(line.who) : line.who)}: ${clean(line.what)}`;
     }),
     ...(left > 0 ? [style.paint('dim', `  and ${left} more`)] : []),
   ]);

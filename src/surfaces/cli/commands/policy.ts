@@ -35,7 +35,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [subverb = 'check', word] = flags.words;
   if (!SUBVERBS.includes(subverb)) {
-    const what = `policy ${subverb} is nothing that can be done${hint(subverb, SUBVERBS)}`;
+    const what = `unknown policy command "${subverb}"${hint(subverb, SUBVERBS)}`;
     return fail(surface, json, { kind: 'usage', what, details: [], next: 'skein policy --help' });
   }
   const opened = await surface.openFleet(surface.cwd);
@@ -56,7 +56,7 @@ const short = (hash: string): string => hash.slice(0, 12);
 function whole(flags: Parsed, name: string): Outcome<number | null> {
   const text = flags.text(name);
   if (text === null || /^[1-9][0-9]{0,5}$/.test(text)) return { ok: true, value: text === null ? null : Number(text) };
-  const what = `--${name} is a number from 1 to 999999, not ${text}`;
+  const what = `--${name} must be a number from 1 to 999999, not ${text}`;
   return { ok: false, problem: { kind: 'usage', what, details: [], next: 'skein policy --help' } };
 }
 
@@ -100,12 +100,12 @@ async function test({ folder, json, flags, surface }: Here): Promise<ExitCode> {
         ({ file, name, expected, got, policies }) =>
           `${style.paint('alarm', 'failed')}  ${clean(`${file}: ${name}`)}: expected ${clean(expected)}, got ${clean(got)}${policies.length > 0 ? ` (${clean(policies.join(', '))})` : ''}`,
       ),
-      `${style.paint('strong', `${report.cases - report.failed.length} of ${plural(report.cases, 'case', 'cases')}`)} as expected`,
+      `${style.paint('strong', `${report.cases - report.failed.length} of ${plural(report.cases, 'case', 'cases')}`)} passed`,
       style.paint(
         covered ? 'dim' : 'alarm',
-        `${report.coverage} % of ${plural(report.policies, 'policy', 'policies')} reached, at least ${COVERAGE_MIN} % are needed`,
+        `${report.coverage} % of ${plural(report.policies, 'policy', 'policies')} covered (minimum: ${COVERAGE_MIN} %)`,
       ),
-      ...(covered && !flags.on('coverage') ? [] : report.unreached.map((id) => `  no case reaches ${clean(id)}`)),
+      ...(covered && !flags.on('coverage') ? [] : report.unreached.map((id) => `  no test case covers ${clean(id)}`)),
     ],
   );
   return report.failed.length === 0 && covered ? 0 : 1;
@@ -119,7 +119,7 @@ async function shadow({ repository, folder, json, flags, surface }: Here): Promi
   if (!loaded.ok) return fail(surface, json, loaded.problem);
   const report = shadowPolicy(loaded.value, policyFiles(repository), last.value ?? undefined);
   emit(surface, json, { schema: 'skein.policy-shadow.v1', policy: loaded.value.set.hash, ...report }, (style) => [
-    ...(report.replayed === 0 ? ['nothing was done here yet that these policies could be tried on: skein run, then again'] : []),
+    ...(report.replayed === 0 ? ['there are no recorded decisions to replay yet: start a run first'] : []),
     `${style.paint('strong', `${report.changed} of ${plural(report.replayed, 'recorded decision', 'recorded decisions')}`)} would change`,
     ...report.differences.map(
       ({ name, principal, before, after, policies }) =>
@@ -135,7 +135,7 @@ async function change({ repository, folder, json, flags, surface }: Here, subver
   if (key === null) {
     const problem: Problem = {
       kind: 'usage',
-      what: `policy ${subverb} needs the key of a reviewer`,
+      what: `policy ${subverb} requires a reviewer's private key`,
       details: [],
       next: `skein policy ${subverb} --key reviewer.pem`,
     };
@@ -153,18 +153,18 @@ async function change({ repository, folder, json, flags, surface }: Here, subver
   const { policy, previous, active, signed, needed, evidence } = report.value;
   emit(surface, json, { schema: 'skein.policy-change.v1', change: subverb, ...report.value }, (style) => [
     active
-      ? `${style.paint('strong', `policy ${short(policy)}`)} is in force${previous === null ? '' : `, ${short(previous)} no longer is`}`
+      ? `${style.paint('strong', `policy ${short(policy)}`)} is active${previous === null ? '' : `, replacing ${short(previous)}`}`
       : `${style.paint('strong', `policy ${short(policy)}`)} is proposed: ${signed.length} of ${needed} signatures`,
     `signed by ${clean(signed.join(', '))}`,
     ...(evidence === null
       ? []
       : [
-          `${evidence.requestsCompared} requests answered as the Cedar engine does, ${plural(evidence.cases, 'case')}, ${evidence.coverage} % coverage, ${evidence.decisionsChanged} of ${evidence.decisionsReplayed} recorded decisions changed`,
+          `${evidence.requestsCompared} random requests matched the Cedar engine, ${plural(evidence.cases, 'case')}, ${evidence.coverage} % coverage, ${evidence.decisionsChanged} of ${evidence.decisionsReplayed} recorded decisions changed`,
         ]),
     ...(evidence === null || evidence.contractsChanged === 0
       ? []
       : [
-          `${plural(evidence.contractsChanged, 'contract')} new or changed: ${evidence.messagesExchanged} messages of either edition were taken by the other in a simulated fleet`,
+          `${plural(evidence.contractsChanged, 'contract')} new or changed: ${evidence.messagesExchanged} messages were exchanged between the old and new versions in simulation`,
         ]),
     ...(active ? [] : [`${style.paint('dim', 'next:')}  another reviewer runs skein policy activate --key`]),
   ]);
@@ -178,9 +178,10 @@ async function capability(here: Here, subverb: 'grant' | 'accept', file: string 
     fail(surface, json, { kind: 'usage', what, details: [], next: 'skein policy --help' });
   const [key, to, principal] = ['key', 'to', 'as'].map((name) => flags.text(name));
   if (key == null || (subverb === 'grant' ? to : principal) == null)
-    return wrong(`policy ${subverb} needs --key FILE and ${subverb === 'grant' ? '--to KEY' : '--as WHO'}`);
+    return wrong(`policy ${subverb} needs --key FILE and ${subverb === 'grant' ? '--to KEY' : '--as PRINCIPAL'}`);
   const given = file === undefined ? null : await readCapability(resolve(surface.cwd, file));
-  if (given === 'none' || (subverb === 'accept' && given === null)) return wrong(`${file ?? 'nothing'} holds no capability`);
+  if (given === 'none' || (subverb === 'accept' && given === null))
+    return wrong(`${file === undefined ? 'policy accept requires' : `${file} is not`} a capability file`);
   const files = policyFiles(repository);
   const authorities = reviewersInForce(files);
   if (!authorities.ok) return fail(surface, json, authorities.problem);
@@ -196,9 +197,10 @@ async function capability(here: Here, subverb: 'grant' | 'accept', file: string 
   }
   const [hours, limits] = [whole(flags, 'hours'), limitsOf(flags.all('limit'))];
   if (!hours.ok) return fail(surface, json, hours.problem);
-  if (limits === null) return wrong('--limit takes FIELD=N with at most four digits after the point: size=2.5');
+  if (limits === null) return wrong('--limit takes FIELD=N with at most four decimal places, such as size=2.5');
   const [actions, resources] = [flags.all('action'), flags.all('resource')];
-  if (actions.length === 0 || resources.length === 0) return wrong('a capability names at least one --action and one --resource');
+  if (actions.length === 0 || resources.length === 0)
+    return wrong('a capability requires at least one --action and one --resource');
   const terms = { actions, resources, limits, expires: surface.now() + (hours.value ?? 8) * 3_600_000 };
   const holder = /^[0-9a-f]{64}$/.test(to!) ? to! : resolve(surface.cwd, to!);
   const granted = grantCapability({ ...common, to: holder, terms, from: given });
@@ -238,12 +240,12 @@ async function explain({ repository, folder, json, surface }: Here, word: string
       return { entry, at: iso(at), kind, policy, by, evidence };
     });
     emit(surface, json, { schema: 'skein.policy-state.v1', active, previous, history }, (style) => [
-      active === null ? 'no policy was activated here' : `${style.paint('strong', `policy ${short(active)}`)} is in force`,
+      active === null ? 'no policy is active' : `${style.paint('strong', `policy ${short(active)}`)} is active`,
       ...history.map(
         ({ entry, at, kind, policy, by }) =>
-          `  ${style.paint('dim', `entry ${entry}  ${at}`)}  ${kind === 'activate' ? 'activated' : 'back to'} ${short(policy)} by ${clean(by.join(', '))}`,
+          `  ${style.paint('dim', `entry ${entry}  ${at}`)}  ${kind === 'activate' ? 'activated' : 'rolled back to'} ${short(policy)} by ${clean(by.join(', '))}`,
       ),
-      ...(previous === null ? [] : [`before it ${short(previous)}: skein policy rollback goes back to it`]),
+      ...(previous === null ? [] : [`previous policy: ${short(previous)} (skein policy rollback restores it)`]),
     ]);
     return 0;
   }
@@ -253,7 +255,7 @@ async function explain({ repository, folder, json, surface }: Here, word: string
   const explained = await explainCases(files, folder, cases.value, surface.now(), decided?.policy);
   if (!explained.ok) return fail(surface, json, explained.problem);
   emit(surface, json, { schema: 'skein.policy-explain.v1', ...explained.value }, (style) => [
-    style.paint('dim', `policy ${short(explained.value.policy)}, ${explained.value.inForce ? 'in force' : 'not in force'}`),
+    style.paint('dim', `policy ${short(explained.value.policy)}, ${explained.value.inForce ? 'active' : 'not active'}`),
     ...explained.value.decisions.flatMap((each) => sentences(each, style)),
   ]);
   return 0;
@@ -268,11 +270,16 @@ async function casesIn(file: string, surface: Surface): Promise<Outcome<readonly
     const json = JSON.parse(await readFile(resolve(surface.cwd, file), 'utf8')) as unknown;
     const read = readCases([{ file, json }], surface.now());
     if (read.ok) return { ok: true, value: read.cases };
-    return wrong('usage', `${file} holds no cases`, read.problems, 'docs/reference/policy.md');
+    return wrong(
+      'usage',
+      `${file} has no valid test cases`,
+      read.problems,
+      'see the test case format in docs/reference/policy.md',
+    );
   } catch (error) {
     if (/^(effect|message)\//.test(file))
-      return wrong('missing', `no decision ${file} is kept here: only the last ones are`, [], 'skein policy explain');
-    const next = 'a file like those in policy/tests';
+      return wrong('missing', `decision ${file} was not found: only recent decisions are kept`, [], 'skein policy explain');
+    const next = 'pass a JSON file of test cases, like those in policy/tests';
     return wrong('missing', `${file} cannot be read: ${(error as Error).message}`, [], next);
   }
 }
@@ -280,9 +287,9 @@ async function casesIn(file: string, surface: Surface): Promise<Outcome<readonly
 /** Where no policy says it. */
 const REASONS: Readonly<Record<string, string>> = {
   // A run asks the same, and may do what no policy speaks of.
-  'no-permit': 'no policy speaks of it: a run may do it where it is its own work',
-  'bad-input': 'its input holds a float, or is no plain data: write amounts as text, "1.5"',
-  'review-overdue': 'a pack that guards it was not reviewed in time: skein policy check names it',
+  'no-permit': 'no policy matches: denied, unless it is one of the standard operations of a run',
+  'bad-input': 'the input contains a float or is not plain data: write amounts as strings, such as "1.5"',
+  'review-overdue': 'a guardrail pack for this action is overdue for review: skein policy check names it',
 };
 
 type Explained = PolicyExplanation['decisions'][number];
@@ -292,8 +299,8 @@ function sentences({ name, verdict, reason, policies, errors, trims, halt }: Exp
     `${style.paint(verdict === 'deny' ? 'alarm' : 'strong', `${verdict} ${reason}`)}  ${clean(name)}`,
     ...policies.map(({ id, text }) => `  ${clean(id)}: ${clean(text.replaceAll(/\s+/g, ' '))}`),
     ...(REASONS[reason] === undefined ? [] : [`  ${REASONS[reason]}`]),
-    ...errors.map(({ policy, message }) => `  ${clean(policy)} failed, and that denies: ${clean(message)}`),
+    ...errors.map(({ policy, message }) => `  ${clean(policy)} failed to evaluate, which denies the request: ${clean(message)}`),
     ...trims.map(({ field, before, after, limit }) => `  ${clean(field)} ${before} -> ${after}, because of ${clean(limit)}`),
-    ...(halt ? ['  a pack asks for a halt on such a breach'] : []),
+    ...(halt ? ['  a guardrail pack sets halt_on_breach for this limit'] : []),
   ];
 }

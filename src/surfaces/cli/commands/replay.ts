@@ -26,14 +26,14 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (earlierVersion) {
     emit(surface, json, document, (style) => [
       `${style.paint('strong', `run ${run.value}`)}  cannot be compared: an earlier version of Skein recorded it, and this version decides differently`,
-      `${style.paint('dim', 'next:')}  skein verify ${run.value} checks that nothing was changed`,
+      `${style.paint('dim', 'next:')}  skein verify ${run.value} checks the ledger's integrity`,
     ]);
     return 1;
   }
   emit(surface, json, document, (style) =>
     divergence === null
       ? [
-          `${style.paint('strong', `run ${run.value}`)}  same: ${plural(inputs, 'input')} in ${plural(lives, 'sitting')} led to the same records and activities, and to the ${plural(entries, 'ledger entry', 'ledger entries')} that its room wrote`,
+          `${style.paint('strong', `run ${run.value}`)}  replay matches: ${plural(inputs, 'input')} in ${plural(lives, 'session')} produced the same records, activities and ${plural(entries, 'ledger entry', 'ledger entries')}`,
         ]
       : [
           `${style.paint('alarm', `run ${run.value}`)}  first divergence at entry ${divergence.entry}, commit ${divergence.commit}: ${clean(divergence.what)}`,

@@ -8,10 +8,17 @@ import { clean, plural } from '../../shared/terminal.ts';
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [name] = flags.words;
-  if (name === undefined) return fail(surface, json, usage('skein restore needs the backup', 'skein restore FILE').problem);
+  if (name === undefined) return fail(surface, json, usage('skein restore requires a backup file', 'skein restore FILE').problem);
   const passphrase = backupKey(surface, flags.on('keys'));
   if (passphrase === undefined)
-    return fail(surface, json, usage('--keys needs what sealed them in SKEIN_BACKUP_KEY, which is not set', 'set it').problem);
+    return fail(
+      surface,
+      json,
+      usage(
+        '--keys decrypts the private keys with SKEIN_BACKUP_KEY, which is not set',
+        'set SKEIN_BACKUP_KEY to the passphrase of the backup',
+      ).problem,
+    );
   const opened = await surface.openFleet(surface.cwd);
   if (!opened.ok) return fail(surface, json, opened.problem);
   const { restore } = await import('../../../features/backup/restore.ts');
@@ -22,13 +29,13 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!restored.ok) return fail(surface, json, restored.problem);
   const { at, repository, ledgers, left, keys, before } = restored.value;
   emit(surface, json, { schema: 'skein.restored.v1', ...restored.value }, (style) => [
-    `${style.paint('strong', plural(ledgers.length, 'ledger'))} as of ${at.slice(0, 16).replace('T', ' ')}, from ${clean(repository)}`,
-    ...left.map(({ path, why }) => style.paint('alarm', `  was not in it: ${clean(path)}: ${clean(why)}`)),
-    ...(before === null ? [] : [`  what was here is in ${clean(before)}`]),
+    `${style.paint('strong', plural(ledgers.length, 'ledger'))} restored as of ${at.slice(0, 16).replace('T', ' ')}, from ${clean(repository)}`,
+    ...left.map(({ path, why }) => style.paint('alarm', `  not in the backup: ${clean(path)}: ${clean(why)}`)),
+    ...(before === null ? [] : [`  the previous state was moved to ${clean(before)}`]),
     keys === 'new'
-      ? style.paint('dim', '  with keys of its own: the place that it came from can go on')
-      : '  with the keys of the original: that one must never run again',
-    style.paint('dim', '  skein runs; skein verify --all'),
+      ? style.paint('dim', '  this copy uses new keys, so the original can keep running')
+      : '  this copy uses the keys of the original, which must never run again',
+    style.paint('dim', '  next: skein runs; skein verify --all'),
   ]);
   return 0;
 }

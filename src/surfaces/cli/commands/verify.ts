@@ -28,7 +28,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const { sound, entries, erased, erasures, root, signed, witnessed, checkpoint, findings } = verified.value;
   const proven = findings.every(({ problem }) => problem === 'record' || problem === 'blob'); // the ledger itself is sound
   const wrong = findings.some(({ problem }) => problem === 'record')
-    ? 'its records are not what its ledger says'
+    ? 'the stored records do not match the ledger'
     : 'stored files were changed or are missing';
   if (flags.on('checkpoint')) return printCheckpoint(run.value, { sound: proven, checkpoint }, json, surface);
   const document = {
@@ -45,26 +45,29 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     checkpoint,
     findings,
   };
-  const name = isRun ? `run ${run.value}` : word === 'policy' ? 'changes of policy' : word;
+  const name = isRun ? `run ${run.value}` : word === 'policy' ? 'policy ledger' : word;
   emit(surface, json, document, (style) => [
     sound
       ? `${style.paint('strong', name)}  ${plural(entries, 'ledger entry', 'ledger entries')}, none changed, dropped or reordered`
       : style.paint('alarm', `${name}: ${proven ? wrong : 'the ledger was changed'}`),
     ...findings.map(({ problem, detail }) => `  ${style.paint('alarm', problem)}  ${clean(detail)}`),
     `root  ${style.paint('dim', root)}`,
-    signed === 0 ? 'nothing of it is signed' : `signed up to entry ${signed - 1}`,
+    signed === 0 ? 'no entries are signed yet' : `signed up to entry ${signed - 1}`,
     ...(witnessed === null
       ? []
       : [`countersigned up to entry ${witnessed.size - 1} by ${clean(witnessed.by)} at ${day(witnessed.at)}`]),
     ...verified.value.keys.map(
       ({ member, id, from, until, revokedFrom }) =>
         `key ${id.slice(0, 8)} of ${clean(member)}  from ${day(from)}${until === null ? '' : ` until ${day(until)}`}` +
-        (revokedFrom === null ? '' : style.paint('alarm', `, revoked from ${day(revokedFrom)} on`)),
+        (revokedFrom === null ? '' : style.paint('alarm', `, revoked as of ${day(revokedFrom)}`)),
     ),
     ...(erased > 0
       ? [`${plural(erased, 'body', 'bodies')} erased; their hashes are kept`, ...erasures.map((one) => `  ${one}`)]
       : []),
-    style.paint('dim', 'It proves that nothing was changed since it was written, not that its writer told the truth.'),
+    style.paint(
+      'dim',
+      'Verification detects changes made after an entry was written; it does not prove that the entry was true.',
+    ),
   ]);
   return sound ? 0 : 1;
 }
@@ -78,8 +81,8 @@ function printCheckpoint(
 ): ExitCode {
   if (!sound || checkpoint === null) {
     const what = sound
-      ? `nothing of run ${run} is signed yet`
-      : `the ledger of run ${run} was changed: its checkpoint is not worth keeping`;
+      ? `${run === '--all' ? 'no ledger' : `no entry of run ${run}`} is signed yet`
+      : `${run === '--all' ? 'a ledger' : `the ledger of run ${run}`} failed verification, so no checkpoint is printed`;
     return fail(surface, json, { kind: sound ? 'missing' : 'refused', what, details: [], next: `skein verify ${run}` });
   }
   surface.stdout.write(
@@ -90,7 +93,11 @@ function printCheckpoint(
 
 async function verifyAll(fleet: Fleet, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode> {
   if (flags.text('keys') !== null)
-    return fail(surface, json, usage('--keys is for one ledger, not for --all', 'skein verify RUN --keys FILE').problem);
+    return fail(
+      surface,
+      json,
+      usage('--keys applies to one ledger and cannot be combined with --all', 'skein verify RUN --keys FILE').problem,
+    );
   const against = await textOf(surface, flags.text('against'));
   if (!against.ok) return fail(surface, json, against.problem);
   const verified = await fleet.verifyAll(against.value);
@@ -99,16 +106,16 @@ async function verifyAll(fleet: Fleet, flags: Parsed, json: boolean, surface: Su
   if (flags.on('checkpoint')) return printCheckpoint('--all', verified.value, json, surface);
   emit(surface, json, { schema: 'skein.verify-all.v1', sound, root, ledgers, findings, checkpoint }, (style) => [
     sound && ledgers.length === 0
-      ? 'there is no ledger here yet: skein run begins the first'
+      ? 'there are no ledgers yet: skein run creates the first'
       : sound
-        ? `${style.paint('strong', plural(ledgers.length, 'ledger'))}, none changed, cut or missing`
-        : style.paint('alarm', 'not every ledger is what its witness has seen'),
+        ? `${style.paint('strong', plural(ledgers.length, 'ledger'))}, none changed, truncated or missing`
+        : style.paint('alarm', 'verification failed: at least one ledger was changed or is missing'),
     ...ledgers.map(({ name, entries, witnessed, finding }) => {
-      const seen = witnessed === 0 ? 'nobody countersigned it' : `countersigned up to entry ${witnessed - 1}`;
+      const seen = witnessed === 0 ? 'not countersigned' : `countersigned up to entry ${witnessed - 1}`;
       return `  ${clean(name)}  ${plural(entries, 'entry', 'entries')}, ${finding === null ? seen : style.paint('alarm', clean(finding))}`;
     }),
     ...findings.map((finding) => `  ${style.paint('alarm', clean(finding))}`),
-    ...(root === null ? [] : [`root of all  ${style.paint('dim', root)}`]),
+    ...(root === null ? [] : [`combined root  ${style.paint('dim', root)}`]),
   ]);
   return sound ? 0 : 1;
 }
@@ -137,7 +144,7 @@ async function textOf(surface: Surface, file: string | null): Promise<Outcome<st
     return { ok: true, value: await readFile(resolve(surface.cwd, file), 'utf8') };
   } catch (error) {
     const what = `${file} cannot be read: ${(error as Error).message}`;
-    return { ok: false, problem: { kind: 'missing', what, details: [], next: 'name a file that can be read' } };
+    return { ok: false, problem: { kind: 'missing', what, details: [], next: 'check the path and its permissions' } };
   }
 }
 

@@ -5,6 +5,7 @@ import type { HaltReport, HaltRow, Outcome, ResumeReport } from '../../../platfo
 import { HALT_SCOPES, isHaltScope } from '../../../protocol/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
+import { participantName } from './participant-name.ts';
 import { endOf, haltWords, iso, wholeOf } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
@@ -19,7 +20,7 @@ export function scopeOf(word: string | undefined): Outcome<string> {
   const scope = /^[1-9]\d{0,8}$/.test(word) ? `run/${word}` : word;
   if (isHaltScope(scope)) return { ok: true, value: scope };
   return usage(
-    `"${word}" is nothing that can be halted: all, a run, or a name after ${HALT_SCOPES.join('/, ')}/`,
+    `"${word}" is not a halt target: use all, a run number, or a name that starts with ${HALT_SCOPES.join('/, ')}/`,
     'skein halt agent/a17',
   );
 }
@@ -70,9 +71,13 @@ export async function endText(fleet: Fleet, rows: readonly HaltRow[]): Promise<r
     const said = explained.ok
       ? explained.value.lines.filter(({ kind, what }) => kind === 'acknowledged' && what !== 'stopped nothing')
       : [];
-    lines.push(haltWords(row), ...said.map(({ who, what }) => `  ${who} ${what}`));
-    const who = isOfMesh(row.scope) ? 'all answer again, and of their programs 10 % go on first' : '10 % go on first';
-    lines.push(row.level === 'FROZEN' ? 'Without it all go on at once.' : `Without it ${who}, then 50 %, then all.`);
+    lines.push(haltWords(row), ...said.map(({ who, what }) => `  ${participantName(who)} ${what}`));
+    const who = isOfMesh(row.scope) ? 'all agents answer again, and their programs resume in stages' : 'agents resume in stages';
+    lines.push(
+      row.level === 'FROZEN'
+        ? 'Once it is lifted, all work resumes immediately.'
+        : `Once it is lifted, ${who}: 10 %, then 50 %, then all.`,
+    );
   }
   return lines;
 }
@@ -85,7 +90,7 @@ export function isOfMesh(scope: string): boolean {
 export function rowText({ id, scope, level, by, reason, at, confirmed }: HaltRow, style: Style): string {
   const words = reason === '' ? '' : `: ${clean(reason)}`;
   const since = at === 0 ? '' : ` since ${iso(at)}`; // nobody knows when a row was written that nobody believes
-  const half = confirmed.length === 0 ? '' : `  (its end was confirmed by ${confirmed.join(', ')})`;
+  const half = confirmed.length === 0 ? '' : `  (resume confirmed by ${confirmed.join(', ')})`;
   return `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(wholeOf(scope))}${since} by ${clean(by)}${words}${half}`;
 }
 
@@ -94,7 +99,7 @@ function reportText(report: HaltReport, style: Style): string[] {
   if (id === 'halt/pending') {
     return [
       `${style.paint('alarm', 'HALTED')} everything, although the order could not be recorded: ${clean(report.reason)}`,
-      `nothing runs and nothing starts${fenced === 0 ? '' : `; ${plural(fenced, 'process group')} ended from here`}`,
+      `nothing is running and nothing can start${fenced === 0 ? '' : `; killed ${plural(fenced, 'process group')}`}`,
       `${style.paint('dim', 'next:')}  free space or repair the disk; \`skein halt --list\` then records the halt and shows its number`,
     ];
   }
@@ -102,28 +107,31 @@ function reportText(report: HaltReport, style: Style): string[] {
     `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(wholeOf(scope))}  durable after ${durableMs} ms`,
   ];
   if (answers.length === 0 && fenced === 0)
-    lines.push(`nothing${scope === 'global' ? '' : ` of ${clean(scope)}`} runs here: the record stops the next start`);
+    lines.push(`nothing${scope === 'global' ? '' : ` in ${clean(scope)}`} is running: the halt blocks the next start`);
   for (const top of report.elsewhere ?? [])
     lines.push(
-      style.paint('alarm', `something runs in another working tree, which has its own halts: skein halt in ${clean(top)}`),
+      style.paint(
+        'alarm',
+        `Skein is running in another working tree, which this halt does not cover: run skein halt in ${clean(top)}`,
+      ),
     );
   if (unknown !== undefined) {
-    const there = unknown.length === 0 ? '' : ` (at work: ${unknown.slice(0, NAMES_MAX).join(', ')})`;
-    const what = `nobody at work here is ${scope}, so nothing was stopped${hint(scope, unknown)}${there}`;
-    lines.push(style.paint('alarm', clean(what)), `whoever starts as ${clean(scope)} is halted`);
-  } else if (acknowledgedMs !== null) lines.push(`everybody acknowledged after ${acknowledgedMs} ms`);
+    const there = unknown.length === 0 ? '' : ` (running: ${unknown.slice(0, NAMES_MAX).join(', ')})`;
+    const what = `nothing that is running matches ${scope}, so nothing was stopped${hint(scope, unknown)}${there}`;
+    lines.push(style.paint('alarm', clean(what)), `the halt still applies to anything that starts as ${clean(scope)}`);
+  } else if (acknowledgedMs !== null) lines.push(`all hosts acknowledged after ${acknowledgedMs} ms`);
   for (const { who, acknowledged, stopped, left, detail } of answers) {
     const said = acknowledged ? `acknowledged, ${detail}` : style.paint('alarm', detail);
     const names = stopped.length === 0 ? ', nothing to stop' : `, stopped ${stopped.slice(0, NAMES_MAX).map(labelOf).join(', ')}`;
     const more = stopped.length > NAMES_MAX ? ` and ${stopped.length - NAMES_MAX} more` : '';
-    lines.push(`  ${clean(who)}  ${said}${acknowledged ? names : ''}${more}`);
+    lines.push(`  ${clean(participantName(who))}  ${said}${acknowledged ? names : ''}${more}`);
     for (const name of left) lines.push(`    ${style.paint('alarm', 'did not stop')}  ${clean(name)}`);
   }
-  if (fenced > 0) lines.push(`${plural(fenced, 'process group')} of those who gave no answer ended from here`);
-  if (level === 'KILLED') return [...lines, 'killed is for ever'];
-  const who = resumeNeeds === 1 ? `the key of ${roles.join(' or ')}` : `${resumeNeeds} people of ${roles.join(', ')}`;
+  if (fenced > 0) lines.push(`killed ${plural(fenced, 'process group')} of hosts that did not answer`);
+  if (level === 'KILLED') return [...lines, '--kill is permanent: this halt cannot be lifted'];
+  const who = resumeNeeds === 1 ? `the key of ${roles.join(' or ')}` : `${resumeNeeds} operators from ${roles.join(', ')}`;
   const takes = level === 'FROZEN' && resumeNeeds > 1 ? `${by}, who froze it, or ${who}` : `${who}; halted by ${by}`;
-  return [...lines, `${style.paint('dim', 'ends with:')}  ${endOf(report)}  (takes ${takes})`];
+  return [...lines, `${style.paint('dim', 'to lift it:')}  ${endOf(report)}  (requires ${takes})`];
 }
 
 /** `fix-12` of `fix-12 (da1599b9580f-18)`: the rest tells two programs of one task apart. */
@@ -133,11 +141,11 @@ function labelOf(name: string): string {
 
 /** A run that was drained or stopped does not begin again by itself. */
 export function runGoesOn(scope: string): string {
-  return `${scope.startsWith('run/') ? `skein resume ${scope.slice('run/'.length)}` : 'skein resume'}  (where a run stopped for it)`;
+  return `${scope.startsWith('run/') ? `skein resume ${scope.slice('run/'.length)}` : 'skein resume'}  (if the halt stopped a run)`;
 }
 
 /** One confirmed, others have to. */
 export function waitsFor({ id, confirmed, needs, until }: ResumeReport): string {
-  const lapses = until === null ? '' : ` until ${iso(until)}`;
-  return `${id} still holds: confirmed by ${confirmed.join(', ')}, ${confirmed.length} of ${needs}; the others run the same with their key${lapses}`;
+  const lapses = until === null ? '' : ` before ${iso(until)}`;
+  return `${id} is still active: confirmed by ${confirmed.join(', ')}, ${confirmed.length} of ${needs}; the other operators must run the same command with their keys${lapses}`;
 }

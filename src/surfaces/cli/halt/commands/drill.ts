@@ -14,13 +14,13 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     ...table(
       style,
       steps.map(({ step, ms, msMax, ok }): Cell[] => [
-        { text: ok ? 'ok' : 'NOT', tone: ok ? 'dim' : 'alarm' },
+        { text: ok ? 'ok' : 'FAILED', tone: ok ? 'dim' : 'alarm' },
         { text: step },
-        { text: `${ms} ms${msMax === null ? '' : ` of ${msMax}`}`, tone: 'dim' },
+        { text: `${ms} ms${msMax === null ? '' : ` (limit ${msMax} ms)`}`, tone: 'dim' },
       ]),
       [1],
     ),
-    sound ? 'a halt halts' : 'a halt does not do here what it should',
+    sound ? 'drill passed: halting works on this machine' : 'drill failed: a halt may not work on this machine',
     `evidence: ${evidence}`,
   ]);
   return sound ? 0 : 1;

@@ -21,7 +21,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     if (!here.ok) return fail(surface, json, here.problem);
     home = join(here.value.repository, '.skein');
   } else if (!existsSync((home = resolve(surface.cwd, home))) && what === 'serve') {
-    return wrong(`there is no ${home}`); // a record that nobody halts would be worse than none
+    return wrong(`${home} does not exist`); // a record that nobody halts would be worse than none
   }
   const { endFollowing, followHalts, isFollowing, serveLeases } = await import('../../../../platform/index.ts');
   if (what === 'serve') {
@@ -33,8 +33,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     }
   }
   if (what === 'end') {
-    if (!isFollowing(home)) return wrong('no other machine is followed here');
-    const loosens = ['halts of the other machine hold here no longer, and this one works without hearing from it'];
+    if (!isFollowing(home)) return wrong('this machine does not follow another one');
+    const loosens = ['this machine will ignore the halts of the other machine and run without its lease'];
     const refused = await refusalToLoosen(flags, surface, loosens);
     if (refused !== null) return fail(surface, json, refused);
     const { refusal, over } = endFollowing(home, keyOf(flags, surface));
@@ -43,16 +43,18 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       return fail(surface, json, problem);
     }
     emit(surface, json, { schema: 'skein.lease-end.v1', over }, () => [
-      over ? 'only halts of here hold here' : 'confirmed: the others say the same with their key',
+      over
+        ? 'stopped following: only local halts apply now'
+        : 'confirmation recorded: the other operators must run the same command with their keys',
     ]);
     return 0;
   }
-  if (where === undefined) return wrong('whose halts hold here is said by a directory or a command');
+  if (where === undefined) return wrong('`lease follow` requires a directory or a command');
   const other = resolve(surface.cwd, where);
-  if (!existsSync(other) && !where.includes(' ')) return wrong(`${where} is no directory and no command`);
+  if (!existsSync(other) && !where.includes(' ')) return wrong(`${where} is neither a directory nor a command`);
   const bound = flags.text('clock-bound');
   const clockBoundMs = bound === null ? Infinity : Number(bound);
-  if (!(clockBoundMs >= 0)) return wrong(`--clock-bound ${bound} is no number of milliseconds`);
+  if (!(clockBoundMs >= 0)) return wrong(`--clock-bound must be a number of milliseconds, not ${bound}`);
   const stop = new AbortController();
   const forget = surface.onSignal(() => stop.abort());
   const inside = join(other, '.skein');
@@ -64,7 +66,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     signal: stop.signal,
     onChange(why) {
       const at = iso(surface.now());
-      const words = why === null ? 'may work: leases come' : `may not work: ${clean(why)}`;
+      const words = why === null ? 'lease active: work is allowed' : `no lease, work is stopped: ${clean(why)}`;
       surface.stdout.write(
         json ? `${JSON.stringify({ schema: 'skein.lease.v1', at, leased: why === null, why })}\n` : `${at}  ${words}\n`,
       );

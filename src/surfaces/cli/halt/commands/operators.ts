@@ -14,10 +14,12 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const wrong = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
   const [what = 'list', ...words] = flags.words;
-  if (what !== 'list' && what !== 'key' && what !== 'set') return wrong(`operators does not know "${what}"`, 'skein operators');
+  if (what !== 'list' && what !== 'key' && what !== 'set')
+    return wrong(`unknown operators command "${what}": use list, key or set`, 'skein operators');
   if (what === 'key') {
     const [path] = words;
-    if (path === undefined) return wrong('a key needs a file that only its owner reads', 'skein operators key ~/.skein-operator');
+    if (path === undefined)
+      return wrong('`operators key` requires the path of a private key file', 'skein operators key ~/.skein-operator');
     const { operatorKey } = await import('../../../../platform/index.ts'); // on whatever machine its owner sits at
     const made = operatorKey(resolve(surface.cwd, path));
     if (!made.ok) return fail(surface, json, made.problem);
@@ -35,8 +37,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   }
   const signers = words.map((word) => ({ role: word.split('=', 1)[0]!, publicKey: word.slice(word.indexOf('=') + 1) }));
   const needs = flags.text('needs') ?? '1';
-  if (signers.length === 0) return wrong('operators are named as role=key', SET);
-  if (!/^[1-9]\d?$/.test(needs)) return wrong(`--needs is "${needs}", which is no number of people`, SET);
+  if (signers.length === 0) return wrong('`operators set` requires at least one ROLE=PUBLIC_KEY argument', SET);
+  if (!/^[1-9]\d?$/.test(needs)) return wrong(`--needs must be a number from 1 to 99, not "${needs}"`, SET);
   const set = await fleet.setOperators({ signers, resumeNeeds: Number(needs) }, keyOf(flags, surface));
   if (!set.ok) return fail(surface, json, set.problem);
   emit(surface, json, { schema: 'skein.operators.v1', ...set.value }, (style) => reportText(set.value, style));
@@ -56,14 +58,14 @@ function reportText({ operators, resumeNeeds, publicKey, waiting }: OperatorsRep
   return [
     ...rows,
     resumeNeeds === 1
-      ? `any one of them halts, and ${people.length === 1 ? people[0]!.role : 'any one with a role'} resumes`
-      : `any one of them halts; a resume takes ${resumeNeeds} people of different roles`,
-    ...(stranger ? [`your key ${publicKey} is none of theirs`] : []),
+      ? `any of these keys can halt; ${people.length === 1 ? people[0]!.role : 'any key with a role'} can resume`
+      : `any of these keys can halt; resuming requires ${resumeNeeds} operators with different roles`,
+    ...(stranger ? [`your key ${publicKey} is not an operator key`] : []),
     ...(waiting === null
       ? []
       : [
           `not changed yet: confirmed by ${waiting.confirmed.join(', ')}, ${waiting.confirmed.length} of ${resumeNeeds}`,
-          `the others say the same with their key${waiting.until === null ? '' : ` until ${iso(waiting.until)}`}`,
+          `the other operators must run the same command with their keys${waiting.until === null ? '' : ` before ${iso(waiting.until)}`}`,
         ]),
   ];
 }

@@ -21,7 +21,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!thawed.ok) return fail(surface, json, thawed.problem);
   emit(surface, json, { schema: 'skein.thaw.v1', thawed: thawed.value }, (style) => [
     ...thawed.value.map((one) =>
-      one.over ? `${one.id} is over: ${one.scope === 'global' ? 'runs' : one.scope} may go on` : waitsFor(one),
+      one.over ? `${one.id} is lifted: ${one.scope === 'global' ? 'runs' : one.scope} can resume` : waitsFor(one),
     ),
     ...(thawed.value.some(({ over }) => over) ? [`${style.paint('dim', 'next:')}  ${runGoesOn(scope.value)}`] : []),
   ]);

@@ -1,0 +1,66 @@
+/** Formats the body of a ledger entry as one line of text for `skein explain`. */
+
+type Body = Readonly<Record<string, unknown>>;
+
+/** Hashes are for `skein verify`, and the run is named in the heading. */
+const HIDDEN_FIELDS: ReadonlySet<string> = new Set(['run', 'asked', 'records', 'planHash']);
+
+/** `body` is null if it was erased. Bodies of unknown shape, such as those of a user's own actor, are listed field by field. */
+export function formatEntry(kind: string, body: Body | null): string {
+  if (body === null) return 'the body of this entry was erased';
+  if (kind === 'activity.intent') return `${String(body.key)} scheduled${body.attempt === 1 ? '' : ' again'}`;
+  if (kind === 'activity.outcome') return String(body.status);
+  const isAttempt = typeof body.fence === 'number';
+  const known = isAttempt ? formatAttempt(kind, body) : null;
+  if (known !== null) return `attempt ${String(body.fence)} ${known}`;
+  // Nested objects are configuration, which `skein status` shows.
+  return formatFields(Object.entries(body).filter(([name, value]) => !HIDDEN_FIELDS.has(name) && !isObject(value)));
+}
+
+function formatAttempt(kind: string, body: Body): string | null {
+  if (kind === 'cost') return formatCost(body);
+  if (kind === 'effect' && typeof body.landed === 'string') return `landed as ${body.landed}`;
+  if (kind !== 'decision') return null;
+  const { held, approved, refused, reviewer, hold, by, comment } = body;
+  const person = typeof by === 'string' ? ` by ${by}` : '';
+  const remark = typeof comment === 'string' && comment !== '' ? ` ("${comment}")` : '';
+  if (Array.isArray(held)) return `held for review${formatReasons(held)}`;
+  if (Array.isArray(approved)) return `approved${person}${remark}${formatReasons(approved)}`;
+  if (Array.isArray(refused)) return `rejected${person}${remark}${formatReasons(refused)}`;
+  if (typeof reviewer !== 'string') return null;
+  return hold === null ? `passed by reviewer ${reviewer}` : `held by reviewer ${reviewer}: ${formatValue(hold)}`;
+}
+
+function formatReasons(reasons: readonly unknown[]): string {
+  const texts = reasons.map((reason) =>
+    isObject(reason) && typeof reason.kind === 'string' && typeof reason.detail === 'string'
+      ? `${reason.detail} (${reason.kind})`
+      : formatValue(reason),
+  );
+  return texts.length === 0 ? '' : `: ${texts.join('; ')}`;
+}
+
+function formatCost({ cost, declared, tokens, durationMs }: Body): string {
+  const paid = cost ?? declared;
+  const price =
+    typeof paid === 'number' ? `$${(paid / 1e6).toFixed(2)}${cost === null ? ' as declared' : ''}` : 'an unknown cost';
+  const used = typeof tokens === 'number' ? ` and ${tokens} tokens` : '';
+  const took = durationMs === 0 ? 'was interrupted' : `took ${String(durationMs)} ms`; // 0: no host was alive to measure it
+  return `${took}, ${price}${used}`;
+}
+
+function formatFields(fields: readonly (readonly [string, unknown])[]): string {
+  return fields
+    .filter(([, value]) => value !== null)
+    .map(([name, value]) => `${name} ${formatValue(value)}`)
+    .join(', ');
+}
+
+function formatValue(value: unknown): string {
+  if (Array.isArray(value)) return value.length === 0 ? 'none' : `(${value.map(formatValue).join('; ')})`;
+  return isObject(value) ? formatFields(Object.entries(value)) : String(value);
+}
+
+function isObject(value: unknown): value is Body {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
