@@ -81,6 +81,16 @@ describe('skein run on a terminal', () => {
     expect(said).toContain('report /nowhere/.skein/runs/12/report.html');
   });
 
+  test('lists consecutive attempts that were rejected for the same reason once', async () => {
+    const rejected = (fence: number, detail: string) =>
+      attempt({ fence, outcome: 'refused', violations: [{ rule: 'outside-claim', detail }] });
+    const attempts = [rejected(1, 'a.ts'), rejected(2, 'a.ts'), rejected(3, 'b.ts')];
+    const { out } = await whole(RUN, { env: { NO_COLOR: '1' }, last: view([task('lex', 'lex', { state: 'open', attempts })]) });
+    expect(lines(out).join('\n')).toContain(
+      'rejected 3 attempts\n✗ lex attempts 1-2 by claude\noutside-claim a.ts\n✗ lex attempt 3 by claude\noutside-claim b.ts\n',
+    );
+  });
+
   test('a report that cannot be written or made is a note and fails nothing', async () => {
     const full = { kind: 'missing', what: 'the disk is full', details: [], next: '' } as const;
     const unwritten = await whole(RUN, { tty: 'none', fleet: { keepReport: async () => ({ ok: false, problem: full }) } });

@@ -4,6 +4,7 @@ import type { Outcome } from '../../../platform/index.ts';
 import type { RunView } from '../../../features/run/index.ts';
 import type { work } from '../../../contracts/index.ts';
 import { usage } from '../../shared/flags.ts';
+import { stateText } from './progress.ts';
 import { hint } from '../../shared/nearest.ts';
 import { chosenRun, runNumber } from '../../shared/surface.ts';
 
@@ -32,6 +33,6 @@ export async function heldTasks(fleet: Fleet, words: readonly string[]): Promise
   const tasks = view.tasks.filter(({ spec, state }) => (ids.length === 0 ? state === 'held' : ids.includes(spec.id)));
   const other = tasks.find(({ state }) => state !== 'held');
   if (other === undefined) return { ok: true, value: { run: run.value, view, tasks, named: ids.length > 0 } };
-  const what = `task ${other.spec.id} does not need review: it is ${other.state}`;
+  const what = `task ${other.spec.id} does not need review: it is ${stateText(other)}`;
   return { ok: false, problem: { kind: 'refused', what, details: [], next: `skein review ${run.value}` } };
 }

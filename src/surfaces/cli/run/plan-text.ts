@@ -30,7 +30,8 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
       { text: `${clock(task.start)}-${clock(task.finish)}`, tone: 'dim' as const },
       { text: task.needs.length === 0 ? '' : `after ${task.needs.map(clean).join(', ')}`, tone: 'dim' as const },
     ]);
-  lines.push(...table(style, rows, [2]));
+  const header = ['', 'task', '', 'agent', 'estimate', ''].map((text) => ({ text, tone: 'dim' as const }));
+  if (rows.length > 0) lines.push(...table(style, [header, ...rows], [2]));
   if (plan.tasks.length > 0) {
     const arrow = style.unicode ? ' → ' : ' -> ';
     lines.push(...wrap(style, `critical path: ${plan.criticalPath.map(clean).join(arrow)}`, 2));

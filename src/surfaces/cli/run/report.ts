@@ -76,8 +76,8 @@ function headline(summary: RunSummary, style: Style): string {
   return `${style.paint('strong', `run ${summary.run}`)}  ${style.paint(tone, time)}`;
 }
 
-function title(style: Style, text: string, count: string): string {
-  return `${style.paint('strong', text)}  ${style.paint('dim', count)}`;
+export function title(style: Style, text: string, count: string): string {
+  return `${style.paint('strong', text)}${count === '' ? '' : `  ${style.paint('dim', count)}`}`;
 }
 
 function landedPart(tasks: readonly Task[], style: Style): string[] {
@@ -146,23 +146,43 @@ function cautionLines({ tasks, baseline }: RunSummary, style: Style): string[] {
 }
 
 function refusedPart(tasks: readonly Task[], style: Style): string[] {
-  const refused = tasks.flatMap((task) =>
-    task.attempts
-      .filter((attempt) => ['refused', 'agent-failed'].includes(attempt.outcome))
-      .map((attempt) => ({ task, attempt })),
+  const count = tasks.flatMap((task) => task.attempts.filter(isRejected)).length;
+  if (count === 0) return [];
+  const lines = tasks.flatMap((task) =>
+    rejectionsOf(task, style).flatMap(({ first, last, agent, why }) => {
+      const later = task.state === 'landed' ? style.paint('dim', ' (landed later)') : '';
+      const which = first === last ? `attempt ${first}` : `attempts ${first}-${last}`;
+      return [`  ${style.paint('alarm', symbol(style, 'refused'))} ${clean(task.id)}  ${which} by ${clean(agent)}${later}`, ...why];
+    }),
   );
-  if (refused.length === 0) return [];
-  const lines = ['', title(style, 'rejected', plural(refused.length, 'attempt'))];
-  for (const { task, attempt } of refused) {
-    const number = task.attempts.indexOf(attempt) + 1;
-    const later = task.state === 'landed' ? style.paint('dim', ' (landed later)') : '';
-    const who = `${clean(task.id)}  attempt ${number} by ${clean(attempt.agent)}`;
-    lines.push(`  ${style.paint('alarm', symbol(style, 'refused'))} ${who}${later}`);
-    lines.push(...reasons(attempt, style));
-    if (attempt.said !== undefined && attempt.filesTotal === 0)
-      lines.push(...beside(style, `      ${style.paint('dim', 'agent output')}  `, 20, clean(attempt.said), DETAIL_LINES));
+  return ['', title(style, 'rejected', plural(count, 'attempt')), ...lines];
+}
+
+function isRejected({ outcome }: Attempt): boolean {
+  return outcome === 'refused' || outcome === 'agent-failed';
+}
+
+interface Rejection {
+  readonly first: number;
+  last: number;
+  readonly agent: string;
+  readonly why: readonly string[];
+}
+
+/** Consecutive attempts of one agent that would print the same lines are listed once. */
+function rejectionsOf({ attempts }: Task, style: Style): Rejection[] {
+  const rejections: Rejection[] = [];
+  for (const [index, attempt] of attempts.entries()) {
+    if (!isRejected(attempt)) continue;
+    const { agent, said, filesTotal } = attempt;
+    const why = reasons(attempt, style);
+    if (said !== undefined && filesTotal === 0)
+      why.push(...beside(style, `      ${style.paint('dim', 'agent output')}  `, 20, clean(said), DETAIL_LINES));
+    const previous = rejections.at(-1);
+    if (previous?.last === index && previous.agent === agent && previous.why.join('\n') === why.join('\n')) previous.last += 1;
+    else rejections.push({ first: index + 1, last: index + 1, agent, why });
   }
-  return lines;
+  return rejections;
 }
 
 function reasons(attempt: Attempt, style: Style): string[] {
@@ -411,7 +431,7 @@ export function openTasks(summary: RunSummary, style: Style): string[] {
       );
     }
     lines.push(...nextLine(task, style));
-    const last = task.attempts.findLast((attempt) => attempt.change !== null);
+    const last = task.attempts.findLast((attempt) => attempt.change !== null && attempt.filesTotal > 0);
     if (last?.change != null) {
       const change = last.change.slice(0, 12);
       lines.push('  to inspect or apply its last change:', `      git show ${change}`, `      git cherry-pick -n ${change}`);

@@ -3,7 +3,7 @@ import type { work } from '../../../../contracts/index.ts';
 import { type Activity, activityText, ActivityWatch } from '../agent-activity.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { headLine, stateText } from '../progress.ts';
-import { nextPart } from '../report.ts';
+import { nextPart, title } from '../report.ts';
 import { readRun, type Read } from '../../../shared/reading.ts';
 import { costText, goesOn, outcomeText } from '../../../shared/summary-text.ts';
 import { costOf, endOf, haltWords, iso } from '../../../shared/summary.ts';
@@ -98,7 +98,6 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
   const { view } = reading;
   const at = reading.state === 'live' ? now : reading.asOf;
   const lines = [headLine(view, at, style, summary.phase)];
-  const title = (text: string, rest: string): string => `${style.paint('strong', text)}  ${style.paint('dim', rest)}`;
   if (reading.state === 'stored') {
     const over = summary.phase === 'finished' || summary.phase === 'stopped';
     const text = over ? `ended; as of ${iso(at)}` : `interrupted: its process died; as of ${iso(at)}`;
@@ -116,7 +115,7 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
     { text: stateText(task), tone: ['open', 'failed', 'held'].includes(task.state) ? 'plain' : 'dim' },
     { text: clean(task.detail), tone: 'dim' },
   ]);
-  lines.push('', title('tasks', `${summary.landed} of ${view.tasks.length} landed`), ...table(style, tasks, [4, 2, 1]));
+  lines.push('', title(style, 'tasks', `${summary.landed} of ${view.tasks.length} landed`), ...table(style, tasks, [4, 2, 1]));
   if (view.tasks.length > TASKS_SHOWN) lines.push(style.paint('dim', `  and ${view.tasks.length - TASKS_SHOWN} more: --json`));
   const { run } = view.run.spec;
   if (view.tasks.some(({ state }) => state === 'held')) lines.push(`  to approve or reject: skein review ${run}`);
@@ -125,9 +124,9 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
     .slice(0, AGENTS_SHOWN)
     .map((activity): Cell[] => [{ text: `${clean(activity.task)}#${activity.fence}` }, { text: activityText(activity, style) }]);
   if (agents.length > 0)
-    lines.push('', title('agents', `skein logs ${run} has the full transcripts`), ...table(style, activities, [1, 0]));
+    lines.push('', title(style, 'agents', `skein logs ${run} has the full transcripts`), ...table(style, activities, [1, 0]));
   if (agents.length > AGENTS_SHOWN) lines.push(style.paint('dim', `  and ${agents.length - AGENTS_SHOWN} more: --json`));
-  lines.push('', title('processes', reading.processes.length === 0 ? 'none' : String(reading.processes.length)));
+  lines.push('', title(style, 'processes', reading.processes.length === 0 ? 'none' : String(reading.processes.length)));
   const rows = reading.processes.map((process): Cell[] => [
     { text: clean(process.task) },
     { text: `pid ${process.pid}`, tone: 'dim' },
@@ -138,7 +137,7 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
   lines.push(...table(style, rows, [2]));
   const firing = (view.run.alerts ?? []).filter(({ state }) => state === 'firing');
   if (firing.length > 0)
-    lines.push('', title(reading.state === 'stored' ? 'alerts when it ended' : 'alerts', String(firing.length)));
+    lines.push('', title(style, reading.state === 'stored' ? 'alerts when it ended' : 'alerts', String(firing.length)));
   for (const { rule, detail, runbook } of firing)
     lines.push(style.paint('alarm', `  ${rule}: ${clean(detail)}`), style.paint('dim', `  ${runbook}`));
   const leases = view.tasks.flatMap((task) =>
@@ -154,14 +153,14 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
       { text: formatDuration(attempt.durationMs ?? Math.max(0, (attempt.endedAt ?? at) - attempt.startedAt)), tone: 'dim' },
     ]),
   );
-  lines.push('', title('cost', costText(summary.cost)), ...table(style, leases, [0]));
+  lines.push('', title(style, 'cost', costText(summary.cost)), ...table(style, leases, [0]));
   const used = summary.used.map(({ agent, attempts, cost, tokens }): Cell[] => [
     { text: clean(agent) },
     { text: plural(attempts, 'attempt'), tone: 'dim' },
     { text: cost === 'unknown' ? 'cost unknown' : money(cost) },
     { text: tokens === 'unknown' ? 'tokens unknown' : `${tokens} tokens`, tone: 'dim' },
   ]);
-  if (used.length > 0) lines.push('', title('by agent', ''), ...table(style, used, [0]));
-  lines.push('', title('disk', `private clones ${bytes(reading.disk.usedBytes)}, free ${bytes(reading.disk.freeBytes)}`));
+  if (used.length > 0) lines.push('', title(style, 'by agent', ''), ...table(style, used, [0]));
+  lines.push('', title(style, 'disk', `private clones ${bytes(reading.disk.usedBytes)}, free ${bytes(reading.disk.freeBytes)}`));
   return lines;
 }
