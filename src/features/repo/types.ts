@@ -25,56 +25,61 @@ import type { DrillReport, HaltRow, HaltRequest, HaltReport, ResumeReport, Opera
 import type { FleetLedgers, ForkReport, EntryProofReport } from '../ledger/types.ts';
 
 /**
- * The runs of one repository, as a surface holds them. Expected failures are outcomes; a rejected promise is a defect.
- * Only `start`, `resume`, `review` and `land` start programs; only `publish` may use the network.
+ * The runs, halts and ledgers of one repository. An expected failure resolves to `{ ok: false, problem }`; a rejected promise is a bug.
+ * A run is named by its number, as a string. A `key` is the path of an operator's key file; null uses the repository's own key.
  */
 export interface Fleet {
-  /** Halts, reduces or freezes from now on, also when no host runs or its loop hangs. */
+  /** Halts, reduces or freezes a scope. Also works when no host is running or a host hangs. */
   halt(request: HaltRequest): Promise<Outcome<HaltReport>>;
-  /** Confirms the end of one halt; the last who has to confirm it ends it. */
+  /** Confirms lifting a halt. It is lifted once every required operator has confirmed. */
   resumeHalt(id: string, reason: string, key: string | null): Promise<Outcome<ResumeReport>>;
-  /** Which limits of a run these would raise. */
+  /** Lists the limits of a run that `changed` would raise. */
   raised(run: string, changed: ResumeLimits): Promise<Outcome<readonly RaisedLimit[]>>;
-  /** Ends the freezes of a scope. */
+  /** Lifts the freezes of a scope. */
   thaw(scope: string, key: string | null): Promise<Outcome<readonly ResumeReport[]>>;
+  /** Lists the halts in force. */
   halts(): Promise<Outcome<readonly HaltRow[]>>;
+  /** Lists the operators who may lift halts. */
   operators(key: string | null): Promise<Outcome<OperatorsReport>>;
-  /** Confirms that these are the operators from now on. */
+  /** Confirms a new set of operators. */
   setOperators(authority: HaltAuthority, key: string | null): Promise<Outcome<OperatorsReport>>;
-  /** A halt of a run of its own, from its first agent to its resume. */
+  /** Starts a test run, halts it and resumes it, and reports the result. */
   drill(): Promise<Outcome<DrillReport>>;
   /** Absolute path of the top of the repository. */
   readonly repository: string;
+  /** Reads the tasks, resolves agents and checks, and plans a run without starting it. */
   prepare(request: RunRequest): Promise<Outcome<Prepared>>;
-  /** `record` journals every input, whatever its contract says. */
+  /** Starts a prepared run in this process. `record` journals every input; `listen` serves metrics on a loopback port. */
   start(prepared: Prepared, options?: StartOptions): Promise<Outcome<LiveRun>>;
-  /** A new sitting of a run that stopped; null keeps a limit as it was. */
+  /** Starts a new session of a stopped or interrupted run. A limit that is null keeps its value. */
   resume(run: string, limits: ResumeLimits, options?: ResumeOptions): Promise<Outcome<LiveRun>>;
-  /** What a run measures, as Prometheus reads it: by its host when it lives, else what its records say. */
+  /** Returns a run's metrics in the Prometheus text format, from its host if it is live and otherwise from its records. */
   metrics(run: string): Promise<Outcome<string>>;
+  /** Returns a run's state, processes and disk usage, whichever process runs it. */
   read(run: string): Promise<Outcome<RunReading>>;
-  /** Recomputes the run's ledger from its file; `against` is a signed checkpoint that was kept elsewhere, `keys` public keys, one a line. */
+  /** Verifies a run's ledger and records. `against` is a signed checkpoint saved earlier; `keys` has trusted public keys, one per line. */
   verify(run: string, options?: { readonly against?: string; readonly keys?: string }): Promise<Outcome<LedgerReport>>;
-  /** The same for all runs at once, and whether one is missing; `against` is what `checkpoint` was earlier. */
+  /** Verifies all ledgers and detects missing ones. `against` is the `checkpoint` of an earlier result. */
   verifyAll(against: string | null): Promise<Outcome<FleetLedgers>>;
-  /** That one entry is in the run's ledger, for somebody who has neither the ledger nor this program. */
+  /** Returns an inclusion proof for one ledger entry, which can be checked without the ledger or Skein. */
   prove(run: string, entry: number): Promise<Outcome<EntryProofReport>>;
-  /** The run's inputs again, through the rooms of this build: does the same come of them? */
+  /** Replays a run's journaled inputs with this build and reports whether the results are the same. */
   replay(run: string): Promise<Outcome<ReplayReport>>;
-  /** A new run from the state at a ledger entry; the old one stays as it is. */
+  /** Creates a new run from the state at a ledger entry. The original is unchanged. */
   fork(run: string, entry: number): Promise<Outcome<ForkReport>>;
-  /** The way from observation to outcome of a task or a message; of `halt/7`, whatever the run, from its order to its end. */
+  /** Traces a task or a message from cause to outcome. For a subject such as `halt/7`, `run` is ignored. */
   explain(run: string, subject: string): Promise<Outcome<Explanation>>;
-  /** What the run's host gave up on, oldest first. */
+  /** Lists a run's dead letters, oldest first. */
   deadLetters(run: string): Promise<Outcome<readonly host.DeadLetter[]>>;
+  /** Retries or drops one dead letter. */
   settleDeadLetter(run: string, key: string, action: 'retry' | 'drop'): Promise<Outcome<DeadLetterDone>>;
-  /** The diffs of these commits and the run's ledger. Never fails: what cannot be read is missing. */
+  /** Returns the diffs of these commits and the run's ledger. Never fails: what cannot be read is left out. */
   evidence(run: string, commits: readonly string[]): Promise<RunEvidence>;
-  /** Keeps a page about the run beside its records, whole or not at all; returns its path. */
+  /** Atomically writes a run's HTML report and returns its path. */
   keepReport(run: string, page: string): Promise<Outcome<string>>;
-  /** Where that page is; null when there is none. */
+  /** Returns the path of a run's HTML report, or null if there is none. */
   reportOf(run: string): Promise<string | null>;
-  /** Newest first. */
+  /** Lists the runs, newest first. */
   list(): Promise<readonly RunRow[]>;
   /**
    * Approves or rejects a held change, while the run is live or after it has ended. An approved change is checked again on the run's
@@ -83,14 +88,15 @@ export interface Fleet {
   review(run: string, decision: ReviewDecision): Promise<Outcome<RunView>>;
   /** Lands the run, or only some of its tasks, on the branch that is checked out. */
   land(run: string, tasks: readonly string[], options?: LandOptions): Promise<Outcome<LandReport>>;
+  /** Pushes the run's branch and opens a pull request with `gh`. Without `gh` or a remote, returns the commands to do so. */
   publish(
     run: string,
     text: { readonly title: string; readonly body: string },
     options?: PublishOptions,
   ): Promise<Outcome<PullRequest>>;
-  /** Removes a run with its branch and refs. Refuses one that is live, or whose work is in no other branch unless forced. */
+  /** Removes a run with its branch and refs. Fails for a live run and, without `force`, for one with unmerged or held changes. */
   drop(run: string, options: { readonly force: boolean }): Promise<Outcome<{ readonly freedBytes: number | null }>>;
-  /** Removes what is older than both bounds; with `dryRun` only says which. */
+  /** Removes ended runs that are not among the newest `keep` and are older than `days`, and returns their numbers. `dryRun` only lists them. */
   prune(options: { readonly keep: number; readonly days: number; readonly dryRun: boolean }): Promise<readonly string[]>;
 }
 

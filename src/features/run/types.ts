@@ -6,10 +6,13 @@ import type { work } from '../../contracts/index.ts';
 import type { GoalPack } from './goal-types.ts';
 import type { Allowances } from '../../platform/types.ts';
 
+/** The committed state of a run. */
 export interface RunView {
+  /** The run as a whole: its request, phase, branch tip and cost. */
   readonly run: work.RunRecord;
-  /** In scheduling order. */
+  /** Its tasks and their attempts, in scheduling order. */
   readonly tasks: readonly work.TaskRecord[];
+  /** The programs with which goals search for work, and their findings. */
   readonly probes: readonly work.ProbeRecord[];
 }
 
@@ -33,23 +36,25 @@ export interface LiveProcess {
   readonly memoryBytes: number | null;
 }
 
+/** A run that this process has started or resumed. */
 export interface LiveRun {
+  /** The run's number, such as `'12'`. Its branch is `skein/12`. */
   readonly run: string;
-  /** Where metrics and health are served; null or missing = nobody asked for them. */
+  /** The URL that serves metrics and health checks; null or missing without the `listen` option. */
   readonly address?: string | null;
-  /** The committed state now. */
+  /** Returns the current committed state. */
   view(): RunView;
-  /** Called after a commit changed something, at most ten times a second; returns a function that ends the subscription. */
+  /** Calls `listener` after the state changes, at most ten times per second. Returns a function that unsubscribes. */
   onChange(listener: (view: RunView) => void): () => void;
-  /** What checks and probes say while they are at it, before it is on record; returns a function that ends the subscription. */
+  /** Calls `listener` with baseline verdicts, findings and progress before they are committed. Returns a function that unsubscribes. */
   onNews(listener: (news: RunNews) => void): () => void;
-  /** Work in hand finishes and lands, nothing new starts. */
+  /** Lets running tasks finish and land, and starts no new ones. */
   drain(): void;
-  /** Everything in flight is cancelled; the run can be resumed. */
+  /** Cancels everything that is running. The run can be resumed. */
   kill(): void;
-  /** What people did in their own tree since the run started, in words: HEAD, index, commits. Reported, never held against an agent. */
+  /** Describes how HEAD, the index and the commits of the user's working tree changed since the run started. */
   meanwhile(): Promise<readonly string[]>;
-  /** Settles when the run is finished or stopped and the host is closed. Rejects only when the host itself failed. */
+  /** Resolves when the run has finished or stopped and its host is closed. Rejects only if the host itself fails. */
   readonly ended: Promise<RunView>;
 }
 
@@ -85,19 +90,23 @@ export interface RunRow {
 /** Where a value was decided, in order of precedence. */
 export type Origin = 'flag' | 'environment' | 'skein.yaml' | 'default';
 
-/** An agent as a person asked for it; the runtime finds its program. */
+/** An agent to use in a run. */
 export interface AgentChoice {
+  /** The name by which tasks, limits and halts refer to it. */
   readonly name: string;
-  /** `claude`, `claude --model haiku`, `recorded:dir`, `sh:./fix.sh {task}` or `./fix.sh {task}`. */
+  /** A value of `--agent`: `claude`, `claude --model haiku`, `recorded:dir`, `sh:./fix.sh {task}` or `./fix.sh {task}`. */
   readonly spec: string;
+  /** Additional arguments for its program. */
   readonly args: readonly string[];
+  /** Names of additional environment variables that it receives. */
   readonly passEnv: readonly string[];
+  /** Time limit of one attempt in milliseconds; null for the default of 30 minutes. */
   readonly timeoutMs: number | null;
-  /** Declared price of one attempt in micro-units. */
+  /** Declared price of one attempt in millionths of a USD; null if there is none. */
   readonly attemptPrice: number | null;
-  /** What a halt may name to stop it, besides `agent/<name>`. */
+  /** Halt scopes that stop it, in addition to `agent/<name>`. */
   readonly scopes?: readonly string[];
-  /** For `model:<provider>/<name>`; null = the usual. */
+  /** Settings of a `model:<provider>/<name>` agent; null selects the default. Prices are in millionths of a USD per million tokens. */
   readonly model?: {
     readonly baseUrl: string | null;
     /** Name of the variable that holds the key. */
@@ -109,59 +118,77 @@ export interface AgentChoice {
   };
 }
 
+/** A check to run instead of the detected ones. */
 export interface CheckChoice {
-  /** The command when null. */
+  /** Its name in output; null uses the command. */
   readonly name: string | null;
+  /** A shell command. It passes if it exits with 0. */
   readonly command: string;
+  /** Its working directory, relative to the top of the repository. */
   readonly directory: string;
-  /** Found out from the command when null. */
+  /** Whether it runs tests, reports findings or builds; null infers this from the command. */
   readonly kind: work.CheckSpec['kind'] | null;
+  /** Time limit in milliseconds; null for the default. */
   readonly timeoutMs: number | null;
   /** Glob of the JUnit XML reports that it writes. */
   readonly junit?: string;
-  /** `--check`, `skein.yaml checks`. */
+  /** Where it was configured, as shown in the plan: `--check`, `skein.yaml checks`. */
   readonly source: string;
 }
 
-/** What the person asked for, after flags, environment and file were merged. Null = the runtime decides. */
+/** The input of `Fleet.prepare`. Null selects the default. `skein.yaml` and the `SKEIN_MAX_*` variables are not read. */
 export interface RunRequest {
-  /** Where `skein` was called; task files and recordings are relative to it. */
+  /** The directory that task files and recordings are relative to. */
   readonly cwd: string;
+  /** Path of a task file, `-` for standard input, or null. */
   readonly tasksFile: string | null;
+  /** Additional tasks, one per string. */
   readonly messages: readonly string[];
+  /** The agents that work on the tasks. */
   readonly agents: readonly AgentChoice[];
-  /** Agents that skein.yaml defines but nobody asked for: a task may name them, the plan says so, none is started. */
+  /** Names of agents that are configured but not selected. They only improve error messages. */
   readonly agentsDefined: readonly string[];
+  /** The checks to run; null detects them. */
   readonly checks: readonly CheckChoice[] | null;
+  /** A shell command that prepares each fresh clone; null detects it. */
   readonly setup: string | null;
-  /** What a halt may name to stop all of it. */
+  /** Halt scopes that stop the whole run. */
   readonly scopes?: readonly string[];
+  /** Maximum number of concurrent agents. Default: as many as the cores and free memory allow. */
   readonly agentsMax: number | null;
+  /** Maximum number of concurrent checks. Default: half the cores. */
   readonly checksMax: number | null;
+  /** Failed attempts after which a task is given up. Default: 3. */
   readonly attemptsMax: number | null;
+  /** Time limit of each session in milliseconds. Default: 10 minutes. */
   readonly wallTimeMs: number | null;
+  /** Cost limit in millionths of a USD. Default: 20 USD of reported cost. */
   readonly costMax: number | null;
-  /** For all runs of this repository within 24 hours. */
+  /** Cost limit of all runs of this repository within 24 hours, in millionths of a USD. Default: none. */
   readonly costDayMax?: number | null;
+  /** Limits on tokens, memory, processes and files, as with `--limit`. */
   readonly allowances?: Allowances;
-  /** Others that agents may run on: `build1:app`, or a command that ends in `skein worker`. */
+  /** Remote workers: `build1:app`, or a command that ends in `skein worker`. */
   readonly machines?: readonly string[];
+  /** Names of additional environment variables that agents and checks receive. */
   readonly passEnv: readonly string[];
   /** Kinds of change that land without review. */
   readonly allow?: readonly work.ReviewKind[];
   /** An agent that compares each diff with its task and can hold it for review. */
   readonly reviewer?: AgentChoice;
+  /** Hidden paths, ignored files and local services that the sandbox grants. */
   readonly access?: work.Access;
   /** Template for the messages of landed commits. */
   readonly commitMessage?: string;
-  /** False only when the person said `--no-sandbox`. */
+  /** False runs agents and checks without a sandbox, like `--no-sandbox`. */
   readonly sandbox: boolean;
-  /** Start nothing with less than a full sandbox. */
+  /** True fails unless a full sandbox is available. Default: false. */
   readonly sandboxRequired?: boolean;
-  /** `types`, `codemod rules/x.yaml`; empty = what the repository asks for by itself, where no tasks were given. */
+  /** Goals such as `types` or `codemod rules/x.yaml`. Without goals and tasks, the default goals of `packs` run. */
   readonly goals: readonly string[];
-  /** The person allowed to run changed copies of the code outside a full sandbox. */
+  /** True allows mutation testing outside a full sandbox. */
   readonly mutants: boolean;
+  /** The goal packs that define the names in `goals`. */
   readonly packs: readonly GoalPack[];
 }
 
@@ -199,39 +226,45 @@ export interface PlannedCommand {
   readonly source: string;
 }
 
-/** Everything decided, nothing started: what `skein plan` shows and `skein run` goes on with. */
+/** A planned run that has not started: what `skein plan` shows and `Fleet.start` takes. */
 export interface Prepared {
-  /** Complete except for the run's number, which is taken when it starts. */
+  /** Everything that defines the run except its number and branch, which it gets when it starts. */
   readonly spec: Omit<work.RunSpec, 'run' | 'branch'>;
-  /** As in `RunRequest`; the run gets what is left of it when it starts. */
+  /** The daily cost limit of the request. The run gets what is left of it when it starts. */
   readonly costDayMax?: number;
-  /** As in `RunRequest`. */
+  /** The remote workers of the request. */
   readonly machines?: readonly string[];
+  /** Task order, critical path and time estimates. */
   readonly plan: PlanView;
+  /** Every command that the run would start. */
   readonly commands: readonly PlannedCommand[];
-  /** Agent programs on PATH that were not asked for. */
+  /** Agent programs on PATH that were not selected. */
   readonly agentsFound: readonly { readonly name: string; readonly command: string }[];
-  /** Things worth knowing: a dirty tree, checks without tests, a smaller sandbox than hoped. */
+  /** Warnings, such as uncommitted changes, checks without tests or a reduced sandbox. */
   readonly notes: readonly string[];
-  /** Checks that would run if something were there: what is missing, and what to type. In the notes too. */
+  /** Detected checks that cannot run, each with its cause and remedy. They also appear in `notes`. */
   readonly unavailable: readonly { readonly check: string; readonly cause: string; readonly todo: string }[];
 }
 
-/** A decision about a task whose change needs review. */
+/** A decision about a held change. */
 export interface ReviewDecision {
+  /** The id of the held task. */
   readonly task: string;
+  /** Whether to approve or reject the change. */
   readonly decision: 'approve' | 'reject';
   /** Required for a rejection: the next attempt receives it. */
   readonly comment?: string;
-  /** The commit that was reviewed, or at least its first 7 digits. The decision is refused if the task holds another one. */
+  /** The commit that was reviewed, or at least its first 7 digits. The decision fails if the task holds another one. */
   readonly change?: string;
 }
 
+/** Options of `Fleet.land`. */
 export interface LandOptions {
   /** False skips the repository's commit hooks, like `git commit --no-verify`. Default: true. */
   readonly hooks?: boolean;
 }
 
+/** Options of `Fleet.publish`. */
 export interface PublishOptions {
   /** The remote to push to. Default: the one that the run's base branch pushes to. */
   readonly remote?: string;
@@ -239,33 +272,43 @@ export interface PublishOptions {
   readonly base?: string;
 }
 
+/** The result of `Fleet.land`. */
 export interface LandReport {
+  /** The branch that was moved, such as `main`. */
   readonly branch: string;
+  /** How the commits reached it; `already there` if nothing had to move. */
   readonly how: 'fast-forward' | 'rebase' | 'already there';
+  /** The branch's commit before landing. */
   readonly from: string;
+  /** The branch's commit after landing. */
   readonly to: string;
+  /** Ids of the tasks that were landed. */
   readonly tasks: readonly string[];
+  /** Results of the checks on the landed tree. */
   readonly verdicts: readonly work.VerdictSummary[];
-  /** What else happened: commits were signed, hooks ran or were skipped. */
+  /** Whether commits were signed, and whether hooks ran or were skipped. */
   readonly notes?: readonly string[];
 }
 
-/** What a run's ledger says about itself. */
+/** The result of verifying a ledger. */
 export interface LedgerReport {
+  /** True if there are no findings. */
   readonly sound: boolean;
+  /** The number of entries. */
   readonly entries: number;
+  /** The number of entries whose body was erased. */
   readonly erased: number;
-  /** Which bodies are gone, and the entry that says so. */
+  /** Which bodies were erased, and the entry that records each erasure. */
   readonly erasures: readonly string[];
   /** Merkle root of all entries, 64 hexadecimal digits. */
   readonly root: string;
-  /** Entries up to here are signed by the run's host. */
+  /** The number of entries that the host's signature covers. */
   readonly signed: number;
   /** The newest checkpoint that verifies, as a signed note. */
   readonly checkpoint: string | null;
-  /** What a witness outside of the run countersigned last; null where none did. */
+  /** The witness's latest countersignature; null if there is none. */
   readonly witnessed: { readonly by: string; readonly size: number; readonly at: number } | null;
-  /** Which key spoke for whom and when, proven by the ledger itself. */
+  /** The signing keys recorded in the ledger, with their members and periods of validity. */
   readonly keys: readonly {
     readonly member: string;
     readonly id: string;
@@ -273,6 +316,7 @@ export interface LedgerReport {
     readonly until: number | null;
     readonly revokedFrom: number | null;
   }[];
+  /** The problems found, each with the index of its entry. */
   readonly findings: readonly { readonly index: number; readonly problem: string; readonly detail: string }[];
 }
 

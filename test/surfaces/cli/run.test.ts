@@ -91,6 +91,15 @@ describe('skein run on a terminal', () => {
     );
   });
 
+  test.each([
+    [0, [expect.stringContaining('largely unchecked')]],
+    [3, []],
+  ])('warns of unchecked changes only if no test passed at the start (%i passed)', async (passed, notes) => {
+    const baseline = { ...view([]).run.baseline!, verdicts: [verdict({ status: 'red', passed, failed: 1 })] };
+    const { out } = await whole(RUN, { tty: 'none', last: view([task('parse', 'fix the parser')], { baseline }) });
+    expect(JSON.parse(out).notes).toEqual(notes);
+  });
+
   test('a report that cannot be written or made is a note and fails nothing', async () => {
     const full = { kind: 'missing', what: 'the disk is full', details: [], next: '' } as const;
     const unwritten = await whole(RUN, { tty: 'none', fleet: { keepReport: async () => ({ ok: false, problem: full }) } });

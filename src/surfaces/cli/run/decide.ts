@@ -81,8 +81,10 @@ function nextOf({ run, tasks, endedAt }: RunSummary): string[] {
   const has = (...states: readonly string[]): boolean => tasks.some(({ state }) => states.includes(state));
   const review = has('held') ? [`skein review ${run}`] : [];
   if (endedAt === null) return [...review, `skein status ${run}`];
-  if (has('ready', 'queued', 'open') || (!has('held') && has('waiting'))) return [...review, `skein resume ${run}`];
-  return review.length > 0 ? review : [`skein land ${run}`];
+  if (has('ready', 'queued') || (!has('held') && has('waiting'))) return [...review, `skein resume ${run}`];
+  const retry = has('open') ? [`skein resume ${run}`] : [];
+  const land = has('held') || (has('open') && !has('landed')) ? [] : [`skein land ${run}`];
+  return [...review, ...retry, ...land];
 }
 
 function resultLines(decision: ReviewDecision['decision'], task: RunSummary['tasks'][number], style: Style): string[] {

@@ -139,7 +139,7 @@ export function newsLines(news: Exclude<RunNews, { kind: 'progress' }>, style: S
     ...(verdict.status === 'timed-out' && counts.length > 0 ? ['timed out'] : []),
     ...(good ? [time] : []),
   ].join(', ');
-  const cause = verdict.cause === '' ? '' : `: ${clean(verdict.cause)}`;
+  const cause = verdict.cause === '' ? '' : ` (${clean(verdict.cause)})`;
   const line = clip(style, `${symbol(style, good ? 'landed' : 'refused')} baseline: ${clean(verdict.check)}  ${said}${cause}`, style.width);
   return [style.paint(good ? 'dim' : verdict.status === 'unavailable' ? 'plain' : 'alarm', line)];
 }

@@ -46,8 +46,14 @@ export function pullRequestText(summary: RunSummary): { title: string; body: str
     ),
   );
   if (refused.length > 0) body.push('', '## Rejected attempts', '');
-  for (const { task, attempt, violation, more } of refused.slice(0, LISTED_MAX))
-    body.push(`- ${cell(task.id)} by ${cell(attempt.agent)}: ${violation.rule}: ${cell(violation.detail.slice(0, 300))}${more}`);
+  const distinct = new Set(
+    refused.map(
+      ({ task, attempt, violation, more }) =>
+        `- ${cell(task.id)} by ${cell(attempt.agent)}: ${violation.rule}: ${cell(violation.detail.slice(0, 300))}${more}`,
+    ),
+  );
+  body.push(...[...distinct].slice(0, LISTED_MAX));
+  if (distinct.size > LISTED_MAX) body.push(`- and ${distinct.size - LISTED_MAX} more`);
   const open = summary.tasks.filter((task) => task.state !== 'landed');
   if (open.length > 0) body.push('', `Not included: ${open.map((task) => cell(task.id)).join(', ')}`);
   body.push('', `Cost: ${costText(summary.cost)}. Sandbox: ${summary.sandbox}. Only the checks listed above were run.`);

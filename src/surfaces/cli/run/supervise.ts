@@ -165,9 +165,10 @@ export async function superviseRun(
   return summary.exit.code as ExitCode;
 }
 
-/** A run whose checks were all red or absent at the start lands what nobody looked at; its owner has to hear that first. */
+/** Warns when changes landed although no check, and no single test, passed at the start: nothing could have regressed. */
 function unguarded({ run }: RunView): string[] {
-  if (run.baseline === null || run.landed === 0 || run.baseline.verdicts.some((verdict) => verdict.status === 'green')) return [];
+  if (run.baseline === null || run.landed === 0) return [];
+  if (run.baseline.verdicts.some(({ status, passed }) => status === 'green' || passed > 0)) return [];
   const why = run.baseline.verdicts.length === 0 ? 'no check was found' : 'no check passed at the start';
   return [`${why}, so the landed changes are largely unchecked; review them before you use them`];
 }

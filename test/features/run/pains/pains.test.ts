@@ -116,13 +116,13 @@ describe('what fleets of agents do to people elsewhere', () => {
     for (const line of readFileSync(log, 'utf8').trim().split('\n')) most = Math.max(most, (now += line === '+' ? 1 : -1));
     expect([now, most <= 3]).toEqual([0, true]);
     expect(of('eat').detail).toMatch(
-      /^the agent on task eat used .* MB of memory, and 300 MB .* --limit each\.memory=600M --yes goes on$/,
+      /^the agent on task eat used .* MB of memory, and 300 MB .* --limit each\.memory=600M --yes$/,
     );
     expect(of('fork').detail).toMatch(
-      / processes, and 40 is the limit for each attempt: .* --limit each\.processes=80 --yes goes on$/,
+      / processes, and 40 is the limit for each attempt; continue with .* --limit each\.processes=80 --yes$/,
     );
     expect(of('open').detail).toMatch(
-      / open files, and 800 is the limit for each attempt: .* --limit each\.files=1600 --yes goes on$/,
+      / open files, and 800 is the limit for each attempt; continue with .* --limit each\.files=1600 --yes$/,
     );
     expect(exitOf(view, { failOnOpen: false, interrupted: false }).code).not.toBe(0);
     const watch = new AlertWatch();
@@ -133,7 +133,7 @@ describe('what fleets of agents do to people elsewhere', () => {
 
   it('crewAIInc/crewAI#6414, agents that go in circles and spend: here both end by themselves, without any setting', async () => {
     const { of, view } = await badDay();
-    expect(of('circle').detail).toBe('the agent was ended because it kept repeating the same steps');
+    expect(of('circle').detail).toBe('the agent was stopped because it kept repeating the same steps');
     expect(of('spend').detail).toMatch(/used 36 M tokens, and 30 M is the limit for each attempt/);
     expect(view.run.used!.claude!.tokens).toBeLessThan(300e6);
   });
