@@ -20,8 +20,8 @@ const [workflow, steps] = [...text.matchAll(/^```yaml\n(.*?)^```/gms)].map(([, y
 
 function flagsOf(step: Step | undefined): (name: string) => string | null {
   const [command = ''] = (step?.run ?? '').split(' > ');
-  const [npx, program, verb, ...args] = command.split(' ');
-  expect([npx, program, verb]).toEqual(['npx', 'skein', 'run']);
+  const [program, verb, ...args] = command.split(' ');
+  expect([program, verb]).toEqual(['skein', 'run']);
   const parsed = parseFlags('run', args, RUN, 1);
   if (!parsed.ok) throw new Error(parsed.problem.what);
   return (name) => parsed.value.text(name) ?? parsed.value.all(name)[0] ?? null;
