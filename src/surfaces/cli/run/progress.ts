@@ -140,7 +140,11 @@ export function newsLines(news: Exclude<RunNews, { kind: 'progress' }>, style: S
     ...(good ? [time] : []),
   ].join(', ');
   const cause = verdict.cause === '' ? '' : ` (${clean(verdict.cause)})`;
-  const line = clip(style, `${symbol(style, good ? 'landed' : 'refused')} baseline: ${clean(verdict.check)}  ${said}${cause}`, style.width);
+  const line = clip(
+    style,
+    `${symbol(style, good ? 'landed' : 'refused')} baseline: ${clean(verdict.check)}  ${said}${cause}`,
+    style.width,
+  );
   return [style.paint(good ? 'dim' : verdict.status === 'unavailable' ? 'plain' : 'alarm', line)];
 }
 

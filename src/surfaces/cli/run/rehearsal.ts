@@ -92,7 +92,9 @@ export function rehearsalLines(rehearsal: RehearsalDocument, style: Style): stri
       'assumed',
       `an attempt takes ${formatDuration(model.attemptMs)} unless its task has an estimate, and p90 is ${model.spread} times that; ` +
         `${percent(model.refusedShare)} are rejected by the checks, ${percent(model.failedShare)} end without a change; ` +
-        (gate.checks === 0 ? 'no checks; ' : `the checks of one landing take ${formatDuration(gate.ms)} (${gate.measured} of ${gate.checks} measured, the others ${formatDuration(model.checkMs)}); `) +
+        (gate.checks === 0
+          ? 'no checks; '
+          : `the checks of one landing take ${formatDuration(gate.ms)} (${gate.measured} of ${gate.checks} measured, the others ${formatDuration(model.checkMs)}); `) +
         `no conflicts; seed ${model.seed}`,
     ],
   ];

@@ -152,7 +152,10 @@ function refusedPart(tasks: readonly Task[], style: Style): string[] {
     rejectionsOf(task, style).flatMap(({ first, last, agent, why }) => {
       const later = task.state === 'landed' ? style.paint('dim', ' (landed later)') : '';
       const which = first === last ? `attempt ${first}` : `attempts ${first}-${last}`;
-      return [`  ${style.paint('alarm', symbol(style, 'refused'))} ${clean(task.id)}  ${which} by ${clean(agent)}${later}`, ...why];
+      return [
+        `  ${style.paint('alarm', symbol(style, 'refused'))} ${clean(task.id)}  ${which} by ${clean(agent)}${later}`,
+        ...why,
+      ];
     }),
   );
   return ['', title(style, 'rejected', plural(count, 'attempt')), ...lines];
