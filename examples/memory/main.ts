@@ -1,6 +1,6 @@
 /**
- * Three agents on three hosts learn about a harbour. Two of them are offline and measure different depths; when they are back,
- * everybody sees both figures, a person decides, and all three know. Real hosts with stores, keys and sockets of their own; no model.
+ * Three agents on three hosts share a memory. Two go offline and record different values for one fact. After they reconnect,
+ * every host shows the conflict, and one resolution reaches all three. Uses real hosts and no model.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,11 +11,11 @@ const home = mkdtempSync(join(tmpdir(), 'skein-harbour-'));
 const AGENTS = ['ann', 'ben', 'cleo'] as const;
 type Name = (typeof AGENTS)[number];
 
-const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const open = (name: Name, peers: 'machine' | 'none'): Promise<Memory> =>
   openMemory({ home, host: name, agent: `agent:memory/${name}`, peers });
 
-/** Waits until all see the same in the harbour, and `enough` is true of it. */
+/** Waits until all replicas have the same texts in the scope and `enough` accepts them. */
 async function together(all: readonly Memory[], scope: string, enough: (texts: readonly string[]) => boolean): Promise<void> {
   const seen = (each: Memory): readonly string[] =>
     each
@@ -29,19 +29,19 @@ async function together(all: readonly Memory[], scope: string, enough: (texts: r
     // oxlint-disable-next-line no-await-in-loop -- they talk meanwhile
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
-  throw new Error('the three did not come to the same');
+  throw new Error('the three replicas did not converge');
 }
 
-say('ann founds the harbour federation; ben and cleo join it from hosts of their own');
+print('ann creates the harbour federation; ben and cleo join it from their own hosts');
 let [ann, ben, cleo] = [await open('ann', 'machine'), await open('ben', 'machine'), await open('cleo', 'machine')];
 const { id, scope } = await ann.federate('harbour', ['agent:memory/ben', 'agent:memory/cleo']);
 await ben.join(id, ann.identity.address);
 await cleo.join(id, ann.identity.address);
 await ann.learn({ text: 'quay 4 is closed in easterly wind', scope });
 await together([ann, ben, cleo], scope, (texts) => texts.length === 1);
-say('  all three know: quay 4 is closed in easterly wind');
+print('  all three know: quay 4 is closed in easterly wind');
 
-say('\nann and ben go offline, and each measures the depth at quay 4');
+print('\nann and ben go offline, and each measures the depth at quay 4');
 await ann.close();
 await ben.close();
 ann = await open('ann', 'none');
@@ -49,21 +49,21 @@ ben = await open('ben', 'none');
 const depth = { subject: 'depth at quay 4', relation: 'is', scope } as const;
 await ann.learn({ ...depth, object: '7 m', text: 'sounded at low tide', confidence: 900 });
 await ben.learn({ ...depth, object: '5 m', text: 'read from the old chart', confidence: 600 });
-say('  ann: 7 m, sounded at low tide          ben: 5 m, read from the old chart');
+print('  ann: 7 m, sounded at low tide          ben: 5 m, read from the old chart');
 await ann.close();
 await ben.close();
 
-say('\nboth are back; nobody lost anything, and the contradiction is the same on every host');
+print('\nboth are back online: nothing was lost, and every host shows the same conflict');
 ann = await open('ann', 'machine');
 ben = await open('ben', 'machine');
 await together([ann, ben, cleo], scope, (texts) => texts.length === 3);
 const [conflict] = await cleo.conflicts();
-if (conflict === undefined) throw new Error('two depths at one quay are a conflict');
-say(`  ◆ ${conflict.about}`);
+if (conflict === undefined) throw new Error('expected a conflict about the depth');
+print(`  ◆ ${conflict.about}`);
 for (const [i, side] of conflict.sides.entries())
-  say(`    ${i + 1}  ${side.text}  (${side.author.split('/')[1]}, ${side.confidence / 10} % sure)`);
+  print(`    ${i + 1}  ${side.text}  (${side.author.split('/')[1]}, ${side.confidence / 10} % confidence)`);
 
-say('\na person asks cleo, and believes who was there');
+print('\nan operator resolves the conflict on the third host, in favour of the measurement');
 await cleo.resolve(conflict.id, { side: conflict.sides.findIndex(({ author }) => author.endsWith('/ann')) });
 await together([ann, ben, cleo], scope, (texts) => texts.length === 2);
 for (const [name, each] of [
@@ -73,8 +73,8 @@ for (const [name, each] of [
 ] as const) {
   // oxlint-disable-next-line no-await-in-loop -- one after another, to be read
   const { found } = await each.recall({ text: 'depth quay 4', scopes: [scope], limit: 1 });
-  say(`  ${name.padEnd(5)} ${found[0]!.text}  (${found[0]!.why})`);
+  print(`  ${name.padEnd(5)} ${found[0]!.text}  (${found[0]!.why})`);
 }
 for (const each of [ann, ben, cleo]) await each.close();
 rmSync(home, { recursive: true, force: true });
-say('\nThe same in your repository: skein memory learn, sync, conflicts, resolve.');
+print('\nTry it in your repository: skein memory learn, sync, conflicts, resolve.');

@@ -26,10 +26,10 @@ export function eigenTrust(
   epsilon = 1e-9,
   roundsMax = 1000,
 ): Float64Array {
-  assert(restart > 0 && restart <= 1, `a restart of ${restart} is no share above 0`);
+  assert(restart > 0 && restart <= 1, `invalid restart probability ${restart}: it must be a share above 0`);
   let before = 0;
   for (let i = 0; i < peers; i++) before += pretrust[i]!;
-  assert(before > 0, 'somebody has to be trusted beforehand, or a group that praises itself takes all');
+  assert(before > 0, 'at least one agent must be pre-trusted, or a colluding group could gain all the trust');
   const start = Float64Array.from({ length: peers }, (_, i) => pretrust[i]! / before);
   const given = new Float64Array(peers);
   const counts = (k: number): boolean => from[k] !== to[k] && value[k]! > 0;

@@ -20,7 +20,7 @@ describe('a relay that is not trusted', () => {
     const [laptop, desktop, server] = ['laptop', 'desktop', 'server'].map((name) => temporary(name)) as [string, string, string];
     const card = (home: string): string => skein(home, 'card')['card'] as string;
     skein(laptop, 'learn', 'my own matter: plankton'); // of the person, and not for the relay
-    skein(laptop, 'seal', 'reef', '--member', card(desktop), '--relay', card(server));
+    skein(laptop, 'encrypt', 'reef', '--member', card(desktop), '--relay', card(server));
     skein(laptop, 'learn', 'the anemone is at quay 4', '--scope', 'reef', '--fact', 'anemone = quay 4');
     expect(skein(laptop, 'sync', server)).toMatchObject({ scopes: [{ outcome: 'clean' }, { outcome: 'clean' }] });
     skein(desktop, 'sync', server);
@@ -32,7 +32,7 @@ describe('a relay that is not trusted', () => {
     skein(laptop, 'revoke', card(desktop), '--scope', 'reef');
     skein(laptop, 'learn', 'the urchin is for nobody else', '--scope', 'reef');
     skein(laptop, 'sync', server);
-    expect(() => skein(desktop, 'sync', server)).toThrow('not for this host');
+    expect(() => skein(desktop, 'sync', server)).toThrow('does not share it with this host');
     expect(JSON.stringify(skein(desktop, 'recall', 'urchin'))).not.toContain('for nobody else');
     const sealed = (skein(server, 'scopes')['scopes'] as { name: string }[]).find(({ name }) => name.startsWith('collective/'));
     expect(sealed).toMatchObject({ sealed: true, readable: false, engrams: 0 });

@@ -26,13 +26,14 @@ export function memoryTable({ index, similar, onConflict, register }: MemoryNeed
     [CONFLICT_ACTIVITY]: async (conflict: memory.Conflict) => (await onConflict?.(conflict)) ?? null,
     [DISCOVER_ACTIVITY]: async ({ domain }: { readonly domain: string }) => {
       const records = await dns.resolveTxt(domain).catch((cause: Error) => {
-        throw new ActivityError(`${domain} names no host: ${cause.message}`, { retryable: true, cause });
+        throw new ActivityError(`DNS discovery found no host for ${domain}: ${cause.message}`, { retryable: true, cause });
       });
       return records.flatMap((parts) => DNS_RECORD.exec(parts.join(''))?.[1] ?? []);
     },
     [REGISTER_ACTIVITY]: async ({ key, value }: { readonly key: string; readonly value: string | null }) => {
       const shared = await register();
-      if (shared === null) throw new ActivityError('this host shares no register: open it with its peers', { retryable: true });
+      if (shared === null)
+        throw new ActivityError('this host has no shared coordination store: open it with peers: "machine"', { retryable: true });
       const held = await asked<Registered>((done) => shared.read(key, done));
       if ((held === null) === (value === null)) return held === null ? null : held.value;
       const swapped = await asked<Swapped>((done) => shared.swap(key, held?.revision ?? 0, value, done));

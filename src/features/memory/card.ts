@@ -14,7 +14,7 @@ export function cardText({ agent, host, key, box }: Card): string {
   return `${agent}@${host}+${short(key)}${short(box)}`;
 }
 
-/** Null where the word is no card. */
+/** Parses a card, as printed by `skein memory card` or `Memory.card`. Returns null if the text is not a card. */
 export function readCard(word: string): Card | null {
   const [, agent = '', host = '', key = '', box = ''] = FORM.exec(word) ?? [];
   const long = (text: string): string => hex(Buffer.from(text, 'base64url'));

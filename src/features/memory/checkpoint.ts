@@ -6,23 +6,25 @@ import { canonicalJson, type Json } from '../../kernel/index.ts';
 import { MemoryRoom } from './core/index.ts';
 import type { Effects } from '../../ports/index.ts';
 import { openCrypto } from '../../runtime/embedded/index.ts';
-import { committedRecords, memoryIdentity, type MemoryPlan } from './open.ts';
+import { committedRecords } from './maintenance.ts';
+import { memoryIdentity } from './keys.ts';
+import type { MemoryOptions } from './options.ts';
 
 /** other-frontier: one of the two knows operations that the other one does not. */
 export type Compared = 'same' | 'other-state' | 'other-frontier' | 'forged';
 
 /** Null where there is no such scope. */
-export async function memoryCheckpoint(plan: MemoryPlan, scope: string): Promise<string | null> {
+export async function memoryCheckpoint(plan: MemoryOptions, scope: string): Promise<string | null> {
   const made = (await loaded(plan)).query({ ask: 'checkpoint', scope });
   return made instanceof Uint8Array ? Buffer.from(made).toString('base64url') : null;
 }
 
-export async function compareWithCheckpoint(plan: MemoryPlan, scope: string, word: string): Promise<Compared | null> {
+export async function compareWithCheckpoint(plan: MemoryOptions, scope: string, word: string): Promise<Compared | null> {
   const of = new Uint8Array(Buffer.from(word, 'base64url'));
   return (await loaded(plan)).query({ ask: 'checkpoint', scope, of }) as Compared | null;
 }
 
-async function loaded(plan: MemoryPlan): Promise<MemoryRoom> {
+async function loaded(plan: MemoryOptions): Promise<MemoryRoom> {
   const { address: host, keys, secret } = await memoryIdentity(plan);
   const { crypto } = await openCrypto();
   const room = new MemoryRoom({ crypto, keys, host, secret });

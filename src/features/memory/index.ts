@@ -1,23 +1,12 @@
 /** Shared agent memory: learning, recall, sharing and sync. */
-export {
-  AUTHOR,
-  Memory,
-  dropScope,
-  forgetMemory,
-  isOfAnother,
-  type MemoryIdentity,
-  memoryIdentity,
-  type MemoryPlan,
-  MemoryRefused,
-  type MemoryStats,
-  openMemory,
-  personAgent,
-  type Placing,
-  rekeyMemory,
-  type Sharing,
-  sharing,
-  committedRecords,
-} from './open.ts';
+export { AUTHOR, type MemoryIdentity, memoryIdentity } from './keys.ts';
+export { Memory, type MemoryStats, type Placing } from './client.ts';
+export { openMemory } from './open.ts';
+export { type Sharing, sharing } from './sharing.ts';
+export { dropScope, forgetMemory, rekeyMemory, committedRecords } from './maintenance.ts';
+export { isOfAnother, personAgent } from './names.ts';
+export { MemoryRefused } from './errors.ts';
+export type { MemoryOptions, MemoryPlan } from './options.ts';
 export { hasMemory, MEMORY_REALM } from './location.ts';
 export { type Card, readCard } from './card.ts';
 export { compareWithCheckpoint, memoryCheckpoint } from './checkpoint.ts';

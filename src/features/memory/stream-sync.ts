@@ -14,17 +14,13 @@ import type { Bus, Membership, Receive } from '../../ports/index.ts';
 import type { PeerState } from './core/index.ts';
 import { type Envelope, makeEnvelope, readCloudEvent, writeCloudEvent } from '../../protocol/index.ts';
 import { inProcessBus } from '../../runtime/embedded/index.ts';
-import {
-  agentOf,
-  type Memory,
-  memoryIdentity,
-  type MemoryPlan,
-  MemoryRefused,
-  type Met,
-  openMemory,
-  shareSecret,
-  type Sharing,
-} from './open.ts';
+import { agentOf } from './names.ts';
+import type { Memory } from './client.ts';
+import { openMemory } from './open.ts';
+import type { Met, Sharing } from './sharing.ts';
+import { memoryIdentity, shareSecret } from './keys.ts';
+import { MemoryRefused } from './errors.ts';
+import type { MemoryOptions } from './options.ts';
 
 const PROTOCOL = 'skein-memory/5';
 const GREETING_BYTES_MAX = 65_536;
@@ -58,11 +54,14 @@ export interface ByteStream {
   readonly writable: Writable;
 }
 
-/** Makes scopes equal with whoever is at the other end. `asks` ends the stream, `serves` waits until it ends. `settles` may decide
- *  what the two contradict each other in; where it does, the other one hears it too. */
+/**
+ * Syncs a memory, which must not be open, with the peer at the other end of a stream. One end `asks` and ends the stream; the
+ * other `serves`. `settles` may resolve conflicts and returns whether it did. The peer is not authenticated: secure the
+ * transport.
+ */
 export async function syncOverStream(
   stream: ByteStream,
-  plan: MemoryPlan,
+  plan: MemoryOptions,
   scopes: readonly string[] | Sharing,
   role: 'asks' | 'serves',
   settles: (opened: Memory) => Promise<boolean> = async () => false,
@@ -78,13 +77,13 @@ export async function syncOverStream(
     secret: hex(identity.secret),
   };
   stream.writable.write(`${JSON.stringify(own)}\n`);
-  const other = (await within(line.greeting, 'said nothing')) as Greeting;
+  const other = (await within(line.greeting, 'did not respond')) as Greeting;
   if (other.protocol !== PROTOCOL)
-    throw new Error(`the other end speaks ${other.protocol}, not ${PROTOCOL}: bring both to one version`);
-  if (other.address === identity.address) throw new Error('it is the same memory');
+    throw new Error(`the peer uses protocol ${other.protocol}, not ${PROTOCOL}: install the same Skein version on both sides`);
+  if (other.address === identity.address) throw new Error('the peer is this same memory, or a copy of its directory');
   const mine: Wishes = typeof scopes === 'function' ? scopes(other) : { scopes, only: false };
   stream.writable.write(`${JSON.stringify(mine)}\n`);
-  const theirs = (await within(line.wishes, 'did not say what it has')) as Wishes;
+  const theirs = (await within(line.wishes, 'did not list its scopes')) as Wishes;
   if (other.secret < own.secret) shareSecret(plan.home, other.secret); // both end up with the smaller one
   const opened = await openMemory({ ...plan, bus: streamBus(line, identity.address, other.address) });
   try {
@@ -212,7 +211,7 @@ class Line {
     let rest: Uint8Array = new Uint8Array(0);
     let said = 0;
     const over = (): void => {
-      const error = new Error('the other end closed the line');
+      const error = new Error('the peer closed the connection');
       for (const each of [...lines, ready]) each.reject(error);
       ended.resolve();
     };
@@ -228,7 +227,7 @@ class Line {
           lines[said]!.resolve(JSON.parse(Buffer.from(rest.subarray(0, end)).toString()) as unknown);
         } catch {
           const words = Buffer.from(rest.subarray(0, 200)).toString().trim();
-          lines[said]!.reject(new Error(`the other end is no memory of skein; it said: ${words}`));
+          lines[said]!.reject(new Error(`the peer is not a Skein memory; it sent: ${words}`));
           return void readable.destroy();
         }
         rest = rest.subarray(end + 1);
@@ -277,7 +276,7 @@ function readLength(bytes: Uint8Array): readonly [number, number] {
 const EVENT = 0x7b; // what a CloudEvent begins with, and no message of a session
 
 /** A bus on which the peer is one address more. */
-function streamBus(line: Line, own: string, peer: string): NonNullable<MemoryPlan['bus']> {
+function streamBus(line: Line, own: string, peer: string): NonNullable<MemoryOptions['bus']> {
   const inner: Bus & Membership = inProcessBus({ now: () => Date.now(), onUndelivered: () => {} });
   const isAt = (name: string, host: string): boolean => name === host || name.startsWith(`${host}/`);
   line.onMessage = (bytes) => {
@@ -312,7 +311,7 @@ function streamBus(line: Line, own: string, peer: string): NonNullable<MemoryPla
 async function within<T>(promise: Promise<T>, what: string): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`the other end ${what} within ${PATIENCE_MS / 1000} s`)), PATIENCE_MS);
+    timer = setTimeout(() => reject(new Error(`the peer ${what} within ${PATIENCE_MS / 1000} s`)), PATIENCE_MS);
   });
   try {
     return await Promise.race([promise, late]);

@@ -28,7 +28,7 @@ it('an agent learns, experiences, attends, corrects, refines, checks, puts away 
   expect(await found('the shop has an outage', skills)).toEqual(['restart the server']);
 
   const shared = await opened.promote(port, 'universal');
-  await expect(opened.verify(shared, true, 'asked myself')).rejects.toThrow('somebody else has to check it');
+  await expect(opened.verify(shared, true, 'asked myself')).rejects.toThrow('another agent must verify it');
   await opened.archive(shared);
   expect(await found('port', { scopes: ['universal'], archived: true })).toHaveLength(1);
   expect(await found('port', { scopes: ['universal'] })).toEqual([]);

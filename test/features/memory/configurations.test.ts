@@ -75,10 +75,10 @@ describe('a scope of several hosts', () => {
     const other = all.find((each) => each !== writer)!;
     // Held is in its log; what follows from it is worked out in steps.
     expect((await until(() => said(other, 'the disk is full'))).id).toBe(id);
-    await expect(other.learn({ text: 'x' })).rejects.toThrow('is written on');
+    await expect(other.learn({ text: 'x' })).rejects.toThrow('send writes to that host');
     const elsewhere = identities.map((each) => ({ ...each, region: 'us' }));
     expect(await writer.replicate('agent/ann', elsewhere, placing)).toMatchObject({ ok: false, reason: 'region' });
-    await expect(writer.federate('far', [], undefined, { region: 'us' })).rejects.toThrow('would stay in us');
+    await expect(writer.federate('far', [], undefined, { region: 'us' })).rejects.toThrow('would be restricted to region us');
   });
 });
 
@@ -122,7 +122,7 @@ describe('a federation of agents', () => {
     const [offer] = await until(async () => (await ben.offers()).length > 0 && ben.offers());
     await ben.accept(offer!, 300);
     expect(said(ben, 'ask [redacted] for the key')).toMatchObject({ status: 'reported', authority: 300, author: ben.agent });
-    await expect(ann.share([secret], 'agent:memory/dan')).rejects.toThrow('nobody here knows where agent:memory/dan is');
+    await expect(ann.share([secret], 'agent:memory/dan')).rejects.toThrow('the host of agent:memory/dan is unknown');
   });
 });
 

@@ -130,7 +130,7 @@ describe('memories in two places', () => {
     await here.close();
     const refused = {
       outcome: 'refused',
-      detail: expect.stringMatching(/^agent\/ann\S* stays in eu, and .* in no region$/) as string,
+      detail: expect.stringMatching(/^agent\/ann\S* is restricted to region eu, but .* in no region$/) as string,
     };
     for (const [asks, serves] of [
       [a, b],

@@ -35,7 +35,7 @@ describe('a second run of the same kind of work', () => {
     const memory = await openMemory({ home: join(top, '.skein') });
     const { found } = await memory.recall({ text: 'slow', scopes: ['agent/skein'] });
     await memory.close();
-    expect(found[0]!.text).toMatch(/^writer finished "write the slow one" at once, in \d/);
+    expect(found[0]!.text).toMatch(/^writer finished "write the slow one" without a rejection, in \d/);
     expect((await planned()).tasks[0]!.title, 'from memory, without the records of the run').toBe('write the slow one');
 
     await forgetRuns(top);

@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { type Card, type Memory, type MemoryPlan, openMemory, rekeyMemory, sharing } from '../../../src/index.ts';
 import { memory } from '../../../src/contracts/index.ts';
-import { memoryIdentity, personAgent } from '../../../src/features/memory/open.ts';
+import { memoryIdentity } from '../../../src/features/memory/keys.ts';
+import { personAgent } from '../../../src/features/memory/names.ts';
 import { hex, utf8 } from '../../../src/kernel/index.ts';
 import { openCrypto, verifyLedger } from '../../../src/runtime/embedded/index.ts';
 import { temporary } from '../run/repositories.ts';
@@ -145,7 +146,7 @@ describe('a sealed memory', () => {
     const before = readFileSync(keysIn(home));
     await rekeyMemory({ home, passphrase: 'one' }, 'two');
     expect(readFileSync(keysIn(home)).equals(before)).toBe(false);
-    await expect(openMemory({ home, passphrase: 'one' })).rejects.toThrow('another master key');
+    await expect(openMemory({ home, passphrase: 'one' })).rejects.toThrow('encrypted with a different key');
     await expect(openMemory({ home })).rejects.toThrow('set SKEIN_MEMORY_KEY');
     opened = await openMemory({ home, passphrase: 'two' });
     expect(texts()).toEqual(['the urchin is at quay 5']);

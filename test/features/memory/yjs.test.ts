@@ -101,7 +101,7 @@ describe('a document of a memory', () => {
     await write(b, id, 0, 'water, ');
     const { yjs: _, ...without } = b;
     const careless = await openMemory(without);
-    await expect(careless.write(id, new Uint8Array(2))).rejects.toThrow('open its memory with yjs');
+    await expect(careless.write(id, new Uint8Array(2))).rejects.toThrow('pass the yjs option');
     await careless.close();
     await meet(a, b, [['agent/ann'], []]);
     expect([await read(a, id), await read(b, id)]).toEqual(['water, a rope, a lamp', 'water, a rope, a lamp']);

@@ -5,9 +5,14 @@
  */
 import type { Json } from '../../../kernel/index.ts';
 import { LargeMap } from '../../../structures/index.ts';
-import { DOT_LOG, type LocalDot } from './fold.ts';
+import { DOT_LOG, type LocalDot } from './live-record.ts';
 import type { Log } from './log.ts';
-import type { Scope } from './scope.ts';
+
+/** The part of a scope that a backlog is restored from. */
+interface FoldedScope {
+  readonly fold: { records(): Iterable<LocalDot>; recordOf(dot: LocalDot): LocalDot };
+  logOf(tag: string): Log | null;
+}
 
 const LOGS_MAX = 4096; // of one mark; where more moved, all is looked at again
 
@@ -73,7 +78,7 @@ export class Backlog {
   }
 
   /** After a crash: what the mark is about. */
-  restore(mark: Json, scope: Scope): void {
+  restore(mark: Json, scope: FoldedScope): void {
     if (mark === 'all') return this.noteAll(scope.fold.records());
     for (const [tag, from] of Object.entries(mark as Readonly<Record<string, number>>)) {
       const log = scope.logOf(tag);

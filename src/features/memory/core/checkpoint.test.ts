@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { cheapCrypto, pull, Replica } from '../../../../test/fixtures/memory-replica.ts';
-import { checkRecord, compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint, proveRecord } from './checkpoint.ts';
+import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
 
 const NOW = 1_800_000_000_000;
 
@@ -25,19 +25,7 @@ describe('a checkpoint', () => {
     expect(compareCheckpoint(a.scope, checkpoint)).toBe('other-frontier');
   });
 
-  it('proves single records to who holds nothing else, and no record that is not in it', () => {
-    const { crypto, a } = three();
-    const checkpoint = makeCheckpoint(a.scope, a.keys);
-    const { hash } = a.scope;
-    for (let sequence = 0; sequence < 13; sequence++) {
-      const record = a.scope.localOf({ author: a.keys.publicKey, epoch: 0, sequence })!;
-      const proof = proveRecord(a.scope, record)!;
-      expect(checkRecord(hash, checkpoint, proof, crypto)).toBe(true);
-      const bent = proof.bytes.slice();
-      bent[bent.length - 1]! ^= 1;
-      expect(checkRecord(hash, checkpoint, { ...proof, bytes: bent }, crypto)).toBe(false);
-    }
-    expect(proveRecord(a.scope, a.scope.localOf({ author: a.keys.publicKey, epoch: 0, sequence: 99 })!)).toBe(null);
+  it('rejects bytes that are not a checkpoint', () => {
     expect(decodeCheckpoint(new Uint8Array(9))).toBe(null);
   });
 });

@@ -1,19 +1,11 @@
 /**
  * A signed statement of what a scope is at a frontier: a Merkle root over its records, sorted. A replica at the same frontier can
- * say whether it folded the same, and show a single record to who holds the root only. 64-bit digests find a difference; this one
- * rules it out.
+ * say whether it folded the same. 64-bit digests find a difference; this one rules it out.
  */
 import { concat, equalBytes, utf8 } from '../../../kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../protocol/index.ts';
-import {
-  checkInclusion,
-  inclusionPath,
-  type MerkleHash,
-  merkleLeaf,
-  merkleNode,
-  MerkleRange,
-} from '../../../structures/index.ts';
-import { dotOf, type KeptRecord, type LocalDot } from './fold.ts';
+import { type MerkleHash, merkleLeaf, MerkleRange } from '../../../structures/index.ts';
+import { dotOf, type KeptRecord, type LocalDot } from './live-record.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';
 import { AUTHOR_BYTES } from './operation.ts';
 import { frontier } from './reconcile.ts';
@@ -89,38 +81,6 @@ export function compareCheckpoint(scope: Scope, checkpoint: Checkpoint): 'same' 
   if (!equalBytes(frontierHash(scope), checkpoint.frontier)) return 'other-frontier';
   const range = rangeOf(scope);
   return range.size === checkpoint.records && equalBytes(range.root(), checkpoint.root) ? 'same' : 'other-state';
-}
-
-export interface RecordProof {
-  readonly bytes: Uint8Array;
-  readonly index: number;
-  readonly path: readonly Uint8Array[];
-}
-
-/** That a record is in the state that a checkpoint of this frontier names; null where nothing of it is live. */
-export function proveRecord(scope: Scope, record: LocalDot): RecordProof | null {
-  const hash = hashOf(scope.options.crypto);
-  const records = sortedRecords(scope);
-  const index = records.indexOf(record);
-  if (index === -1) return null;
-  const levels: Uint8Array[][] = [records.map((each) => merkleLeaf(recordBytes(scope, each), hash))];
-  for (let below = levels[0]!; below.length > 1;) {
-    const nodes: Uint8Array[] = [];
-    for (let i = 0; i + 1 < below.length; i += 2) nodes.push(merkleNode(below[i]!, below[i + 1]!, hash));
-    levels.push(nodes);
-    below = nodes;
-  }
-  const path = inclusionPath(index, records.length, (level, at) => levels[level]![at]!, hash);
-  return { bytes: recordBytes(scope, record), index, path };
-}
-
-/** For who holds the checkpoint and nothing else. Never throws. */
-export function checkRecord(scopeHash: Uint8Array, checkpoint: Checkpoint, proof: RecordProof, primitives: Crypto): boolean {
-  if (!isSigned(scopeHash, checkpoint, primitives)) return false;
-  const { index, path } = proof;
-  const hash = hashOf(primitives);
-  const leaf = merkleLeaf(proof.bytes, hash);
-  return checkInclusion({ index, size: checkpoint.records, leaf, root: checkpoint.root, path }, hash).ok;
 }
 
 export function encodeCheckpoint({ frontier: at, root, records, author, signature }: Checkpoint): Uint8Array {

@@ -65,11 +65,13 @@ export const DEFAULTS: MemoryConfig = {
 
 /** Why a room cannot be made with this, or null. */
 export function configProblem({ defaultScopes, conflicts, quorum, voters, arbiter }: MemoryConfig): string | null {
-  if (!defaultScopes.instant.startsWith('instance')) return 'instant memories are always of their instance';
+  if (!defaultScopes.instant.startsWith('instance')) return 'defaultScopes.instant must be an instance scope';
   for (const scope of Object.values(defaultScopes)) {
-    if (!memory.LearnIntent.check({ text: 'x', scope })) return `there is no scope ${scope}`;
+    if (!memory.LearnIntent.check({ text: 'x', scope })) return `defaultScopes has an invalid scope name: ${scope}`;
   }
-  if (quorum < 1 || quorum > Math.max(1, voters.length)) return `${quorum} of ${voters.length} voters cannot agree`;
-  if (arbiter === 'ledger' && voters.length > 1) return 'several voters need the register: their ledgers have no common order';
+  if (quorum < 1 || quorum > Math.max(1, voters.length))
+    return `a quorum of ${quorum} is impossible with ${voters.length} voters`;
+  if (arbiter === 'ledger' && voters.length > 1)
+    return 'several voters require arbiter: "register", because their ledgers have no common order';
   return rulesProblem(conflicts);
 }

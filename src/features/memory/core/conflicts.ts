@@ -28,13 +28,13 @@ const SIDES_MAX = 16;
 /** Why these rules cannot be used, or null. */
 export function rulesProblem(rules: Readonly<Record<string, unknown>>): string | null {
   for (const [kind, rule] of Object.entries(rules)) {
-    if (!(memory.CONFLICT_KINDS as readonly string[]).includes(kind)) return `there is no conflict of the kind ${kind}`;
+    if (!(memory.CONFLICT_KINDS as readonly string[]).includes(kind)) return `unknown conflict kind ${kind}`;
     if (rule === 'local' || rule === 'remote') {
-      return `${kind}: take-${rule} as a rule lets every replica keep its own answer for ever; say it about one conflict, or use newest`;
+      return `${kind}: ${rule} cannot be a rule, because replicas would never converge; use it to resolve a single conflict, or use newest`;
     }
     const known = ['newest', 'highest-confidence', 'merge', 'fork', 'escalate'].includes(rule as string);
     if (!known && typeof (rule as { custom?: unknown } | null)?.custom !== 'function')
-      return `${kind}: there is no rule ${String(rule)}`;
+      return `${kind}: unknown rule ${String(rule)}`;
   }
   return null;
 }

@@ -42,7 +42,7 @@ export class Consolidation implements Part {
     if (!mayWrite(speaker, name, this.#scopes.settings(name))) return no('denied', `${speaker.name} may not write to ${name}`);
     const denied = this.#engrams.rights.refusal(heard, name);
     if (denied !== null) return denied;
-    if (this.#scopes.get(name) === null) return no('not-found', `there is nothing in ${name}`);
+    if (this.#scopes.get(name) === null) return no('not-found', `scope ${name} is empty`);
     const key = `${this.name}/${name}`;
     if (!this.#jobs.has(key)) {
       const turn = { at: heard as Turn };

@@ -14,7 +14,7 @@
  */
 import { assert } from '../../../kernel/index.ts';
 import { LargeMap } from '../../../structures/index.ts';
-import { dotOf, type LocalDot } from './fold.ts';
+import { dotOf, type LocalDot } from './live-record.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';
 import { type Log, type Mark, type Rows, SIGNATURE_BYTES, use } from './log.ts';
 import { AUTHOR_BYTES, EPOCH_MAX, KINDS, OperationReader, SEQUENCE_MAX } from './operation.ts';
@@ -181,7 +181,7 @@ export class Cut {
 /** What of a log stands for the operations that were cut. */
 export function writeCut(to: ByteWriter, scope: Scope, log: Log): void {
   const [mark] = log.marks;
-  assert(log.base > 0 && mark?.length === log.base, 'a log that was not cut has nothing to say about it');
+  assert(log.base > 0 && mark?.length === log.base, 'the log has not been compacted');
   to.raw(log.name.author);
   for (const number of [log.name.epoch, log.base]) to.whole(number);
   to.raw(mark.chain);

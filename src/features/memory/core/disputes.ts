@@ -154,9 +154,10 @@ export class Disputes implements Part {
     const conflict = this.#open.get(id);
     const settings = conflict === undefined ? null : this.#scopes.settings(conflict.scope);
     if (conflict === undefined || !mayRead(speaker, conflict.scope, settings!)) {
-      return no('not-found', `there is no open conflict ${id}: it was resolved, or is not for ${speaker.name}`);
+      return no('not-found', `there is no open conflict ${id}: it was resolved, or ${speaker.name} may not read it`);
     }
-    if (!mayWrite(speaker, conflict.scope, settings!)) return no('denied', `${speaker.name} only reads ${conflict.scope}`);
+    if (!mayWrite(speaker, conflict.scope, settings!))
+      return no('denied', `${speaker.name} has read-only access to ${conflict.scope}`);
     const denied = this.#rights.refusal(heard, conflict.scope);
     if (denied !== null) return denied;
     return this.#resolve(conflict, verdict, speaker.name, heard);
@@ -166,7 +167,7 @@ export class Disputes implements Part {
   #resolve(conflict: memory.Conflict, verdict: memory.Verdict, by: string, { now, out }: Turn): memory.MemoryAnswer {
     const scope = this.#scopes.use(conflict.scope, out);
     const found = [...scope.conflicts()].find(({ id }) => id === conflict.id);
-    if (found === undefined) return no('not-found', `conflict ${conflict.id} was resolved meanwhile`);
+    if (found === undefined) return no('not-found', `conflict ${conflict.id} has already been resolved`);
     const taken = takenSide(found, verdict, this.#own);
     const engrams = new Set(found.sides.map(({ engram }) => engram));
     const [first] = engrams;
@@ -174,7 +175,7 @@ export class Disputes implements Part {
     const merges = 'text' in verdict || ('take' in verdict && verdict.take === 'merge');
     if (taken === null && !merges) {
       if (!('take' in verdict) || verdict.take !== 'both') {
-        return no('invalid', `conflict ${conflict.id} has no such side: it has ${found.sides.length}, counted from 0`);
+        return no('invalid', `conflict ${conflict.id} has no such side: it has ${found.sides.length}, numbered from 0`);
       }
       // Said in the scope itself, so that no other replica asks again.
       for (const id of engrams) scope.change(id, [{ field: 'kept', add: found.id }], now);
@@ -247,7 +248,7 @@ const OBJECT_CHARS_MAX = 200; // as in its contract
 const SIDE_CHARS_MAX = 2048; // sixteen of them fit a record, whatever JSON makes of their characters
 
 function questionOf({ about, sides }: memory.Conflict, said: string | null, until: Millis): memory.Conflict['question'] {
-  const text = said ?? `${sides.length} memories contradict each other about ${about}. Which one holds?`;
+  const text = said ?? `${sides.length} memories contradict each other about ${about}. Which one is correct?`;
   return {
     text: text.slice(0, 2048),
     options: sides.length === 2 ? ['Local', 'Remote', 'Both'] : ['Newest', 'Merge', 'Both'],

@@ -198,7 +198,7 @@ export class ScopeLogs {
       chunk.parts,
       (part, value) => put(this.#partOf(log, chunk, part), value),
     );
-    assert(chunk.parts <= PARTS_MAX, `a segment of ${segment.bytes.length} bytes cannot be stored: sign more often`);
+    assert(chunk.parts <= PARTS_MAX, `a segment of ${segment.bytes.length} bytes is too large to store: sign more often`);
   }
 
   #chunksOf(log: Log): Chunk[] {

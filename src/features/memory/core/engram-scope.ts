@@ -31,7 +31,7 @@ import {
   standingOf,
   statementOf,
 } from './engram.ts';
-import { DOT_LOG, type LocalDot } from './fold.ts';
+import { DOT_LOG, type LocalDot } from './live-record.ts';
 import { SUPERSEDES_MAX } from './operation.ts';
 import type { Scope } from './scope.ts';
 import type { Value } from './value.ts';

@@ -5,7 +5,7 @@
  */
 import { memory } from '../../../contracts/index.ts';
 import { base64, canonicalJson, hex, sha256Hex, utf8 } from '../../../kernel/index.ts';
-import { DOT_LOG, type LocalDot } from './fold.ts';
+import { DOT_LOG, type LocalDot } from './live-record.ts';
 import { FIELD_DELETED } from './operation.ts';
 import type { Scope } from './scope.ts';
 import type { FieldTerms } from './terms.ts';

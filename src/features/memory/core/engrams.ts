@@ -145,27 +145,30 @@ export class Engrams implements Part {
     const denied = this.rights.refusal(heard, name);
     if (denied !== null) return denied;
     const writer = settings.primary ? this.#writerOf(name, now) : this.#host;
-    if (writer === null) return no('unavailable', `it is not settled yet which host writes ${name}: say it again in a moment`);
-    if (writer !== this.#host) return no('unavailable', `${name} is written on ${writer}: say it there`);
+    if (writer === null) return no('unavailable', `no primary has been chosen for ${name} yet: retry shortly`);
+    if (writer !== this.#host) return no('unavailable', `the primary of ${name} is ${writer}: send writes to that host`);
     if (settings.region === null || settings.region === this.#config.region) return null;
     out.audit({ kind: 'decision', body: { memory: 'region-refused', scope: name, region: settings.region, by: speaker.name } });
-    return no('region', `${name} stays in ${settings.region}, and this host is in ${this.#config.region ?? 'no region'}`);
+    return no(
+      'region',
+      `${name} is restricted to region ${settings.region}, but this host is in ${this.#config.region ?? 'no region'}`,
+    );
   }
 
   /** What is said, with who says it and the authority that its sources leave it. */
   #draft(said: Said, speaker: Speaker): EngramDraft | (memory.MemoryAnswer & { readonly ok: false }) {
     if (said.status === 'verified') {
-      return no('invalid', 'nobody verifies what he says himself: somebody else does, by memory.intent.verify.v1');
+      return no('invalid', 'an agent cannot mark its own memory as verified: another agent must call verify()');
     }
     const authorities: number[] = [];
     for (const id of said.sources ?? []) {
       const authority = this.#open(id, speaker)?.authorityOf(id) ?? null;
-      if (authority === null) return no('not-found', `source ${id} is not here, or not for ${speaker.name}`);
+      if (authority === null) return no('not-found', `source ${id} does not exist, or ${speaker.name} may not read it`);
       authorities.push(authority);
     }
     const { document: text, ...plain } = said;
     const document = text === undefined ? undefined : fromBase64(text);
-    if (document === null) return no('invalid', 'the document is no base 64');
+    if (document === null) return no('invalid', 'the document is not valid base64');
     return {
       ...plain,
       ...(document === undefined ? {} : { document }),
@@ -191,17 +194,17 @@ export class Engrams implements Part {
   #change(id: string, heard: Heard, write: (scope: EngramScope, draft: EngramDraft) => Written, said: Said): memory.MemoryAnswer {
     const { speaker, out } = heard;
     const known = this.readable(id, speaker);
-    if (known === null) return no('not-found', `there is no memory ${id} for ${speaker.name}`);
+    if (known === null) return no('not-found', `there is no memory ${id} that ${speaker.name} may read`);
     if (isVerdict(said.relation) || (isVerdict(known.relation) && Object.keys(said).length > 0)) return no('invalid', VERDICTS);
     const { name } = this.#scopes.of(id)!;
     const refused = this.#refuse(speaker, name, heard);
     if (refused !== null) return refused;
     if (this.#scopes.of(id)!.permissionOf(id) === 'read' && Object.keys(said).length > 0) {
-      return no('denied', `${id} was shared to be read: learn what you know yourself, with it as a source`);
+      return no('denied', `${id} was shared read-only: learn a new memory that lists it in sources`);
     }
     // Who cannot merge would put his own in the place of all others.
     if (said.document !== undefined && !this.#scopes.folds(YJS)) {
-      return no('invalid', 'this host cannot merge documents: open its memory with yjs');
+      return no('invalid', 'this host cannot merge documents: pass the yjs option to openMemory');
     }
     const draft = this.#draft(said, speaker);
     if ('ok' in draft) return draft;
@@ -213,9 +216,9 @@ export class Engrams implements Part {
   #own(id: string, heard: Heard, write: (scope: EngramScope) => Written): memory.MemoryAnswer {
     const { speaker } = heard;
     const engram = this.readable(id, speaker);
-    if (engram === null) return no('not-found', `there is no memory ${id} for ${speaker.name}`);
+    if (engram === null) return no('not-found', `there is no memory ${id} that ${speaker.name} may read`);
     if (!this.#owns(engram, speaker)) {
-      return no('denied', `${id} is of ${engram.author}: say what you know instead, or ask a leader`);
+      return no('denied', `${id} belongs to ${engram.author}: learn your own version, or ask a federation leader`);
     }
     return this.#change(id, heard, write, {});
   }
@@ -283,22 +286,22 @@ export class Engrams implements Part {
   /** A copy with its origin, never a move: logs and rights belong to a scope. */
   #promote({ id, scope }: Data<typeof memory.PromoteIntent>, heard: Heard): memory.MemoryAnswer {
     const from = this.readable(id, heard.speaker);
-    if (from === null) return no('not-found', `there is no memory ${id} for ${heard.speaker.name}`);
+    if (from === null) return no('not-found', `there is no memory ${id} that ${heard.speaker.name} may read`);
     const denied = this.rights.refusal(heard, from.scope);
     if (denied !== null) return denied;
     const to = wholeName(scope, heard.speaker);
-    if (isLocal(to)) return no('invalid', 'a memory is promoted to a wider scope, not into an instance');
+    if (isLocal(to)) return no('invalid', 'a memory cannot be promoted to an instance scope: choose a wider scope');
     const region = this.#scopes.settings(from.scope).region;
     if (region !== null && this.#scopes.settings(to).region !== region) {
       heard.out.audit({ kind: 'decision', body: { memory: 'region-refused', id, scope: to, region, by: heard.speaker.name } });
-      return no('region', `${id} stays in ${region}, and ${to} may be held elsewhere`);
+      return no('region', `${id} is restricted to region ${region}, but ${to} may be replicated outside it`);
     }
     return this.learn(heard, to, copyOf(from));
   }
 
   #refine({ skill, ...said }: Data<typeof memory.RefineIntent>, heard: Heard): memory.MemoryAnswer {
     const before = this.readable(skill, heard.speaker);
-    if (before?.type !== 'procedural') return no('not-found', `there is no skill ${skill} for ${heard.speaker.name}`);
+    if (before?.type !== 'procedural') return no('not-found', `there is no skill ${skill} that ${heard.speaker.name} may read`);
     const first = this.#scopes.of(skill)!.firstOf(skill);
     const { subject, relation, object, tags } = before;
     const what = { subject, relation, object, tags, ...said, type: 'procedural', refines: [skill, first] } as const;
@@ -309,8 +312,8 @@ export class Engrams implements Part {
   #verify({ id, holds, check }: Data<typeof memory.VerifyIntent>, heard: Heard): memory.MemoryAnswer {
     const { speaker, now, out } = heard;
     const claim = this.readable(id, speaker);
-    if (claim === null) return no('not-found', `there is no memory ${id} for ${speaker.name}`);
-    if (claim.author === speaker.name) return no('denied', `${id} is your own: somebody else has to check it`);
+    if (claim === null) return no('not-found', `there is no memory ${id} that ${speaker.name} may read`);
+    if (claim.author === speaker.name) return no('denied', `${id} is your own memory: another agent must verify it`);
     const relation = holds ? TRUST_HOLDS : TRUST_FAILS;
     const verdict = { type: 'semantic', text: check, subject: claim.author, relation, object: id } as const;
     const answer = this.#learn(heard, claim.scope, verdict);
@@ -326,7 +329,7 @@ export class Engrams implements Part {
 
 export const TRUST_HOLDS = 'trust:holds';
 export const TRUST_FAILS = 'trust:fails';
-const VERDICTS = 'whether something holds is said by memory.intent.verify.v1, of a memory that somebody else wrote';
+const VERDICTS = 'a verification cannot be written directly: call verify() on a memory of another agent';
 
 export function isVerdict(relation: string | null | undefined): boolean {
   return relation === TRUST_HOLDS || relation === TRUST_FAILS;

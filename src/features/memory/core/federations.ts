@@ -131,7 +131,7 @@ export class Federations implements Part {
   }
 
   #meet({ agent, host }: Data<typeof memory.MeetIntent>, { speaker, now, out }: Heard): memory.MemoryAnswer {
-    if (!speaker.operator) return no('denied', `${speaker.name} does not say where ${agent} is: an operator does`);
+    if (!speaker.operator) return no('denied', `${speaker.name} may not set the host of ${agent}: only an operator may`);
     const place = { host, at: now };
     this.#places.set(agent, place);
     out.put(PLACE_TABLE, agent, place);
@@ -244,11 +244,14 @@ export class Federations implements Part {
   ): memory.MemoryAnswer {
     const { speaker, out, now } = heard;
     const id = `${name}~${this.#key.slice(0, 16)}`;
-    if (this.#all.has(id)) return no('invalid', `${id} exists: govern it, or take another name`);
+    if (this.#all.has(id)) return no('invalid', `federation ${id} already exists: choose another name`);
     const denied = this.#syncs.rights.refusal(heard, `collective/${id}`);
     if (denied !== null) return denied;
     if (region !== null && region !== this.#config.region) {
-      return no('region', `${id} would stay in ${region}, and this host is in ${this.#config.region ?? 'no region'}`);
+      return no(
+        'region',
+        `${id} would be restricted to region ${region}, but this host is in ${this.#config.region ?? 'no region'}`,
+      );
     }
     this.#write(id, id, RULES, { trust, region, placing, ...(sealed === undefined ? {} : { sealed }) }, now, out);
     const founder = {
@@ -285,7 +288,11 @@ export class Federations implements Part {
       const payload = { domain: (discovery as { readonly domain: string }).domain };
       const kind = 'idempotent';
       turn.out.perform(key, { name: DISCOVER_ACTIVITY, kind, payload, fence: 1, attempt: 1, deadline: turn.now + 30_000 });
-    } else return no('invalid', `say via which host ${federation} can be joined, or set up discovery`);
+    } else
+      return no(
+        'invalid',
+        `cannot locate federation ${federation}: pass the founder's host address as via, or set config.discovery`,
+      );
     return { ok: true };
   }
 
@@ -295,7 +302,7 @@ export class Federations implements Part {
     for (const audience of asked) {
       out.send({ contract: memory.ApplyIntent, data: { federation, member }, audience, subject: federation });
     }
-    const reason = `nobody was found who leads ${federation}`.slice(0, 200);
+    const reason = `no host that leads ${federation} was found`.slice(0, 200);
     const none = { federation, agent: member.agent, accepted: false, reason, region: null };
     if (asked.length === 0) this.#notify(none, out);
   }
@@ -371,8 +378,8 @@ export class Federations implements Part {
   }
 
   #refusal(id: string, { agent, host, region }: memory.FederationMember, { envelope, out }: Heard): string | null {
-    if (!this.#leads(id)) return `${id} is not led here`;
-    if (host !== envelope.source) return `${envelope.source} cannot apply for ${host}`;
+    if (!this.#leads(id)) return `${id} is not led by this host`;
+    if (host !== envelope.source) return `${envelope.source} cannot request membership for ${host}`;
     const { standings, rules } = this.#all.get(id)!;
     const standing = standings.get(agent)?.standing;
     if (standing === undefined || 'former' in standing) return `${agent} is not invited`;
@@ -401,7 +408,7 @@ export class Federations implements Part {
     const { speaker, now, out } = heard;
     const leads = this.members(id).some(({ agent, role }) => agent === speaker.name && role === 'leader');
     if (!leads && !speaker.operator) return no('denied', `${speaker.name} does not lead ${id}`);
-    if (!this.#leads(id)) return no('unavailable', `${id} is led on the host of who founded it: say it there`);
+    if (!this.#leads(id)) return no('unavailable', `${id} can only be changed on its founder's host`);
     const denied = this.#syncs.rights.refusal(heard, `collective/${id}`);
     if (denied !== null) return denied;
     if ('trust' in change && !('invite' in change)) {
@@ -427,7 +434,7 @@ export class Federations implements Part {
       this.#write(id, `${member.agent} ${member.host}`, MEMBER, { member }, now, out);
       this.#dealTo(id, member, heard);
     } else if ('rekey' in change) {
-      if (this.#all.get(id)!.rules.sealed === undefined) return no('invalid', `${id} is not sealed: it has no key`);
+      if (this.#all.get(id)!.rules.sealed === undefined) return no('invalid', `${id} is not encrypted, so it has no key`);
       this.#rekey(id, this.members(id), heard);
     } else return this.#revoke(id, change.revoke, heard);
     return { ok: true, scope: `collective/${id}` };
@@ -437,11 +444,11 @@ export class Federations implements Part {
     const { speaker, envelope, out } = heard;
     const who = agent ?? speaker.name;
     const member = this.members(id).find((each) => each.agent === who);
-    if (member === undefined) return no('not-found', `${who} is not in ${id}`);
-    if (who !== speaker.name && member.host !== envelope.source) return no('denied', `${speaker.name} does not speak for ${who}`);
+    if (member === undefined) return no('not-found', `${who} is not a member of ${id}`);
+    if (who !== speaker.name && member.host !== envelope.source) return no('denied', `${speaker.name} may not act for ${who}`);
     if (this.#leads(id)) return this.#revoke(id, who, heard);
     const leader = this.members(id).find(({ key }) => id.endsWith(`~${key.slice(0, 16)}`));
-    if (leader === undefined) return no('unavailable', `nobody leads ${id}`);
+    if (leader === undefined) return no('unavailable', `${id} has no leader`);
     out.send({ contract: memory.LeaveIntent, data: { federation: id, agent: who }, audience: leader.host, subject: id });
     return { ok: true };
   }
@@ -450,9 +457,9 @@ export class Federations implements Part {
   #revoke(id: string, who: string, turn: Turn): memory.MemoryAnswer {
     const { now, out } = turn;
     const member = this.members(id).find((each) => each.agent === who || each.host === who);
-    if (member === undefined) return no('not-found', `${who} is not in ${id}`);
+    if (member === undefined) return no('not-found', `${who} is not a member of ${id}`);
     const { agent, host } = member;
-    if (member.key === this.#key) return no('invalid', `${who} leads ${id}, or speaks from the host that does`);
+    if (member.key === this.#key) return no('invalid', `${who} leads ${id}, or runs on the leader's host`);
     const logs = this.#scopes.get(`collective/${id}`)?.scope.logs.filter(({ name }) => hex(name.author) === member.key) ?? [];
     const cuts = Object.fromEntries(logs.map((log) => [log.name.epoch, log.signed]));
     const subject = this.#all.get(id)!.standings.has(`${agent} ${host}`) ? `${agent} ${host}` : agent;
@@ -495,7 +502,7 @@ export class Federations implements Part {
 
 function elsewhere(id: string, region: string, host: string, out: Turn['out']): string {
   out.audit({ kind: 'decision', body: { memory: 'region-refused', scope: `collective/${id}`, region, host } });
-  return `${id} stays in ${region}`;
+  return `${id} is restricted to region ${region}`;
 }
 
 function spokenAt(log: Log): Millis {

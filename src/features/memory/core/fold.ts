@@ -8,41 +8,8 @@ import { LargeMap, RibltSketch } from '../../../structures/index.ts';
 import type { Backlog } from './backlog.ts';
 import type { Log } from './log.ts';
 import { KINDS, OperationReader } from './operation.ts';
-
-/** A dot as one number: the scope's number of the log, times 2^32, plus the sequence. */
-export type LocalDot = number;
-
-export const DOT_LOG = 4_294_967_296;
+import { type LocalDot, DOT_LOG, dotOf, LiveRecord, type KeptRecord, type FoldedLog } from './live-record.ts';
 const ALL = 0xffff_ffff;
-
-export function dotOf(log: number, sequence: number): LocalDot {
-  return log * DOT_LOG + sequence;
-}
-
-const NOTHING: number[] = []; // never pushed to: see `lived`
-
-/** Two numbers to an operation: its dot and the mask of its items that are live. */
-export class LiveRecord {
-  live: number[] = NOTHING;
-  /** Superseded before they came: masks by dot. */
-  early: Map<LocalDot, number> | null = null;
-  /** Operations that only supersede: nobody ever speaks of them. */
-  bare: LocalDot[] | null = null;
-  low = 0;
-  high = 0;
-}
-
-/** A number where all that is known of a record is the operation that created it: the mask of its items. Most are so, and what is no object
- *  costs the garbage collector nothing. */
-export type KeptRecord = LiveRecord | number;
-
-/** How much of a log is folded, and to what. */
-export interface FoldedLog {
-  folded: number;
-  /** By the sequence of their creation, from the beginning of the log on; older ones and those to come. */
-  records: (KeptRecord | null)[];
-  early: Map<number, KeptRecord>;
-}
 
 export interface FoldRules {
   readonly logs: readonly Log[];

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { cheapCrypto, emptyScope, keysOf, TERMS, writerOf } from '../../../../test/fixtures/memory-replica.ts';
 import { concat, equalBytes, seededRandom, utf8 } from '../../../kernel/index.ts';
 import { RIBLT_CELL_BYTES } from '../../../structures/index.ts';
-import { dotOf } from './fold.ts';
+import { dotOf } from './live-record.ts';
 import { ByteWriter } from './lanes.ts';
 import { answer, headCells, takeDelta, wholeDelta } from './reconcile.ts';
 import type { Scope } from './scope.ts';
@@ -70,7 +70,7 @@ describe('a peer that means harm', () => {
       return to.taken();
     };
     expect(session.hear(heads(0, 8000), NOW).broken).toBe(null);
-    expect(session.hear(heads(8000, 8000), NOW).broken).toContain('more heads');
+    expect(session.hear(heads(8000, 8000), NOW).broken).toContain('more log heads');
     const long = new ByteWriter();
     for (const number of [1, 100_000]) long.whole(number);
     const named = concat(Uint8Array.of(5), long.taken(), new Uint8Array(100_000).fill(65));
@@ -89,7 +89,7 @@ describe('a peer that means harm', () => {
     expect([honest.length > 5, victim.logs.length]).toEqual([true, 100]);
     const head = concat(Uint8Array.of(8, 1, TERMS.name.length), utf8(TERMS.name), Uint8Array.of(1));
     const heard = new SyncSession(() => emptyScope(crypto)).hear(concat(head, wholeDelta(many)), NOW);
-    expect(heard).toMatchObject({ broken: 'its operations cannot be read', changed: [] });
+    expect(heard).toMatchObject({ broken: 'the operations from the peer are malformed', changed: [] });
   });
 
   it('gets a log once, however often it asks in one breath', () => {

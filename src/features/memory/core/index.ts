@@ -6,7 +6,7 @@ export { type Dot, type Held, type OpenedScope, openScope, Scope, type ScopeOpti
 export { type Change, type OpenedWriter, openWriter, ScopeWriter, type Written } from './writer.ts';
 export { type FieldKind, type FieldTerms, type ScopeTerms } from './terms.ts';
 export { type CustomFold, type FieldView, type LiveItem, type RecordView, SIBLINGS_MAX } from './view.ts';
-export type { LocalDot } from './fold.ts';
+export type { LocalDot } from './live-record.ts';
 export type { LogName } from './operation.ts';
 export type { Value } from './value.ts';
 export { type Heard, type SyncResult, SyncSession } from './session.ts';
@@ -26,13 +26,10 @@ export {
 } from './reconcile.ts';
 export {
   type Checkpoint,
-  checkRecord,
   compareCheckpoint,
   decodeCheckpoint,
   encodeCheckpoint,
   makeCheckpoint,
-  proveRecord,
-  type RecordProof,
   stateBytes,
 } from './checkpoint.ts';
 export { YJS } from './engram.ts';

@@ -8,7 +8,7 @@
  */
 import { assert, concat, equalBytes, hex, utf8 } from '../../../kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../protocol/index.ts';
-import type { FoldedLog, KeptRecord } from './fold.ts';
+import type { FoldedLog, KeptRecord } from './live-record.ts';
 import type { GroupKeys } from './group-keys.ts';
 import { ByteReader, type ByteWriter } from './lanes.ts';
 import { AUTHOR_BYTES, EPOCH_MAX, KINDS, type LogName, OperationReader, SEQUENCE_MAX } from './operation.ts';
@@ -214,7 +214,7 @@ export class Log implements FoldedLog {
       first ? (sequence === 0 ? 0 : -1) : this.counts[row - 1]!,
       Infinity,
     );
-    assert(whole, `operation ${sequence} of a log was kept although it cannot be read`);
+    assert(whole, `operation ${sequence} of a log is stored but unreadable`);
   }
 
   /** Puts a reader at the values of the operation that `read` has just read. False where they are sealed for others, or are none. */
@@ -240,7 +240,7 @@ export class Log implements FoldedLog {
   /** One's own operation, header first. Not sent before it is signed. */
   write(operation: Uint8Array, payload: number, stamp: { readonly ms: number; readonly count: number }): void {
     const { length } = this;
-    assert(length < SEQUENCE_MAX, 'a log is full: begin a new epoch');
+    assert(length < SEQUENCE_MAX, 'the log is full: start a new epoch');
     this.#reserve(1, operation.length);
     this.bytes.set(operation, this.end);
     const hash = this.#crypto.hash(operation.subarray(payload), spare);
@@ -625,7 +625,7 @@ const HEAD_DOMAIN = utf8('skein memory head 1');
 /** `scope`: the hash of its terms, 32 bytes. */
 export function firstOf(name: LogName, scope: Uint8Array, primitives: Crypto): Uint8Array {
   assert(name.author.length === AUTHOR_BYTES, `an author is a key of ${AUTHOR_BYTES} bytes, not ${name.author.length}`);
-  assert(name.epoch >= 0 && name.epoch <= EPOCH_MAX, `there is no epoch ${name.epoch}`);
+  assert(name.epoch >= 0 && name.epoch <= EPOCH_MAX, `invalid epoch ${name.epoch}`);
   const epoch = new Uint8Array(4);
   new DataView(epoch.buffer).setUint32(0, name.epoch);
   return primitives.hash(concat(LOG_DOMAIN, scope, name.author, epoch));

@@ -70,7 +70,7 @@ export class Recalls implements Part {
     const asked = this.#asked.get(key);
     if (asked === undefined) return;
     this.#asked.delete(key);
-    const gap = `what ${asked.request.after} stands for has not reached this host within ${PATIENCE / 1000} s`;
+    const gap = `memory ${asked.request.after} did not reach this host within ${PATIENCE / 1000} s`;
     this.#reply(asked, { found: [], gaps: [gap] }, out);
   }
 
@@ -80,8 +80,12 @@ export class Recalls implements Part {
     this.#asked.delete(key);
     if (outcome.status !== 'done' || !memory.RecalledEvent.check(outcome.value)) {
       const why =
-        outcome.status === 'done' ? 'its answer is none' : outcome.status === 'refused' ? outcome.refusal.detail : outcome.status;
-      this.#reply(asked, { found: [], gaps: [`memory could not be searched (${why}): ask again`] }, out);
+        outcome.status === 'done'
+          ? 'the index returned an invalid result'
+          : outcome.status === 'refused'
+            ? outcome.refusal.detail
+            : outcome.status;
+      this.#reply(asked, { found: [], gaps: [`the memory search failed (${why}): retry, or use a shorter query`] }, out);
       return;
     }
     const { speaker } = asked.heard;
@@ -91,7 +95,7 @@ export class Recalls implements Part {
 
   #ask(request: memory.RecallRequest, tokens: number | null, heard: Heard): memory.MemoryAnswer {
     const { ctx, out, now, speaker } = heard;
-    if (this.#asked.size >= ASKED_MAX) return no('unavailable', `${ASKED_MAX} questions are open: ask again in a moment`);
+    if (this.#asked.size >= ASKED_MAX) return no('unavailable', `${ASKED_MAX} searches are already in progress: retry shortly`);
     const scopes: string[] = [];
     const gaps: string[] = [];
     for (const scope of request.scopes?.map((each) => wholeName(each, speaker)) ?? this.#readable(speaker)) {
@@ -123,7 +127,7 @@ export class Recalls implements Part {
     const gaps: string[] = [];
     for (const scope of shared) {
       this.#replicas.barrier(scope, request.level!, PATIENCE, turn, (reached, held, of, then) => {
-        if (!reached) gaps.push(`${scope} was heard from ${held} of ${of} hosts only`);
+        if (!reached) gaps.push(`only ${held} of ${of} replicas of ${scope} responded`);
         left -= 1;
         if (left > 0 || !this.#asked.has(key)) return;
         if (gaps.length === 0) return this.#search(key, asked, then);

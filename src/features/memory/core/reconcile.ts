@@ -19,7 +19,7 @@
 import { RIBLT_CELL_BYTES } from '../../../structures/index.ts';
 import { ByteReader, ByteWriter, withWriter } from './lanes.ts';
 import { type Log, type LogRefusal, readSegment, type Segment, writeSegment } from './log.ts';
-import { DOT_LOG, dotOf } from './fold.ts';
+import { DOT_LOG, dotOf } from './live-record.ts';
 import { FORK_BYTES_MAX } from './fork.ts';
 import type { LogName } from './operation.ts';
 import type { Scope } from './scope.ts';

@@ -317,7 +317,7 @@ describe('a rule for conflicts', () => {
   it('is refused where every replica would keep its own answer for ever', () => {
     for (const rule of ['local', 'remote']) {
       const conflicts = { ...rules, value: rule as 'newest' };
-      expect(() => oneAgent(1, { conflicts })).toThrow(`take-${rule} as a rule lets every replica keep its own answer`);
+      expect(() => oneAgent(1, { conflicts })).toThrow(`${rule} cannot be a rule, because replicas would never converge`);
     }
   });
 });

@@ -12,7 +12,7 @@ import { isLocal, mayHold, mayRead } from './access.ts';
 import type { MemoryConfig } from './config.ts';
 import { Cut } from './cut.ts';
 import { dotOfId } from './engram.ts';
-import { DOT_LOG } from './fold.ts';
+import { DOT_LOG } from './live-record.ts';
 import { ByteReader, withWriter } from './lanes.ts';
 import type { Log } from './log.ts';
 import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
@@ -266,7 +266,7 @@ export class Replicas implements Part {
     const { speaker, envelope } = heard;
     const scope = this.#scopes.of(token);
     if (scope === null || !mayRead(speaker, scope.name, this.#scopes.settings(scope.name))) {
-      return no('not-found', `nothing is known of ${token} here`);
+      return no('not-found', `this host has no memory ${token}`);
     }
     const done: Barrier['done'] = (reached, held, of, { out }) => {
       const to = { audience: envelope.source, subject: envelope.subject, correlation: envelope.id };
@@ -500,7 +500,7 @@ export class Replicas implements Part {
     }
     for (const [key, count] of withheld) {
       const [who = '', scope = ''] = key.split(' ');
-      found.push({ kind: 'withheld', scope, who, what: `says that it holds ${count} more operations, and does not give them` });
+      found.push({ kind: 'withheld', scope, who, what: `reports ${count} more operations but has not sent them` });
     }
     for (const name of this.#scopes.names()) {
       const scope = this.#scopes.get(name)?.scope;
@@ -513,11 +513,11 @@ export class Replicas implements Part {
           kind: 'over-quota',
           scope: name,
           who: this.#nameOf(key, name),
-          what: 'wrote more than its quota: the rest is not taken',
+          what: 'exceeded its quota: further writes are rejected',
         });
       }
       for (const { name: log, frozenAt } of scope.forks.keys()) {
-        const what = `signed two histories: operation ${frozenAt} and what follows do not count`;
+        const what = `signed two histories: operation ${frozenAt} and all later ones are ignored`;
         found.push({ kind: 'forked', scope: name, who: this.#nameOf(hex(log.author), name), what });
       }
     }

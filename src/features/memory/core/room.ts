@@ -101,14 +101,14 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     crypto: primitives,
     keys,
     host,
-    secret = utf8('nobody else holds a scope'),
+    secret = utf8('no scope has another replica'),
     gate,
     config = {},
     folds = new Map(),
   }: MemoryOptions) {
     const full = { ...DEFAULTS, ...config };
     const problem = configProblem(full);
-    assert(problem === null, `memory cannot be set up so: ${problem}`);
+    assert(problem === null, `invalid memory configuration: ${problem}`);
     const ceiling = (author: string): number => full.ceilings[author] ?? 1000;
     const certified = certifier(full, keys.publicKey);
     const rules = { conflicts: full.conflicts, functional: new Set(full.functional), ceiling, certified };

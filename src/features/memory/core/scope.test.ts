@@ -257,7 +257,11 @@ describe('time in a scope', () => {
   it('is the hybrid clock: another timestamp source is refused with the reason', () => {
     const { crypto, scope } = world(1)[0]!;
     const opened = openScope({ ...TERMS, timestampSource: 'wall-clock' }, { ...scope.options, crypto });
-    expect(opened).toMatchObject({ ok: false, reason: 'terms', message: expect.stringContaining('puts an answer before') });
+    expect(opened).toMatchObject({
+      ok: false,
+      reason: 'terms',
+      message: expect.stringContaining('only hybrid-clock preserves causal order'),
+    });
   });
 
   it('holds an operation from too far ahead with all after it, and lets it count when its time comes', () => {

@@ -7,7 +7,8 @@
 import { assert, equalBytes, hex } from '../../../kernel/index.ts';
 import type { Crypto } from '../../../protocol/index.ts';
 import { type HybridClock, RibltSketch } from '../../../structures/index.ts';
-import { DOT_LOG, dotOf, Fold, type LocalDot, mixed } from './fold.ts';
+import { DOT_LOG, dotOf, type LocalDot } from './live-record.ts';
+import { Fold, mixed } from './fold.ts';
 import { checkFork, claimedFork, proveFork } from './fork.ts';
 import { GroupKeys } from './group-keys.ts';
 import { firstOf, Log, type LogRefusal, type Segment, segmentOffsets, tagOf, type Usage, use } from './log.ts';

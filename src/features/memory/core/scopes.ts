@@ -358,7 +358,7 @@ export class Scopes {
         return key === this.#own || mayAuthor(key, name, this.settings(name));
       },
     });
-    assert(opened.ok, `a scope of engrams cannot be opened: ${opened.ok ? '' : opened.message}`);
+    assert(opened.ok, `cannot open a memory scope: ${opened.ok ? '' : opened.message}`);
     const texts = new WeakMap<Uint8Array, string>(); // the same bytes with every operation of a log
     const speaker: ScopeRules['speaker'] = (key, named) => {
       const text = texts.get(key) ?? hex(key);

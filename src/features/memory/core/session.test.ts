@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { concat, equalBytes, seededRandom } from '../../../kernel/index.ts';
 import { cheapCrypto, emptyScope, keysOf, writerOf } from '../../../../test/fixtures/memory-replica.ts';
 import { stateBytes } from './checkpoint.ts';
-import { dotOf } from './fold.ts';
+import { dotOf } from './live-record.ts';
 import { type Scope, type SyncResult, SyncSession } from './index.ts';
 
 const NOW = 1_800_000_000_000;
@@ -215,7 +215,7 @@ describe('two replicas that talk', () => {
       }),
       { numRuns: 2000 },
     );
-    expect(line(scope, scope).sides[0].hear(Uint8Array.of(99), NOW).broken).toMatch('no message of type 99');
+    expect(line(scope, scope).sides[0].hear(Uint8Array.of(99), NOW).broken).toMatch('unknown message type 99');
   });
 
   it('greet each other, and measure the way', () => {
@@ -225,7 +225,7 @@ describe('two replicas that talk', () => {
     const pong = sides[1].hear(sides[0].ping(NOW), NOW + 3).send[0]!;
     expect(sides[0].hear(pong, NOW + 7).roundTrip).toBe(7);
     const other = (body: object) => concat(Uint8Array.of(0), new TextEncoder().encode(JSON.stringify(body)));
-    expect(sides[1].hear(other({ version: 9 }), NOW).broken).toContain('speaks version 9');
+    expect(sides[1].hear(other({ version: 9 }), NOW).broken).toContain('uses protocol version 9');
     expect(sides[1].hear(other({ version: 3, capabilities: ['heads'] }), NOW).broken).toContain('cannot');
   });
 });

@@ -195,7 +195,7 @@ export class SyncSession {
     const type = TYPES[from.byte()];
     let roundTrip: Millis | null = null;
     let broken: string | null = null;
-    if (type === undefined) broken = `there is no message of type ${bytes[0] ?? 'nothing'}`;
+    if (type === undefined) broken = `unknown message type ${bytes[0] ?? '(empty message)'}`;
     else if (type === 'ping') this.#out.push(concat(Uint8Array.of(TYPES.indexOf('pong')), bytes.subarray(1)));
     else if (type === 'pong') roundTrip = Math.max(0, now - from.whole());
     else if (type === 'unnamed') this.#nameAgain(now);
@@ -205,11 +205,11 @@ export class SyncSession {
       else broken = this.#about(name, type, from, now);
     } else {
       const body = parsed(bytes.subarray(1));
-      if (body === undefined) broken = `the text of ${type} cannot be read`;
+      if (body === undefined) broken = `a message of type ${type} has unreadable text`;
       else if (type === 'hello') broken = this.#welcome(body);
       else this.#audits = (body as { accepted?: readonly string[] } | null)?.accepted?.includes('states') === true;
     }
-    if (from.bad) broken ??= `a message of type ${type} ends too early`;
+    if (from.bad) broken ??= `a message of type ${type} is truncated`;
     return this.#heard(roundTrip, broken);
   }
 
@@ -222,7 +222,7 @@ export class SyncSession {
 
   #welcome(hello: Json): string | null {
     const { version = null, capabilities = null } = (hello ?? {}) as { version?: Json; capabilities?: Json };
-    if (version !== VERSION) return `the peer speaks version ${JSON.stringify(version)} of the protocol, this replica ${VERSION}`;
+    if (version !== VERSION) return `the peer uses protocol version ${JSON.stringify(version)}, but this replica uses ${VERSION}`;
     const accepted = CAPABILITIES.filter((each) => Array.isArray(capabilities) && capabilities.includes(each));
     if (!accepted.includes('heads') || !accepted.includes('suffix')) return 'the peer cannot compare heads or send suffixes';
     this.#audits = accepted.includes('states');
@@ -242,7 +242,8 @@ export class SyncSession {
     const scope = this.#scopes(name);
     const known = this.#exchanges.get(name);
     if (scope === null || type === 'refused') {
-      if (known !== undefined) this.#end(name, known, 'refused', 'the peer does not hold this scope, or not for this host');
+      if (known !== undefined)
+        this.#end(name, known, 'refused', 'the peer does not have this scope, or does not share it with this host');
       if (type !== 'refused') this.#send('refused', name);
       return null;
     }
@@ -257,7 +258,7 @@ export class SyncSession {
           it.still = it.theirs !== null && equalBytes(cell, it.theirs);
           it.theirs = cell;
         }
-        if (it.cells.length > scope.heads.cells * RIBLT_CELL_BYTES) return 'it shows more heads than a sketch has';
+        if (it.cells.length > scope.heads.cells * RIBLT_CELL_BYTES) return 'the peer sent more log heads than a sketch can hold';
         this.#compare(name, scope, it);
         return null;
       }
@@ -327,7 +328,7 @@ export class SyncSession {
 
   #request(name: string, it: Exchange, wants: Uint8Array): void {
     it.requests += 1;
-    if (it.requests > REQUESTS_MAX) return this.#end(name, it, 'unequal', 'the two ask each other and neither has it');
+    if (it.requests > REQUESTS_MAX) return this.#end(name, it, 'unequal', 'both replicas requested operations that neither has');
     it.before = it.received;
     this.#send('request', name, (to) => {
       to.whole(CREDIT_BYTES);
@@ -338,7 +339,7 @@ export class SyncSession {
   #respond(name: string, scope: Scope, it: Exchange, from: ByteReader): string | null {
     const credit = Math.min(CREDIT_BYTES, from.whole());
     const answered = answer(scope, from.rest(), credit);
-    if (!answered.ok) return 'what it requests cannot be read';
+    if (!answered.ok) return 'the request from the peer is malformed';
     const { pieces, operations } = cutDelta(answered.delta, PIECE_BYTES);
     it.sent += operations;
     const inTurn = answered.wants !== null && !answered.more;
@@ -360,7 +361,7 @@ export class SyncSession {
     it.received += taken.added;
     if (taken.added > 0 || taken.forked) this.#changed.add(name);
     it.whole = askAgain(scope, taken) ?? it.whole;
-    if (taken.bytes) return 'its operations cannot be read';
+    if (taken.bytes) return 'the operations from the peer are malformed';
     if ((flags & LAST) === 0) return null;
     // Those that ask for the whole, or compare states, ask for what they have; and one that comes late is about another scope.
     scope.behind ||= (flags & CUT) !== 0 && !it.askedWhole && !it.audited && it.requests > 0;
@@ -408,7 +409,7 @@ export class SyncSession {
         name,
         it,
         'unequal',
-        'equal operations were folded to different states: skein memory checkpoint tells who differs from the others',
+        'the same operations produced different states: compare the replicas with skein memory checkpoint',
       );
     it.audited = true;
     const lost = this.#lost(name, scope);
@@ -426,7 +427,8 @@ export class SyncSession {
   }
 
   #conclude(name: string, it: Exchange, equal: boolean): void {
-    if (!equal) this.#end(name, it, 'unequal', 'something changed meanwhile, or one side does not take what the other has');
+    if (!equal)
+      this.#end(name, it, 'unequal', 'the replicas still differ: one changed during the sync, or rejects data from the other');
     else this.#end(name, it, it.received > 0 && it.sent > 0 ? 'merged' : 'clean', '');
   }
 

@@ -22,7 +22,7 @@ const OFFER_KEPT: Millis = 7 * 86_400_000;
 const GIVEN_KEPT: Millis = OFFER_KEPT + 86_400_000; // an offer is on its way for a day at most
 const OFFERS_MAX = 1024; // beyond it the sender is told to come again
 const OFFER_CHARS_MAX = 196_608; // below what a record holds
-const TOO_LARGE = `more than ${OFFER_CHARS_MAX} characters at once: share fewer memories, or without their documents`;
+const TOO_LARGE = `the share exceeds ${OFFER_CHARS_MAX} characters: share fewer memories, or without their documents`;
 
 export type Offer = Data<typeof memory.SharedEvent>;
 
@@ -105,13 +105,13 @@ export class Shares implements Part {
     const engrams: memory.SharedEngram[] = [];
     for (const each of ids) {
       const engram = this.#engrams.readable(each, speaker);
-      if (engram === null) return no('not-found', `there is no memory ${each} for ${speaker.name}`);
+      if (engram === null) return no('not-found', `there is no memory ${each} that ${speaker.name} may read`);
       const denied = this.#engrams.rights.refusal(heard, engram.scope);
       if (denied !== null) return denied;
       const { region } = this.#scopes.settings(engram.scope);
       if (region !== null) {
         out.audit({ kind: 'decision', body: { memory: 'region-refused', id: each, region, with: to, by: speaker.name } });
-        return no('region', `${each} stays in ${region}: share it through a scope of that region`);
+        return no('region', `${each} is restricted to region ${region}: share it through a scope in that region`);
       }
       engrams.push(redact(offered(engram), transform));
     }
@@ -122,7 +122,7 @@ export class Shares implements Part {
     const share = ctx.nextId();
     const data = { share, from: speaker.name, with: to, permission, engrams };
     const [problem] = memory.SharedEvent.explain(data);
-    if (problem !== undefined) return no('invalid', `it cannot be shared: ${problem}`.slice(0, 500));
+    if (problem !== undefined) return no('invalid', `cannot share: ${problem}`.slice(0, 500));
     for (const engram of engrams) {
       const { id, type } = engram;
       const one = { ...data, engrams: [engram] };
@@ -142,7 +142,7 @@ export class Shares implements Part {
 
   #offered(offer: Offer, { envelope, now, out }: Heard): memory.MemoryAnswer {
     const { source } = envelope;
-    if (!this.#federations.speaksFor(source, offer.from)) return no('denied', `${source} does not speak for ${offer.from}`);
+    if (!this.#federations.speaksFor(source, offer.from)) return no('denied', `${source} may not act for ${offer.from}`);
     const key = offerKey(offer);
     const { gone } = offer;
     if (gone !== undefined) {
@@ -154,7 +154,7 @@ export class Shares implements Part {
     const all = { ...offer, engrams: [...(known?.engrams ?? []).filter(({ id }) => !ids.has(id)), ...offer.engrams] };
     if (canonicalJson(all.engrams).length > OFFER_CHARS_MAX) return no('over-quota', TOO_LARGE);
     if (known === undefined && this.#offers.size >= OFFERS_MAX)
-      return no('over-quota', `${OFFERS_MAX} offers wait here: ask again later`);
+      return no('over-quota', `${OFFERS_MAX} offers are already pending: retry later`);
     this.#offers.set(key, all);
     out.put(SHARE_TABLE, key, all);
     out.timer(`${this.name}/${key}`, now + OFFER_KEPT);
@@ -176,8 +176,9 @@ export class Shares implements Part {
   #accept({ share, from, trust, scope = 'agent' }: Data<typeof memory.AcceptShareIntent>, heard: Heard): memory.MemoryAnswer {
     const key = offerKey({ from, share });
     const offer = this.#offers.get(key);
-    if (offer?.with !== heard.speaker.name) return no('not-found', `${from} offers no share ${share} to ${heard.speaker.name}`);
-    let last: memory.MemoryAnswer = no('not-found', 'an empty share');
+    if (offer?.with !== heard.speaker.name)
+      return no('not-found', `${from} has not offered share ${share} to ${heard.speaker.name}`);
+    let last: memory.MemoryAnswer = no('not-found', 'the share is empty');
     for (const { id, scope: _, author: __, type, authority, events = [], ...said } of offer.engrams) {
       last = this.#engrams.learn(heard, scope, {
         ...said,

@@ -25,7 +25,7 @@ export interface Question {
 }
 
 export function unreachable(agent: string): string {
-  return `nobody here knows where ${agent} is: it shares no federation with this host and never spoke on it. Share into a scope that both hold`;
+  return `the host of ${agent} is unknown: sync with it first, join a common federation, or use a scope that both replicate`;
 }
 
 export class Speech implements Part {
@@ -81,7 +81,7 @@ export class Speech implements Part {
 
   #ask({ to, question: text, timeout = TIMEOUT }: Data<typeof memory.AskIntent>, heard: Heard): memory.MemoryAnswer {
     if (this.#questions.size >= QUESTIONS_MAX)
-      return no('over-quota', `${QUESTIONS_MAX} questions are kept here: wait for answers`);
+      return no('over-quota', `${QUESTIONS_MAX} questions are already pending: wait for answers`);
     const id = heard.ctx.nextId();
     const until = heard.now + timeout;
     const told = this.#tell(to, text, id, until, heard);
@@ -92,7 +92,7 @@ export class Speech implements Part {
   #broadcast({ federation, text }: Data<typeof memory.BroadcastIntent>, heard: Heard): memory.MemoryAnswer {
     const members = this.#federations.members(federation);
     if (!members.some(({ agent }) => agent === heard.speaker.name)) {
-      return no('denied', `${heard.speaker.name} is not in ${federation}`);
+      return no('denied', `${heard.speaker.name} is not a member of ${federation}`);
     }
     for (const { agent, role } of members)
       if (agent !== heard.speaker.name && role !== 'relay') this.#tell(agent, text, null, null, heard);
@@ -102,7 +102,7 @@ export class Speech implements Part {
   /** The listener's host: what was said becomes something he knows, attends to, or waited for. */
   #told({ from, to, text, question, until }: Data<typeof memory.ToldEvent>, heard: Heard): memory.MemoryAnswer {
     const { source } = heard.envelope;
-    if (!this.#federations.speaksFor(source, from)) return no('denied', `${source} does not speak for ${from}`);
+    if (!this.#federations.speaksFor(source, from)) return no('denied', `${source} may not act for ${from}`);
     const asked = question === null ? undefined : this.#questions.get(question);
     if (asked !== undefined && until === null) {
       if (asked.to !== from || asked.from !== to) return no('denied', `${from} was not asked ${question}`);

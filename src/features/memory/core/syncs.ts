@@ -136,19 +136,23 @@ export class Syncs implements Part {
     const { speaker, out, now } = heard;
     const name = wholeName(scope, speaker);
     if (!speaker.operator) {
-      return no('denied', `${speaker.name} does not decide who holds ${name}: its operator does`);
+      return no('denied', `${speaker.name} may not set the replicas of ${name}: only an operator may`);
     }
-    if (isLocal(name)) return no('denied', `${name} never leaves its host: promote what others should know`);
+    if (isLocal(name)) return no('denied', `${name} cannot be replicated: promote its memories to a wider scope`);
     const denied = this.rights.refusal(heard, name);
     if (denied !== null) return denied;
     const settings = this.#scopes.settings(name);
-    if (settings.members !== null) return no('invalid', `${name} is held by the members of its federation`);
+    if (settings.members !== null)
+      return no('invalid', `${name} is replicated to the members of its federation: change the membership instead`);
     const next = { ...settings, ...said, replicas, ...(strategy === undefined ? {} : { primary: strategy === 'primary' }) };
     const { region } = next;
     const outside = region === null ? undefined : replicas.find((each) => each.region !== region);
     if (outside !== undefined) {
       out.audit({ kind: 'decision', body: { memory: 'region-refused', scope: name, region, host: outside.host } });
-      return no('region', `${name} stays in ${region}, and ${outside.host} is in ${outside.region ?? 'no region'}`);
+      return no(
+        'region',
+        `${name} is restricted to region ${region}, but ${outside.host} is in ${outside.region ?? 'no region'}`,
+      );
     }
     this.#scopes.configure(name, next, now, out);
     out.timer(`${this.name}/all`, now + SOON);
@@ -177,7 +181,7 @@ export class Syncs implements Part {
     if (begun > 0) return { ok: true };
     return no(
       'not-found',
-      `${peer ?? 'no other host'} holds ${scope ?? 'a scope of this host'}: say so with memory.intent.replicate`,
+      `${peer === undefined ? 'no other host is' : `${peer} is not`} a replica of ${scope ?? 'any scope of this host'}: call replicate() first`,
     );
   }
 
@@ -341,7 +345,8 @@ export function syncHealth(peers: readonly PeerState[], now: Millis, interval: M
   );
   const first = late[0];
   if (first === undefined) return { status: 'healthy', reason: '' };
-  const since = first.equalAt === 0 ? 'was never equal' : `was last equal ${Math.round((now - first.equalAt) / 1000)} s ago`;
+  const since =
+    first.equalAt === 0 ? 'has never been in sync' : `was last in sync ${Math.round((now - first.equalAt) / 1000)} s ago`;
   const why = `${first.scope} at ${first.peer} ${since}${first.detail === '' ? '' : `: ${first.detail}`}`;
   const reason = late.length === 1 ? why : `${late.length} of ${peers.length} replicas are behind; ${why}`;
   return { status: late.length === peers.length ? 'unhealthy' : 'degraded', reason };

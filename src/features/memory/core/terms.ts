@@ -35,11 +35,11 @@ export interface ScopeTerms {
 /** Why no scope can have these terms, or null. */
 export function termsProblem({ name, fields, timestampSource = 'hybrid-clock' }: ScopeTerms): string | null {
   if (timestampSource !== 'hybrid-clock') {
-    return `scope ${name} asks for the timestamp source ${timestampSource}: a wall clock puts an answer before its question, a counter says nothing about time, a central clock is none when offline. Leave it out, or say hybrid-clock`;
+    return `scope ${name} has the unsupported timestamp source ${timestampSource}: only hybrid-clock preserves causal order and time while offline`;
   }
-  if (name.length === 0 || name.length > 256) return 'the name of a scope has 1..256 characters';
+  if (name.length === 0 || name.length > 256) return 'a scope name must have 1 to 256 characters';
   if (fields.length === 0 || fields.length > FIELDS_MAX) {
-    return `scope ${name} has ${fields.length} fields: a record has 1..${FIELDS_MAX}`;
+    return `scope ${name} has ${fields.length} fields: it must have 1 to ${FIELDS_MAX}`;
   }
   const names = new Set(fields.map((each) => each.name));
   if (names.size < fields.length) return `scope ${name} names a field twice`;

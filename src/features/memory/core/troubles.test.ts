@@ -44,7 +44,7 @@ describe('who cannot be trusted with a scope', () => {
     const first = learn(0, 'the first') as { id: string };
     let last: memory.MemoryAnswer = { ok: true };
     for (let i = 0; i < 60 && last.ok; i++) last = learn(0, `note ${i}`);
-    expect(last).toMatchObject({ reason: 'over-quota', message: expect.stringContaining('raise the quota') });
+    expect(last).toMatchObject({ reason: 'over-quota', message: expect.stringContaining('raise config.quota') });
     expect(net.hosts[0]!.say('ann', memory.EraseIntent, { id: first.id })).toMatchObject({ ok: true });
     net.run(3000);
     expect([troubles(0), troubles(1)]).toEqual([[], []]);
@@ -94,7 +94,7 @@ describe('who cannot be trusted with a scope', () => {
         kind: 'withheld',
         scope,
         who: net.hosts[1]!.address,
-        what: 'says that it holds 7 more operations, and does not give them',
+        what: 'reports 7 more operations but has not sent them',
       },
     ]);
     expect(troubles(1)).toEqual([]);

@@ -55,11 +55,11 @@ describe('a value as bytes', () => {
 
   it('says of what it cannot keep why not', () => {
     expect([NaN, Infinity, {}, undefined, [[[[[[[[[1]]]]]]]]]].map((each) => valueProblem(each))).toEqual([
-      'NaN is no number that can be compared',
-      'Infinity is no number that can be compared',
-      'a object is no value',
-      'a undefined is no value',
-      'lists go 8 deep',
+      'NaN is not a finite number',
+      'Infinity is not a finite number',
+      'a value of type object cannot be stored',
+      'a value of type undefined cannot be stored',
+      'lists may be nested at most 8 deep',
     ]);
   });
 });

@@ -23,11 +23,12 @@ const float = new DataView(new ArrayBuffer(8));
 /** Why the value cannot be kept, or null. */
 export function valueProblem(value: unknown, depth = 0): string | null {
   if (value === null || typeof value === 'boolean') return null;
-  if (typeof value === 'number') return Number.isFinite(value) ? null : `${value} is no number that can be compared`;
+  if (typeof value === 'number') return Number.isFinite(value) ? null : `${value} is not a finite number`;
   if (typeof value === 'string') return value.length * 3 > VALUE_BYTES_MAX ? 'the text is too long: keep it in a file' : null;
-  if (value instanceof Uint8Array) return value.length > VALUE_BYTES_MAX ? 'the bytes are too many: keep them in a file' : null;
-  if (!Array.isArray(value)) return `a ${typeof value} is no value`;
-  if (depth >= VALUE_DEPTH_MAX) return `lists go ${VALUE_DEPTH_MAX} deep`;
+  if (value instanceof Uint8Array)
+    return value.length > VALUE_BYTES_MAX ? 'the binary value is too large: keep it in a file' : null;
+  if (!Array.isArray(value)) return `a value of type ${typeof value} cannot be stored`;
+  if (depth >= VALUE_DEPTH_MAX) return `lists may be nested at most ${VALUE_DEPTH_MAX} deep`;
   for (const each of value) {
     const problem = valueProblem(each, depth + 1);
     if (problem !== null) return problem;
@@ -122,7 +123,7 @@ export function readValue(from: ByteReader): Value {
     return unzigzag(from.whole()) / power;
   }
   if (tag === 6) return from.raw(from.whole()).slice();
-  assert(tag === 7, `a value with the tag ${tag} was kept unread`);
+  assert(tag === 7, `a stored value has the unknown tag ${tag}`);
   return Array.from({ length: from.whole() }, () => readValue(from));
 }
 

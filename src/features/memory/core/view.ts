@@ -4,7 +4,7 @@
  */
 import { compareBytes, equalBytes } from '../../../kernel/index.ts';
 import { compareStamps } from '../../../structures/index.ts';
-import { DOT_LOG, type LiveRecord } from './fold.ts';
+import { DOT_LOG, type LiveRecord } from './live-record.ts';
 import { ByteReader } from './lanes.ts';
 import type { Log } from './log.ts';
 import { ACTIONS, FIELD_ARCHIVED, FIELD_DELETED, OperationReader } from './operation.ts';

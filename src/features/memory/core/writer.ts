@@ -4,7 +4,7 @@
  */
 import { assert, equalBytes } from '../../../kernel/index.ts';
 import type { KeyPair } from '../../../protocol/index.ts';
-import { DOT_LOG, dotOf, type LocalDot } from './fold.ts';
+import { DOT_LOG, dotOf, type LocalDot } from './live-record.ts';
 import { SEALED_BYTES } from './group-keys.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';
 import { type Log, use } from './log.ts';
@@ -132,7 +132,7 @@ export class ScopeWriter {
 
   #write(kind: Kind, record: LocalDot | null, changes: readonly Change[], now: number, sources: readonly LocalDot[]): Written {
     if (changes.length === 0 || changes.length > CHANGES_MAX) {
-      return no('bounds', `an operation has 1..${CHANGES_MAX} changes, not ${changes.length}`);
+      return no('bounds', `an operation must have 1 to ${CHANGES_MAX} changes, not ${changes.length}`);
     }
     if (sources.length > SOURCES_MAX) return no('bounds', `an operation names at most ${SOURCES_MAX} sources`);
     const valued = changes.some((each) => !('set' in each));
@@ -150,7 +150,7 @@ export class ScopeWriter {
       const { number, kind: fieldKind } = field;
       const action = actionOf(change);
       if (!fits(fieldKind, action) || (action === ACTIONS.set && fields.includes(number))) {
-        return no('field', `field ${change.field} is not written so: ${Object.keys(change).join(', ')}`);
+        return no('field', `field ${change.field} does not support this change: ${Object.keys(change).join(', ')}`);
       }
       const value = valueOf(change);
       const problem = valueProblem(value);
@@ -179,9 +179,9 @@ export class ScopeWriter {
       fields.push(number);
       actions.push(action);
     }
-    if (record === null && fields.length === 0) return no('bounds', 'a record begins with something written');
+    if (record === null && fields.length === 0) return no('bounds', 'a new record must set at least one field');
     if (this.#scope.isOver(this.#log)) {
-      return no('quota', `${this.#scope.terms.name} has all that this host may write to it: erase something, or raise the quota`);
+      return no('quota', `this host has reached its quota for ${this.#scope.terms.name}: erase memories, or raise config.quota`);
     }
     const most = PAYLOAD_BYTES_MAX - SEALED_BYTES;
     if (payload.at > most) return no('bounds', `an operation holds at most ${most} bytes`);
@@ -201,8 +201,9 @@ export class ScopeWriter {
     if (masks.size > SUPERSEDES_MAX) return no('bounds', `an operation supersedes at most ${SUPERSEDES_MAX} others`);
     if (log.frozenAt !== null) return no('frozen', 'this author signed two histories: its epoch is frozen, open a later one');
     if (Math.min(log.folded, log.foldable) < log.length)
-      return no('frozen', 'nothing that this author says here counts any more: it was revoked');
-    if (log.keys?.mayWrite === false) return no('sealed', `${this.#scope.terms.name} is sealed, and this host has not its key`);
+      return no('frozen', 'this author was revoked and can no longer write to the scope');
+    if (log.keys?.mayWrite === false)
+      return no('sealed', `${this.#scope.terms.name} is encrypted, and this host does not have its key`);
     const sequence = log.length;
     const dot = dotOf(log.index, sequence);
     // Logs get their numbers in the order in which the bytes name them; these have been named.
@@ -311,4 +312,4 @@ function no(reason: Exclude<Written, { ok: true }>['reason'], message: string): 
   return { ok: false, reason, message };
 }
 
-const noRecord: Written = no('no-record', 'nothing of this record is here: read it again, or take in what was missed');
+const noRecord: Written = no('no-record', 'this replica does not have the record: read it again, or sync first');

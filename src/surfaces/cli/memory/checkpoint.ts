@@ -2,13 +2,13 @@
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { type ExitCode, fail, type Surface } from '../../shared/surface.ts';
 import { symbol } from '../../shared/terminal.ts';
-import type { Say } from './command.ts';
+import type { Say } from './output.ts';
 
 const SAID = {
-  same: 'the same is here, to the last memory',
-  'other-state': 'the same was said here, and shows something else: one of the two was changed by hand, or has a defect',
-  'other-frontier': 'one of the two knows more: sync them, and compare a new checkpoint',
-  forged: 'this is no checkpoint of this scope, or not what its author signed',
+  same: 'this replica matches the checkpoint exactly',
+  'other-state': 'the replicas have the same operations but different state: one was modified outside Skein or is corrupt',
+  'other-frontier': 'the replicas have different operations: sync them, then compare a new checkpoint',
+  forged: 'invalid checkpoint: it is for another scope, or its signature does not match',
 } as const;
 
 export async function checkpoint(

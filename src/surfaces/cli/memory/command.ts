@@ -11,11 +11,11 @@ import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { checkpoint } from './checkpoint.ts';
-import { card, revoke, seal, wholeScope } from './encryption.ts';
-import { beside, bytes, type Cell, clean, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
+import { card, encrypt, revoke, wholeScope } from './encryption.ts';
+import type { Say } from './output.ts';
+import { beside, bytes, type Cell, clean, plural, symbol, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../kernel/duration.ts';
 
-export type Say = (document: object, lines: (style: Style) => readonly string[]) => ExitCode;
 type Action = (opened: Memory, words: readonly string[], flags: Parsed, say: Say) => Promise<Outcome<ExitCode>>;
 
 const DAY_MS = 86_400_000;
@@ -32,19 +32,20 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   gc,
   forget,
   card,
-  seal,
+  encrypt,
+  seal: encrypt, // deprecated alias
   revoke,
 };
 const OTHERS = ['sync', 'serve', 'rekey', 'checkpoint'];
 /** These begin a memory where there is none. */
-const BEGIN = ['learn', 'card', 'seal'];
+const BEGIN = ['learn', 'card', 'encrypt', 'seal'];
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'stats', ...words] = flags.words;
   const known = [...Object.keys(ACTIONS), ...OTHERS];
   if (!known.includes(action)) {
-    const wrong = usage(`skein memory cannot "${action}"${hint(action, known)}`, `skein memory [${known.join('|')}]`);
+    const wrong = usage(`unknown memory command "${action}"${hint(action, known)}`, 'skein help memory');
     return fail(surface, json, wrong.problem);
   }
   const home = flags.text('home') ?? (await homeHere(surface, action !== 'forget'));
@@ -63,7 +64,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     if (action === 'forget' && words.length === 0 && left !== null && hasMemory(home)) {
       const count = await dropScope({ home }, left);
       return say({ schema: 'skein.memory-scope-forgotten.v1', scope: left, memories: count }, () => [
-        `${plural(count, 'memory', 'memories')} of ${left} ${count === 1 ? 'is' : 'are'} gone from here; whose they are keeps them`,
+        `removed ${plural(count, 'memory', 'memories')} of ${left} from this replica; their owner keeps them`,
       ]);
     }
     if (action === 'forget' && words.length === 0) {
@@ -71,20 +72,20 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
         return fail(
           surface,
           json,
-          usage('skein memory forget needs a memory, or --all', 'skein memory recall finds its id').problem,
+          usage('skein memory forget requires a memory id or --all', 'skein memory recall WORDS').problem,
         );
       }
       const had = hasMemory(home);
       if (flags.text('home') === null) await forgetRuns(dirname(home));
       else forgetMemory({ home });
       return say({ schema: 'skein.memory-forgotten.v1', home, forgotten: had }, () => [
-        had ? 'everything that was remembered here is gone; other places keep what they have' : 'nothing was remembered here',
+        had ? 'deleted this memory; other replicas and named hosts keep their data' : 'there is no memory to delete',
       ]);
     }
     if (!BEGIN.includes(action) && !hasMemory(home)) {
       return say({ schema: 'skein.memory-empty.v1', home }, (style) => [
-        'nothing is remembered here yet',
-        style.paint('dim', "skein memory learn 'what you want to be known'; skein run remembers by itself"),
+        'there are no memories yet',
+        style.paint('dim', "add one with skein memory learn 'TEXT'; skein run also adds memories"),
       ]);
     }
     if (action === 'checkpoint') return await checkpoint(home, words, flags, { surface, json, say });
@@ -118,17 +119,18 @@ async function homeHere(surface: Surface, listens: boolean): Promise<string | Ex
 
 async function learn(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const text = words.join(' ').trim();
-  if (text === '') return usage('skein memory learn needs something to learn', "skein memory learn 'the build needs node 24'");
+  if (text === '') return usage('skein memory learn requires text', "skein memory learn 'the build needs node 24'");
   if (text.length > memory.TEXT_CHARS_MAX) {
-    const what = `${text.length} characters are too long to remember: at most ${memory.TEXT_CHARS_MAX}`;
-    return usage(what, 'keep it in a file, and learn what it says and where it is');
+    const what = `the text has ${text.length} characters; the limit is ${memory.TEXT_CHARS_MAX}`;
+    return usage(what, 'store it in a file, and learn a summary with the path');
   }
   const confidence = flags.text('confidence');
   const percent = confidence === null ? null : Number(confidence);
   if (percent !== null && !(percent >= 0 && percent <= 100))
-    return usage(`--confidence ${confidence} is no percentage`, '--confidence 80');
+    return usage(`--confidence ${confidence} is not a percentage from 0 to 100`, '--confidence 80');
   const fact = flags.text('fact')?.split(/\s*=\s*/);
-  if (fact !== undefined && fact.length !== 2) return usage('--fact says what is what', "--fact 'default branch = main'");
+  if (fact !== undefined && fact.length !== 2)
+    return usage('--fact must have the form SUBJECT = VALUE, with one "="', "--fact 'default branch = main'");
   const scope = await scopeOf(opened, flags);
   if (typeof scope === 'object' && scope !== null) return scope;
   const answer = await opened.say(memory.LearnIntent, {
@@ -175,7 +177,10 @@ async function recall(opened: Memory, words: readonly string[], flags: Parsed, s
     if (text === null) continue;
     const value = Number(text);
     if (!(Number.isInteger(value) && value >= least && value <= most)) {
-      return usage(`--${name} ${text} is no number from ${least} to ${most}`, `skein memory recall WORDS --${name} ${least + 1}`);
+      return usage(
+        `--${name} ${text} is not a whole number from ${least} to ${most}`,
+        `skein memory recall WORDS --${name} ${least + 1}`,
+      );
     }
     numbers.set(name, value);
   }
@@ -205,7 +210,7 @@ async function recall(opened: Memory, words: readonly string[], flags: Parsed, s
         return [
           ...beside(style, `${mark} `, 2, clean(each.text), 4),
           ...wrap(style, clean(who), 2).map((line) => style.paint('dim', line)),
-          style.paint('dim', `  ${each.id} in ${each.scope}, ${Math.round(each.confidence / 10)} % sure`),
+          style.paint('dim', `  ${each.id} in ${each.scope}, ${Math.round(each.confidence / 10)} % confidence`),
         ];
       }),
       ...recalled.gaps.map((gap) => style.paint('dim', clean(gap))),
@@ -223,20 +228,24 @@ async function conflicts(opened: Memory, _words: readonly string[], _flags: Pars
   return done(
     say({ schema: 'skein.memory-conflicts.v1', conflicts: listed }, (style) =>
       open.length === 0
-        ? ['nothing here contradicts itself']
+        ? ['no open conflicts']
         : open.flatMap(({ id, kind, about, sides, scope, question }, at) => [
             ...(at === 0 ? [] : ['']),
             `${style.paint('conflict', `${symbol(style, 'conflict')} ${clean(about)}`)}  ${style.paint('dim', `${kind} in ${scope}`)}`,
             ...(question === null ? [] : wrap(style, `${clean(question.text)} (until ${iso(question.until).slice(11, 16)})`, 2)),
             ...sides.flatMap((side, i) => {
-              const who = `${nameOf(side.author)}${side.local ? ', here' : ''}`;
-              const facts = [who, `${Math.round(side.confidence / 10)} % sure`, iso(side.at).slice(0, 16).replace('T', ' ')];
+              const who = `${nameOf(side.author)}${side.local ? ', local' : ''}`;
+              const facts = [
+                who,
+                `${Math.round(side.confidence / 10)} % confidence`,
+                iso(side.at).slice(0, 16).replace('T', ' '),
+              ];
               return [
                 ...beside(style, `  ${style.paint('strong', String(i + 1))}  `, 5, clean(side.text), 6),
                 style.paint('dim', `     ${facts.join(` ${symbol(style, 'between')} `)}`),
               ];
             }),
-            style.paint('dim', `  skein memory resolve ${id.slice(0, 8)} 1 | both | newest | 'in other words'`),
+            style.paint('dim', `  skein memory resolve ${id.slice(0, 8)} 1 | both | newest | 'corrected text'`),
           ]),
     ),
   );
@@ -252,7 +261,7 @@ async function settle(opened: Memory, words: readonly string[], _flags: Parsed, 
   if (fitting.length !== 1) {
     const what =
       begin === ''
-        ? 'skein memory resolve needs a conflict'
+        ? 'skein memory resolve requires a conflict id'
         : fitting.length === 0
           ? `no open conflict has an id that begins with "${begin}"`
           : `${fitting.length} open conflicts have ids that begin with "${begin}"`;
@@ -262,7 +271,7 @@ async function settle(opened: Memory, words: readonly string[], _flags: Parsed, 
   const verdict = verdictOf(choice, conflict);
   if (verdict === null) {
     return usage(
-      `say which: 1 to ${conflict.sides.length}, ${TAKES.join(', ')}, or the right words`,
+      `choose a resolution: 1 to ${conflict.sides.length}, ${TAKES.join(', ')}, or the corrected text`,
       `skein memory resolve ${begin} 1`,
     );
   }
@@ -271,7 +280,7 @@ async function settle(opened: Memory, words: readonly string[], _flags: Parsed, 
   const document = { schema: 'skein.memory-resolved.v1', conflict: conflict.id, about: conflict.about, verdict };
   return done(
     say(document, (style) => [
-      `${symbol(style, 'landed')} ${clean(conflict.about)}: settled; every place that shares ${conflict.scope} will know`,
+      `${symbol(style, 'landed')} ${clean(conflict.about)}: resolved; other replicas of ${conflict.scope} get the result at the next sync`,
     ]),
   );
 }
@@ -288,7 +297,7 @@ function verdictOf(choice: string, { sides }: memory.Conflict): memory.Verdict |
 async function decided(opened: Memory, conflict: memory.Conflict, command: string): Promise<boolean> {
   const asked = spawnSync('/bin/sh', ['-c', command], { input: JSON.stringify(conflict), encoding: 'utf8' });
   if (asked.status !== 0)
-    throw new Error(`${command} ended with ${asked.status ?? asked.signal}: ${asked.stderr.trim().slice(-500)}`);
+    throw new Error(`${command} exited with ${asked.status ?? asked.signal}: ${asked.stderr.trim().slice(-500)}`);
   const verdict = verdictOf(asked.stdout.trim(), conflict);
   if (verdict !== null) await opened.resolve(conflict.id, verdict);
   return verdict !== null;
@@ -298,11 +307,11 @@ async function decided(opened: Memory, conflict: memory.Conflict, command: strin
 const ID = /^[0-9a-f]{16}\.[0-9a-z]{1,7}$/;
 
 function noMemory(id: string): Outcome<never> {
-  return usage(`there is no memory ${id} here`, 'skein memory recall finds its id');
+  return usage(`there is no memory ${id} here`, 'skein memory recall WORDS');
 }
 
 function noId(text: string): Outcome<never> {
-  return usage(`"${text}" is no id of a memory`, 'skein memory recall finds it');
+  return usage(`"${text}" is not a memory id`, 'skein memory recall WORDS');
 }
 
 async function share(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
@@ -311,7 +320,7 @@ async function share(opened: Memory, words: readonly string[], flags: Parsed, sa
   const id = words[0];
   if (id === undefined || (scope === null) === (other === null)) {
     return usage(
-      'skein memory share needs a memory and who gets it',
+      'skein memory share requires a memory id and either --scope or --with',
       'skein memory share ID --scope universal, or --with agent:REALM/NAME',
     );
   }
@@ -330,7 +339,7 @@ async function share(opened: Memory, words: readonly string[], flags: Parsed, sa
   const to = scope ?? other!;
   return done(
     say({ schema: 'skein.memory-shared.v1', id, with: to, copy: answer.id ?? null }, (style) => [
-      `${symbol(style, 'landed')} ${to} gets a copy that says where it comes from`,
+      `${symbol(style, 'landed')} ${scope === null ? 'offered a copy to' : 'copied to'} ${to}`,
     ]),
   );
 }
@@ -342,7 +351,7 @@ async function accept(opened: Memory, words: readonly string[], flags: Parsed, s
     return done(
       say({ schema: 'skein.memory-offers.v1', offers }, (style) =>
         offers.length === 0
-          ? ['nobody offers anything']
+          ? ['no pending offers']
           : offers.flatMap(({ from, engrams }, i) => [
               ...engrams.flatMap(({ text }) => beside(style, `${style.paint('strong', String(i + 1))}  `, 3, clean(text), 6)),
               style.paint('dim', `   from ${nameOf(from)}: skein memory accept ${i + 1} --confidence 80`),
@@ -353,12 +362,13 @@ async function accept(opened: Memory, words: readonly string[], flags: Parsed, s
   const offer = offers[Number(words[0]) - 1];
   if (offer === undefined) return usage(`there is no offer ${words[0]}`, 'skein memory accept');
   const percent = Number(flags.text('confidence') ?? 100);
-  if (!(percent >= 0 && percent <= 100)) return usage('--confidence is 0 to 100', 'skein memory accept 1 --confidence 80');
+  if (!(percent >= 0 && percent <= 100))
+    return usage('--confidence must be from 0 to 100', 'skein memory accept 1 --confidence 80');
   await opened.accept(offer, Math.round(percent * 10));
   const { share: id, from } = offer;
   return done(
     say({ schema: 'skein.memory-accepted.v1', share: id, from, confidence: percent }, (style) => [
-      `${symbol(style, 'landed')} remembered as the word of ${nameOf(from)}`,
+      `${symbol(style, 'landed')} accepted, recorded as reported by ${nameOf(from)}`,
     ]),
   );
 }
@@ -380,15 +390,15 @@ async function scopes(opened: Memory, _words: readonly string[], _flags: Parsed,
         style,
         rows.map(({ name, engrams, conflicts: open, holders, sealed: isSealed, readable }): Cell[] => [
           { text: name },
-          { text: readable ? plural(engrams, 'memory', 'memories') : 'for others to read', tone: 'dim' },
-          { text: isSealed ? 'sealed' : '', tone: 'dim' },
+          { text: readable ? plural(engrams, 'memory', 'memories') : 'relay only', tone: 'dim' },
+          { text: isSealed ? 'encrypted' : '', tone: 'dim' },
           { text: open === 0 ? '' : plural(open, 'conflict'), tone: 'conflict' },
-          { text: holders.length === 0 ? 'only here' : `also at ${plural(holders.length, 'other host')}`, tone: 'dim' },
+          { text: holders.length === 0 ? 'local only' : `also on ${plural(holders.length, 'other host')}`, tone: 'dim' },
         ]),
         [0],
         0,
       ),
-      ...others.map(({ name }) => `${name} is what somebody else knows for himself: skein memory forget --scope ${name}`),
+      ...others.map(({ name }) => `${name} is another agent's private scope; to remove it: skein memory forget --scope ${name}`),
     ]),
   );
 }
@@ -406,21 +416,24 @@ async function stats(opened: Memory, _words: readonly string[], _flags: Parsed, 
         peers: peers.map((each) => ({ ...each, equalAt: iso(each.equalAt), since: iso(each.since) })),
       },
       (style) => [
-        `${plural(found.engrams, 'memory', 'memories')} of ${plural(found.authors, 'author')} in ${plural(found.scopes.length, 'scope')}, ${bytes(found.bytes)} signed`,
+        `${plural(found.engrams, 'memory', 'memories')} by ${plural(found.authors, 'author')} in ${plural(found.scopes.length, 'scope')}, ${bytes(found.bytes)} of signed operations`,
         found.contested === 0
-          ? 'nothing contradicts itself'
+          ? 'no open conflicts'
           : style.paint(
               'conflict',
               `${symbol(style, 'conflict')} ${plural(found.contested, 'open conflict')}: skein memory conflicts`,
             ),
-        ...(offers === 0 ? [] : [`${plural(offers, 'offer')} of others: skein memory accept`]),
-        ...(peers.length === 0 ? [style.paint('dim', 'shared with no other place: skein memory sync DIRECTORY')] : []),
+        ...(offers === 0 ? [] : [`${plural(offers, 'offer')} pending: skein memory accept`]),
+        ...(peers.length === 0 ? [style.paint('dim', 'no other replicas; to add one: skein memory sync DIRECTORY')] : []),
         ...table(
           style,
           peers.map((each): Cell[] => [
             { text: each.peer.slice(each.peer.indexOf('/') + 1) },
             { text: each.scope, tone: 'dim' },
-            { text: each.equalAt === 0 ? 'never equal' : `equal ${formatDuration(Date.now() - each.equalAt)} ago`, tone: 'dim' },
+            {
+              text: each.equalAt === 0 ? 'never synced' : `synced ${formatDuration(Date.now() - each.equalAt)} ago`,
+              tone: 'dim',
+            },
             { text: `${each.received} in, ${each.sent} out`, tone: 'dim' },
             { text: clean(each.detail), tone: 'alarm' },
           ]),
@@ -439,7 +452,7 @@ async function stats(opened: Memory, _words: readonly string[], _flags: Parsed, 
 /** What was put away long enough ago is erased everywhere: its words go, that there was something stays provable. */
 async function gc(opened: Memory, _words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const days = Number(flags.text('days') ?? 90);
-  if (!(days >= 0)) return usage(`--days ${flags.text('days')} is no number of days`, '--days 90');
+  if (!(days >= 0)) return usage(`--days ${flags.text('days')} is not a number of days`, '--days 90');
   const old = opened.engrams().filter(({ archived, changed }) => archived && changed < Date.now() - days * DAY_MS);
   // oxlint-disable-next-line no-await-in-loop -- each is an operation of its own
   for (const { id } of old) await opened.say(memory.EraseIntent, { id, reason: `archived for ${days} days` });
@@ -448,8 +461,8 @@ async function gc(opened: Memory, _words: readonly string[], flags: Parsed, say:
   return done(
     say({ schema: 'skein.memory-gc.v1', erased: old.length, days, bytes: left }, () => [
       old.length === 0
-        ? `nothing was archived for more than ${plural(days, 'day')}; ${bytes(left)} stay`
-        : `${plural(old.length, 'memory', 'memories')} archived for more than ${plural(days, 'day')} erased; ${bytes(left)} stay`,
+        ? `nothing was archived for more than ${plural(days, 'day')}; ${bytes(left)} in use`
+        : `${plural(old.length, 'memory', 'memories')} archived for more than ${plural(days, 'day')} erased; ${bytes(left)} in use`,
     ]),
   );
 }
@@ -462,8 +475,10 @@ async function forget(opened: Memory, words: readonly string[], _flags: Parsed, 
   await opened.settled(); // what it was consolidated from goes too
   return done(
     say({ schema: 'skein.memory-forgotten.v1', id, kept: answer.kept ?? [] }, () => [
-      `${id} is erased here, and wherever it was shared with the next sync`,
-      ...(answer.kept ?? []).map((each) => `${each} says the same and stays, because it is in use: skein memory forget ${each}`),
+      `forgot ${id}; other replicas of its scope forget it at the next sync`,
+      ...(answer.kept ?? []).map(
+        (each) => `${each} has the same text and was kept because other memories depend on it: skein memory forget ${each}`,
+      ),
     ]),
   );
 }
@@ -474,15 +489,21 @@ async function rekey(home: string, say: Say): Promise<ExitCode> {
   const next = process.env.SKEIN_MEMORY_NEW_KEY ?? '';
   await rekeyMemory({ home }, next === '' ? null : next);
   return say({ schema: 'skein.memory-rekeyed.v1', home, passphrase: next !== '' }, () => [
-    next === '' ? 'everything is under new keys' : 'everything is under new keys: from now on SKEIN_MEMORY_KEY is the new one',
+    next === ''
+      ? 're-encrypted the memory with new keys'
+      : 're-encrypted the memory with new keys: set SKEIN_MEMORY_KEY to the new passphrase',
   ]);
 }
 
 /** The other end of `skein memory sync`: speaks over its own stdin and stdout. */
 async function serve(home: string, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
   if (process.stdout.isTTY) {
-    const next = "skein memory sync 'ssh host skein memory serve --home DIR', in the other place";
-    return fail(surface, json, usage('skein memory serve speaks to another memory, not to people', next).problem);
+    const next = "skein memory sync 'ssh host skein memory serve --home DIR' (on the other machine)";
+    return fail(
+      surface,
+      json,
+      usage('skein memory serve is the remote end of a sync and cannot run in a terminal', next).problem,
+    );
   }
   const { syncOverStream, sharing } = await import('../../../features/memory/index.ts');
   const shared = naming(sharing({ home }), flags.text('scope'));
@@ -503,13 +524,17 @@ async function sync(home: string, words: readonly string[], flags: Parsed, surfa
   const [where] = words;
   if (where === undefined) {
     const next = "skein memory sync ../other-clone, or 'ssh host skein memory serve --home /path/.skein'";
-    return fail(surface, json, usage('skein memory sync needs the other place', next).problem);
+    return fail(surface, json, usage('skein memory sync requires a directory or a command', next).problem);
   }
   const { syncOverStream, sharing } = await import('../../../features/memory/index.ts');
   const directory = resolve(surface.cwd, where);
   const isDirectory = existsSync(directory) && statSync(directory).isDirectory();
   if (!isDirectory && !where.includes(' ')) {
-    return fail(surface, json, usage(`${where} is no directory and no command`, 'skein memory sync ../other-clone').problem);
+    return fail(
+      surface,
+      json,
+      usage(`${where} is neither a directory nor a command`, 'skein memory sync ../other-clone').problem,
+    );
   }
   const scope = flags.text('scope');
   const shared = sharing({ home });
@@ -551,12 +576,17 @@ async function sync(home: string, words: readonly string[], flags: Parsed, surfa
     }
   } catch (error) {
     const details = said.trim() === '' ? [] : said.trim().split('\n').slice(-3);
-    const what = `no sync with ${where}: ${(error as Error).message}`;
-    return fail(surface, json, { kind: 'missing', what, details, next: 'what is here is unchanged; try again when it answers' });
+    const what = `sync with ${where} failed: ${(error as Error).message}`;
+    return fail(surface, json, {
+      kind: 'missing',
+      what,
+      details,
+      next: 'check the peer, then run the sync again; it resumes where it stopped',
+    });
   }
   const { results, peer, agent, sentBytes, receivedBytes } = result;
   if (results.length === 0 && scope !== null) {
-    return fail(surface, json, usage(`neither place has a scope ${scope} for both`, 'skein memory scopes').problem);
+    return fail(surface, json, usage(`neither replica shares a scope ${scope} with the other`, 'skein memory scopes').problem);
   }
   emit(surface, json, { schema: 'skein.memory-synced.v1', where, peer, sentBytes, receivedBytes, scopes: results }, (style) => [
     ...table(
@@ -564,7 +594,7 @@ async function sync(home: string, words: readonly string[], flags: Parsed, surfa
       results.map((each): Cell[] => [
         { text: symbol(style, each.detail === '' ? 'landed' : 'refused'), tone: each.detail === '' ? 'plain' : 'alarm' },
         { text: each.scope },
-        { text: each.received + each.sent === 0 ? 'was equal' : `${each.received} in, ${each.sent} out`, tone: 'dim' },
+        { text: each.received + each.sent === 0 ? 'up to date' : `${each.received} in, ${each.sent} out`, tone: 'dim' },
         { text: each.conflicts === 0 ? '' : plural(each.conflicts, 'conflict'), tone: 'conflict' },
         { text: clean(each.detail), tone: 'alarm' },
       ]),
@@ -572,8 +602,10 @@ async function sync(home: string, words: readonly string[], flags: Parsed, surfa
       0,
     ),
     style.paint('dim', `${bytes(sentBytes)} sent, ${bytes(receivedBytes)} received`),
-    ...(results.length > 0 ? [] : [`no scope is for both: skein memory share ID --with ${clean(agent)} gives a copy`]),
-    ...(results.some((each) => each.conflicts > 0) ? ['skein memory conflicts shows what the two disagree on'] : []),
+    ...(results.length > 0
+      ? []
+      : [`the replicas have no scope in common; to send a copy: skein memory share ID --with ${clean(agent)}`]),
+    ...(results.some((each) => each.conflicts > 0) ? ['to list the conflicts: skein memory conflicts'] : []),
   ]);
   return results.every(({ detail }) => detail === '') ? 0 : 1;
 }

@@ -1,10 +1,10 @@
-/** `skein memory card | seal | revoke | rekey`: who reads a memory, on whatever machine it lies. */
+/** `skein memory card | encrypt | revoke`: who reads a memory, on whatever machine it lies. */
 import type { Card, Memory } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import { plural, symbol } from '../../shared/terminal.ts';
-import type { Say } from './command.ts';
+import type { Say } from './output.ts';
 
 /** What others need to let this memory in. */
 export async function card(opened: Memory, _words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
@@ -13,30 +13,34 @@ export async function card(opened: Memory, _words: readonly string[], _flags: Pa
 }
 
 /** Founds a scope that its members alone read, or lets more of them into it. */
-export async function seal(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+export async function encrypt(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const { readCard } = await import('../../../features/memory/index.ts');
   const [name = ''] = words;
   if (!/^[a-z0-9][a-z0-9-]{0,62}$/.test(name)) {
-    return usage('skein memory seal needs a name of small letters', 'skein memory seal notes --member CARD --relay CARD');
+    return usage(
+      'an encrypted scope needs a name of lower-case letters, digits and hyphens',
+      'skein memory encrypt notes --member CARD --relay CARD',
+    );
   }
   const invited: (readonly [Card, 'member' | 'relay'])[] = [];
   for (const role of ['member', 'relay'] as const) {
     for (const word of flags.all(role)) {
       const read = readCard(word);
-      if (read === null) return usage(`"${word.slice(0, 40)}" is no card`, 'skein memory card prints it, in the other place');
+      if (read === null) return usage(`"${word.slice(0, 40)}" is not a valid card`, 'run skein memory card on the other replica');
       invited.push([read, role]);
     }
   }
   const known = (await opened.federations()).find(({ id, sealed }) => sealed && id.startsWith(`${name}~`));
-  const { id, scope } = known === undefined ? await opened.seal(name) : { id: known.id, scope: `collective/${known.id}` };
+  const { id, scope } =
+    known === undefined ? await opened.federateEncrypted(name) : { id: known.id, scope: `collective/${known.id}` };
   // oxlint-disable-next-line no-await-in-loop -- each is a decision of its own
   for (const [each, role] of invited) await opened.admit(id, each, role);
   const count = (role: string): number => invited.filter(([, each]) => each === role).length;
   return {
     ok: true,
     value: say({ schema: 'skein.memory-sealed.v1', scope, members: count('member'), relays: count('relay') }, (style) => [
-      `${symbol(style, 'landed')} ${scope}, read here and in ${plural(count('member'), 'more place')}, held by ${plural(count('relay'), 'relay')}`,
-      style.paint('dim', `skein memory learn 'what only they may know' --scope ${name}`),
+      `${symbol(style, 'landed')} ${scope} is encrypted; added ${plural(count('member'), 'member')} and ${plural(count('relay'), 'relay')}`,
+      style.paint('dim', `skein memory learn 'text for members only' --scope ${name}`),
     ]),
   };
 }
@@ -47,7 +51,7 @@ export async function revoke(opened: Memory, words: readonly string[], flags: Pa
   const [who] = words;
   const scope = flags.text('scope');
   if (who === undefined || scope === null) {
-    return usage('skein memory revoke needs who, and of which scope', 'skein memory revoke CARD --scope notes');
+    return usage('skein memory revoke requires a card or agent, and --scope', 'skein memory revoke CARD --scope notes');
   }
   const name = await wholeScope(opened, scope);
   const host = readCard(who)?.host ?? who;
@@ -55,7 +59,7 @@ export async function revoke(opened: Memory, words: readonly string[], flags: Pa
   return {
     ok: true,
     value: say({ schema: 'skein.memory-revoked.v1', scope: name, who: host }, (style) => [
-      `${symbol(style, 'landed')} ${host} reads nothing that is written to ${name} once its members have heard of it`,
+      `${symbol(style, 'landed')} revoked ${host}: it cannot read what members write to ${name} after they have synced this change`,
     ]),
   };
 }

@@ -77,21 +77,21 @@ describe('what is remembered', () => {
   it('comes with the words that it has, and what nobody knows is named', async () => {
     const { found, gaps } = await indexed(parser, timeout, cache)({ text: 'parser timeout kubernetes' });
     expect(found.map(({ id }) => id)).toEqual([timeout.id, parser.id]);
-    expect(found[0]!.why).toBe('says "parser" and "timeout" · observed · 2 hours ago');
-    expect(gaps).toEqual(['nothing is known about "kubernetes"']);
+    expect(found[0]!.why).toBe('matches "parser" and "timeout" · observed · 2 hours ago');
+    expect(gaps).toEqual(['no memory matches "kubernetes"']);
   });
 
   it('is not found by the words with which anybody asks, unless there are no others', async () => {
     const ask = indexed(parser, cache);
     const { found, gaps } = await ask({ text: 'What is the deploy target?' });
-    expect([found, gaps]).toEqual([[], ['nothing is known about "deploy" and "target"']]);
+    expect([found, gaps]).toEqual([[], ['no memory matches "deploy" and "target"']]);
     expect((await ask({ text: 'the' })).found).not.toEqual([]);
   });
 
   it('says whose word it is where somebody took it over', async () => {
     const taken = { status: 'reported', origin: 'agent:a/ben#0000000000000001.0' } as const;
     const { found } = await indexed(engram(1, 'the parser is fine', taken))({ text: 'parser' });
-    expect(found[0]!.why).toBe('says "parser" · reported by ben · 60 minutes ago');
+    expect(found[0]!.why).toBe('matches "parser" · reported by ben · 60 minutes ago');
     expect(found[0]!.from).toBe('agent:a/ben');
   });
 
@@ -109,7 +109,7 @@ describe('what is remembered', () => {
     const ask = indexed(parser, timeout, cache);
     const one = await ask({ text: 'nested', hops: 1 });
     expect(one.found.map(({ why }) => why.split(' · ')[0])).toEqual([
-      'says "nested"',
+      'matches "nested"',
       'points to "the parser hangs on nested quotes" (because-of)',
     ]);
     expect((await ask({ text: 'nested', hops: 2 })).found.map(({ id }) => id)).toEqual([parser.id, timeout.id, cache.id]);
@@ -120,7 +120,7 @@ describe('what is remembered', () => {
     const ask = indexed(parser, theirs);
     const { found, gaps } = await ask({ text: 'parser', confidenceMin: 500 }, { trust: { '*': 1000, 'agent:a/bob': 500 } });
     expect(found).toMatchObject([{ id: parser.id, confidence: 800 }]);
-    expect(gaps).toEqual(['1 more would fit and is below a confidence of 500']);
+    expect(gaps).toEqual(['1 more matches but is below a confidence of 500']);
   });
 
   it('counts for more where independent agents say it, and not where one says it twice', async () => {
@@ -130,8 +130,8 @@ describe('what is remembered', () => {
     const both = indexed(said(1, 'agent:a/ann'), said(2, 'agent:a/bob'));
     const { found } = await both({ text: 'parser', confidenceMin: 600 });
     expect(found.map(({ confidence, why }) => [confidence, why.split(' · ')[1]])).toEqual([
-      [750, '2 agents say so'],
-      [750, '2 agents say so'],
+      [750, '2 agents agree'],
+      [750, '2 agents agree'],
     ]);
   });
 
@@ -141,8 +141,8 @@ describe('what is remembered', () => {
     const away = engram(7, 'the parser has no owner', { archived: true });
     const ask = indexed(hidden, old, away);
     expect((await ask({ text: 'parser' })).gaps).toEqual([
-      '1 more would fit and is not true at that time',
-      '1 more would fit and is archived',
+      '1 more matches but is not valid at that time',
+      '1 more matches but is archived',
     ]);
     expect((await ask({ text: 'parser', validAt: NOW - 2 * HOUR, archived: true })).found).toHaveLength(2);
   });
@@ -154,13 +154,13 @@ describe('what is remembered', () => {
     const search = { request: { text: 'grammar' }, scopes: ['agent/ann'], trust: {}, now: NOW };
     expect((await recall(query, search)).found).toEqual([]);
     const { found } = await recall(query, search, { near: async () => [parser.id] });
-    expect(found.map(({ why }) => why)).toEqual(['means something similar · observed · 60 minutes ago']);
+    expect(found.map(({ why }) => why)).toEqual(['semantically similar · observed · 60 minutes ago']);
   });
 
   it('is nothing yet, and says where', async () => {
-    expect(await indexed()({ text: '' })).toEqual({ found: [], gaps: ['nothing is remembered yet in agent/ann'] });
+    expect(await indexed()({ text: '' })).toEqual({ found: [], gaps: ['there are no memories in agent/ann'] });
     expect((await indexed(parser)({ text: 'parser', tags: ['ci'] })).gaps).toEqual([
-      'nothing in agent/ann with the tag "ci" fits',
+      'no memory in agent/ann with the tag "ci" matches',
     ]);
   });
 });

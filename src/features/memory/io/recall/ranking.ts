@@ -12,7 +12,7 @@ type Engram = memory.EngramRecord;
 const FITTING = 100; // looked at for an answer of at most 100
 const FITTING_MAX = 1000; // where filters leave too few of them
 const LINKED_MAX = 200;
-const WORDS_ASKED_MAX = 12; // of which it is said that nothing is known about them
+const WORDS_ASKED_MAX = 12; // of which it is said that no memory matches them
 const WHY_CHARS_MAX = 512;
 
 const WORD = /[\p{L}\p{N}\p{Co}]+/gu;
@@ -85,7 +85,7 @@ export async function recall(query: Query, asking: memory.RecallSearch, similar?
     const fits = words.length === 0 ? 0 : has.length / words.length;
     const score = fits + (1 - i / left.length) / 2 + confidence / 4000;
     const alike = search.alike.get(saidBy(engram))?.words.size ?? 1;
-    const why = [words.length === 0 ? 'newest' : `says ${listed(has)}`, ...(alike > 1 ? [`${alike} agents say so`] : [])];
+    const why = [words.length === 0 ? 'newest' : `matches ${listed(has)}`, ...(alike > 1 ? [`${alike} agents agree`] : [])];
     found.set(engram.id, { engram, confidence, score, why });
   }
   for (const engram of meant) {
@@ -93,7 +93,7 @@ export async function recall(query: Query, asking: memory.RecallSearch, similar?
     const known = found.get(engram.id);
     const confidence = effective(engram, search);
     const score = (known?.score ?? confidence / 4000) + (1 - at / near.length) / 2;
-    found.set(engram.id, { engram, confidence, score, why: [...(known?.why ?? []), 'means something similar'] });
+    found.set(engram.id, { engram, confidence, score, why: [...(known?.why ?? []), 'semantically similar'] });
   }
   const best = [...found.values()].toSorted((a, b) => b.score - a.score || b.engram.changed - a.engram.changed).slice(0, limit);
   const linked = await follow(best, hops, search, (ids) => find({ marks: ids, limit: LINKED_MAX }));
@@ -149,12 +149,12 @@ function missing(engram: Engram, search: Search): string | null {
   const { request, now } = search;
   const { validAt = now, confidenceMin = 0, since = 0, until = Infinity } = request;
   if (engram.archived && request.archived !== true) return 'archived';
-  if (engram.expires !== null && engram.expires <= now) return 'forgotten by now';
+  if (engram.expires !== null && engram.expires <= now) return 'expired';
   if (request.types?.includes(engram.type) === false) return 'of another type';
   if (request.status?.includes(engram.status) === false) return `not ${request.status.join(' or ')}`;
-  if (request.authors?.includes(engram.author) === false) return 'by somebody else';
-  if (engram.at < since || engram.at > until) return 'from another time';
-  if ((engram.validFrom ?? 0) > validAt || (engram.validTo ?? Infinity) < validAt) return 'not true at that time';
+  if (request.authors?.includes(engram.author) === false) return 'by another author';
+  if (engram.at < since || engram.at > until) return 'outside the time range';
+  if ((engram.validFrom ?? 0) > validAt || (engram.validTo ?? Infinity) < validAt) return 'not valid at that time';
   return effective(engram, search) < confidenceMin ? `below a confidence of ${confidenceMin}` : null;
 }
 
@@ -202,19 +202,19 @@ async function gaps(
   for (const word of seen.words.filter((each) => !isKnown(each) && !ASKING.has(each)).slice(0, WORDS_ASKED_MAX)) {
     if ((await find({ text: word, limit: 1 })).length === 0) unknown.push(word);
   }
-  if (unknown.length > 0) said.push(`nothing is known about ${listed(unknown)}`);
+  if (unknown.length > 0) said.push(`no memory matches ${listed(unknown)}`);
   const reasons = new Map<string, number>();
   for (const each of seen.fitting) {
     const reason = missing(each, seen.search);
     if (reason !== null) reasons.set(reason, (reasons.get(reason) ?? 0) + 1);
   }
-  for (const [reason, count] of reasons) said.push(`${count} more would fit and ${count === 1 ? 'is' : 'are'} ${reason}`);
-  if (seen.fitting.length === FITTING_MAX) said.push(`more than ${FITTING_MAX} fit: a rarer word finds the right ones`);
+  for (const [reason, count] of reasons) said.push(`${count} more ${count === 1 ? 'matches but is' : 'match but are'} ${reason}`);
+  if (seen.fitting.length === FITTING_MAX) said.push(`more than ${FITTING_MAX} memories match: add a more specific word`);
   if (said.length === 0 && seen.all.length === 0) {
     const { request, scopes } = seen.search;
     const where = scopes.join(', ');
     const tags = listed(request.tags ?? []);
-    said.push(tags === '' ? `nothing is remembered yet in ${where}` : `nothing in ${where} with the tag ${tags} fits`);
+    said.push(tags === '' ? `there are no memories in ${where}` : `no memory in ${where} with the tag ${tags} matches`);
   }
   return said.slice(0, 16).map((each) => clipped(each, WHY_CHARS_MAX));
 }
@@ -253,7 +253,7 @@ function told({ text, subject, relation, object }: Engram): string {
 function asked(query: Query, request: QueryRequest): Promise<readonly Engram[]> {
   return new Promise((resolve, reject) =>
     query.find(request, (error, answer: QueryAnswer | null) => {
-      if (answer === null) reject(error ?? new Error('the index gave no answer'));
+      if (answer === null) reject(error ?? new Error('the search index returned no result'));
       else resolve(answer.records.map(({ value }) => value as unknown as Engram));
     }),
   );

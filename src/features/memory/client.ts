@@ -1,0 +1,517 @@
+/** The client API of an open memory. Each method sends an intent or a query to the `memory` actor. */
+import { randomBytes } from 'node:crypto';
+import { host as hosts, memory, memorySync } from '../../contracts/index.ts';
+import { base64, fromBase64, hex, type Id, type Json } from '../../kernel/index.ts';
+import {
+  type FederationView,
+  type MemoryConfig,
+  type MemoryQuestion,
+  type Offer,
+  offerKey,
+  type PeerState,
+  type ScopeSettings,
+  type SyncHealth,
+  syncHealth,
+  type Trouble,
+} from './core/index.ts';
+import type { Contract, Envelope } from '../../protocol/index.ts';
+import { Metrics, SqliteQuery } from '../../runtime/embedded/index.ts';
+import { type Card, cardText } from './card.ts';
+import type { OpenHost } from '../../platform/open-host.ts';
+import type { MemoryOptions } from './options.ts';
+import { MemoryRefused } from './errors.ts';
+
+import type { MemoryIdentity } from './keys.ts';
+import type { Met } from './sharing.ts';
+
+const ANSWER_MS = 30_000;
+const SETTLING_MS = 5;
+const DELIVERED_MS = 5000;
+
+/** How a scope is replicated: the replication factor, write strategy, partitioning, and the region that it must stay in. */
+export type Placing = memory.Placing & { readonly region?: string };
+
+/** Counts and sync state. `engrams` is the number of memories. */
+export interface MemoryStats {
+  readonly engrams: number;
+  readonly contested: number;
+  readonly archived: number;
+  readonly scopes: readonly { readonly name: string; readonly engrams: number; readonly conflicts: number }[];
+  readonly authors: number;
+  /** The size of the stored operations. */
+  readonly bytes: number;
+  readonly peers: readonly PeerState[];
+  readonly health: SyncHealth;
+  readonly troubles: readonly Trouble[];
+}
+
+/** An open memory, returned by `openMemory`. Writes resolve once they are durable. A rejected request throws `MemoryRefused`. */
+export class Memory {
+  readonly identity: MemoryIdentity;
+  readonly agent: string;
+  readonly #host: OpenHost;
+  readonly #index: SqliteQuery;
+  readonly #metrics: Metrics;
+  readonly #records: ReadonlyMap<string, Json>;
+  readonly #waiting: Map<string, (data: unknown) => void> = new Map();
+  readonly #config: Partial<MemoryConfig>;
+  readonly #hooks: Pick<MemoryOptions, 'onResolved' | 'onAsked'>;
+  readonly #settled: () => Promise<void>;
+  readonly #scrubbed: () => Promise<void>;
+
+  constructor(
+    identity: MemoryIdentity,
+    agent: string,
+    opened: {
+      readonly host: OpenHost;
+      readonly index: SqliteQuery;
+      readonly metrics: Metrics;
+      readonly records: ReadonlyMap<string, Json>;
+      readonly plan: MemoryOptions;
+      /** Resolves when the erasures so far have been scrubbed from the files. */
+      readonly scrubbed: () => Promise<void>;
+      /** Cleans up after the host has closed. */
+      readonly settled: () => Promise<void>;
+    },
+  ) {
+    this.#settled = opened.settled;
+    this.#scrubbed = opened.scrubbed;
+    this.identity = identity;
+    this.agent = agent;
+    this.#host = opened.host;
+    this.#index = opened.index;
+    this.#metrics = opened.metrics;
+    this.#records = opened.records;
+    this.#config = opened.plan.config ?? {};
+    this.#hooks = opened.plan;
+    this.#host.bus.attach(`${opened.host.address}/${agent}`, (envelope) => {
+      this.#receive(envelope);
+      return true;
+    });
+  }
+
+  /** Sends any memory intent as this agent and returns the raw answer, which may be a rejection. */
+  say<T>(contract: Contract<T>, data: T, agent: string = this.agent): Promise<memory.MemoryAnswer> {
+    return this.#host.say(contract, data, { source: agent }) as unknown as Promise<memory.MemoryAnswer>;
+  }
+
+  /** Sends an intent as the host's operator. */
+  govern<T>(contract: Contract<T>, data: T): Promise<memory.MemoryAnswer> {
+    return this.say(contract, data, this.#host.address);
+  }
+
+  /** Stores a memory and returns its id. `text` has at most 16,384 characters; `confidence` is 0 to 1000. */
+  async learn(said: memory.LearnRequest): Promise<string> {
+    return (await this.#request(memory.LearnIntent, said)).id!;
+  }
+
+  /** Records events as a new episode, or appends them to `episode`. Returns the episode's id. */
+  async experience(happened: Asked<typeof memory.ExperienceIntent>): Promise<string> {
+    return (await this.#request(memory.ExperienceIntent, happened)).id!;
+  }
+
+  /** Adds a short-lived note that comes first in every context. It expires after `keep` milliseconds (default: 10 minutes). */
+  async attend(to: Asked<typeof memory.AttendIntent>): Promise<string> {
+    return (await this.#request(memory.AttendIntent, to)).id!;
+  }
+
+  /** Replaces the given fields of a memory. */
+  async revise(id: string, said: Omit<Asked<typeof memory.ReviseIntent>, 'id'>): Promise<void> {
+    await this.#request(memory.ReviseIntent, { id, ...said });
+  }
+
+  /** The memory's shared document as a Yjs V2 update, or null if it has none. */
+  document(id: string): Uint8Array | null {
+    const { document = null } = (this.#records.get(`${memory.ENGRAM_TABLE}/${id}`) ?? {}) as Partial<memory.EngramRecord>;
+    return document === null ? null : fromBase64(document);
+  }
+
+  /** Stores this agent's full state of the document. Concurrent edits are merged on every replica. */
+  async write(id: string, document: Uint8Array): Promise<void> {
+    await this.revise(id, { document: base64(document) });
+  }
+
+  /** Adds a new version of a procedural memory and returns its id. It is preferred until it does worse than the old one. */
+  async refine(skill: string, said: Omit<Asked<typeof memory.RefineIntent>, 'skill'>): Promise<string> {
+    return (await this.#request(memory.RefineIntent, { skill, ...said })).id!;
+  }
+
+  /** Records whether using a procedural memory succeeded. */
+  async tried(skill: string, succeeded: boolean): Promise<void> {
+    await this.#request(memory.TriedIntent, { skill, succeeded });
+  }
+
+  /** Records whether another agent's memory is correct, and how that was checked. This affects the author's reputation. */
+  async verify(id: string, holds: boolean, check: string): Promise<void> {
+    await this.#request(memory.VerifyIntent, { id, holds, check });
+  }
+
+  /** Copies a memory to a wider scope and returns the id of the copy, which records its origin. */
+  async promote(id: string, scope: string): Promise<string> {
+    return (await this.#request(memory.PromoteIntent, { id, scope })).id!;
+  }
+
+  /** Hides a memory from `recall`, unless the request has `archived: true`. */
+  async archive(id: string, archived = true): Promise<void> {
+    await this.#request(memory.ArchiveIntent, { id, archived });
+  }
+
+  /** Withdraws a memory on every replica. Its text stays in the log; use `erase` to remove that too. */
+  async retract(id: string): Promise<void> {
+    await this.#request(memory.RetractIntent, { id });
+  }
+
+  /** Starts merging the repeated memories of a scope. */
+  async consolidate(scope = 'agent'): Promise<void> {
+    await this.#request(memory.ConsolidateIntent, { scope });
+  }
+
+  /**
+   * Erases a memory. Returns the ids of duplicates that were kept because other memories depend on them. Other replicas erase it
+   * at the next sync, and encryption keys are rotated on `close`.
+   *
+   * The text is removed from the files only if this host wrote it. A memory written by another replica is hidden, but its text
+   * stays in the log.
+   */
+  async erase(id: string, reason?: string): Promise<readonly string[]> {
+    const { kept: used = [] } = await this.#request(memory.EraseIntent, { id, ...(reason === undefined ? {} : { reason }) });
+    await this.settled();
+    await this.#scrubbed();
+    return used;
+  }
+
+  /** Resolves an open conflict on every replica. */
+  async resolve(conflict: string, verdict: memory.Verdict): Promise<void> {
+    await this.#request(memory.ResolveIntent, { conflict, verdict });
+  }
+
+  /** Creates a federation that the given agents may join. Returns its id and the scope that its members share. */
+  async federate(
+    name: string,
+    agents: readonly string[],
+    trust: memory.TrustRules = { model: 'uniform', trust: 1000 },
+    placing: Placing = {},
+  ): Promise<{ readonly id: string; readonly scope: string }> {
+    const members = agents.map((agent) => ({ agent, role: 'member', trust: 1000 }) as const);
+    const { id, scope } = await this.#request(memory.FederateIntent, { name, members, trust, ...placing });
+    return { id: id!, scope: scope! };
+  }
+
+  /** This memory's address and public keys as one string, which a federation's founder passes to `admit`. */
+  get card(): string {
+    const { address: host, keys, box } = this.identity;
+    return cardText({ agent: this.agent, host, key: hex(keys.publicKey), box });
+  }
+
+  /** Creates an end-to-end encrypted federation. `newcomersRead`: whether new members can read earlier memories (default). */
+  async federateEncrypted(
+    name: string,
+    newcomersRead: 'all' | 'later' = 'all',
+  ): Promise<{ readonly id: string; readonly scope: string }> {
+    const trust = { model: 'uniform', trust: 1000 } as const;
+    const { id, scope } = await this.#request(memory.FederateIntent, { name, members: [], trust, sealed: newcomersRead });
+    return { id: id!, scope: scope! };
+  }
+
+  /** @deprecated Use `federateEncrypted`. */
+  seal(name: string, newcomersRead?: 'all' | 'later'): Promise<{ readonly id: string; readonly scope: string }> {
+    return this.federateEncrypted(name, newcomersRead);
+  }
+
+  /** Adds a member by its card (see `readCard`). A `relay` stores and forwards an encrypted scope but cannot read it. */
+  async admit(federation: string, card: Card, role: memory.FederationRole = 'member'): Promise<void> {
+    const admit = { ...card, role, trust: 1000, region: null };
+    await this.#request(memory.GovernIntent, { federation, change: { admit } });
+  }
+
+  /** Removes an agent or a host from a federation. It cannot read what is written afterwards. */
+  async revoke(federation: string, who: string): Promise<void> {
+    await this.#request(memory.GovernIntent, { federation, change: { revoke: who } });
+  }
+
+  /** Joins a federation. `via` is the address of the founder's host; without it, `config.discovery` is used. */
+  async join(federation: string, via?: string): Promise<void> {
+    const asked = { federation, role: 'member', ...(via === undefined ? {} : { via }) } as const;
+    const { accepted, reason } = await this.#requestEvent<memory.Joined>(memory.JoinIntent, asked, () => `join ${federation}`);
+    if (!accepted) throw new MemoryRefused('denied', reason ?? `federation ${federation} did not admit ${this.agent}`);
+  }
+
+  /** Offers copies of memories to an agent, without the text that `transform` redacts. The recipient calls `accept`. */
+  async share(
+    ids: readonly string[],
+    to: string,
+    more: { readonly permission?: 'read' | 'write'; readonly transform?: memory.Transform } = {},
+  ): Promise<void> {
+    await this.#request(memory.ShareIntent, { ids: [...ids], with: to, permission: 'read', ...more });
+  }
+
+  /** The shares that other agents have offered to this one. */
+  async offers(): Promise<readonly Offer[]> {
+    const all = await this.#allPages('offers', offerKey);
+    return all.filter((each) => each.with === this.agent);
+  }
+
+  /** Accepts an offer. `trust` is the weight given to the sender, from 0 to 1000. */
+  async accept({ share, from }: Pick<Offer, 'share' | 'from'>, trust: number): Promise<void> {
+    await this.#request(memory.AcceptShareIntent, { share, from, trust });
+  }
+
+  /** Sends a message to another agent. */
+  async tell(to: string, text: string): Promise<void> {
+    await this.#request(memory.TellIntent, { to, text });
+  }
+
+  /** Sends a message to all members of a federation. */
+  async broadcast(federation: string, text: string): Promise<void> {
+    await this.#request(memory.BroadcastIntent, { federation, text });
+  }
+
+  /** Asks another agent a question. Returns null if there is no answer within `timeout` milliseconds (default: 30,000). */
+  async ask(to: string, question: string, timeout: number = ANSWER_MS): Promise<string | null> {
+    const asked = { to, question, timeout };
+    const { text } = await this.#requestEvent<memory.Heard>(memory.AskIntent, asked, ({ id = '' }) => id, timeout + ANSWER_MS);
+    return text;
+  }
+
+  /**
+   * Searches by keywords and filters. Returns up to `limit` memories (default: 20), and `gaps` that explain what was not found.
+   */
+  recall(request: memory.RecallRequest): Promise<memory.Recalled> {
+    return this.#requestEvent(memory.RecallIntent, request);
+  }
+
+  /** Builds prompt text of at most `tokens` tokens, estimated at three bytes each, from the memories that best match `text`. */
+  buildContext(request: { readonly tokens: number; readonly text?: string }): Promise<memory.BuiltContext> {
+    return this.#requestEvent(memory.ContextIntent, request);
+  }
+
+  /** All memories on this host, including archived ones. */
+  engrams(): readonly memory.EngramRecord[] {
+    return [...this.#records.entries()]
+      .filter(([key]) => key.startsWith(`${memory.ENGRAM_TABLE}/`))
+      .map(([, value]) => value as unknown as memory.EngramRecord);
+  }
+
+  /** The open conflicts. */
+  conflicts(): Promise<readonly memory.Conflict[]> {
+    return this.#allPages('conflicts', ({ id }) => id);
+  }
+
+  /** The names of the scopes on this host. */
+  scopes(): Promise<readonly string[]> {
+    return this.#allPages('scopes', (name) => name);
+  }
+
+  /** The federations that this host knows. */
+  federations(): Promise<readonly FederationView[]> {
+    return this.#host.ask(memory.MEMORY_ROOM, { ask: 'federations' }) as Promise<readonly FederationView[]>;
+  }
+
+  /** Peers that withhold operations, exceed their quota or signed two different histories. */
+  troubles(): Promise<readonly Trouble[]> {
+    return this.#host.ask(memory.MEMORY_ROOM, { ask: 'troubles' }) as Promise<readonly Trouble[]>;
+  }
+
+  /** The sync state of each peer and scope. */
+  peers(): Promise<readonly PeerState[]> {
+    return this.#allPages('peers', ({ peer, scope }) => `${peer} ${scope}`);
+  }
+
+  /** Sets the other replicas of a scope and how it is replicated. Each replica must make the same call. */
+  replicate(
+    scope: string,
+    replicas: readonly (Pick<MemoryIdentity, 'address' | 'keys'> & { readonly region?: string })[],
+    placing: Placing = {},
+  ): Promise<memory.MemoryAnswer> {
+    const all = replicas.map(({ address, keys, region = null }) => ({ host: address, key: hex(keys.publicKey), region }));
+    return this.govern(memory.ReplicateIntent, { scope, replicas: all, ...placing });
+  }
+
+  /**
+   * Waits up to `within` milliseconds (default: 30,000) until `level` replicas have this memory and all earlier writes to its
+   * scope. `reached` tells whether they do.
+   */
+  held(id: string, level: memory.ConsistencyLevel, within: number = ANSWER_MS): Promise<memory.Reached> {
+    return this.#requestEvent(memory.AwaitIntent, { token: id, level, within }, undefined, within + ANSWER_MS);
+  }
+
+  /**
+   * Adds a peer to the replicas of a scope. `authors`: the keys of hosts that it got the scope from. `region`: the region that it
+   * reports the scope is restricted to.
+   */
+  async letHold(
+    scope: string,
+    { address, key, region }: Pick<Met, 'address' | 'key' | 'region'>,
+    { authors = [], region: stays = null }: { readonly authors?: readonly string[]; readonly region?: string | null } = {},
+  ): Promise<void> {
+    const here = this.#config.region ?? null;
+    if (stays !== null && stays !== here) {
+      throw new MemoryRefused('region', `${scope} is restricted to region ${stays}, but this host is in ${here ?? 'no region'}`);
+    }
+    const settings = (this.#records.get(`scope/${scope}`) ?? {}) as unknown as Partial<ScopeSettings>;
+    const { replicas = [], authors: known = [] } = settings;
+    const all = [...new Set([...known, ...authors])];
+    const isPeer = replicas.some(({ host }) => host === address);
+    if (isPeer && all.length === known.length) return;
+    const peer = isPeer ? [] : [{ host: address, key, region }];
+    const more = { replicas: [...replicas, ...peer], authors: all, ...(stays === null ? {} : { region: stays }) };
+    await this.#request(memory.ReplicateIntent, { scope, ...more }, this.#host.address);
+  }
+
+  /** Syncs one scope with a peer and returns the outcome. */
+  sync(scope: string, peer: string): Promise<memorySync.Synced> {
+    return this.#requestEvent(memorySync.SyncIntent, { scope, peer }, () => `sync ${peer} ${scope}`);
+  }
+
+  /** Routes messages for the peer's agent to that peer. */
+  async meet({ address: host, agent }: Pick<Met, 'address' | 'agent'>): Promise<void> {
+    if (agent !== this.agent) await this.#request(memory.MeetIntent, { agent, host }, this.#host.address);
+  }
+
+  /** Waits up to 5 seconds for the peer to acknowledge pending messages. The rest are sent on the next connection. */
+  async delivered(peer: string): Promise<void> {
+    for (const until = Date.now() + DELIVERED_MS; Date.now() < until;) {
+      const question: hosts.HostQuestion = { kind: 'outbox' };
+      // oxlint-disable-next-line no-await-in-loop -- polling
+      const { peers } = (await this.#host.ask(hosts.HOST_ROOM, question)) as Extract<hosts.HostAnswer, { kind: 'outbox' }>;
+      if (!peers.some(({ audience, pending }) => audience === peer && pending > 0)) return;
+      // oxlint-disable-next-line no-await-in-loop
+      await new Promise((resolve) => setTimeout(resolve, SETTLING_MS));
+    }
+  }
+
+  /** Resolves when all received operations are visible; with `cut`, when log compaction has finished too. */
+  async settled({ cut = false }: { readonly cut?: boolean } = {}): Promise<void> {
+    for (;;) {
+      // oxlint-disable-next-line no-await-in-loop -- polling
+      const busy = await this.#host.ask(memory.MEMORY_ROOM, { ask: 'busy' });
+      if (busy === null || (busy === 'cutting' && !cut)) return;
+      // oxlint-disable-next-line no-await-in-loop
+      await new Promise((resolve) => setTimeout(resolve, SETTLING_MS));
+    }
+  }
+
+  /** Counts of memories, scopes and conflicts, and the sync state. */
+  async stats(): Promise<MemoryStats> {
+    const engrams = this.engrams();
+    const [names, conflicts, peers] = [await this.scopes(), await this.conflicts(), await this.peers()];
+    const scopes = names.map((name) => ({
+      name,
+      engrams: engrams.filter(({ scope }) => scope === name).length,
+      conflicts: conflicts.filter(({ scope }) => scope === name).length,
+    }));
+    let bytes = 0;
+    for (const [key, value] of this.#records) if (key.startsWith('log/')) bytes += Math.round(((value as string).length * 3) / 4);
+    return {
+      engrams: engrams.length,
+      contested: conflicts.length,
+      archived: engrams.filter(({ archived }) => archived).length,
+      scopes,
+      authors: new Set(engrams.map(({ author }) => author)).size,
+      bytes,
+      peers,
+      health: syncHealth(peers, Date.now(), this.#config.syncEvery ?? 30_000),
+      troubles: await this.troubles(),
+    };
+  }
+
+  /** This process's sync and conflict metrics by Prometheus name. Latencies are p50, p95 and p99 of the last minute. */
+  metrics(): Readonly<Record<string, number>> {
+    return Object.fromEntries(
+      this.#metrics.read().flatMap(({ metric, value }) => (metric.startsWith('skein_memory_') ? [[metric, value]] : [])),
+    );
+  }
+
+  /** Closes the memory, purges erased records and rotates their keys. */
+  async close(): Promise<void> {
+    await this.#host.close();
+    this.#index.close();
+    await this.#settled();
+  }
+
+  async #request<T>(
+    contract: Contract<T>,
+    data: T,
+    by: string = this.agent,
+  ): Promise<Extract<memory.MemoryAnswer, { ok: true }>> {
+    const answer = await this.say(contract, data, by);
+    if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
+    return answer;
+  }
+
+  async #allPages<K extends keyof Pages>(ask: K, keyOf: (each: Pages[K]) => string): Promise<readonly Pages[K][]> {
+    const all: Pages[K][] = [];
+    for (let after = ''; ;) {
+      const question: MemoryQuestion = { ask, after };
+      // oxlint-disable-next-line no-await-in-loop -- page after page
+      const page = (await this.#host.ask(memory.MEMORY_ROOM, question)) as readonly Pages[K][];
+      all.push(...page);
+      if (page.length === 0) return all;
+      after = keyOf(page.at(-1)!);
+    }
+  }
+
+  /** Sends a request and waits for the event that answers it. `about` gives the event's key; the default is the request id. */
+  async #requestEvent<T>(
+    contract: Contract,
+    data: unknown,
+    about?: (answer: Extract<memory.MemoryAnswer, { ok: true }>) => string,
+    within: number = ANSWER_MS,
+  ): Promise<T> {
+    const id = randomBytes(16).toString('hex') as Id;
+    const { promise, resolve, reject } = Promise.withResolvers<unknown>();
+    const late = setTimeout(() => reject(new Error(`${contract.type} got no answer within ${within / 1000} s`)), within);
+    let key = about?.({ ok: true }) ?? id;
+    this.#waiting.set(key, resolve);
+    try {
+      const answer = (await this.#host.say(contract, data, {
+        source: this.agent,
+        id,
+      })) as unknown as memory.MemoryAnswer;
+      if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
+      key = about?.(answer) ?? id;
+      this.#waiting.set(key, resolve);
+      return (await promise) as T;
+    } finally {
+      clearTimeout(late);
+      this.#waiting.delete(key);
+      promise.catch(() => {});
+    }
+  }
+
+  #receive({ type, data, correlation }: Envelope): void {
+    if (type === memory.ResolvedEvent.type) return this.#hooks.onResolved?.(data as memory.Resolved);
+    if (type === memory.HeardEvent.type) {
+      const { from, text, question, until } = data as memory.Heard;
+      if (until !== null && question !== null && text !== null) {
+        void this.#reply(from, question, text).catch(() => {}); // the caller's `ask` times out
+        return;
+      }
+    }
+    this.#waiting.get(aboutOf(type, data) ?? correlation ?? '')?.(data);
+  }
+
+  async #reply(from: string, question: string, text: string): Promise<void> {
+    const said = await this.#hooks.onAsked?.(from, text);
+    if (said !== undefined) await this.say(memory.TellIntent, { to: from, text: said, question });
+  }
+}
+
+/** The payload type of a contract. */
+type Asked<C> = C extends Contract<infer T> ? T : never;
+
+interface Pages {
+  readonly conflicts: memory.Conflict;
+  readonly scopes: string;
+  readonly peers: PeerState;
+  readonly offers: Offer;
+}
+
+/** The key of an event that does not carry its request's id. */
+function aboutOf(type: string, data: unknown): string | null {
+  if (type === memory.AdmittedEvent.type) return `join ${(data as memory.Joined).federation}`;
+  if (type === memory.HeardEvent.type) return (data as memory.Heard).question;
+  if (type !== memorySync.SyncedEvent.type) return null;
+  const { peer, scope } = data as memorySync.Synced;
+  return `sync ${peer} ${scope}`;
+}

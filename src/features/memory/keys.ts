@@ -1,0 +1,69 @@
+/** Key management: a memory's signing key, the secret that its replicas share, and the keys that encrypt it at rest. */
+import { randomBytes } from 'node:crypto';
+import { existsSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { memory } from '../../contracts/index.ts';
+import { fromHex } from '../../kernel/index.ts';
+import { KeyBoxes } from './core/index.ts';
+import type { KeyPair } from '../../protocol/index.ts';
+import { masterOf, openCrypto, openSeed, SegmentKeys, type SegmentOf } from '../../runtime/embedded/index.ts';
+import type { MemoryOptions } from './options.ts';
+import { MemoryRefused } from './errors.ts';
+import { nameOf, addressOf, readOrCreate } from './names.ts';
+/** The name of the signing seed in an encrypted memory's key file. */
+export const AUTHOR = 'author';
+
+/** The address and keys by which other replicas know a memory. */
+export interface MemoryIdentity {
+  readonly name: string;
+  /** `host:<realm>/<id>` */
+  readonly address: string;
+  readonly keys: KeyPair;
+  /** The public key to which the keys of encrypted scopes are encrypted: 64 hexadecimal digits. */
+  readonly box: string;
+  /** A secret that all replicas share. It salts their sketches. */
+  readonly secret: Uint8Array;
+}
+
+/** Reads a memory's identity from its files, and creates the keys on first use. */
+export async function memoryIdentity(options: MemoryOptions): Promise<MemoryIdentity> {
+  const { home, host } = options;
+  const [name, address] = [nameOf(options), addressOf(options)];
+  const { crypto } = await openCrypto();
+  const path = join(home, 'memory', ...(host === undefined ? [] : [host]), 'author.seed');
+  const open = (): Uint8Array => openSeed(path, `the memory in ${home}`, crypto);
+  const encryption = encryptionKeys(options);
+  const seed = encryption === null ? open() : encryption.hold(AUTHOR, open);
+  if (encryption !== null && existsSync(path)) shred(path);
+  const secret = readOrCreate(join(home, 'memory', 'shared.secret'), () => randomBytes(32).toString('hex'));
+  const keys = crypto.keyPair(seed);
+  const box = new KeyBoxes(crypto, keys).publicKey;
+  return { name, address, keys, box, secret: fromHex(secret) ?? new Uint8Array(32) };
+}
+
+export function shred(path: string): void {
+  writeFileSync(path, new Uint8Array(statSync(path).size));
+  rmSync(path);
+}
+
+/** Adopts a replica's shared secret, so that both compute the same sketches. Takes effect at the next opening. */
+export function shareSecret(home: string, secret: string): void {
+  writeFileSync(join(home, 'memory', 'shared.secret'), secret, { mode: 0o600 });
+}
+
+/** The at-rest keys of an encrypted memory, or null if it is not encrypted. */
+export function encryptionKeys(options: MemoryOptions): SegmentKeys | null {
+  const { home, passphrase = process.env.SKEIN_MEMORY_KEY ?? '' } = options;
+  const name = nameOf(options);
+  const path = join(home, 'memory', `${name}.keys`);
+  if (passphrase !== '') return new SegmentKeys({ path, master: masterOf(passphrase, `memory ${name}`) });
+  if (existsSync(path))
+    throw new MemoryRefused('denied', `the memory in ${home} is encrypted: set SKEIN_MEMORY_KEY to its passphrase`);
+  return null;
+}
+
+/** The operations of one scope share a key, as do the records of one log. Everything else uses its table's key. */
+export const segmentOf: SegmentOf = (room, table, key) =>
+  room === memory.MEMORY_ROOM && (table === 'log' || table === memory.ENGRAM_TABLE)
+    ? `${table} ${key.slice(0, 16)}`
+    : `${room} ${table}`;

@@ -1,0 +1,119 @@
+/** Operations on a memory's files that do not open it: reading, deleting, rekeying and purging erased records. */
+import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { memory } from '../../contracts/index.ts';
+import type { Json } from '../../kernel/index.ts';
+import { recordsOf } from './core/index.ts';
+import type { StoredWrite } from '../../ports/index.ts';
+import { masterOf, openCrypto, readStore, renewStore, SegmentKeys, unsealed, witnessOf } from '../../runtime/embedded/index.ts';
+import { hasMemory, MEMORY_REALM } from './location.ts';
+import { forgetLedger } from '../../platform/witness.ts';
+import type { MemoryOptions } from './options.ts';
+import { MemoryRefused } from './errors.ts';
+import { nameOf, addressOf, idOf, agentOf, isOfAnother } from './names.ts';
+import { AUTHOR, type MemoryIdentity, memoryIdentity, shred, encryptionKeys, segmentOf } from './keys.ts';
+export const BUSY_MS = 10_000; // another command normally holds the memory for less than a second
+const BUSY_AGAIN_MS = 50;
+
+/** Deletes a memory and its keys. Close it first. Other replicas, and the stores of other named hosts, keep their data. */
+export function forgetMemory(options: MemoryOptions): void {
+  if (!hasMemory(options.home)) return;
+  rmSync(join(options.home, 'hosts', idOf(addressOf(options))), { recursive: true, force: true });
+  forgetLedger(witnessOf(options.home), `host/${options.realm ?? MEMORY_REALM}/${nameOf(options)}`);
+  const directory = join(options.home, 'memory');
+  for (const name of readdirSync(directory)) if (/\.(keys|seed)$/.test(name)) shred(join(directory, name));
+  rmSync(directory, { recursive: true, force: true });
+}
+
+/** Re-encrypts a memory under new keys, and changes its passphrase unless `passphrase` is null. Close it first. */
+export async function rekeyMemory(options: MemoryOptions, passphrase: string | null): Promise<void> {
+  const identity = await memoryIdentity(options);
+  const keys = encryptionKeys(options);
+  if (keys === null)
+    throw new MemoryRefused(
+      'invalid',
+      `the memory in ${options.home} is not encrypted: set SKEIN_MEMORY_KEY to a passphrase to encrypt it`,
+    );
+  await whenFree(() => renew(options, identity, keys, true), Date.now() + BUSY_MS);
+  if (passphrase !== null) keys.rewrap(masterOf(passphrase, `memory ${identity.name}`));
+}
+
+/**
+ * Removes the local copy of another agent's private scope and returns the number of memories in it. The owner keeps the original.
+ * Rejects for any other scope. Close the memory first.
+ */
+export async function dropScope(options: MemoryOptions, scope: string): Promise<number> {
+  if (!isOfAnother(agentOf(options), scope))
+    throw new MemoryRefused(
+      'invalid',
+      `${scope} is not another agent's private scope: erase its memories individually with skein memory forget ID`,
+    );
+  const identity = await memoryIdentity(options);
+  const { crypto } = await openCrypto();
+  const records = committedRecords(options);
+  const names = records.flatMap(({ table, key }) => (table === 'scope' ? [key] : []));
+  const isOf = recordsOf(scope, names, crypto);
+  const goes = ({ value, ...rest }: StoredWrite): boolean => isOf({ ...rest, value: JSON.parse(value) as Json });
+  await whenFree(() => renew(options, identity, encryptionKeys(options), true, goes), Date.now() + BUSY_MS);
+  return records.filter((each) => each.table === memory.ENGRAM_TABLE && goes(each)).length;
+}
+
+/** Purges erased records and rotates their keys, which makes old copies of the store unreadable. `all`: rotate every key. */
+export async function renew(
+  { home, realm = MEMORY_REALM }: MemoryOptions,
+  { address, name }: MemoryIdentity,
+  keys: SegmentKeys | null,
+  all: boolean,
+  goes: (record: StoredWrite) => boolean = ({ table }) => table === memory.ERASED_TABLE,
+): Promise<void> {
+  const host = idOf(address);
+  const sealing = keys === null ? null : { keys, segmentOf };
+  await renewStore({ path: join(home, 'hosts', host, 'store.db'), realm, host }, sealing, (records) => {
+    const drop = records.filter((each) => each.room === memory.MEMORY_ROOM && goes(each));
+    if (drop.length === 0 && !all) return null;
+    removeIndex(join(home, 'memory', `${name}.index`)); // it contains the text too, and is rebuilt on demand
+    // The signing seed is stored with the keys but is not a segment key.
+    const used = new Set([...(keys?.segments ?? []), ...records.map(({ room, table, key }) => segmentOf(room, table, key)!)]);
+    used.delete(AUTHOR);
+    return { drop, segments: all ? used : new Set([...used].filter(affectedSegments(records, drop))) };
+  });
+}
+
+/** The key segments that may have held erased text: those of its scope, and those that belong to no scope. */
+function affectedSegments(records: readonly StoredWrite[], erased: readonly StoredWrite[]): (segment: string) => boolean {
+  const scopes = new Set(erased.map(({ key }) => key));
+  const logs = new Set<string>();
+  for (const { table, key } of records) if (table === 'log' && scopes.has(key.slice(0, 16))) logs.add(key.split('/')[1]!);
+  return (segment) => {
+    const [table, of = ''] = segment.split(' ');
+    return table === 'log' ? scopes.has(of) : table === memory.ENGRAM_TABLE ? logs.has(of) : true;
+  };
+}
+
+export function removeIndex(path: string): void {
+  for (const suffix of ['', '-wal', '-shm']) rmSync(path + suffix, { force: true });
+}
+
+/** Reads a memory's committed records without opening it. */
+export function committedRecords(options: MemoryOptions): readonly StoredWrite[] {
+  if (!hasMemory(options.home)) return [];
+  const path = join(options.home, 'hosts', idOf(addressOf(options)), 'store.db');
+  if (!existsSync(path)) return [];
+  const keys = encryptionKeys(options);
+  const { records } = readStore(path);
+  return (keys === null ? records : unsealed(records, keys, segmentOf)).filter(({ room }) => room === memory.MEMORY_ROOM);
+}
+
+/** Retries `open` while another process holds the store, until the time `until`. */
+export async function whenFree<T>(open: () => Promise<T>, until: number): Promise<T> {
+  for (;;) {
+    try {
+      // oxlint-disable-next-line no-await-in-loop -- sequential retries
+      return await open();
+    } catch (error) {
+      if ((error as { code?: string }).code !== 'busy' || Date.now() > until) throw error;
+      // oxlint-disable-next-line no-await-in-loop
+      await new Promise((resolve) => setTimeout(resolve, BUSY_AGAIN_MS));
+    }
+  }
+}

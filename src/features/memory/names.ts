@@ -1,0 +1,60 @@
+/** The names of a memory's host and agent. None of them needs the memory's keys. */
+import { randomBytes } from 'node:crypto';
+import { linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { userInfo } from 'node:os';
+import { join } from 'node:path';
+import { wholeOf } from './core/index.ts';
+import { makeHome } from '../../runtime/embedded/index.ts';
+import { MEMORY_REALM } from './location.ts';
+import { hostAddress } from '../../platform/host-address.ts';
+import type { MemoryOptions } from './options.ts';
+
+/** The host name of a memory within its state directory. */
+export function nameOf({ home, host }: MemoryOptions): string {
+  makeHome(home);
+  return host ?? readOrCreate(join(home, 'memory', 'host'), () => randomBytes(6).toString('hex'));
+}
+
+export function addressOf(options: MemoryOptions): string {
+  return hostAddress(options.realm ?? MEMORY_REALM, nameOf(options));
+}
+
+/** Whether a scope is the private scope of a different agent. */
+export function isOfAnother(agent: string, scope: string): boolean {
+  return scope.startsWith('agent/') && wholeOf(scope) !== `agent/${agent.slice(agent.indexOf('/') + 1)}`;
+}
+
+export function idOf(address: string): string {
+  return address.slice(address.indexOf('/') + 1);
+}
+
+/** The agent that operates a memory. */
+export function agentOf({ agent, realm }: MemoryOptions): string {
+  return agent ?? personAgent(realm);
+}
+
+/** The agent address of the operating system's user. */
+export function personAgent(realm: string = MEMORY_REALM): string {
+  const name = userInfo().username.replaceAll(/[^\w.-]/g, '-');
+  return `agent:${realm}/${name === '' ? 'person' : name}`;
+}
+
+/** Reads a small private file, creating it first if necessary. */
+export function readOrCreate(path: string, make: () => string): string {
+  try {
+    return readFileSync(path, 'utf8').trim();
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+    mkdirSync(join(path, '..'), { recursive: true, mode: 0o700 });
+    const beside = `${path}.${process.pid}`;
+    writeFileSync(beside, make(), { mode: 0o600 });
+    try {
+      linkSync(beside, path); // atomic: two racing processes both read the winner's file
+    } catch (second) {
+      if ((second as NodeJS.ErrnoException).code !== 'EEXIST') throw second;
+    } finally {
+      rmSync(beside);
+    }
+    return readFileSync(path, 'utf8').trim();
+  }
+}

@@ -1,0 +1,60 @@
+/** Decides which scopes a sync offers to a peer. */
+import { type ScopeSettings, wholeOf } from './core/index.ts';
+import type { MemoryOptions } from './options.ts';
+import { agentOf } from './names.ts';
+import { committedRecords } from './maintenance.ts';
+
+/** The peer of a sync, as it describes itself. */
+export interface Met {
+  readonly address: string;
+  /** Its public signing key: 64 hexadecimal digits. */
+  readonly key: string;
+  /** The agent that operates it. */
+  readonly agent: string;
+  readonly region: string | null;
+}
+
+/**
+ * The scopes offered to a peer. Instance scopes are never offered. A private scope goes only to the same agent or to a configured
+ * replica, and a federation's scopes only to its members. A relay gets nothing but its federations (`only`).
+ */
+export type Sharing = (peer: Met) => {
+  readonly scopes: readonly string[];
+  readonly only: boolean;
+  /** By scope: the keys of other hosts that wrote to it. */
+  readonly authors?: Readonly<Record<string, readonly string[]>>;
+  /** By scope: the region that it is restricted to, if any. */
+  readonly regions?: Readonly<Record<string, string>>;
+};
+
+/** The default sharing rules of a memory, for `syncOverStream`. */
+export function sharing(options: MemoryOptions): Sharing {
+  const settings = new Map<string, ScopeSettings>();
+  for (const { table, key, value } of committedRecords(options)) {
+    if (table === 'scope') settings.set(key, JSON.parse(value) as ScopeSettings);
+  }
+  return ({ address, agent }) => {
+    const at = ({ host: each }: { readonly host: string }): boolean => each === address;
+    const roles = [...settings.values()].flatMap(({ members }) => members?.filter(at) ?? []);
+    const only = roles.some(({ role }) => role === 'relay');
+    const all = [...settings].map(([name, own]) => [name, settings.get(wholeOf(name)) ?? own] as const);
+    const scopes = all.filter(([name, { members, replicas }]) => {
+      const [kind] = name.split('/');
+      if (kind === 'instance') return false;
+      if (kind === 'agent') return !only && (agent === agentOf(options) || replicas.some(at));
+      if (kind !== 'control' && kind !== 'collective') return !only;
+      return members?.some(at) === true;
+    });
+    const authors = scopes.map(([name, { replicas, authors: others = [] }]) => [
+      name,
+      [...replicas.map(({ key }) => key), ...others],
+    ]);
+    const regions = scopes.flatMap(([name, { region }]) => (region === null ? [] : [[name, region]]));
+    return {
+      scopes: scopes.map(([name]) => name),
+      only,
+      authors: Object.fromEntries(authors) as Record<string, string[]>,
+      regions: Object.fromEntries(regions) as Record<string, string>,
+    };
+  };
+}
