@@ -1,7 +1,7 @@
 /**
- * An API slows down, and a fleet of shards repairs it: one measures, one is responsible, one of two planners adds workers and is killed with
- * -9 in the middle, the other one goes on. A real service with real workers under real load; no model, no key, no network beyond this
- * machine, and every figure is measured. One JSON document where it is piped.
+ * An API slows down and a fleet of shards repairs it. One shard measures latency and another requests capacity. The planner that
+ * adds workers is killed, and a second planner takes over. The service and the load are real and run on loopback. Prints JSON
+ * when piped.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -39,7 +39,7 @@ function start(program: string, ...args: string[]): ChildProcess {
   return child;
 }
 
-screen.begin('An API slows down', 'starting a service with two workers, and four shards of which two can plan capacity');
+screen.begin('An API slows down', 'starting a service with two workers, and four shards, two of which can plan capacity');
 const service = start('service.ts', String(WORKERS));
 const [port] = (await once(service, 'message')) as [number];
 const url = `http://127.0.0.1:${port}`;
@@ -72,7 +72,7 @@ function hear(name: string, child: ChildProcess, told: Told): void {
   if (killed !== null || told.workers < WORKERS + KILLED_AFTER) return;
   killed = name;
   child.kill('SIGKILL');
-  screen.say(name, `killed with -9 in the middle of it (process ${child.pid})`, 'alarm');
+  screen.say(name, `killed with SIGKILL while scaling up (process ${child.pid})`, 'alarm');
 }
 
 const traffic = new Traffic(url);
@@ -103,11 +103,11 @@ const measuring = setInterval(() => {
 }, LOOK_MS);
 
 await after(4 * LOOK_MS);
-screen.say('customers', `are ${SURGE} a second now, not ${QUIET}`);
+screen.say('customers', `traffic rises from ${QUIET} to ${SURGE} requests a second`);
 traffic.perSecond = SURGE;
 
 await incident.promise;
-screen.say('application', `is responsible for ${SERVICE} and needs capacity_planner`);
+screen.say('application', `owns ${SERVICE} and requests capacity_planner`);
 const isRepaired = (): boolean => health.wellLooks >= WELL_LOOKS;
 /** Done is what the other shard measures, not what was answered: until then it is asked again. */
 for (let n = 1; !isRepaired(); n++) {
@@ -116,10 +116,11 @@ for (let n = 1; !isRepaired(); n++) {
     screen.end({ ok: false, why: answer.detail });
     process.exit(1);
   }
-  const { workers } = answer.result as { workers: number };
+  const workers = answer.result;
+  if (typeof workers !== 'number') throw new TypeError('capacity_planner must return the number of workers');
   // The last word of the planner that was killed may have come here and not to the other one: a conflict, until who heard it says more.
   await application.share(SERVICE, { workers });
-  screen.say('application', `hears that there are ${workers} workers, and waits for the measurement`);
+  screen.say('application', `is told that ${workers} workers are running, and waits for latency to recover`);
   for (const until = performance.now() + DRAINED_MS; !isRepaired() && performance.now() < until;) await after(LOOK_MS / 5);
 }
 clearInterval(measuring);

@@ -18,7 +18,7 @@ const tell = (told: Told): void => void process.send!(told);
 
 async function call(path: string, method = 'GET'): Promise<ServiceState> {
   const answer = await fetch(`${service}${path}`, { method });
-  if (!answer.ok) throw new Error(`the service refused ${path}: ${await answer.text()}`);
+  if (!answer.ok) throw new Error(`the service rejected ${path}: ${await answer.text()}`);
   return (await answer.json()) as ServiceState;
 }
 
@@ -39,7 +39,7 @@ const shard = await openShard({
         await shard.share(entity!, { workers: state.workers });
         tell({ is: 'started', workers: state.workers });
       }
-      return { workers: state.workers };
+      return state.workers;
     },
   },
 });

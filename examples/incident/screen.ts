@@ -68,7 +68,7 @@ export class Screen {
     this.#print(`  workers  ${dim(this.#measured.map(({ workers }) => workers).join(''))}\n`);
     if (!ending.ok) return this.#print(alarm(ending.why));
     this.#print(
-      `${strong('Repaired.')} ${ending.killed} was killed at it, ${ending.finishedBy} went on; ${ending.refused} requests were refused meanwhile.`,
+      `${strong('Repaired.')} ${ending.killed} was killed and ${ending.finishedBy} took over; ${ending.refused} requests were rejected during the incident.`,
     );
   }
 

@@ -64,7 +64,7 @@ const server = createServer((request, response) => {
     return void addWorker().then(() => response.end(JSON.stringify(state())));
   }
   arrivals.push(performance.now());
-  if (waiting.length >= WAITING_MAX) return void response.writeHead(503).end('too many wait');
+  if (waiting.length >= WAITING_MAX) return void response.writeHead(503).end('the queue is full');
   waiting.push(response);
   return next();
 });

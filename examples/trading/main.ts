@@ -7,7 +7,7 @@ import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { marketdata, openFlow, replayFlow, type SaidOutside, trading } from 'skein';
+import { marketdata, openFlow, replayFlow, type FlowOutput, trading } from 'skein';
 import { guardKey } from './approval.ts';
 import { amount, type Amount, text } from './decimal.ts';
 import { INSTRUMENTS, prices } from './market.ts';
@@ -26,7 +26,7 @@ const [NOON, ASKED_AT, AFTER] = [120, 80, 132]; // the halt, the wishes, the res
 const screen = new Screen();
 screen.chapter(
   'The desk opens',
-  `two reviewers sign its limits, two operators are named, ten agents and a venue start; seed "${seed}"`,
+  `two reviewers sign its limits, two operators are registered, and ten agents and a venue start; seed "${seed}"`,
 );
 const office = await openOffice();
 const archive = join(office.top, 'archive'); // compliance writes there
@@ -35,13 +35,13 @@ const venueLog = join(office.top, 'venue.log');
 const venue = await openVenue(venueLog);
 const key = guardKey();
 let books: Book = EMPTY;
-const heard = { fills: 0, alerts: [] as trading.Alert[], last: null as trading.Snapshot | null };
+const heard: { fills: number; alerts: trading.Alert[]; last: trading.Snapshot | null } = { fills: 0, alerts: [], last: null };
 
 const flow = await openFlow({
   name: 'desk',
   home: join(office.top, '.skein'),
-  takes: [marketdata.TickEvent, AllocateIntent],
-  says: [FillEvent, AlertEvent, SnapshotEvent],
+  inputs: [marketdata.TickEvent, AllocateIntent],
+  outputs: [FillEvent, AlertEvent, SnapshotEvent],
   slo: { p95: 655, until: FillEvent },
   agents: [
     marketData,
@@ -55,17 +55,17 @@ const flow = await openFlow({
     compliance(join(archive, 'desk.log')),
     reporter,
   ],
-  onSaid: hear,
+  onOutput: record,
 });
 
-function hear({ message: { type, data } }: SaidOutside): void {
-  if (type === FillEvent.type) {
-    books = booked(books, data as unknown as trading.Fill);
+function record({ message: { type, data } }: FlowOutput): void {
+  if (type === FillEvent.type && FillEvent.check(data)) {
+    books = booked(books, data);
     heard.fills += 1;
-  } else if (type === AlertEvent.type) {
-    heard.alerts.push(data as unknown as trading.Alert);
-    screen.alert(data as unknown as trading.Alert);
-  } else heard.last = data as unknown as trading.Snapshot;
+  } else if (type === AlertEvent.type && AlertEvent.check(data)) {
+    heard.alerts.push(data);
+    screen.alert(data);
+  } else if (SnapshotEvent.check(data)) heard.last = data;
 }
 
 // ---- the day --------------------------------------------------------------------------------------------------------
@@ -83,7 +83,7 @@ async function minute(at: number): Promise<void> {
     const sizes = { bid: last, ask: last, bid_size: '1', ask_size: '1', last };
     return { tick_id: `${symbol}/${at}`, symbol, venue: 'paper', ...sizes, venue_time: OPENS + at * 60_000, sequence: at };
   });
-  await Promise.all([...ticks, ...(at % 10 === 0 ? ticks : [])].map((tick) => flow.tell(marketdata.TickEvent, tick)));
+  await Promise.all([...ticks, ...(at % 10 === 0 ? ticks : [])].map((tick) => flow.send(marketdata.TickEvent, tick)));
 }
 
 async function day(from: number, to: number, keepsUp: boolean): Promise<void> {
@@ -99,7 +99,7 @@ async function day(from: number, to: number, keepsUp: boolean): Promise<void> {
 /** What a person at the desk wants, beside the strategy. */
 async function wish(name: string, size: string): Promise<void> {
   const price = text(now.get('BTCUSDT')!);
-  await flow.tell(
+  await flow.send(
     AllocateIntent,
     allocation(`for/${name}`, books, 'BTCUSDT', price, amount(books.held['BTCUSDT']?.size ?? '0') + amount(size), 'by-hand'),
   );
@@ -107,17 +107,14 @@ async function wish(name: string, size: string): Promise<void> {
 
 await day(0, ASKED_AT, true);
 
-screen.chapter(
-  'Somebody wants too much',
-  'the pack trims an order of 4 BTC, and denies one of 40: it would put more at risk than the desk may',
-);
+screen.chapter('Orders over the limit', 'policy trims an order of 4 BTC, and denies one of 40 that would exceed the risk limit');
 await wish('ann', '4');
 await wish('ben', '40');
 await flow.settled();
 
 screen.chapter(
-  'The archive of compliance is away for a moment',
-  'what it should have written down is given up after three tries; nothing else waits for it',
+  'The compliance archive is briefly unavailable',
+  'the message becomes a dead letter after three attempts; the other agents continue',
 );
 renameSync(archive, `${archive}-moved`);
 await wish('carl', '0.1');
@@ -132,39 +129,39 @@ renameSync(`${archive}-moved`, archive);
 for (const letter of letters) await flow.retry(letter.key);
 await flow.settled();
 const { length: left } = await flow.deadLetters();
-screen.note(`skein dlq retry   ${letters.length} dead letter of compliance, once the archive is back; ${left} left`);
+screen.note(`skein dlq retry   ${letters.length} dead letter retried after the archive returned; ${left} left`);
 
 await day(ASKED_AT, NOON, true);
 
-screen.chapter('Halt', 'in the middle of the day, with orders on their way');
+screen.chapter('Halt', 'in the middle of the day, with orders in flight');
 const seen = statSync(venueLog).size;
 const wishes = Promise.all(['cleo', 'dora', 'emil', 'finn', 'gwen'].map((name) => wish(name, '0.3')));
 const patience = Date.now() + 3_000;
 // oxlint-disable-next-line no-await-in-loop -- until the first of them is at the venue
 while (statSync(venueLog).size === seen && Date.now() < patience) await new Promise(setImmediate);
-const halted = must(await office.fleet.halt({ scope: 'global', level: 'HALTED', reason: 'somebody pulled the cord', key: null }));
+const halted = must(await office.fleet.halt({ scope: 'global', level: 'HALTED', reason: 'emergency stop', key: null }));
 const stoppedAt = Date.now();
 await wishes;
-screen.note(`skein halt   ${halted.id} acknowledged in ${halted.acknowledgedMs} ms; the market goes on`);
+screen.note(`skein halt   ${halted.id} acknowledged in ${halted.acknowledgedMs} ms; the market stays open`);
 await day(NOON, AFTER, false);
 const waiting = (await flow.status()).open;
-const once = must(await office.fleet.resumeHalt(halted.id, 'the cord is mended', office.keys.risk));
+const once = must(await office.fleet.resumeHalt(halted.id, 'all clear', office.keys.risk));
 const goesOnAt = Date.now();
-const twice = must(await office.fleet.resumeHalt(halted.id, 'the cord is mended', office.keys.compliance));
+const twice = must(await office.fleet.resumeHalt(halted.id, 'all clear', office.keys.compliance));
 const log = readFileSync(venueLog, 'utf8')
   .trim()
   .split('\n')
   .map((line) => JSON.parse(line) as { at: number });
 const duringHalt = log.filter(({ at }) => at > stoppedAt && at < goesOnAt).length;
-screen.note(`${waiting} messages waited; the venue's log has ${duringHalt} orders from then`);
+screen.note(`${waiting} messages waited; the venue's log has ${duringHalt} orders during the halt`);
 screen.note(
-  `skein resume ${halted.id}   risk: ${once.over ? 'over' : 'not yet'}; risk and compliance: ${twice.over ? 'over' : 'not yet'}`,
+  `skein resume ${halted.id}   risk: ${once.over ? 'resumed' : 'still halted'}; risk and compliance: ${twice.over ? 'resumed' : 'still halted'}`,
 );
 await flow.settled();
 const cut = await flow.deadLetters();
 for (const letter of cut) await flow.retry(letter.key);
 await flow.settled();
-screen.note(`${cut.length} risky intents did not go on by themselves; somebody looked at them and handed them in again`);
+screen.note(`${cut.length} gated messages became dead letters instead of resuming; an operator retried them`);
 
 await day(AFTER, MINUTES, true);
 

@@ -23,7 +23,7 @@ export const INSTRUMENTS: readonly Instrument[] = [
 ];
 export const instrumentOf = (symbol: string): Instrument => {
   const found = INSTRUMENTS.find((one) => one.symbol === symbol);
-  if (found === undefined) throw new Error(`nobody here trades ${symbol}`);
+  if (found === undefined) throw new Error(`unknown symbol ${symbol}`);
   return found;
 };
 

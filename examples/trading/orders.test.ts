@@ -58,8 +58,8 @@ const orders = (): string[] => {
 
 describe('an order', () => {
   it('without an approval of exactly this, under the policy in force, does not reach the venue', async () => {
-    await expect(run(submit('forged', '2', '1'))).rejects.toThrow('no approval under the policy in force');
-    await expect(run(submit('old', '1', '1', 'b'.repeat(64)))).rejects.toThrow('no approval under the policy in force');
+    await expect(run(submit('forged', '2', '1'))).rejects.toThrow('no approval under the active policy');
+    await expect(run(submit('old', '1', '1', 'b'.repeat(64)))).rejects.toThrow('no approval under the active policy');
     expect(orders()).toEqual([]);
   });
 

@@ -1,6 +1,6 @@
 /** The second half of the chain: from what the desk wants to what the venue did. Nothing gets past PolicyGuard, and Execution alone talks to the venue. */
 import { createHash, createHmac } from 'node:crypto';
-import { agent, type Agent, GiveUp, type PolicyGate, trading } from 'skein';
+import { agent, type Agent, NonRetryableError, type PolicyGate, trading } from 'skein';
 import { approve, type GuardKey, isApproved } from './approval.ts';
 import { OutcomeEvent, SubmitIntent } from './contracts.ts';
 import { abs, amount, type Amount, divide, floorTo, least, text, times } from './decimal.ts';
@@ -18,13 +18,13 @@ export function policyGuard(gate: PolicyGate, key: GuardKey): Agent {
   return agent(
     'policy-guard',
     {
-      takes: [AllocateIntent, RiskContextState],
-      says: [RouteIntent, OutcomeEvent],
+      inputs: [AllocateIntent, RiskContextState],
+      outputs: [RouteIntent, OutcomeEvent],
       order: 'all',
       memory: NO_WISHES,
       slo: { p95: 90 },
     },
-    (heard, { say, memory, remember, now }) => {
+    (heard, { emit, memory, remember, now }) => {
       if ('allocation_id' in heard) return remember({ ...memory, [heard.allocation_id]: heard });
       const { allocation_id: id, symbol, after } = heard.trims[0]!;
       const { [id]: wish, ...others } = memory;
@@ -74,14 +74,14 @@ export function policyGuard(gate: PolicyGate, key: GuardKey): Agent {
       const isTrimmed = order !== asked;
       const outcome = { order_id: asked.order_id, symbol, by: 'policy' as const, asked: asked.size };
       if (verdict !== 'allow')
-        return say(OutcomeEvent, { ...outcome, verdict: 'denied', given: '0', reason: [reason, ...answer.policies].join(' ') });
-      say(OutcomeEvent, {
+        return emit(OutcomeEvent, { ...outcome, verdict: 'denied', given: '0', reason: [reason, ...answer.policies].join(' ') });
+      emit(OutcomeEvent, {
         ...outcome,
         verdict: isTrimmed ? 'trimmed' : 'approved',
         given: order.size,
         reason: limits[0] ?? reason,
       });
-      return say(RouteIntent, { ...order, approval: approve(order, decision, policy, key) });
+      return emit(RouteIntent, { ...order, approval: approve(order, decision, policy, key) });
     },
   );
 }
@@ -96,10 +96,10 @@ function priceOf({ symbol, target_size: target, current_size: current, exposure_
 /** One order for each venue of the plan; this desk has one. Its name there follows from the order, so that it is the same for every try. */
 export const order: Agent = agent(
   'order',
-  { takes: [RouteIntent], says: [SubmitIntent], slo: { p95: 120 } },
-  ({ order_id: id, symbol, side, size, price_limit: limit, approval }, { say }) => {
+  { inputs: [RouteIntent], outputs: [SubmitIntent], slo: { p95: 120 } },
+  ({ order_id: id, symbol, side, size, price_limit: limit, approval }, { emit }) => {
     const client = createHash('sha256').update(id).digest('hex').slice(0, 32);
-    say(SubmitIntent, { order_id: id, client_order_id: client, symbol, side, size, price_limit: limit!, approval });
+    emit(SubmitIntent, { order_id: id, client_order_id: client, symbol, side, size, price_limit: limit!, approval });
   },
 );
 
@@ -118,6 +118,8 @@ interface Lot {
   readonly size: string;
   readonly price: string;
 }
+
+const NO_LOTS: readonly Lot[] = [];
 
 export interface VenueAccess {
   readonly url: string;
@@ -158,19 +160,19 @@ export function execution(venue: VenueAccess, key: GuardKey): Agent {
   return agent(
     'execution',
     {
-      takes: [SubmitIntent],
-      says: [FillEvent, OutcomeEvent],
-      memory: [] as readonly Lot[],
-      tries: 6,
+      inputs: [SubmitIntent],
+      outputs: [FillEvent, OutcomeEvent],
+      memory: NO_LOTS,
+      maxAttempts: 6,
       timeoutMs: 5_000,
       scopes: ['venue/paper'],
       slo: { p95: 150 },
     },
-    async (submit, { say, memory, remember, message, signal }) => {
+    async (submit, { emit, memory, remember, message, signal }) => {
       const { order_id: id, client_order_id: client, symbol, side, size, price_limit: limit, approval } = submit;
       const isInForce = message.approvals.some((one) => one.endsWith(`@${approval.policy_hash}`));
       if (!isApproved(submit, approval, key) || !isInForce)
-        throw new GiveUp(`${id} has no approval under the policy in force: it stays here`);
+        throw new NonRetryableError(`${id} has no approval under the active policy and was not sent`);
       const began = Date.now();
       const call = <T>(method: 'GET' | 'POST', path: string, terms: Readonly<Record<string, string>>): Promise<T> =>
         ask<T>(venue, method, path, terms, AbortSignal.any([signal, AbortSignal.timeout(VENUE_MS)]));
@@ -191,7 +193,7 @@ export function execution(venue: VenueAccess, key: GuardKey): Agent {
       } catch (error) {
         if (!(error instanceof VenueRefused) || error.status !== 400) throw error;
         if (error.message !== 'Duplicate order sent.')
-          return say(OutcomeEvent, { ...outcome, verdict: 'rejected', given: '0', reason: error.message });
+          return emit(OutcomeEvent, { ...outcome, verdict: 'rejected', given: '0', reason: error.message });
         placed = await call('GET', '/api/v3/order', { symbol, origClientOrderId: client });
       }
       const trades = await call<readonly VenueTrade[]>('GET', '/api/v3/myTrades', { symbol, orderId: String(placed.orderId) });
@@ -204,7 +206,7 @@ export function execution(venue: VenueAccess, key: GuardKey): Agent {
             : sold(lots, filled, price);
         lots = settled.lots;
         const open = lots.reduce((sum, lot) => sum + times(amount(lot.size), price - amount(lot.price)), 0n);
-        say(FillEvent, {
+        emit(FillEvent, {
           fill_id: `paper/${trade.id}`,
           order_id: id,
           symbol,
@@ -221,11 +223,11 @@ export function execution(venue: VenueAccess, key: GuardKey): Agent {
       remember(lots);
       const given = text(amount(placed.executedQty));
       if (given !== size)
-        say(OutcomeEvent, {
+        emit(OutcomeEvent, {
           ...outcome,
           verdict: 'expired',
           given,
-          reason: 'the price went beyond the limit, or too few were there',
+          reason: 'the price passed the limit, or there was too little liquidity',
         });
       return undefined;
     },
@@ -241,6 +243,6 @@ function sold(lots: readonly Lot[], size: Amount, price: Amount): { lots: readon
     left -= taken;
     if (taken < amount(lot.size)) kept.push({ ...lot, size: text(amount(lot.size) - taken) });
   }
-  if (left > 0n) throw new GiveUp(`${text(left)} more were sold than the desk had`);
+  if (left > 0n) throw new NonRetryableError(`sold ${text(left)} more than the desk held`);
   return { lots: kept, earned };
 }

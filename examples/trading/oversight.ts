@@ -9,14 +9,15 @@ import { allocation, booked, EMPTY, worth } from './strategy.ts';
 const { AlertEvent, AllocateIntent, FillEvent, SnapshotEvent } = trading;
 const CENT = amount('0.0001');
 const SHARE_MAX = amount('25'); // percent of the desk in one instrument
+const NO_PROFITS: readonly string[] = [];
 const SNAPSHOT_EVERY = 10; // fills
 const KNOWN_MAX = 500; // orders whose approval is remembered
 const APPROVAL_MS = 10_000; // later than its fill no approval comes
 
 export const hedger: Agent = agent(
   'hedger',
-  { takes: [FillEvent], says: [CoverEvent, AllocateIntent], order: 'all', memory: EMPTY, slo: { p95: 180 } },
-  (fill, { say, memory, remember }) => {
+  { inputs: [FillEvent], outputs: [CoverEvent, AllocateIntent], order: 'all', memory: EMPTY, slo: { p95: 180 } },
+  (fill, { emit, memory, remember }) => {
     const book = booked(memory, fill);
     remember(book);
     const { symbol, price, fill_id: id, order_id } = fill;
@@ -24,10 +25,10 @@ export const hedger: Agent = agent(
     const exposure = times(size, amount(price));
     const share = divide(exposure * 100n, worth(book), CENT);
     const reduces = share > SHARE_MAX && fill.side === 'BUY';
-    say(CoverEvent, { cover_id: `cover/${id}`, order_id, symbol, exposure: text(exposure), share_pct: text(share), reduces });
+    emit(CoverEvent, { cover_id: `cover/${id}`, order_id, symbol, exposure: text(exposure), share_pct: text(share), reduces });
     if (!reduces) return;
     const target = divide((worth(book) * SHARE_MAX) / amount('100'), amount(price), instrumentOf(symbol).lot);
-    say(AllocateIntent, allocation(`for/cover/${id}`, book, symbol, price, target, 'too-much-of-one'));
+    emit(AllocateIntent, allocation(`for/cover/${id}`, book, symbol, price, target, 'too-much-of-one'));
   },
 );
 
@@ -43,8 +44,8 @@ const NOTHING_SEEN: Seen = { approved: [], unexplained: {} };
 export function compliance(archive: string): Agent {
   return agent(
     'compliance',
-    { takes: [OutcomeEvent, CoverEvent], says: [AlertEvent], order: 'all', memory: NOTHING_SEEN, tries: 3 },
-    (heard, { say, memory, remember, now }) => {
+    { inputs: [OutcomeEvent, CoverEvent], outputs: [AlertEvent], order: 'all', memory: NOTHING_SEEN, maxAttempts: 3 },
+    (heard, { emit, memory, remember, now }) => {
       appendFileSync(archive, `${JSON.stringify(heard)}\n`);
       const { order_id: id, symbol } = heard;
       const isApproval = 'by' in heard && heard.by === 'policy' && heard.verdict !== 'denied';
@@ -54,17 +55,17 @@ export function compliance(archive: string): Agent {
       const late = open.filter(([, since]) => now - since > APPROVAL_MS);
       remember({ approved, unexplained: Object.fromEntries(open.filter((one) => !late.includes(one))) });
       const alert = (rule: string, severity: trading.Alert['severity'], order: string, description: string): void =>
-        say(AlertEvent, { alert_id: `${rule}/${order}`, order_id: order, symbol, severity, rule_id: rule, description });
+        emit(AlertEvent, { alert_id: `${rule}/${order}`, order_id: order, symbol, severity, rule_id: rule, description });
       for (const [order] of late)
-        alert('fill-without-approval', 'CRITICAL', order, `${order} was filled, and no approval is known`);
+        alert('fill-without-approval', 'CRITICAL', order, `${order} was filled without a known approval`);
       if ('cover_id' in heard) {
         if (heard.reduces)
-          alert('share-of-one', 'INFO', id, `${heard.share_pct} % of the desk is in ${symbol}: some of it is sold`);
+          alert('share-of-one', 'INFO', id, `${heard.share_pct} % of the desk is in ${symbol}: reducing the position`);
         return;
       }
       const { by, verdict, asked, given, reason } = heard;
       if (verdict === 'approved') return;
-      alert(`${by}-${verdict}`, verdict === 'denied' ? 'WARN' : 'INFO', id, `asked ${asked}, given ${given}: ${reason}`);
+      alert(`${by}-${verdict}`, verdict === 'denied' ? 'WARN' : 'INFO', id, `requested ${asked}, granted ${given}: ${reason}`);
     },
   );
 }
@@ -73,13 +74,13 @@ export function compliance(archive: string): Agent {
 export const reporter: Agent = agent(
   'reporter',
   {
-    takes: [FillEvent, AlertEvent],
-    says: [SnapshotEvent],
+    inputs: [FillEvent, AlertEvent],
+    outputs: [SnapshotEvent],
     order: 'all',
-    memory: { book: EMPTY, most: EMPTY.cash, profits: [] as readonly string[], fills: 0 },
+    memory: { book: EMPTY, most: EMPTY.cash, profits: NO_PROFITS, fills: 0 },
     slo: { p95: 120 },
   },
-  (heard, { say, memory, remember, message }) => {
+  (heard, { emit, memory, remember, message }) => {
     if ('alert_id' in heard) return undefined; // they go outside as they are
     const book = booked(memory.book, heard);
     const [owned, most] = [worth(book), amount(memory.most)];
@@ -90,7 +91,7 @@ export const reporter: Agent = agent(
     remember({ book, most: text(owned > most ? owned : most), profits, fills });
     if (!isDue) return undefined;
     const exposure = owned - amount(book.cash);
-    return say(SnapshotEvent, {
+    return emit(SnapshotEvent, {
       snapshot_id: `after/${fills}`,
       generated_at: message.time,
       metrics: {

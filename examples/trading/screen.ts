@@ -46,7 +46,7 @@ export class Screen {
   end(report: Report): void {
     if (!isTerminal) return console.log(JSON.stringify(report, null, 2));
     const { books, venue, equal, fills, agents, flow, orders } = report;
-    this.chapter('The evening', 'what the desk has in its books, and what the venue says');
+    this.chapter('Reconciliation', "the desk's books against the venue's account");
     const row = (name: string, ours: string, theirs: string): void =>
       this.#say(
         `  ${name.padEnd(8)}${ours.padStart(22)}${theirs.padStart(22)}  ${ours === theirs ? dim('equal') : alarm('differs')}`,
@@ -57,7 +57,7 @@ export class Screen {
     row('profit', books.profit, venue.profit);
     const { trimmed, denied, rejected, expired } = orders;
     this.#say(
-      `\n  ${fills} fills; orders trimmed ${trimmed}, denied ${denied}, rejected by the venue ${rejected}, filled in part or not ${expired}`,
+      `\n  ${fills} fills; orders trimmed ${trimmed}, denied ${denied}, rejected by the venue ${rejected}, partly filled or expired ${expired}`,
     );
     this.#say(`\n  ${dim('agent            messages   p50   p95 ms')}`);
     for (const { name, done, p50, p95 } of agents)
@@ -67,18 +67,20 @@ export class Screen {
     );
     const { replay, changed_portfolio: changed } = report;
     this.chapter(
-      'The same day again',
-      'the messages of then through the agents that only think, and then through a portfolio that minds risk more',
+      'Replay',
+      'the recorded messages through the agents without side effects, then through a more risk-averse portfolio',
     );
     const isSame = replay.before === replay.after;
     this.#say(
-      `  ${replay.messages} messages: ${isSame ? 'the same decisions' : alarm('other decisions')}  ${dim(replay.after.slice(0, 16))}`,
+      `  ${replay.messages} messages: ${isSame ? 'the same decisions' : alarm('different decisions')}  ${dim(replay.after.slice(0, 16))}`,
     );
     if (changed.first !== null) {
       this.#say(
-        `  ${changed.differing} of ${changed.messages} decisions of the other portfolio differ; the first, at ${changed.first.took}:`,
+        `  ${changed.differing} of ${changed.messages} decisions of the risk-averse portfolio differ; the first, at ${changed.first.took}:`,
       );
-      this.#say(`    ${dim('then')} ${clipped(changed.first.expected)}\n    ${dim('now ')} ${clipped(changed.first.actual)}`);
+      this.#say(
+        `    ${dim('recorded')} ${clipped(changed.first.expected)}\n    ${dim('replayed')} ${clipped(changed.first.actual)}`,
+      );
     }
     this.#say(equal ? `\n${strong('Equal to the last digit.')}` : `\n${alarm('The books differ from the venue.')}`);
     return undefined;

@@ -24,11 +24,14 @@ interface OpenBar {
   readonly low: string;
 }
 
-/** Ticks into bars. A tick that is older than the last one is none. */
+const NO_BAR: { sequence: number; bar: OpenBar | null } = { sequence: -1, bar: null };
+const NO_TREND: { closes: string[]; up: boolean | null } = { closes: [], up: null };
+
+/** Aggregates ticks into bars, ignoring ticks that arrive out of order. */
 export const marketData: Agent = agent(
   'market-data',
-  { takes: [TickEvent], says: [BarEvent], memory: { sequence: -1, bar: null as OpenBar | null }, slo: { p95: 75 } },
-  (tick, { say, memory, remember }) => {
+  { inputs: [TickEvent], outputs: [BarEvent], memory: NO_BAR, slo: { p95: 75 } },
+  (tick, { emit, memory, remember }) => {
     if (tick.sequence <= memory.sequence) return;
     const last = tick.last!;
     const bar = memory.bar ?? { ticks: 0, opened: tick.venue_time, open: last, high: last, low: last };
@@ -40,20 +43,20 @@ export const marketData: Agent = agent(
     const { symbol, venue } = tick;
     const span = { interval_ms: 300_000, opened_at: bar.opened };
     const values = { open: bar.open, high, low, close: last, volume: '0', final: true };
-    say(BarEvent, { bar_id: `${venue}/${symbol}/${bar.opened}`, symbol, venue, ...span, ...values });
+    emit(BarEvent, { bar_id: `${venue}/${symbol}/${bar.opened}`, symbol, venue, ...span, ...values });
   },
 );
 
-/** Says something when the fast average crosses the slow one. */
+/** Emits a signal when the fast average crosses the slow one. */
 export const signal: Agent = agent(
   'signal',
   {
-    takes: [BarEvent],
-    says: [OpportunityEvent],
-    memory: { closes: [] as string[], up: null as boolean | null },
+    inputs: [BarEvent],
+    outputs: [OpportunityEvent],
+    memory: NO_TREND,
     slo: { p95: 120 },
   },
-  ({ symbol, bar_id: bar, close }, { say, memory, remember }) => {
+  ({ symbol, bar_id: bar, close }, { emit, memory, remember }) => {
     const closes = [...memory.closes, close].slice(-SLOW);
     const mean = (values: readonly Amount[]): Amount => values.reduce((sum, one) => sum + one, 0n) / BigInt(values.length);
     const all = closes.map(amount);
@@ -64,7 +67,7 @@ export const signal: Agent = agent(
     const moves = all.slice(1).map((one, at) => abs(divide(one - all[at]!, all[at]!, 1n)));
     const edge = floorTo(divide(all.at(-1)! - slow, slow, 1n), FINE); // what is expected to go on
     const score = floorTo(least(abs(edge) * 5_000n, amount('10')), CENT);
-    say(OpportunityEvent, {
+    emit(OpportunityEvent, {
       signal_id: `cross/${bar}`,
       symbol,
       score: text(up ? score : -score),
@@ -131,8 +134,8 @@ export function allocation(
 export function portfolioBy([a, b, c]: readonly [a: string, b: string, c: string]): Agent {
   return agent(
     'portfolio',
-    { takes: [OpportunityEvent, FillEvent], says: [AllocateIntent], order: 'all', memory: EMPTY, slo: { p95: 140 } },
-    (heard, { say, memory: book, remember }) => {
+    { inputs: [OpportunityEvent, FillEvent], outputs: [AllocateIntent], order: 'all', memory: EMPTY, slo: { p95: 140 } },
+    (heard, { emit, memory: book, remember }) => {
       if ('fill_id' in heard) return remember(booked(book, heard));
       const { signal_id: id, symbol, score, confidence, features } = heard;
       const [edge, sigma] = [amount(features['edge']!), amount(features['sigma']!)];
@@ -142,7 +145,7 @@ export function portfolioBy([a, b, c]: readonly [a: string, b: string, c: string
       const target = divide((worth(book) * share) / amount('1'), amount(price), instrumentOf(symbol).lot);
       if (target === amount(book.held[symbol]?.size ?? '0')) return undefined;
       const more = { confidence, utility: text(utility) };
-      return say(AllocateIntent, allocation(`for/${id}`, book, symbol, price, target, 'average-cross', more));
+      return emit(AllocateIntent, allocation(`for/${id}`, book, symbol, price, target, 'average-cross', more));
     },
   );
 }
@@ -152,13 +155,13 @@ export const portfolio: Agent = portfolioBy(['160', '20', '10']);
 export const risk: Agent = agent(
   'risk',
   {
-    takes: [AllocateIntent, FillEvent],
-    says: [RiskContextState],
+    inputs: [AllocateIntent, FillEvent],
+    outputs: [RiskContextState],
     order: 'all',
     memory: { book: EMPTY, most: EMPTY.cash },
     slo: { p95: 110 },
   },
-  (heard, { say, memory, remember }) => {
+  (heard, { emit, memory, remember }) => {
     if ('fill_id' in heard) {
       const book = booked(memory.book, heard);
       const now = worth(book);
@@ -174,7 +177,7 @@ export const risk: Agent = agent(
     const wish = amount(target) - amount(current);
     const isBad = drawdown >= amount('1') && wish > 0n;
     const given = isBad ? floorTo(wish / 2n, instrumentOf(symbol).lot) : wish;
-    return say(RiskContextState, {
+    return emit(RiskContextState, {
       context_id: `risk/${id}`,
       portfolio_var: text(percent(atRisk, owned)),
       daily_drawdown_pct: text(drawdown),

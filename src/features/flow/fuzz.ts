@@ -29,6 +29,13 @@ export interface FuzzFinding {
 
 type Row = readonly FlowMessage[];
 
+/**
+ * Calls an agent's handler with `messages` generated inputs and reports errors and non-determinism, each with the shortest input
+ * sequence that shows it. The same `seed` gives the same inputs. The handler really runs, including its side effects.
+ *
+ * @example
+ * const { findings } = await fuzzAgent(bill, { seed: '1', messages: 2000 });
+ */
 export async function fuzzAgent(
   agent: Agent,
   { seed, messages }: { readonly seed: string; readonly messages: number },
@@ -80,7 +87,9 @@ async function problemOf(agent: Agent, row: Row): Promise<string | null> {
   const first = await through(agent, row);
   if (first.threw !== null) return first.threw;
   const second = await through(agent, row);
-  return first.said === second.said ? null : 'it says or remembers something else the second time: a clock or chance of its own';
+  return first.said === second.said
+    ? null
+    : 'the handler is not deterministic: its output or state differed on a second call; check for clock or random use';
 }
 
 /** A message that it gives up on purpose is done. */

@@ -128,9 +128,9 @@ export async function openFlow(options: FlowOptions): Promise<Flow> {
   if (problems.length > 0)
     throw new CannotStart({
       kind: 'usage',
-      what: `the flow ${name} does not fit together`,
+      what: `the flow ${name} is not wired correctly`,
       details: problems,
-      next: 'name each contract where it is said and where it is taken',
+      next: 'list each contract in the outputs of its producer and the inputs of its consumer',
     });
   const address = hostAddress(FLOW_REALM, name);
   const metrics = new Metrics();
@@ -169,19 +169,18 @@ export async function openFlow(options: FlowOptions): Promise<Flow> {
     },
   });
   const status = (): Promise<FlowStatus> => host.ask(FLOW_ROOM, { ask: 'status' }) as Promise<FlowStatus>;
-  const door = new Door(async () => {
+  const admission = new Admission(async () => {
     const { agents: queues } = await status();
     return Math.min(...queues.map(({ waiting, running }, n) => placesLeft(waiting + running, plans[n]!.waitingMax)));
   });
   const send: Flow['send'] = async (contract, data, key) => {
-    if (!contract.check(data))
-      throw new Error(`${contract.type} does not keep its contract: ${contract.explain(data).join('; ')}`);
+    if (!contract.check(data)) throw new Error(`${contract.type} violates its contract: ${contract.explain(data).join('; ')}`);
     const field = contract.idempotency === 'id' ? undefined : (data as Readonly<Record<string, unknown>>)[contract.idempotency];
     const spoken = {
       idempotencyKey: key ?? (field === undefined ? randomUUID() : `${contract.type}/${JSON.stringify(field)}`),
     };
     const isKept = contract.durability === 'durable';
-    const answer = await door.pass(() =>
+    const answer = await admission.pass(() =>
       isKept
         ? host.say(contract, data, spoken)
         : host.say(contracts.TakeIntent, { type: contract.type, data: data as Readonly<Record<string, unknown>> }, spoken),
@@ -197,7 +196,7 @@ export async function openFlow(options: FlowOptions): Promise<Flow> {
     tell: send,
     async settled() {
       const open = async (): Promise<number> => ((await host.say(contracts.LookIntent, {})) as { open: number }).open;
-      // oxlint-disable-next-line no-await-in-loop -- one look after another
+      // oxlint-disable-next-line no-await-in-loop -- polling
       while ((await open()) > 0) await pause(POLL_MS);
     },
     outputs,
@@ -213,30 +212,33 @@ export async function openFlow(options: FlowOptions): Promise<Flow> {
   };
 }
 
-/** A host begins again what was at work when it ended, without asking the room. Given up, it goes to the edition before. */
+/**
+ * After a restart the host reruns in-flight attempts itself. Failing those of a rolled-back canary returns them to the stable
+ * version.
+ */
 function unlessRolledBack({ plan, run }: Agent, releases: ReadonlyMap<string, Release>): Agent['run'] {
   if (plan.next === undefined || plan.kind === 'once') return run;
   return (payload, io) => {
     const release = releases.get(plan.name);
     if (release?.state !== 'rolled-back' || release.edition !== payload.edition) return run(payload, io);
-    return Promise.reject(new ActivityError(`edition ${release.edition} was rolled back`, { retryable: false }));
+    return Promise.reject(new ActivityError(`canary version ${release.edition} was rolled back`, { retryable: false }));
   };
 }
 
-/** Lets in as many as there are places, in the order in which they came. */
-class Door {
-  readonly #places: () => Promise<number>;
+/** Backpressure for `send`: admits callers in arrival order while the queues have capacity. */
+class Admission {
+  readonly #capacity: () => Promise<number>;
   readonly #waiting: PromiseWithResolvers<void>[] = [];
-  /** Let in, and perhaps in no queue yet. */
+  /** Admitted, but possibly not queued yet. */
   #passing = 0;
 
-  constructor(places: () => Promise<number>) {
-    this.#places = places;
+  constructor(capacity: () => Promise<number>) {
+    this.#capacity = capacity;
   }
 
   async pass<T>(enter: () => Promise<T>): Promise<T> {
     const turn = Promise.withResolvers<void>();
-    if (this.#waiting.push(turn) === 1) void this.#look();
+    if (this.#waiting.push(turn) === 1) void this.#poll();
     await turn.promise;
     try {
       return await enter();
@@ -245,14 +247,14 @@ class Door {
     }
   }
 
-  /** Once for all who wait, and again for as long as somebody does. */
-  async #look(): Promise<void> {
-    const passing = this.#passing; // as of the question: its answer waits for the disk
+  /** Polls the capacity once for all waiting callers, and repeats while any remain. */
+  async #poll(): Promise<void> {
+    const passing = this.#passing; // read before the query, whose answer waits for the disk
     try {
-      const admitted = this.#waiting.splice(0, Math.max(0, (await this.#places()) - passing));
+      const admitted = this.#waiting.splice(0, Math.max(0, (await this.#capacity()) - passing));
       this.#passing += admitted.length;
       for (const { resolve } of admitted) resolve();
-      if (this.#waiting.length > 0) setTimeout(() => void this.#look(), admitted.length > 0 ? 0 : POLL_MS);
+      if (this.#waiting.length > 0) setTimeout(() => void this.#poll(), admitted.length > 0 ? 0 : POLL_MS);
     } catch (error) {
       for (const { reject } of this.#waiting.splice(0)) reject(error);
     }

@@ -35,7 +35,7 @@ export async function underClaim<T>(
     now,
     after: (ms, run) => callAt(now, now() + ms, run),
     onHeld: held.resolve,
-    onLost: () => lost.abort(new ActivityError(`the claim on ${entity} was lost: nobody could renew it`, { retryable: true })),
+    onLost: () => lost.abort(new ActivityError(`the lease on ${entity} was lost: it could not be renewed`, { retryable: true })),
   });
   const abandon = (): void => lease.abandon();
   closed.addEventListener('abort', abandon, { once: true });

@@ -24,46 +24,49 @@ const HEARD_MS = 3000; // for what somebody said who is gone since: it comes whe
 const LEAD_MS = 4000; // for so long nobody leads when who led has died; each renewal is a synced write
 const LEAD_GRACE_MS = 500;
 
-/** A piece of work as its handler gets it. */
+/** The argument of a shard's handler. */
 export interface ShardWork {
   readonly capability: string;
+  /** The JSON value that was passed to `need`. Validate it before use. */
   readonly input: unknown;
-  /** What it acts on, where whoever asked named it: no other shard does so until the handler has returned. */
+  /** The entity named by the caller, or null. This shard holds an exclusive lease on it until the handler returns. */
   readonly entity: string | null;
-  /** Grows each time this piece is given to somebody, and each time somebody claims its entity: what is written elsewhere may show it,
-   *  and refuse a lower one. */
+  /** A fencing token. It grows with each reassignment of the request, or each lease on its entity. */
   readonly fence: number;
-  /** The work was taken back, nobody waits for it, or its claim is lost: a handler stops at once. */
+  /** Aborted when the request is reassigned or abandoned, or the lease is lost. The handler must then stop. */
   readonly signal: AbortSignal;
 }
 
 export type WorkHandler = (work: ShardWork) => unknown;
 
+/** The options of `openShard`. */
 export interface ShardOptions {
-  /** Shared by all shards of a fleet: `<repository>/.skein`, or any directory. */
+  /** The state directory. Shards that use the same one find each other. */
   readonly home: string;
-  /** For shards on several machines: where their server is, as for `openHost`. */
+  /** The NATS server that connects shards on several machines, as for `openHost`. */
   readonly nats?: HostPlan['nats'];
-  /** Of this shard, the only one of that name in its fleet. The same name finds what was open when it ended. */
+  /** Unique within the fleet. Reopening under the same name resumes the shard's open requests. */
   readonly name: string;
-  /** Several fleets may share a home. */
+  /** The name of the group of shards; several can share a state directory. Default: `fleet`. */
   readonly fleet?: string;
+  /** A label shown by `status`; it does not affect behaviour. Default: `domain`. */
   readonly kind?: fleet.ShardKind;
   readonly scope?: fleet.Scope;
-  /** What it can do: a function for each capability. */
+  /** A handler for each capability. Capability names have lower-case letters, digits and `_`. */
   readonly work?: Readonly<Record<string, WorkHandler>>;
   /** The maximum number of handlers that run at the same time. Default: 4. */
   readonly concurrency?: number;
   /** @deprecated Use `concurrency`. */
   readonly atOnce?: number;
+  /** Heartbeat, lease, offer and drain times in milliseconds. */
   readonly timing?: Partial<FleetTiming>;
-  /** When the fleet gets more shards, when fewer, and how many at most. `helpersMax: 0`: never. The one that leads goes by its own. */
+  /** Autoscaling rules; the current leader's apply. `helpersMax: 0` turns autoscaling off. */
   readonly growth?: Partial<GrowthRules>;
-  /** How a helper of this shard is started, with `work` for what it has to do; default: in this process, by `openShard`. */
+  /** Starts a helper shard elsewhere. Default: `openShard(helper)` in this process. */
   readonly start?: (helper: ShardOptions) => unknown;
-  /** The shard that it helps; set for helpers. */
+  /** Set for helpers: the address of the shard that they help. */
   readonly origin?: string;
-  /** Somebody said something new of an entity, this shard included. */
+  /** Called when any shard, including this one, updates an entity. */
   readonly onChange?: (entity: Entity) => void;
   readonly onAlert?: HostPlan['onAlert'];
 }
@@ -71,33 +74,44 @@ export interface ShardOptions {
 /** @deprecated Use `ShardOptions`. */
 export type ShardPlan = ShardOptions;
 
+/** The options of `Shard.need`. */
 export interface NeedOptions {
+  /** Default: `medium`. A `critical` request starts a helper if every capable shard is busy. */
   readonly urgency?: fleet.Urgency;
-  /** What it acts on. */
+  /** An entity id. Only one handler in the fleet works on an entity at a time. */
   readonly entity?: string;
-  /** Shards of this scope come first. */
+  /** Prefer shards with this scope. */
   readonly scope?: fleet.Scope;
-  /** Default: ten minutes. */
+  /** The deadline in milliseconds. Default: 600,000. */
   readonly withinMs?: number;
-  /** The program's own name for this piece: asked again, also after a restart, it is the same one. */
+  /** An idempotency key: repeating it within a day, even after a restart, refers to the same request. */
   readonly key?: string;
 }
 
+/** The outcome of `Shard.need`. */
 export type NeedAnswer =
-  | { readonly ok: true; readonly result: unknown; /** Its host. */ readonly by: string }
-  /** Nobody did it: who was asked, why not, and what to do. */
+  | { readonly ok: true; readonly result: unknown; /** The address of the shard that ran it. */ readonly by: string }
+  /** No shard completed it. `detail` lists the shards that were tried and why they failed. */
   | { readonly ok: false; readonly detail: string };
 
-/** What the fleet knows of one thing. */
+/** The shared state of one entity. */
 export interface Entity {
   readonly id: string;
   readonly type: string;
   readonly values: Readonly<Record<string, Json>>;
-  /** Fields of which shards said different things without having heard each other; `values` has the first. The next word ends it. */
+  /** Fields that were written concurrently with different values. `values` has the first; a later write resolves it. */
   readonly conflicts: Readonly<Record<string, readonly { readonly by: string; readonly value: Json }[]>>;
 }
 
-/** Rejects as `openHost` does. */
+/**
+ * Opens a shard: a durable worker that offers capabilities to the other shards of its state directory and can request theirs.
+ *
+ * @throws TypeError for an invalid capability name. Also rejects in the same cases as `openHost`.
+ * @example
+ * const shard = await openShard({ home: '.skein', name: 'clock', work: { now: () => Date.now() } });
+ * const answer = await shard.need('now');
+ * await shard.retire();
+ */
 export async function openShard(plan: ShardOptions): Promise<Shard> {
   const { home, name, kind = 'domain', scope = {}, work = {}, timing, growth, origin, onAlert, onChange } = plan;
   const atOnce = plan.concurrency ?? plan.atOnce;
@@ -106,7 +120,7 @@ export async function openShard(plan: ShardOptions): Promise<Shard> {
   const realm = plan.fleet ?? 'fleet';
   for (const capability of Object.keys(work))
     if (!fleet.CAPABILITY.test(capability))
-      throw new TypeError(`"${capability}" is no capability: lower case letters, digits and _`);
+      throw new TypeError(`"${capability}" is not a valid capability name: use lower-case letters, digits and _`);
   // Helpers of one name follow each other on several machines, each with keys of its own.
   const called = origin === undefined ? name : `${name}-${origin.slice(-12)}`;
   const me = hostAddress(realm, called);
@@ -179,7 +193,10 @@ async function inPlace(plan: ShardOptions, register: Register, helpers: Set<Shar
     onHeld: () => held.resolve(),
     onLost: () => void helper?.close(),
   });
-  const late = setTimeout(() => held.reject(new ActivityError(`${name} is there already`, { retryable: true })), CLOSING_MS);
+  const late = setTimeout(
+    () => held.reject(new ActivityError(`helper ${name} is already running`, { retryable: true })),
+    CLOSING_MS,
+  );
   const giveUp = (): void => held.reject(closed.reason);
   closed.addEventListener('abort', giveUp);
   try {
@@ -233,10 +250,11 @@ interface Parts {
   readonly lead: HeldLease;
 }
 
+/** An open shard, returned by `openShard`. */
 export class Shard {
   readonly name: string;
   readonly address: string;
-  /** Nothing of it is left in this process: the program ended it, or the fleet had no more use for it. */
+  /** Resolves when the shard has stopped, whether the program or autoscaling stopped it. */
   readonly closed: Promise<void>;
   readonly #host: OpenHost;
   readonly #known: Known;
@@ -259,13 +277,13 @@ export class Shard {
     this.closed = known.closed;
   }
 
-  /** Has it done by whoever in the fleet can do it best, this shard included. */
+  /** Runs a capability on the best available shard, possibly this one. Input and result are JSON of at most 65,536 characters. */
   async need(capability: string, input: unknown = null, options: NeedOptions = {}): Promise<NeedAnswer> {
-    if (this.#closing.signal.aborted) return { ok: false, detail: `${this.name} is closed: open it again, or ask another shard` };
+    if (this.#closing.signal.aborted) return { ok: false, detail: `${this.name} is closed: reopen it, or use another shard` };
     const { urgency = 'medium', entity, scope, withinMs = WITHIN_MS, key } = options;
     const asked: fleet.Asked = {
       need_type: capability,
-      input: textOf(input, `the work for ${capability}`),
+      input: textOf(input, `the input of ${capability}`),
       urgency,
       within_ms: withinMs,
       ...(entity === undefined ? {} : { entity_id: entity }),
@@ -278,35 +296,37 @@ export class Shard {
     return { ok: true, result: JSON.parse(end.result), by: end.by };
   }
 
-  /** Tells all shards what is new about a thing; null: it is gone. Rejects for a fraction: what is signed and compared is whole, or text. */
+  /**
+   * Updates fields of a shared entity; null deletes it. Rejects with `TypeError` for a fraction and `RangeError` over the limits.
+   */
   async share(entity: string, changes: Readonly<Record<string, Json>> | null, type = 'entity'): Promise<void> {
     const said: fleet.Shared = { entity_type: type, entity_id: entity, ...(changes === null ? {} : { changes }) };
     for (const [name, value] of Object.entries(changes ?? {}))
       if (typeof value === 'number' && !Number.isSafeInteger(value))
-        throw new TypeError(`${name} of ${entity} is ${value}: what shards share is compared, so round it or write it as text`);
+        throw new TypeError(`${name} of ${entity} is ${value}: shared numbers must be integers; round it or use a string`);
     const { refused } = (await this.#host.say(fleet.ShareIntent, said)) as { readonly refused?: string };
     if (refused !== undefined) throw new RangeError(refused);
   }
 
-  /** What is known here of a thing; null: nothing. */
+  /** This shard's copy of an entity, or null. */
   entity(id: string): Entity | null {
     return this.#known.entity(id);
   }
 
-  /** Who is there, as this shard hears it. */
+  /** The shards that this one can see, with their load. */
   async status(): Promise<FleetView> {
     return (await this.#host.ask(fleet.FLEET_ROOM, null)) as FleetView;
   }
 
-  /** Ends in order: its helpers first, then others go on with what it holds and what it still needs. */
-  async retire(reason = 'the program ends it'): Promise<void> {
+  /** Stops gracefully: retires its helpers, lets running handlers finish, and hands its other work to other shards. */
+  async retire(reason = 'retired by the program'): Promise<void> {
     if (this.#closing.signal.aborted) return;
     for (const helper of this.#helpers) await helper.retire(reason);
     await this.#host.say(fleet.RetireIntent, { reason });
     await this.closed;
   }
 
-  /** At once, as if it had died: what it held goes to others when its lease is over, and what it needed waits until it is opened again. */
+  /** Stops immediately. Its work is reassigned when its lease expires; its own requests resume when it is reopened. */
   close(): Promise<void> {
     return (this.#ending ??= this.#close());
   }
@@ -342,7 +362,7 @@ export class Shard {
 const FORGOTTEN: fleet.NeedEnd = {
   status: 'failed',
   detail:
-    'the piece with this key has ended, and how is no longer kept: it may have been done; under another key it is done anew',
+    'the request with this key has ended and its result is no longer kept: it may have succeeded; use a new key to run it again',
 };
 
 /** What is durable, for whoever waits for it. */
@@ -421,7 +441,7 @@ class Known {
   }
 
   close(name: string): void {
-    const detail = `${name} was closed while it waited: open it again, and ask under the same key`;
+    const detail = `${name} was closed while the request was pending: reopen it and call need() with the same key`;
     for (const id of this.#waiting.keys()) this.#tell(id, { status: 'failed', detail });
     this.#closed.resolve();
   }
@@ -456,7 +476,7 @@ async function handled(
   io: ActivityIo,
   { me, known, ...shared }: { readonly me: string; readonly known: Known } & Pick<Claiming, 'register' | 'closed' | 'leaseMs'>,
 ): Promise<string> {
-  if (handler === undefined) throw new ActivityError(`${capability} has no handler here any more`, { retryable: true });
+  if (handler === undefined) throw new ActivityError(`${capability} no longer has a handler on this shard`, { retryable: true });
   const work = { capability, input: JSON.parse(input) as unknown, entity };
   const result =
     entity === null
@@ -464,7 +484,7 @@ async function handled(
       : await underClaim({ ...shared, entity, who: `${me} ${randomUUID()}`, signal: io.signal }, (token, signal) =>
           afterOthers(entity, shared.register, known, () => handler({ ...work, fence: token, signal })),
         );
-  return textOf(result ?? null, `what ${capability} returned`);
+  return textOf(result ?? null, `the result of ${capability}`);
 }
 
 /** Whoever acts on a thing knows what those said of it who acted before: words travel more slowly than claims. */
@@ -487,8 +507,8 @@ async function afterOthers<T>(entity: string, register: Register, known: Known, 
 
 function textOf(value: unknown, what: string): string {
   const text = JSON.stringify(value) as string | undefined;
-  if (text === undefined) throw new ActivityError(`${what} has no JSON`, { retryable: false });
+  if (text === undefined) throw new ActivityError(`${what} cannot be serialised as JSON`, { retryable: false });
   if (text.length <= fleet.VALUE_CHARS_MAX) return text;
-  const detail = `${what} is ${text.length} characters of JSON, over ${fleet.VALUE_CHARS_MAX}: put it into a file and name that`;
+  const detail = `${what} is ${text.length} characters of JSON, over ${fleet.VALUE_CHARS_MAX}: store it in a file and pass the path`;
   throw new ActivityError(detail, { retryable: false });
 }

@@ -392,7 +392,7 @@ describe('a flow', () => {
     await flow.tell(Asked, { item: 'a', n: 1 });
     await flows.pop()!.close();
     await expect(open({ agents: [pass('other', Asked, Billed)] })).rejects.toThrow(
-      'shop.event.asked.v1 waits for the agent later: open the flow with both until that is done',
+      'a shop.event.asked.v1 message is still queued for agent later: keep that agent and contract in the flow until its queue is empty',
     );
   });
 
@@ -404,7 +404,7 @@ describe('a flow', () => {
       agents: [pass('price', Asked, Priced), pass('bill', Billed, Priced)],
     });
     await expect(wrong).rejects.toThrow(
-      /shop\.event\.priced\.v1 is said by price, bill, and no agent takes it.*billed\.v1 is taken by bill, and nobody says it/,
+      /shop\.event\.priced\.v1 is emitted by price, bill, but no agent receives it.*billed\.v1 is an input of bill, but no agent emits it/,
     );
   });
 });

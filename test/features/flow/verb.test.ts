@@ -34,17 +34,17 @@ async function skein(...args: string[]): Promise<{ code: number; document: Recor
 const opened = (): Promise<Flow> => openFlow({ home, name: 'shop', takes: [Asked], says: [Counted], agents: [count] });
 
 it('a flow is seen and decided about from any terminal, while its program runs and after it', async () => {
-  expect((await skein()).page).toMatch(/^no flow was opened in /);
+  expect((await skein()).page).toMatch(/^there are no flows in /);
   const flow = await opened();
   await Promise.all(Array.from({ length: 24 }, (_, n) => flow.tell(Asked, { item: `i${n % 12}`, n })));
   await flow.settled();
 
   const live = await skein();
   expect(live.document).toMatchObject({ flows: [{ name: 'shop', state: 'live', pid: process.pid, open: 0 }] });
-  expect(live.page).toMatch(/^shop +24 +0 +0 +0 .*live +count by ten: 50 %$/m);
+  expect(live.page).toMatch(/^shop +24 +0 +0 +0 .*running +count by ten: 50 %$/m);
   const shown = await skein('show', 'shop');
   expect(shown.document).toMatchObject({ agents: [{ name: 'count', done: 24, dead_letters: 0, release: { state: 'trying' } }] });
-  expect(shown.page).toContain('▸ count edition by ten  trying since');
+  expect(shown.page).toContain('▸ count version by ten  canary since');
 
   // What loosens is asked about; what a program has open is told at once, and the rest when it is opened again.
   expect(await skein('promote', 'shop', 'count')).toMatchObject({
@@ -55,13 +55,11 @@ it('a flow is seen and decided about from any terminal, while its program runs a
   expect((await flow.status()).agents[0]!.release).toMatchObject({ state: 'promoted', share: 100, why: 'decided by ann' });
   const back = { agent: 'count', edition: 'by ten', to: 'rolled-back', by: 'eve' } as const;
   expect(await flow.host.say(contracts.DecideIntent, back, { source: 'host:flow/0123456789ab' })).toMatchObject({
-    refused: expect.stringContaining('decides about no edition here'),
+    refused: expect.stringContaining('may not promote or roll back a canary'),
   });
   await flow.close();
   expect(await skein('rollback', 'shop', 'count')).toMatchObject({ document: { done: 'noted' } });
-  expect((await skein('show', 'shop')).page).toMatch(
-    /^shop {2}nobody has it open; as of .*\n[^]*✗ count edition by ten {2}rolled-back/,
-  );
+  expect((await skein('show', 'shop')).page).toMatch(/^shop {2}not running; as of .*\n[^]*✗ count version by ten {2}rolled-back/);
   const again = await opened();
   expect((await again.status()).agents[0]).toMatchObject({ done: 24, release: { state: 'rolled-back', why: 'decided by ann' } });
   await again.close();
@@ -73,7 +71,7 @@ it('its messages go again through the agents of a module, as they are or through
   const next = await skein('replay', 'shop', './counting.ts', '--next');
   expect(next).toMatchObject({ code: 1, document: { messages: 24, first: { agent: 'count' } } });
   expect(next.page).toMatch(
-    /^shop {2}24 messages again: \d+ led to something else\n {2}first {2}count with shop\.event\.asked\.v1/,
+    /^shop {2}24 messages replayed: \d+ had a different result\n {2}first {5}count with shop\.event\.asked\.v1/,
   );
 });
 
@@ -89,20 +87,20 @@ it('agents meet what their contracts allow and nobody thought of, and fail with 
       },
       {
         agent: 'dice',
-        findings: [{ what: expect.stringContaining('something else the second time') as unknown, messages: [{}] }],
+        findings: [{ what: expect.stringContaining('the handler is not deterministic') as unknown, messages: [{}] }],
       },
       { agent: 'sound', messages: 500, findings: [] },
     ],
   });
-  expect(page).toContain('sound  500 messages: it did them all, and the same again');
+  expect(page).toContain('sound  500 messages: no errors, deterministic');
   expect((await skein('fuzz', './fragile.ts', '--messages', '500')).document).toEqual(document);
 });
 
 it.each([
-  [['shwo', 'shop'], 'skein flow cannot "shwo"; did you mean show?'],
+  [['shwo', 'shop'], 'unknown flow command "shwo"; did you mean show?'],
   [['show', 'shpo'], /^there is no flow shpo in .*did you mean shop\?$/],
-  [['rollback', 'shop', 'till'], 'rollback takes an agent of shop: agents with a next edition: count'],
-  [['replay', 'shop'], 'replay takes a module that exports agents, and only that'],
+  [['rollback', 'shop', 'till'], 'rollback requires an agent of shop that has a canary: agents with a canary: count'],
+  [['replay', 'shop'], 'replay requires a module that exports agents and does not open the flow'],
   [['replay', 'shop', './counting.ts', '--agent', 'cuont'], './counting.ts exports no agent cuont; did you mean count?'],
 ])('what is meant otherwise is said with what to do: %j', async (args, what) => {
   expect(await skein(...args)).toMatchObject({

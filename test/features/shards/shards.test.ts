@@ -82,7 +82,7 @@ describe('shards of one home', () => {
     await begun.promise;
     const retired = old.retire();
     const ask = (whom: Shard): Promise<unknown> => whom.need('self_healing', null, { key: 'incident 7' });
-    for (let n = 0; n < 2; n++) expect(await ask(old)).toEqual({ ok: false, detail: 'app is ending' });
+    for (let n = 0; n < 2; n++) expect(await ask(old)).toEqual({ ok: false, detail: 'app is retiring' });
     done.resolve();
     await retired;
     let calls = 0;
@@ -114,7 +114,7 @@ describe('shards of one home', () => {
     expect([await first, await waits]).toEqual([1, 2].map((n) => ({ ok: true, result: `next did ${n}`, by: next.address })));
     // A need that waits long enough also brings a helper.
     expect((await next.status()).shards.map(({ name }) => name).filter((name) => !name.startsWith('helper-'))).toEqual(['next']);
-    expect(await old.need('self_healing')).toEqual({ ok: false, detail: 'old is closed: open it again, or ask another shard' });
+    expect(await old.need('self_healing')).toEqual({ ok: false, detail: 'old is closed: reopen it, or use another shard' });
   });
 
   it('go on with what one of them still needs when it retires', async ({ annotate }) => {
@@ -123,7 +123,7 @@ describe('shards of one home', () => {
     await shard('heir');
     const asked = old.need('capacity_planner', 7);
     await old.retire();
-    expect(await asked).toEqual({ ok: false, detail: 'this shard ended: heir goes on with it' });
+    expect(await asked).toEqual({ ok: false, detail: 'this shard retired: heir took over the request' });
     const { promise: done, resolve } = Promise.withResolvers<unknown>();
     await shard('planner', { capacity_planner: ({ input }) => resolve(input) });
     expect(await done).toBe(7);
@@ -134,11 +134,11 @@ describe('shards of one home', () => {
     const failed = await app.need('self_healing', null, { withinMs: 300 });
     expect(failed).toMatchObject({ ok: false });
     expect((failed as { detail: string }).detail).toMatch(
-      /^nobody did self_healing in \d calls: of 1 shards app can; app failed: no playbook/,
+      /^no shard completed self_healing by round \d; shards with a handler: app \(1 running\); app failed: no playbook/,
     );
     const unknown = await app.need('cost_optimizer', null, { withinMs: 300 });
     expect((unknown as { detail: string }).detail).toMatch(
-      /none of 1 shards can; open a shard with a handler for cost_optimizer$/,
+      /shards with a handler: none \(1 running\); open a shard with a handler for cost_optimizer$/,
     );
     const second = await shard('second', { self_healing: () => 'healed' });
     expect(await app.need('self_healing')).toEqual({ ok: true, result: 'healed', by: second.address });

@@ -121,7 +121,7 @@ export class Canary {
     const worse = things[verdicts.indexOf('worse')];
     if (worse !== undefined) {
       const [what, { now: before, next }] = worse;
-      const text = `${what}: ${next.bad} of ${next.of}, and ${before.bad} of ${before.of} by the edition before it`;
+      const text = `${what}: ${next.bad} of ${next.of}, against ${before.bad} of ${before.of} for the stable version`;
       return this.decide('rolled-back', text, now);
     }
     if (verdicts.includes('open')) return null;
@@ -137,9 +137,9 @@ export class Canary {
     const { now, next } = this.#release;
     const compared = (count: (one: Tally) => Counted, allowed = 0): Compared => ({ now: count(now), next: count(next), allowed });
     return [
-      ['first tries failed', compared(({ tried, failed }) => ({ of: tried, bad: failed }))],
-      ['messages given up', compared(({ ended, given_up }) => ({ of: ended, bad: given_up }))],
-      ['done too late', compared(({ tried, failed, late }) => ({ of: tried - failed, bad: late }), LATE_ALLOWED)],
+      ['first attempts failed', compared(({ tried, failed }) => ({ of: tried, bad: failed }))],
+      ['messages failed permanently', compared(({ ended, given_up }) => ({ of: ended, bad: given_up }))],
+      ['latency target missed', compared(({ tried, failed, late }) => ({ of: tried - failed, bad: late }), LATE_ALLOWED)],
     ];
   }
 }

@@ -100,7 +100,7 @@ export class FlowRoom implements Room<RoomInput, FlowQuestion, FlowStatus | read
 
   constructor(options: FlowRoomOptions) {
     const problems = misfits(options);
-    assert(problems.length === 0, `these agents are no flow: ${problems.join('; ')}`);
+    assert(problems.length === 0, `invalid flow: ${problems.join('; ')}`);
     this.#options = options;
     this.#outline = outlineOf(options.title ?? options.address, options, options.slo ?? null);
     this.#known = new Map(
@@ -137,7 +137,10 @@ export class FlowRoom implements Room<RoomInput, FlowQuestion, FlowStatus | read
       const line = this.#lines.get(item.agent);
       const { type } = item.message;
       if (line === undefined || !this.#known.has(type))
-        assert(false, `${type} waits for the agent ${item.agent}: open the flow with both until that is done`);
+        assert(
+          false,
+          `a ${type} message is still queued for agent ${item.agent}: keep that agent and contract in the flow until its queue is empty`,
+        );
       this.#items.set(key, item);
       if (item.running) this.#inherited.add(key);
       const isResting = !item.running && item.from > now;
@@ -174,14 +177,23 @@ export class FlowRoom implements Room<RoomInput, FlowQuestion, FlowStatus | read
     const contract = this.#options.takes.find((one) => one.type === type);
     // What is risky comes by its own contract only, past the gate; and what agents say to each other nobody else says to them.
     if (isWrapped ? contract === undefined || contract.risk === 'gated' : contract === undefined && !isOwn)
-      return out.answer({ refused: `this flow does not take ${type} from outside${isWrapped ? ' in this way' : ''}` });
+      return out.answer({
+        refused: `${type} is not an input of this flow${contract === undefined ? '' : ' unless it passes the policy gate'}`,
+      });
     if (isWrapped && !contract!.check(data))
-      return out.answer({ refused: `${type} does not keep its contract: ${contract!.explain(data).join('; ')}` });
+      return out.answer({ refused: `${type} violates its contract: ${contract!.explain(data).join('; ')}` });
     if (!isOwn) this.#follow(correlation, context.now);
     const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals };
     const [, only = null] = envelope.audience.split(`/${FLOW_ROOM}/`); // a dead letter comes back for the one that gave it up
     if (only === null || this.#lines.has(only)) return this.#spread(message, only, context, out);
-    return this.#bury(only, message, [], { reason: 'not-found', detail: `this flow has no agent ${only} now` }, context, out);
+    return this.#bury(
+      only,
+      message,
+      [],
+      { reason: 'not-found', detail: `this flow no longer has an agent ${only}` },
+      context,
+      out,
+    );
   }
 
   /** To each agent that takes it, and to the outside where the flow says it. */
@@ -210,10 +222,13 @@ export class FlowRoom implements Room<RoomInput, FlowQuestion, FlowStatus | read
 
   #tooMuch({ size, agent }: Line, { correlation, type }: FlowMessage): Refusal | null {
     if (size >= agent.waitingMax)
-      return { reason: 'overloaded', detail: `${size} messages wait for ${agent.name} already: retry when it has caught up` };
+      return {
+        reason: 'overloaded',
+        detail: `the queue of ${agent.name} is full (${size} messages): retry when it has caught up, or raise waitingMax`,
+      };
     const followed = this.#followed.get(correlation);
     if (followed === undefined || (followed.ledTo += 1) <= LED_TO_MAX) return null;
-    const detail = `one message led to more than ${LED_TO_MAX}, ${type} for ${agent.name} the last: they speak in a circle`;
+    const detail = `one input caused more than ${LED_TO_MAX} messages, most recently ${type} for ${agent.name}: check the agents for a loop`;
     return { reason: 'over-budget', detail };
   }
 
@@ -247,7 +262,7 @@ export class FlowRoom implements Room<RoomInput, FlowQuestion, FlowStatus | read
 
   #ended(key: string, outcome: Outcome, context: Context, out: Effects): void {
     const item = this.#items.get(key);
-    if (item === undefined) assert(false, `${key} ended, and nobody began it`);
+    if (item === undefined) assert(false, `${key} ended but was never started`);
     const line = this.#lineOf(key);
     const { now } = context;
     if (this.#inherited.delete(key) && outcome.status === 'timed-out') {
@@ -265,7 +280,7 @@ export class FlowRoom implements Room<RoomInput, FlowQuestion, FlowStatus | read
         const said = outcome.value as Said;
         const isFull = said.memory != null && this.#memories.size >= MEMORIES_MAX && !this.#memories.has(this.#memoryOf(item));
         const wrong = isFull
-          ? `${MEMORIES_MAX} memories are kept already: an agent that is done with a key remembers null`
+          ? `the flow already keeps state for ${MEMORIES_MAX} keys: call remember(null) when a key is finished`
           : findWrong(line.agent, said, this.#hasMemory(line.agent, item.message));
         line.end(key, wrong === null ? 'worked' : fault, now);
         return wrong === null ? this.#done(key, item, said, context, out) : failed({ reason: 'invalid', detail: wrong });
@@ -278,7 +293,10 @@ export class FlowRoom implements Room<RoomInput, FlowQuestion, FlowStatus | read
         return failed({ reason: 'timed-out', detail: outcome.detail });
       case 'unknown':
         line.end(key, 'unclear', now);
-        return failed({ reason: 'unavailable', detail: `${outcome.detail}; look whether it did, then retry or drop it` }, true);
+        return failed(
+          { reason: 'unavailable', detail: `${outcome.detail}; check whether it took effect, then retry or drop it` },
+          true,
+        );
       case 'cancelled':
       case 'refused': {
         const refusal: Refusal = outcome.status === 'refused' ? outcome.refusal : { reason: 'halted', detail: outcome.detail };
@@ -383,10 +401,12 @@ export class FlowRoom implements Room<RoomInput, FlowQuestion, FlowStatus | read
 
   #decide(source: string, { agent, edition, to, by }: flow.Decide, { now }: Context, out: Effects): void {
     if (source !== this.#options.address)
-      return out.answer({ refused: `${source} decides about no edition here: only who has the directory of this host does` });
+      return out.answer({
+        refused: `${source} may not promote or roll back a canary: that requires access to the host's state directory`,
+      });
     const canary = this.#canaries.get(agent);
     if (canary?.release.edition !== edition)
-      return out.answer({ refused: `${agent} has no next edition ${edition} now: look again, then decide` });
+      return out.answer({ refused: `${agent} has no canary version ${edition}: check the current one with skein flow show` });
     const decided = canary.decide(to, `decided by ${by}`, now);
     if (decided !== null) {
       out.put('release', agent, canary.release as unknown as Json);

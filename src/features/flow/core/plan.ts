@@ -53,16 +53,17 @@ const NAME = /^[a-z][a-z0-9-]{0,62}$/;
 export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
   const problems: string[] = [];
   if (agents.length === 0 || agents.length > AGENTS_MAX)
-    problems.push(`a flow has 1 to ${AGENTS_MAX} agents, not ${agents.length}`);
+    problems.push(`a flow must have 1 to ${AGENTS_MAX} agents, not ${agents.length}`);
   const names = new Set<string>();
   for (const { name, takes: taken, next } of agents) {
     if (next !== undefined && !(Number.isInteger(next.share) && next.share >= 1 && next.share <= 50))
+      problems.push(`the canary share of ${name} is ${next.share}: it must be a whole percentage from 1 to 50`);
+    if (!NAME.test(name) || name === WHOLE)
       problems.push(
-        `the next edition of ${name} begins with ${next.share} % of its messages: 1 to 50, or there is nothing to compare`,
+        `"${name}" is not a valid agent name: use lower-case letters, digits and hyphens, such as price-watch ("flow" is reserved)`,
       );
-    if (!NAME.test(name) || name === WHOLE) problems.push(`"${name}" cannot name an agent: write a word like price-watch`);
     if (names.has(name)) problems.push(`two agents are called ${name}`);
-    if (taken.length === 0) problems.push(`${name} takes nothing, so it would never begin`);
+    if (taken.length === 0) problems.push(`${name} has no inputs, so it would never run`);
     names.add(name);
   }
   const sides = [{ name: 'the flow', takes: says, says: takes }, ...agents]; // what comes in is said by the world
@@ -73,15 +74,20 @@ export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
     const { type, hash } = contract;
     const first = known.get(type);
     if (first === undefined) known.set(type, contract);
-    else if (first.hash !== hash) problems.push(`${type} is defined in two ways: whoever says and takes it has to mean the same`);
+    else if (first.hash !== hash)
+      problems.push(`${type} has two different definitions: use the same contract wherever it is an input or output`);
   }
   for (const type of known.keys()) {
     const [said, taken] = [who('says', type), who('takes', type)];
     const into = said === 'the flow';
-    if (taken === '') problems.push(`${type} ${into ? 'comes in from outside' : `is said by ${said}`}, and no agent takes it`);
+    if (taken === '')
+      problems.push(`${type} ${into ? 'is an input of the flow' : `is emitted by ${said}`}, but no agent receives it`);
     if (said === '')
-      problems.push(`${type} is ${taken === 'the flow' ? 'what the flow says' : `taken by ${taken}`}, and nobody says it`);
-    if (into && taken === 'the flow') problems.push(`${type} comes in and goes out, and no agent sees it`);
+      problems.push(
+        `${type} is ${taken === 'the flow' ? 'an output of the flow' : `an input of ${taken}`}, but no agent emits it`,
+      );
+    if (into && taken === 'the flow')
+      problems.push(`${type} is both an input and an output of the flow, but no agent receives it`);
   }
   return [...new Set(problems)];
 }

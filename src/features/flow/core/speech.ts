@@ -27,27 +27,31 @@ const CHARS_MAX = 200_000; // of one message or memory: a record with what belon
 /** Why an agent may not say this; null = it may. */
 export function findUnsaid(agent: FlowAgent, type: string, data: unknown): string | null {
   const contract = agent.says.find((one) => one.type === type);
-  if (contract === undefined) return `${agent.name} said ${type}, and says only ${agent.says.map((one) => one.type).join(', ')}`;
-  if (!contract.check(data)) return `${agent.name} said ${type} that is none: ${contract.explain(data).join('; ')}`;
-  return tooLong(data, `${agent.name} said ${type}`);
+  if (contract === undefined)
+    return `${agent.name} emitted ${type}, which is not in its outputs (${agent.says.map((one) => one.type).join(', ') || 'none'})`;
+  if (!contract.check(data)) return `${agent.name} emitted an invalid ${type}: ${contract.explain(data).join('; ')}`;
+  return tooLong(data, `the ${type} emitted by ${agent.name}`);
 }
 
 /** The same for all that it leaves. `remembers`: its message has a key that a memory can belong to. */
 export function findWrong(agent: FlowAgent, { said, memory }: Said, remembers: boolean): string | null {
-  if (said.length > SAID_MAX) return `${agent.name} said ${said.length} messages to one, and may say ${SAID_MAX}`;
+  if (said.length > SAID_MAX) return `${agent.name} emitted ${said.length} messages for one input; the limit is ${SAID_MAX}`;
   for (const { type, data } of said) {
     const wrong = findUnsaid(agent, type, data);
     if (wrong !== null) return wrong;
   }
   if (memory === undefined) return null;
-  if (!remembers) return `${agent.name} remembers something, and its message has no ordering key: open it with order: 'all'`;
+  if (!remembers)
+    return `${agent.name} called remember() for a message without an ordering key: give the contract an orderingKey, or the agent order: 'all'`;
   return tooLong(memory, `the memory of ${agent.name}`);
 }
 
 function tooLong(value: unknown, what: string): string | null {
   if (charsMax(value) <= CHARS_MAX) return null; // nearly always, and nothing has to be written for it
   const { length } = canonicalJson(value);
-  return length > CHARS_MAX ? `${what} has ${length} characters, and ${CHARS_MAX} fit: keep bulk elsewhere and name it` : null;
+  return length > CHARS_MAX
+    ? `${what} has ${length} characters; the limit is ${CHARS_MAX}: store large data elsewhere and pass a reference`
+    : null;
 }
 
 /** No JSON of it is longer. */

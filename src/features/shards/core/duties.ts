@@ -144,9 +144,9 @@ export class Duties {
   }
 
   #refusal(capability: string): string | null {
-    if (this.#ending) return 'it is ending and takes nothing more';
-    if (!this.#options.capabilities().includes(capability)) return `it does not take ${capability || 'work without a type'}`;
-    return this.#held.size >= fleet.HELD_MAX ? `it holds ${fleet.HELD_MAX} pieces of work already` : null;
+    if (this.#ending) return 'it is retiring and accepts no new work';
+    if (!this.#options.capabilities().includes(capability)) return `it has no handler for ${capability || 'work without a type'}`;
+    return this.#held.size >= fleet.HELD_MAX ? `it already has ${fleet.HELD_MAX} requests` : null;
   }
 
   #handBack(id: string, { from, fence, capability }: Duty, { out }: Turn): void {
@@ -185,7 +185,8 @@ function wordsOf(outcome: Outcome): Said {
     const { reason, detail } = outcome.refusal;
     return { status: 'refused', detail: `${reason}: ${detail}`.slice(0, DETAIL_CHARS_MAX) };
   }
-  const detail = outcome.status === 'unknown' ? `its host died ${CRASHES_MAX} times while it was at it` : outcome.detail;
+  const detail =
+    outcome.status === 'unknown' ? `its host crashed ${CRASHES_MAX} times while running the handler` : outcome.detail;
   return { status: 'failed', detail: detail.slice(0, DETAIL_CHARS_MAX) };
 }
 

@@ -60,7 +60,7 @@ export class Entities {
       (word, n) => ({ sender, entity_type, entity_id: id, operation, version: last + 1 + n, ...word }) as const,
     );
     if (deltas.length === 0 || this.apply(deltas, this.#me, turn)) return deltas;
-    return `there is no room for this: a fleet keeps ${ENTITIES_MAX} entities of ${FIELDS_MAX} fields and ${ENTITY_CHARS_MAX} characters`;
+    return `shared state limit exceeded: at most ${ENTITIES_MAX} entities, each with ${FIELDS_MAX} fields and ${ENTITY_CHARS_MAX} characters`;
   }
 
   /** Words on one entity, in any order and as often as they come. False: there is no room for them. */

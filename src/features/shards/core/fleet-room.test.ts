@@ -38,7 +38,7 @@ it.each([
 
 it('what a shard handed over when it ended is its own again when the heir ends in turn', () => {
   const asked = { need_type: 'planner', input: '7', urgency: 'low', within_ms: 60_000 };
-  const end = { status: 'failed', detail: 'this shard ended: b goes on with it' };
+  const end = { status: 'failed', detail: 'this shard retired: b took over the request' };
   const value = { asked, at: 0, until: 60_000, rounds: 0, fence: 1, holder: null, tried: [], end };
   const { room, sent, hear } = shard({}, [{ table: fleet.NEED_TABLE, key: 'piece', version: 1, value }]);
   const handed = { sender: OTHER, task_id: 'piece', fence: 1 };

@@ -179,7 +179,9 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
         return this.#metaLoop.lead(data as fleet.Led);
       case fleet.AskIntent.type: {
         const answer =
-          this.#retiresAt === null ? this.#needs.ask(data as fleet.Asked, turn) : { refused: `${this.#options.name} is ending` };
+          this.#retiresAt === null
+            ? this.#needs.ask(data as fleet.Asked, turn)
+            : { refused: `${this.#options.name} is retiring` };
         return turn.out.answer('id' in answer ? answer : { ...answer, message: id });
       }
       default:

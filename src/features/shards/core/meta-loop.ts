@@ -2,7 +2,7 @@
  * The meta-loop: how many shards there are. It runs where the lease of the fleet is held, and knows only what every shard hears, so any
  * other one goes on with it at any moment. It starts nothing itself: it says to a shard that it should, under the token of its lease.
  *
- *   a shard has more than it can do, for two seconds     ──▶ it starts one like itself, or one for its busiest role alone
+ *   a shard is overloaded, for two seconds     ──▶ it starts one like itself, or one for its busiest role alone
  *   something is critical and everybody who can is busy  ──▶ one of them starts a SWAT shard for it
  *   a replica or SWAT shard has nothing to do, for long  ──▶ it ends
  *
@@ -74,27 +74,27 @@ export class MetaLoop {
       const isBusy = able.length > 0 && able.every(({ view }) => view.load > 0 && view.kind !== 'swat');
       if (isBusy && this.#awaitsHelp(leastLoaded(able))) continue; // nobody calls it critical a second time
       if (isBusy)
-        this.#start(leastLoaded(able), 'swat', [capability], `${capability} is critical, and everybody who can is busy`, turn);
+        this.#start(
+          leastLoaded(able),
+          'swat',
+          [capability],
+          `${capability} is critical, and every shard that handles it is busy`,
+          turn,
+        );
       if (isBusy || now - at >= fullMs) this.#critical.delete(capability);
     }
     for (const [address, since] of this.#full) {
       if (now - since < fullMs) continue;
       const peer = this.#roster.get(address)!;
       const role = busiestRole(peer.view);
-      this.#start(
-        peer,
-        'replica',
-        role === null ? peer.view.capabilities : [role],
-        `${peer.view.name} has more than it can do`,
-        turn,
-      );
+      this.#start(peer, 'replica', role === null ? peer.view.capabilities : [role], `${peer.view.name} is overloaded`, turn);
     }
     for (const [address, since] of this.#idle) {
       if (now - since < idleMs) continue;
       const { view } = this.#roster.get(address)!;
       // Not while those whom it helps are full: the next piece comes to it.
       if ([...this.#full.keys()].some((full) => full === view.origin)) continue;
-      this.#steer(address, { reason: `${view.name} had nothing to do for ${idleMs} ms` }, turn);
+      this.#steer(address, { reason: `${view.name} was idle for ${idleMs} ms` }, turn);
       this.#idle.set(address, now); // once more if it did not hear it
     }
   }

@@ -86,7 +86,7 @@ export class Needs {
 
   ask(asked: fleet.Asked, turn: Turn): { readonly id: Id } | { readonly refused: string } {
     if (this.#open.size >= OPEN_MAX)
-      return { refused: `${OPEN_MAX} pieces of work are open at ${this.#options.me}: ask again when some have ended` };
+      return { refused: `${OPEN_MAX} requests are already open at ${this.#options.me}: retry when some have finished` };
     const id = turn.ctx.nextId();
     const { now } = turn;
     this.#begin(
@@ -101,7 +101,7 @@ export class Needs {
   adopt({ task_id: id, task, fence }: fleet.Handed, from: string, turn: Turn): void {
     if (!fleet.AskIntent.check(task) || this.#open.has(id)) return;
     this.#ended = this.#ended.filter((each) => each !== id); // this shard may have handed it over itself, in an earlier life
-    const tried = [{ shard: this.#options.roster.nameOf(from), why: 'ended, and handed over what it needed' }];
+    const tried = [{ shard: this.#options.roster.nameOf(from), why: 'retired and handed over its open requests' }];
     const { now } = turn;
     this.#begin(
       id,
@@ -138,7 +138,7 @@ export class Needs {
   lost(gone: ReadonlySet<string>, turn: Turn): void {
     for (const [id, open] of this.#open)
       if (open.record.holder !== null && gone.has(open.record.holder))
-        this.#another(id, open, `was silent for ${this.#options.timing.leaseMs} ms`, turn);
+        this.#another(id, open, `sent no heartbeat for ${this.#options.timing.leaseMs} ms`, turn);
   }
 
   timer(id: string, turn: Turn): void {
@@ -146,9 +146,9 @@ export class Needs {
     if (open === undefined) return;
     const { record, lease, offers } = open;
     if (record.holder !== null) {
-      if (turn.now >= record.until) return this.#another(id, open, 'was not done in time', turn);
+      if (turn.now >= record.until) return this.#another(id, open, 'did not finish in time', turn);
       if (turn.now < lease.expiresAt) return turn.out.timer(timerOf(id), lease.expiresAt);
-      return this.#another(id, open, 'did not say that it has it', turn);
+      return this.#another(id, open, 'did not acknowledge the request', turn);
     }
     if (offers === null) this.#call(id, open, turn);
     else this.#choose(id, open, turn);
@@ -179,7 +179,10 @@ export class Needs {
       const task = { ...record.asked, within_ms: Math.max(1, record.until - turn.now) };
       const data = { sender, recipient: to, task_id: id, task, fence: record.fence };
       turn.out.send({ contract: fleet.HandoffIntent, data, audience: to, subject: id });
-      const end = { status: 'failed', detail: `this shard ended: ${this.#options.roster.nameOf(to)} goes on with it` } as const;
+      const end = {
+        status: 'failed',
+        detail: `this shard retired: ${this.#options.roster.nameOf(to)} took over the request`,
+      } as const;
       turn.out.put(fleet.NEED_TABLE, id, { ...record, holder: null, end });
       turn.out.timer(timerOf(id), null);
       this.#ended.push(id);
@@ -328,11 +331,13 @@ export class Needs {
   #whyNobody({ asked, tried, rounds }: NeedRecord): string {
     const all = this.#options.roster.all();
     const able = all.filter(({ view }) => canDo(view, asked.need_type)).map(({ view }) => view.name);
-    const who = able.length === 0 ? `none of ${all.length} shards can` : `of ${all.length} shards ${able.join(', ')} can`;
+    const who = `shards with a handler: ${able.join(', ') || 'none'} (${all.length} running)`;
     const why = tried.map(({ shard, why: each }) => `${shard} ${each}`).join('; ');
     const next =
-      able.length === 0 ? `open a shard with a handler for ${asked.need_type}` : 'ask again, or open another shard that has it';
-    return `nobody did ${asked.need_type} in ${rounds + 1} calls: ${who}${why === '' ? '' : `; ${why}`}; ${next}`;
+      able.length === 0
+        ? `open a shard with a handler for ${asked.need_type}`
+        : 'retry, or open another shard with this capability';
+    return `no shard completed ${asked.need_type} by round ${rounds + 1}; ${who}${why === '' ? '' : `; ${why}`}; ${next}`;
   }
 
   #put(id: string, open: Open, change: Partial<NeedRecord>, { out }: Turn): void {

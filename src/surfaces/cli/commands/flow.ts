@@ -24,7 +24,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [action = 'list', name, word] = flags.words;
   const wrong = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
   if (!ACTIONS.includes(action))
-    return wrong(`skein flow cannot "${action}"${hint(action, ACTIONS)}`, `skein flow [${ACTIONS.join('|')}] [flow]`);
+    return wrong(`unknown flow command "${action}"${hint(action, ACTIONS)}`, `skein flow [${ACTIONS.join('|')}] [flow]`);
   if (action === 'fuzz') return fuzz(name, flags, surface, json);
   const home = resolve(surface.cwd, flags.text('home') ?? join(meshPlace(surface.cwd), '.skein'));
   const { flows, unreadable } = readFlows(home);
@@ -51,12 +51,12 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const agent = flow.status.agents.find((one) => one.name === word);
   if (agent?.release == null) {
     const open = flow.status.agents.flatMap((one) => (one.release === null ? [] : [one.name]));
-    const what = open.length === 0 ? 'no agent of it has a next edition' : `agents with a next edition: ${open.join(', ')}`;
-    return wrong(`${action} takes an agent of ${name}: ${what}`, `skein flow show ${name}`);
+    const what = open.length === 0 ? 'none of its agents has a canary' : `agents with a canary: ${open.join(', ')}`;
+    return wrong(`${action} requires an agent of ${name} that has a canary: ${what}`, `skein flow show ${name}`);
   }
   const { release } = agent;
   if (to === 'promoted' && release.state !== 'promoted') {
-    const says = `edition ${editionOf(release)} of ${agent.name} gets all messages: ${stateText(release)}`;
+    const says = `version ${editionOf(release)} of ${agent.name} will receive all messages: ${stateText(release)}`;
     const refused = await refusalToLoosen(flags, surface, [says]);
     if (refused !== null) return fail(surface, json, refused);
   }
@@ -71,9 +71,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     to,
     done: decided.value,
   };
-  const who = to === 'promoted' ? `edition ${editionOf(release)}` : 'the edition before it';
-  const when = decided.value === 'live' ? 'from now on' : `when ${name} is opened again`;
-  emit(surface, json, document, () => [`${clean(agent.name)}: ${clean(who)} has all messages ${when}`]);
+  const who = to === 'promoted' ? `version ${editionOf(release)}` : 'the stable version';
+  const when = decided.value === 'live' ? 'from now on' : `when ${name} is next opened`;
+  emit(surface, json, document, () => [`${clean(agent.name)}: ${clean(who)} receives all messages ${when}`]);
   return 0;
 }
 
@@ -84,7 +84,7 @@ async function chosenAgents(file: string, flags: Parsed, surface: Surface, examp
   try {
     agents = await agentsIn(resolve(surface.cwd, file));
   } catch (error) {
-    const what = `${file} cannot be loaded: ${(error as Error).message}`;
+    const what = `cannot load ${file}: ${(error as Error).message}`;
     return { ok: false, problem: { kind: 'missing', what, details: [], next: example } };
   }
   const only = flags.text('agent');
@@ -96,10 +96,14 @@ async function chosenAgents(file: string, flags: Parsed, surface: Surface, examp
 
 async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
   const example = 'skein flow fuzz ./agents.ts';
-  if (file === undefined) return fail(surface, json, usage('fuzz takes a module that exports agents', example).problem);
+  if (file === undefined) return fail(surface, json, usage('fuzz requires a module that exports agents', example).problem);
   const messages = Number(flags.text('messages') ?? 2000);
   if (!(Number.isInteger(messages) && messages >= 1 && messages <= 10_000_000))
-    return fail(surface, json, usage('--messages is a whole number from 1 to 10000000', `${example} --messages 2000`).problem);
+    return fail(
+      surface,
+      json,
+      usage('--messages must be a whole number from 1 to 10000000', `${example} --messages 2000`).problem,
+    );
   const chosen = await chosenAgents(file, flags, surface, example);
   if (!chosen.ok) return fail(surface, json, chosen.problem);
   const { fuzzAgent } = await import('../../../features/flow/fuzz.ts');
@@ -110,7 +114,7 @@ async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, j
   const isWell = agents.every(({ findings }) => findings.length === 0);
   emit(surface, json, { schema: 'skein.flow-fuzz.v1', seed, agents }, (style) =>
     agents.flatMap(({ agent, messages: done, findings }) => [
-      `${style.paint(findings.length === 0 ? 'strong' : 'alarm', clean(agent))}  ${plural(done, 'message')}: ${findings.length === 0 ? 'it did them all, and the same again' : plural(findings.length, 'finding')}`,
+      `${style.paint(findings.length === 0 ? 'strong' : 'alarm', clean(agent))}  ${plural(done, 'message')}: ${findings.length === 0 ? 'no errors, deterministic' : plural(findings.length, 'finding')}`,
       ...findings.flatMap(({ what, messages: row }) => [
         `  ${symbol(style, 'refused')} ${clean(what)}`,
         ...row.map(({ type, data }) =>
@@ -132,7 +136,7 @@ async function replay(
 ): Promise<ExitCode> {
   const example = `skein flow replay ${name} ./agents.ts`;
   if (file === undefined)
-    return fail(surface, json, usage('replay takes a module that exports agents, and only that', example).problem);
+    return fail(surface, json, usage('replay requires a module that exports agents and does not open the flow', example).problem);
   const given = await chosenAgents(file, flags, surface, example);
   if (!given.ok) return fail(surface, json, given.problem);
   const chosen = given.value;
@@ -142,17 +146,15 @@ async function replay(
   const { messages, differing, missing, first } = again;
   const document = { schema: 'skein.flow-replay.v1', flow: name, agents: chosen.map(({ plan }) => plan.name), next, ...again };
   emit(surface, json, document, (style) => [
-    `${style.paint(differing === 0 ? 'strong' : 'alarm', name)}  ${plural(messages, 'message')} again: ${differing === 0 ? 'the same was said and remembered' : `${differing} led to something else`}`,
+    `${style.paint(differing === 0 ? 'strong' : 'alarm', name)}  ${plural(messages, 'message')} replayed: ${differing === 0 ? 'outputs and state are identical' : `${differing} had a different result`}`,
     ...(first === null
       ? []
       : [
-          `  first  ${clean(first.agent)} with ${clean(first.took)} ${clean(first.message)}, ${iso(first.at)}`,
-          `  then   ${clean(first.expected)}`,
-          `  now    ${clean(first.actual)}`,
+          `  first     ${clean(first.agent)} with ${clean(first.took)} ${clean(first.message)}, ${iso(first.at)}`,
+          `  recorded  ${clean(first.expected)}`,
+          `  replayed  ${clean(first.actual)}`,
         ]),
-    ...(missing === 0
-      ? []
-      : [style.paint('dim', `  ${plural(missing, 'message')} more: the journal does not reach back to how they began`)]),
+    ...(missing === 0 ? [] : [style.paint('dim', `  ${plural(missing, 'message')} skipped: too old for the journal`)]),
   ]);
   return differing === 0 ? 0 : 1;
 }
@@ -175,13 +177,13 @@ function editionOf({ edition }: Release): string {
 
 function stateText({ state, share, next, now, why }: Release): string {
   const side = ({ tried, failed, late }: Release['now']): string =>
-    `${count(tried)} tried, ${count(failed)} failed, ${count(late)} late`;
-  const counts = `${side(next)}; the one before it: ${side(now)}`;
+    `${count(tried)} attempted, ${count(failed)} failed, ${count(late)} late`;
+  const counts = `${side(next)}; stable version: ${side(now)}`;
   return state === 'trying' ? `${share} % of the messages: ${counts}` : `${why}. ${counts}`;
 }
 
 function stateOf({ pid, asOf }: FlowReading, style: Style): string {
-  return pid === null ? style.paint('dim', `nobody has it open; as of ${iso(asOf)}`) : style.paint('dim', `live, process ${pid}`);
+  return pid === null ? style.paint('dim', `not running; as of ${iso(asOf)}`) : style.paint('dim', `running, process ${pid}`);
 }
 
 /** Numbers stand under each other. */
@@ -192,7 +194,7 @@ function numbers(rows: readonly (readonly Cell[])[], from: number, to: number): 
 
 function rowOf(name: string, agents: readonly AgentStatus[], dead: number, time: Pick<AgentStatus, 'p95' | 'slo'>): Cell[] {
   const [failed, isLate] = [sum(agents, 'failed'), time.slo !== null && time.p95 !== null && time.p95 > time.slo];
-  const target = time.slo === null ? '' : ` of ${formatDuration(time.slo)}`;
+  const target = time.slo === null ? '' : ` (target ${formatDuration(time.slo)})`;
   return [
     { text: clean(name), tone: 'strong' },
     { text: count(sum(agents, 'done')) },
@@ -203,19 +205,19 @@ function rowOf(name: string, agents: readonly AgentStatus[], dead: number, time:
   ];
 }
 
-const HEAD = ['done', 'open', 'failed tries', 'dead letters', 'p95'].map((text): Cell => ({ text, tone: 'dim' }));
+const HEAD = ['done', 'open', 'failed attempts', 'dead letters', 'p95'].map((text): Cell => ({ text, tone: 'dim' }));
 
 function listText(flows: readonly FlowReading[], unreadable: readonly string[], home: string, style: Style): string[] {
   const lines = unreadable.map((line) => style.paint('alarm', clean(line)));
   if (flows.length === 0)
-    return [...lines, `no flow was opened in ${home}`, `${style.paint('dim', 'next:')}  skein flow --home DIR`];
+    return [...lines, `there are no flows in ${home}`, `${style.paint('dim', 'next:')}  skein flow --home DIR`];
   const rows = flows.map((flow): Cell[] => {
     const { agents, whole } = flow.status;
     const dead = Object.values(flow.letters).reduce((all, one) => all + one, 0);
     const editions = agents.flatMap(({ name, release }) =>
       release?.state === 'trying' ? [`${name} ${editionOf(release)}: ${release.share} %`] : [],
     );
-    const state = flow.pid === null ? `as of ${iso(flow.asOf).slice(0, 16).replace('T', ' ')}` : 'live';
+    const state = flow.pid === null ? `as of ${iso(flow.asOf).slice(0, 16).replace('T', ' ')}` : 'running';
     return [
       ...rowOf(flow.name, agents, dead, whole),
       { text: state, tone: flow.pid === null ? 'dim' : 'plain' },
@@ -240,14 +242,14 @@ function flowText(flow: FlowReading, style: Style): string[] {
     const mark = release.state === 'rolled-back' ? 'refused' : release.state === 'promoted' ? 'landed' : 'working';
     const tone = release.state === 'rolled-back' ? 'alarm' : 'plain';
     return [
-      `  ${style.paint(tone, `${symbol(style, mark)} ${clean(name)} edition ${clean(editionOf(release))}`)}  ${release.state} since ${iso(release.since)}`,
+      `  ${style.paint(tone, `${symbol(style, mark)} ${clean(name)} version ${clean(editionOf(release))}`)}  ${release.state === 'trying' ? 'canary' : release.state} since ${iso(release.since)}`,
       `    ${style.paint('dim', clean(stateText(release)))}`,
     ];
   });
   const trying = agents.find(({ release }) => release?.state === 'trying');
   const dead = Object.keys(flow.letters).length > 0;
   const next = [
-    ...(trying === undefined ? [] : [`skein flow promote ${flow.name} ${trying.name}, or rollback`]),
+    ...(trying === undefined ? [] : [`skein flow promote ${flow.name} ${trying.name} (or rollback)`]),
     ...(dead ? [`skein dlq --run host/flow/${flow.name}`] : []),
   ];
   return [
@@ -257,7 +259,7 @@ function flowText(flow: FlowReading, style: Style): string[] {
       : [
           style.paint(
             'dim',
-            `  from end to end ${count(whole.done)} times, p95 ${formatDuration(whole.p95)}${whole.slo === null ? '' : ` of ${formatDuration(whole.slo)}`}`,
+            `  end to end: ${count(whole.done)} completed, p95 ${formatDuration(whole.p95)}${whole.slo === null ? '' : ` (target ${formatDuration(whole.slo)})`}`,
           ),
         ]),
     '',
