@@ -107,7 +107,7 @@ describe('skein run on a terminal', () => {
     const unmade = await whole(RUN, { tty: 'none', fleet: { evidence: () => Promise.reject(new Error('no such thing')) } });
     expect(JSON.parse(unmade.out)).toMatchObject({
       report: null,
-      notes: ['the report of run 12 could not be made: no such thing'],
+      notes: ['cannot write the report of run 12: no such thing'],
     });
   });
 
