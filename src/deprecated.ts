@@ -1,0 +1,279 @@
+/** Names that an earlier release exported. They keep working, but are not part of the documented API. */
+export type {
+  /** @deprecated Internal to the CLI. */
+  Origin,
+} from './features/run/types.ts';
+export type {
+  /** @deprecated Internal to the CLI. */
+  OpenFleet,
+} from './features/repo/types.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  operatorKey,
+} from './platform/halt/halts.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  backUp,
+  /** @deprecated Internal to the CLI. */
+  type BackupReport,
+} from './features/backup/backup.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  restore,
+  /** @deprecated Internal to the CLI. */
+  type RestoreReport,
+} from './features/backup/restore.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  examineHome,
+  /** @deprecated Internal to the CLI. */
+  examineMachine,
+  /** @deprecated Internal to the CLI. */
+  examinePlan,
+  /** @deprecated Internal to the CLI. */
+  EXTRAS,
+  /** @deprecated Internal to the CLI. */
+  type Finding,
+  /** @deprecated Internal to the CLI. */
+  missing,
+} from './features/repo/doctor.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  prometheusRules,
+} from './governance/index.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  workFor,
+} from './features/run/remote/worker.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  type KeptRecords,
+  /** @deprecated Internal to the CLI. */
+  openKeptRecords,
+} from './platform/kept-records.ts';
+export type {
+  /** @deprecated Use `HostOptions`. */
+  HostPlan,
+} from './platform/open-host.ts';
+export {
+  /** @deprecated Use `AgentOptions`. */
+  type AgentTerms,
+  /** @deprecated Use `NonRetryableError`. */
+  GiveUp,
+  /** @deprecated Use `CanaryOptions`. */
+  type NextHandler,
+} from './features/flow/open.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  agentsIn,
+} from './features/flow/replay.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  decideEdition,
+  /** @deprecated Internal to the CLI. */
+  type EditionDecided,
+  /** @deprecated Internal to the CLI. */
+  type FlowReading,
+  /** @deprecated Internal to the CLI. */
+  readFlows,
+} from './features/flow/inspect.ts';
+export type {
+  /** @deprecated Use `FlowOutput`. */
+  SaidOutside,
+} from './features/flow/core/index.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  endFollowing,
+  /** @deprecated Internal to the CLI. */
+  followHalts,
+  /** @deprecated Internal to the CLI. */
+  type FollowRequest,
+  /** @deprecated Internal to the CLI. */
+  isFollowing,
+  /** @deprecated Internal to the CLI. */
+  serveLeases,
+} from './platform/halt/leases.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  swarmOf,
+} from './features/run/swarm.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  rehearse,
+  /** @deprecated Internal to the CLI. */
+  REHEARSAL_MODEL,
+  /** @deprecated Internal to the CLI. */
+  type Rehearsal,
+  /** @deprecated Internal to the CLI. */
+  type RehearsalModel,
+  /** @deprecated Internal to the CLI. */
+  type RehearsalResult,
+  /** @deprecated Internal to the CLI. */
+  type AtLeast,
+  /** @deprecated Internal to the CLI. */
+  type Spread,
+} from './features/run/rehearse.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  compareWithEngine,
+  /** @deprecated Internal to the CLI. */
+  COVERAGE_MIN,
+  /** @deprecated Internal to the CLI. */
+  decidedCase,
+  /** @deprecated Internal to the CLI. */
+  explainCases,
+  /** @deprecated Internal to the CLI. */
+  type PolicyExplanation as Explanation,
+  /** @deprecated Internal to the CLI. */
+  policyState,
+  /** @deprecated Internal to the CLI. */
+  reviewersInForce,
+  /** @deprecated Internal to the CLI. */
+  type PolicyState,
+  /** @deprecated Internal to the CLI. */
+  rollbackPolicy,
+  /** @deprecated Internal to the CLI. */
+  shadowPolicy,
+  /** @deprecated Internal to the CLI. */
+  type ShadowReport,
+  /** @deprecated Internal to the CLI. */
+  testPolicy,
+  /** @deprecated Internal to the CLI. */
+  type TestReport,
+} from './platform/policy/policy.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  acceptCapability,
+  /** @deprecated Internal to the CLI. */
+  type CapabilityFile,
+  /** @deprecated Internal to the CLI. */
+  grantCapability,
+} from './platform/policy/capabilities.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  type PolicyCase,
+  /** @deprecated Internal to the CLI. */
+  readCases,
+} from './platform/policy/cases.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  type FaultClass,
+  /** @deprecated Internal to the CLI. */
+  type FleetOptions,
+  /** @deprecated Internal to the CLI. */
+  type FleetRequest,
+  /** @deprecated Internal to the CLI. */
+  shrinkSeed,
+  /** @deprecated Internal to the CLI. */
+  type SimulatedFailure,
+  /** @deprecated Internal to the CLI. */
+  type SimulatedSeed,
+  /** @deprecated Internal to the CLI. */
+  simulatedCode,
+  /** @deprecated Internal to the CLI. */
+  simulateSeed,
+  /** @deprecated Internal to the CLI. */
+  SIMULATION,
+  /** @deprecated Internal to the CLI. */
+  simulationCrypto,
+} from './features/simulate/seeds.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  STRATEGIES as MESH_STRATEGIES,
+} from './features/mesh/cascade.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  callMesh,
+  /** @deprecated Internal to the CLI. */
+  meshIsLive,
+  /** @deprecated Internal to the CLI. */
+  serveMesh,
+} from './features/mesh/control.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  meshPlace,
+} from './platform/home-location.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  Desk,
+  /** @deprecated Internal to the CLI. */
+  type DeskAnswer,
+  /** @deprecated Internal to the CLI. */
+  type DeskRequest,
+  /** @deprecated Internal to the CLI. */
+  type MeshLive,
+  /** @deprecated Internal to the CLI. */
+  type MeshTop,
+} from './features/mesh/commands.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  escalatedText,
+  /** @deprecated Internal to the CLI. */
+  type Line as MeshLine,
+  /** @deprecated Internal to the CLI. */
+  panel as meshPanel,
+} from './features/mesh/format.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  programsFor,
+  /** @deprecated Internal to the CLI. */
+  type Programs,
+} from './features/mesh/programs.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  ARRIVAL as MESH_ARRIVAL,
+  /** @deprecated Internal to the CLI. */
+  AGENT_STATES,
+} from './features/mesh/picture.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  identityOf,
+  /** @deprecated Internal to the CLI. */
+  isAlive,
+  /** @deprecated Internal to the CLI. */
+  type ProcessIdentity,
+} from './runtime/embedded/index.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  restoreBackup,
+} from './features/mesh/backup.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  dropScope,
+  /** @deprecated Internal to the CLI. */
+  forgetMemory,
+  /** @deprecated Internal to the CLI. */
+  isOfAnother,
+  /** @deprecated Internal to the CLI. */
+  memoryIdentity,
+  /** @deprecated Internal to the CLI. */
+  personAgent,
+  /** @deprecated Internal to the CLI. */
+  rekeyMemory,
+} from './features/memory/open.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  hasMemory,
+} from './features/memory/location.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  type Card,
+  /** @deprecated Internal to the CLI. */
+  readCard,
+} from './features/memory/card.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  compareWithCheckpoint,
+  /** @deprecated Internal to the CLI. */
+  memoryCheckpoint,
+} from './features/memory/checkpoint.ts';
+export type {
+  /** @deprecated Use `ShardOptions`. */
+  ShardPlan,
+} from './features/shards/open.ts';
+export {
+  /** @deprecated Internal to the CLI. */
+  forgetRuns,
+  /** @deprecated Internal to the CLI. */
+  rememberRuns,
+} from './features/run/run-memory.ts';

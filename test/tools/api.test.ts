@@ -1,0 +1,43 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { exportsOf } from '../../tools/api/exports.ts';
+import { apiPage } from '../../tools/api/page.ts';
+
+const inRepository = (path) => join(import.meta.dirname, '../..', path);
+
+it('the API reference is up to date (npm run generate)', () => {
+  expect(readFileSync(inRepository('docs/reference/api.md'), 'utf8')).toBe(
+    apiPage(inRepository('src/index.ts'), inRepository('src/deprecated.ts')),
+  );
+});
+
+it('every export is either documented or marked as deprecated', async () => {
+  const documented = exportsOf(inRepository('src/index.ts')).map(({ name }) => name);
+  const deprecated = exportsOf(inRepository('src/deprecated.ts'));
+  expect(deprecated.filter(({ specifier }) => !specifier.getFullText().includes('@deprecated')).map(({ name }) => name)).toEqual(
+    [],
+  );
+  const known = [...documented, ...deprecated.map(({ name }) => name)];
+  expect(Object.keys(await import('../../src/index.ts')).filter((name) => !known.includes(name))).toEqual([]);
+});
+
+it('shows signatures and members, hides deprecated members, and rejects an export without a comment', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-api-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const file = (name, text) => (writeFileSync(join(directory, name), text), join(directory, name));
+  file(
+    'a.ts',
+    `/** Opens it.\n * @throws When closed. */\nexport async function open(size: number): Promise<void> { secret(); }
+/** Its options. */\nexport interface Options {\n  /** In ms. */\n  readonly wait?: number | null;\n  /** @deprecated Use wait. */\n  readonly old?: number;\n}
+export const bare: number = 1;`,
+  );
+  const empty = file('empty.ts', '');
+  const page = apiPage(file('index.ts', "// # Things\nexport { open, type Options } from './a.ts';"), empty);
+  expect(page).toContain('## Things\n\n### `open`\n\nOpens it.');
+  expect(page).toContain('```ts\nfunction open(size: number): Promise<void>\n```\n\n- Throws: When closed.');
+  expect(page).toContain('| `wait?: number \\| null` | In ms. |');
+  expect(page).not.toMatch(/secret|old\?/);
+  expect(() => apiPage(file('bare.ts', "export { bare } from './a.ts';"), empty)).toThrow('bare needs a TSDoc comment');
+});

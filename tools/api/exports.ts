@@ -1,0 +1,53 @@
+/** Follows re-exports to the declarations behind them. It reads syntax only, which is enough because exports state their types. */
+import { readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import ts from 'typescript-classic';
+
+export interface Export {
+  readonly name: string;
+  /** The last `// # Title` comment above it in the entry file. */
+  readonly section: string;
+  /** Several for an overloaded function; none for a namespace or a name from another package. */
+  readonly declarations: readonly ts.Statement[];
+  /** The element of the export list, which may have a comment of its own. */
+  readonly specifier: ts.ExportSpecifier;
+}
+
+const parsed = new Map<string, ts.SourceFile>();
+
+/** The names in the file's `export { ... } from` statements, in their order. */
+export function exportsOf(path: string): readonly Export[] {
+  let section = '';
+  return parse(path).statements.flatMap((statement) => {
+    section = [...statement.getFullText().matchAll(/^\/\/ # (.+)$/gm)].at(-1)?.[1] ?? section;
+    return specifiersOf(statement).map((specifier) => {
+      const name = specifier.name.text;
+      return { name, section, specifier, declarations: declarationsOf(path, name) };
+    });
+  });
+}
+
+function declarationsOf(path: string, name: string): readonly ts.Statement[] {
+  const { statements } = parse(path);
+  const specifier = statements.flatMap(specifiersOf).find((each) => each.name.text === name);
+  const from = specifier?.parent.parent.moduleSpecifier;
+  const original = specifier?.propertyName?.text ?? name;
+  if (from === undefined) return statements.filter((statement) => declaredNames(statement).includes(original));
+  const target = (from as ts.StringLiteral).text;
+  return target.startsWith('.') ? declarationsOf(join(dirname(path), target), original) : [];
+}
+
+function specifiersOf(statement: ts.Statement): readonly ts.ExportSpecifier[] {
+  const clause = ts.isExportDeclaration(statement) ? statement.exportClause : undefined;
+  return clause !== undefined && ts.isNamedExports(clause) ? clause.elements : [];
+}
+
+function declaredNames(statement: ts.Statement): readonly (string | undefined)[] {
+  if (ts.isVariableStatement(statement)) return statement.declarationList.declarations.map(({ name }) => name.getText());
+  return [(statement as ts.DeclarationStatement).name?.text];
+}
+
+function parse(path: string): ts.SourceFile {
+  if (!parsed.has(path)) parsed.set(path, ts.createSourceFile(path, readFileSync(path, 'utf8'), ts.ScriptTarget.Latest, true));
+  return parsed.get(path)!;
+}

@@ -1,0 +1,117 @@
+/** The API reference as Markdown. */
+import ts from 'typescript-classic';
+import { type Export, exportsOf } from './exports.ts';
+
+interface Comment {
+  readonly text: string;
+  readonly tags: readonly { readonly name: string; readonly text: string }[];
+}
+
+const INTRODUCTION = `# API reference
+
+<!-- Generated from TSDoc by \`npm run generate\`. Do not edit. -->
+
+Everything on this page is imported from \`skein\`. The package also has \`skein/checks\`, with parsers and import graphs for the programs of a [goal](../guides/goals.md); \`skein/delegation\`, the built-in goals; and \`skein/cli\`, which runs the CLI inside your process.`;
+
+const TAG_LABELS: Readonly<Record<string, string>> = {
+  returns: 'Returns',
+  throws: 'Throws',
+  defaultValue: 'Default',
+  default: 'Default',
+};
+
+export function apiPage(entry: string, deprecatedEntry: string): string {
+  const sections = Map.groupBy(exportsOf(entry), ({ section }) => section);
+  const titles = [...sections.keys(), 'Deprecated'];
+  const deprecated = exportsOf(deprecatedEntry).map(({ name }) => `\`${name}\``);
+  return `${[
+    INTRODUCTION,
+    titles.map((title) => `[${title}](#${title.toLowerCase().replaceAll(' ', '-')})`).join(' · '),
+    ...[...sections].flatMap(([title, exports]) => [`## ${title}`, ...exports.flatMap(describe)]),
+    '## Deprecated',
+    'These names keep working but are not meant for new code. They are internals of the CLI, or have a newer name that your editor shows.',
+    `${deprecated.toSorted((a, b) => a.localeCompare(b, 'en')).join(', ')}.`,
+  ].join('\n\n')}\n`;
+}
+
+function describe({ name, declarations, specifier }: Export): readonly string[] {
+  const comment = [specifier, ...declarations].map(commentOf).find(({ text }) => text !== '');
+  if (comment === undefined) throw new Error(`the public export ${name} needs a TSDoc comment`);
+  const current = declarations.filter((each) => !isHidden(each));
+  const overloads = current.filter((each) => ts.isFunctionDeclaration(each) && each.body === undefined);
+  const shown = overloads.length > 0 ? overloads : current;
+  const examples = comment.tags
+    .filter((tag) => tag.name === 'example')
+    .map(({ text }) => text.replaceAll(/^```\w*\n?|\n?```$/g, ''));
+  return [
+    `### \`${name}\``,
+    comment.text,
+    ...(shown.some(hasSignature) ? [codeBlock('a declaration', shown.map(signatureOf).join('\n'))] : []),
+    notesOf(comment)
+      .map((note) => `- ${note}`)
+      .join('\n'),
+    ...shown.map(memberTable),
+    ...examples.map((example) => codeBlock('an excerpt; the guides have complete programs', example)),
+  ].filter((part) => part !== '');
+}
+
+/** A plain interface or class says nothing in its first line that the heading does not. */
+function hasSignature(node: ts.Statement): boolean {
+  return !(ts.isInterfaceDeclaration(node) || ts.isClassDeclaration(node)) || node.heritageClauses !== undefined;
+}
+
+function signatureOf(node: ts.Node): string {
+  const source = node.getSourceFile().text;
+  let end = node.end;
+  if (ts.isInterfaceDeclaration(node) || ts.isClassDeclaration(node)) end = node.members.pos - 1;
+  else if (ts.isVariableStatement(node)) end = node.declarationList.declarations[0]!.type?.end ?? end;
+  else if (ts.isPropertyDeclaration(node)) end = node.type?.end ?? node.name.end;
+  else if (ts.isFunctionLike(node) && 'body' in node) end = node.body?.pos ?? end;
+  const text = source.slice(node.getStart(), end);
+  return text
+    .replace(/^(?:(?:export|async|override|readonly) )+/, '')
+    .replaceAll(/(?<=[{;]\s+)readonly /g, '')
+    .replace(/[;\s]+$/, '');
+}
+
+function memberTable(node: ts.Statement): string {
+  if (!ts.isInterfaceDeclaration(node) && !ts.isClassDeclaration(node)) return '';
+  const members: readonly (ts.TypeElement | ts.ClassElement)[] = node.members;
+  const rows = members
+    .filter((member) => member.name !== undefined && !ts.isPrivateIdentifier(member.name) && !isHidden(member))
+    .map((member) => {
+      const comment = commentOf(member);
+      const signature = signatureOf(member).replaceAll(/\/\*\*[^]*?\*\/|\/\/ .*/g, '');
+      return `| \`${cell(signature.replaceAll('`', "'"))}\` | ${cell([comment.text, ...notesOf(comment)].join(' '))} |`;
+    });
+  return rows.length === 0 ? '' : ['| Member | Description |', '|---|---|', ...rows].join('\n');
+}
+
+function notesOf({ tags }: Comment): readonly string[] {
+  return tags.flatMap(({ name, text }) => {
+    if (name === 'param') return [text.replace(/^(\S+)\s+(?:- )?/, '`$1`: ')];
+    return name in TAG_LABELS ? [`${TAG_LABELS[name]}: ${text}`] : [];
+  });
+}
+
+function commentOf(node: ts.Node): Comment {
+  const leading = node.getSourceFile().text.slice(node.pos, node.getStart());
+  const body = [...leading.matchAll(/\/\*\*([^]*?)\*\//g)].at(-1)?.[1] ?? '';
+  const [text = '', ...tags] = body
+    .replaceAll(/^[ \t]*\* ?/gm, '')
+    .replaceAll(/\{@link (\S+)\}/g, '`$1`')
+    .split(/(?:^|\s)@(?=(?:param|returns|throws|example|deprecated|internal|default|defaultValue)\b)/);
+  return { text: text.trim(), tags: tags.map((tag) => ({ name: /^\w+/.exec(tag)![0], text: tag.replace(/^\w+/, '').trim() })) };
+}
+
+function isHidden(node: ts.Node): boolean {
+  return commentOf(node).tags.some(({ name }) => name === 'deprecated' || name === 'internal');
+}
+
+function codeBlock(what: string, code: string): string {
+  return `<!-- not executed: ${what} -->\n\`\`\`ts\n${code}\n\`\`\``;
+}
+
+function cell(text: string): string {
+  return text.replaceAll(/\s+/g, ' ').replaceAll('|', '\\|').trim();
+}
