@@ -44,5 +44,10 @@ function calibration({ covered, predicted }: Fleet): Measurement {
   const samples = [0.5, 0.9, 0.99].flatMap((level) =>
     CLASSES.slice(0, 5).map((_, c) => 100 * Math.abs(covered[c * TAUS.length + TAUS.indexOf(level)]! / predicted[c]! - level)),
   );
-  return { name: 'Calibration error of the latency predictions', unit: 'points', samples: [Math.max(...samples)], target: { value: 1 } };
+  return {
+    name: 'Calibration error of the latency predictions',
+    unit: 'points',
+    samples: [Math.max(...samples)],
+    target: { value: 1 },
+  };
 }

@@ -133,7 +133,12 @@ export default async function haltBench(): Promise<Measurement[]> {
         samples: acknowledged,
         baseline: { name: 'durable write', samples: durable },
       },
-      { name: `Commits after the acknowledgement, in ${HALTS} halts (${parked} before the target time)`, unit: '', samples: [late], target: { value: 0 } },
+      {
+        name: `Commits after the acknowledgement, in ${HALTS} halts (${parked} before the target time)`,
+        unit: '',
+        samples: [late],
+        target: { value: 0 },
+      },
       { name: 'Halt of a hung host, until its programs are gone', unit: 'ms', samples: hung },
       {
         name: `Longest time that a partitioned host starts effects, ${STORIES * 10} simulated hosts in virtual time`,

@@ -78,7 +78,12 @@ async function wardenRows(): Promise<Measurement[]> {
     const { ended } = await warden.exec(['head', '-c', String(2 ** 30), '/dev/zero'], flood);
     if (ended !== 'output-limit') throw new Error(`the printer ended by ${ended}, not at the output limit`);
     const rows: Measurement[] = [
- { name: 'Memory growth of the host while a program prints 800 MB', unit: 'MB', samples: [(process.memoryUsage.rss() - before) / MB], target: { value: 200 } },
+      {
+        name: 'Memory growth of the host while a program prints 800 MB',
+        unit: 'MB',
+        samples: [(process.memoryUsage.rss() - before) / MB],
+        target: { value: 200 },
+      },
     ];
     const status = `/proc/${warden.pid}/status`;
     if (existsSync(status)) {
@@ -104,7 +109,10 @@ async function wardenRows(): Promise<Measurement[]> {
       samples.push(await delayMs(true));
     }
     const name = 'Event-loop delay (p99) while four programs stream at full speed';
-    return [...rows, { name, unit: 'ms', samples, baseline: { name: 'output not streamed', samples: baseline }, target: { ratio: 4 } }];
+    return [
+      ...rows,
+      { name, unit: 'ms', samples, baseline: { name: 'output not streamed', samples: baseline }, target: { ratio: 4 } },
+    ];
   } finally {
     await warden.close();
     place.remove();

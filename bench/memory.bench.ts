@@ -90,7 +90,13 @@ const editChanges = ({ text: words, confidence }: Edit) => [
 ];
 
 /** Skein's samples against the peer with the lowest figure. */
-function againstPeers(name: string, unit: string, samples: readonly number[], peers: readonly PeerFigures[], of: (peer: PeerFigures) => number): Measurement {
+function againstPeers(
+  name: string,
+  unit: string,
+  samples: readonly number[],
+  peers: readonly PeerFigures[],
+  of: (peer: PeerFigures) => number,
+): Measurement {
   const best = peers.toSorted((a, b) => of(a) - of(b))[0]!;
   return { name, unit, samples, baseline: { name: best.name, samples: [of(best)] } };
 }
@@ -178,19 +184,29 @@ export default async function memoryBench(): Promise<readonly Measurement[]> {
   const idle = sessionBytes(a.scope, b.scope);
   next('recall');
   const recalls = await recallTimes(random);
-  const few = (edits: readonly Pending[]): Pending[] => edits.map((each) => ({ ...each, record: each.record % AUTOMERGE_RECORDS }));
+  const few = (edits: readonly Pending[]): Pending[] =>
+    edits.map((each) => ({ ...each, record: each.record % AUTOMERGE_RECORDS }));
   const peers = [
     (next('Yjs'), yjsPeer(records, editsA, editsB)),
     (next('Loro'), loroPeer(records, editsA, editsB)),
     (next('Automerge'), automergePeer(records.slice(0, AUTOMERGE_RECORDS), few(editsA), few(editsB))),
   ];
   return [
-    { ...againstPeers('CPU time of the sync, both sides', 'ms', [sync / 1000], peers, (peer) => peer.sync / 1000), target: { ratio: 1 } },
+    {
+      ...againstPeers('CPU time of the sync, both sides', 'ms', [sync / 1000], peers, (peer) => peer.sync / 1000),
+      target: { ratio: 1 },
+    },
     againstPeers('Bytes sent, both ways', 'kB', [raw / 1000], peers, (peer) => peer.bytes / 1000),
     againstPeers('The same after Brotli', 'kB', [compressed / 1000], peers, (peer) => peer.compressed / 1000),
     againstPeers('Bytes sent between equal replicas', 'B', [idle], peers, (peer) => peer.idle),
     againstPeers('CPU time to write a record of eight fields', 'µs', writes, peers, (peer) => peer.write),
-    againstPeers('CPU time to load a record (Skein verifies it, Loro loads lazily)', 'µs', loads, peers, (peer) => peer.load / peer.records),
+    againstPeers(
+      'CPU time to load a record (Skein verifies it, Loro loads lazily)',
+      'µs',
+      loads,
+      peers,
+      (peer) => peer.load / peer.records,
+    ),
     { name: 'Memory per loaded record', unit: 'B', samples: residents, target: { value: 600 } },
     { name: 'Recall over 100,000 memories: three words, a filter, one link hop', unit: 'ms', samples: recalls },
   ];

@@ -57,7 +57,10 @@ function cpuSeconds(since: NodeJS.CpuUsage): number {
 export default async function meshBench(): Promise<readonly Measurement[]> {
   const timings = await measureOperations();
   // Last, because forced garbage collection slows down what follows it.
-  return [...timings, { name: 'Memory per idle agent, at the root', unit: 'B', samples: [await bytesOfAgent()], target: { value: 1024 } }];
+  return [
+    ...timings,
+    { name: 'Memory per idle agent, at the root', unit: 'B', samples: [await bytesOfAgent()], target: { value: 1024 } },
+  ];
 }
 
 async function measureOperations(): Promise<readonly Measurement[]> {

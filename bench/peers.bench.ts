@@ -45,7 +45,8 @@ const METRICS: readonly (Omit<Measurement, 'samples'> & { readonly key: keyof Ro
 ];
 
 export default async function peersBench(): Promise<readonly Measurement[]> {
-  if (!existsSync(join(HERE, 'node_modules'))) throw new Error('install the peers first: npm ci --ignore-scripts --prefix bench/peers');
+  if (!existsSync(join(HERE, 'node_modules')))
+    throw new Error('install the peers first: npm ci --ignore-scripts --prefix bench/peers');
   compiled();
   const wanted = process.env.SYSTEMS?.split(',');
   const results = SYSTEMS.filter(({ name }) => name === 'Skein' || (wanted?.includes(name) ?? true)).map((system) => ({
@@ -59,7 +60,10 @@ export default async function peersBench(): Promise<readonly Measurement[]> {
     }
   }
   return METRICS.flatMap(({ key, name, target, ...metric }) => {
-    const [skein, ...peers] = results.map(({ system, rounds }) => ({ name: system.name, samples: rounds.map((one) => one[key]) }));
+    const [skein, ...peers] = results.map(({ system, rounds }) => ({
+      name: system.name,
+      samples: rounds.map((one) => one[key]),
+    }));
     const ranked = peers.toSorted((a, b) => (median(a.samples) - median(b.samples)) * (metric.better === 'higher' ? -1 : 1));
     const comparison = ranked[0] === undefined ? {} : { baseline: ranked[0], ...(target === undefined ? {} : { target }) };
     return [
@@ -78,7 +82,13 @@ async function measure({ name, module, startServer, notCounted = [] }: System): 
     mkdirSync(directory);
     const server = await startServer?.(directory);
     const before = diskBytes(directory, notCounted);
-    const env = { PATH: process.env.PATH, HOME: top, NODE_ENV: 'production', RESTATE_LOGGING: 'ERROR', LANGSMITH_TRACING: 'false' };
+    const env = {
+      PATH: process.env.PATH,
+      HOME: top,
+      NODE_ENV: 'production',
+      RESTATE_LOGGING: 'ERROR',
+      LANGSMITH_TRACING: 'false',
+    };
     const args = [join(HERE, 'worker.ts'), module, directory, ...(server?.ports ?? []).map(String)];
     const worker = spawn(process.execPath, args, { env, cwd: top, stdio: ['ignore', 'pipe', 'inherit'], timeout: TIMEOUT_MS });
     const printed = /^RESULT (.*)/m.exec(await text(worker.stdout))?.[1];

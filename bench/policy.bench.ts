@@ -121,7 +121,8 @@ export default async function policyBench(): Promise<Measurement[]> {
   };
   const rounds = Array.from({ length: ROUNDS + 1 }, () => ({
     ours: rate(PASSES * REQUESTS, () => {
-      for (let pass = 0; pass < PASSES; pass++) for (const each of requests) if (decide(index, each).decision === 'allow') allowed += 1;
+      for (let pass = 0; pass < PASSES; pass++)
+        for (const each of requests) if (decide(index, each).decision === 'allow') allowed += 1;
     }),
     engine: rate(ENGINE_REQUESTS, () => compared.forEach((each) => reference(each))),
   })).slice(1); // the first round warms up
@@ -132,9 +133,14 @@ export default async function policyBench(): Promise<Measurement[]> {
       unit: 'per CPU-second',
       better: 'higher',
       samples: rounds.map(({ ours }) => ours),
-      baseline: { name: 'Cedar engine', samples: rounds.map(({ engine }) => engine) },
+      baseline: { name: 'Cedar engine', samples: rounds.map((round) => round.engine) },
       target: { ratio: 100 },
     },
-    { name: `Answers that differ from the engine's, of ${ENGINE_REQUESTS}`, unit: '', samples: [differing], target: { value: 0 } },
+    {
+      name: `Answers that differ from the engine's, of ${ENGINE_REQUESTS}`,
+      unit: '',
+      samples: [differing],
+      target: { value: 0 },
+    },
   ];
 }

@@ -43,7 +43,8 @@ function record(name: string, text: string): void {
   const marker = `<!-- bench: ${name} -->\n`;
   const start = page.indexOf(marker);
   const end = page.indexOf('<!-- end -->', start);
-  if (start === -1 || end === -1) throw new Error(`${PAGE} has no section for ${name}: add "${marker.trim()}" and "<!-- end -->"`);
+  if (start === -1 || end === -1)
+    throw new Error(`${PAGE} has no section for ${name}: add "${marker.trim()}" and "<!-- end -->"`);
   writeFileSync(PAGE, `${page.slice(0, start)}${marker}\n${text}\n\n${page.slice(end)}`);
 }
 
@@ -71,5 +72,8 @@ async function runAll(wanted: readonly string[], shouldRecord: boolean): Promise
   }
 }
 
-const { values, positionals } = parseArgs({ options: { one: { type: 'string' }, record: { type: 'boolean' } }, allowPositionals: true });
+const { values, positionals } = parseArgs({
+  options: { one: { type: 'string' }, record: { type: 'boolean' } },
+  allowPositionals: true,
+});
 await (values.one === undefined ? runAll(positionals, values.record ?? false) : runOne(values.one));

@@ -1,5 +1,5 @@
 /**
- * `node tools/tidy.ts [directory]`: checks the repository itself against the house rules. One line for each finding, exit 1
+ * `node tools/tidy.ts [directory]`: checks the repository itself against the layout rules. One line for each finding, exit 1
  * when there is any. The rules are in tidy/rules.ts; the compiler and the linter enforce the rest.
  */
 import { readRepository } from './tidy/files.ts';
@@ -13,5 +13,5 @@ for (const rule of RULES) {
   count += findings.length;
   if (findings.length > 0) console.log(`  why ${rule.name}: ${rule.why}`);
 }
-console.log(count === 0 ? `tidy: ${files.length} files, ${RULES.length} rules, nothing to do` : `tidy: ${count} findings`);
+console.log(count === 0 ? `tidy: ${files.length} files, ${RULES.length} rules, no findings` : `tidy: ${count} findings`);
 process.exitCode = count === 0 ? 0 : 1;

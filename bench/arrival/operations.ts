@@ -10,7 +10,13 @@ const PAUSE_MS = 3_000;
 const LASTS_MS = 9_000; // of an operation, at most
 
 /** `warm` operations first, in which the mesh learns whom it has. */
-export function operationRows(shape: typeof SHAPE, name: string, warm: number, count: number, hosts: number): readonly Measurement[] {
+export function operationRows(
+  shape: typeof SHAPE,
+  name: string,
+  warm: number,
+  count: number,
+  hosts: number,
+): readonly Measurement[] {
   const shares: number[] = [];
   const extra: number[] = [];
   const script: MeshWorldOptions['script'] = (world) => {
@@ -37,7 +43,13 @@ export function operationRows(shape: typeof SHAPE, name: string, warm: number, c
   const problem = result.violations[0];
   if (problem !== undefined) throw new Error(`${problem.checker}: ${problem.detail}`);
   return [
-    { name: `Within ${WINDOW_MS} ms, ${name} agents, whole protocol`, unit: '%', better: 'higher', samples: shares, target: { value: 99.9 } },
+    {
+      name: `Within ${WINDOW_MS} ms, ${name} agents, whole protocol`,
+      unit: '%',
+      better: 'higher',
+      samples: shares,
+      target: { value: 99.9 },
+    },
     { name: 'Extra messages to standbys for that', unit: '%', samples: extra, target: { value: 5 } },
   ];
 }

@@ -26,7 +26,10 @@ export async function startPostgres(directory: string): Promise<Server> {
   const bin = globSync('/usr/lib/postgresql/*/bin')[0] ?? ''; // Debian keeps the server off PATH
   const account = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : {}; // it refuses to run as root
   if (account.uid !== undefined) chownSync(directory, NOBODY, NOBODY);
-  execFileSync(join(bin, 'initdb'), ['-D', directory, '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--no-sync'], { ...account, cwd: directory });
+  execFileSync(join(bin, 'initdb'), ['-D', directory, '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--no-sync'], {
+    ...account,
+    cwd: directory,
+  });
   const args = ['-D', directory, '-p', String(ports[0]), '-h', HOST, '-k', '', '-c', 'fsync=on', '-c', 'synchronous_commit=on'];
   return start(join(bin, 'postgres'), args, ports, directory, account, 'ready to accept');
 }
@@ -51,7 +54,9 @@ bind-address = "${HOST}:${admin}"
 bind-address = "${HOST}:${ingress}"
 `,
   );
-  const [program = 'restate-server'] = globSync(join(import.meta.dirname, 'node_modules/@restatedev/restate-server-*/bin/restate-server'));
+  const [program = 'restate-server'] = globSync(
+    join(import.meta.dirname, 'node_modules/@restatedev/restate-server-*/bin/restate-server'),
+  );
   return start(program, ['-c', config, '--no-logo'], [ingress, admin], directory);
 }
 

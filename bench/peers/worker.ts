@@ -8,7 +8,9 @@ const BATCH = 2000;
 const SERIAL = 200;
 
 const [module, directory, ...ports] = process.argv.slice(2) as [string, string, ...string[]];
-const { open } = (await import(`./systems/${module}.ts`)) as { open: (directory: string, ports: readonly number[]) => Promise<Pipeline> };
+const { open } = (await import(`./systems/${module}.ts`)) as {
+  open: (directory: string, ports: readonly number[]) => Promise<Pipeline>;
+};
 const pipeline = await open(directory, ports.map(Number));
 let items = 0;
 

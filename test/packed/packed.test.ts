@@ -37,17 +37,35 @@ beforeAll(async () => {
 }, 600_000);
 
 describe('what is published', () => {
-  it('is the compiled program, its types, its data and schemas and the papers, and no test or source', () => {
-    const others = skein.packed.filter((path) => !/^dist\/.*(?:\.d\.c?ts|\.c?js)$/.test(path));
+  it('is the compiled program, its types, its schemas, the manual and the examples, and no test', () => {
+    const others = skein.packed.filter((path) => !/^dist\/.*(?:\.d\.c?ts|\.c?js)$|^(?:docs|examples)\//.test(path));
     expect(others.toSorted()).toEqual([
+      'AGENTS.md',
+      'ARCHITECTURE.md',
       'CHANGELOG.md',
+      'CONTRIBUTING.md',
       'LICENSE',
       'README.md',
-      'dist/runtime/embedded/agents/presets.json',
+      'dist/runtime/embedded/agents/presets/presets.json',
       'package.json',
       ...SCHEMAS.map((name) => `schema/${name}`),
     ]);
     expect(skein.packed.filter((path) => /\.test\.|\.bench\.|conformance|fixtures/.test(path))).toEqual([]);
+  });
+
+  it('has a manual whose links all lead to installed files', () => {
+    const pages = skein.packed.filter((path) => path.endsWith('.md'));
+    expect(pages).toContain('docs/getting-started.md');
+    const broken = pages.flatMap((page) =>
+      [
+        ...readFileSync(join(skein.package, page), 'utf8')
+          .replaceAll(/```[^]*?```|`[^`\n]*`/g, '')
+          .matchAll(/\]\((?!\w+:)([^)#\s]+)/g),
+      ]
+        .filter(([, target]) => !existsSync(join(skein.package, page, '..', target)))
+        .map(([, target]) => `${page}: ${target}`),
+    );
+    expect(broken).toEqual([]);
   });
 
   it('is small, needs few packages, and runs nothing when it is installed', () => {
@@ -119,7 +137,7 @@ describe.skipIf(!hasNats)('hosts of two directories, as two machines (needs nats
     await annotate('starts a server and two programs on the package');
     const page = readFileSync(new URL('../../docs/guides/multiple-machines.md', import.meta.url), 'utf8');
     const [, source = ''] = /```ts shop\.ts\n([^]*?)```/.exec(page) ?? [];
-    const [, install = ''] = /`npm install skein (.*?)`/.exec(page) ?? [];
+    const [, install = ''] = /npm install (@nats-io\S+ @nats-io[^\s`]+)/.exec(page) ?? [];
     const server = await NatsServer.start();
     const started: ChildProcess[] = [];
     const start = (name: string): ChildProcess => {
@@ -137,7 +155,7 @@ describe.skipIf(!hasNats)('hosts of two directories, as two machines (needs nats
       expect.unreachable(`it said: ${said}`);
     };
     try {
-      await says(start('office').stderr!, new RegExp(`not installed: npm install ${install}`));
+      await says(start('office').stderr!, new RegExp(`optional packages: run npm install ${install}`));
       symlinkSync(
         fileURLToPath(new URL('../../node_modules/@nats-io', import.meta.url)),
         join(skein.app, 'node_modules/@nats-io'),

@@ -8,11 +8,19 @@ import { median, quantile } from '../../tools/bench/figures.ts';
 import { checkMeasurements, missesTarget } from '../../tools/bench/measurement.ts';
 
 const tool = fileURLToPath(new URL('../../tools/bench.ts', import.meta.url));
-const row = { name: 'Latency', unit: 'ms', samples: [2, 9, 3], baseline: { name: 'plain', samples: [12] }, target: { ratio: 0.5 } };
+const row = {
+  name: 'Latency',
+  unit: 'ms',
+  samples: [2, 9, 3],
+  baseline: { name: 'plain', samples: [12] },
+  target: { ratio: 0.5 },
+};
 
 it('takes percentiles by nearest rank, so that p99 of few samples is the worst', () => {
   const upTo = (count) => Array.from({ length: count }, (_, i) => count - i);
-  expect([quantile(upTo(30), 0.99), quantile(upTo(100), 0.99), quantile(upTo(100), 0.07), quantile(upTo(5), 0)]).toEqual([30, 99, 7, 1]);
+  expect([quantile(upTo(30), 0.99), quantile(upTo(100), 0.99), quantile(upTo(100), 0.07), quantile(upTo(5), 0)]).toEqual([
+    30, 99, 7, 1,
+  ]);
   expect([median([10, 1, 2]), median([1, 10])]).toEqual([2, 5.5]);
 });
 

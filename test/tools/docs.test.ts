@@ -11,8 +11,8 @@ function says(files: Readonly<Record<string, string>>): string {
 
 describe('the docs check', () => {
   it('refuses a link that leads nowhere, and follows folders and headings', () => {
-    expect(says({ 'docs/a.md': '\nsee [b](b.md)' })).toContain('docs/a.md:2: b.md leads nowhere');
-    expect(says({ 'docs/a.md': '[b](../src/x.ts) [c](../src/)', 'src/x.ts': '' })).toBe('');
+    expect(says({ 'docs/a.md': '\nsee [b](b.md)' })).toContain('docs/a.md:2: b.md does not exist');
+    expect(says({ 'docs/a.md': '[b](../schema/x.json) [c](../schema/)', 'schema/x.json': '' })).toBe('');
     expect(says({ 'docs/a.md': '[b](b.md#the-run--twice)', 'docs/b.md': '## The run, & `twice`' })).toBe('');
     expect(says({ 'docs/a.md': '[b](b.md#elsewhere)', 'docs/b.md': '## Here' })).toContain('no heading #elsewhere');
     expect(says({ 'docs/a.md': 'https is fine [x](https://example.org/x) and `[code](nowhere)`' })).toBe('');
@@ -28,19 +28,32 @@ describe('the docs check', () => {
   });
 
   it('refuses a figure in the README without a link to what measured it', () => {
-    expect(says({ 'README.md': 'It plans 2,000 tasks in 5 ms.' })).toContain('"5 ms" is a figure without its bench');
+    expect(says({ 'README.md': 'It plans 2,000 tasks in 5 ms.' })).toContain('"5 ms" is a figure without its method');
     expect(says({ 'README.md': '| plan | 3.2x |' })).toContain('"3.2x"');
     expect(
-      says({ 'README.md': 'It lands\n9 % more.\n\nElsewhere [x](bench/results/plan.json).', 'bench/results/plan.json': '' }),
+      says({ 'README.md': 'It lands\n9 % more.\n\nElsewhere [x](docs/performance.md).', 'docs/performance.md': '' }),
     ).toContain('"9 %"');
-    expect(says({ 'README.md': 'It plans in 5 ms\n([plan](bench/results/plan.json)).', 'bench/results/plan.json': '' })).toBe('');
+    expect(says({ 'README.md': 'It plans in 5 ms\n([plan](docs/performance.md)).', 'docs/performance.md': '' })).toBe('');
     expect(says({ 'README.md': 'Node 22.18, `sleep 5 s`, 30 agents, light-my-request 6.8.1' })).toBe('');
   });
 
-  it('refuses an invariant in ARCHITECTURE without a link to its test', () => {
-    const table = '## Invariants\n\n| Invariant | Test |\n|---|---|\n| nothing lands twice | sure |';
-    expect(says({ 'ARCHITECTURE.md': table })).toContain('ARCHITECTURE.md:5: an invariant without a link');
-    expect(says({ 'ARCHITECTURE.md': table.replace('sure', '[x](test/x.test.ts)'), 'test/x.test.ts': '' })).toBe('');
-    expect(says({ 'ARCHITECTURE.md': '# Map' })).toContain('no section "Invariants"');
+  it('refuses a link from a shipped page to a file that does not ship, and a source path that does not exist', () => {
+    expect(says({ 'docs/a.md': '[b](../src/x.ts)', 'src/x.ts': '' })).toContain('is not in the package');
+    expect(says({ 'docs/a.md': '`src/host/gone.ts`, `src/parser/yours.ts`' })).toBe(
+      'docs/a.md:1: src/host/gone.ts does not exist: correct the path',
+    );
+    expect(says({ 'docs/a.md': '`src/host/`', 'src/host/x.ts': '' })).toBe('');
+  });
+
+  it('refuses a page that its index does not list', () => {
+    expect(says({ 'docs/README.md': '[a](guides/a.md)', 'docs/guides/a.md': '', 'docs/guides/b.md': '' })).toBe(
+      'docs/README.md:1: docs/guides/b.md is missing from this index: add a link',
+    );
+  });
+
+  it('refuses an invariant that names no test', () => {
+    const table = '| Invariant | Tests |\n|---|---|\n| nothing lands twice | sure |';
+    expect(says({ 'docs/invariants.md': table })).toContain('docs/invariants.md:3: this invariant names no test');
+    expect(says({ 'docs/invariants.md': table.replace('sure', '`test/host/x.test.ts`'), 'test/host/x.test.ts': '' })).toBe('');
   });
 });

@@ -28,56 +28,56 @@ const home = ['', 'home', 'somebody', 'skein'].join('/'); // put together here, 
 /** rule, what is planted, and what tidy must say about it. */
 const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Planted, says: string])[] = [
   [
-    'arrows',
+    'layers',
     'a room below imports one above',
     { 'src/kernel/a.ts': "\nimport { x } from '../budget/index.ts';" },
-    'src/kernel/a.ts:2: kernel may not import budget: talk to it by a contract',
+    'src/kernel/a.ts:2: kernel may not import budget: communicate through a contract',
   ],
   [
-    'arrows',
+    'layers',
     'a domain room imports another',
     { 'src/features/mesh/core/a.ts': "export { x } from '../../memory/core/index.ts';" },
     'features/mesh/core may not import features/memory/core',
   ],
-  ['arrows', 'the host imports a room', { 'src/host/a.ts': "import '../budget/index.ts';" }, 'host may not import budget'],
+  ['layers', 'the host imports a room', { 'src/host/a.ts': "import '../budget/index.ts';" }, 'host may not import budget'],
   [
-    'arrows',
+    'layers',
     'a feature imports one earlier in the chain',
     { 'src/features/run/a.ts': "import '../repo/index.ts';" },
     'features/run may not import features/repo',
   ],
   [
-    'arrows',
+    'layers',
     'the platform imports a feature',
     { 'src/platform/a.ts': "import '../features/flow/index.ts';" },
     'platform may not import features/flow',
   ],
   [
-    'arrows',
+    'layers',
     'a surface imports the core of a feature',
     { 'src/surfaces/cli/a.ts': "import '../../features/run/core/index.ts';" },
     'surfaces/cli may not import features/run/core',
   ],
   [
-    'arrows',
+    'layers',
     'one runtime imports another',
     { 'src/runtime/nats/a.ts': "import type { X } from '../embedded/index.ts';" },
     'runtime/nats may not import runtime/embedded',
   ],
   [
-    'arrows',
+    'layers',
     'a surface reads a room',
     { 'src/surfaces/cli/a.ts': "const room = await import('../../budget/index.ts');" },
     'surfaces/cli may not import budget',
   ],
   [
-    'arrows',
+    'layers',
     'src imports a tool',
     { 'src/budget/a.ts': "import { tokenize } from '../../tools/tidy/tokens.ts';" },
     'from outside src',
   ],
   [
-    'arrows',
+    'layers',
     'a room imports the package it is in',
     { 'src/budget/a.ts': "import { run } from 'skein';" },
     'imports the package itself',
@@ -92,28 +92,28 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'references',
     'a room below runtime is given the types of Node',
     { 'src/budget/tsconfig.json': '{ "compilerOptions": { "types": ["node"] } }' },
-    'below runtime',
+    'is deterministic',
   ],
   [
-    'doors',
+    'exports',
     'a file reaches past the index.ts of another room',
     { 'src/budget/a.ts': "import { Lanes } from '../kernel/lanes.ts';" },
-    'reaches into kernel past its door: import src/kernel/index.ts',
+    'imports a name that kernel does not export: import src/kernel/index.ts',
   ],
   [
-    'doors',
+    'exports',
     'a test reaches past the index.ts of another room',
     { 'src/budget/a.test.ts': "import { Lanes } from '../kernel/lanes.ts';" },
-    'past its door',
+    'does not export',
   ],
   [
-    'doors',
+    'exports',
     'a file takes from another what its index.ts does not have from there',
     {
       'src/kernel/index.ts': "export { Lanes } from './lanes.ts';",
       'src/budget/a.ts': "import { type Lane, Lanes } from '../kernel/lanes.ts';",
     },
-    'past its door',
+    'does not export',
   ],
   [
     'starts',
@@ -121,18 +121,18 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     {
       'src/surfaces/cli/process.ts':
         "import { a } from '../../kernel/index.ts'; import type { B } from './types.ts'; await import('./late.ts');",
-      'src/kernel/index.ts': Array.from({ length: 9 }, (_, i) => `export { a${i} } from './a${i}.ts';`).join('\n'),
+      'src/kernel/index.ts': Array.from({ length: 14 }, (_, i) => `export { a${i} } from './a${i}.ts';`).join('\n'),
     },
-    'loads 11 files, and 10 are the most',
+    'loads 16 files; the limit is 15',
   ],
   [
-    'apps',
+    'examples',
     'an app imports from src',
     { 'package.json': '{ "exports": { ".": {} } }', 'examples/x/main.ts': "import '../../src/kernel/index.ts';" },
     'use a published subpath (skein)',
   ],
   [
-    'apps',
+    'examples',
     'an app imports a subpath that is not published',
     { 'package.json': '{ "exports": { ".": {}, "./cli": {} } }', 'examples/x/main.ts': "import 'skein/kernel';" },
     'skein/kernel is not published',
@@ -265,14 +265,14 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     { 'package.json': '{ "license": "Apache-2.0" }' },
     'LICENSE must hold the Apache License 2.0',
   ],
-  ['rooms', 'an empty room', { 'src/features/shards/tsconfig.json': '{}' }, 'the room is empty'],
+  ['modules', 'an empty room', { 'src/features/shards/tsconfig.json': '{}' }, 'the module is empty'],
   [
-    'rooms',
+    'modules',
     'a room without a door',
     { 'src/features/shards/a.ts': '', 'src/features/shards/tsconfig.json': '{}' },
-    'the room has no index.ts',
+    'the module has no index.ts',
   ],
-  ['rooms', 'a room that nobody drew', { 'src/tools/index.ts': '' }, 'tools is no room of this house'],
+  ['modules', 'a room that nobody drew', { 'src/tools/index.ts': '' }, 'tools is not a known module'],
   ['type-checked', 'code that no project includes', { 'scripts/a.ts': '' }, 'no tsconfig includes this file'],
   ['type-checked', 'a file that switches the compiler off', { 'src/budget/a.ts': '// @ts-nocheck' }, 'switches the compiler off'],
   [
@@ -326,7 +326,7 @@ describe('tidy', () => {
       'src/budget/innocent.ts': innocent,
       'src/budget/a.test.ts': "it('waits for a child', async () => { await x; });",
     };
-    for (const rule of RULES) if (!['licence', 'rooms'].includes(rule.name)) expect(findings(rule.name, files)).toEqual([]);
+    for (const rule of RULES) if (!['licence', 'modules'].includes(rule.name)) expect(findings(rule.name, files)).toEqual([]);
   });
 
   it('lets a file name another itself where the index.ts of its room has the same from there', () => {
@@ -339,7 +339,7 @@ describe('tidy', () => {
         import '../runtime/embedded/checking.ts';
         import * as work from '../contracts/work.ts';`,
     };
-    expect(findings('doors', files)).toEqual([]);
+    expect(findings('exports', files)).toEqual([]);
   });
 
   it('reads every file of this repository without losing count of its brackets', () => {
@@ -450,9 +450,9 @@ describe('the tools in a copy of the house', () => {
     );
     const { code, out } = run('node', join(root, 'tools/tidy.ts'), '.');
     expect(code).toBe(1);
-    expect(out).toContain('src/kernel/against.ts:1: kernel may not import protocol: talk to it by a contract');
-    expect(out).toContain('src/budget/past.ts:1: reaches into kernel past its door');
-    expect(out).toContain('src/budget/past.ts:2: uses Promise below runtime: answer by callback or with effects');
+    expect(out).toContain('src/kernel/against.ts:1: kernel may not import protocol: communicate through a contract');
+    expect(out).toContain('src/budget/past.ts:1: imports a name that kernel does not export');
+    expect(out).toContain('src/budget/past.ts:2: uses Promise in a deterministic module: answer by callback or with effects');
     expect(out).toContain('src/ports/now.ts:1: reads the clock by Date.now: take `now` from the context');
     expect(out).toContain('src/ports/node.ts:1: ports is below runtime and imports node:fs');
     expect(out).toMatch(/tidy: \d+ findings\n$/);

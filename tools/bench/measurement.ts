@@ -25,7 +25,8 @@ export interface Measurement extends Series {
 
 /** Throws unless `value` is a list of complete measurements. */
 export function checkMeasurements(benchmark: string, value: unknown): readonly Measurement[] {
-  if (!Array.isArray(value) || value.length === 0) throw new Error(`${benchmark}: a benchmark must return at least one measurement`);
+  if (!Array.isArray(value) || value.length === 0)
+    throw new Error(`${benchmark}: a benchmark must return at least one measurement`);
   for (const one of value as Measurement[]) {
     if (typeof one.name !== 'string' || typeof one.unit !== 'string')
       throw new Error(`${benchmark}: a measurement needs a name and a unit: ${JSON.stringify(one)}`);
@@ -50,7 +51,11 @@ export function table(measurements: readonly Measurement[]): string {
   const rows = measurements.map(cellsOf);
   const filled = (cells: readonly string[]): string[] => cells.filter((_, column) => rows.some((row) => row[column] !== ''));
   const head = filled(['Measurement', 'Median', 'Worst', 'Baseline', 'Ratio', 'Target']);
-  return [`| ${head.join(' | ')} |`, `|${'---|'.repeat(head.length)}`, ...rows.map((row) => `| ${filled(row).join(' | ')} |`)].join('\n');
+  return [
+    `| ${head.join(' | ')} |`,
+    `|${'---|'.repeat(head.length)}`,
+    ...rows.map((row) => `| ${filled(row).join(' | ')} |`),
+  ].join('\n');
 }
 
 function cellsOf(measurement: Measurement): string[] {

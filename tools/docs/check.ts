@@ -7,7 +7,16 @@ const MARK = /^<!-- (tested by|not executed): (.+?) -->$/;
 const EXAMPLE = /^```(sh|bash|shell|ts|typescript)\b/;
 /** A measured figure: a number with a unit of time, rate, ratio or share. */
 const FIGURE = /(?<![\w.-])\d[\d.,]*\s?(?:ms|µs|us|ns|s|seconds|x|times|×|%|MB\/s|\/s)(?![\w-])/;
-const EVIDENCE = /\]\((?:\.\/)?(?:bench\/results\/|test\/|src\/[^)]*\.test\.ts|bench\/[^)]*\.bench\.ts)/;
+const EVIDENCE = /\]\(docs\/performance\.md/;
+/** What the package ships; `files` in package.json has the same list. */
+const SHIPPED = /^(?:(?:docs|examples|schema)(?:\/|$)(?!.*\.test\.ts$)|[A-Z]+\.md$|LICENSE$)/;
+/** A path of this repository in code font. Guides also name the reader's own `src/` and `test/`, so only folders of ours count. */
+const OWN_PATH =
+  /`((?:src|test)\/(?:features|platform|runtime|surfaces|kernel|structures|protocol|ports|contracts|trust|host|governance|budget|chaos|real|packed|manual|tools)\/[\w./-]*|(?:tools|bench)\/[\w./-]+\.ts)`/g;
+const INDEXES: Readonly<Record<string, RegExp>> = {
+  'docs/README.md': /^docs\/(?!decisions\/|README).*\.md$/,
+  'docs/decisions/README.md': /^docs\/decisions\/\d.*\.md$/,
+};
 
 export function checkDocuments(files: readonly RepositoryFile[]): readonly Finding[] {
   const paths = new Set(files.map((file) => file.path));
@@ -17,7 +26,9 @@ export function checkDocuments(files: readonly RepositoryFile[]): readonly Findi
     ...links(file, paths, files),
     ...examples(file, paths),
     ...(file.path === 'README.md' ? figures(file) : []),
-    ...(file.path === 'ARCHITECTURE.md' ? invariants(file) : []),
+    ...ownPaths(file, paths),
+    ...unlisted(file, paths),
+    ...(file.path === 'docs/invariants.md' ? invariants(file) : []),
   ]);
 }
 
@@ -53,10 +64,12 @@ function links(file: RepositoryFile, paths: ReadonlySet<string>, files: readonly
       const [path = '', anchor] = target.split('#');
       const resolved =
         path === '' ? file.path : posix.normalize(posix.join(posix.dirname(file.path), decodeURI(path))).replace(/\/$/, '');
-      if (!paths.has(resolved)) return [file.finding(line, `${target} leads nowhere: mend the link, or remove it`)];
+      if (!paths.has(resolved)) return [file.finding(line, `${target} does not exist: fix or remove the link`)];
+      if (SHIPPED.test(file.path) && !SHIPPED.test(resolved))
+        return [file.finding(line, `${target} is not in the package: name it in code font instead of linking to it`)];
       const page = files.find((each) => each.path === resolved);
       if (anchor === undefined || page === undefined || !resolved.endsWith('.md') || anchorsOf(page).has(anchor)) return [];
-      return [file.finding(line, `${resolved} has no heading #${anchor}: mend the link`)];
+      return [file.finding(line, `${resolved} has no heading #${anchor}: fix the link`)];
     }),
   );
 }
@@ -95,25 +108,30 @@ function figures(file: RepositoryFile): readonly Finding[] {
     return [
       file.finding(
         line,
-        `"${figure[0]}" is a figure without its bench: link to bench/results/ or to the test beside it, or drop it`,
+        `"${figure[0]}" is a figure without its method: link to docs/performance.md in the same paragraph, or drop it`,
       ),
     ];
   });
 }
 
+function ownPaths(file: RepositoryFile, paths: ReadonlySet<string>): readonly Finding[] {
+  return prose(file).flatMap(({ text, line }) =>
+    [...text.matchAll(OWN_PATH)]
+      .filter(([, path]) => !paths.has(path!.replace(/\/$/, '')))
+      .map(([, path]) => file.finding(line, `${path} does not exist: correct the path`)),
+  );
+}
+
+function unlisted(file: RepositoryFile, paths: ReadonlySet<string>): readonly Finding[] {
+  return [...paths]
+    .filter(
+      (path) => INDEXES[file.path]?.test(path) && !file.text.includes(`](${posix.relative(posix.dirname(file.path), path)})`),
+    )
+    .map((path) => file.finding(1, `${path} is missing from this index: add a link`));
+}
+
 function invariants(file: RepositoryFile): readonly Finding[] {
-  let inside = false;
-  let seen = false;
-  const findings: Finding[] = [];
-  for (const { text, line } of prose(file)) {
-    if (/^#{1,6}\s/.test(text)) inside = /^#{1,6}\s+invariants\b/i.test(text);
-    seen ||= inside;
-    const row =
-      inside &&
-      (/^\s*[-*]\s/.test(text) || (text.startsWith('|') && !/^\|[\s|:-]*\|$/.test(text) && !/^\|\s*invariant\s*\|/i.test(text)));
-    if (row && !/\]\([^)#]+\.test\.ts\)/.test(text)) {
-      findings.push(file.finding(line, 'an invariant without a link to the test that would catch its breach'));
-    }
-  }
-  return seen ? findings : [file.finding(1, 'there is no section "Invariants": say what always holds, each with its test')];
+  return prose(file)
+    .filter(({ text }) => /^\| (?!Invariant \|)/.test(text) && !/\.test\.ts`/.test(text))
+    .map(({ line }) => file.finding(line, 'this invariant names no test that would catch a violation'));
 }

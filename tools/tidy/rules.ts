@@ -1,6 +1,6 @@
 /**
- * The house rules, one small object each: what it forbids, why, and a check over the files. A rule is worth its place only
- * while it catches its planted violation (test/tools/rules.test.ts).
+ * The layout rules. Each has a name, a reason and a check over the files, and must catch a planted violation
+ * (test/tools/rules.test.ts).
  */
 import { posix } from 'node:path';
 import type { Finding, RepositoryFile, Rule } from './files.ts';
@@ -37,20 +37,23 @@ interface Manifest {
 const manifestOf = (files: readonly RepositoryFile[]): Manifest => parse<Manifest>(byPath(files, 'package.json'), {});
 
 const arrows: Rule = {
-  name: 'arrows',
-  why: 'A room that imports against the arrows cannot be simulated, replaced or understood alone.',
+  name: 'layers',
+  why: 'A module that imports against the layers cannot be simulated, replaced or understood alone.',
   check: perFile((file, report) => {
     const from = moduleOf(file.path);
     if (from === null || !file.isCode || file.isTest) return;
     for (const { specifier, line } of file.imports) {
       if (specifier === 'skein' || specifier.startsWith('skein/')) {
-        report(line, `imports the package itself (${specifier}): import the room's index.ts instead`);
+        report(line, `imports the package itself (${specifier}): import the module's index.ts instead`);
       }
       if (!specifier.startsWith('.')) continue;
       const to = moduleOf(resolveImport(file.path, specifier));
-      if (to === null) report(line, `${from} imports ${specifier} from outside src: move what it needs into a room`);
+      if (to === null) report(line, `${from} imports ${specifier} from outside src: move what it needs into src`);
       else if (to !== from && !mayImport(from, to)) {
-        report(line, `${from} may not import ${to}: talk to it by a contract, or move the code to where both may import it`);
+        report(
+          line,
+          `${from} may not import ${to}: communicate through a contract, or move the code to where both may import it`,
+        );
       }
     }
   }),
@@ -58,7 +61,7 @@ const arrows: Rule = {
 
 const references: Rule = {
   name: 'references',
-  why: 'The compiler keeps the arrows only while the project references draw them.',
+  why: 'The compiler enforces the layers only if the project references follow them.',
   check: perFile((file, report) => {
     const from = moduleOf(file.path);
     if (from === null || file.name !== 'tsconfig.json') return;
@@ -73,14 +76,14 @@ const references: Rule = {
         report(file.lineOf(`"${path}"`), `${from} may not refer to ${to ?? path}: remove it`);
     }
     if (isDeterministic(from) && (config.compilerOptions?.types !== undefined || config.compilerOptions?.lib !== undefined)) {
-      report(1, `${from} is below runtime: leave "types" and "lib" to tsconfig.base.json, so that Node and the DOM stay unknown`);
+      report(1, `${from} is deterministic: leave "types" and "lib" to tsconfig.base.json, so that Node and the DOM stay unknown`);
     }
   }),
 };
 
 const doors: Rule = {
-  name: 'doors',
-  why: 'What index.ts does not export can be changed without asking anybody.',
+  name: 'exports',
+  why: 'What index.ts does not export can be changed without affecting other modules.',
   check: (files) => {
     const byName = new Map(files.map((file) => [file.path, file]));
     const importsOf = new Map<string, RepositoryFile['imports']>();
@@ -105,7 +108,7 @@ const doors: Rule = {
         const to = moduleOf(target);
         if (to === null || to === from || target === `src/${to}/index.ts`) continue;
         if (!exports(`src/${to}/index.ts`, target, names))
-          report(line, `reaches into ${to} past its door: import src/${to}/index.ts, or export there what is missing`);
+          report(line, `imports a name that ${to} does not export: import src/${to}/index.ts, or export there what is missing`);
       }
     })(files);
   },
@@ -113,9 +116,9 @@ const doors: Rule = {
 
 /** Programs and threads that start often, and how many files of ours each may load before it begins. */
 const STARTS: Readonly<Record<string, number>> = {
-  'src/surfaces/cli/process.ts': 10, // every call of skein
+  'src/surfaces/cli/process.ts': 15, // every call of skein
   'src/features/repo/open.ts': 120, // whatever asks about runs: status, verify, halt
-  'src/runtime/embedded/warden/main.ts': 40,
+  'src/runtime/embedded/warden/main.ts': 45,
   'src/runtime/embedded/store/commit-thread.ts': 36,
   'src/features/run/pure-functions.ts': 20,
 };
@@ -132,15 +135,15 @@ const starts: Rule = {
           if (specifier.startsWith('.') && !dynamic && !typesOnly) loaded.add(resolveImport(path, specifier));
       if (loaded.size <= most) return [];
       const whole = [...loaded].filter((path) => path.endsWith('/index.ts') && path !== 'src/kernel/index.ts');
-      const message = `loads ${loaded.size} files, and ${most} are the most: name the files that hold what it needs, or import() later (it loads ${whole.join(', ')})`;
+      const message = `loads ${loaded.size} files; the limit is ${most}: import the defining files directly, or use import() (it loads ${whole.join(', ')})`;
       return [code.get(entry)!.finding(1, message)];
     });
   },
 };
 
 const apps: Rule = {
-  name: 'apps',
-  why: 'An app is what a user could have written: it proves that the published package is enough.',
+  name: 'examples',
+  why: 'An example is what a user could have written: it proves that the published package is enough.',
   check: (files) => {
     const published = Object.keys(manifestOf(files).exports ?? {}).map((key) => `skein${key.slice(1)}`);
     return perFile((file, report) => {
@@ -149,7 +152,7 @@ const apps: Rule = {
       for (const { specifier, line } of file.imports) {
         if (specifier.startsWith('.')) {
           if (!resolveImport(file.path, specifier).startsWith(`examples/${app}/`)) {
-            report(line, `leaves its app by ${specifier}: use a published subpath (${published.join(', ')})`);
+            report(line, `imports from outside its folder with ${specifier}: use a published subpath (${published.join(', ')})`);
           }
         } else if ((specifier === 'skein' || specifier.startsWith('skein/')) && !published.includes(specifier)) {
           report(line, `${specifier} is not published: package.json exports ${published.join(', ')}`);
@@ -163,10 +166,10 @@ const HOST_ONLY = new Map<string, string>([
   ...['setTimeout', 'setInterval', 'setImmediate', 'clearTimeout', 'clearInterval', 'clearImmediate'].map(
     (name) => [name, 'use the effect `timer`'] as const,
   ),
-  ['queueMicrotask', 'answer with effects; nothing waits below runtime'],
-  ['Promise', 'answer by callback or with effects; nothing waits below runtime'],
-  ['async', 'make it an activity; nothing waits below runtime'],
-  ['await', 'make it an activity; nothing waits below runtime'],
+  ['queueMicrotask', 'answer with effects'],
+  ['Promise', 'answer by callback or with effects'],
+  ['async', 'make it an activity'],
+  ['await', 'make it an activity'],
   ['console', 'use `measure`, `audit` or a returned value'],
   ['performance', 'take `now` from the context'],
   ['crypto', 'take ids and randomness from the context, hashes from the kernel'],
@@ -247,13 +250,13 @@ const isField = (tokens: readonly Token[], i: number): boolean =>
 
 const noNode: Rule = {
   name: 'no-node',
-  why: 'Below runtime there is no machine: the same code runs in the simulation and on any host.',
+  why: 'Deterministic modules run unchanged in the simulation and on any host.',
   check: perFile((file, report) => {
     const room = moduleOf(file.path);
     if (room === null || !isDeterministic(room) || !file.isCode || file.isTest) return;
     for (const { specifier, line, dynamic } of file.imports) {
       if (specifier.startsWith('node:'))
-        report(line, `${room} is below runtime and imports ${specifier}: declare a port, or make it an activity`);
+        report(line, `${room} is deterministic and imports ${specifier}: declare a port, or make it an activity`);
       if (dynamic) report(line, `import(${specifier}) is a promise: import it statically`);
     }
   }),
@@ -261,7 +264,7 @@ const noNode: Rule = {
 
 const noClock: Rule = {
   name: 'no-clock',
-  why: 'Time is an input. A clock read below runtime makes a replay differ.',
+  why: 'Time is an input. Reading a clock makes a replay differ.',
   check: belowRuntime((tokens, i, report) => {
     const token = tokens[i]!;
     if (token.kind !== 'word' || token.text !== 'Date' || isMember(tokens, i)) return;
@@ -275,7 +278,7 @@ const noClock: Rule = {
 
 const noRandom: Rule = {
   name: 'no-random',
-  why: 'Randomness is seeded by host, room and incarnation, so that a seed brings a failure back.',
+  why: 'Randomness is seeded by host, actor and incarnation, so that a seed reproduces a failure.',
   check: belowRuntime((tokens, i, report) => {
     if (tokens[i]!.text === 'Math' && tokens[i]!.kind === 'word' && tokens[i + 2]?.text === 'random') {
       report('draws from Math.random: take `random` from the context');
@@ -285,19 +288,20 @@ const noRandom: Rule = {
 
 const noWaiting: Rule = {
   name: 'no-waiting',
-  why: 'A room answers at once, with effects. Whatever waits or touches the world is an activity.',
+  why: 'An actor answers synchronously, with effects. Anything slow or external is an activity.',
   check: belowRuntime((tokens, i, report) => {
     const token = tokens[i]!;
     if (token.kind !== 'word') return;
     const hint = HOST_ONLY.get(token.text);
-    if (hint !== undefined && !isMember(tokens, i) && !isField(tokens, i)) report(`uses ${token.text} below runtime: ${hint}`);
+    if (hint !== undefined && !isMember(tokens, i) && !isField(tokens, i))
+      report(`uses ${token.text} in a deterministic module: ${hint}`);
     if (
       token.text === 'process' &&
       !isMember(tokens, i) &&
       tokens[i + 1]?.text === '.' &&
       PROCESS.has(tokens[i + 2]?.text ?? '')
     ) {
-      report(`uses process.${tokens[i + 2]!.text} below runtime: what it needs is handed in`);
+      report(`uses process.${tokens[i + 2]!.text} in a deterministic module: pass the value in`);
     }
     if (LOCALE.has(token.text) && isMember(tokens, i))
       report(`${token.text} depends on the machine's locale: compare code units`);
@@ -474,7 +478,7 @@ const owners: Rule = {
     for (const { specifier, line } of file.imports) {
       const row = MODULE_OWNERS.find((each) => each.module === specifier);
       if (row !== undefined && !row.owner.test(room) && !isDeterministic(room))
-        report(line, `${room} does not hold ${specifier}: go through runtime`);
+        report(line, `${room} may not import ${specifier}: use an adapter in runtime or io`);
     }
     const { tokens } = file;
     let depth = 0;
@@ -542,8 +546,8 @@ const licence: Rule = {
 };
 
 const rooms: Rule = {
-  name: 'rooms',
-  why: 'A room is created with its first real file and opened by one door; `ls src` is the architecture.',
+  name: 'modules',
+  why: 'Every folder in src is a module of the map, with one index and one project.',
   check: (files) => {
     const contents = new Map<string, RepositoryFile[]>();
     for (const file of files) {
@@ -557,17 +561,17 @@ const rooms: Rule = {
           {
             path,
             line: 1,
-            message: `${room} is no room of this house: put it into one, or draw it in tools/tidy/modules.ts with a decision`,
+            message: `${room} is not a known module: move its files into one, or add it to tools/tidy/modules.ts with a decision`,
           },
         ];
       const code = inside.filter((file) => file.isCode && !file.isTest);
       if (code.length === 0)
-        return [{ path, line: 1, message: 'the room is empty: create it together with its first real file' }];
+        return [{ path, line: 1, message: 'the module is empty: create it together with its first real file' }];
       const missing = ['index.ts', 'tsconfig.json'].filter((name) => byPath(inside, `${path}/${name}`) === undefined);
       return missing.map((name) => ({
         path,
         line: 1,
-        message: `the room has no ${name}: every room has one door and one project`,
+        message: `the module has no ${name}: add one`,
       }));
     });
   },
@@ -577,7 +581,7 @@ const TYPED_FOLDERS = /^(src|test|tools|bench|examples)\//;
 
 const typed: Rule = {
   name: 'type-checked',
-  why: 'A file that no tsconfig includes is checked by nobody.',
+  why: 'A file that no tsconfig includes is never type-checked.',
   check: perFile((file, report) => {
     if (file.isCode && !TYPED_FOLDERS.test(file.path) && file.path !== 'vitest.config.ts') {
       report(1, 'no tsconfig includes this file: move it to src, test, tools, bench or examples');

@@ -24,7 +24,14 @@ export async function open(_directory: string, [ingress, admin]: readonly number
 }
 
 function post(port: number, path: string, body: unknown, headers: Readonly<Record<string, string>> = {}): Promise<unknown> {
-  const options = { host: '127.0.0.1', port, path, method: 'POST', agent, headers: { 'content-type': 'application/json', ...headers } };
+  const options = {
+    host: '127.0.0.1',
+    port,
+    path,
+    method: 'POST',
+    agent,
+    headers: { 'content-type': 'application/json', ...headers },
+  };
   return new Promise((resolve, reject) => {
     request(options, (response) => resolve(json(response)))
       .on('error', reject)

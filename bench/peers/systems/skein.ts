@@ -2,7 +2,9 @@
 import type * as Skein from '../../../src/index.ts';
 import { Completions, CONCURRENCY, type Item, type Pipeline, step, STEPS } from '../workload.ts';
 
-const { agent, defineContract, openFlow, Type } = (await import(new URL('../../../dist/index.js', import.meta.url).href)) as typeof Skein;
+const { agent, defineContract, openFlow, Type } = (await import(
+  new URL('../../../dist/index.js', import.meta.url).href
+)) as typeof Skein;
 
 export async function open(home: string): Promise<Pipeline> {
   const schema = Type.Object({ id: Type.String(), n: Type.Integer(), text: Type.String() }, { additionalProperties: false });
