@@ -5,7 +5,7 @@
 import type { mesh } from '../../contracts/index.ts';
 import { strategyOf } from './core/index.ts';
 import { count, type Line } from './format.ts';
-import type { Cascade } from './live-mesh.ts';
+import type { Cascade } from './live/types.ts';
 import { formatDuration } from '../../kernel/duration.ts';
 
 const CASCADES: readonly Cascade[] = ['pipelined', 'parallel', 'wave', 'priority-first'];

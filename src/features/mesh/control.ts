@@ -3,7 +3,8 @@ import { callHost, clearDeadHost, type ControlServer, placesOf, serveHost } from
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { Desk, type DeskAnswer, type DeskRequest } from './commands.ts';
-import { type LiveMesh, taskMs, untilT } from './live-mesh.ts';
+import type { LiveMesh } from './live-mesh.ts';
+import { taskMs, untilT } from './live/operations.ts';
 import { formatDuration } from '../../kernel/duration.ts';
 
 const ANSWER_MS_MAX = 90_000; // an operation has a minute

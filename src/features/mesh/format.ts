@@ -5,16 +5,14 @@
 import type { mesh } from '../../contracts/index.ts';
 import type { AgentStatus, ConflictPage, ConflictRecord, Incident, Job, MeshStatus, Sample } from './core/index.ts';
 import type { InHand } from './io/index.ts';
-import type { DeskAnswer } from './commands.ts';
+import type { OpenHost } from '../../platform/open-host.ts';
+import type { Broadcasts } from './broadcasts.ts';
+import type { DeskAnswer, Line } from './commands/types.ts';
 import type { Kpis } from './kpis.ts';
-import type { LiveMesh, MeshFigures, Told } from './live-mesh.ts';
+import type { MeshFigures, Told } from './live/types.ts';
 import { formatDuration } from '../../kernel/duration.ts';
 
-/** `alarm` only for what is refused, open or halted; `conflict` is information. */
-export interface Line {
-  readonly text: string;
-  readonly tone?: 'plain' | 'strong' | 'dim' | 'conflict' | 'alarm';
-}
+export type { Line };
 
 /** Named one by one; more of them are a number. */
 export const SHOWN = 5;
@@ -55,7 +53,7 @@ export function timeText(at: number): string {
   return day + new Date(at).toTimeString().slice(0, 5);
 }
 
-/** The panel of the first design, line by line. */
+/** The status panel, line by line. */
 export function panel(status: MeshStatus, now: number): readonly Line[] {
   const {
     agents,
@@ -100,7 +98,7 @@ export function panel(status: MeshStatus, now: number): readonly Line[] {
   ];
 }
 
-export function alertLines(alerts: LiveMesh['alerts']): readonly Line[] {
+export function alertLines(alerts: OpenHost['alerts']): readonly Line[] {
   // Of one rule the first says what it is about.
   return [...Map.groupBy(alerts, ({ rule }) => rule)].map(([rule, [first, ...others]]) => {
     const more = others.length === 0 ? '' : `, and ${others.length} more like it`;
@@ -194,7 +192,13 @@ export function behindLines(behind: number): readonly Line[] {
 }
 
 /** What whoever began anew hears of the past, and what not. */
-export function toldAgainLines({ said: { kept, leftOut }, behind }: Pick<LiveMesh, 'said' | 'behind'>): readonly Line[] {
+export function toldAgainLines({
+  said: { kept, leftOut },
+  behind,
+}: {
+  readonly said: Broadcasts;
+  readonly behind: number;
+}): readonly Line[] {
   if (kept.length === 0) return [];
   const older =
     leftOut === 0

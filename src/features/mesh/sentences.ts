@@ -3,7 +3,7 @@
  * one was about and what was offered; whatever changes something is shown first and done after a yes.
  */
 import type { InHand } from './io/index.ts';
-import type { DeskAnswer, DeskRequest } from './commands.ts';
+import type { DeskAnswer, DeskRequest } from './commands/types.ts';
 import { count, type Line, many, refused, SHOWN } from './format.ts';
 import type { LiveMesh } from './live-mesh.ts';
 import { formatDuration } from '../../kernel/duration.ts';

@@ -66,7 +66,7 @@ describe('a mesh on a terminal', () => {
       received: 'closed',
     } as const;
     const lines = meshFrame({ ...top, status: { ...top.status, escalated: urgent } }, 100_000, style).join('\n');
-    expect(lines).toContain('escalated: 2 conflicts, first agent 20, overdue for 35.0 s, ');
+    expect(lines).toContain('escalated: 2 conflicts, first agent 20, overdue for 35 s, ');
     expect(lines).toContain('skein mesh resolve 00000000005000-000001 "who is right, and why"');
     expect(meshFrame(top, 100_000, style).join('\n')).not.toContain('escalated');
   });

@@ -1,0 +1,280 @@
+/**
+ * Commands that change the mesh: heal, freeze, kill, add, exclude, calibrate, resolve and backup. With `plan`, they only
+ * describe their effect.
+ */
+import type { mesh } from '../../../contracts/index.ts';
+import { CLASSES } from '../core/index.ts';
+import { usualMs } from '../io/index.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
+import { count, many, refused, toldAgainLines } from '../format.ts';
+import type { LiveMesh } from '../live-mesh.ts';
+import { skillsWith } from '../live/start.ts';
+import type { Line, DeskRequest, DeskAnswer } from './types.ts';
+import { unknownTarget, countLost } from './replies.ts';
+
+/** Enough rounds for an agent's own measurements to outweigh the defaults of its class. */
+const MEASURED_TIMES = 5;
+const HEALED_MS_MAX = 60_000;
+const POLL_MS = 100;
+const NOTICED_MS_MAX = 5_000;
+
+export class AdminCommands {
+  readonly #mesh: LiveMesh;
+
+  constructor(live: LiveMesh) {
+    this.#mesh = live;
+  }
+
+  async heal(target: string, plan: boolean): Promise<DeskAnswer> {
+    const agents = this.#mesh.agentsOf(target);
+    if (agents.length === 0) return unknownTarget(target);
+    const lost = countLost(this.#mesh, agents);
+    const { reload, breakers } = await this.#mesh.ills(target);
+    if (lost + reload + breakers === 0) {
+      if (plan) return { ok: true, says: [], data: { target, lost, reload, breakers } };
+      await this.#mesh.catchUp(agents);
+      return {
+        ok: true,
+        says: [{ text: `nobody of ${nameOf(target)} is gone, and no breaker is open`, tone: 'strong' }],
+        data: { restarted: 0, left: 0 },
+      };
+    }
+    const again = reload > 0 ? `, the same with ${many(reload, 'agent')} in quarantine` : '';
+    const would = `heal ${target} would start ${many(lost, 'agent')} anew and tell them again what was said${again}${breakers > 0 ? `, and close ${many(breakers, 'open breaker')}` : ''}; nothing else changes`;
+    if (plan) return { ok: true, says: [{ text: would }], data: { target, lost, reload, breakers } };
+    const began = performance.now();
+    const done = (await this.#mesh.operate({ action: 'heal', target })) as Awaited<ReturnType<LiveMesh['ills']>>;
+    let [gone, loading] = [lost, done.reload];
+    while (performance.now() - began < HEALED_MS_MAX) {
+      // oxlint-disable-next-line no-await-in-loop -- polling
+      const ills = await this.#mesh.ills(target);
+      [gone, loading] = [Math.max(ills.restart, countLost(this.#mesh, agents)), ills.reload];
+      if (gone + loading === 0) break;
+      // oxlint-disable-next-line no-await-in-loop
+      await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
+    }
+    await this.#mesh.catchUp(agents);
+    const tookMs = performance.now() - began;
+    const left = gone + loading;
+    const says: Line[] = [
+      { text: `${many(lost - gone, 'agent')} restarted` },
+      ...toldAgainLines(this.#mesh),
+      ...(done.reload + done.breakers === 0
+        ? []
+        : [
+            {
+              text: `${many(done.reload - loading, 'agent')} reloaded, ${many(done.breakers, 'breaker')} reset`,
+              tone: 'dim',
+            } as const,
+          ]),
+      left === 0
+        ? { text: `${nameOf(target)} restored in ${formatDuration(tookMs)}`, tone: 'strong' }
+        : {
+            text: `${many(gone, 'agent')} still gone and ${count(loading)} in quarantine after ${formatDuration(tookMs)}: they are tried again by themselves`,
+            tone: 'alarm',
+          },
+    ];
+    return { ok: left === 0, says, data: { ...done, target, restarted: lost - gone, left, tookMs: Math.round(tookMs) } };
+  }
+
+  async freeze(verb: 'freeze' | 'thaw', target: string, plan: boolean): Promise<DeskAnswer> {
+    const agents = this.#mesh.agentsOf(target);
+    if (agents.length === 0) return unknownTarget(target);
+    const { underWay, frozen } = await this.#mesh.status();
+    const would =
+      verb === 'freeze'
+        ? `freeze ${target}: ${many(agents.length, 'agent')} get no new work; ${many(underWay.length, 'operation')} under way finish, state is kept`
+        : `thaw ${target}: ${many(agents.length, 'agent')} may go on`;
+    const held = verb === 'thaw' ? this.#mesh.heldBy(target) : null;
+    if (held !== null) return refused(`${target} stands still by ${held}, and goes on when that ends`, 'skein halt --list');
+    if (plan) return { ok: true, says: [{ text: would }], data: { target, agents: agents.length, underWay, frozen } };
+    if (verb === 'thaw' && frozen.length === 0)
+      return { ok: true, says: [{ text: 'nothing is frozen', tone: 'dim' }], data: { frozen } };
+    const said = await this.#mesh.operate({ action: verb, target });
+    const next = verb === 'freeze' ? `skein mesh thaw ${target === 'mesh' ? '' : target}`.trim() : '';
+    return { ok: true, says: [{ text: would.replace(`${verb} ${target}: `, ''), tone: 'strong' }], data: said, next };
+  }
+
+  /** Stops a host thread with all its agents. */
+  async #killHost(target: string, plan: boolean): Promise<DeskAnswer> {
+    const agents = this.#mesh.agentsOf(target);
+    if (agents.length === 0) return refused(`there is no ${target} in this mesh`, 'skein top');
+    if (plan)
+      return {
+        ok: true,
+        says: [{ text: `would end the thread of ${nameOf(target)}, and ${many(agents.length, 'agent')} with it` }],
+      };
+    const began = performance.now();
+    this.#mesh.fail(Number(target.slice('host/'.length)));
+    const until = async (done: () => boolean): Promise<number> => {
+      while (!done() && performance.now() - began < HEALED_MS_MAX)
+        // oxlint-disable-next-line no-await-in-loop -- polling
+        await new Promise((resolve) => void setTimeout(resolve, 1));
+      return performance.now() - began;
+    };
+    const noticedMs = await until(() => countLost(this.#mesh, agents) > 0);
+    const backMs = await until(() => countLost(this.#mesh, agents) === 0);
+    const left = countLost(this.#mesh, agents);
+    const isProgram = usualMs(this.#mesh.work) === null; // a module's memory ends with its thread
+    await this.#mesh.catchUp();
+    return {
+      ok: left === 0,
+      says: [
+        {
+          text: `the thread of ${nameOf(target)} ended: ${many(agents.length, 'agent')} gone, noticed after ${formatDuration(noticedMs)}`,
+          tone: 'strong',
+        },
+        left === 0
+          ? { text: `started anew, all of them back after ${formatDuration(backMs)}${isProgram ? '' : ' with what they knew'}` }
+          : { text: `${many(left, 'agent')} still gone after ${formatDuration(backMs)}`, tone: 'alarm' },
+        ...(isProgram ? toldAgainLines(this.#mesh) : []),
+      ],
+      data: { agents: agents.length, left, noticedMs: Math.round(noticedMs), backMs: Math.round(backMs) },
+    };
+  }
+
+  async kill(target: string, share: number | undefined, plan: boolean): Promise<DeskAnswer> {
+    if (target.startsWith('host/')) return this.#killHost(target, plan);
+    const all = this.#mesh.agentsOf(target).filter((agent) => !this.#mesh.picture.isLost(agent));
+    // A percentage picks evenly spaced agents, the same ones each time.
+    const agents =
+      share === undefined ? all : all.filter((_, i) => Math.floor(((i + 1) * share) / 100) > Math.floor((i * share) / 100));
+    if (this.#mesh.agentsOf(target).length === 0) return unknownTarget(target);
+    if (agents.length === 0) return refused(`nobody is alive in ${target}`, 'skein status mesh');
+    if (plan)
+      return {
+        ok: true,
+        says: [{ text: `would end ${many(agents.length, 'agent')} of ${nameOf(target)}, and they would forget what they knew` }],
+        data: { agents: agents.length },
+      };
+    const began = performance.now();
+    this.#mesh.kill(agents);
+    // The coordinator is not told; wait until the hosts report the loss.
+    let noticed = 0;
+    while (noticed < agents.length && performance.now() - began < NOTICED_MS_MAX) {
+      // oxlint-disable-next-line no-await-in-loop -- polling
+      await new Promise((resolve) => void setTimeout(resolve, POLL_MS / 4));
+      noticed = Math.max(noticed, countLost(this.#mesh, agents));
+    }
+    const tookMs = Math.round(performance.now() - began);
+    this.#mesh.remember(`${many(agents.length, 'agent')} of ${nameOf(target)} gone`);
+    return {
+      ok: true,
+      says: [
+        { text: `${many(agents.length, 'agent')} of ${nameOf(target)} ended`, tone: 'strong' },
+        { text: `the mesh had noticed ${count(noticed)} of them after ${formatDuration(tookMs)}`, tone: 'dim' },
+      ],
+      data: { killed: agents.length, noticed, tookMs },
+      next: `skein heal ${target}`,
+    };
+  }
+
+  async add({ count: agents = 1_000, target, existing = false }: DeskRequest, plan: boolean): Promise<DeskAnswer> {
+    const agentClass = (target?.startsWith('class/') === true ? target.slice(6) : 'A') as mesh.Operate['agent_class'];
+    const clusters = Math.ceil(agents / 30);
+    if (plan)
+      return {
+        ok: true,
+        says: [
+          {
+            text: `would add ${many(agents, 'agent')} of class ${agentClass} in ${existing ? 'free places of clusters, then in new ones' : many(clusters, 'new cluster')}, in the sectors with the fewest agents`,
+          },
+        ],
+        data: { agents, clusters },
+      };
+    const done = (await this.#mesh.operate({
+      action: 'add',
+      target: 'mesh',
+      count: agents,
+      agent_class: agentClass!,
+      where: existing ? 'existing' : 'new',
+    })) as { firstAgent: number; newClusters: number };
+    const began = performance.now();
+    const fresh = Uint32Array.from({ length: agents }, (_, i) => done.firstAgent + i);
+    while (countLost(this.#mesh, fresh) > 0 && performance.now() - began < HEALED_MS_MAX)
+      // oxlint-disable-next-line no-await-in-loop -- polling
+      await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
+    const heardMs = performance.now() - began;
+    await this.#mesh.catchUp();
+    await this.#mesh.measure(MEASURED_TIMES);
+    const clustersText = done.newClusters === 0 ? 'clusters that had room' : many(done.newClusters, 'new cluster');
+    return {
+      ok: true,
+      says: [
+        {
+          text: `agents ${done.firstAgent} to ${done.firstAgent + agents - 1} joined in ${clustersText}, all heard after ${formatDuration(heardMs)}`,
+          tone: 'strong',
+        },
+        { text: `measured ${MEASURED_TIMES} times each, so that work finds the best of them`, tone: 'dim' },
+      ],
+      data: { ...done, agents, size: this.#mesh.size },
+    };
+  }
+
+  /** Excludes a class from a capability or includes it again. This also applies to agents that join later. */
+  async exclude({ verb, target = '', capability = '' }: DeskRequest, plan: boolean): Promise<DeskAnswer> {
+    const action = verb === 'exclude' ? 'exclude' : 'include';
+    const agentClass = target.replace(/^class\//i, '').toUpperCase();
+    const skills = skillsWith(this.#mesh.programs)[CLASSES.indexOf(agentClass as never)]?.map((each) => each.capability);
+    if (skills === undefined || capability === '')
+      return refused(`${action} takes a class, A to F, and a capability`, `skein mesh ${action} D inference`);
+    if (!skills.includes(capability))
+      return refused(
+        `class ${agentClass} does no ${capability}: it does ${skills.join(', ')}`,
+        `skein mesh ${action} ${agentClass} ${skills[0]}`,
+      );
+    const agents = this.#mesh.agentsOf(`class/${agentClass}`).length;
+    const gets = action === 'exclude' ? `no more ${capability}` : `${capability} again`;
+    if (plan)
+      return {
+        ok: true,
+        says: [{ text: `${many(agents, 'agent')} of class ${agentClass}, and who joins it, would get ${gets}` }],
+        data: { agents },
+      };
+    const done = await this.#mesh.operate({ action, target: `class/${agentClass}`, capability });
+    return {
+      ok: true,
+      says: [{ text: `class ${agentClass} gets ${gets}`, tone: 'strong' }],
+      data: done,
+      next: action === 'exclude' ? `skein mesh include ${agentClass} ${capability}` : '',
+    };
+  }
+
+  async calibrate(target: string): Promise<DeskAnswer> {
+    const done = (await this.#mesh.operate({ action: 'calibrate', target })) as { clusters?: number };
+    const rounds = await this.#mesh.measure(MEASURED_TIMES);
+    const status = await this.#mesh.status();
+    return {
+      ok: true,
+      says: [
+        { text: `measured everybody ${rounds} times: mean impedance ${formatDuration(status.meanImpedanceMs)}`, tone: 'strong' },
+        ...((done.clusters ?? 0) === 0 ? [] : [{ text: `${many(done.clusters!, 'cluster')} learn again`, tone: 'dim' } as const]),
+      ],
+      data: { ...done, rounds, meanImpedanceMs: status.meanImpedanceMs },
+    };
+  }
+
+  async backup(file: string): Promise<DeskAnswer> {
+    const done = await this.#mesh.backup(file);
+    const says = [
+      {
+        text: `${many(done.agents, 'agent')} and ${many(done.records, 'record')} in ${file}, ${Math.ceil(done.bytes / 1_000)} kB`,
+        tone: 'strong',
+      },
+    ] as const;
+    return { ok: true, says, data: done, next: `skein mesh down && skein mesh restore ${file}` };
+  }
+
+  /** Records an operator's decision on a conflict. */
+  async resolve({ target = '', text = '' }: DeskRequest): Promise<DeskAnswer> {
+    const done = (await this.#mesh.operate({ action: 'resolve', target: `conflict/${target}`, note: text })) as {
+      readonly conflicts: number;
+    };
+    if (done.conflicts === 0) return refused(`no conflict ${target} is open`, 'skein mesh conflicts --open');
+    return { ok: true, says: [{ text: `conflict ${target} is settled: ${text}`, tone: 'strong' }], data: done };
+  }
+}
+
+function nameOf(target: string): string {
+  return target === 'mesh' ? 'the mesh' : target;
+}

@@ -1,0 +1,99 @@
+/** Commands for long-running work: jobs of external programs, questions to people, and on-call hours. */
+import { HUMAN, SKILLS } from '../core/index.ts';
+import { jobLines, refused, timeText } from '../format.ts';
+import type { LiveMesh } from '../live-mesh.ts';
+import type { Begun } from '../live/types.ts';
+import type { Line, DeskRequest, DeskAnswer } from './types.ts';
+import { answerOf } from './replies.ts';
+
+export class JobCommands {
+  readonly #mesh: LiveMesh;
+
+  constructor(mesh: LiveMesh) {
+    this.#mesh = mesh;
+  }
+
+  startedJobs(told: Begun): DeskAnswer {
+    const says = told.jobs.map(({ job, agent }) => ({
+      text: `job ${job}: agent ${agent} (class ${this.#mesh.classOf(agent!)}) is at it`,
+    }));
+    return { ...answerOf(told, says), jobs: told.jobs.map(({ job }) => job) };
+  }
+
+  /** True if only people have the capability, or a person is on call for it. */
+  async isForPeople(capability: string): Promise<boolean> {
+    const isNamed = (each: { readonly capability: string }): boolean => each.capability === capability;
+    if (SKILLS[HUMAN]!.some(isNamed)) return true;
+    return (await this.#mesh.people()).some(({ capabilities }) => capabilities.includes(capability));
+  }
+
+  async askPerson(text: string, capability: string, minutes?: number): Promise<DeskAnswer> {
+    const job = await this.#mesh.askPerson(text, capability, minutes);
+    if (typeof job === 'string') return refused(job, `skein mesh on-call ann "mon-fri 9-17" --capability ${capability}`);
+    const next = job.ended_at === null ? `skein mesh answer ${job.job} "yes"` : '';
+    return { ok: true, says: jobLines([job], Date.now()), data: job, next };
+  }
+
+  async list(): Promise<DeskAnswer> {
+    const [open, recent, people] = [
+      await this.#mesh.jobs(true, 100),
+      await this.#mesh.jobs(false, 20),
+      await this.#mesh.people(),
+    ];
+    const ended = recent.filter(({ ended_at: endedAt }) => endedAt !== null);
+    const now = Date.now();
+    const says: Line[] = [
+      ...jobLines([...open, ...ended], now),
+      ...people.map(({ name, isOnCall, next, capabilities }) => ({
+        text: `${name} is ${isOnCall ? 'on call' : `on call from ${timeText(next ?? now)}`} for ${capabilities.join(', ')}`,
+        tone: 'dim' as const,
+      })),
+    ];
+    const none = { text: 'no job, and nobody on call', tone: 'dim' } as const;
+    return { ok: true, says: says.length === 0 ? [none] : says, data: { open, ended, people } };
+  }
+
+  async show(number: number): Promise<DeskAnswer> {
+    const job = await this.#mesh.job(number);
+    if (job === null) return refused(`there is no job ${number}`, 'skein mesh jobs');
+    const isOver = job.ended_at !== null;
+    const left = job.agent === null ? '' : `what it left is in ${this.#mesh.directoryOf(number)}`;
+    const says: Line[] = [
+      ...jobLines([job], Date.now()),
+      ...(isOver ? job.answer.split('\n').map((text): Line => ({ text, tone: job.state === 'done' ? 'strong' : 'plain' })) : []),
+      ...(isOver && left !== '' ? [{ text: left, tone: 'dim' } as const] : []),
+    ];
+    const next = isOver ? await this.#mesh.stageAfter(number) : null;
+    if (next === null) return { ok: !isOver || job.state === 'done', says, data: job, ...(isOver ? {} : { jobs: [number] }) };
+    if (next.jobs.length > 0) return { ok: true, says, data: job, jobs: next.jobs.map((each) => each.job) };
+    return answerOf(next, [...says, ...next.result.answers.map(({ answer }): Line => ({ text: answer, tone: 'strong' }))]);
+  }
+
+  async answerJob({ verb, job = 0, text = '', name = 'operator' }: DeskRequest): Promise<DeskAnswer> {
+    const done = (await (verb === 'cancel' ? this.#mesh.cancel(job) : this.#mesh.answer(job, text, name))) as {
+      refused?: string;
+    };
+    if (done.refused !== undefined) return refused(done.refused, 'skein mesh jobs');
+    return {
+      ok: true,
+      says: [{ text: `job ${job} ${verb === 'cancel' ? 'is taken back' : 'is answered'}`, tone: 'strong' }],
+      data: done,
+    };
+  }
+
+  async onCall({ name = '', windows = [], capability, consents = [] }: DeskRequest): Promise<DeskAnswer> {
+    const capabilities =
+      capability === undefined ? ['judgment', ...consents] : [...new Set([...capability.split(','), ...consents])];
+    const done = (await this.#mesh.onCall({ name, windows: [...windows], capabilities, consents: [...consents] })) as {
+      refused?: string;
+    };
+    if (done.refused !== undefined) return refused(done.refused, 'skein mesh jobs');
+    if (windows.length === 0) return { ok: true, says: [{ text: `${name} is off call`, tone: 'strong' }], data: done };
+    const person = (await this.#mesh.people()).find((each) => each.name === name)!;
+    const when = person.isOnCall ? 'on call now' : `on call from ${timeText(person.next ?? 0)}`;
+    const says: Line[] = [{ text: `${name} is ${when}, for ${capabilities.join(', ')}`, tone: 'strong' }];
+    if (consents.length > 0)
+      says.push({ text: `and has said yes to ${consents.join(', ')} without being asked`, tone: 'conflict' });
+    return { ok: true, says, data: person, next: `skein delegate "may we deploy?" --capability ${capabilities[0]}` };
+  }
+}

@@ -1,0 +1,194 @@
+/** Commands that send something to agents: broadcast, ask and delegate. */
+import type { mesh } from '../../../contracts/index.ts';
+import { cascadeLines, isCascade, phaseLines, stoppedAfter } from '../cascade.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
+import { arrivalLines, behindLines, many, refused, SHOWN, timeText } from '../format.ts';
+import type { LiveMesh } from '../live-mesh.ts';
+import type { AskOptions, Told, WorkOptions } from '../live/types.ts';
+import type { Line, DeskRequest, DeskAnswer } from './types.ts';
+import { answerOf, unknownTarget } from './replies.ts';
+import type { JobCommands } from './jobs.ts';
+
+/** How long a broadcast may queue behind an earlier one. */
+const WAITED_MS = 10_000;
+
+export class MessagingCommands {
+  readonly #mesh: LiveMesh;
+  readonly #jobs: JobCommands;
+
+  constructor(live: LiveMesh, jobs: JobCommands) {
+    this.#mesh = live;
+    this.#jobs = jobs;
+  }
+
+  async broadcast(request: DeskRequest): Promise<DeskAnswer> {
+    if (request.text === undefined || request.text === '')
+      return refused('a broadcast says something', "skein broadcast 'market closed early today'");
+    const where = this.#whereOf(request.target);
+    if (where === null) return unknownTarget(request.target!);
+    // Broadcasts are ordered, so this one would have to wait for the earlier one's target time.
+    const first = (await this.#mesh.status()).underWay.find(({ operation }) => operation.startsWith('sync-'));
+    if (where === undefined && first !== undefined && first.target > Date.now() + WAITED_MS)
+      return refused(`all are told something at ${timeText(first.target)}: this can be said after it`, 'skein top');
+    const told = await this.#mesh.broadcast(request.text, optionsOf(request, where));
+    const { strategy } = request;
+    const isOrdered = strategy === 'wave' || strategy === 'priority-first';
+    const says = isOrdered ? cascadeLines(told.result, 'knew it', strategy) : arrivalLines(told);
+    const isSaid = where === undefined && !(isOrdered && stoppedAfter(told.result, strategy) !== null);
+    const answer = this.#reply(told, [...says, ...(isSaid ? behindLines(this.#mesh.behind) : [])], request);
+    if (where === undefined || told.result.status !== 'PARTIAL') return answer;
+    const never = 'whoever missed it does not hear it later, because it was not for all: say it again when they are back';
+    return { ...answer, says: [...answer.says, { text: never }] };
+  }
+
+  /** Returns undefined for all agents, and null for an unknown target. */
+  #whereOf(target: string | undefined): mesh.Where | undefined | null {
+    if (target === undefined || target === 'mesh' || target === 'all') return undefined;
+    const [, kind, name] = /^(sector|cluster|agent|class)\/(\w+)$/.exec(target) ?? [];
+    if (kind === undefined || this.#mesh.agentsOf(target).length === 0) return null;
+    return kind === 'class' ? { classes: [name as never] } : { [`${kind}s`]: [Number(name)] };
+  }
+
+  /** The reply, plus the phase after which delivery stopped, if it did. */
+  #reply(told: Told, says: readonly Line[], { strategy, target = 'mesh' }: DeskRequest): DeskAnswer {
+    const answer = answerOf(told, says);
+    const phase = isCascade(strategy) ? stoppedAfter(told.result, strategy) : null;
+    if (phase === null) return answer;
+    const stopped = { text: `it stopped after ${phase}: nobody else was told` };
+    if (told.result.status !== 'FAILED_AT_SECTOR') return { ...answer, says: [...answer.says, stopped] };
+    const sectors = (agents: Iterable<number>): ReadonlySet<number> =>
+      new Set(Array.from(agents, (each) => this.#mesh.sectorOf(each)));
+    const heard = sectors(this.#mesh.picture.operation(`${told.result.operation}#0`)?.agents ?? []);
+    const silent = [...sectors(this.#mesh.agentsOf(target))].filter((sector) => !heard.has(sector));
+    const named = silent.slice(0, SHOWN).join(', ') + (silent.length > SHOWN ? ` and ${silent.length - SHOWN} more` : '');
+    return {
+      ...answer,
+      says: [...answer.says, { text: `no word from sector ${named}` }, stopped],
+      next: `skein status sector/${silent[0]}`,
+    };
+  }
+
+  async ask(request: DeskRequest): Promise<DeskAnswer> {
+    if (request.text === undefined || request.text === '')
+      return refused('a question is in words', "skein ask 'what is your context hash?'");
+    const where = this.#whereOf(request.target);
+    if (where === null) return unknownTarget(request.target!);
+    const hasProgram = this.#mesh.programs.includes(request.capability ?? '');
+    const { strategy } = request;
+    if (hasProgram && isCascade(strategy)) return rejectStrategyForPrograms(request.capability!);
+    const sample = request.sample ?? (hasProgram ? 1 : undefined);
+    const options = { ...optionsOf(request, where), ...(sample === undefined ? {} : { sample }) };
+    if (hasProgram) return this.#jobs.startedJobs(await this.#mesh.consult(request.text, options));
+    const told = await this.#mesh.ask(request.text, options);
+    const { answers } = told.result;
+    const conflict = told.picture?.conflicts ?? 0;
+    const heard = answers.reduce((total, each) => total + each.count, 0);
+    const says: Line[] = [
+      { text: `${many(heard, 'response')} in ${formatDuration(told.result.took_ms)}`, tone: 'strong' },
+      ...answers
+        .toSorted((a, b) => b.count - a.count)
+        .slice(0, 10)
+        .map((each) => ({ text: `  ${many(each.count, 'agent')}: ${each.answer || '(nothing)'}   as agent ${each.example}` })),
+      ...(conflict > 0 ? [{ text: `  ${many(conflict, 'agent')} in conflict`, tone: 'conflict' } as const] : []),
+      ...(isCascade(strategy) ? phaseLines(told.result) : []),
+    ];
+    return this.#reply(told, says, request);
+  }
+
+  async delegate(request: DeskRequest): Promise<DeskAnswer> {
+    if (request.text === undefined || request.text === '')
+      return refused('a task is in words', "skein delegate 'analyse Q3' --capability reasoning");
+    const where = this.#whereOf(request.target);
+    if (where === null) return unknownTarget(request.target!);
+    const { text, capability, minutes, strategy, stages } = request;
+    if (isCascade(strategy)) {
+      if (this.#mesh.programs.includes(capability ?? '')) return rejectStrategyForPrograms(capability!);
+      const told = await this.#mesh.everybody(text, optionsOf(request, where));
+      const says = cascadeLines(told.result, this.#hasWork ? 'did it' : 'were ready', strategy);
+      const isIdle = !this.#hasWork && stoppedAfter(told.result, strategy) === null;
+      return this.#reply(told, isIdle ? [...says, this.#idleReason] : says, request);
+    }
+    if (strategy === 'pipeline')
+      return this.#pipeline(text, stages ?? [], { ...optionsOf(request, where), ...(minutes === undefined ? {} : { minutes }) });
+    if (capability !== undefined && (await this.#jobs.isForPeople(capability)))
+      return this.#jobs.askPerson(text, capability, minutes);
+    const told = await this.#mesh.delegate(text, { ...optionsOf(request, where), ...(minutes === undefined ? {} : { minutes }) });
+    if (told.jobs.length > 0) return this.#jobs.startedJobs(told);
+    const [answer] = told.result.answers;
+    const agent = told.picture?.agents[0] ?? answer?.example; // later operations evict the picture
+    const says: Line[] = [];
+    if (agent !== undefined)
+      says.push({
+        text: `agent ${agent} (class ${this.#mesh.classOf(agent)}) took it after ${formatDuration(told.result.took_ms)}`,
+      });
+    const hasWork = this.#hasWork;
+    if (told.result.status === 'SUCCESS' && hasWork)
+      says.push({ text: answer?.answer || 'done, without a word', tone: 'strong' });
+    if (told.result.status === 'SUCCESS' && !hasWork)
+      says.push({
+        text: `and did nothing: no program stands behind ${capability ?? 'any capability'} in this mesh`,
+        tone: 'conflict',
+      });
+    const next =
+      hasWork || (agent === undefined && told.result.status === 'REFUSED')
+        ? ''
+        : `skein mesh up --agent '${capability ?? 'reasoning'}=./work.sh {task}'`;
+    return { ...answerOf(told, says), next };
+  }
+
+  async #pipeline(text: string, stages: readonly string[], options: WorkOptions): Promise<DeskAnswer> {
+    if (stages.length === 0)
+      return refused('a pipeline has stages: what each has to be able to do', 'skein delegate "..." --stages database,reasoning');
+    if (options.at !== undefined || options.capability !== undefined)
+      return refused(
+        'the stages name who does it, and each has a T of its own: leave --capability and --at out',
+        'skein help delegate',
+      );
+    const missing = stages.filter((each) => !this.#mesh.programs.includes(each));
+    if (!this.#hasWork && missing.length > 0 && missing.length < stages.length)
+      return refused(
+        `no program stands behind ${missing.join(' and ')}`,
+        `skein mesh up --agent '${missing[0]}=./work.sh {task}'`,
+      );
+    const told = await this.#mesh.delegate(text, { ...options, stages });
+    if (told.jobs.length > 0) return this.#jobs.startedJobs(told);
+    const { operation, phases, answers, status } = told.result;
+    const says = phases.map((phase, stage): Line => {
+      const agent = this.#mesh.picture.operation(`${operation}#${stage}`)?.agents[0];
+      const who =
+        agent === undefined ? phase.why : `agent ${agent} (class ${this.#mesh.classOf(agent)}), ${formatDuration(phase.took_ms)}`;
+      return { text: `${stage + 1}  ${stages[stage]}: ${who}`, tone: agent === undefined ? 'conflict' : 'dim' };
+    });
+    if (status === 'SUCCESS')
+      says.push(this.#hasWork ? { text: answers[0]?.answer || 'done, without a word', tone: 'strong' } : this.#idleReason);
+    return answerOf(told, says);
+  }
+
+  /** Whether agents run a user module. */
+  get #hasWork(): boolean {
+    return this.#mesh.work !== 'none' && this.#mesh.work !== 'pace';
+  }
+
+  /** Explains why no work was done. */
+  get #idleReason(): Line {
+    const why = this.#mesh.work === 'pace' ? 'its agents only wait (--work pace)' : 'this mesh was started without --work';
+    return { text: `and did nothing: ${why}`, tone: 'conflict' };
+  }
+}
+
+/** A strategy would start thousands of programs, one per agent. */
+function rejectStrategyForPrograms(capability: string): DeskAnswer {
+  const why = `${capability} is done by programs, which are not started for all agents at once: say how many, without a strategy`;
+  return refused(why, `skein ask "..." --capability ${capability} --sample 3`);
+}
+
+function optionsOf({ strategy, capability, priority, at, approvedBy }: DeskRequest, where: mesh.Where | undefined): AskOptions {
+  return {
+    ...(isCascade(strategy) ? { strategy } : {}),
+    ...(where === undefined ? {} : { where }),
+    ...(capability === undefined ? {} : { capability }),
+    ...(priority === undefined ? {} : { priority }),
+    ...(at === undefined ? {} : { at }),
+    ...(approvedBy === undefined ? {} : { approvedBy }),
+  };
+}

@@ -1,0 +1,291 @@
+/** Read-only commands: status of the mesh and its parts, top, KPIs, conflicts and the daily check. */
+import { type ConflictType, INCIDENTS_MAX, type Job, STRATEGY } from '../core/index.ts';
+import { contextText } from '../io/index.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
+import {
+  agentLines,
+  alertLines,
+  conflictLines,
+  escalatedLines,
+  behindLines,
+  askedLines,
+  busy,
+  count,
+  incidentText,
+  kpiLines,
+  many,
+  panel,
+  refused,
+  settlingCommand,
+  SHOWN,
+  timeText,
+  trendLines,
+  urgentLine,
+} from '../format.ts';
+import type { LiveMesh } from '../live-mesh.ts';
+import type { OperationPicture } from '../picture.ts';
+import type { Sentences } from '../sentences.ts';
+import type { Line, DeskRequest, DeskAnswer, MeshTop, MeshLive } from './types.ts';
+import { countLost } from './replies.ts';
+import type { AdminCommands } from './administration.ts';
+
+const CONFLICT_TYPES = Object.keys(STRATEGY) as readonly ConflictType[];
+/** The text of measurement rounds. */
+const MEASURED = 'measure';
+/** Time after T for the last commits to arrive. */
+const SETTLED_MS = 300;
+const SLOW_TIMES = 2;
+const SLOW_MS = 200; // smaller increases are normal on a busy machine
+const TREND_MINUTES = 60;
+const DAY_MINUTES = 1_440;
+const DAY_MS = DAY_MINUTES * 60_000;
+
+export class StatusCommands {
+  readonly #mesh: LiveMesh;
+  readonly #sentences: Sentences;
+  readonly #admin: AdminCommands;
+
+  constructor(mesh: LiveMesh, sentences: Sentences, admin: AdminCommands) {
+    this.#mesh = mesh;
+    this.#sentences = sentences;
+    this.#admin = admin;
+  }
+
+  async status(): Promise<DeskAnswer> {
+    const status = await this.#mesh.status();
+    this.#sentences.about(null);
+    const { alerts, context } = this.#mesh;
+    const asked = await this.#openQuestions();
+    const says = [
+      ...panel(status, Date.now()),
+      ...behindLines(this.#mesh.behind),
+      ...escalatedLines(status, Date.now()),
+      ...alertLines(alerts),
+      ...askedLines(asked),
+    ];
+    return { ok: true, says, data: { ...status, alerts, asked, context: contextText(context) } };
+  }
+
+  async sector(target: string): Promise<DeskAnswer> {
+    const number = Number(/^sector\/(\d+)$/.exec(target)?.[1] ?? NaN);
+    const sector = Number.isNaN(number) ? null : await this.#mesh.sector(number);
+    if (sector === null) return refused(`there is no ${target} in this mesh`, 'skein status mesh');
+    const { members, meanImpedanceMs, quarantined, breaker, slowest } = sector;
+    const lost = countLost(this.#mesh, this.#mesh.agentsOf(target));
+    const active = members - lost - quarantined;
+    const { meanImpedanceMs: usual, frozen } = await this.#mesh.status();
+    const isFrozen = frozen.includes('mesh') || frozen.includes(target);
+    const slow = slowest.filter(({ impedanceMs }) => impedanceMs > Math.max(SLOW_TIMES * usual, usual + SLOW_MS));
+    this.#sentences.about(
+      target,
+      slow.map(({ agent }) => agent),
+    );
+    const open = sector.clusters.filter((cluster) => cluster.breaker !== 'closed');
+    const says: Line[] = [
+      { text: `sector ${number}: ${count(active)} of ${many(members, 'agent')} active`, tone: 'strong' },
+      ...(active === 0
+        ? []
+        : [
+            {
+              text: `mean impedance ${formatDuration(meanImpedanceMs)}, the mesh has ${formatDuration(usual)}`,
+              tone: 'dim',
+            } as const,
+          ]),
+      ...(isFrozen ? [{ text: 'frozen: no new work until it is thawed', tone: 'strong' } as const] : []),
+      ...(quarantined > 0 ? [{ text: `${many(quarantined, 'agent')} in quarantine`, tone: 'conflict' } as const] : []),
+      ...(breaker !== 'closed' ? [{ text: `its breaker is ${breaker}`, tone: 'alarm' } as const] : []),
+      ...open
+        .slice(0, SHOWN)
+        .map(({ cluster, breaker: state }) => ({ text: `cluster ${cluster}: breaker ${state}`, tone: 'alarm' }) as const),
+      ...sector.urgent.slice(0, SHOWN).map(urgentLine),
+      ...trendLines((await this.#mesh.history(number, TREND_MINUTES)) ?? [], Date.now(), active / members),
+    ];
+    let next = '';
+    if (lost > 0 || open.length > 0) {
+      says.push({ text: `${many(lost, 'agent')} not there: healing would bring them back` });
+      this.#sentences.offer({ says: `heal ${target}`, act: () => this.#admin.heal(target, false) });
+      next = `skein heal ${target}`;
+    } else if (slow.length > 0) {
+      const named = slow.slice(0, SHOWN).map(({ agent, impedanceMs }) => `agent ${agent} (${formatDuration(impedanceMs)})`);
+      says.push({ text: `slow: ${named.join(', ')}. Shall I route around ${slow.length === 1 ? 'it' : 'them'}?` });
+      this.#sentences.offer(this.#sentences.routeAround(slow.map(({ agent }) => agent)));
+    } else if (isFrozen) next = `skein mesh thaw ${target}`;
+    else says.push({ text: 'nothing stands out', tone: 'dim' });
+    return { ok: true, says, data: sector, next };
+  }
+
+  async cluster(target: string): Promise<DeskAnswer> {
+    const [first] = this.#mesh.agentsOf(target);
+    const of = first === undefined ? null : await this.#mesh.agent(first);
+    const found = (await this.#mesh.sector(of?.sector ?? -1))?.clusters.find(({ cluster }) => cluster === of?.cluster);
+    if (of === null || found === undefined) return refused(`there is no ${target} in this mesh`, 'skein status mesh');
+    this.#sentences.about(target);
+    const { cluster, active, members, lead, p95Ms, breaker, isFrozen } = found;
+    const says: Line[] = [
+      { text: `cluster ${cluster} of sector ${of.sector}: ${active} of ${many(members, 'agent')} active`, tone: 'strong' },
+      { text: `led by agent ${lead}; 95 % are ready within ${formatDuration(p95Ms)}`, tone: 'dim' },
+      { text: `its breaker is ${breaker}`, tone: breaker === 'closed' ? 'dim' : 'alarm' },
+      ...(isFrozen
+        ? [{ text: `moved as one: its weights are frozen until skein mesh calibrate ${target}`, tone: 'conflict' } as const]
+        : []),
+    ];
+    return { ok: true, says, data: found };
+  }
+
+  async agent(target: string): Promise<DeskAnswer> {
+    const agent = await this.#mesh.agent(Number(target.slice('agent/'.length)));
+    if (agent === null) return refused(`there is no ${target} in this mesh`, 'skein status mesh');
+    this.#sentences.about(target);
+    return { ok: true, says: agentLines(agent), data: agent };
+  }
+
+  async #openQuestions(): Promise<readonly Job[]> {
+    return (await this.#mesh.jobs(true, Infinity)).filter(({ state }) => state === 'asked');
+  }
+
+  async top(): Promise<DeskAnswer> {
+    const [figures, inHand, status] = [await this.#mesh.figures(), await this.#mesh.inHand(10), await this.#mesh.status()];
+    const shown = this.#lastOperation();
+    const last =
+      shown === null
+        ? null
+        : {
+            verb: shown.verb === 'sync' ? 'broadcast' : shown.verb,
+            text: shown.text,
+            at: shown.target,
+            told: shown.invited,
+            inWindow: shown.inWindow,
+            windowMs: shown.windowMs,
+            lateMs: shown.offUs === null ? null : shown.offUs.p50 / 1_000,
+          };
+    const top: MeshTop = {
+      at: Date.now(),
+      startedAt: this.#mesh.startedAt,
+      status,
+      figures,
+      inHand,
+      asked: await this.#openQuestions(),
+      sectors: this.#mesh.sectors,
+      last,
+      incidents: await this.#mesh.incidents(10),
+    };
+    return {
+      ok: true,
+      says: [
+        ...panel(status, Date.now()),
+        ...escalatedLines(status, Date.now()),
+        ...alertLines(this.#mesh.alerts),
+        ...busy(figures, inHand),
+      ],
+      data: top,
+    };
+  }
+
+  /** The last finished operation that a user started. */
+  #lastOperation(): OperationPicture | null {
+    const isShown = ({ text, target, operation }: OperationPicture): boolean =>
+      text !== MEASURED && !operation.startsWith('catch-up') && target < Date.now() - SETTLED_MS;
+    return this.#mesh.picture.operations.find(isShown) ?? null;
+  }
+
+  async live(): Promise<MeshLive> {
+    const [status, incidents, asked] = [await this.#mesh.status(), await this.#mesh.incidents(10), await this.#openQuestions()];
+    const { startedAt } = this.#mesh;
+    return { at: Date.now(), startedAt, status, incidents, asked, moment: this.#mesh.moment(), last: this.#lastOperation() };
+  }
+
+  async kpis(): Promise<DeskAnswer> {
+    const kpis = await this.#mesh.kpis();
+    return { ok: true, says: kpiLines(kpis), data: kpis };
+  }
+
+  async conflicts({ target = 'mesh', type, hours, open, before, count: limit = 50 }: DeskRequest): Promise<DeskAnswer> {
+    const agent = /^agent\/(\d+)$/.exec(target)?.[1];
+    if (agent === undefined && target !== 'mesh')
+      return refused('conflicts are those of all, or of one agent', 'skein mesh conflicts agent/812');
+    const known = CONFLICT_TYPES.find((each) => each === type?.toUpperCase().replaceAll('-', '_'));
+    if (type !== undefined && known === undefined)
+      return refused(`"${type}" is no type of conflict: ${CONFLICT_TYPES.join(', ')}`, 'skein mesh conflicts');
+    const page = await this.#mesh.conflicts({
+      limit,
+      ...(agent === undefined ? {} : { agent: Number(agent) }),
+      ...(known === undefined ? {} : { type: known }),
+      ...(hours === undefined ? {} : { since: Date.now() - hours * 3_600_000 }),
+      ...(open === true ? { open } : {}),
+      ...(before === undefined ? {} : { before }),
+    });
+    const { escalated } = await this.#mesh.status();
+    const first = (agent === undefined ? escalated : null) ?? page.conflicts.find(({ settled }) => settled === null);
+    const next = first === undefined ? {} : { next: settlingCommand(first) };
+    return { ok: true, says: [...conflictLines(page), ...escalatedLines({ escalated }, Date.now())], data: page, ...next };
+  }
+
+  async daily(): Promise<DeskAnswer> {
+    const status = await this.#mesh.status();
+    const incidents = await this.#mesh.incidents(INCIDENTS_MAX);
+    const now = Date.now();
+    const day = incidents.filter(({ at }) => now - at < DAY_MS);
+    const isCut = day.length === INCIDENTS_MAX;
+    const isolated = day.filter(({ isolates }) => isolates).length;
+    const open = await this.#mesh.conflicts({ open: true, limit: 200 });
+    const calibration = await this.#mesh.calibration();
+    const { lost, backedUpAt: backup } = await this.#mesh.service();
+    const kpis = await this.#mesh.kpis();
+    const says: Line[] = [
+      { text: `daily check of ${many(status.agents, 'agent')}, mode ${status.mode}`, tone: 'strong' },
+      check(
+        status.openSectors.length + status.openClusters + isolated === 0,
+        `${many(status.openSectors.length, 'sector')} and ${many(status.openClusters, 'cluster')} behind an open breaker, opened ${isolated} times in 24 h`,
+      ),
+      check(
+        day.length === 0,
+        `${many(day.length, 'incident')} ${isCut ? `since ${timeText(day.at(-1)!.at)}` : 'in 24 h'}${day.length > 0 ? `: ${incidentText(day)}` : ''}`,
+      ),
+      check(
+        status.offline + status.quarantined === 0,
+        `${many(status.offline, 'agent')} gone, ${count(status.quarantined)} in quarantine; ${count(lost)} were lost in 24 h`,
+      ),
+      check(status.anomalies === 0, `${many(status.anomalies, 'agent')} slower than twice its usual self`),
+      check(status.unstable === 0, `${many(status.unstable, 'agent')} that nobody can predict`),
+      await this.#drift(),
+      check(
+        status.escalated === null,
+        `${many(open.open, 'open conflict')}, ${count(status.escalated?.count ?? 0)} of them critical or overdue; ${count(status.conflictsHour)} in the last hour`,
+      ),
+      ...escalatedLines(status, Date.now()),
+      ...kpis.rows
+        .filter(({ name }) => /predictions|active|outage|people/.test(name))
+        .map(({ name, value, target, met }) => {
+          // Calibration restarts with the process; the other figures are stored.
+          const since = name.startsWith('predictions') && met !== null ? ' since the start' : '';
+          return check(met !== false, `${name}: ${value}${since}${met === false ? `, wanted ${target}` : ''}`);
+        }),
+      check(
+        backup !== null && now - backup < DAY_MS,
+        backup === null ? 'no backup yet: skein mesh backup FILE' : `last backup ${formatDuration(now - backup)} ago`,
+      ),
+    ];
+    return { ok: true, says, data: { status, incidents: day, openConflicts: open.conflicts, calibration, backedUpAt: backup } };
+  }
+
+  /** The sector whose impedance grew most in the last day, or since start-up if that is shorter. */
+  async #drift(): Promise<Line> {
+    let [worst, grown] = ['', 1];
+    for (const sector of this.#mesh.sectors.keys()) {
+      // oxlint-disable-next-line no-await-in-loop -- an in-process query
+      const samples = (await this.#mesh.history(sector, DAY_MINUTES)) ?? [];
+      const [first, last] = [samples[0], samples.at(-1)];
+      if (first === undefined || last === undefined || last.impedanceMs - first.impedanceMs < SLOW_MS) continue;
+      const times = last.impedanceMs / Math.max(1, first.impedanceMs);
+      if (times > grown)
+        [worst, grown] = [`sector ${sector}: ${formatDuration(first.impedanceMs)} to ${formatDuration(last.impedanceMs)}`, times];
+    }
+    const upMs = Date.now() - this.#mesh.startedAt;
+    const since = upMs < DAY_MS ? `since the start ${formatDuration(upMs)} ago` : 'in 24 h';
+    return check(worst === '', worst === '' ? `no sector got slower ${since}` : `slower ${since}, most of all ${worst}`);
+  }
+}
+
+function check(good: boolean, text: string): Line {
+  return good ? { text: `ok    ${text}`, tone: 'dim' } : { text: `look  ${text}`, tone: 'strong' };
+}

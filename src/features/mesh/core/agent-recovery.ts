@@ -1,0 +1,217 @@
+/**
+ * Scans the region's agents once a second: restarts those that are down, replaces lost leads, and reports latency
+ * spikes, opened breakers and cascading failures.
+ */
+import type { mesh } from '../../../contracts/index.ts';
+import type { Random } from '../../../kernel/index.ts';
+import type { Context, Effects } from '../../../ports/index.ts';
+import { anomaliesOf, isUnstable } from './anomaly.ts';
+import { HUMAN } from './classes.ts';
+import { OFFLINE } from './registry.ts';
+import { BEAT_MS, type Region } from './region.ts';
+import type { Restores } from './restores.ts';
+import { LOST_MS, type HostLiveness } from './host-liveness.ts';
+import type { ConflictHandler } from './conflict-handler.ts';
+
+const SCAN_AGENTS = 8_192;
+const SPIKE_MS = 100; // smaller increases are normal on a busy machine
+/** Slow agents in one cluster that count as a spike. */
+const SPIKING_MIN = 5;
+const SPIKES_AT_ONCE = 10;
+/** Losing this many agents of a sector within a second is an incident; 1 % is routine. */
+const GONE_MIN = 5;
+const GONE_SHARE = 0.05;
+
+export class AgentRecovery {
+  readonly #region: Region;
+  readonly #hosts: HostLiveness;
+  readonly #restores: Restores;
+  readonly #conflicts: ConflictHandler;
+  /** Counts from the last complete scan. */
+  anomalies = 0;
+  unstable = 0;
+  /** Breakers that opened since the last scan. */
+  #opened: string[] = [];
+  /** The scan in progress. */
+  #progress = emptyScan();
+  #spiking: ReadonlySet<number> = new Set();
+
+  constructor(region: Region, hosts: HostLiveness, restores: Restores, conflicts: ConflictHandler) {
+    this.#region = region;
+    this.#hosts = hosts;
+    this.#restores = restores;
+    this.#conflicts = conflicts;
+  }
+
+  onOpened(where: readonly string[]): void {
+    this.#opened.push(...where);
+  }
+
+  scan(now: number, random: Random, out: Effects): void {
+    const { recovery, places } = this.#region;
+    if (!this.#scanBatch(now)) return out.timer('look', now + 1);
+    out.timer('look', now + BEAT_MS);
+    const { anomalies, unstable, spikes, gone } = this.#progress;
+    this.#progress = emptyScan();
+    [this.anomalies, this.unstable] = [anomalies, unstable];
+    this.#reportSpikes(spikes, now, out);
+    this.#reportBreakers(now, out);
+    for (const [sector, agents] of gone)
+      if (agents >= Math.max(GONE_MIN, GONE_SHARE * this.#agentsIn(`sector/${sector}`))) {
+        const done = 'gone at once: their hosts start them anew';
+        this.#region.reportIncident(
+          { failure: 'AGENT_CRASH', where: `sector/${sector}`, agents, done, escalated: false },
+          now,
+          out,
+        );
+      }
+    recovery.keepCounts(out);
+    const spread = recovery.spreading(now);
+    if (spread !== null) {
+      this.#region.breakers.trip('sector', spread.sector, now);
+      const done = `sector isolated: failures in 5 s went ${spread.failures.join(', ')}`;
+      const [where, agents] = [`sector/${spread.sector}`, spread.failures.at(-1)!];
+      this.#region.reportIncident({ failure: 'CASCADE_FAILURE', where, agents, done, isolates: true }, now, out);
+    }
+    if (recovery.open > 0 || this.#region.outages.open.length > 0) this.#hosts.checkOutages(now, out);
+    this.#replaceLeads(out);
+    const { agents, escalate } = recovery.due(now, random);
+    const here = agents.filter(
+      (agent) =>
+        !this.#region.quarantined.has(agent) && !this.#hosts.views[places.hostOf(places.topology.clusterOf[agent]!)]!.isLost,
+    );
+    this.#restores.request(here, false, now, out);
+    if (escalate.length > 0)
+      this.#region.reportIncident(
+        {
+          failure: 'AGENT_CRASH',
+          where: `agent/${escalate[0]}`,
+          agents: escalate.length,
+          done: 'the replacement failed too: tried less often',
+        },
+        now,
+        out,
+      );
+  }
+
+  /** Scans the next batch for agents that are offline, back or slow. Returns true when the scan is complete. */
+  #scanBatch(now: number): boolean {
+    const { registry, recovery } = this.#region;
+    const { clusterOf, sectorOf, classOf } = this.#region.places.topology;
+    const look = this.#progress;
+    const until = Math.min(this.#region.agents.length, look.next + SCAN_AGENTS);
+    for (; look.next < until; look.next++) {
+      const agent = this.#region.agents[look.next]!;
+      const state = registry.state[agent]!;
+      if (state < OFFLINE) {
+        if (recovery.open > 0) recovery.back(agent, now);
+        if (isUnstable(registry, agent)) look.unstable += 1;
+        const above = registry.impedanceMs[agent]! - registry.usualMs[agent]!;
+        if (above < SPIKE_MS || classOf[agent] === HUMAN || above <= registry.usualMs[agent]!) continue;
+        look.anomalies += 1;
+        if (!anomaliesOf(this.#region.estimator, agent).includes('spike')) continue;
+        const cluster = clusterOf[agent]!;
+        look.spikes.set(cluster, (look.spikes.get(cluster) ?? 0) + 1);
+      } else if (state === OFFLINE && !recovery.isOpen(agent)) {
+        const cluster = clusterOf[agent]!;
+        const { heardAt, endedAt } = this.#hosts.views[this.#region.places.hostOf(cluster)]!;
+        const isTalking = now - heardAt < 2 * BEAT_MS;
+        // An agent that was down before this coordinator started counts as lost only once its host reports it.
+        if (!this.#region.wasHeard(agent) && (!isTalking || this.#region.isNew(agent, now))) continue;
+        const sector = sectorOf[cluster]!;
+        recovery.gone(agent, sector, now);
+        // Agents of a crashed or silent host are covered by the host's incident.
+        if (isTalking && now - endedAt > LOST_MS) look.gone.set(sector, (look.gone.get(sector) ?? 0) + 1);
+      }
+    }
+    return until === this.#region.agents.length;
+  }
+
+  /** Reports each spike once. Many clusters at the same time indicate a busy machine, not faulty clusters. */
+  #reportSpikes(slow: ReadonlyMap<number, number>, now: number, out: Effects): void {
+    const isCalm = (cluster: number): boolean => !this.#hosts.isBusy(this.#region.places.hostOf(cluster), now);
+    const spiking = [...slow].filter(([, count]) => count >= SPIKING_MIN);
+    const fresh = spiking.filter(([cluster]) => !this.#spiking.has(cluster));
+    const wasBusy = this.#spiking.size > SPIKES_AT_ONCE;
+    this.#spiking = new Set(spiking.map(([cluster]) => cluster));
+    const failure = 'IMPEDANCE_SPIKE';
+    if (spiking.length > SPIKES_AT_ONCE) {
+      const agents = spiking.reduce((sum, [, count]) => sum + count, 0);
+      const done = `${spiking.length} clusters are slow at once: the machines are busy, nobody is isolated`;
+      if (!wasBusy) this.#region.reportIncident({ failure, where: 'mesh', agents, done, escalated: false, times: 1 }, now, out);
+    } else
+      for (const [cluster, agents] of fresh)
+        if (isCalm(cluster))
+          this.#region.reportIncident(
+            { failure, where: `cluster/${cluster}`, agents, done: 'routed around: several of one cluster' },
+            now,
+            out,
+          );
+  }
+
+  /** Reports opened breakers as one incident, since they usually share a cause. A sector's breaker covers its clusters. */
+  #reportBreakers(now: number, out: Effects): void {
+    const opened = [...new Set(this.#opened.splice(0))]; // one may open twice between scans
+    const { sectorOf } = this.#region.places.topology;
+    const isOwn = (where: string): boolean =>
+      where.startsWith('sector') || !opened.includes(`sector/${sectorOf[Number(where.slice('cluster/'.length))]}`);
+    const told = opened.filter(isOwn);
+    if (told.length === 0) return;
+    const agents = told.reduce((sum, where) => sum + this.#agentsIn(where), 0);
+    const done = `agents beat and answer nothing: no new work for 30 s in ${told.slice(0, 5).join(', ')}${told.length > 5 ? ' and more' : ''}`;
+    const where = told.length === 1 ? told[0]! : 'mesh';
+    this.#region.reportIncident({ failure: 'TRANSIENT_NETWORK', where, agents, done, isolates: true }, now, out);
+  }
+
+  #agentsIn(where: string): number {
+    const { topology } = this.#region.places;
+    const number = Number(where.slice(where.indexOf('/') + 1));
+    const clusters = where.startsWith('sector') ? topology.clustersOf(number) : [number];
+    return clusters.reduce((sum, cluster) => sum + topology.members(cluster).length, 0);
+  }
+
+  restored(data: mesh.Restored, { now, random }: Context, out: Effects): void {
+    const asked = this.#restores.take(data.id);
+    if (asked === undefined) return;
+    for (const agent of data.failed) this.#region.recovery.failed(agent, now, random);
+    for (const [i, agent] of data.agents.entries()) {
+      const context = data.context[i] ?? 0;
+      // Context 0 means a fresh agent, which will be caught up.
+      if (asked.reload === true && asked.context !== 0 && context !== 0 && context !== asked.context) {
+        this.#region.recovery.failed(agent, now, random); // it loaded the wrong context
+        continue;
+      }
+      this.#region.registry.context[agent] = context;
+      this.#conflicts.stopWatching(agent);
+      this.#region.release(agent, out);
+      // A restart without a reload resolves no conflict.
+      if (asked.reload === true) this.#conflicts.reloaded(agent, context, now, out);
+    }
+  }
+
+  #replaceLeads(out: Effects): void {
+    const { topology } = this.#region.places;
+    const isUp = (agent: number): boolean => this.#region.registry.state[agent]! < OFFLINE;
+    for (let sector = 0; sector < topology.shape.sectors; sector++) {
+      if (this.#region.places.regionOf(sector) !== this.#region.me) continue;
+      for (const cluster of topology.clustersOf(sector))
+        if (topology.lead[cluster]! !== -1 && !isUp(topology.lead[cluster]!) && this.#region.wasHeard(topology.lead[cluster]!))
+          if (topology.promote(cluster, isUp)) out.measure('skein_mesh_promotions_total', 1);
+      const coordinator = topology.coordinator[sector]!;
+      if (coordinator !== -1 && !isUp(coordinator) && this.#region.wasHeard(coordinator)) topology.takeOver(sector, isUp);
+    }
+  }
+}
+
+interface Scan {
+  next: number;
+  anomalies: number;
+  unstable: number;
+  /** Slow agents by cluster, and lost agents by sector. */
+  readonly spikes: Map<number, number>;
+  readonly gone: Map<number, number>;
+}
+
+function emptyScan(): Scan {
+  return { next: 0, anomalies: 0, unstable: 0, spikes: new Map(), gone: new Map() };
+}

@@ -1,0 +1,216 @@
+/**
+ * Detects agents whose context differs from their peers', and resolves or escalates each conflict according to its type.
+ * Stores the tables `conflict` and `settled`.
+ */
+import type { mesh } from '../../../contracts/index.ts';
+import type { Json } from '../../../kernel/index.ts';
+import type { Effects } from '../../../ports/index.ts';
+import { HUMAN } from './classes.ts';
+import { type ConflictRecord, STRATEGY } from './conflicts.ts';
+import { OFFLINE } from './registry.ts';
+import { majorityOf } from './suspicions.ts';
+import type { Region } from './region.ts';
+import type { Capabilities } from './capabilities.ts';
+import type { Restores } from './restores.ts';
+import type { HostLiveness } from './host-liveness.ts';
+
+/** Grace period: a context that differs may still be loading. */
+const DIFFERS_MS = 10_000;
+
+/** The most common context among the running members of a cluster. */
+interface Majority {
+  readonly value: number | null;
+  readonly count: number;
+  readonly of: number;
+}
+
+export class ConflictHandler {
+  readonly #region: Region;
+  readonly #hosts: HostLiveness;
+  readonly #restores: Restores;
+  readonly #capabilities: Capabilities;
+  readonly #differsSince = new Map<number, number>();
+  /** Conflicts past their deadline that were already handled. */
+  readonly #overdue = new Set<string>();
+
+  constructor(region: Region, hosts: HostLiveness, restores: Restores, capabilities: Capabilities) {
+    this.#region = region;
+    this.#hosts = hosts;
+    this.#restores = restores;
+    this.#capabilities = capabilities;
+  }
+
+  /** Records the context that an agent reported; it is compared with its peers' after a grace period. */
+  watchContext(agent: number, context: number, now: number): void {
+    if (context === 0) return;
+    this.#region.registry.context[agent] = context;
+    if (this.#region.owns(agent)) this.#differsSince.set(agent, now);
+  }
+
+  stopWatching(agent: number): void {
+    this.#differsSince.delete(agent);
+  }
+
+  /** Resolves the context conflicts of an agent that was reloaded. */
+  reloaded(agent: number, context: number, now: number, out: Effects): void {
+    const how = context === 0 ? 'it began anew, and is told what the others know' : 'context reloaded from a healthy peer';
+    for (const conflict of this.#contextConflictsOf(agent)) this.settle(conflict, STRATEGY[conflict.type], how, now, out);
+  }
+
+  conflict({ operation, conflicts }: mesh.Conflicts, now: number, out: Effects): void {
+    for (const conflict of conflicts)
+      if (conflict.agent < this.#region.registry.size) this.#record(conflict, operation, now, out);
+  }
+
+  #record(conflict: mesh.Conflict, operation: string, now: number, out: Effects): void {
+    const record = this.#region.conflicts.add(conflict, operation, now, this.#region.nextId() % 1_000_000);
+    out.put('conflict', record.id, record as unknown as Json);
+    if (record.priority >= 4)
+      this.#region.escalate(
+        record.id,
+        record.type,
+        record.priority,
+        `agent ${record.agent}: ${record.expected} against ${record.received}`,
+        record.resolveBy,
+        now,
+        out,
+      );
+    switch (record.type) {
+      case 'CAPABILITY_MISMATCH': {
+        if (record.capability === null) return;
+        this.#capabilities.withdraw(record.agent, record.capability, out);
+        return this.settle(
+          record,
+          STRATEGY[record.type],
+          `agent ${record.agent} gets no more ${record.capability}; its standby was told`,
+          now,
+          out,
+        );
+      }
+      case 'HASH_MISMATCH':
+        this.#region.quarantine(record.agent, 'context does not match its hash', now, out);
+        return this.#restores.request([record.agent], true, now, out);
+      case 'TEMPORAL_PARADOX': {
+        // The clock estimate may be the faulty part: the next exchange rebuilds it.
+        const host = this.#region.places.hostOf(this.#region.places.topology.clusterOf[record.agent]!);
+        this.#hosts.resetClock(host);
+        return;
+      }
+      case 'DATA_CONTRADICTION':
+      case 'CONTEXT_DIVERGENCE':
+        return; // both versions continue until they agree or the deadline passes
+    }
+  }
+
+  check(now: number, out: Effects): void {
+    this.#checkContexts(now, out);
+    for (const conflict of this.#region.conflicts.open.values()) {
+      const { type, agent, resolveBy, priority } = conflict;
+      const cluster = this.#region.places.topology.clusterOf[agent]!;
+      if (type === 'TEMPORAL_PARADOX') {
+        const host = this.#region.places.hostOf(cluster);
+        const clock = this.#hosts.views[host]!.clock.at(now);
+        if (clock !== null)
+          this.settleClocks(
+            host,
+            `its clock is off by ${clock.offsetMs.toFixed(1)} ± ${clock.boundMs.toFixed(1)} ms: stamps are corrected`,
+            now,
+            out,
+          );
+      } else if (type === 'DATA_CONTRADICTION') this.#weighContradiction(conflict, now, out);
+      else if (type === 'CONTEXT_DIVERGENCE' && this.#agrees(agent, cluster))
+        this.settle(conflict, STRATEGY[type], 'its branch came to the context of its peers', now, out);
+      if (resolveBy === 0 || resolveBy > now || !this.#region.conflicts.open.has(conflict.id) || this.#overdue.has(conflict.id))
+        continue;
+      this.#overdue.add(conflict.id);
+      if (type === 'CONTEXT_DIVERGENCE' && priority < 3) this.#restores.request([agent], true, now, out);
+      else if (priority < 4)
+        this.#region.escalate(conflict.id, type, priority + 1, `not settled in time: agent ${agent}`, now + 60_000, now, out);
+    }
+  }
+
+  /** Weighs all reports of the same contradiction by reliability, and keeps the value with more support. */
+  #weighContradiction(conflict: ConflictRecord, now: number, out: Effects): void {
+    const weight = new Map<string, number>();
+    const { conflicts } = this.#region.conflicts.query({
+      type: 'DATA_CONTRADICTION',
+      since: conflict.at - 3_600_000,
+      limit: 200,
+    });
+    let behind = 0;
+    for (const { agent, expected, received } of conflicts) {
+      const isSame = new Set([expected, received, conflict.expected, conflict.received]).size === 2;
+      if (!isSame) continue;
+      behind += 1;
+      weight.set(expected, (weight.get(expected) ?? 0) + (this.#region.registry.reliability(agent, now) ?? 0.5));
+    }
+    const [first, second] = [...weight].toSorted((a, b) => b[1] - a[1]);
+    if (behind < 3 || first === undefined || first[1] < 2 * (second?.[1] ?? 0)) return; // inconclusive: wait for more reports or an operator
+    this.settle(
+      conflict,
+      STRATEGY.DATA_CONTRADICTION,
+      `"${first[0]}" is kept, by the reliability of who says so: ${first[1].toFixed(1)} against ${(second?.[1] ?? 0).toFixed(1)}`,
+      now,
+      out,
+    );
+    if (conflict.expected !== first[0]) this.#restores.request([conflict.agent], true, now, out);
+  }
+
+  /** Finds agents whose context keeps differing from that of their cluster. */
+  #checkContexts(now: number, out: Effects): void {
+    const known = new Map<number, Majority>(); // cached, because a broadcast changes all members at once
+    for (const [agent, since] of this.#differsSince) {
+      // An agent with queued work may be about to receive what it missed.
+      if (now - since < DIFFERS_MS || this.#region.registry.queueDepth[agent]! > 0) continue;
+      this.#differsSince.delete(agent);
+      const cluster = this.#region.places.topology.clusterOf[agent]!;
+      if (this.#region.registry.state[agent]! >= OFFLINE) continue;
+      const good = known.get(cluster) ?? this.#majority(cluster);
+      known.set(cluster, good);
+      if (this.#region.registry.context[agent] === good.value || this.#contextConflictsOf(agent).length > 0) continue;
+      if (good.count * 2 <= good.of) continue; // no majority
+      const [expected, received] = [String(good.value), String(this.#region.registry.context[agent])];
+      this.#record(
+        { agent, type: 'HASH_MISMATCH', extent: 1, expected, received, context: this.#region.registry.context[agent]! },
+        '',
+        now,
+        out,
+      );
+      const done = 'quarantined, context reloaded from a peer';
+      this.#region.reportIncident({ failure: 'CONTEXT_CORRUPTION', where: `agent/${agent}`, agents: 1, done }, now, out);
+    }
+  }
+
+  /** Excludes people, who receive no broadcasts. */
+  #majority(cluster: number): Majority {
+    const { topology } = this.#region.places;
+    const isPeer = (each: number): boolean => this.#region.registry.state[each]! < OFFLINE && topology.classOf[each] !== HUMAN;
+    const peers = topology.members(cluster).filter(isPeer);
+    return { ...majorityOf(peers.map((each) => this.#region.registry.context[each]!)), of: peers.length };
+  }
+
+  #agrees(agent: number, cluster: number): boolean {
+    return this.#region.registry.context[agent] === this.#majority(cluster).value;
+  }
+
+  /** The agent's open conflicts that a matching context resolves. */
+  #contextConflictsOf(agent: number): readonly ConflictRecord[] {
+    const isContext = ({ type }: ConflictRecord): boolean => type === 'HASH_MISMATCH' || type === 'CONTEXT_DIVERGENCE';
+    return [...this.#region.conflicts.open.values()].filter((each) => each.agent === agent && isContext(each));
+  }
+
+  settleClocks(host: number, how: string, now: number, out: Effects): void {
+    for (const conflict of this.#region.conflicts.open.values())
+      if (
+        conflict.type === 'TEMPORAL_PARADOX' &&
+        this.#region.places.hostOf(this.#region.places.topology.clusterOf[conflict.agent]!) === host
+      )
+        this.settle(conflict, STRATEGY.TEMPORAL_PARADOX, how, now, out);
+  }
+
+  settle({ id }: ConflictRecord, by: string, how: string, now: number, out: Effects): void {
+    const settled = this.#region.conflicts.settle(id, by, how, now);
+    if (settled !== null) out.put('settled', id, settled as unknown as Json);
+    this.#overdue.delete(id);
+  }
+}

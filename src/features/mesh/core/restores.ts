@@ -1,0 +1,82 @@
+/** Requests to hosts to restart or reload agents with a good context, and which of them are still unanswered. */
+import { mesh } from '../../../contracts/index.ts';
+import type { Effects } from '../../../ports/index.ts';
+import { OFFLINE } from './registry.ts';
+import { majorityOf } from './suspicions.ts';
+import type { Region } from './region.ts';
+
+const RESTORED_AT_ONCE = 1_024;
+
+/** A context known to be good, and an agent that has it (-1 if none does). */
+interface GoodContext {
+  readonly context: number;
+  readonly from: number;
+}
+
+export class Restores {
+  readonly #region: Region;
+  readonly #pending = new Map<string, mesh.Restore>();
+
+  constructor(region: Region) {
+    this.#region = region;
+  }
+
+  /** Asks hosts to restart agents with the context of most healthy peers. With `reload`, running agents are reloaded too. */
+  request(agents: readonly number[], reload: boolean, now: number, out: Effects): void {
+    const { places } = this.#region;
+    const groups = new Map<string, { readonly host: number; readonly good: GoodContext; readonly agents: number[] }>();
+    const known = new Map<number, GoodContext>();
+    for (const agent of agents) {
+      const cluster = places.topology.clusterOf[agent]!;
+      let good = known.get(cluster);
+      if (good === undefined) known.set(cluster, (good = this.#goodContext(cluster)));
+      const host = places.hostOf(cluster);
+      const key = `${host}/${good.context}`;
+      let group = groups.get(key);
+      if (group === undefined || group.agents.length === RESTORED_AT_ONCE) groups.set(key, (group = { host, good, agents: [] }));
+      group.agents.push(agent);
+    }
+    for (const { host, good, agents: each } of groups.values()) {
+      const id = `restore/${this.#region.me}/${now}/${this.#region.nextId()}`;
+      const data: mesh.Restore = {
+        id,
+        agents: each,
+        context: good.context,
+        ...(good.from === -1 ? {} : { from: good.from }),
+        ...(reload ? { reload } : {}),
+      };
+      this.#pending.set(id, data);
+      out.send({ contract: mesh.RestoreIntent, data, audience: places.layout.hosts[host]!, subject: id, priority: 2 });
+    }
+  }
+
+  /** Removes and returns the request that a host has answered. */
+  take(id: string): mesh.Restore | undefined {
+    const request = this.#pending.get(id);
+    this.#pending.delete(id);
+    return request;
+  }
+
+  cancelFor(agent: number): void {
+    for (const [id, { agents }] of this.#pending) if (agents.includes(agent)) this.#pending.delete(id);
+  }
+
+  /** The majority context of the cluster, else of its second parent's sector, else of the region. */
+  #goodContext(cluster: number): GoodContext {
+    const { topology } = this.#region.places;
+    const second = topology.secondSectorOf[cluster]!;
+    const isWell = (agent: number): boolean =>
+      this.#region.registry.state[agent]! < OFFLINE && this.#region.registry.context[agent] !== 0;
+    const circles = [
+      () => topology.members(cluster),
+      () => (second === -1 ? [] : topology.clustersOf(second).flatMap((each) => topology.members(each))),
+      () => [...this.#region.agents],
+    ];
+    for (const circle of circles) {
+      const peers = circle().filter(isWell);
+      const { value } = majorityOf(peers.map((each) => this.#region.registry.context[each]!));
+      if (value !== null) return { context: value, from: peers.find((each) => this.#region.registry.context[each] === value)! };
+    }
+    return { context: 0, from: -1 };
+  }
+}

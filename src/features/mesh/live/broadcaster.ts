@@ -1,0 +1,189 @@
+/** Orders broadcasts, delivers them again to agents that missed them, and saves what each agent has received. */
+import { mesh } from '../../../contracts/index.ts';
+import { type MeshStatus, HUMAN } from '../core/index.ts';
+import { nextContext, usualMs } from '../io/index.ts';
+import { type AgentSnapshot, keepSnapshot, keepSnapshotNow, readSnapshot } from '../backup.ts';
+import { Broadcasts } from '../broadcasts.ts';
+import { stoppedAfter } from '../cascade.ts';
+import type { AskOptions, Told } from './types.ts';
+import type { MeshParts } from './start.ts';
+import type { Operations } from './operations.ts';
+
+export const SETTLED_MS_MAX = 5_000;
+const RECOVERY_POLL_MS = 250;
+const SAVE_DELAY_MS = 1_000;
+
+export class Broadcaster {
+  readonly #parts: MeshParts;
+  readonly #operations: Operations;
+  readonly #status: () => Promise<MeshStatus>;
+  #history = new Broadcasts();
+  /** Broadcasts build on each other, so they and catch-ups run one at a time. */
+  #queue: Promise<unknown> = Promise.resolve();
+  /** Agents that could not be caught up. They are skipped until something changes. */
+  readonly #unreachable = new Set<number>();
+  #recovered: Promise<void> | null = null;
+  #saveTimer: NodeJS.Timeout | null = null;
+  #saved: Promise<void> = Promise.resolve();
+
+  constructor(parts: MeshParts, operations: Operations, status: () => Promise<MeshStatus>) {
+    this.#parts = parts;
+    this.#operations = operations;
+    this.#status = status;
+  }
+
+  get history(): Broadcasts {
+    return this.#history;
+  }
+
+  recall(): void {
+    const { home, started, hosts, work } = this.#parts;
+    const snapshot = readSnapshot(home, started);
+    if (snapshot === null) return;
+    this.#history = new Broadcasts(snapshot.context, snapshot.said, snapshot.leftOut);
+    // A module's memory ended with the process, so its agents get the retained broadcasts again.
+    if (usualMs(work) !== null) hosts.columns.context.set(fromBase64(snapshot.contexts));
+    hosts.columns.done.set(fromBase64(snapshot.done));
+  }
+
+  snapshot(): AgentSnapshot {
+    const { context, done } = this.#parts.hosts.columns;
+    const own = (column: Uint32Array): string => toBase64(column.subarray(0, this.#size));
+    const { context: all, kept, leftOut } = this.#history;
+    return { agents: this.#size, context: all, contexts: own(context), done: own(done), said: kept, leftOut };
+  }
+
+  async broadcast(text: string, options: AskOptions = {}): Promise<Told> {
+    if (options.where !== undefined) return this.#operations.run('record', 'pipelined', { text }, options);
+    return this.#enqueue(() => this.#broadcast(text, options));
+  }
+
+  catchUp(healed: Uint32Array = new Uint32Array(0)): Promise<void> {
+    this.#recovered ??= this.#untilRecovered().finally(() => (this.#recovered = null));
+    return withTimeout(this.#recovered.then(() => this.#enqueue(() => this.#deliverMissed(true, healed))));
+  }
+
+  get behind(): number {
+    return this.#behind().length;
+  }
+
+  /** Catches agents up as soon as `thawed` resolves, ahead of any later broadcast. */
+  afterThaw(thawed: Promise<unknown>): Promise<void> {
+    return withTimeout(this.#enqueue(() => thawed.then(() => this.#deliverMissed())));
+  }
+
+  async close(): Promise<void> {
+    const { home, started } = this.#parts;
+    if (this.#saveTimer !== null) clearTimeout(this.#saveTimer);
+    await this.#saved;
+    keepSnapshot(home, started, this.snapshot());
+  }
+
+  get #size(): number {
+    return this.#parts.places.topology.agents;
+  }
+
+  async #broadcast(text: string, options: AskOptions): Promise<Told> {
+    await this.#deliverMissed(false);
+    const before = this.#history.context;
+    const told = await this.#operations.run('sync', 'pipelined', { text, context: before }, options);
+    // Recipients commit at T even if a busy machine has not reported it yet, unless the operation was aborted before T.
+    const isVoid = told.result.phases.every(({ status }) => status === 'ABORTED');
+    if (told.picture === null || (isVoid && told.picture.committed === 0)) return told;
+    if (stoppedAfter(told.result, options.strategy) !== null) {
+      this.#rollBack(before, text);
+      return told;
+    }
+    this.#history = this.#history.and(text);
+    if (told.picture.conflicts > 0) await this.#deliverMissed();
+    else if (this.behind > 0) void this.catchUp(); // the caller does not wait for this
+    this.#saveSoon();
+    return told;
+  }
+
+  /** Rolls back a broadcast that stopped part-way. */
+  #rollBack(before: number, text: string): void {
+    const { context } = this.#parts.hosts.columns;
+    const heard = nextContext(before, text);
+    for (let agent = 0; agent < this.#size; agent++) if (context[agent] === heard) context[agent] = before;
+  }
+
+  /** Saves a snapshot within a second, which bounds what a crash loses. */
+  #saveSoon(): void {
+    const { home, started } = this.#parts;
+    this.#saveTimer ??= setTimeout(() => {
+      this.#saveTimer = null;
+      this.#saved = keepSnapshotNow(home, started, this.snapshot()).catch(() => {}); // the store reports a full disk
+    }, SAVE_DELAY_MS);
+  }
+
+  /** A degraded mesh rejects non-urgent operations, so wait until it has recovered. */
+  async #untilRecovered(): Promise<void> {
+    // oxlint-disable-next-line no-await-in-loop -- polling
+    while (!['FULL', 'DEGRADED_LIGHT'].includes((await this.#status()).mode))
+      // oxlint-disable-next-line no-await-in-loop
+      await new Promise((resolve) => void setTimeout(resolve, RECOVERY_POLL_MS).unref());
+  }
+
+  #enqueue<T>(act: () => Promise<T>): Promise<T> {
+    const done = this.#queue.then(act);
+    this.#queue = done.catch(() => {}); // the caller gets the error through `done`
+    return done;
+  }
+
+  #behind(): readonly number[] {
+    const { places, hosts, picture } = this.#parts;
+    const { context, alive, held } = hosts.columns;
+    const behind: number[] = [];
+    for (let agent = 0; agent < this.#size; agent++) {
+      if (context[agent] === this.#history.context || alive[agent] === 0 || held[agent] === 1 || picture.frozen[agent] === 1)
+        continue;
+      if (places.topology.classOf[agent] !== HUMAN && !picture.isLost(agent)) behind.push(agent);
+    }
+    return behind;
+  }
+
+  /** With `again`, also retries agents that could not be reached last time. */
+  async #deliverMissed(again = true, healed: Uint32Array = new Uint32Array(0)): Promise<void> {
+    if (again) this.#unreachable.clear();
+    const { context } = this.#parts.hosts.columns;
+    const isKnown = (each: number): boolean => each === this.#history.context || this.#history.missedBy(each) !== null;
+    for (const agent of healed) if (!isKnown(context[agent]!)) context[agent] = 0;
+    // Busy agents are caught up afterwards.
+    const behind = this.#behind().filter((agent) => !this.#unreachable.has(agent) && !this.#parts.hosts.goesOn(agent));
+    const told = [...Map.groupBy(behind, (agent) => context[agent]!)].flatMap(([knows, agents]) => {
+      const missed = this.#history.missedBy(knows);
+      if (missed === null) return [];
+      const parts = Array.from({ length: Math.ceil(agents.length / mesh.ROWS_MAX) }, (_, part) =>
+        agents.slice(part * mesh.ROWS_MAX, (part + 1) * mesh.ROWS_MAX),
+      );
+      return parts.map((part) =>
+        this.#operations.run('sync', 'parallel', { ...missed }, { where: { agents: part } }, 'catch-up'),
+      );
+    });
+    await Promise.allSettled(told); // failures are retried with the next broadcast
+    for (const agent of behind) if (context[agent] !== this.#history.context) this.#unreachable.add(agent);
+    if (behind.length > 0) this.#saveSoon();
+  }
+}
+
+/** Bounds the wait, so that heal and thaw do not block on a broadcast with a distant target time. */
+function withTimeout(done: Promise<unknown>): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, SETTLED_MS_MAX);
+    const end = (): void => {
+      clearTimeout(timer);
+      resolve();
+    };
+    done.then(end, end);
+  });
+}
+
+function toBase64(numbers: Uint32Array): string {
+  return Buffer.from(numbers.buffer, numbers.byteOffset, numbers.byteLength).toString('base64');
+}
+
+function fromBase64(text: string): Uint32Array {
+  const bytes = Buffer.from(text, 'base64');
+  return Uint32Array.from({ length: bytes.length >> 2 }, (_, i) => bytes.readUInt32LE(4 * i));
+}

@@ -1,0 +1,91 @@
+/** Applies the orders of the halt record to a mesh: freezes their scope, interrupts running agents and acknowledges. */
+import type { mesh } from '../../../contracts/index.ts';
+import type { Json } from '../../../kernel/index.ts';
+import { type HaltWatch, watchHalts } from '../../../runtime/embedded/index.ts';
+import { agentsIn, coverageOf } from './targets.ts';
+import type { MeshParts } from './start.ts';
+
+/** A halt lists at most this many interrupted agents by name. */
+const NAMED_MAX = 20;
+
+export class Halts {
+  readonly #parts: MeshParts;
+  readonly #operate: (request: Omit<mesh.Operate, 'by'>) => Promise<Json>;
+  #halts: HaltWatch | null = null;
+  /** Active halt orders by id. Ending one leaves the others in force. */
+  readonly #orders = new Map<string, { readonly target: string; readonly isHalt: boolean }>();
+
+  constructor(parts: MeshParts, operate: (request: Omit<mesh.Operate, 'by'>) => Promise<Json>) {
+    this.#parts = parts;
+    this.#operate = operate;
+  }
+
+  /** The id of a halt order that covers part of the target, or null. */
+  heldBy(target: string): string | null {
+    const agents = new Set(agentsIn(this.#parts.places, target));
+    const holds = [...this.#orders].find(([, each]) =>
+      agentsIn(this.#parts.places, each.target).some((agent) => agents.has(agent)),
+    );
+    return holds?.[0] ?? null;
+  }
+
+  /** Obeys the orders in the halt record at `path`, such as `skein halt sector/7`. */
+  watch(path: string): void {
+    const targetOf = (scope: string): string | null =>
+      scope === 'global' ? 'mesh' : /^(mesh|(sector|cluster|agent)\/\d+)$/.test(scope) ? scope : null;
+    const orders = this.#orders;
+    const apply = (action: 'freeze' | 'thaw', target: string): void => void this.#operate({ action, target }).catch(() => {}); // fails only during shutdown
+    const { hosts } = this.#parts;
+    /** Agents that were running user code, by the name used in the acknowledgement. */
+    const interrupted = new Map<string, readonly number[]>();
+    /**
+     * Stops the scope. Returns the names to acknowledge: idle agents as a group, the first busy ones singly, the rest as a
+     * group.
+     */
+    const stop = (id: string, scope: string, isHalt: boolean): readonly string[] => {
+      const target = targetOf(scope);
+      const agents = target === null ? new Uint32Array(0) : agentsIn(this.#parts.places, target);
+      if (target === null || agents.length === 0) return [];
+      orders.set(id, { target, isHalt });
+      // Halt the threads first, so that nothing commits while the actor is still being told.
+      const busy = isHalt ? [...hosts.halt(agents)] : [];
+      apply('freeze', target);
+      const [idle, more] = [agents.length - busy.length, busy.slice(NAMED_MAX)];
+      const names = busy.slice(0, NAMED_MAX).map((agent) => `agent/${agent}`);
+      for (const [i, name] of names.entries()) interrupted.set(name, [busy[i]!]);
+      if (more.length > 0) {
+        names.push(`${more.length} more at work for ${id}`);
+        interrupted.set(names.at(-1)!, more);
+      }
+      return [...(idle === 0 ? [] : [`${idle} agents of ${target}`]), ...names];
+    };
+    const release = (id: string): void => {
+      const over = orders.get(id);
+      if (over === undefined) return;
+      orders.delete(id);
+      const left = [...orders.values()];
+      const held = coverageOf(
+        this.#parts.places,
+        left.flatMap(({ target, isHalt }) => (isHalt ? [target] : [])),
+      );
+      apply('thaw', over.target);
+      for (const { target } of left) apply('freeze', target);
+      if (over.isHalt) hosts.release(agentsIn(this.#parts.places, over.target).filter((agent) => held[agent] === 0));
+    };
+    this.#halts = watchHalts(
+      { path, who: 'mesh', scopes: ['mesh'] },
+      {
+        halt: ({ id, scope, level }) => stop(id, scope, level === 'HALTED' || level === 'KILLED'),
+        left: (names) =>
+          names.filter((name) => interrupted.get(name)?.some((agent) => hosts.goesOn(agent)) ?? hosts.isCommitting),
+        over: ({ id }) => release(id),
+        blind: () => void stop('blind', 'global', true),
+        sees: () => release('blind'),
+      },
+    );
+  }
+
+  async close(): Promise<void> {
+    await this.#halts?.close();
+  }
+}

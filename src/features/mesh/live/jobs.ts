@@ -1,0 +1,165 @@
+/** Delegated work: tasks, pipelines, jobs of external programs, and questions to people on call. */
+import { mesh } from '../../../contracts/index.ts';
+import type { Json } from '../../../kernel/index.ts';
+import { JOB_ROOM, type Job, type JobQuestion, type OnCallPerson } from '../core/index.ts';
+import type { AskOptions, WorkOptions, Told, Begun } from './types.ts';
+import { agentsIn } from './targets.ts';
+import type { MeshParts } from './start.ts';
+import { JOB_MINUTES, type Operations, taskMs } from './operations.ts';
+
+/** Pipeline jobs whose next stage is remembered. */
+const STAGES_KEPT = 1_000;
+const PERSON_MINUTES = 60;
+
+export class Jobs {
+  readonly #parts: MeshParts;
+  readonly #operations: Operations;
+  readonly #ask: (text: string, options: AskOptions & { readonly sample?: number }) => Promise<Told>;
+  /** By job: the pipeline stage that starts when it is done. */
+  readonly #stageAfter = new Map<number, Promise<Begun | null>>();
+
+  constructor(
+    parts: MeshParts,
+    operations: Operations,
+    ask: (text: string, options: AskOptions & { readonly sample?: number }) => Promise<Told>,
+  ) {
+    this.#parts = parts;
+    this.#operations = operations;
+    this.#ask = ask;
+  }
+
+  async delegate(
+    text: string,
+    { stages, ...options }: WorkOptions & { readonly stages?: readonly string[] } = {},
+  ): Promise<Begun> {
+    if (stages?.some((each) => this.#parts.programs.includes(each)) === true) return this.#stage(text, '', stages, options);
+    const windowMs = taskMs(options.minutes);
+    if (stages !== undefined)
+      return { ...(await this.#operations.run('act', 'pipeline', { text }, { windowMs, ...options, stages })), jobs: [] };
+    const capability = options.capability ?? this.#parts.programs[0];
+    const needs = capability === undefined ? {} : { capability };
+    const told = await this.#operations.run('act', 'direct', { text }, { windowMs, ...options, ...needs });
+    return { ...told, jobs: await this.#startJobs(text, capability, told, options) };
+  }
+
+  async stageAfter(job: number): Promise<Begun | null> {
+    return (await this.#stageAfter.get(job)) ?? null;
+  }
+
+  async consult(text: string, options: WorkOptions & { readonly sample?: number }): Promise<Begun> {
+    const told = await this.#ask(text, { sample: 1, ...options });
+    return { ...told, jobs: await this.#startJobs(text, options.capability, told, options) };
+  }
+
+  askPerson(text: string, capability: string, minutes: number = PERSON_MINUTES): Promise<Job | string> {
+    return this.#assign({ text, capability, scopes: [], answer_by: Date.now() + minutes * 60_000 });
+  }
+
+  alarm(detail: string): Promise<Job | string> {
+    const minutes = PERSON_MINUTES * 60_000;
+    return this.#assign({ text: detail, capability: 'judgment', everybody: true, scopes: [], answer_by: Date.now() + minutes });
+  }
+
+  async finished(job: number): Promise<Job> {
+    const over = await this.#ended(job);
+    const next = await this.stageAfter(job);
+    if (next === null) return over;
+    const { result, jobs } = next;
+    if (jobs[0] !== undefined) return this.finished(jobs[0].job);
+    return result.status === 'SUCCESS'
+      ? { ...over, answer: result.answers[0]?.answer ?? '' }
+      : { ...over, state: 'failed', answer: result.recommendation };
+  }
+
+  job(job: number): Promise<Job | null> {
+    return this.#query({ ask: 'job', job });
+  }
+
+  jobs(open: boolean, limit: number): Promise<readonly Job[]> {
+    return this.#query({ ask: 'jobs', open, limit });
+  }
+
+  people(): Promise<readonly OnCallPerson[]> {
+    return this.#query({ ask: 'people', now: Date.now() });
+  }
+
+  async onCall(person: Omit<mesh.OnCall, 'agent' | 'offset_min'>): Promise<Json> {
+    const taken = await this.people();
+    const own = taken.find(({ name }) => name === person.name)?.agent;
+    const seats = agentsIn(this.#parts.places, 'class/F').filter((seat) => !taken.some(({ agent }) => agent === seat));
+    const agent = own ?? seats[0];
+    if (agent === undefined) return { refused: 'every seat of class F is taken: skein mesh add 1 --class F' };
+    return this.#parts.root.say(mesh.OnCallIntent, { ...person, agent, offset_min: offsetMinutes() });
+  }
+
+  answer(job: number, answer: string, by: string): Promise<Json> {
+    return this.#parts.root.say(mesh.AnswerIntent, { job, answer, by });
+  }
+
+  cancel(job: number): Promise<Json> {
+    return this.#parts.root.say(mesh.CancelIntent, { job });
+  }
+
+  /** Runs one pipeline stage, and starts the next when its job is done. */
+  async #stage(text: string, before: string, [capability, ...rest]: readonly string[], options: WorkOptions): Promise<Begun> {
+    const told = await this.delegate(before === '' ? text : `${text}\n\n${before}`, { ...options, capability: capability! });
+    if (rest.length === 0 || told.result.status !== 'SUCCESS') return told;
+    const next = (answer: string): Promise<Begun> => this.#stage(text, `${capability} said:\n${answer}`, rest, options);
+    const [job] = told.jobs;
+    if (job === undefined) return next(told.result.answers[0]?.answer ?? '');
+    const after = this.#ended(job.job).then(({ state, answer }) => (state === 'done' ? next(answer) : null));
+    after.catch(() => {}); // reported through `stageAfter`
+    this.#stageAfter.set(job.job, after);
+    if (this.#stageAfter.size > STAGES_KEPT) this.#stageAfter.delete(this.#stageAfter.keys().next().value!);
+    return told;
+  }
+
+  /** Starts a job for each agent that committed. */
+  async #startJobs(
+    text: string,
+    capability: string | undefined,
+    { picture }: Told,
+    { minutes = JOB_MINUTES }: WorkOptions,
+  ): Promise<readonly Job[]> {
+    if (picture === null || capability === undefined || !this.#parts.programs.includes(capability)) return [];
+    const { clusterOf, sectorOf } = this.#parts.places.topology;
+    const begun: Job[] = [];
+    for (const agent of picture.agents) {
+      const cluster = clusterOf[agent]!;
+      const scopes = [`agent/${agent}`, `cluster/${cluster}`, `sector/${sectorOf[cluster]!}`];
+      // oxlint-disable-next-line no-await-in-loop -- in their order
+      const job = await this.#assign({ text, capability, agent, scopes, answer_by: Date.now() + minutes * 60_000 });
+      if (typeof job === 'string') continue;
+      begun.push(job);
+      // The host's next heartbeat reports the agent as busy, so routing prefers others.
+      const { depth } = this.#parts.hosts.columns;
+      depth[agent]! += 1;
+      void this.#parts.jobs.of(job.job).then(() => (depth[agent] = Math.max(0, depth[agent]! - 1)));
+    }
+    return begun;
+  }
+
+  async #assign(said: Omit<mesh.Assign, 'by' | 'offset_min'>): Promise<Job | string> {
+    const assign = { ...said, text: said.text.slice(0, 4_096), by: 'operator', offset_min: offsetMinutes() };
+    const done = (await this.#parts.root.say(mesh.AssignIntent, assign)) as
+      | { readonly job: number }
+      | { readonly refused: string };
+    return 'refused' in done ? done.refused : (await this.job(done.job))!;
+  }
+
+  async #ended(job: number): Promise<Job> {
+    const end = this.#parts.jobs.of(job);
+    const now = await this.job(job);
+    if (now === null) throw new Error(`there is no job ${job}`);
+    return now.ended_at === null ? end : now;
+  }
+
+  #query<A>(question: JobQuestion): Promise<A> {
+    return this.#parts.root.ask(JOB_ROOM, question) as Promise<A>;
+  }
+}
+
+/** Local time minus UTC, now. */
+function offsetMinutes(): number {
+  return -new Date().getTimezoneOffset();
+}

@@ -1,0 +1,205 @@
+/** Starts the parts of a mesh: the worker threads that hold the agents, and the root host with its two actors. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { availableParallelism, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setFlagsFromString } from 'node:v8';
+import { mesh } from '../../../contracts/index.ts';
+import {
+  AGENTS_MAX,
+  CLASSES,
+  type MeshLayout,
+  MeshRoom,
+  mixOf,
+  Places,
+  type Shape,
+  SHAPE,
+  JOB_ROOM,
+  type Job,
+  JobRoom,
+  SKILLS,
+} from '../core/index.ts';
+import { AgentHosts, meshAddress, MESH_REALM, meshHostName, usualMs, type WorkName } from '../io/index.ts';
+import { Metrics } from '../../../runtime/embedded/index.ts';
+import { type OpenHost, openHost } from '../../../platform/open-host.ts';
+import { storeDirectory } from '../../../platform/mesh-store-path.ts';
+import { MeshPrograms } from '../programs.ts';
+import { RootCost } from '../root-cost.ts';
+import { machineLoad } from '../report.ts';
+import { Observed, Picture } from '../picture.ts';
+import type { MeshOptions } from './types.ts';
+
+export const MESH = 'mesh'; // the actor's name
+const TREE_MS = 25;
+const TREE_MS_MAX = 200;
+/** Assumed delay to a local agent before the first measurement; thousands are sent to at once. */
+const FORWARD_MS = 30;
+
+export interface MeshParts {
+  readonly root: OpenHost;
+  readonly hosts: AgentHosts;
+  readonly places: Places;
+  readonly picture: Picture;
+  readonly counters: Metrics;
+  readonly waiting: Map<string, (result: mesh.Result) => void>;
+  readonly jobs: JobWaiters;
+  readonly programs: readonly string[];
+  readonly running: MeshPrograms;
+  readonly failed: Promise<never>;
+  readonly home: string;
+  /** Number of agents at start-up, which names the store. */
+  readonly started: number;
+  readonly work: WorkName;
+  readonly clean: () => void;
+}
+
+/** `onAlarm` receives alerts that should page a person. */
+export async function startMesh(options: MeshOptions, onAlarm: (detail: string) => void): Promise<MeshParts> {
+  const { agents = 30_000, hosts: count = 2, work = 'none', programs = {} } = options;
+  // Affects the whole process. An operation's typed arrays count towards heap growth, so by default every fifth operation would
+  // pay for a full collection of about 5 ms.
+  setFlagsFromString('--heap-growing-percent=300');
+  // Each mesh size has its own store, because agent numbers do not carry over.
+  const home = options.home ?? mkdtempSync(join(tmpdir(), 'skein-mesh-'));
+  const shape = shapeOf(agents);
+  const me = meshAddress(0);
+  const usual = usualMs(work);
+  const layout: MeshLayout = {
+    shape,
+    classCounts: mixOf(agents),
+    root: me,
+    regions: [me],
+    treeMs: treeMs(),
+    skills: skillsWith(Object.keys(programs)),
+    ...(usual === null ? {} : { expected: { forwardMs: usual.map(() => FORWARD_MS), serviceMs: usual } }),
+    hosts: Array.from({ length: count }, (_, index) => meshAddress(index + 1)),
+  };
+  const places = new Places(layout);
+  // The actor has its own topology; this copy follows the same growth records.
+  const classOf = new Uint8Array(new SharedArrayBuffer(AGENTS_MAX));
+  classOf.set(places.topology.classOf.subarray(0, agents));
+  const counters = new Metrics();
+  let root: OpenHost | null = null;
+  const hosts = await AgentHosts.open({
+    hosts: count,
+    agentsOn: (host) => places.agentsOn(host),
+    classOf,
+    work,
+    onUndelivered: ({ type, reason, count: times }) =>
+      counters.measure(`skein_mesh_undelivered_messages_total{contract="${type}",reason="${reason}"}`, times),
+    onEnded({ host, why, agent }) {
+      counters.measure('skein_mesh_host_restarts_total', 1);
+      const said: mesh.HostEnded = { host, why: why.slice(0, 500), ...(agent === null ? {} : { agent }) };
+      root?.say(mesh.HostEndedEvent, said).catch(() => {}); // fails only during shutdown
+    },
+  });
+  const waiting = new Map<string, (result: mesh.Result) => void>();
+  const picture = new Picture(places);
+  const cost = new RootCost();
+  const jobs = new JobWaiters();
+  const failed = Promise.withResolvers<never>();
+  failed.promise.catch(() => {}); // reported to callers that await a result
+  try {
+    const running = new MeshPrograms({
+      home,
+      place: options.place ?? process.cwd(),
+      programs,
+      limits: options.limits ?? {},
+      tell: options.tell ?? null,
+      scopesOf(agent) {
+        const { clusterOf, sectorOf } = places.topology; // replaced when the mesh grows
+        return [`agent/${agent}`, `cluster/${clusterOf[agent]}`, `sector/${sectorOf[clusterOf[agent]!]}`];
+      },
+    });
+    root = await openHost({
+      realm: MESH_REALM,
+      name: meshHostName(0),
+      bus: hosts.bus,
+      home,
+      directory: storeDirectory(home, agents),
+      rooms: [() => new Observed(new MeshRoom({ layout, me, plan: cost.plan }), picture, cost), () => new JobRoom()],
+      activities: running.activities,
+      // The user named these programs when starting the mesh.
+      rules: [{ kind: 'effect', name: `${JOB_ROOM}.*` }],
+      scopes: [MESH],
+      telemetry: counters,
+      onAlert({ severity, state, detail }) {
+        if (severity === 'page' && state === 'firing') onAlarm(detail);
+      },
+      onCommitted(writes) {
+        for (const { table, key, value } of writes) {
+          // The ledger entry is part of the same commit.
+          if (table === 'result' && value !== null) waiting.get(key)?.(JSON.parse(value) as mesh.Result);
+          if (table === 'job' && value !== null) jobs.heard(JSON.parse(value) as Job);
+          if (table === 'home' && value !== null) places.move(Number(key), JSON.parse(value) as number);
+          if (table !== 'growth' || value === null) continue;
+          const growth = JSON.parse(value) as mesh.Grow;
+          if (growth.first_agent !== places.topology.agents) continue; // repeated after a reload
+          places.topology.add(growth.count, growth.agent_class, growth.where);
+          places.changed();
+          classOf.set(places.topology.classOf.subarray(0, places.topology.agents));
+          picture.grow(places.topology.agents);
+        }
+      },
+      onFailed: failed.reject,
+    });
+    const clean = options.home === undefined ? (): void => rmSync(home, { recursive: true, force: true }) : (): void => {};
+    return {
+      root,
+      hosts,
+      places,
+      picture,
+      counters,
+      waiting,
+      jobs,
+      programs: Object.keys(programs),
+      running,
+      failed: failed.promise,
+      home,
+      started: agents,
+      work,
+      clean,
+    };
+  } catch (error) {
+    await hosts.close();
+    throw error;
+  }
+}
+
+/** Estimated round trip from the root to every host (p99.9), scaled by the machine's load. */
+function treeMs(): number {
+  const each = machineLoad() / availableParallelism();
+  return Math.round(Math.min(TREE_MS_MAX, TREE_MS * Math.max(1, each)));
+}
+
+/** Sectors of ten clusters of 30 agents. At least two sectors, because each cluster has a parent in two. */
+function shapeOf(agents: number): Shape {
+  if (agents === 30_000) return SHAPE;
+  const { clustersPerSector, agentsPerCluster } = SHAPE;
+  return {
+    sectors: Math.max(2, Math.ceil(agents / (clustersPerSector * agentsPerCluster))),
+    clustersPerSector,
+    agentsPerCluster,
+  };
+}
+
+/** The capabilities of each class. Those that no class has by default go to class C (long-running agents). */
+export function skillsWith(capabilities: readonly string[]): MeshLayout['skills'] & {} {
+  const known = new Set(SKILLS.flatMap((each) => each.map(({ capability }) => capability)));
+  const more = capabilities.filter((each) => !known.has(each)).map((capability) => ({ capability }));
+  return SKILLS.map((each, agentClass) => (CLASSES[agentClass] === 'C' ? [...each, ...more] : each));
+}
+
+/** Notifies callers when a job ends. */
+export class JobWaiters {
+  readonly #waiting = new Map<number, ((job: Job) => void)[]>();
+
+  heard(job: Job): void {
+    if (job.ended_at === null) return;
+    for (const resolve of this.#waiting.get(job.job) ?? []) resolve(job);
+    this.#waiting.delete(job.job);
+  }
+
+  of(job: number): Promise<Job> {
+    return new Promise((resolve) => this.#waiting.set(job, [...(this.#waiting.get(job) ?? []), resolve]));
+  }
+}

@@ -1,0 +1,43 @@
+/** Resolves targets such as `sector/7` to agents, and summarises sectors. */
+import { CLASSES, type Places } from '../core/index.ts';
+import { AGENT_STATES, type Picture } from '../picture.ts';
+import type { SectorHealth } from './types.ts';
+
+/** The agents in a target: `mesh`, `sector/7`, `cluster/74`, `agent/812`, `class/E` or `host/1`. */
+export function agentsIn(places: Places, target: string): Uint32Array {
+  const { agents, clusterOf, sectorOf, classOf } = places.topology;
+  const [kind, name = ''] = target.split('/') as [string, string?];
+  if (kind === 'host')
+    return places.layout.hosts[Number(name)] === undefined ? new Uint32Array(0) : places.agentsOn(Number(name));
+  const isMeant = (agent: number): boolean => {
+    if (kind === 'mesh') return true;
+    if (kind === 'class') return CLASSES[classOf[agent]!] === name;
+    if (kind === 'agent') return agent === Number(name);
+    const cluster = clusterOf[agent]!;
+    return (kind === 'cluster' ? cluster : kind === 'sector' ? sectorOf[cluster] : -1) === Number(name);
+  };
+  return Uint32Array.from({ length: agents }, (_, agent) => agent).filter(isMeant);
+}
+
+/** By agent: 1 if one of the targets covers it. */
+export function coverageOf(places: Places, targets: readonly string[]): Uint8Array {
+  const frozen = new Uint8Array(places.topology.agents);
+  for (const target of targets) for (const agent of agentsIn(places, target)) frozen[agent] = 1;
+  return frozen;
+}
+
+export function sectorHealth(places: Places, picture: Picture): readonly SectorHealth[] {
+  const { clusterOf, sectorOf, shape } = places.topology;
+  const sums = Array.from({ length: shape.sectors }, () => ({ all: 0, there: 0, frozen: 0 }));
+  const { state, frozen } = picture;
+  for (let agent = 0; agent < places.topology.agents; agent++) {
+    const sum = sums[sectorOf[clusterOf[agent]!]!]!;
+    sum.all += 1;
+    if (AGENT_STATES[state[agent]!] !== 'lost') sum.there += 1;
+    if (frozen[agent] === 1) sum.frozen += 1;
+  }
+  return sums.map((sum) => ({
+    permille: Math.floor((1_000 * sum.there) / Math.max(1, sum.all)),
+    isFrozen: sum.frozen === sum.all,
+  }));
+}

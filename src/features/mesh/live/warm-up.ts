@@ -1,0 +1,44 @@
+/** The steps between starting a mesh and using it: wait for the hosts, measure the agents, wait until routing can use the result. */
+import type { MeshQuestion, MeshStatus, Places, Routed } from '../core/index.ts';
+import { MEASURE } from '../kpis.ts';
+import { SETTLED_MS_MAX } from './broadcaster.ts';
+import type { Operations } from './operations.ts';
+
+const GATHERED_MS_MAX = 10_000;
+const POLL_MS = 50;
+/**
+ * The planner is not yet JIT-compiled in the first rounds, so their target time is later: a fixed part plus a part per
+ * agent.
+ */
+const COLD_ROUNDS = 2;
+const COLD_MS = 200;
+const COLD_AGENT_MS = 0.015;
+
+export async function untilAllReported(status: () => Promise<MeshStatus>, places: Places): Promise<void> {
+  for (const until = performance.now() + GATHERED_MS_MAX; performance.now() < until;) {
+    // oxlint-disable-next-line no-await-in-loop -- polling
+    const { active, degraded, quarantined, mode } = await status();
+    if (active + degraded + quarantined === places.topology.agents && mode === 'FULL') return;
+    // oxlint-disable-next-line no-await-in-loop
+    await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
+  }
+}
+
+export async function measureAgents(operations: Operations, places: Places, rounds: number): Promise<void> {
+  for (let round = 0; round < rounds; round++) {
+    const options = round < COLD_ROUNDS ? { at: Date.now() + COLD_MS + Math.ceil(COLD_AGENT_MS * places.topology.agents) } : {};
+    // oxlint-disable-next-line no-await-in-loop -- each round uses the previous measurements
+    await operations.run('observe', 'parallel', { text: 'measure' }, options, MEASURE);
+  }
+}
+
+export async function untilRoutable(ask: (question: MeshQuestion) => Promise<Routed>): Promise<void> {
+  const route: MeshQuestion = { ask: 'route', needs: [{ capability: 'routing' }], limit: 1, now: Date.now() };
+  for (const until = performance.now() + SETTLED_MS_MAX; performance.now() < until;) {
+    // oxlint-disable-next-line no-await-in-loop -- polling
+    const found = await ask(route);
+    if (found.ok && found.agents.length > 0) return;
+    // oxlint-disable-next-line no-await-in-loop
+    await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
+  }
+}
