@@ -1,7 +1,7 @@
 /**
- * Five minutes with 30,000 agents that are ready at the same instant: started, told, asked, a hundredth of them and a whole sector ended on
- * purpose, healed, the thread under half of them ended, a sector frozen and thawed. Real threads, timers, frames and clocks on this
- * machine; no model, no key, no network. Each agent waits as long as one of its class usually takes. Ends with a page about it.
+ * A tour of the mesh with 30,000 synthetic agents: broadcast, ask, kill and heal agents, kill a host thread, freeze a sector, and write
+ * an HTML report. The threads, timers and clocks are real; each agent only waits for a delay typical of its class. It needs no model,
+ * key or network.
  */
 import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,8 +15,8 @@ const isColoured = process.stdout.isTTY && (process.env['NO_COLOR'] ?? '') === '
 const dim = (text: string): string => (isColoured ? `\u001b[2m${text}\u001b[0m` : text);
 const strong = (text: string): string => (isColoured ? `\u001b[1m${text}\u001b[0m` : text);
 
-console.log(strong(`${agents} agents on this machine`));
-console.log(dim('starting two host threads with their gates, and measuring everybody five times\n'));
+console.log(strong(`${agents} synthetic agents in this process`));
+console.log(dim('starting two host threads and measuring every agent five times\n'));
 const mesh = await openMesh({ agents, work: 'pace' });
 const desk = new Desk(mesh);
 
@@ -28,45 +28,45 @@ async function say(why: string, command: string, request: DeskRequest): Promise<
   console.log();
 }
 
-await say('Who is there?', 'status mesh', { verb: 'status' });
+await say('Show the status. Impedance is the time an agent needs to be ready.', 'status mesh', { verb: 'status' });
 await say(
-  'Tell everybody, so that all know it at one instant T. All are told at once; the quick ones wait for T.',
+  'Broadcast a message. Agents receive it early, then commit together at the target time T.',
   "broadcast 'market closed early today'",
   {
     verb: 'broadcast',
     text: 'market closed early today',
   },
 );
-await say('Ask some of them what they know: the hash of everything they were told.', "ask 'what is your context?' --sample 300", {
+await say('Ask a sample for its context: a hash of all broadcasts received.', "ask 'what is your context?' --sample 300", {
   verb: 'ask',
   text: 'what is your context?',
   sample: 300,
 });
-await say('Now lose one in a hundred, and a whole sector.', 'mesh kill 1%', { verb: 'kill', count: 1 });
+await say('Kill 1 % of the agents, then a whole sector.', 'mesh kill 1%', { verb: 'kill', count: 1 });
 await say('', 'mesh kill sector/12', { verb: 'kill', target: 'sector/12' });
-await say('What does the mesh say of it?', `mesh "what's happening in sector 12?"`, {
+await say('Ask about the sector in plain English.', `mesh "what's happening in sector 12?"`, {
   verb: 'say',
   text: "what's happening in sector 12?",
 });
-await say('Bring them back: they are told again what was said.', 'heal mesh', { verb: 'heal', target: 'mesh' });
+await say('Restart them and replay the broadcast.', 'heal mesh', { verb: 'heal', target: 'mesh' });
 mesh.remember('healed');
-await say('End the thread under half of them: it is started anew, and they know what they knew.', 'mesh kill host/1', {
+await say('Kill the thread that holds half of the agents. It restarts with their state.', 'mesh kill host/1', {
   verb: 'kill',
   target: 'host/1',
 });
-await say('Does everybody know the same again?', "ask 'what is your context?' --sample 3000", {
+await say('Check that all agents have the same context again.', "ask 'what is your context?' --sample 3000", {
   verb: 'ask',
   text: 'what is your context?',
   sample: 3_000,
 });
-await say('Stop a sector gently: no new work, state is kept.', 'freeze sector/7', { verb: 'freeze', target: 'sector/7' });
+await say('Freeze a sector: no new work, state is kept.', 'freeze sector/7', { verb: 'freeze', target: 'sector/7' });
 mesh.remember('sector 7 frozen');
 await say('', 'thaw sector/7', { verb: 'thaw', target: 'sector/7' });
-await say('Once more to everybody.', "broadcast 'open again tomorrow'", { verb: 'broadcast', text: 'open again tomorrow' });
-await say('How good was all that?', 'mesh kpis', { verb: 'kpis' });
+await say('Broadcast again.', "broadcast 'open again tomorrow'", { verb: 'broadcast', text: 'open again tomorrow' });
+await say('Compare the measurements with their targets.', 'mesh kpis', { verb: 'kpis' });
 
 const { data } = await desk.answer({ verb: 'report' });
 writeFileSync(page, meshPage(data as MeshReport));
 await mesh.close();
-console.log(`the whole of it   ${strong(page)}
-your own mesh     npx skein mesh up       and, from any other terminal, every verb above`);
+console.log(`HTML report        ${strong(page)}
+your own mesh     skein mesh up, then any command above in another terminal`);

@@ -26,8 +26,8 @@ export type End = 'done' | 'failed' | 'gone' | 'busy' | 'left';
 
 export interface ServerPicture {
   readonly state: 'up' | 'busy' | 'down';
-  /** Requests that it has and did not finish. */
+  /** Requests in progress. */
   readonly running: number;
-  /** Learned: how long it reads one block. */
+  /** Measured time to process one block of a prompt, in milliseconds. */
   readonly blockMs: number;
 }

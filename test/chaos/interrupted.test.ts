@@ -10,7 +10,7 @@ const FILES = {
 };
 const RUN = ['run', 'tasks.md', '-a', 'slow', '--max-agents', '2', '--pass-env', 'PACE'];
 const LONG = '97';
-const BUSY = /run 1 is being worked on/;
+const BUSY = /run 1 is already running/;
 const UNCHANGED = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax: null };
 
 const sitting = (top: string, args: readonly string[], pace: string): Skein => skein(top, args, { PACE: pace });

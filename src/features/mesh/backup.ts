@@ -101,8 +101,7 @@ export async function restoreBackup(file: string, home: string): Promise<Outcome
 }
 
 function readBackup(file: string): Outcome<Body & { readonly sha256: string; readonly bytes: number }> {
-  const wrong = (why: string) =>
-    refuse('missing', `${file} is no backup that can be restored: ${why}`, [], 'skein mesh backup FILE');
+  const wrong = (why: string) => refuse('missing', `cannot restore ${file}: ${why}`, [], 'skein mesh backup FILE');
   let bytes: Buffer;
   try {
     bytes = readFileSync(file);
@@ -114,12 +113,12 @@ function readBackup(file: string): Outcome<Body & { readonly sha256: string; rea
   try {
     head = JSON.parse(bytes.toString('utf8', 0, Math.max(0, end))) as typeof head;
   } catch {
-    return wrong('it does not begin like one');
+    return wrong('it is not a mesh backup');
   }
   const body = bytes.subarray(end + 1);
   const sha256 = createHash('sha256').update(body).digest('hex');
-  if (head.schema !== 'skein.mesh-backup.v1') return wrong('it is of another kind or version');
-  if (head.sha256 !== sha256) return wrong('its bytes are not those that were written');
+  if (head.schema !== 'skein.mesh-backup.v1') return wrong('its format or version is not supported');
+  if (head.sha256 !== sha256) return wrong('it is corrupted (checksum mismatch)');
   const read = JSON.parse(gunzipSync(body, { maxOutputLength: BYTES_MAX }).toString('utf8')) as Body;
   return { ok: true, value: { ...read, sha256, bytes: bytes.length } };
 }

@@ -39,11 +39,11 @@ export function cascadeLines(result: mesh.Result, did: string, strategy: Cascade
 export function phaseLines({ phases }: mesh.Result): readonly Line[] {
   const rows = phases.map(({ name, committed, invited, minimum, took_ms: took }) =>
     invited === 0
-      ? [name, 'nobody there']
+      ? [name, 'no agents']
       : [
           name,
           `${count(committed)} of ${count(invited)}`,
-          minimum === undefined ? '' : `${minimum / 10} % wanted`,
+          minimum === undefined ? '' : `quorum ${minimum / 10} %`,
           formatDuration(took),
         ],
   );

@@ -21,7 +21,7 @@ test('a class is excluded only from what it can do, and gets it back', async () 
   const desk = deskOf({ programs: ['reports', 'database'] });
   const refused = await desk.answer({ verb: 'exclude', target: 'B', capability: 'databse', plan: true });
   expect(refused).toMatchObject({ ok: false, next: 'skein mesh exclude B api' });
-  expect(refused.says[0]!.text).toBe('class B does no databse: it does api, database, integration');
+  expect(refused.says[0]!.text).toBe('class B does not have the capability databse; it has api, database, integration');
   expect(await desk.answer({ verb: 'exclude', target: 'C', capability: 'reports', plan: true })).toMatchObject({ ok: true });
   expect(told).toEqual([]);
   const done = await desk.answer({ verb: 'exclude', target: 'b', capability: 'database' });
@@ -34,8 +34,8 @@ test('a class is excluded only from what it can do, and gets it back', async () 
 });
 
 test.each([
-  ['none', 'and did nothing: this mesh was started without --work'],
-  ['pace', 'and did nothing: its agents only wait (--work pace)'],
+  ['none', 'no work was done: this mesh was started without --work'],
+  ['pace', 'no work was done: agents only simulate a delay (--work pace)'],
 ])('agents of --work %s did nothing, and that is why', async (work, why) => {
   const phase = { name: 'all', committed: 30, invited: 30, took_ms: 20, status: 'SUCCESS' };
   const result = { status: 'SUCCESS', recommendation: '', took_ms: 20, phases: [phase], answers: [] };
@@ -50,6 +50,6 @@ test('who missed what only some were told never hears it, and the answer says so
   const desk = deskOf({ status, behind: 0, broadcast: () => Promise.resolve({ result, picture: null }) });
   const last = async (target: string): Promise<string> =>
     (await desk.answer({ verb: 'broadcast', text: 'closed', target })).says.at(-1)!.text;
-  expect(await last('sector/1')).toContain('whoever missed it does not hear it later');
+  expect(await last('sector/1')).toContain('targeted broadcasts are not redelivered');
   expect(await last('mesh')).toContain('thaw or resume them');
 });

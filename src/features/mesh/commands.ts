@@ -112,13 +112,16 @@ export class Desk {
       case 'backup':
         return this.#admin.backup(request.text ?? '');
       case 'restore':
-        return refused('a mesh that is up is not written over', 'skein mesh down, then restore, then skein mesh up');
+        return refused(
+          'cannot restore while the mesh is running',
+          'skein mesh down, then skein mesh restore FILE, then skein mesh up',
+        );
       case 'report':
         return { ok: true, says: [], data: await this.#mesh.report(this.#history) };
       case 'say':
         return this.#sentences.say(request.text ?? '', request.tightens);
       default:
-        return refused(`the mesh does not know "${verb}"`, 'skein help mesh');
+        return refused(`unknown mesh command "${verb}"`, 'skein help mesh');
     }
   }
 }

@@ -15,7 +15,7 @@ test('a mesh that is starting says so, is the only one of its place, and can be 
   expect(meshIsLive(place)).toBe(true);
   expect(await callMesh(place, { verb: 'status' })).toMatchObject({
     ok: false,
-    problem: { what: expect.stringContaining('a mesh is starting here') as unknown },
+    problem: { what: expect.stringContaining('the mesh is still starting') as unknown },
   });
   expect(await callMesh(place, { verb: 'down' })).toMatchObject({ ok: true, value: { ok: true } });
   expect(isDown).toBe(true);

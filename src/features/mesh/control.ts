@@ -21,13 +21,14 @@ export async function serveMesh(place: string, onDown: () => void): Promise<Mesh
   const server = await serveHost(hostFileOf(place), async (request) => {
     if (request.verb === 'down') {
       setImmediate(onDown);
-      const text = desk === null ? 'the mesh goes down as soon as it is up' : 'the mesh goes down; what is durable is kept';
+      const text =
+        desk === null ? 'the mesh will stop as soon as it has finished starting' : 'stopping the mesh; its saved state is kept';
       return { ok: true, answer: { ok: true, says: [{ text }] } satisfies DeskAnswer };
     }
     if (desk === null)
       return {
         ok: false,
-        detail: `a mesh is starting here, for ${formatDuration(performance.now() - began)} now: ask again in a moment`,
+        detail: `the mesh is still starting (${formatDuration(performance.now() - began)} so far); try again in a moment`,
       };
     return { ok: true, answer: await desk.answer(request) };
   });

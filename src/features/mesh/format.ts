@@ -32,13 +32,13 @@ export function jobLines(jobs: readonly Job[], now: number): readonly Line[] {
     const { state, agent, asked, at, ended_at: endedAt, answer_by: answerBy, by } = job;
     const who = agent === null ? asked.at(-1) : `agent ${agent}`;
     const said: Readonly<Record<Job['state'], string>> = {
-      running: `${who} at it for ${formatDuration(now - at)}`,
-      waiting: `waits until somebody is on call for ${job.capability}`,
-      asked: `${asked.join(' and ')} asked, until ${timeText(answerBy)}`,
+      running: `running on ${who} for ${formatDuration(now - at)}`,
+      waiting: `waiting until someone is on call for ${job.capability}`,
+      asked: `waiting for ${asked.join(' and ')} until ${timeText(answerBy)}`,
       done: `done by ${by} in ${formatDuration((endedAt ?? now) - at)}`,
-      failed: `failed after ${formatDuration((endedAt ?? now) - at)}, ${who}`,
+      failed: `failed after ${formatDuration((endedAt ?? now) - at)} (${who})`,
       expired: 'not answered in time',
-      cancelled: 'taken back or halted',
+      cancelled: 'cancelled or halted',
     };
     const tone = state === 'failed' || state === 'expired' ? 'alarm' : endedAt === null ? 'plain' : 'dim';
     const unsure = state === 'asked' && job.answer !== '' ? ` (${job.answer.split('\n')[0]!})` : '';
@@ -80,28 +80,28 @@ export function panel(status: MeshStatus, now: number): readonly Line[] {
     row('agents', `${count(up)} of ${count(agents)} active (${percent(up, agents)})`, up < 0.95 * agents ? 'alarm' : 'strong'),
     row(
       'sectors',
-      `${healthySectors} of ${sectors} healthy${openClusters > 0 ? `, ${many(openClusters, 'cluster')} behind an open breaker` : ''}`,
+      `${healthySectors} of ${sectors} healthy${openClusters > 0 ? `, ${many(openClusters, 'cluster')} with an open circuit breaker` : ''}`,
       healthySectors < sectors ? 'strong' : 'dim',
     ),
-    row('mean impedance', formatDuration(meanImpedanceMs), 'dim'),
+    row('mean impedance', `${formatDuration(meanImpedanceMs)} (time an agent needs to be ready)`, 'dim'),
     row('conflicts', `${count(conflictsHour)} in the last hour`, conflictsHour > 0 ? 'conflict' : 'dim'),
     row(
-      'served',
-      upMs === 0 ? 'nothing yet' : `${percent(fullMs, upMs)} of ${formatDuration(upMs)} with 95 % of its agents`,
+      'availability',
+      upMs === 0 ? 'no data yet' : `${percent(fullMs, upMs)} of ${formatDuration(upMs)} with at least 95 % of agents active`,
       'dim',
     ),
     row('mode', mode, mode === 'FULL' ? 'dim' : 'alarm'),
     ...restrictions.map((text) => row('', text, 'dim')),
     ...(frozen.length > 0 ? [row('frozen', frozen.join(', '), 'strong')] : []),
     ...(excluded.length > 0 ? [row('excluded', `class ${excluded.join(', ')}`, 'strong')] : []),
-    row('last cascade', lastCascadeAt === null ? 'none yet' : `${formatDuration(now - lastCascadeAt)} ago`, 'dim'),
+    row('last operation', lastCascadeAt === null ? 'none yet' : `${formatDuration(now - lastCascadeAt)} ago`, 'dim'),
   ];
 }
 
 export function alertLines(alerts: OpenHost['alerts']): readonly Line[] {
   // Of one rule the first says what it is about.
   return [...Map.groupBy(alerts, ({ rule }) => rule)].map(([rule, [first, ...others]]) => {
-    const more = others.length === 0 ? '' : `, and ${others.length} more like it`;
+    const more = others.length === 0 ? '' : `, and ${others.length} similar`;
     return { text: `${'alert'.padEnd(18)}${rule}: ${first!.detail}${more}`, tone: 'alarm' };
   });
 }
@@ -113,9 +113,9 @@ export function escalatedText({ escalated }: Escalated, now: number): readonly s
   if (escalated === null) return [];
   const { count: all, agent, type, at, resolve_by: due, expected, received } = escalated;
   const first = `${many(all, 'conflict')}, ${all === 1 ? '' : 'first '}agent ${agent}`;
-  const late = due <= at + 1 ? 'to be settled at once' : `overdue for ${formatDuration(now - due)}`;
+  const late = due <= at + 1 ? 'needs immediate action' : `overdue for ${formatDuration(now - due)}`;
   return [
-    `${first}, ${late}, open for ${formatDuration(now - at)}: ${type}, ${expected} against ${received}`,
+    `${first}, ${late}, open for ${formatDuration(now - at)}: ${type}, ${expected} vs. ${received}`,
     settlingCommand(escalated),
   ];
 }
@@ -135,7 +135,7 @@ export function settlingCommand({ id, agent, type }: Pick<ConflictRecord, 'id' |
 /** Whoever was asked may look here, and whoever waits sees for whom. */
 export function askedLines(asked: readonly Job[]): readonly Line[] {
   return asked.slice(0, SHOWN).map((job) => ({
-    text: `${'waits for'.padEnd(18)}${job.asked.join(' or ')} until ${timeText(job.answer_by)}: ${job.text.split('\n')[0]!.slice(0, 60)}  skein mesh answer ${job.job} "..."`,
+    text: `${'waiting for'.padEnd(18)}${job.asked.join(' or ')} until ${timeText(job.answer_by)}: ${job.text.split('\n')[0]!.slice(0, 60)}  skein mesh answer ${job.job} "..."`,
     tone: 'strong',
   }));
 }
@@ -146,12 +146,12 @@ export function busy(
 ): readonly Line[] {
   const lags = hosts.map(({ lagP99Ms }) => formatDuration(lagP99Ms)).join(', ');
   return [
-    { text: `loops late by      ${formatDuration(rootLagP99Ms)} at the root, ${lags} at the hosts (p99)`, tone: 'dim' },
-    { text: `memory             ${Math.round(memoryBytes / 1e6)} MB, all threads`, tone: 'dim' },
-    { text: `acknowledgements   ${count(acknowledged)} since the start`, tone: 'dim' },
-    ...(shed === 0 ? [] : [{ text: `turned away        ${many(shed, 'message')} in a flood`, tone: 'alarm' } as const]),
+    { text: `event loop lag    main thread ${formatDuration(rootLagP99Ms)}, hosts ${lags} (p99)`, tone: 'dim' },
+    { text: `memory            ${Math.round(memoryBytes / 1e6)} MB, all threads`, tone: 'dim' },
+    { text: `acknowledgements  ${count(acknowledged)} since start-up`, tone: 'dim' },
+    ...(shed === 0 ? [] : [{ text: `dropped           ${many(shed, 'message')} under overload`, tone: 'alarm' } as const]),
     ...inHand.map(({ agent, text, waitingOn, sinceMs }) => ({
-      text: `agent ${String(agent).padEnd(12)} ${text.slice(0, 40)}, waiting on ${waitingOn}, ${formatDuration(sinceMs)}`,
+      text: `agent ${String(agent).padEnd(11)} ${text.slice(0, 40)}, waiting on ${waitingOn}, ${formatDuration(sinceMs)}`,
     })),
   ];
 }
@@ -162,17 +162,17 @@ export function arrivalLines({ result, picture }: Told): readonly Line[] {
   const { committed, inWindow, windowMs, offUs, target, at, conflicts } = picture;
   return [
     {
-      text: `${count(inWindow)} of ${count(invited)} knew it within ${windowMs} ms of T (${percent(inWindow, invited)})`,
+      text: `${count(inWindow)} of ${count(invited)} received it within ${windowMs} ms of the target time T (${percent(inWindow, invited)})`,
       tone: 'strong',
     },
     {
-      text: `told ${formatDuration(target - at)} before T; ${count(committed)} acknowledged${offUs === null ? '' : `, half of them ${formatDuration(offUs.p50 / 1_000)} after T, 99 % within ${formatDuration(offUs.p99 / 1_000)}`}`,
+      text: `sent ${formatDuration(target - at)} before T; ${count(committed)} acknowledged${offUs === null ? '' : `; commit delay after T: p50 ${formatDuration(offUs.p50 / 1_000)}, p99 ${formatDuration(offUs.p99 / 1_000)}`}`,
       tone: 'dim',
     },
     ...(conflicts > 0
       ? [
           {
-            text: `${many(conflicts, 'agent')} could not take it: \`skein mesh conflicts\` says why`,
+            text: `${many(conflicts, 'agent')} rejected it; see \`skein mesh conflicts\``,
             tone: 'conflict',
           } as const,
         ]
@@ -185,7 +185,7 @@ export function behindLines(behind: number): readonly Line[] {
   if (behind === 0) return [];
   return [
     {
-      text: `${many(behind, 'agent')} did not hear all that was said yet: told as soon as possible, and not counted until then`,
+      text: `${many(behind, 'agent')} missed earlier broadcasts: not counted until caught up`,
       tone: 'conflict',
     },
   ];
@@ -200,21 +200,18 @@ export function toldAgainLines({
   readonly behind: number;
 }): readonly Line[] {
   if (kept.length === 0) return [];
-  const older =
-    leftOut === 0
-      ? ''
-      : `; ${count(leftOut)} before ${kept.length === 1 ? 'it is' : 'them are'} no longer kept, and they never hear those`;
+  const older = leftOut === 0 ? '' : `; ${many(leftOut, 'older broadcast')} no longer retained and not replayed`;
   return [
-    { text: `who began anew is told ${many(kept.length, 'broadcast')} again${older}`, tone: 'dim' },
+    { text: `replaying ${many(kept.length, 'broadcast')} to restarted agents${older}`, tone: 'dim' },
     ...behindLines(behind),
   ];
 }
 
 export function kpiLines(kpis: Kpis): readonly Line[] {
   const width = (of: (kpi: Kpis['rows'][number]) => string): number => 2 + Math.max(...kpis.rows.map((each) => of(each).length));
-  const [names, values] = [width(({ name }) => name), width(({ value }) => value)];
-  return kpis.rows.map(({ name, value, target, met }) => ({
-    text: `${name.padEnd(names)}${value.padEnd(values)}${target}`,
+  const [names, values] = [width(({ name, label = name }) => label), width(({ value }) => value)];
+  return kpis.rows.map(({ name, label = name, value, target, met }) => ({
+    text: `${label.padEnd(names)}${value.padEnd(values)}${target}`,
     tone: met === false ? 'strong' : 'dim',
   }));
 }
@@ -222,28 +219,27 @@ export function kpiLines(kpis: Kpis): readonly Line[] {
 export function agentLines(row: AgentStatus): readonly Line[] {
   const { agent, agentClass, cluster, sector, state, impedanceMs, impedanceScore, forwardMs, reverseMs, serviceMs } = row;
   const { queueDepth, reliability, skills, anomalies, clock, context, observations } = row;
-  const asked =
-    reliability === null ? 'nothing was asked of it in the last hour' : `${percent(reliability, 1)} answered in the last hour`;
+  const asked = reliability === null ? 'no requests in the last hour' : `${percent(reliability, 1)} answered in the last hour`;
   return [
-    { text: `agent ${agent}, class ${agentClass}, of cluster ${cluster} in sector ${sector}: ${state}`, tone: 'strong' },
+    { text: `agent ${agent}, class ${agentClass}, cluster ${cluster}, sector ${sector}: ${state}`, tone: 'strong' },
     {
-      text: `needs ${formatDuration(impedanceMs)} to be ready (impedance score ${impedanceScore}), after ${many(observations, 'measurement')}`,
+      text: `needs ${formatDuration(impedanceMs)} to be ready (impedance score ${impedanceScore}), based on ${many(observations, 'measurement')}`,
     },
     {
-      text: `there ${formatDuration(forwardMs)}, its work ${formatDuration(serviceMs)}, back ${formatDuration(reverseMs)}, ${count(queueDepth)} in its queue; clock within ${formatDuration(clock.boundMs)}`,
+      text: `outbound ${formatDuration(forwardMs)}, work ${formatDuration(serviceMs)}, return ${formatDuration(reverseMs)}, ${count(queueDepth)} queued; clock error at most ${formatDuration(clock.boundMs)}`,
       tone: 'dim',
     },
-    { text: `${asked}; knows ${context.toString(16).padStart(8, '0')}`, tone: 'dim' },
-    { text: `can do ${skills.map(({ capability }) => capability).join(', ') || 'nothing'}`, tone: 'dim' },
+    { text: `${asked}; context hash ${context.toString(16).padStart(8, '0')}`, tone: 'dim' },
+    { text: `capabilities: ${skills.map(({ capability }) => capability).join(', ') || 'none'}`, tone: 'dim' },
     ...anomalies.map((each): Line => ({
-      text: each === 'spike' ? 'slower than twice its usual self' : 'nobody can predict it',
+      text: each === 'spike' ? 'latency is more than twice its normal value' : 'latency is unpredictable',
       tone: 'conflict',
     })),
   ];
 }
 
 export function urgentLine({ agent, type, priority, resolveBy }: ConflictRecord): Line {
-  return { text: `agent ${agent}: ${type}, priority ${priority}, to be settled by ${timeText(resolveBy)}`, tone: 'conflict' };
+  return { text: `agent ${agent}: ${type}, priority ${priority}, resolve by ${timeText(resolveBy)}`, tone: 'conflict' };
 }
 
 /** Of the last hour, when there is something to compare. `active`: the share that is there now. */
@@ -251,19 +247,19 @@ export function trendLines(samples: readonly Sample[], now: number, active: numb
   const [first] = samples;
   if (first === undefined || samples.length === 1) return [];
   const fewest = Math.min(1_000 * active, ...samples.map(({ activePermille }) => activePermille));
-  const text = `${formatDuration(now - first.at)} ago its mean impedance was ${formatDuration(first.impedanceMs)}; since then never less than ${percent(fewest, 1_000)} active`;
+  const text = `mean impedance ${formatDuration(now - first.at)} ago: ${formatDuration(first.impedanceMs)}; at least ${percent(fewest, 1_000)} active since then`;
   return [{ text, tone: 'dim' }];
 }
 
 /** The newest first; an open one with the name by which a person settles it. */
 export function conflictLines({ conflicts, open, total, next }: ConflictPage): readonly Line[] {
-  if (total === 0) return [{ text: 'no conflict so far', tone: 'dim' }];
+  if (total === 0) return [{ text: 'no conflicts so far', tone: 'dim' }];
   const lines = conflicts.map(({ id, at, agent, type, priority, resolveBy, expected, received, settled }): Line => {
     const end =
       settled === null
         ? `open, priority ${priority}${resolveBy > at + 1 ? `, until ${timeText(resolveBy)}` : ''}  ${id}`
         : `${settled.by}: ${settled.how}`;
-    const text = `${timeText(at)}  agent ${agent}  ${type}  ${expected} against ${received}  ${end}`;
+    const text = `${timeText(at)}  agent ${agent}  ${type}  ${expected} vs. ${received}  ${end}`;
     return { text, tone: settled === null ? 'conflict' : 'dim' };
   });
   const more = next === null ? '' : `, older ones: --before ${next}`;
@@ -271,7 +267,7 @@ export function conflictLines({ conflicts, open, total, next }: ConflictPage): r
 }
 
 export function incidentLines(incidents: readonly Incident[]): readonly Line[] {
-  if (incidents.length === 0) return [{ text: 'no incident in the last week', tone: 'dim' }];
+  if (incidents.length === 0) return [{ text: 'no incidents in the last week', tone: 'dim' }];
   return incidents.map(({ at, failure, where, agents, done, escalated, times = 1 }) => ({
     text: `${timeText(at)}  ${where}  ${failure}, ${many(agents, 'agent')}: ${done}${times > 1 ? `, ${times} times in a day` : ''}`,
     tone: escalated ? 'strong' : 'dim',

@@ -68,5 +68,5 @@ test('an operation of several phases is not judged as one cascade', () => {
   const inOrder = { ...entry, operation: 'sync-2', phases: 5, took: 4_037, lead: 1_500, cost: { ...cost, said: 685 } };
   const { rows } = kpisOf({ ...nothing, entries: [{ ...entry, phases: 1, cost }, inOrder] });
   expect(rows.filter(({ met }) => met === false)).toEqual([]);
-  expect(rows.find(({ name }) => name === 'cascade, p95')!.value).toBe('200 ms of 1');
+  expect(rows.find(({ name }) => name === 'cascade, p95')!.value).toBe('200 ms (n = 1)');
 });

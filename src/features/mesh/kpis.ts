@@ -36,7 +36,10 @@ export interface OperationEntry {
 }
 
 export interface Kpi {
+  /** Identifies the row, and never changes. */
   readonly name: string;
+  /** The name to display, where it differs from `name`. */
+  readonly label?: string;
   readonly value: string;
   readonly target: string;
   /** null: nothing to judge by. */
@@ -49,6 +52,22 @@ export interface Kpis {
   /** That committed least of what they were asked for. */
   readonly weakest: readonly { readonly cluster: number; readonly invited: number; readonly committed: number }[];
 }
+
+const LABELS: Readonly<Record<string, string>> = {
+  'agents ready at T, over invited': 'invited agents that committed on time',
+  'asked and never heard': 'agents that never responded',
+  'ready as counted before T, off by': 'error of the readiness forecast',
+  'agents late again and again': 'repeatedly late agents',
+  'cascade, p95': 'mesh-wide operation latency, p95',
+  'from asking all to T, p95': 'time from request to T, p95',
+  'ready and waiting for T, p95': 'time spent waiting for T, p95',
+  'predictions, furthest from promised': 'worst calibration error of predictions',
+  'new agents, until 95 % are ready as planned': 'warm-up of new agents to 95 % on time',
+  'after a change, until as many are as planned': 'adaptation after a latency change',
+  'said by the root for one operation, p95': 'bytes sent by the root per operation, p95',
+  'cluster back after an outage, longest': 'longest cluster outage',
+  'sector back after an outage, longest': 'longest sector outage',
+};
 
 const MESH_WIDE = 0.5;
 const CHRONIC_MIN = 20;
@@ -87,7 +106,7 @@ export function kpisOf({ entries, agents, service, accuracy, calibration, clockB
     const value = values.toSorted((a, b) => a - b)[Math.min(values.length - 1, Math.floor(0.95 * values.length))];
     const target = `<= ${most.toLocaleString('en')} ms`;
     if (value === undefined) return { name, value: 'unknown yet', target, met: null };
-    return { name, value: `${value} ms of ${values.length}`, target, met: value <= most };
+    return { name, value: `${value} ms (n = ${values.length})`, target, met: value <= most };
   };
   const byCluster = new Map<number, { invited: number; committed: number }>();
   for (const { clusters } of asked)
@@ -163,12 +182,17 @@ export function kpisOf({ entries, agents, service, accuracy, calibration, clockB
       recovered(service, 'cluster', 5),
       recovered(service, 'sector', 15),
       ...people(jobs),
-    ],
+    ].map(withLabel),
     weakest: [...byCluster]
       .map(([cluster, each]) => ({ cluster, ...each }))
       .toSorted((a, b) => a.committed / a.invited - b.committed / b.invited)
       .slice(0, 10),
   };
+}
+
+function withLabel(kpi: Kpi): Kpi {
+  const label = LABELS[kpi.name];
+  return label === undefined ? kpi : { ...kpi, label };
 }
 
 /** Who misses T in more than one of twenty operations. A mesh that was asked less often knows nobody so well. */

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { mesh } from '../../contracts/index.ts';
-import { fromUtf8, type Json } from '../../kernel/index.ts';
+import type { Json } from '../../kernel/index.ts';
 import {
   type Accuracy,
   type AgentStatus,
@@ -20,7 +20,7 @@ import {
   type Sample,
 } from './core/index.ts';
 import type { InHand, Mix, Traffic, TrafficRoom } from './io/index.ts';
-import { exposition, type HealthServer, type Readiness, serveHealth, readEntries } from '../../runtime/embedded/index.ts';
+import { exposition, type HealthServer, serveHealth } from '../../runtime/embedded/index.ts';
 import type { StoredWrite } from '../../ports/index.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
 import { type AgentSnapshot, type BackedUp, writeBackup } from './backup.ts';
@@ -36,6 +36,7 @@ import { Operations } from './live/operations.ts';
 import { Broadcaster } from './live/broadcaster.ts';
 import { Jobs } from './live/jobs.ts';
 import { measureAgents, untilAllReported, untilRoutable } from './live/warm-up.ts';
+import { readinessOf, readOperations } from './live/monitoring.ts';
 import { Halts } from './live/halts.ts';
 
 export type { AskOptions, Begun, Cascade, MeshFigures, MeshOptions, Told, Where, WorkOptions } from './live/types.ts';
@@ -90,6 +91,7 @@ export class LiveMesh {
   readonly #jobs: Jobs;
   readonly #halts: Halts;
   readonly #lag = monitorEventLoopDelay({ resolution: LAG_SAMPLE_MS });
+  /** Start time in Unix milliseconds. */
   readonly startedAt: number = Date.now();
   readonly #moments: Moment[] = [];
   #health: HealthServer | null = null;
@@ -167,14 +169,17 @@ export class LiveMesh {
     return this.#jobs.finished(job);
   }
 
+  /** One job by number, or null. */
   job(job: number): Promise<Job | null> {
     return this.#jobs.job(job);
   }
 
+  /** Up to `limit` jobs; only unfinished ones if `open` is true. */
   jobs(open: boolean, limit: number): Promise<readonly Job[]> {
     return this.#jobs.jobs(open, limit);
   }
 
+  /** The people who have on-call hours. */
   people(): Promise<readonly OnCallPerson[]> {
     return this.#jobs.people();
   }
@@ -184,10 +189,12 @@ export class LiveMesh {
     return this.#jobs.onCall(person);
   }
 
+  /** Answers a question that is waiting for a person. */
   answer(job: number, answer: string, by: string): Promise<Json> {
     return this.#jobs.answer(job, answer, by);
   }
 
+  /** Cancels a job and stops its program. */
   cancel(job: number): Promise<Json> {
     return this.#jobs.cancel(job);
   }
@@ -217,6 +224,7 @@ export class LiveMesh {
     return this.#broadcaster.behind;
   }
 
+  /** A 32-bit hash of all mesh-wide broadcasts so far. */
   get context(): number {
     return this.#broadcaster.history.context;
   }
@@ -231,6 +239,7 @@ export class LiveMesh {
     this.#broadcaster.recall();
   }
 
+  /** What each agent has received, as it is saved. */
   snapshot(): AgentSnapshot {
     return this.#broadcaster.snapshot();
   }
@@ -264,6 +273,7 @@ export class LiveMesh {
     return untilRoutable((question) => this.#ask<Routed>(question));
   }
 
+  /** Number of agents. */
   get size(): number {
     return this.#parts.places.topology.agents;
   }
@@ -289,6 +299,7 @@ export class LiveMesh {
     return moment;
   }
 
+  /** The data of the HTML report; `story` lists the commands to show. */
   async report(story: readonly Said[]): Promise<MeshReport> {
     return {
       at: Date.now(),
@@ -306,10 +317,12 @@ export class LiveMesh {
     };
   }
 
+  /** The agent's class, `A` to `F`. */
   classOf(agent: number): string {
     return CLASSES[this.#parts.places.topology.classOf[agent]!] ?? '?';
   }
 
+  /** The agent's sector number. */
   sectorOf(agent: number): number {
     const { clusterOf, sectorOf } = this.#parts.places.topology;
     return sectorOf[clusterOf[agent]!]!;
@@ -317,17 +330,16 @@ export class LiveMesh {
 
   /** The operations recorded in the ledger. */
   ledger(): { readonly entries: readonly OperationEntry[]; readonly agents: number } {
-    const entries = readEntries(storePath(this.#parts.home, this.#parts.started)).flatMap(({ body }): OperationEntry[] => {
-      const said = body === null ? null : (JSON.parse(fromUtf8(body) ?? 'null') as Partial<OperationEntry> | null);
-      return isOperation(said) ? [said] : [];
-    });
+    const entries = readOperations(storePath(this.#parts.home, this.#parts.started));
     return { entries, agents: this.size };
   }
 
+  /** Availability and outages. */
   service(): Promise<Service> {
     return this.#ask({ ask: 'service' });
   }
 
+  /** Measured service levels beside their targets. */
   async kpis(): Promise<Kpis> {
     const service = await this.service();
     const accuracy = await this.#ask<Accuracy>({ ask: 'accuracy' });
@@ -350,10 +362,12 @@ export class LiveMesh {
     return coverageOf(this.#parts.places, targets);
   }
 
+  /** The live state of each agent, and recent operations. */
   get picture(): Picture {
     return this.#parts.picture;
   }
 
+  /** Applies an operator action such as `heal`, `freeze` or `thaw`, without confirmation. */
   async operate(said: Omit<mesh.Operate, 'by'>): Promise<Json> {
     const done = this.#operate(said);
     // Queue the catch-up now, so that a broadcast issued during the thaw comes after it.
@@ -400,10 +414,12 @@ export class LiveMesh {
     return this.#ask({ ask: 'status' });
   }
 
+  /** Status of a sector, or null if it does not exist. */
   sector(sector: number): Promise<SectorStatus | null> {
     return this.#ask({ ask: 'sector', sector });
   }
 
+  /** Status of an agent, or null if it does not exist. */
   agent(agent: number): Promise<AgentStatus | null> {
     return this.#ask({ ask: 'agent', agent, now: Date.now() });
   }
@@ -413,10 +429,12 @@ export class LiveMesh {
     return this.#ask({ ask: 'history', sector, minutes });
   }
 
+  /** How often latency predictions held, by class and quantile. */
   calibration(): Promise<readonly Calibration[]> {
     return this.#ask({ ask: 'calibration' });
   }
 
+  /** One page of the conflict log. */
   conflicts(question: Omit<Extract<MeshQuestion, { ask: 'conflicts' }>, 'ask'>): Promise<ConflictPage> {
     return this.#ask({ ask: 'conflicts', ...question });
   }
@@ -428,10 +446,12 @@ export class LiveMesh {
     await this.#parts.root.say(mesh.ConflictEvent, data);
   }
 
+  /** The latest incidents, newest first. */
   incidents(limit: number): Promise<readonly Incident[]> {
     return this.#ask({ ask: 'incidents', limit });
   }
 
+  /** Work in progress, longest-running first. */
   async inHand(max: number): Promise<readonly InHand[]> {
     const [rows, jobs] = [await this.#parts.hosts.inHand(max), await this.jobs(true, max)];
     const now = Date.now();
@@ -447,20 +467,9 @@ export class LiveMesh {
     this.#health = await serveHealth(
       port,
       () => exposition(counters.read()),
-      () => this.#readiness(),
+      () => readinessOf(this.sectors, this.alerts),
     );
     return this.#health.address;
-  }
-
-  #readiness(): Readiness {
-    const sectors = this.sectors;
-    if (sectors.every(({ isFrozen }) => isFrozen)) return { status: 'not-ready', reasons: ['all of the mesh stands still'] };
-    const frozen = sectors.flatMap(({ isFrozen }, sector) => (isFrozen ? [`sector/${sector} stands still`] : []));
-    const lost = sectors.flatMap(({ permille }, sector) =>
-      permille < 950 ? [`sector/${sector} has ${permille / 10} % of its agents`] : [],
-    );
-    const reasons = [...this.alerts.map(({ rule, detail }) => `${rule}: ${detail}`), ...frozen, ...lost];
-    return { status: reasons.length > 0 ? 'degraded' : 'ready', reasons };
   }
 
   /** Alerts that are firing now. */
@@ -473,6 +482,7 @@ export class LiveMesh {
     return this.#ask({ ask: 'plan', operate: { action: 'heal', target, by: 'operator' }, now: Date.now() });
   }
 
+  /** Event loop lag, memory use and message counts. */
   async figures(): Promise<MeshFigures> {
     const hosts = await this.#parts.hosts.figures();
     const rootLagP99Ms = Math.max(0, this.#lag.percentile(99) / 1e6 - LAG_SAMPLE_MS);
@@ -509,9 +519,4 @@ export class LiveMesh {
   #ask<A>(question: MeshQuestion): Promise<A> {
     return this.#parts.root.ask(MESH, question) as Promise<A>;
   }
-}
-
-/** Other kinds of ledger entry have no operation. */
-function isOperation(said: Partial<OperationEntry> | null): said is OperationEntry {
-  return said?.operation !== undefined && said.invited !== undefined && said.missed !== undefined;
 }

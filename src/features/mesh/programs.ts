@@ -160,7 +160,7 @@ export class MeshPrograms {
     if (typeof done === 'string') return refused(done);
     const { exitCode, ended, over, tail, cost } = done;
     const ok = ended === 'exit' && exitCode === 0;
-    const why = over !== undefined ? this.#spending.wordsOf(over) : ended === 'exit' ? `ended with ${exitCode}` : ended;
+    const why = over !== undefined ? this.#spending.wordsOf(over) : ended === 'exit' ? `exited with code ${exitCode}` : ended;
     const isOthers = over !== undefined && over.scope !== 'attempt';
     return { result: { ok, answer: ok ? tail : `${why}: ${tail}`, cost }, isOthers };
   };
@@ -172,9 +172,9 @@ export class MeshPrograms {
     const env: Record<string, string> = { SKEIN_PERSON: person, SKEIN_JOB: String(job) };
     for (const [name, value] of Object.entries(process.env)) if (value !== undefined) env[name] ??= value;
     const wish = { cwd: place, env, stdin: text, timeoutMs: TELL_MS, keepBytes: 2_000, outputBytesMax: 1e6 } as const;
-    const done = await io.exec(['/bin/sh', '-c', tell], { ...wish, label: `telling ${person} of job ${job}` });
+    const done = await io.exec(['/bin/sh', '-c', tell], { ...wish, label: `notifying ${person} of job ${job}` });
     const ok = done.ended === 'exit' && done.exitCode === 0;
-    const why = done.ended === 'exit' ? `the command ended with ${done.exitCode}` : done.ended;
+    const why = done.ended === 'exit' ? `the command exited with code ${done.exitCode}` : done.ended;
     return { ok, answer: ok ? '' : `${why}: ${done.stderr.toString().trim() || done.error}`, cost: null };
   };
 
@@ -202,7 +202,7 @@ export function programsFor(
     if (capability === undefined || spec === undefined)
       return refuse(
         'usage',
-        `"${wish}" is no capability with its agent`,
+        `invalid --agent "${wish}": expected CAPABILITY=AGENT`,
         [],
         "skein mesh up --agent 'reasoning=./analyse.sh {task}'",
       );

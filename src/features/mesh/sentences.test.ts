@@ -36,6 +36,16 @@ describe('a sentence to a mesh', () => {
     expect(await sentences.say('do it')).toMatchObject({ ok: false }); // once
   });
 
+  test.each([
+    ['thaw', 'yes, go on'],
+    ['heal', 'yes, tell them again'],
+    ['freeze', 'ok, freeze it'],
+  ])('to %s is confirmed by "%s"', async (verb, text) => {
+    await sentences.say(`${verb} sector 3`);
+    await sentences.say(text);
+    expect(asked.at(-1)).toEqual({ verb, target: 'sector/3' });
+  });
+
   test.each(['ok, what is happening in sector 4?', 'no', "don't", 'yes, but tell me first'])(
     'is no yes to what was offered when it is "%s"',
     async (text) => {
@@ -61,9 +71,9 @@ describe('a sentence to a mesh', () => {
     test('says how many they are, and waits for its yes also where something else was asked with it', async () => {
       const { says, next } = await sentences.say("route around sector 7 and show me what they're stuck on");
       expect(says.map(({ text }) => text)).toEqual([
-        'nobody in sector/7 is at anything right now',
+        'no agent in sector/7 is busy right now',
         'route around sector/7, whose 300 agents get no work until they are healed',
-        'say "do it" and I will',
+        'reply "do it" to confirm',
       ]);
       expect(next).toBe('skein mesh "do it"');
       expect(await sentences.say('do it')).toMatchObject({ ok: true, next: 'skein heal sector/7' });

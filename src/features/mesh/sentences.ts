@@ -11,6 +11,8 @@ import { formatDuration } from '../../kernel/duration.ts';
 /** What is offered and waits for a yes. */
 export interface Offer {
   readonly says: string;
+  /** Other words for the action that a confirmation may repeat, as in "yes, go on". */
+  readonly synonyms?: string;
   /** It ends what somebody stopped. */
   readonly loosens?: boolean;
   act(): Promise<DeskAnswer>;
@@ -20,6 +22,11 @@ const OFFERED_MS = 300_000;
 /** With the words of what was offered, or none: "yes, but tell me first" is no yes. */
 const YES =
   /^(?:do it|yes|yeah|yep|sure|go ahead|please do|ok|okay)\b[\s,.!]*(?:(?:please|do it|do that|go ahead)\b[\s,.!]*)*(.*?)(?:\s+(?:them|it|for now|please))*[\s.!]*$/;
+const SYNONYMS = {
+  heal: 'start agents anew and tell them again what was said',
+  freeze: 'operations under way finish',
+  thaw: 'agents may go on',
+} as const;
 const DO_IT = 'skein mesh "do it"';
 const EXAMPLES = `skein mesh "what's happening in sector 7?", "what are they stuck on?", "heal sector 7", "do it"`;
 
@@ -67,11 +74,11 @@ export class Sentences {
     const offer = this.#offer;
     this.#offer = null; // it is for the next sentence only
     const yes = YES.exec(said);
-    if (yes !== null && offer !== null && offer.until > Date.now() && offer.says.includes(yes[1]!))
-      return tightens && offer.loosens === true ? refused('that takes a terminal', DO_IT) : offer.act();
+    if (yes !== null && offer !== null && offer.until > Date.now() && `${offer.says}\n${offer.synonyms ?? ''}`.includes(yes[1]!))
+      return tightens && offer.loosens === true ? refused('this must be confirmed in a terminal', DO_IT) : offer.act();
     if (/^(no|nope|never mind|forget it)\b/.test(said) || /\b(don't|do not|never)\b/.test(said))
-      return { ok: true, says: [{ text: 'nothing is done', tone: 'dim' }] };
-    if (yes !== null && yes[1] === '') return refused('nothing was offered just now', EXAMPLES);
+      return { ok: true, says: [{ text: 'no action taken', tone: 'dim' }] };
+    if (yes !== null && yes[1] === '') return refused('there is no pending action to confirm', EXAMPLES);
     const named = /\b(sector|cluster|agent)s?\s*[#/-]?\s*(\d+)\b/.exec(said);
     const target = named === null ? null : `${named[1]}/${named[2]}`;
     if (target !== null) this.about(target);
@@ -79,7 +86,7 @@ export class Sentences {
     if (/\broute around\b|\bavoid\b/.test(said)) {
       const meant = target ?? (this.#agents.length === 0 ? this.#about : null);
       const agents = meant === null ? this.#agents : [...this.#mesh.agentsOf(meant)];
-      if (agents.length === 0) return refused('nobody was named that traffic could avoid', EXAMPLES);
+      if (agents.length === 0) return refused('name the agent, cluster or sector to route around', EXAMPLES);
       return this.#offered(this.routeAround(agents, meant));
     }
     if (/\bheal\b|\bfix\b|\brepair\b|\brestore\b|\brestart\b|\bbring .*back\b/.test(said)) {
@@ -89,15 +96,20 @@ export class Sentences {
       if (!plan.ok) return plan;
       return says === undefined
         ? this.#do({ verb: 'heal', target: meant })
-        : this.#offered({ says, act: () => this.#do({ verb: 'heal', target: meant }) });
+        : this.#offered({ says, synonyms: SYNONYMS.heal, act: () => this.#do({ verb: 'heal', target: meant }) });
     }
     const stops = /\b(freeze|pause|stop|halt)\b/.test(said);
     if (stops || /\b(thaw|unfreeze|resume|go on|continue)\b/.test(said)) {
       const [verb, meant] = [stops ? 'freeze' : 'thaw', target ?? 'mesh'] as const;
-      if (tightens && !stops) return refused('to thaw takes a terminal', `skein mesh thaw ${meant}`);
+      if (tightens && !stops) return refused('thawing must be confirmed in a terminal', `skein mesh thaw ${meant}`);
       const plan = await this.#do({ verb, target: meant, plan: true });
       if (!plan.ok) return plan;
-      return this.#offered({ says: plan.says[0]!.text, loosens: !stops, act: () => this.#do({ verb, target: meant }) });
+      return this.#offered({
+        says: plan.says[0]!.text,
+        synonyms: SYNONYMS[verb],
+        loosens: !stops,
+        act: () => this.#do({ verb, target: meant }),
+      });
     }
     const told = /^(?:please )?(?:tell|inform) (?:everybody|everyone|all(?: agents)?|them all)(?: that)?[:,]? +(.+)$/i.exec(
       text.trim(),
@@ -107,9 +119,9 @@ export class Sentences {
       return this.#offered({ says: `tell all agents "${told}"`, act });
     }
     const [, verb, words] = /^(ask|delegate|broadcast)\s+(.+)$/i.exec(text.trim()) ?? [];
-    if (verb !== undefined) return refused(`${verb} is a verb of its own`, `skein ${verb.toLowerCase()} "${words}"`);
+    if (verb !== undefined) return refused(`${verb} is a separate command`, `skein ${verb.toLowerCase()} "${words}"`);
     if (/\b(kill|destroy|terminate)\b/.test(said))
-      return refused('agents are ended on purpose by the command only', `skein mesh kill ${target ?? '1%'}`);
+      return refused('agents can be killed only with the kill command', `skein mesh kill ${target ?? '1%'}`);
     if (/\bconflict/.test(said))
       return this.#do({
         verb: 'conflicts',
@@ -125,7 +137,7 @@ export class Sentences {
     if (/\bslow/.test(said)) return this.#slowest();
     if (/happening|how (is|are|many)|status|going on|\b(well|ok|okay|alright|healthy|up)\b/.test(said))
       return this.#do({ verb: 'status' });
-    return refused(`I did not understand "${text.slice(0, 80)}"`, EXAMPLES);
+    return refused(`did not understand "${text.slice(0, 80)}"`, EXAMPLES);
   }
 
   /** Of the whole mesh. */
@@ -142,7 +154,7 @@ export class Sentences {
     const says = slow.map(({ agent, impedanceMs }) => ({
       text: `agent ${agent} (class ${this.#mesh.classOf(agent)}) needs ${formatDuration(impedanceMs)} to be ready`,
     }));
-    return { ok: true, says: [{ text: 'the slowest of the mesh', tone: 'strong' }, ...says], data: slow };
+    return { ok: true, says: [{ text: 'slowest agents', tone: 'strong' }, ...says], data: slow };
   }
 
   async #stuck(target: string | null): Promise<DeskAnswer> {
@@ -151,12 +163,12 @@ export class Sentences {
     const all = await this.#mesh.inHand(200);
     const inHand = all.filter(({ agent }) => agents === null || agents.has(agent)).slice(0, 10);
     if (inHand.length === 0)
-      return { ok: true, says: [{ text: `nobody${meant === null ? '' : ` in ${meant}`} is at anything right now` }], data: [] };
+      return { ok: true, says: [{ text: `no agent${meant === null ? '' : ` in ${meant}`} is busy right now` }], data: [] };
     this.#agents = inHand.map(({ agent }) => agent);
     const causes = await Promise.all(inHand.map((each) => this.#causeOf(each, all)));
     const says = inHand.flatMap(({ agent, text, waitingOn, sinceMs }, i): Line[] => [
       { text: `agent ${agent} (class ${this.#mesh.classOf(agent)})`, tone: 'strong' },
-      { text: `  task "${text}", waiting on ${waitingOn}, since ${formatDuration(sinceMs)}` },
+      { text: `  task "${text}", waiting on ${waitingOn} for ${formatDuration(sinceMs)}` },
       { text: `  cause: ${causes[i]!}` },
     ]);
     const jobs = inHand.flatMap(({ operation }) => (operation.startsWith('job/') ? [Number(operation.slice(4))] : []));
@@ -164,7 +176,7 @@ export class Sentences {
     this.offer(offer);
     return {
       ok: true,
-      says: [...says, { text: `Shall I ${offer.says}?` }],
+      says: [...says, { text: `to ${offer.says}, run: ${DO_IT}` }],
       data: inHand.map((each, i) => ({ ...each, cause: causes[i] })),
     };
   }
@@ -173,11 +185,13 @@ export class Sentences {
   async #causeOf({ agent, waitingOn }: InHand, all: readonly InHand[]): Promise<string> {
     const alike = all.filter((each) => each.waitingOn === waitingOn).length - 1;
     if (!waitingOn.startsWith('its '))
-      return alike > 0 ? `${waitingOn}, for which ${many(alike, 'other')} wait too` : `${waitingOn}: nobody else waits for it`;
+      return alike > 0
+        ? `${waitingOn} (${many(alike, 'other')} also waiting for it)`
+        : `${waitingOn} (no other agent is waiting for it)`;
     const row = await this.#mesh.agent(agent);
     if (row !== null && row.wakeLateMs > BUSY_MS)
-      return `its host is busy: what should begin there begins ${formatDuration(row.wakeLateMs)} late`;
-    return `${waitingOn} has not come back${row === null ? '' : `; to be ready usually takes it ${formatDuration(row.serviceMs)}`}`;
+      return `its host is overloaded: timers fire ${formatDuration(row.wakeLateMs)} late`;
+    return `${waitingOn} has not finished${row === null ? '' : `; it normally takes ${formatDuration(row.serviceMs)}`}`;
   }
 
   /** Ended where they are, and given to the best of the others. */
@@ -196,7 +210,11 @@ export class Sentences {
           says.push(...(await this.#do({ verb: 'delegate', text: job.text, capability: job.capability })).says);
           // oxlint-enable no-await-in-loop
         }
-        return { ok: says.length > 0, says: says.length > 0 ? says : [{ text: 'they are over' }], next: 'skein mesh jobs' };
+        return {
+          ok: says.length > 0,
+          says: says.length > 0 ? says : [{ text: 'those jobs have already ended' }],
+          next: 'skein mesh jobs',
+        };
       },
     };
   }
@@ -229,7 +247,7 @@ export class Sentences {
     this.offer(offer);
     return {
       ok: true,
-      says: [{ text: offer.says }, { text: 'say "do it" and I will', tone: 'dim' }],
+      says: [{ text: offer.says }, { text: 'reply "do it" to confirm', tone: 'dim' }],
       next: DO_IT,
     };
   }

@@ -4,31 +4,39 @@ import { blocksOf, Router } from './core/index.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
 import { type ModelCall, type ModelTally, serveModels } from './io/index.ts';
 
+/** Options of `openModels`. */
 export interface ModelsOptions {
-  /** Their addresses, with or without `/v1`. */
+  /** Base URLs of OpenAI-compatible model servers, with or without `/v1`. */
   readonly servers: readonly URL[];
+  /** Port to listen on; 0 picks a free one. */
   readonly port: number;
-  /** 127.0.0.1 unless others are to reach it too. */
+  /** Interface to listen on. Use `127.0.0.1` unless other machines need access: the proxy does not authenticate callers. */
   readonly host: string;
-  /** Requests that one server has at once. */
+  /** Maximum concurrent requests per server; further requests are queued. */
   readonly atOnce: number;
-  /** Each server is asked so often how it is, and has so long to answer: 5,000. */
+  /** Interval and timeout of health checks, in milliseconds. Default: 5,000. */
   readonly lookMs?: number;
 }
 
+/** The state and counters of one model server. */
 export interface ModelServer extends inference.ServerPicture, Readonly<ModelTally> {
+  /** Its host and port. */
   readonly server: string;
 }
 
+/** A running proxy, from `openModels`. */
 export interface ModelServers {
+  /** The proxy's URL, without `/v1`. */
   readonly address: string;
-  /** Requests that wait for a server. */
+  /** Number of queued requests. */
   waiting(): number;
-  /** Requests that no server had. */
+  /** Number of requests rejected without being served by a model server. */
   refused(): number;
+  /** The current state of each server. */
   servers(): readonly ModelServer[];
-  /** Takes nothing new; ends when all that it has is answered. */
+  /** Stops accepting requests, and resolves when the accepted ones have finished. */
   drain(): Promise<void>;
+  /** Stops the proxy and aborts requests in progress. */
   close(): Promise<void>;
 }
 
@@ -37,7 +45,14 @@ const CACHE_BLOCKS = 32_768;
 const LOOK_MS = 5_000; // three such silences, and a server is given up
 const WAITING_MAX = 1_024; // more than all agents of one machine
 
-/** Rejects with words for a person where the port cannot be had. */
+/**
+ * Starts an HTTP proxy that sends each request to the model server with the lowest predicted time to first token.
+ * @throws If it cannot listen on the address.
+ * @example
+ * const proxy = await openModels({ servers: [new URL('http://gpu1:8000')], host: '127.0.0.1', port: 0, atOnce: 32 });
+ * console.log(`${proxy.address}/v1`);
+ * await proxy.close();
+ */
 export async function openModels(options: ModelsOptions): Promise<ModelServers> {
   const { atOnce, port, host, lookMs = LOOK_MS } = options;
   const servers = options.servers.map(withoutVersion);

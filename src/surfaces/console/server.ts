@@ -25,7 +25,8 @@ const LIST_MS = 5000; // the file of each run is read for it
 const BODY_MAX = 64 * 1024;
 const HEALS = new Set(['heal', 'freeze']);
 const STOPS = new Set(['halt', 'reduce']);
-const PAGE = new URL('./page/', import.meta.url);
+/** The page imports one file from outside its folder: the duration formatter. */
+const SOURCE_ROOT = new URL('../../', import.meta.url);
 const EXTENSION = import.meta.url.endsWith('.ts') ? 'ts' : 'js';
 const CLASSES = ['A edge', 'B serverless', 'C persistent', 'D GPU', 'E local', 'F people'];
 const TYPES = { js: 'text/javascript', css: 'text/css', html: 'text/html; charset=utf-8', json: 'application/json' } as const;
@@ -164,7 +165,7 @@ class ConsoleServer implements Console {
     if (verb === 'say') return answerOf(await callMesh(place, { verb, text: word, tightens: true }));
     if (HEALS.has(verb)) return answerOf(await callMesh(place, { verb, target: word, plan }));
     if (!STOPS.has(verb) || !/^(all|run\/\d+)$/.test(word))
-      return { ok: false, says: [`the console cannot ${verb}`], next: 'skein help' };
+      return { ok: false, says: [`the console does not support "${verb}"`], next: 'skein help' };
     const document = parsed(await this.#calls.start([verb, '--reason=by the console', '--', word], () => {}).document) as {
       readonly id?: string;
       readonly level?: string;
@@ -178,13 +179,13 @@ class ConsoleServer implements Console {
       level = verb,
       everybody = false,
       acknowledgedMs = 0,
-      what = 'it ended without a word',
+      what = 'the command exited without output',
       next = '',
     } = document ?? {};
     if (id === undefined) return { ok: false, says: [what], next };
     const heard = everybody
-      ? `everybody confirmed it within ${Math.round(acknowledgedMs)} ms`
-      : 'not everybody has confirmed it: look with skein halt --list';
+      ? `acknowledged by every process within ${Math.round(acknowledgedMs)} ms`
+      : 'not yet acknowledged by every process; see: skein halt --list';
     return { ok: true, says: [`${word} is ${level}: ${heard}`], next: `skein resume ${id}` };
   }
 }
@@ -204,9 +205,10 @@ async function fileOf(path: string): Promise<Served | null> {
   if (path === '/') return { type: 'html', text: PAGE_TEXT };
   if (path === '/console.css') return { type: 'css', text: CONSOLE_STYLE };
   if (path === '/library') return { type: 'js', text: await readFile(fileURLToPath(import.meta.resolve(LIBRARY)), 'utf8') };
-  const name = /^\/page\/([a-z]+)\.(?:ts|js)$/.exec(path)?.[1];
+  const name = /^\/(page\/[a-z]+|kernel\/duration)\.(?:ts|js)$/.exec(path)?.[1];
   if (name === undefined) return null;
-  const text = await readFile(new URL(`${name}.${EXTENSION}`, PAGE), 'utf8').catch(() => null);
+  const file = new URL(`${name}.${EXTENSION}`, name.startsWith('page/') ? import.meta.url : SOURCE_ROOT);
+  const text = await readFile(file, 'utf8').catch(() => null);
   if (text === null) return null;
   return { type: 'js', text: EXTENSION === 'ts' ? stripTypeScriptTypes(text) : text };
 }
@@ -221,7 +223,7 @@ async function bodyOf(request: IncomingMessage): Promise<string> {
   let text = '';
   for await (const part of request.setEncoding('utf8')) {
     text += String(part);
-    if (text.length > BODY_MAX) throw new Error('a request of the console is short');
+    if (text.length > BODY_MAX) throw new Error(`the request body exceeds ${BODY_MAX} characters`);
   }
   return text;
 }

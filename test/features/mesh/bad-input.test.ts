@@ -49,7 +49,7 @@ it('a T that nobody can be ready for is called too soon, with the time that is n
   });
   expect(results[0]).toMatchObject({
     status: 'PARTIAL',
-    recommendation: expect.stringMatching(/T was too soon: they need \d+ ms/),
+    recommendation: expect.stringMatching(/the target time was too soon: the agents need \d+ ms/),
   });
 });
 

@@ -61,7 +61,7 @@ test('priority-first goes class by class, and says so in a terminal', async ({ a
   const classes = called().map((agent) => mesh.classOf(agent));
   expect([...new Set(classes)]).toEqual(['D', 'C', 'B', 'A', 'E']);
   expect(classes).toEqual(classes.toSorted((a, b) => 'DCBAE'.indexOf(a) - 'DCBAE'.indexOf(b)));
-  expect(out).toMatch(/^1,680 of 1,680 did it.*\n  class D +120 of 120 +99 % wanted/);
+  expect(out).toMatch(/^1,680 of 1,680 completed it.*\n  class D +120 of 120 +quorum 99 %/);
   expect(code).toBe(0);
 });
 
@@ -79,7 +79,7 @@ test('a sector that stands still ends a wave, is noted by priority-first, and is
   const before = mesh.context;
   const { code, out } = await say('broadcast', 'the first', '--strategy', 'wave');
   expect(out).toMatch(
-    /^  coordinators +5 of 6 +98 % wanted.*\nFAILED_AT_SECTOR: .*\nno word from sector 4\nit stopped after coordinators: nobody else was told\n/,
+    /^  coordinators +5 of 6 +quorum 98 %.*\nFAILED_AT_SECTOR: .*\nno response from sector 4\nstopped after phase coordinators: nothing was sent to the remaining agents\n/,
   );
   expect(code).toBe(1);
   // Five had heard it, and it is taken back.
@@ -108,9 +108,11 @@ test('what makes no sense is refused with what to do instead', async () => {
     return `${code} ${out}${err}`;
   };
   expect(await refused('broadcast', 'x', '--strategy', 'wve')).toMatch(/^2 .*did you mean wave\?/);
-  expect(await refused('broadcast', 'x', '--strategy', 'wave', '--at', '+30s')).toMatch(/^1 REFUSED: .*leave T out/);
-  expect(await refused('broadcast', 'x', '--strategy', 'wave', '--to', 'class/E')).toMatch(/^1 REFUSED: .*take parallel/);
-  expect(await refused('broadcast', 'x', '--strategy', 'wave', '--to', 'sector/99')).toMatch(/^1 there is no sector\/99/);
+  expect(await refused('broadcast', 'x', '--at', '+30s')).toMatch(/^1 REFUSED: the target time was .* ago/); // the CLI's test clock is in the past
+  const timed = await mesh.broadcast('x', { strategy: 'wave', at: Date.now() + 30_000 });
+  expect(timed.result).toMatchObject({ status: 'REFUSED', recommendation: expect.stringContaining('omit the target time') });
+  expect(await refused('broadcast', 'x', '--strategy', 'wave', '--to', 'class/E')).toMatch(/^1 REFUSED: .*use parallel/);
+  expect(await refused('broadcast', 'x', '--strategy', 'wave', '--to', 'sector/99')).toMatch(/^1 sector\/99 does not exist/);
   expect(await refused('delegate', 'x', '--strategy', 'pipeline')).toMatch(/^1 .*\n.*--stages/);
-  expect(await refused('delegate', 'x', '--strategy', 'wave', '--stages', 'api')).toMatch(/^2 .*not of wave/);
+  expect(await refused('delegate', 'x', '--strategy', 'wave', '--stages', 'api')).toMatch(/^2 .*strategy, not wave/);
 });

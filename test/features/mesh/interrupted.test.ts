@@ -81,7 +81,7 @@ test('a person is asked who is on call, and nobody where nobody is', async () =>
   expect(await desk.answer(ask)).toMatchObject({ ok: true, next: 'skein mesh answer 3 "yes"' });
   await until(() => existsSync(join(place, 'told')) && readFileSync(join(place, 'told'), 'utf8') === 'ann 3 may we?');
   const { says } = await desk.answer({ verb: 'status' });
-  expect(says.at(-1)!.text).toMatch(/^waits for +ann until .*: may we\? {2}skein mesh answer 3/);
+  expect(says.at(-1)!.text).toMatch(/^waiting for +ann until .*: may we\? {2}skein mesh answer 3/);
   await desk.answer({ verb: 'answer', job: 3, text: 'yes', name: 'ann' });
   expect(await mesh.finished(3)).toMatchObject({ state: 'done', by: 'ann', answer: 'yes' });
 });
@@ -117,7 +117,7 @@ test('a halt stops a sector, or everything; after the resume all of them know wh
   const sector = say('halt', 'sector/1');
   await untilFrozen(['sector/1']);
   const ready = `${await mesh.listen(0)}/readyz`;
-  expect(await (await fetch(ready)).json()).toEqual({ status: 'degraded', reasons: ['sector/1 stands still'] });
+  expect(await (await fetch(ready)).json()).toEqual({ status: 'degraded', reasons: ['sector/1 is frozen'] });
   const thaw = await desk.answer({ verb: 'thaw', target: 'mesh' });
   expect(thaw).toMatchObject({ ok: false, says: [{ text: expect.stringContaining(`by halt/${sector}`) }] });
   const without = await mesh.broadcast('three', BUSY);
@@ -167,8 +167,9 @@ test('programs are held to the limits of a run, and whoever meets one hears whic
     return mesh.finished(job!.job);
   };
   expect(await ended('think', 'analysis')).toMatchObject({ state: 'done', cost: 3e6 });
-  const spent = 'the mesh has 2.00 USD left of 5.00 USD, too little for one more attempt: skein mesh up --max-cost 10 goes on';
+  const spent =
+    'the mesh has 2.00 USD left of 5.00 USD, too little for one more attempt; continue with skein mesh up --max-cost 10';
   expect(await ended('think again', 'analysis')).toMatchObject({ state: 'failed', answer: spent });
-  const forked = / processes, and 30 is the limit for each attempt: skein mesh up --limit each\.processes=60 goes on/;
+  const forked = / processes, and 30 is the limit for each attempt; continue with skein mesh up --limit each\.processes=60/;
   expect(await ended('fork', 'reasoning')).toMatchObject({ state: 'failed', answer: expect.stringMatching(forked) });
 });

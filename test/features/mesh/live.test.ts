@@ -53,7 +53,7 @@ test('agents are told, lost, healed, frozen, and known again from a backup after
   await desk.answer({ verb: 'thaw', target: 'mesh' });
 
   const well = await desk.answer({ verb: 'say', text: 'heal sector 0' });
-  expect(well.says[0]!.text).toContain('nobody of sector/0 is gone');
+  expect(well.says[0]!.text).toContain('nothing to heal in sector/0');
   const offered = await desk.answer({ verb: 'say', text: 'freeze sector 0' });
   expect(offered.next).toContain('do it');
   expect(await desk.answer({ verb: 'say', text: 'do it' })).toMatchObject({ ok: true });
@@ -73,7 +73,7 @@ test('agents are told, lost, healed, frozen, and known again from a backup after
   const file = join(home, 'mesh.backup');
   expect(await desk.answer({ verb: 'backup', text: file })).toMatchObject({ ok: true });
   const page = meshPage((await desk.answer({ verb: 'report' })).data as MeshReport);
-  expect(page).toContain('knew it at the same instant');
+  expect(page).toContain('committed at the same instant');
   expect(page.replaceAll('http://www.w3.org', '')).not.toMatch(/https?:\/\//);
   await mesh.close();
 
@@ -93,7 +93,7 @@ test('agents are told, lost, healed, frozen, and known again from a backup after
   // What happened before it went down is still of today.
   const daily = (await new Desk(again).answer({ verb: 'daily' })).says.map(({ text }) => text).join('\n');
   expect(daily).toMatch(/incidents? in 24 h: AGENT_CRASH/);
-  expect(daily).toMatch(/[3-9]\d\d were lost in 24 h/);
+  expect(daily).toMatch(/[3-9]\d\d lost in 24 h/);
   expect(daily).toMatch(/last backup .+ ago/);
   await again.close();
 });

@@ -56,12 +56,12 @@ test('what cannot be done is answered at once, with what to do instead', () => {
   ]);
   expect(answers.map(({ status }) => status)).toEqual(Array.from({ length: 6 }, () => 'REFUSED'));
   expect(answers.map(({ recommendation }) => recommendation)).toEqual([
-    expect.stringContaining('leave T out'),
-    expect.stringContaining('put it into a calendar'),
-    expect.stringContaining('nobody is invited'),
-    expect.stringContaining('nobody is invited'),
+    expect.stringContaining('omit it to use the earliest'),
+    expect.stringContaining('minutes away; the maximum is 10'),
+    expect.stringContaining('no agent matches'),
+    expect.stringContaining('no agent matches'),
     expect.stringContaining('needs `stages`'),
-    expect.stringContaining('met by no clock'),
+    expect.stringContaining('window must be at least 1 ms'),
   ]);
 });
 
@@ -186,8 +186,8 @@ test('what waited in vain is told what would begin now, also where it is for man
     },
   });
   expect(advice).toEqual([
-    expect.stringContaining('ask at most 1000 agents and say that it is urgent (--to sector/3 --priority 2)'),
-    expect.stringContaining('heal it, or say that it is urgent (--priority 2)'),
+    expect.stringContaining('address at most 1000 agents with a higher priority (--to sector/3 --priority 2)'),
+    expect.stringContaining('run `skein heal`, or raise the priority (--priority 2)'),
   ]);
 });
 
@@ -197,7 +197,7 @@ test('where more than a few cannot, nobody does it, and the result says that and
   const [told] = results([{ strategy: 'pipelined', verb: 'sync' }], { calm: true, plant: { work } });
   const { phases, recommendation } = told!;
   expect(phases).toMatchObject([{ status: 'ABORTED', committed: 0 }]);
-  expect(recommendation).toMatch(/^\d+ of \d+ heard it and cannot: `skein mesh conflicts` says why$/);
+  expect(recommendation).toMatch(/^\d+ of \d+ agents rejected it; see `skein mesh conflicts`$/);
 });
 
 test('a task takes as long as it takes, is done once, and its answer is the result', () => {
@@ -247,7 +247,7 @@ test('whoever dies at a task ends it at once', () => {
     },
     plant: { work: (_, { verb }, into) => void (into.serviceUs += verb === 'act' ? 20_000_000 : 0) },
   });
-  expect(said).toMatchObject({ status: 'PARTIAL', recommendation: expect.stringContaining('look what they had begun') });
+  expect(said).toMatchObject({ status: 'PARTIAL', recommendation: expect.stringContaining('check for partial work') });
   expect(said!.took_ms).toBeLessThan(6_000);
 });
 
@@ -273,7 +273,10 @@ test('who died before T did nothing, and nobody says that it did', () => {
       world.after(14_900, () => world.kill(sector, 60e3));
     },
   });
-  expect(said).toMatchObject({ status: 'PARTIAL', recommendation: '30 gone or deaf meanwhile: heal them, then retry' });
+  expect(said).toMatchObject({
+    status: 'PARTIAL',
+    recommendation: '30 went offline or stopped responding: heal them, then retry',
+  });
 });
 
 test('what nobody can do is refused at once', () => {
@@ -284,7 +287,7 @@ test('what nobody can do is refused at once', () => {
     { strategy: 'pipeline', stages: [[{ capability: 'reasoning' }], needs] },
   ]);
   for (const { status, recommendation, took_ms: took } of answers)
-    expect([status, recommendation.slice(0, 20), took]).toEqual(['REFUSED', 'no agent has flying:', 0]);
+    expect([status, recommendation.split(';')[0], took]).toEqual(['REFUSED', 'no agent has the capability flying', 0]);
 });
 
 test('people are not asked in milliseconds, and who asks them hears how', () => {
@@ -294,7 +297,7 @@ test('people are not asked in milliseconds, and who asks them hears how', () => 
     { strategy: 'pipelined', verb: 'record', where: { agents: [1, person] } },
   ]);
   for (const { status, recommendation } of answers)
-    expect([status, recommendation]).toEqual(['REFUSED', expect.stringContaining('asks who is on call')]);
+    expect([status, recommendation]).toEqual(['REFUSED', expect.stringContaining('are people and cannot join timed operations')]);
 });
 
 test('how early agents are told follows from what being late costs', () => {

@@ -195,7 +195,7 @@ describe('a model server that fails', () => {
     const answer = await ask(models, chat('x'));
     expect([answer.status, await answer.json()]).toEqual([
       503,
-      { error: { message: 'skein models: no model server answers', type: 'server_error' } },
+      { error: { message: 'skein models: no model server is available', type: 'server_error' } },
     ]);
     expect((await fetch(`${models.address}/readyz`)).status).toBe(503);
   });

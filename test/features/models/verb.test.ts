@@ -23,13 +23,13 @@ it('says what is wrong with the addresses of model servers before it listens', a
     await wrong('serve', 'http://127.0.0.1:1', '--at-once', '0'),
     await wrong('serve', 'http://127.0.0.1:1', '--listen', String(port)),
   ]).toEqual([
-    '2 skein models takes serve and the addresses of your model servers, not nothing',
-    '2 it takes the addresses of 1 to 64 model servers',
-    '2 "gpu1:8000" is no address of a model server',
-    '2 an address holds more than host and path',
+    '2 expected "serve" and the URLs of your model servers, got nothing',
+    '2 serve needs the URLs of 1 to 64 model servers',
+    '2 invalid model server URL "gpu1:8000": expected http:// or https://',
+    '2 a model server URL must not contain credentials or a query string',
     '2 --listen here has no port from 0 to 65535',
-    '2 --at-once is a number of requests from 1',
-    `4 port ${port} of 127.0.0.1 is taken: choose another one, or 0 for any`,
+    '2 invalid --at-once "0": expected a positive integer',
+    `4 port ${port} of 127.0.0.1 is in use: choose another port, or 0 for any free port`,
   ]);
   taken.close();
 });

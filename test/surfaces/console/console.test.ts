@@ -51,7 +51,7 @@ describe.skipIf(executable === undefined)('the console in a browser (chromium)',
 
   it('shows the mesh as it changes, and what can be done for a sector', async ({ annotate }) => {
     await annotate('a mesh and a browser');
-    await expect.poll(() => page.textContent('h1')).toBe('60 of 60 agents there');
+    await expect.poll(() => page.textContent('h1')).toBe('60 of 60 agents active');
     await mesh.operate({ action: 'freeze', target: 'sector/0' });
     await expect.poll(() => page.textContent('.notes')).toContain('frozen: sector/0');
     await page.click('.map rect');
@@ -66,7 +66,7 @@ describe.skipIf(executable === undefined)('the console in a browser (chromium)',
     await expect.poll(() => page.textContent('.answer')).toContain('sector 0: ');
     await page.keyboard.type('thaw sector 0'); // in place of the question
     await page.keyboard.press('Enter');
-    await expect.poll(() => page.textContent('.answer')).toContain('takes a terminal');
+    await expect.poll(() => page.textContent('.answer')).toContain('must be confirmed in a terminal');
     expect(await mesh.status()).toMatchObject({ frozen: ['sector/0'] });
   });
 
@@ -84,7 +84,7 @@ describe.skipIf(executable === undefined)('the console in a browser (chromium)',
   it('halts only when the button is held, and leaves the end of the halt to a terminal', async ({ annotate }) => {
     await annotate('a signed order, and a button held for a second');
     await page.click('.halt');
-    expect(await page.textContent('dialog')).toContain('Agents it reaches: 60 of the mesh.');
+    expect(await page.textContent('dialog')).toContain('Affected agents: 60 in the mesh.');
     await page.click('.hold');
     expect(await page.isVisible('dialog .said')).toBe(false);
     await page.hover('.hold');
@@ -107,5 +107,7 @@ describe.skipIf(executable === undefined)('the console in a browser (chromium)',
       send(`${origin}/`, { headers: { host: 'evil.example' } }, ({ statusCode }) => resolve(statusCode)).end();
     });
     expect(status).toBe(421);
+    expect((await fetch(`${origin}/kernel/duration.ts`)).status).toBe(200);
+    expect((await fetch(`${origin}/kernel/index.ts`)).status).toBe(401);
   });
 });

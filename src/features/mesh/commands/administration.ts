@@ -35,12 +35,14 @@ export class AdminCommands {
       await this.#mesh.catchUp(agents);
       return {
         ok: true,
-        says: [{ text: `nobody of ${nameOf(target)} is gone, and no breaker is open`, tone: 'strong' }],
+        says: [
+          { text: `nothing to heal in ${nameOf(target)}: no agent is offline and no circuit breaker is open`, tone: 'strong' },
+        ],
         data: { restarted: 0, left: 0 },
       };
     }
-    const again = reload > 0 ? `, the same with ${many(reload, 'agent')} in quarantine` : '';
-    const would = `heal ${target} would start ${many(lost, 'agent')} anew and tell them again what was said${again}${breakers > 0 ? `, and close ${many(breakers, 'open breaker')}` : ''}; nothing else changes`;
+    const again = reload > 0 ? `, reload ${many(reload, 'quarantined agent')}` : '';
+    const would = `heal ${target} would restart ${many(lost, 'agent')} and replay past broadcasts to them${again}${breakers > 0 ? `, and close ${many(breakers, 'open circuit breaker')}` : ''}; nothing else changes`;
     if (plan) return { ok: true, says: [{ text: would }], data: { target, lost, reload, breakers } };
     const began = performance.now();
     const done = (await this.#mesh.operate({ action: 'heal', target })) as Awaited<ReturnType<LiveMesh['ills']>>;
@@ -63,14 +65,14 @@ export class AdminCommands {
         ? []
         : [
             {
-              text: `${many(done.reload - loading, 'agent')} reloaded, ${many(done.breakers, 'breaker')} reset`,
+              text: `${many(done.reload - loading, 'agent')} reloaded, ${many(done.breakers, 'circuit breaker')} reset`,
               tone: 'dim',
             } as const,
           ]),
       left === 0
         ? { text: `${nameOf(target)} restored in ${formatDuration(tookMs)}`, tone: 'strong' }
         : {
-            text: `${many(gone, 'agent')} still gone and ${count(loading)} in quarantine after ${formatDuration(tookMs)}: they are tried again by themselves`,
+            text: `${many(gone, 'agent')} still offline and ${count(loading)} quarantined after ${formatDuration(tookMs)}; the mesh keeps retrying`,
             tone: 'alarm',
           },
     ];
@@ -83,10 +85,11 @@ export class AdminCommands {
     const { underWay, frozen } = await this.#mesh.status();
     const would =
       verb === 'freeze'
-        ? `freeze ${target}: ${many(agents.length, 'agent')} get no new work; ${many(underWay.length, 'operation')} under way finish, state is kept`
-        : `thaw ${target}: ${many(agents.length, 'agent')} may go on`;
+        ? `freeze ${target}: ${many(agents.length, 'agent')} get no new work; ${many(underWay.length, 'operation')} in progress will finish, and state is kept`
+        : `thaw ${target}: ${many(agents.length, 'agent')} can take new work`;
     const held = verb === 'thaw' ? this.#mesh.heldBy(target) : null;
-    if (held !== null) return refused(`${target} stands still by ${held}, and goes on when that ends`, 'skein halt --list');
+    if (held !== null)
+      return refused(`${target} is stopped by ${held}; end that with: skein resume ${held}`, 'skein halt --list');
     if (plan) return { ok: true, says: [{ text: would }], data: { target, agents: agents.length, underWay, frozen } };
     if (verb === 'thaw' && frozen.length === 0)
       return { ok: true, says: [{ text: 'nothing is frozen', tone: 'dim' }], data: { frozen } };
@@ -98,11 +101,11 @@ export class AdminCommands {
   /** Stops a host thread with all its agents. */
   async #killHost(target: string, plan: boolean): Promise<DeskAnswer> {
     const agents = this.#mesh.agentsOf(target);
-    if (agents.length === 0) return refused(`there is no ${target} in this mesh`, 'skein top');
+    if (agents.length === 0) return refused(`${target} does not exist in this mesh`, 'skein top');
     if (plan)
       return {
         ok: true,
-        says: [{ text: `would end the thread of ${nameOf(target)}, and ${many(agents.length, 'agent')} with it` }],
+        says: [{ text: `would kill the thread of ${nameOf(target)} and its ${many(agents.length, 'agent')}` }],
       };
     const began = performance.now();
     this.#mesh.fail(Number(target.slice('host/'.length)));
@@ -121,12 +124,14 @@ export class AdminCommands {
       ok: left === 0,
       says: [
         {
-          text: `the thread of ${nameOf(target)} ended: ${many(agents.length, 'agent')} gone, noticed after ${formatDuration(noticedMs)}`,
+          text: `killed the thread of ${nameOf(target)}: ${many(agents.length, 'agent')} offline, detected after ${formatDuration(noticedMs)}`,
           tone: 'strong',
         },
         left === 0
-          ? { text: `started anew, all of them back after ${formatDuration(backMs)}${isProgram ? '' : ' with what they knew'}` }
-          : { text: `${many(left, 'agent')} still gone after ${formatDuration(backMs)}`, tone: 'alarm' },
+          ? {
+              text: `thread restarted; all agents were back after ${formatDuration(backMs)}${isProgram ? '' : ' with their state'}`,
+            }
+          : { text: `${many(left, 'agent')} still offline after ${formatDuration(backMs)}`, tone: 'alarm' },
         ...(isProgram ? toldAgainLines(this.#mesh) : []),
       ],
       data: { agents: agents.length, left, noticedMs: Math.round(noticedMs), backMs: Math.round(backMs) },
@@ -140,11 +145,11 @@ export class AdminCommands {
     const agents =
       share === undefined ? all : all.filter((_, i) => Math.floor(((i + 1) * share) / 100) > Math.floor((i * share) / 100));
     if (this.#mesh.agentsOf(target).length === 0) return unknownTarget(target);
-    if (agents.length === 0) return refused(`nobody is alive in ${target}`, 'skein status mesh');
+    if (agents.length === 0) return refused(`no agent is running in ${target}`, 'skein status mesh');
     if (plan)
       return {
         ok: true,
-        says: [{ text: `would end ${many(agents.length, 'agent')} of ${nameOf(target)}, and they would forget what they knew` }],
+        says: [{ text: `would kill ${many(agents.length, 'agent')} of ${nameOf(target)}; they would lose their state` }],
         data: { agents: agents.length },
       };
     const began = performance.now();
@@ -157,12 +162,12 @@ export class AdminCommands {
       noticed = Math.max(noticed, countLost(this.#mesh, agents));
     }
     const tookMs = Math.round(performance.now() - began);
-    this.#mesh.remember(`${many(agents.length, 'agent')} of ${nameOf(target)} gone`);
+    this.#mesh.remember(`${many(agents.length, 'agent')} of ${nameOf(target)} killed`);
     return {
       ok: true,
       says: [
-        { text: `${many(agents.length, 'agent')} of ${nameOf(target)} ended`, tone: 'strong' },
-        { text: `the mesh had noticed ${count(noticed)} of them after ${formatDuration(tookMs)}`, tone: 'dim' },
+        { text: `${many(agents.length, 'agent')} of ${nameOf(target)} killed`, tone: 'strong' },
+        { text: `the mesh detected ${count(noticed)} of them after ${formatDuration(tookMs)}`, tone: 'dim' },
       ],
       data: { killed: agents.length, noticed, tookMs },
       next: `skein heal ${target}`,
@@ -177,7 +182,7 @@ export class AdminCommands {
         ok: true,
         says: [
           {
-            text: `would add ${many(agents, 'agent')} of class ${agentClass} in ${existing ? 'free places of clusters, then in new ones' : many(clusters, 'new cluster')}, in the sectors with the fewest agents`,
+            text: `would add ${many(agents, 'agent')} of class ${agentClass} in ${existing ? 'free slots of existing clusters, then in new clusters' : many(clusters, 'new cluster')}, in the sectors with the fewest agents`,
           },
         ],
         data: { agents, clusters },
@@ -197,15 +202,15 @@ export class AdminCommands {
     const heardMs = performance.now() - began;
     await this.#mesh.catchUp();
     await this.#mesh.measure(MEASURED_TIMES);
-    const clustersText = done.newClusters === 0 ? 'clusters that had room' : many(done.newClusters, 'new cluster');
+    const clustersText = done.newClusters === 0 ? 'existing clusters' : many(done.newClusters, 'new cluster');
     return {
       ok: true,
       says: [
         {
-          text: `agents ${done.firstAgent} to ${done.firstAgent + agents - 1} joined in ${clustersText}, all heard after ${formatDuration(heardMs)}`,
+          text: `agents ${done.firstAgent} to ${done.firstAgent + agents - 1} joined ${clustersText}; all reported in after ${formatDuration(heardMs)}`,
           tone: 'strong',
         },
-        { text: `measured ${MEASURED_TIMES} times each, so that work finds the best of them`, tone: 'dim' },
+        { text: `measured each agent ${MEASURED_TIMES} times, for routing`, tone: 'dim' },
       ],
       data: { ...done, agents, size: this.#mesh.size },
     };
@@ -217,18 +222,18 @@ export class AdminCommands {
     const agentClass = target.replace(/^class\//i, '').toUpperCase();
     const skills = skillsWith(this.#mesh.programs)[CLASSES.indexOf(agentClass as never)]?.map((each) => each.capability);
     if (skills === undefined || capability === '')
-      return refused(`${action} takes a class, A to F, and a capability`, `skein mesh ${action} D inference`);
+      return refused(`${action} needs a class (A to F) and a capability`, `skein mesh ${action} D inference`);
     if (!skills.includes(capability))
       return refused(
-        `class ${agentClass} does no ${capability}: it does ${skills.join(', ')}`,
+        `class ${agentClass} does not have the capability ${capability}; it has ${skills.join(', ')}`,
         `skein mesh ${action} ${agentClass} ${skills[0]}`,
       );
     const agents = this.#mesh.agentsOf(`class/${agentClass}`).length;
-    const gets = action === 'exclude' ? `no more ${capability}` : `${capability} again`;
+    const gets = action === 'exclude' ? `no more ${capability} work` : `${capability} work again`;
     if (plan)
       return {
         ok: true,
-        says: [{ text: `${many(agents, 'agent')} of class ${agentClass}, and who joins it, would get ${gets}` }],
+        says: [{ text: `${many(agents, 'agent')} of class ${agentClass}, and any that join later, would get ${gets}` }],
         data: { agents },
       };
     const done = await this.#mesh.operate({ action, target: `class/${agentClass}`, capability });
@@ -247,8 +252,13 @@ export class AdminCommands {
     return {
       ok: true,
       says: [
-        { text: `measured everybody ${rounds} times: mean impedance ${formatDuration(status.meanImpedanceMs)}`, tone: 'strong' },
-        ...((done.clusters ?? 0) === 0 ? [] : [{ text: `${many(done.clusters!, 'cluster')} learn again`, tone: 'dim' } as const]),
+        {
+          text: `measured every agent ${rounds} times: mean impedance ${formatDuration(status.meanImpedanceMs)}`,
+          tone: 'strong',
+        },
+        ...((done.clusters ?? 0) === 0
+          ? []
+          : [{ text: `estimates unfrozen for ${many(done.clusters!, 'cluster')}`, tone: 'dim' } as const]),
       ],
       data: { ...done, rounds, meanImpedanceMs: status.meanImpedanceMs },
     };
@@ -258,7 +268,7 @@ export class AdminCommands {
     const done = await this.#mesh.backup(file);
     const says = [
       {
-        text: `${many(done.agents, 'agent')} and ${many(done.records, 'record')} in ${file}, ${Math.ceil(done.bytes / 1_000)} kB`,
+        text: `backed up ${many(done.agents, 'agent')} and ${many(done.records, 'record')} to ${file} (${Math.ceil(done.bytes / 1_000)} kB)`,
         tone: 'strong',
       },
     ] as const;
@@ -270,8 +280,8 @@ export class AdminCommands {
     const done = (await this.#mesh.operate({ action: 'resolve', target: `conflict/${target}`, note: text })) as {
       readonly conflicts: number;
     };
-    if (done.conflicts === 0) return refused(`no conflict ${target} is open`, 'skein mesh conflicts --open');
-    return { ok: true, says: [{ text: `conflict ${target} is settled: ${text}`, tone: 'strong' }], data: done };
+    if (done.conflicts === 0) return refused(`there is no open conflict with id ${target}`, 'skein mesh conflicts --open');
+    return { ok: true, says: [{ text: `conflict ${target} resolved: ${text}`, tone: 'strong' }], data: done };
   }
 }
 

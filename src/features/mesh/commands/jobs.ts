@@ -15,7 +15,7 @@ export class JobCommands {
 
   startedJobs(told: Begun): DeskAnswer {
     const says = told.jobs.map(({ job, agent }) => ({
-      text: `job ${job}: agent ${agent} (class ${this.#mesh.classOf(agent!)}) is at it`,
+      text: `job ${job}: running on agent ${agent} (class ${this.#mesh.classOf(agent!)})`,
     }));
     return { ...answerOf(told, says), jobs: told.jobs.map(({ job }) => job) };
   }
@@ -49,15 +49,15 @@ export class JobCommands {
         tone: 'dim' as const,
       })),
     ];
-    const none = { text: 'no job, and nobody on call', tone: 'dim' } as const;
+    const none = { text: 'no jobs, and no one is on call', tone: 'dim' } as const;
     return { ok: true, says: says.length === 0 ? [none] : says, data: { open, ended, people } };
   }
 
   async show(number: number): Promise<DeskAnswer> {
     const job = await this.#mesh.job(number);
-    if (job === null) return refused(`there is no job ${number}`, 'skein mesh jobs');
+    if (job === null) return refused(`job ${number} does not exist`, 'skein mesh jobs');
     const isOver = job.ended_at !== null;
-    const left = job.agent === null ? '' : `what it left is in ${this.#mesh.directoryOf(number)}`;
+    const left = job.agent === null ? '' : `output directory: ${this.#mesh.directoryOf(number)}`;
     const says: Line[] = [
       ...jobLines([job], Date.now()),
       ...(isOver ? job.answer.split('\n').map((text): Line => ({ text, tone: job.state === 'done' ? 'strong' : 'plain' })) : []),
@@ -76,7 +76,7 @@ export class JobCommands {
     if (done.refused !== undefined) return refused(done.refused, 'skein mesh jobs');
     return {
       ok: true,
-      says: [{ text: `job ${job} ${verb === 'cancel' ? 'is taken back' : 'is answered'}`, tone: 'strong' }],
+      says: [{ text: `job ${job} ${verb === 'cancel' ? 'cancelled' : 'answered'}`, tone: 'strong' }],
       data: done,
     };
   }
@@ -93,7 +93,7 @@ export class JobCommands {
     const when = person.isOnCall ? 'on call now' : `on call from ${timeText(person.next ?? 0)}`;
     const says: Line[] = [{ text: `${name} is ${when}, for ${capabilities.join(', ')}`, tone: 'strong' }];
     if (consents.length > 0)
-      says.push({ text: `and has said yes to ${consents.join(', ')} without being asked`, tone: 'conflict' });
+      says.push({ text: `requests for ${consents.join(', ')} are approved automatically`, tone: 'conflict' });
     return { ok: true, says, data: person, next: `skein delegate "may we deploy?" --capability ${capabilities[0]}` };
   }
 }

@@ -23,21 +23,21 @@ export class MessagingCommands {
 
   async broadcast(request: DeskRequest): Promise<DeskAnswer> {
     if (request.text === undefined || request.text === '')
-      return refused('a broadcast says something', "skein broadcast 'market closed early today'");
+      return refused('broadcast needs a message', "skein broadcast 'market closed early today'");
     const where = this.#whereOf(request.target);
     if (where === null) return unknownTarget(request.target!);
     // Broadcasts are ordered, so this one would have to wait for the earlier one's target time.
     const first = (await this.#mesh.status()).underWay.find(({ operation }) => operation.startsWith('sync-'));
     if (where === undefined && first !== undefined && first.target > Date.now() + WAITED_MS)
-      return refused(`all are told something at ${timeText(first.target)}: this can be said after it`, 'skein top');
+      return refused(`another broadcast is scheduled for ${timeText(first.target)}; send this one after it`, 'skein top');
     const told = await this.#mesh.broadcast(request.text, optionsOf(request, where));
     const { strategy } = request;
     const isOrdered = strategy === 'wave' || strategy === 'priority-first';
-    const says = isOrdered ? cascadeLines(told.result, 'knew it', strategy) : arrivalLines(told);
+    const says = isOrdered ? cascadeLines(told.result, 'received it', strategy) : arrivalLines(told);
     const isSaid = where === undefined && !(isOrdered && stoppedAfter(told.result, strategy) !== null);
     const answer = this.#reply(told, [...says, ...(isSaid ? behindLines(this.#mesh.behind) : [])], request);
     if (where === undefined || told.result.status !== 'PARTIAL') return answer;
-    const never = 'whoever missed it does not hear it later, because it was not for all: say it again when they are back';
+    const never = 'targeted broadcasts are not redelivered: send it again when the missing agents are back';
     return { ...answer, says: [...answer.says, { text: never }] };
   }
 
@@ -54,7 +54,7 @@ export class MessagingCommands {
     const answer = answerOf(told, says);
     const phase = isCascade(strategy) ? stoppedAfter(told.result, strategy) : null;
     if (phase === null) return answer;
-    const stopped = { text: `it stopped after ${phase}: nobody else was told` };
+    const stopped = { text: `stopped after phase ${phase}: nothing was sent to the remaining agents` };
     if (told.result.status !== 'FAILED_AT_SECTOR') return { ...answer, says: [...answer.says, stopped] };
     const sectors = (agents: Iterable<number>): ReadonlySet<number> =>
       new Set(Array.from(agents, (each) => this.#mesh.sectorOf(each)));
@@ -63,14 +63,14 @@ export class MessagingCommands {
     const named = silent.slice(0, SHOWN).join(', ') + (silent.length > SHOWN ? ` and ${silent.length - SHOWN} more` : '');
     return {
       ...answer,
-      says: [...answer.says, { text: `no word from sector ${named}` }, stopped],
+      says: [...answer.says, { text: `no response from sector ${named}` }, stopped],
       next: `skein status sector/${silent[0]}`,
     };
   }
 
   async ask(request: DeskRequest): Promise<DeskAnswer> {
     if (request.text === undefined || request.text === '')
-      return refused('a question is in words', "skein ask 'what is your context hash?'");
+      return refused('ask needs a question', "skein ask 'what is your context hash?'");
     const where = this.#whereOf(request.target);
     if (where === null) return unknownTarget(request.target!);
     const hasProgram = this.#mesh.programs.includes(request.capability ?? '');
@@ -88,7 +88,9 @@ export class MessagingCommands {
       ...answers
         .toSorted((a, b) => b.count - a.count)
         .slice(0, 10)
-        .map((each) => ({ text: `  ${many(each.count, 'agent')}: ${each.answer || '(nothing)'}   as agent ${each.example}` })),
+        .map((each) => ({
+          text: `  ${many(each.count, 'agent')}: ${each.answer || '(empty)'}   (for example agent ${each.example})`,
+        })),
       ...(conflict > 0 ? [{ text: `  ${many(conflict, 'agent')} in conflict`, tone: 'conflict' } as const] : []),
       ...(isCascade(strategy) ? phaseLines(told.result) : []),
     ];
@@ -97,14 +99,14 @@ export class MessagingCommands {
 
   async delegate(request: DeskRequest): Promise<DeskAnswer> {
     if (request.text === undefined || request.text === '')
-      return refused('a task is in words', "skein delegate 'analyse Q3' --capability reasoning");
+      return refused('delegate needs a task', "skein delegate 'analyse Q3' --capability reasoning");
     const where = this.#whereOf(request.target);
     if (where === null) return unknownTarget(request.target!);
     const { text, capability, minutes, strategy, stages } = request;
     if (isCascade(strategy)) {
       if (this.#mesh.programs.includes(capability ?? '')) return rejectStrategyForPrograms(capability!);
       const told = await this.#mesh.everybody(text, optionsOf(request, where));
-      const says = cascadeLines(told.result, this.#hasWork ? 'did it' : 'were ready', strategy);
+      const says = cascadeLines(told.result, this.#hasWork ? 'completed it' : 'were ready', strategy);
       const isIdle = !this.#hasWork && stoppedAfter(told.result, strategy) === null;
       return this.#reply(told, isIdle ? [...says, this.#idleReason] : says, request);
     }
@@ -119,14 +121,14 @@ export class MessagingCommands {
     const says: Line[] = [];
     if (agent !== undefined)
       says.push({
-        text: `agent ${agent} (class ${this.#mesh.classOf(agent)}) took it after ${formatDuration(told.result.took_ms)}`,
+        text: `agent ${agent} (class ${this.#mesh.classOf(agent)}) took the task after ${formatDuration(told.result.took_ms)}`,
       });
     const hasWork = this.#hasWork;
     if (told.result.status === 'SUCCESS' && hasWork)
-      says.push({ text: answer?.answer || 'done, without a word', tone: 'strong' });
+      says.push({ text: answer?.answer || 'done, with no output', tone: 'strong' });
     if (told.result.status === 'SUCCESS' && !hasWork)
       says.push({
-        text: `and did nothing: no program stands behind ${capability ?? 'any capability'} in this mesh`,
+        text: `no work was done: this mesh has no program for ${capability ?? 'any capability'}`,
         tone: 'conflict',
       });
     const next =
@@ -138,16 +140,19 @@ export class MessagingCommands {
 
   async #pipeline(text: string, stages: readonly string[], options: WorkOptions): Promise<DeskAnswer> {
     if (stages.length === 0)
-      return refused('a pipeline has stages: what each has to be able to do', 'skein delegate "..." --stages database,reasoning');
+      return refused(
+        'a pipeline needs --stages with one capability per stage',
+        'skein delegate "..." --stages database,reasoning',
+      );
     if (options.at !== undefined || options.capability !== undefined)
       return refused(
-        'the stages name who does it, and each has a T of its own: leave --capability and --at out',
+        '--stages cannot be combined with --capability or --at: each stage has its own capability and target time',
         'skein help delegate',
       );
     const missing = stages.filter((each) => !this.#mesh.programs.includes(each));
     if (!this.#hasWork && missing.length > 0 && missing.length < stages.length)
       return refused(
-        `no program stands behind ${missing.join(' and ')}`,
+        `this mesh has no program for ${missing.join(' and ')}`,
         `skein mesh up --agent '${missing[0]}=./work.sh {task}'`,
       );
     const told = await this.#mesh.delegate(text, { ...options, stages });
@@ -160,7 +165,7 @@ export class MessagingCommands {
       return { text: `${stage + 1}  ${stages[stage]}: ${who}`, tone: agent === undefined ? 'conflict' : 'dim' };
     });
     if (status === 'SUCCESS')
-      says.push(this.#hasWork ? { text: answers[0]?.answer || 'done, without a word', tone: 'strong' } : this.#idleReason);
+      says.push(this.#hasWork ? { text: answers[0]?.answer || 'done, with no output', tone: 'strong' } : this.#idleReason);
     return answerOf(told, says);
   }
 
@@ -171,14 +176,15 @@ export class MessagingCommands {
 
   /** Explains why no work was done. */
   get #idleReason(): Line {
-    const why = this.#mesh.work === 'pace' ? 'its agents only wait (--work pace)' : 'this mesh was started without --work';
-    return { text: `and did nothing: ${why}`, tone: 'conflict' };
+    const why =
+      this.#mesh.work === 'pace' ? 'agents only simulate a delay (--work pace)' : 'this mesh was started without --work';
+    return { text: `no work was done: ${why}`, tone: 'conflict' };
   }
 }
 
 /** A strategy would start thousands of programs, one per agent. */
 function rejectStrategyForPrograms(capability: string): DeskAnswer {
-  const why = `${capability} is done by programs, which are not started for all agents at once: say how many, without a strategy`;
+  const why = `${capability} runs an external program, which cannot be started for every agent: use --sample instead of --strategy`;
   return refused(why, `skein ask "..." --capability ${capability} --sample 3`);
 }
 

@@ -9,12 +9,15 @@ export function answerOf({ result, picture }: Told, says: readonly Line[]): Desk
   const ok = status === 'SUCCESS' || status === 'COMPLETE';
   const more: Line[] = ok ? [] : [{ text: `${status}${recommendation === '' ? '' : `: ${recommendation}`}`, tone: 'alarm' }];
   // The operation succeeded although some agents were missing.
-  if (ok && recommendation !== '') more.push({ text: `noted: ${recommendation}`, tone: 'conflict' });
+  if (ok && recommendation !== '') more.push({ text: `note: ${recommendation}`, tone: 'conflict' });
   return { ok, says: status === 'REFUSED' ? more : [...says, ...more], data: { result, picture } };
 }
 
 export function unknownTarget(target: string): DeskAnswer {
-  return refused(`there is no ${target} in this mesh: mesh, sector/N, cluster/N, agent/N or class/A to F`, 'skein status mesh');
+  return refused(
+    `${target} does not exist in this mesh; targets are mesh, sector/N, cluster/N, agent/N and class/A to class/F`,
+    'skein status mesh',
+  );
 }
 
 export function countLost(live: LiveMesh, agents: Uint32Array): number {

@@ -69,7 +69,7 @@ export class StatusCommands {
   async sector(target: string): Promise<DeskAnswer> {
     const number = Number(/^sector\/(\d+)$/.exec(target)?.[1] ?? NaN);
     const sector = Number.isNaN(number) ? null : await this.#mesh.sector(number);
-    if (sector === null) return refused(`there is no ${target} in this mesh`, 'skein status mesh');
+    if (sector === null) return refused(`${target} does not exist in this mesh`, 'skein status mesh');
     const { members, meanImpedanceMs, quarantined, breaker, slowest } = sector;
     const lost = countLost(this.#mesh, this.#mesh.agentsOf(target));
     const active = members - lost - quarantined;
@@ -87,30 +87,32 @@ export class StatusCommands {
         ? []
         : [
             {
-              text: `mean impedance ${formatDuration(meanImpedanceMs)}, the mesh has ${formatDuration(usual)}`,
+              text: `mean impedance (time to be ready) ${formatDuration(meanImpedanceMs)}; mesh average ${formatDuration(usual)}`,
               tone: 'dim',
             } as const,
           ]),
       ...(isFrozen ? [{ text: 'frozen: no new work until it is thawed', tone: 'strong' } as const] : []),
-      ...(quarantined > 0 ? [{ text: `${many(quarantined, 'agent')} in quarantine`, tone: 'conflict' } as const] : []),
-      ...(breaker !== 'closed' ? [{ text: `its breaker is ${breaker}`, tone: 'alarm' } as const] : []),
+      ...(quarantined > 0 ? [{ text: `${many(quarantined, 'agent')} quarantined`, tone: 'conflict' } as const] : []),
+      ...(breaker !== 'closed' ? [{ text: `circuit breaker: ${breaker}`, tone: 'alarm' } as const] : []),
       ...open
         .slice(0, SHOWN)
-        .map(({ cluster, breaker: state }) => ({ text: `cluster ${cluster}: breaker ${state}`, tone: 'alarm' }) as const),
+        .map(({ cluster, breaker: state }) => ({ text: `cluster ${cluster}: circuit breaker ${state}`, tone: 'alarm' }) as const),
       ...sector.urgent.slice(0, SHOWN).map(urgentLine),
       ...trendLines((await this.#mesh.history(number, TREND_MINUTES)) ?? [], Date.now(), active / members),
     ];
     let next = '';
     if (lost > 0 || open.length > 0) {
-      says.push({ text: `${many(lost, 'agent')} not there: healing would bring them back` });
+      says.push({ text: `${many(lost, 'agent')} offline; heal restarts agents and closes circuit breakers` });
       this.#sentences.offer({ says: `heal ${target}`, act: () => this.#admin.heal(target, false) });
       next = `skein heal ${target}`;
     } else if (slow.length > 0) {
       const named = slow.slice(0, SHOWN).map(({ agent, impedanceMs }) => `agent ${agent} (${formatDuration(impedanceMs)})`);
-      says.push({ text: `slow: ${named.join(', ')}. Shall I route around ${slow.length === 1 ? 'it' : 'them'}?` });
+      says.push({
+        text: `slow: ${named.join(', ')}. To route around ${slow.length === 1 ? 'it' : 'them'}, run: skein mesh "do it"`,
+      });
       this.#sentences.offer(this.#sentences.routeAround(slow.map(({ agent }) => agent)));
     } else if (isFrozen) next = `skein mesh thaw ${target}`;
-    else says.push({ text: 'nothing stands out', tone: 'dim' });
+    else says.push({ text: 'no problems found', tone: 'dim' });
     return { ok: true, says, data: sector, next };
   }
 
@@ -118,15 +120,20 @@ export class StatusCommands {
     const [first] = this.#mesh.agentsOf(target);
     const of = first === undefined ? null : await this.#mesh.agent(first);
     const found = (await this.#mesh.sector(of?.sector ?? -1))?.clusters.find(({ cluster }) => cluster === of?.cluster);
-    if (of === null || found === undefined) return refused(`there is no ${target} in this mesh`, 'skein status mesh');
+    if (of === null || found === undefined) return refused(`${target} does not exist in this mesh`, 'skein status mesh');
     this.#sentences.about(target);
     const { cluster, active, members, lead, p95Ms, breaker, isFrozen } = found;
     const says: Line[] = [
       { text: `cluster ${cluster} of sector ${of.sector}: ${active} of ${many(members, 'agent')} active`, tone: 'strong' },
-      { text: `led by agent ${lead}; 95 % are ready within ${formatDuration(p95Ms)}`, tone: 'dim' },
-      { text: `its breaker is ${breaker}`, tone: breaker === 'closed' ? 'dim' : 'alarm' },
+      { text: `lead: agent ${lead}; p95 time to be ready: ${formatDuration(p95Ms)}`, tone: 'dim' },
+      { text: `circuit breaker: ${breaker}`, tone: breaker === 'closed' ? 'dim' : 'alarm' },
       ...(isFrozen
-        ? [{ text: `moved as one: its weights are frozen until skein mesh calibrate ${target}`, tone: 'conflict' } as const]
+        ? [
+            {
+              text: `all its agents changed speed together, so its estimates are frozen until you run: skein mesh calibrate ${target}`,
+              tone: 'conflict',
+            } as const,
+          ]
         : []),
     ];
     return { ok: true, says, data: found };
@@ -134,7 +141,7 @@ export class StatusCommands {
 
   async agent(target: string): Promise<DeskAnswer> {
     const agent = await this.#mesh.agent(Number(target.slice('agent/'.length)));
-    if (agent === null) return refused(`there is no ${target} in this mesh`, 'skein status mesh');
+    if (agent === null) return refused(`${target} does not exist in this mesh`, 'skein status mesh');
     this.#sentences.about(target);
     return { ok: true, says: agentLines(agent), data: agent };
   }
@@ -202,10 +209,13 @@ export class StatusCommands {
   async conflicts({ target = 'mesh', type, hours, open, before, count: limit = 50 }: DeskRequest): Promise<DeskAnswer> {
     const agent = /^agent\/(\d+)$/.exec(target)?.[1];
     if (agent === undefined && target !== 'mesh')
-      return refused('conflicts are those of all, or of one agent', 'skein mesh conflicts agent/812');
+      return refused(
+        `cannot list conflicts of ${target}: pass an agent, or no target for all conflicts`,
+        'skein mesh conflicts agent/812',
+      );
     const known = CONFLICT_TYPES.find((each) => each === type?.toUpperCase().replaceAll('-', '_'));
     if (type !== undefined && known === undefined)
-      return refused(`"${type}" is no type of conflict: ${CONFLICT_TYPES.join(', ')}`, 'skein mesh conflicts');
+      return refused(`unknown conflict type "${type}"; use one of ${CONFLICT_TYPES.join(', ')}`, 'skein mesh conflicts');
     const page = await this.#mesh.conflicts({
       limit,
       ...(agent === undefined ? {} : { agent: Number(agent) }),
@@ -235,7 +245,7 @@ export class StatusCommands {
       { text: `daily check of ${many(status.agents, 'agent')}, mode ${status.mode}`, tone: 'strong' },
       check(
         status.openSectors.length + status.openClusters + isolated === 0,
-        `${many(status.openSectors.length, 'sector')} and ${many(status.openClusters, 'cluster')} behind an open breaker, opened ${isolated} times in 24 h`,
+        `${many(status.openSectors.length, 'sector')} and ${many(status.openClusters, 'cluster')} with an open circuit breaker; breakers opened ${isolated} times in 24 h`,
       ),
       check(
         day.length === 0,
@@ -243,10 +253,10 @@ export class StatusCommands {
       ),
       check(
         status.offline + status.quarantined === 0,
-        `${many(status.offline, 'agent')} gone, ${count(status.quarantined)} in quarantine; ${count(lost)} were lost in 24 h`,
+        `${many(status.offline, 'agent')} offline, ${count(status.quarantined)} quarantined; ${count(lost)} lost in 24 h`,
       ),
-      check(status.anomalies === 0, `${many(status.anomalies, 'agent')} slower than twice its usual self`),
-      check(status.unstable === 0, `${many(status.unstable, 'agent')} that nobody can predict`),
+      check(status.anomalies === 0, `${many(status.anomalies, 'agent')} with more than twice the normal latency`),
+      check(status.unstable === 0, `${many(status.unstable, 'agent')} with unpredictable latency`),
       await this.#drift(),
       check(
         status.escalated === null,
@@ -255,10 +265,10 @@ export class StatusCommands {
       ...escalatedLines(status, Date.now()),
       ...kpis.rows
         .filter(({ name }) => /predictions|active|outage|people/.test(name))
-        .map(({ name, value, target, met }) => {
+        .map(({ name, label = name, value, target, met }) => {
           // Calibration restarts with the process; the other figures are stored.
-          const since = name.startsWith('predictions') && met !== null ? ' since the start' : '';
-          return check(met !== false, `${name}: ${value}${since}${met === false ? `, wanted ${target}` : ''}`);
+          const since = name.startsWith('predictions') && met !== null ? ' since start-up' : '';
+          return check(met !== false, `${label}: ${value}${since}${met === false ? `, target ${target}` : ''}`);
         }),
       check(
         backup !== null && now - backup < DAY_MS,
@@ -281,11 +291,11 @@ export class StatusCommands {
         [worst, grown] = [`sector ${sector}: ${formatDuration(first.impedanceMs)} to ${formatDuration(last.impedanceMs)}`, times];
     }
     const upMs = Date.now() - this.#mesh.startedAt;
-    const since = upMs < DAY_MS ? `since the start ${formatDuration(upMs)} ago` : 'in 24 h';
-    return check(worst === '', worst === '' ? `no sector got slower ${since}` : `slower ${since}, most of all ${worst}`);
+    const since = upMs < DAY_MS ? `since start-up ${formatDuration(upMs)} ago` : 'in 24 h';
+    return check(worst === '', worst === '' ? `no sector got slower ${since}` : `latency rose ${since}, most in ${worst}`);
   }
 }
 
 function check(good: boolean, text: string): Line {
-  return good ? { text: `ok    ${text}`, tone: 'dim' } : { text: `look  ${text}`, tone: 'strong' };
+  return good ? { text: `ok    ${text}`, tone: 'dim' } : { text: `warn  ${text}`, tone: 'strong' };
 }

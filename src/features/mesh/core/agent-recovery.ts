@@ -58,7 +58,7 @@ export class AgentRecovery {
     this.#reportBreakers(now, out);
     for (const [sector, agents] of gone)
       if (agents >= Math.max(GONE_MIN, GONE_SHARE * this.#agentsIn(`sector/${sector}`))) {
-        const done = 'gone at once: their hosts start them anew';
+        const done = 'went offline together; their hosts are restarting them';
         this.#region.reportIncident(
           { failure: 'AGENT_CRASH', where: `sector/${sector}`, agents, done, escalated: false },
           now,
@@ -69,7 +69,7 @@ export class AgentRecovery {
     const spread = recovery.spreading(now);
     if (spread !== null) {
       this.#region.breakers.trip('sector', spread.sector, now);
-      const done = `sector isolated: failures in 5 s went ${spread.failures.join(', ')}`;
+      const done = `sector isolated: failures per 5 s rose (${spread.failures.join(', ')})`;
       const [where, agents] = [`sector/${spread.sector}`, spread.failures.at(-1)!];
       this.#region.reportIncident({ failure: 'CASCADE_FAILURE', where, agents, done, isolates: true }, now, out);
     }
@@ -87,7 +87,7 @@ export class AgentRecovery {
           failure: 'AGENT_CRASH',
           where: `agent/${escalate[0]}`,
           agents: escalate.length,
-          done: 'the replacement failed too: tried less often',
+          done: 'the restart failed again; retrying with backoff',
         },
         now,
         out,
@@ -137,13 +137,13 @@ export class AgentRecovery {
     const failure = 'IMPEDANCE_SPIKE';
     if (spiking.length > SPIKES_AT_ONCE) {
       const agents = spiking.reduce((sum, [, count]) => sum + count, 0);
-      const done = `${spiking.length} clusters are slow at once: the machines are busy, nobody is isolated`;
+      const done = `${spiking.length} clusters slowed down together: the machine is busy, so none was isolated`;
       if (!wasBusy) this.#region.reportIncident({ failure, where: 'mesh', agents, done, escalated: false, times: 1 }, now, out);
     } else
       for (const [cluster, agents] of fresh)
         if (isCalm(cluster))
           this.#region.reportIncident(
-            { failure, where: `cluster/${cluster}`, agents, done: 'routed around: several of one cluster' },
+            { failure, where: `cluster/${cluster}`, agents, done: 'several agents of the cluster are slow; routing around them' },
             now,
             out,
           );
@@ -158,7 +158,7 @@ export class AgentRecovery {
     const told = opened.filter(isOwn);
     if (told.length === 0) return;
     const agents = told.reduce((sum, where) => sum + this.#agentsIn(where), 0);
-    const done = `agents beat and answer nothing: no new work for 30 s in ${told.slice(0, 5).join(', ')}${told.length > 5 ? ' and more' : ''}`;
+    const done = `agents send heartbeats but no answers: no new work for 30 s in ${told.slice(0, 5).join(', ')}${told.length > 5 ? ' and more' : ''}`;
     const where = told.length === 1 ? told[0]! : 'mesh';
     this.#region.reportIncident({ failure: 'TRANSIENT_NETWORK', where, agents, done, isolates: true }, now, out);
   }

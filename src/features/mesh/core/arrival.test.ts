@@ -14,7 +14,7 @@ import {
   winnerOf,
 } from './arrival.ts';
 import { Estimator } from './estimator.ts';
-import { Operation, Operations, OPERATIONS_MAX } from './operation.ts';
+import { Operation } from './operation.ts';
 import { Registry } from './registry.ts';
 import { Topology } from './topology.ts';
 
@@ -190,7 +190,10 @@ test('after a slide only commits of the new T count, and after an abort none', (
   expect(operation.decide(at)).toMatchObject({ decision: 'SLIDE', to: 12_000 });
   expect(operation.committed(0, 0, 11_000, 1, 0)).toBe('old-epoch');
   expect(operation.committed(0, 0, 12_000, 1, 1)).toBe('counted');
-  expect(operation.decide({ ...at, now: 11_000 })).toMatchObject({ decision: 'ABORT', why: 'T was moved 1 times' });
+  expect(operation.decide({ ...at, now: 11_000 })).toMatchObject({
+    decision: 'ABORT',
+    why: 'the target time was already moved 1 times',
+  });
   expect(operation.committed(1, 1, 12_000, 1, 1)).toBe('old-epoch');
 });
 
@@ -205,15 +208,4 @@ test('what was counted for the old T, because the new one was heard late, counts
   expect(operation.counts).toMatchObject({ committed: 0, outside: 2 });
   expect(operation.committed(1, 1, 12_000, 1, 1)).toBe('counted');
   expect(operation.counts).toMatchObject({ committed: 1 });
-});
-
-test('an operation id is taken once, also after it ended, and only so many run at a time', () => {
-  const operations = new Operations();
-  const plan = planned(mesh());
-  expect(operations.open('op', plan).ok).toBe(true);
-  expect(operations.open('op', plan)).toEqual({ ok: false, reason: 'duplicate-operation' });
-  operations.end('op');
-  expect(operations.open('op', plan)).toEqual({ ok: false, reason: 'duplicate-operation' });
-  for (let i = 0; i < OPERATIONS_MAX; i++) expect(operations.open(`op-${i}`, plan).ok).toBe(true);
-  expect(operations.open('one-more', plan)).toEqual({ ok: false, reason: 'too-many-operations' });
 });

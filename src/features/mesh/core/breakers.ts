@@ -2,7 +2,7 @@
  * Which parts of the mesh get no new work: a breaker for each cluster and sector and one for the mesh. Owns their thresholds and which
  * report counts where; the machine is the one of `structures`. Who is known to be down was not asked and is not reported: else
  * one dead agent in a hundred would open every cluster in time. Soft: a restart begins with everything closed.
- * Source: seed 3 (6.2), with rates over a sliding window in place of counts that never fall.
+ * Breakers use rates over a sliding window, because plain counts never fall.
  */
 import { type BreakerRules, type BreakerState, CircuitBreaker } from '../../../structures/index.ts';
 import type { Topology } from './topology.ts';

@@ -5,7 +5,7 @@ import { strategyOf } from './conductor.ts';
 const rules = (strategy: mesh.Begin['strategy'], more: Partial<mesh.Begin> = {}): unknown[] =>
   strategyOf({ strategy, ...more }).phases.map(({ name, minimum, windowMs, timeoutMs }) => [name, minimum, windowMs, timeoutMs]);
 
-test('each way to ask has the share, the window and the time of the first design, unless somebody says otherwise', () => {
+test('each way to ask has its default share, window and time, unless somebody says otherwise', () => {
   expect(rules('gather')).toEqual([['agents', 950, 500, 5_000]]);
   expect(rules('parallel')).toEqual([['agents', 900, 1_000, 5_000]]);
   expect(rules('wave')).toEqual([

@@ -153,11 +153,11 @@ export class Conductor {
   begin(begin: mesh.Begin, asker: string, now: Millis, out: Effects, until: Millis = now + (begin.waits_ms ?? Infinity)): void {
     const { operation } = begin;
     if (this.#isUnderWay(operation))
-      return this.#refuse(begin, asker, `operation ${operation} is already under way: ask for its result, or take a new id`, out);
+      return this.#refuse(begin, asker, `operation ${operation} is already running; wait for its result or use a new id`, out);
     const refusal = this.#view.regions(now).alive.length === 0 ? 'waits' : this.#refusal(begin, now);
     if (refusal === 'waits' || (refusal === null && this.#isFull(begin))) {
       if (this.#waiting.length >= WAITING_MAX)
-        return this.#refuse(begin, asker, `${WAITING_MAX} operations are waiting already: try again later`, out);
+        return this.#refuse(begin, asker, `${WAITING_MAX} operations are already queued; try again later`, out);
       this.#waiting.push({ begin, asker, until });
       if (until < Infinity) out.timer(`wait/${operation}`, until);
       return;
@@ -207,12 +207,12 @@ export class Conductor {
     const { scatterMax } = RESTRICTIONS[mode];
     const isLarge = sizeOf(given.begin.where ?? {}, given.begin, this.#view.places) > scatterMax;
     const urgent = isLarge
-      ? `ask at most ${scatterMax} agents and say that it is urgent (--to sector/3 --priority 2)`
-      : 'say that it is urgent (--priority 2)';
+      ? `address at most ${scatterMax} agents with a higher priority (--to sector/3 --priority 2)`
+      : 'raise the priority (--priority 2)';
     const why =
       mode === 'FULL'
-        ? `${this.#runs.size} operations are under way: try again later`
-        : `this could not begin while the mesh is in mode ${mode}: heal it, or ${urgent}`;
+        ? `${this.#runs.size} operations are already running; try again later`
+        : `the operation could not start in mode ${mode}: run \`skein heal\`, or ${urgent}`;
     this.#refuse(given.begin, given.asker, why, out);
   }
 
@@ -247,7 +247,7 @@ export class Conductor {
     if (key.startsWith('cut/') && cut !== undefined) {
       this.#cutOff.delete(id);
       const why =
-        'the orchestrator was restarted while it ran; what agents committed is done: look before you ask again under a new id';
+        'the orchestrator restarted during the operation; some agents may have committed, so check before you retry with a new id';
       return this.#say(id, cut.asker, { status: 'ABORTED', why, tookMs: 0 }, out);
     }
     const run = this.#runs.get(id);
@@ -286,28 +286,28 @@ export class Conductor {
   #refusal(begin: mesh.Begin, now: Millis): string | null {
     const { target, where = {}, priority = 1, approved_by: approvedBy = null, window_ms: windowMs } = begin;
     if (this.#view.isFrozen('mesh'))
-      return 'the mesh is frozen: nothing new begins until `skein mesh thaw`, or `skein resume halt/N` where it was halted';
+      return 'the mesh is frozen: run `skein mesh thaw`, or `skein resume halt/N` if it was halted';
     const isolated = this.#view.isolated();
     if (isolated > 0 && approvedBy === null)
-      return `the breaker of the mesh is open: ${isolated} sectors answer nothing. Find the cause and heal them, or let a person say yes (--yes)`;
+      return `the circuit breaker of the mesh is open: ${isolated} sectors are not responding; find the cause and run \`skein heal\`, or override with --yes`;
     if (target !== undefined && target <= now)
-      return `T was ${now - target < 60_000 ? `${now - target} ms` : `${Math.round((now - target) / 60_000)} min`} ago: leave T out, and the first T at which enough are ready is taken`;
+      return `the target time was ${now - target < 60_000 ? `${now - target} ms` : `${Math.round((now - target) / 60_000)} min`} ago; omit it to use the earliest possible time`;
     if (target !== undefined && target - now > HORIZON_MS)
-      return `T is ${Math.round((target - now) / 60_000)} minutes away, at most ${HORIZON_MS / 60_000}: put it into a calendar and ask then`;
-    if (windowMs === 0) return 'a window of 0 ms is met by no clock: give it at least 1';
+      return `the target time is ${Math.round((target - now) / 60_000)} minutes away; the maximum is ${HORIZON_MS / 60_000}`;
+    if (windowMs === 0) return 'the window must be at least 1 ms';
     const senseless = senselessIn(begin) ?? this.#unknownIn(begin);
     if (senseless !== null) return senseless;
     const { classOf } = this.#view.places.topology;
     if (where.classes?.includes('F') === true || where.agents?.some((agent) => classOf[agent] === HUMAN) === true)
-      return 'class F are people, who have minutes and not milliseconds: `skein delegate "..." --capability judgment` asks who is on call';
+      return 'class F agents are people and cannot join timed operations; ask one with `skein delegate "..." --capability judgment`';
     const agents = sizeOf(where, begin, this.#view.places);
     if (
       RESTRICTIONS[this.#view.mode()].healthySectorsOnly &&
       where.sectors === undefined &&
       this.#view.healthySectors(now).length === 0
     )
-      return 'no sector has 95 % of its agents, and others get no work: heal them first, or name one (--to sector/3)';
-    if (agents === 0) return `nobody is invited by ${JSON.stringify(where)}: name sectors, clusters or agents that exist`;
+      return 'no sector has 95 % of its agents, and only such sectors get work; run `skein heal`, or name a sector (--to sector/3)';
+    if (agents === 0) return `no agent matches ${JSON.stringify(where)}; name existing sectors, clusters or agents`;
     const isMeshWide = agents > this.#view.places.topology.agents / 2;
     const allowed = allowedIn(this.#view.mode(), { priority, agents, isMeshWide, approvedBy });
     if (allowed.ok) return null;
@@ -318,7 +318,9 @@ export class Conductor {
   #unknownIn({ needs = [], stages = [] }: mesh.Begin): string | null {
     const known = new Set(this.#view.places.skills.flatMap((each) => each.map(({ capability }) => capability)));
     const unknown = [...needs, ...stages.flat()].find(({ capability }) => !known.has(capability));
-    return unknown === undefined ? null : `no agent has ${unknown.capability}: they have ${[...known].join(', ')}`;
+    return unknown === undefined
+      ? null
+      : `no agent has the capability ${unknown.capability}; available: ${[...known].join(', ')}`;
   }
 
   #refuse({ operation }: mesh.Begin, asker: string, why: string, out: Effects): void {
@@ -577,7 +579,7 @@ export class Conductor {
       return this.#finish(
         run,
         'PARTIAL',
-        `the mesh was frozen after phase ${current.rule.name}: thaw it and ask again`,
+        `the mesh was frozen after phase ${current.rule.name}; thaw it and retry`,
         quorum,
         now,
         out,
@@ -646,7 +648,7 @@ const ANSWER_WINDOW_MS = 500;
 const TASK_WINDOW_MS = 25_000;
 const PATIENT_SHARE = 900;
 
-/** Who is invited in which order, and what a phase that fails means. Source: seed 3 (3.2, 3.3); pipelined is ours. */
+/** Who is invited in which order, and what a phase that fails means. */
 export function strategyOf(begin: Pick<mesh.Begin, 'strategy'> & Partial<mesh.Begin>): Strategy {
   const { where = {}, needs, minimum, timeout_ms: timeout, window_ms: window } = begin;
   const phase = (name: string, more: mesh.Where, least: number, timeoutMs: number, windowMs = WINDOW_MS): PhaseRule => ({
@@ -706,16 +708,15 @@ export function strategyOf(begin: Pick<mesh.Begin, 'strategy'> & Partial<mesh.Be
 /** What would be left out of an operation by its strategy, in words; null: nothing. */
 function senselessIn(begin: mesh.Begin): string | null {
   const { strategy, where = {}, needs, stages, target } = begin;
-  if (strategy === 'pipeline' && stages === undefined)
-    return 'a pipeline needs `stages`: what each has to be able to do, in order';
-  if (strategy !== 'pipeline' && stages !== undefined) return `only a pipeline has stages, and this is ${strategy}`;
-  if (strategy === 'pipeline' && needs !== undefined)
-    return 'the stages of a pipeline say what each has to be able to do: no more is needed';
+  if (strategy === 'pipeline' && stages === undefined) return 'a pipeline needs `stages`: one capability per stage, in order';
+  if (strategy !== 'pipeline' && stages !== undefined) return `\`stages\` requires the pipeline strategy, not ${strategy}`;
+  if (strategy === 'pipeline' && needs !== undefined) return 'a pipeline takes its capabilities from `stages`; do not set others';
   const isOrdered = strategy === 'wave' || strategy === 'priority-first';
   if (isOrdered && (needs !== undefined || Object.keys(where).some((each) => each !== 'sectors')))
-    return `${strategy} has an order of its own, for everybody or for whole sectors: take parallel for some of them`;
+    return `${strategy} can address only the whole mesh or whole sectors; use parallel for other targets`;
   const { length } = strategyOf(begin).phases;
-  if (target !== undefined && length > 1) return `${strategy} has ${length} phases, each with a T of its own: leave T out`;
+  if (target !== undefined && length > 1)
+    return `${strategy} has ${length} phases with separate target times; omit the target time`;
   return null;
 }
 
@@ -822,24 +823,24 @@ function adviceOn(
   }: Pick<Sum, 'invited' | 'late' | 'abstained' | 'conflict' | 'transit' | 'unheard' | 'outside'>,
   { rule, order }: Current,
 ): string {
-  if (invited === 0) return 'nobody was invited: look at `skein status mesh`, and at what agents can do';
-  if (decision === 'RESOLVE_CONFLICTS') return `${conflict} of ${invited} heard it and cannot: \`skein mesh conflicts\` says why`;
+  if (invited === 0) return 'no agent was selected; check the capability and `skein status mesh`';
+  if (decision === 'RESOLVE_CONFLICTS') return `${conflict} of ${invited} agents rejected it; see \`skein mesh conflicts\``;
   if (order.window_ms >= PATIENT_WINDOW_MS && transit + late > abstained)
-    return 'somebody is still at it: `skein top` shows who; asked again, it would be done twice';
+    return 'an agent is still working on it (see `skein top`); a retry would run it twice';
   const most = Math.max(late, abstained, conflict, transit, unheard, outside);
   if (outside > 0 && outside === most)
-    return `${outside} of ${invited} did it more than ${order.window_ms} ms from T, as on a busy machine: ask again, or with a larger window`;
+    return `${outside} of ${invited} agents committed more than ${order.window_ms} ms from the target time; the machine may be busy, so retry or use a larger window`;
   if (unheard > 0 && unheard === most)
-    return `${unheard} of ${invited} were ready, and ${rule.timeoutMs} ms were not enough to hear of them: they did it, so look before you ask again`;
+    return `${unheard} of ${invited} agents were ready but did not report within ${rule.timeoutMs} ms; they have probably committed, so check before you retry`;
   switch (decision) {
     case 'PROCEED':
       return '';
     case 'RETRY':
     case 'WAIT':
       if (transit > Math.max(late, abstained))
-        return `${transit} of ${invited} were still at it when T came: wait for them, or give a later T`;
+        return `${transit} of ${invited} agents were still working at the target time; wait for them, or set a later time`;
       return abstained > late
-        ? `${abstained} of ${invited} are down or behind an open breaker: heal them, then retry`
-        : `retry with a later T: ${late} of ${invited} could not be ready by then`;
+        ? `${abstained} of ${invited} agents are offline or behind an open circuit breaker; heal them, then retry`
+        : `${late} of ${invited} agents could not be ready in time; retry with a later target time`;
   }
 }

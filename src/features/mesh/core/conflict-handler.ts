@@ -53,7 +53,7 @@ export class ConflictHandler {
 
   /** Resolves the context conflicts of an agent that was reloaded. */
   reloaded(agent: number, context: number, now: number, out: Effects): void {
-    const how = context === 0 ? 'it began anew, and is told what the others know' : 'context reloaded from a healthy peer';
+    const how = context === 0 ? 'restarted; past broadcasts will be replayed' : 'context reloaded from a healthy peer';
     for (const conflict of this.#contextConflictsOf(agent)) this.settle(conflict, STRATEGY[conflict.type], how, now, out);
   }
 
@@ -70,7 +70,7 @@ export class ConflictHandler {
         record.id,
         record.type,
         record.priority,
-        `agent ${record.agent}: ${record.expected} against ${record.received}`,
+        `agent ${record.agent}: ${record.expected} vs. ${record.received}`,
         record.resolveBy,
         now,
         out,
@@ -82,7 +82,7 @@ export class ConflictHandler {
         return this.settle(
           record,
           STRATEGY[record.type],
-          `agent ${record.agent} gets no more ${record.capability}; its standby was told`,
+          `agent ${record.agent} gets no more ${record.capability} work; its standby took over`,
           now,
           out,
         );
@@ -113,19 +113,19 @@ export class ConflictHandler {
         if (clock !== null)
           this.settleClocks(
             host,
-            `its clock is off by ${clock.offsetMs.toFixed(1)} ± ${clock.boundMs.toFixed(1)} ms: stamps are corrected`,
+            `its clock is off by ${clock.offsetMs.toFixed(1)} ± ${clock.boundMs.toFixed(1)} ms: timestamps are corrected`,
             now,
             out,
           );
       } else if (type === 'DATA_CONTRADICTION') this.#weighContradiction(conflict, now, out);
       else if (type === 'CONTEXT_DIVERGENCE' && this.#agrees(agent, cluster))
-        this.settle(conflict, STRATEGY[type], 'its branch came to the context of its peers', now, out);
+        this.settle(conflict, STRATEGY[type], 'its context converged with its peers', now, out);
       if (resolveBy === 0 || resolveBy > now || !this.#region.conflicts.open.has(conflict.id) || this.#overdue.has(conflict.id))
         continue;
       this.#overdue.add(conflict.id);
       if (type === 'CONTEXT_DIVERGENCE' && priority < 3) this.#restores.request([agent], true, now, out);
       else if (priority < 4)
-        this.#region.escalate(conflict.id, type, priority + 1, `not settled in time: agent ${agent}`, now + 60_000, now, out);
+        this.#region.escalate(conflict.id, type, priority + 1, `not resolved in time: agent ${agent}`, now + 60_000, now, out);
     }
   }
 
@@ -149,7 +149,7 @@ export class ConflictHandler {
     this.settle(
       conflict,
       STRATEGY.DATA_CONTRADICTION,
-      `"${first[0]}" is kept, by the reliability of who says so: ${first[1].toFixed(1)} against ${(second?.[1] ?? 0).toFixed(1)}`,
+      `kept "${first[0]}", which has more reliable support: ${first[1].toFixed(1)} vs. ${(second?.[1] ?? 0).toFixed(1)}`,
       now,
       out,
     );

@@ -1,7 +1,7 @@
 /**
  * Conflicts are information: what an agent heard and could not fit into what it knows. Owns their log, which only grows, how urgent each is,
  * who must hear of it, and what is done about it. It answers with steps as data; the coordinator takes them.
- * Durable: `conflict` (never changed), `settled` (how it ended, one for each). Source: seed 3 (5.1).
+ * Durable: `conflict` (never changed), `settled` (how it ended, one for each).
  */
 import type { mesh } from '../../../contracts/index.ts';
 import { assert, type Json, type Millis } from '../../../kernel/index.ts';

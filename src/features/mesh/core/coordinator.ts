@@ -97,7 +97,7 @@ export class Coordinator implements Field {
     this.#capabilities = new Capabilities(region);
     this.#hosts = new HostLiveness(region, restores, {
       onClockJump: (host, now, out) =>
-        this.#conflicts.settleClocks(host, 'its clock was set: only what came since counts', now, out),
+        this.#conflicts.settleClocks(host, "the host's clock jumped; earlier samples were discarded", now, out),
       onContext: (agent, context, now) => this.#conflicts.watchContext(agent, context, now),
     });
     this.#conflicts = new ConflictHandler(region, this.#hosts, restores, this.#capabilities);
@@ -229,7 +229,7 @@ export class Coordinator implements Field {
   onCoordinated(cluster: number, now: number, out: Effects): void {
     this.breakers.trip('cluster', cluster, now);
     this.places.topology.promote(cluster, (agent) => this.registry.state[agent] === ACTIVE);
-    const done = 'weights frozen, cluster isolated, another lead';
+    const done = 'latency estimates frozen, cluster isolated, lead replaced';
     this.#region.reportIncident(
       { failure: 'IMPEDANCE_SPIKE', where: `cluster/${cluster}`, agents: 1, done, isolates: true },
       now,
@@ -270,7 +270,7 @@ export class Coordinator implements Field {
     for (const { agent, times, said, peersSaid } of this.#suspicions.hear(question, answers, peers, now)) {
       this.#region.quarantine(agent, 'contradicts its peers', now, out);
       const [own, theirs] = [said.slice(0, SHOWN_CHARS), peersSaid.slice(0, SHOWN_CHARS)];
-      const done = `quarantined after ${times} contradictions, the last "${own}" against "${theirs}"`;
+      const done = `quarantined after ${times} contradictions; last answer "${own}", peers said "${theirs}"`;
       this.#region.reportIncident({ failure: 'BYZANTINE_BEHAVIOR', where: `agent/${agent}`, agents: 1, done }, now, out);
     }
   }

@@ -42,8 +42,8 @@ const ASK_AGAIN_MS = 1_000;
 const LATE_MS = 100;
 const EXCUSED_MS_MAX = 2_000;
 const WHY_NOT: Readonly<Record<string, string>> = {
-  'nobody-healthy': 'nobody of them is up: heal them, then retry',
-  'target-in-the-past': 'this machine was too busy to tell everybody before T: retry',
+  'nobody-healthy': 'none of the selected agents is running; heal them, then retry',
+  'target-in-the-past': 'the machine was too busy to reach every agent before the target time; retry',
 };
 /** Of a class on a host, to know what is usual. */
 const MEDIAN_OF = 101;
@@ -391,7 +391,7 @@ export class Dispatch {
       const capable = registry.capable(terms);
       chosen = capable.filter(isMeant);
       if (capable.length === 0) this.#why = lackingText(registry.lacking(terms));
-      else if (chosen.length === 0) this.#why = 'nobody of those who were named can do it';
+      else if (chosen.length === 0) this.#why = 'none of the named agents has the capability';
       if (sample !== undefined) {
         // The best of them: smallest impedance first.
         const isRoutable = breakers.routable(now);
@@ -507,7 +507,7 @@ export class Dispatch {
       if (planned.reason === 'nobody-healthy') this.#unplanned.abstained += invited.length;
       else this.#unplanned.late += invited.length;
       if (planned.reason === 'target-too-soon')
-        this.#why = `T was too soon: they need ${planned.earliest - now} ms, so leave T out, or give a later one`;
+        this.#why = `the target time was too soon: the agents need ${planned.earliest - now} ms; set a later one, or omit it if you gave one`;
       else this.#why = WHY_NOT[planned.reason] ?? planned.reason;
       return;
     }
@@ -691,8 +691,8 @@ export class Dispatch {
       this.#frozen === 0 ? '' : `${this.#frozen} frozen or halted: thaw or resume them`,
       this.#gone === 0
         ? ''
-        : `${this.#gone} gone or deaf meanwhile: heal them, ${isOnce ? 'look what they had begun, ' : ''}then retry`,
-      ended.length === 0 ? '' : `${ended.join(' and ')} ended meanwhile: its agents are started anew, ask them again`,
+        : `${this.#gone} went offline or stopped responding: heal them, ${isOnce ? 'check for partial work, ' : ''}then retry`,
+      ended.length === 0 ? '' : `${ended.join(' and ')} exited during the operation; retry when the agents have restarted`,
     ]
       .filter((each) => each !== '')
       .join('; ');
@@ -826,9 +826,9 @@ function tauFor(tau: number, hold: number): number {
 /** Of terms in their order, the first that nobody has together with all before it. */
 function lackingText(lacking: NoMatch): string {
   const at = lacking.findIndex(({ leftWithAllBefore }) => leftWithAllBefore === 0);
-  const { term: needed, have } = lacking[at] ?? { term: 'what is asked for', have: 0 };
+  const { term: needed, have } = lacking[at] ?? { term: 'the requested capability', have: 0 };
   const term = needed.replace(/ >= 1$/, ''); // every level
-  if (term === 'available') return 'everybody who can do it is down';
+  if (term === 'available') return 'every agent with the capability is offline';
   const before = lacking.slice(0, at).map((each) => each.term);
-  return have === 0 ? `no agent has ${term}` : `${have} agents have ${term}, none of them also ${before.join(' and ')}`;
+  return have === 0 ? `no agent has ${term}` : `${have} agents have ${term}, but none of them also has ${before.join(' and ')}`;
 }

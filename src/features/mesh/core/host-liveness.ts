@@ -128,11 +128,11 @@ export class HostLiveness {
     for (const each of up) registry.setState(each, 'offline');
     const blamed = agent !== undefined && agent < registry.size && this.#region.owns(agent) ? agent : null;
     if (blamed !== null) {
-      this.#region.quarantine(blamed, `its program ended its host: ${why}`, now, out);
+      this.#region.quarantine(blamed, `its module crashed its host: ${why}`, now, out);
       // A restore requested while the host was silent must not lift this quarantine.
       this.#restores.cancelFor(blamed);
     }
-    const done = `${why}; started anew${blamed === null ? '' : ` without agent ${blamed}, whose program had it`}`;
+    const done = `${why}; restarted${blamed === null ? '' : ` without agent ${blamed}, whose module caused it`}`;
     this.#region.reportIncident({ failure: 'AGENT_CRASH', where: `host/${number}`, agents: up.length, done }, now, out);
     this.checkOutages(now, out);
   }
@@ -205,7 +205,7 @@ export class HostLiveness {
               failure: 'TRANSIENT_NETWORK',
               where: `host/${number}`,
               agents: gone,
-              done: 'three heartbeats missed: no work until it is heard',
+              done: 'three heartbeats missed: no new work until it responds',
               escalated: false,
             },
             now,
@@ -239,7 +239,7 @@ export class HostLiveness {
     for (const [region, audience] of places.layout.regions.entries())
       if (region !== this.#region.me) out.send({ contract: mesh.MovedEvent, data: moved, audience, subject: moved.number });
     for (const host of new Set(moved.hosts)) this.#assign(host, now, out);
-    const done = `silent for ${LOST_MS / 1_000} s: ${clusters.size} clusters live on ${alive.length} other hosts now`;
+    const done = `silent for ${LOST_MS / 1_000} s: moved ${clusters.size} clusters to ${alive.length} other hosts`;
     const agents = moved.clusters.reduce((sum, cluster) => sum + places.topology.members(cluster).length, 0);
     this.#region.reportIncident({ failure: 'AGENT_CRASH', where: `host/${lost}`, agents, done }, now, out);
   }

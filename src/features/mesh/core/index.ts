@@ -64,7 +64,7 @@ export { FAILURE_CLASSES, type FailureClass, type Incident, INCIDENTS_MAX } from
 export { type HeartbeatTaken, takeHostHeartbeat } from './host-heartbeat.ts';
 export { criticalTau, Estimator, type Observation, TAUS } from './estimator.ts';
 export { type Allowed, allowedIn, type Asked, type Mode, modeOf, MODES, RESTRICTIONS, type Restrictions } from './modes.ts';
-export { type Committed, type Opened, Operation, Operations, OPERATIONS_MAX } from './operation.ts';
+export { type Committed, Operation } from './operation.ts';
 export {
   type BeforeT,
   decideBeforeT,

@@ -78,7 +78,7 @@ describe('jobs', () => {
   });
 
   test('waits for a window that begins in time, is refused where none does, and expires', () => {
-    expect(ask('judgment', NOON + HOUR)).toMatchObject({ refused: expect.stringContaining('nobody is on call') });
+    expect(ask('judgment', NOON + HOUR)).toMatchObject({ refused: expect.stringContaining('no one is on call') });
     onCall('eve', 18, 20);
     expect(ask('judgment', NOON + HOUR)).toMatchObject({ refused: expect.any(String) });
     ask('judgment', NOON + 7 * HOUR);
@@ -92,7 +92,7 @@ describe('jobs', () => {
   test('what somebody consented to is not asked', () => {
     onCall('ann', 9, 17, ['deploy']);
     ask('deploy', NOON + HOUR);
-    expect(job(1)).toMatchObject({ state: 'done', answer: 'yes', by: 'ann, by standing consent' });
+    expect(job(1)).toMatchObject({ state: 'done', answer: 'yes', by: 'ann (approved in advance)' });
   });
 
   test('a program ends its job with what came of it, also after a crash', () => {
@@ -104,7 +104,7 @@ describe('jobs', () => {
     room = again;
     const outcome: Outcome = { status: 'unknown', detail: '' };
     room.handle({ kind: 'activity', key: 'job/1', fence: 1, attempt: 1, outcome }, at(NOON + 1), out);
-    expect(job(1)).toMatchObject({ state: 'failed', answer: expect.stringContaining('went down while it ran') });
+    expect(job(1)).toMatchObject({ state: 'failed', answer: expect.stringContaining('stopped while the job was running') });
     // From a backup nobody brings an outcome.
     const restored = new JobRoom();
     restored.load(kept, NOON, out);

@@ -105,15 +105,18 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
         const { job: number, answer, by } = data as mesh.Answer;
         const job = this.#jobs.get(number);
         if (job === undefined || job.agent !== null || job.ended_at !== null)
-          return out.answer({ refused: job === undefined ? `there is no job ${number}` : `job ${number} waits for no person` });
+          return out.answer({
+            refused: job === undefined ? `job ${number} does not exist` : `job ${number} is not waiting for a person's answer`,
+          });
         this.#end(job, 'done', answer, by, now, out);
         return out.answer({ job: number });
       }
       case mesh.CancelIntent.type: {
         const job = this.#jobs.get((data as { job: number }).job);
-        if (job === undefined || job.ended_at !== null) return out.answer({ refused: 'it is over, or never was' });
+        if (job === undefined || job.ended_at !== null)
+          return out.answer({ refused: 'the job has already ended or does not exist' });
         if (job.agent !== null) out.cancel(keyOf(job)); // its outcome ends the job
-        else this.#end(job, 'cancelled', 'taken back', '', now, out);
+        else this.#end(job, 'cancelled', 'cancelled', '', now, out);
         return out.answer({ job: job.job });
       }
     }
@@ -147,7 +150,7 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
 
   #assign(said: mesh.Assign, now: Millis, out: Effects): void {
     const { text, capability, agent = null, everybody = false, scopes, answer_by: answerBy } = said;
-    if (this.#open >= OPEN_MAX) return out.answer({ refused: `${OPEN_MAX} jobs are open already: skein mesh jobs` });
+    if (this.#open >= OPEN_MAX) return out.answer({ refused: `${OPEN_MAX} jobs are already open; see: skein mesh jobs` });
     // Everybody's clock is where whoever asks now has it.
     for (const [name, person] of this.#people) this.#people.set(name, { ...person, offset_min: said.offset_min });
     const number = (this.#jobs.size === 0 ? 0 : Math.max(...this.#jobs.keys())) + 1;
@@ -167,7 +170,7 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
       cost: null,
     };
     if (agent === null && this.#next(job, now).at >= answerBy)
-      return out.answer({ refused: `nobody is on call for ${capability} in time` });
+      return out.answer({ refused: `no one is on call for ${capability} before the deadline` });
     this.#open += 1;
     if (agent === null) this.#look(job, now, out);
     else {
@@ -194,10 +197,10 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
   /** A job for people: whom to ask now, and when to look again. */
   #look(job: Job | undefined, now: Millis, out: Effects): void {
     if (job === undefined || job.ended_at !== null) return;
-    if (job.agent !== null) return this.#end(job, 'expired', 'nobody knows what became of it', '', now, out);
+    if (job.agent !== null) return this.#end(job, 'expired', 'the job did not report a result', '', now, out);
     const { answer_by: answerBy } = job;
     if (now >= answerBy) {
-      const whom = job.asked.length === 0 ? 'nobody was on call' : `${job.asked.join(', ')} did not answer`;
+      const whom = job.asked.length === 0 ? 'no one was on call' : `${job.asked.join(', ')} did not answer`;
       return this.#end(job, 'expired', `${whom} in time`, '', now, out);
     }
     const { person, at } = this.#next(job, now);
@@ -207,7 +210,7 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
     }
     const asked: Job = { ...job, state: 'asked', asked: [...job.asked, person.name] };
     if (person.consents.includes(job.capability))
-      return this.#end(asked, 'done', 'yes', `${person.name}, by standing consent`, now, out);
+      return this.#end(asked, 'done', 'yes', `${person.name} (approved in advance)`, now, out);
     this.#put(asked, out);
     out.timer(keyOf(job), job.everybody ? now : Math.ceil(now + (answerBy - now) / 2));
     const payload: TellPayload = { job: job.job, person: person.name, text: job.text };
@@ -220,8 +223,7 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
     const [, number, person] = key.split('/') as [string, string, string];
     const job = this.#jobs.get(Number(number));
     const { ok, answer } = outcome.status === 'done' ? (outcome.value as JobResult) : { ok: false, answer: outcome.status };
-    if (!ok && job?.state === 'asked')
-      this.#put({ ...job, answer: `${person} may not know of it: ${answer.slice(0, 500)}` }, out);
+    if (!ok && job?.state === 'asked') this.#put({ ...job, answer: `could not notify ${person}: ${answer.slice(0, 500)}` }, out);
   }
 
   #ended(job: Job | undefined, outcome: Outcome, now: Millis, out: Effects): void {
@@ -236,7 +238,7 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
         return this.#end(
           job,
           'failed',
-          'the mesh went down while it ran: look at what it left before you ask again',
+          'the mesh stopped while the job was running; check its output directory before you retry',
           by,
           now,
           out,
@@ -244,18 +246,11 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
       case 'refused':
         return this.#end(job, 'failed', outcome.refusal.detail, by, now, out);
       case 'cancelled':
-        return this.#end(
-          job,
-          'cancelled',
-          'its program was ended: by a halt, with its agent, or because it was taken back',
-          by,
-          now,
-          out,
-        );
+        return this.#end(job, 'cancelled', 'the program was stopped: halted, cancelled, or its agent was killed', by, now, out);
       case 'failed':
         return this.#end(job, 'failed', outcome.detail, by, now, out);
       case 'timed-out':
-        return this.#end(job, 'expired', 'its program was not done in time', by, now, out);
+        return this.#end(job, 'expired', 'the program exceeded its time limit', by, now, out);
     }
   }
 

@@ -436,7 +436,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
     if (agent === undefined || !['decide', 'act', 'record'].includes(verb)) return null;
     const skills = this.#coordinator?.registry.skillsOf(Number(agent)) ?? [];
     if (skills.some(({ capability }) => capability === verb)) return null;
-    return `agent ${agent} lacks the capability \`${verb}\`: its lead does not pass on what it may not ask for`;
+    return `agent ${agent} lacks the capability \`${verb}\`, so its lead does not forward the request`;
   }
 
   #beyondMe({ where = {} }: mesh.Begin, now: Millis): string | null {
@@ -448,8 +448,8 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
       ...(where.agents ?? []).map((agent) => topology.sectorOf[topology.clusterOf[agent] ?? -1] ?? -1),
     ];
     if (sectors.length > 0 && sectors.every(own)) return null;
-    const heard = this.#aloneSince === null ? 'ask it' : `it was last heard ${Math.round((now - this.#pulseAt) / 1_000)} s ago`;
-    return `this is for more than the sectors of this coordinator, which needs the orchestrator: ${heard}, or name sectors of this one`;
+    const heard = this.#aloneSince === null ? 'ask it' : `it was last seen ${Math.round((now - this.#pulseAt) / 1_000)} s ago`;
+    return `the operation spans several coordinators and needs the orchestrator: ${heard}, or name only this coordinator's sectors`;
   }
 
   // ---- an operator --------------------------------------------------------------------------------------------------
@@ -469,7 +469,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
       for (const audience of this.#places.layout.regions)
         if (audience !== this.#me) out.send({ contract: mesh.OperateIntent, data: said, audience, subject: target, priority: 3 });
     } else if (!source.startsWith(this.#places.layout.root) && action !== 'heal')
-      return out.answer({ refused: 'ask the orchestrator' });
+      return out.answer({ refused: 'send this request to the orchestrator' });
     out.answer(this.#coordinator?.operate(said, now, out) ?? {});
   }
 

@@ -1,6 +1,6 @@
 /**
  * What a mesh still does when part of it is gone: five modes by the share of agents that are active, and for each what is refused, what
- * waits and what needs a person's word. Owns the table and the answer to one operation. Source: seed 3 (6.3).
+ * waits and what needs a person's word. Owns the table and the answer to one operation.
  */
 export const MODES = ['FULL', 'DEGRADED_LIGHT', 'DEGRADED_MODERATE', 'DEGRADED_SEVERE', 'EMERGENCY'] as const;
 export type Mode = (typeof MODES)[number];
@@ -31,10 +31,10 @@ const NOTHING = {
 
 export const RESTRICTIONS: Readonly<Record<Mode, Restrictions>> = {
   FULL: { ...NOTHING, says: [] },
-  DEGRADED_LIGHT: { ...NOTHING, says: ['no background operations', 'time-outs are doubled'], priorityMin: 1, patience: 2 },
+  DEGRADED_LIGHT: { ...NOTHING, says: ['no background operations', 'timeouts are doubled'], priorityMin: 1, patience: 2 },
   DEGRADED_MODERATE: {
     ...NOTHING,
-    says: ['healthy sectors only', 'at most 1,000 agents in one operation', 'what is not urgent waits'],
+    says: ['healthy sectors only', 'at most 1,000 agents in one operation', 'non-urgent operations are queued'],
     priorityMin: 1,
     queuesBelow: 2,
     scatterMax: 1_000,
@@ -44,8 +44,8 @@ export const RESTRICTIONS: Readonly<Record<Mode, Restrictions>> = {
   DEGRADED_SEVERE: {
     says: [
       'critical operations only',
-      'an operation for the whole mesh needs a person who says yes',
-      'what agents know is on the disk: it may be stopped',
+      'mesh-wide operations need approval (--yes)',
+      'agent state is saved, so the mesh can be stopped safely',
     ],
     priorityMin: 3,
     queuesBelow: 0,
@@ -56,9 +56,9 @@ export const RESTRICTIONS: Readonly<Record<Mode, Restrictions>> = {
   },
   EMERGENCY: {
     says: [
-      'every operation needs a person who says yes; only repair goes on by itself',
-      'what agents know is on the disk: it may be stopped',
-      'everybody on call is asked: find the cause first',
+      'every operation needs approval (--yes); only recovery runs automatically',
+      'agent state is saved, so the mesh can be stopped safely',
+      'everyone on call is alerted; find the cause first',
     ],
     priorityMin: 3,
     queuesBelow: 0,
@@ -91,10 +91,10 @@ export function allowedIn(mode: Mode, { priority, agents, isMeshWide, approvedBy
   const rule = RESTRICTIONS[mode];
   const no = (why: string, waits = false): Allowed => ({ ok: false, waits, why: `the mesh is in mode ${mode}: ${why}` });
   if (approvedBy === null && (rule.approval === 'always' || (rule.approval === 'mesh-wide' && isMeshWide)))
-    return no('this needs a person who says yes (--yes)');
+    return no('the operation needs approval (--yes)');
   if (approvedBy !== null && rule.approval !== 'none') return { ok: true };
-  if (priority < rule.priorityMin) return no(`priority ${priority} is refused, at least ${rule.priorityMin} is needed`);
-  if (priority < rule.queuesBelow) return no('what is not urgent waits until the mesh is better', true);
-  if (agents > rule.scatterMax) return no(`${agents} agents in one operation, at most ${rule.scatterMax}: name fewer`);
+  if (priority < rule.priorityMin) return no(`priority ${priority} is too low; use at least ${rule.priorityMin}`);
+  if (priority < rule.queuesBelow) return no('non-urgent operations are queued until the mesh recovers', true);
+  if (agents > rule.scatterMax) return no(`the operation addresses ${agents} agents, but the limit is ${rule.scatterMax}`);
   return { ok: true };
 }

@@ -1,15 +1,10 @@
 /**
- * Operations under way: who is prepared, whom to tell next, what counts at T. Owns one table of bytes for each operation and the
- * set of operation ids; every input carries its time and what to do is returned. It sends nothing. A slot commits once: from the
+ * Operations under way: who is prepared, whom to tell next, what counts at T. Owns one table of bytes for each operation;
+ * every input carries its time and what to do is returned. It sends nothing. A slot commits once: from the
  * first commit of the winner on, another one of the same slot counts nothing.
  */
 import { ABSTAIN, type ArrivalPlan, inOrder, LATE_JOIN, SEND, SUBSTITUTED, winnerOf } from './arrival.ts';
 import { type BeforeT, decideBeforeT, QUORUM, type QuorumRule, type Tally, type Verdict } from './quorum.ts';
-
-/** At 30,000 slots an operation holds 1 MB; who runs more at a time has no operation but a stream. */
-export const OPERATIONS_MAX = 64;
-/** Ids of ended operations are remembered so long: a copy that comes later than any ttl allows is not news. */
-const REMEMBERED = 4_096;
 
 const PREPARED = 1;
 const STANDBY_TOLD = 2;
@@ -21,30 +16,7 @@ const STOPPED = 64;
 /** How a slot stands before T. Stuck: in conflict, and nobody was told in its place. Out: not expected by T. */
 const [READY, TRANSIT, STUCK, OUT] = [0, 1, 2, 3];
 
-export type Opened =
-  | { readonly ok: true; readonly operation: Operation }
-  | { readonly ok: false; readonly reason: 'duplicate-operation' | 'too-many-operations' };
-
 export type Committed = 'counted' | 'outside-the-window' | 'clock-too-wide' | 'already-committed' | 'not-invited' | 'old-epoch';
-
-export class Operations {
-  readonly #running = new Map<string, Operation>();
-  readonly #ended = new Set<string>();
-
-  open(id: string, plan: ArrivalPlan): Opened {
-    if (this.#running.has(id) || this.#ended.has(id)) return { ok: false, reason: 'duplicate-operation' };
-    if (this.#running.size >= OPERATIONS_MAX) return { ok: false, reason: 'too-many-operations' };
-    const operation = new Operation(id, plan);
-    this.#running.set(id, operation);
-    return { ok: true, operation };
-  }
-
-  end(id: string): void {
-    if (!this.#running.delete(id)) return;
-    this.#ended.add(id);
-    if (this.#ended.size > REMEMBERED) this.#ended.delete(this.#ended.values().next().value!);
-  }
-}
 
 export class Operation {
   readonly id: string;

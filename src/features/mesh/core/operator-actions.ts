@@ -99,7 +99,7 @@ export class OperatorActions {
         break;
       case 'resolve': {
         const conflict = this.#region.conflicts.open.get(target.slice('conflict/'.length));
-        if (conflict !== undefined) this.#conflicts.settle(conflict, by, note ?? 'settled by hand', now, out);
+        if (conflict !== undefined) this.#conflicts.settle(conflict, by, note ?? 'resolved manually', now, out);
         break;
       }
       case 'freeze':

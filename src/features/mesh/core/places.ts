@@ -30,7 +30,7 @@ const BEAT_MS = 1_000;
 const REMOTE_BEAT_MS = 5_000;
 
 const can = (...names: string[]): readonly Need[] => names.map((capability) => ({ capability }));
-/** Source: seed 3 (2.2), what each class is best for. */
+/** The default capabilities of each class. */
 export const SKILLS: readonly (readonly Need[])[] = [
   can('routing', 'transform', 'cache'),
   can('api', 'database', 'integration'),
@@ -51,7 +51,7 @@ export class Places {
 
   constructor(layout: MeshLayout) {
     const { shape = SHAPE, classCounts, regions, hosts, treeMs = TREE_MS, skills = SKILLS } = layout;
-    assert(regions.length > 0 && hosts.length > 0, 'a mesh needs a host for its coordinators and one for its agents');
+    assert(regions.length > 0 && hosts.length > 0, 'a mesh needs at least one coordinator host and one agent host');
     this.topology = new Topology(shape, classCounts);
     this.layout = layout;
     this.treeMs = treeMs;

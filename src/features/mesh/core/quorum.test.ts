@@ -42,7 +42,10 @@ test('T slides later only, only in time for everybody to hear it, and only so of
   expect(decideBeforeT(late, { ...before, readyAt: 1_200 })).toMatchObject({ decision: 'SLIDE', to: 1_401 });
   expect(decideBeforeT(late, { ...before, now: 1_231 })).toMatchObject({
     decision: 'ABORT',
-    why: 'a new T needs 170 ms to reach everybody and T is in 169 ms',
+    why: 'a new target time needs 170 ms to reach every agent, but only 169 ms remain',
   });
-  expect(decideBeforeT(late, { ...before, slides: 2 })).toMatchObject({ decision: 'ABORT', why: 'T was moved 2 times' });
+  expect(decideBeforeT(late, { ...before, slides: 2 })).toMatchObject({
+    decision: 'ABORT',
+    why: 'the target time was already moved 2 times',
+  });
 });

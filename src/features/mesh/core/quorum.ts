@@ -30,7 +30,7 @@ export interface Quorum {
 export function trinaryQuorum(tally: Tally, rule: QuorumRule = QUORUM): Quorum {
   const { invited, ready, conflict, transit } = tally;
   assert(ready + conflict + transit <= invited, `${ready} + ${conflict} + ${transit} answers of ${invited} invited`);
-  if (invited === 0) return { decision: 'RETRY', confidence: 0, reason: 'nobody was invited' };
+  if (invited === 0) return { decision: 'RETRY', confidence: 0, reason: 'no agent was selected' };
   const confidence = Math.max(0, (ready - conflict / 2) / invited);
   const share = (count: number): string => `${count} of ${invited} (${((100 * count) / invited).toFixed(1)} %)`;
   const enough = ready >= rule.readyMin * invited;
@@ -42,7 +42,7 @@ export function trinaryQuorum(tally: Tally, rule: QuorumRule = QUORUM): Quorum {
   return {
     decision: 'RETRY',
     confidence,
-    reason: `${share(ready)} ready, ${share(invited - ready - conflict)} late, silent or absent: choose a later T`,
+    reason: `${share(ready)} ready, ${share(invited - ready - conflict)} late, silent or absent: choose a later target time`,
   };
 }
 
@@ -76,9 +76,9 @@ export function decideBeforeT(tally: Tally, at: BeforeT, rule: QuorumRule = QUOR
   const why = !waitable
     ? quorum.reason
     : !reachable
-      ? `a new T needs ${at.treeMs + at.boundMs} ms to reach everybody and T is in ${at.target - at.now} ms`
+      ? `a new target time needs ${at.treeMs + at.boundMs} ms to reach every agent, but only ${at.target - at.now} ms remain`
       : at.slides >= at.slidesMax
-        ? `T was moved ${at.slides} times`
+        ? `the target time was already moved ${at.slides} times`
         : null;
   if (why !== null) return { decision: 'ABORT', why, quorum };
   return { decision: 'SLIDE', to: Math.max(at.readyAt, at.target + 1), quorum };

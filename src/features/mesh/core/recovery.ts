@@ -5,7 +5,6 @@
  *
  *   gone ─▶ restored by its host, and told what its peers know ─▶ heard again: closed
  *              └─ twice in vain: escalated, and tried less and less often
- * Source: seed 3 (6.1).
  */
 import type { Json, Random } from '../../../kernel/index.ts';
 import type { Effects } from '../../../ports/index.ts';

@@ -61,7 +61,9 @@ test('in a cluster each member stands by for one other of its class', () => {
 });
 
 test('a shape that cannot be is refused with what is wrong', () => {
-  expect(() => new Topology({ sectors: 0, clustersPerSector: 1, agentsPerCluster: 1 })).toThrow('sectors of a mesh is 0');
+  expect(() => new Topology({ sectors: 0, clustersPerSector: 1, agentsPerCluster: 1 })).toThrow(
+    'mesh sectors must be at least 1, got 0',
+  );
   expect(() => new Topology(SHAPE, [30_001, 0, 0, 0, 0, 0])).toThrow('30001 agents do not fit');
-  expect(() => new Topology().add(2_000_000, 0)).toThrow('at most 1048576');
+  expect(() => new Topology().add(2_000_000, 0)).toThrow('the maximum is 1048576');
 });

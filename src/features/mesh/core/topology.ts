@@ -46,8 +46,8 @@ export class Topology {
   constructor(shape: Shape = SHAPE, classCounts: readonly number[] = mixOf(capacityOf(shape))) {
     const { sectors, clustersPerSector, agentsPerCluster } = shape;
     for (const [name, value] of Object.entries(shape))
-      assert(Number.isInteger(value) && value >= 1, `${name} of a mesh is ${value}: at least 1`);
-    assert(sectors <= SECTORS_MAX, `${sectors} sectors: at most ${SECTORS_MAX}`);
+      assert(Number.isInteger(value) && value >= 1, `mesh ${name} must be at least 1, got ${value}`);
+    assert(sectors <= SECTORS_MAX, `a mesh can have at most ${SECTORS_MAX} sectors, got ${sectors}`);
     const total = classCounts.reduce((sum, count) => sum + count, 0);
     assert(classCounts.length === CLASSES.length, `${classCounts.length} classes: there are ${CLASSES.length}`);
     assert(total <= capacityOf(shape), `${total} agents do not fit ${sectors} x ${clustersPerSector} x ${agentsPerCluster}`);
@@ -92,8 +92,8 @@ export class Topology {
   /** More agents of one class. `existing` takes free places first, `new` opens clusters only; a new cluster goes to the sector
    *  with the fewest agents. */
   add(count: number, agentClass: number, where: 'existing' | 'new' = 'existing'): Growth {
-    assert(Number.isInteger(count) && count >= 1, `${count} new agents: at least 1`);
-    assert(this.agents + count <= AGENTS_MAX, `${this.agents} and ${count} agents: at most ${AGENTS_MAX}`);
+    assert(Number.isInteger(count) && count >= 1, `the number of new agents must be at least 1, got ${count}`);
+    assert(this.agents + count <= AGENTS_MAX, `cannot add ${count} agents to ${this.agents}: the maximum is ${AGENTS_MAX}`);
     const firstAgent = this.agents;
     this.#reserve(firstAgent + count);
     const fill = (cluster: number): void => {

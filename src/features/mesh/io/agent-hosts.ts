@@ -281,7 +281,12 @@ export class AgentHosts {
         for (const answer of line.waiting.values()) answer(null);
         const hung = isUp && performance.now() - beatAt > HUNG_MS;
         const cause = line.halted || said;
-        const why = cause !== '' ? cause : hung ? `its loop hung for ${HUNG_MS / 1_000} s` : `its thread ended with ${code}`;
+        const why =
+          cause !== ''
+            ? cause
+            : hung
+              ? `its event loop was blocked for ${HUNG_MS / 1_000} s`
+              : `its thread exited with code ${code}`;
         if (!isUp) reject(new Error(why));
         if (!this.#isClosing && (isUp || incarnation > 1)) this.#ended(line, why);
       });
@@ -308,7 +313,7 @@ export class AgentHosts {
     for (const line of this.#lines) {
       const agent = this.#options.agentsOn(line.host).find((each) => this.columns.held[each] !== 0 && this.goesOn(each));
       if (agent === undefined) continue;
-      line.halted = `it was ended by a halt: the program of agent/${agent} went on`;
+      line.halted = `terminated by a halt: the module of agent/${agent} did not stop`;
       void line.worker?.terminate();
     }
   }

@@ -56,7 +56,7 @@ export function identityOf({ host, seed, authority, records, at }: Admitted, cry
   const ring = new KeyRing([authority], crypto);
   for (const record of records) {
     const refused = ring.apply(record, at);
-    if (refused !== null) throw new Error(`a host of the mesh was not let in: ${refused.detail}`);
+    if (refused !== null) throw new Error(`a mesh host was denied access: ${refused.detail}`);
   }
   const keys = new HostKeys(`host:${MESH_REALM}/${host}`, seed, ring, crypto);
   const contracts = new ContractRegistry();

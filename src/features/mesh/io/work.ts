@@ -8,23 +8,32 @@ import { naturalExp, seededRandom } from '../../../kernel/index.ts';
 /** `none`: ready at once. `pace`: a timer as long as the class usually takes, and no work. Else the path of a module. */
 export type WorkName = 'none' | 'pace' | (string & {});
 
+/** The argument of a `work` module's default export. */
 export interface AgentCall {
+  /** The agent's number. */
   readonly agent: number;
+  /** `sync` (broadcast to all), `record` (targeted broadcast), `observe` (question or measurement) or `act` (task). */
   readonly verb: string;
   readonly text: string;
-  /** In a pipeline: what the stage before this one said. */
+  /** In a pipeline: the answer of the previous stage. */
   readonly before?: string;
-  /** 32 bits of a hash over what this agent was told so far. 0: nothing in this life, whatever its program remembers of it. */
+  /** A 32-bit hash of the broadcasts that this agent has received; 0 after a restart. */
   readonly context: number;
-  /** So many broadcasts before this one are no longer kept: all others know them, and this agent never hears them. */
+  /** Number of earlier broadcasts that are no longer retained, so this agent will never receive them. */
   readonly leftOut: number;
-  /** Said to whoever asks what this agent is stuck on. */
+  /** Names what the agent is waiting for, for `skein top`. */
   readonly waitingOn: (what: string) => void;
-  /** Aborted when the agent is halted. Who is not done half a second later is ended with the thread. */
+  /** Aborted when the agent is halted. If the call is still running 500 ms later, its thread is terminated. */
   readonly signal: AbortSignal;
 }
 
-/** The default export of a user's module. Its answer is kept as text, 200 characters of it; a throw is a conflict, with its reason. */
+/**
+ * The default export of a `work` module. It is called when the message arrives, before the target time. The return value is the
+ * agent's answer, cut to 200 characters. A thrown error is recorded as a conflict.
+ * @example
+ * const agent: AgentProgram = ({ agent, text }) => `agent ${agent} got ${text}`;
+ * export default agent;
+ */
 export type AgentProgram = (asked: AgentCall) => unknown;
 
 export interface Work {
@@ -58,6 +67,6 @@ export async function workOf(name: WorkName, classOf: (agent: number) => number,
   }
   const module = (await import(pathToFileURL(name).href)) as { readonly default?: unknown };
   if (typeof module.default !== 'function')
-    throw new Error(`${name} has no default export that is a function: an agent is called by it`);
+    throw new Error(`${name} must default-export a function, which is called for each agent`);
   return { ms: () => 0, call: module.default as AgentProgram };
 }

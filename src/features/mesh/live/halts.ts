@@ -54,7 +54,7 @@ export class Halts {
       const names = busy.slice(0, NAMED_MAX).map((agent) => `agent/${agent}`);
       for (const [i, name] of names.entries()) interrupted.set(name, [busy[i]!]);
       if (more.length > 0) {
-        names.push(`${more.length} more at work for ${id}`);
+        names.push(`${more.length} more running for ${id}`);
         interrupted.set(names.at(-1)!, more);
       }
       return [...(idle === 0 ? [] : [`${idle} agents of ${target}`]), ...names];

@@ -88,7 +88,7 @@ export class Jobs {
     const own = taken.find(({ name }) => name === person.name)?.agent;
     const seats = agentsIn(this.#parts.places, 'class/F').filter((seat) => !taken.some(({ agent }) => agent === seat));
     const agent = own ?? seats[0];
-    if (agent === undefined) return { refused: 'every seat of class F is taken: skein mesh add 1 --class F' };
+    if (agent === undefined) return { refused: 'every class F slot is taken; add one with: skein mesh add 1 --class F' };
     return this.#parts.root.say(mesh.OnCallIntent, { ...person, agent, offset_min: offsetMinutes() });
   }
 
@@ -150,7 +150,7 @@ export class Jobs {
   async #ended(job: number): Promise<Job> {
     const end = this.#parts.jobs.of(job);
     const now = await this.job(job);
-    if (now === null) throw new Error(`there is no job ${job}`);
+    if (now === null) throw new Error(`job ${job} does not exist`);
     return now.ended_at === null ? end : now;
   }
 

@@ -40,7 +40,10 @@ export class Operations {
     const timer = Promise.withResolvers<never>();
     const within = RESULT_MS_MAX + untilT(at) + (stages?.length ?? 1) * (windowMs ?? 0);
     const timeout = setTimeout(
-      () => timer.reject(new Error(`operation ${operation} said nothing for ${Math.round(within / 1000)} s: skein status mesh`)),
+      () =>
+        timer.reject(
+          new Error(`operation ${operation} reported no result within ${Math.round(within / 1000)} s; check: skein status mesh`),
+        ),
       within,
     );
     try {

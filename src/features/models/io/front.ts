@@ -66,17 +66,23 @@ const OWN_HEADERS =
 
 /** Requests by how they ended at this server, and tokens as it counted them. */
 export interface Tally {
+  /** Requests that completed. */
   done: number;
+  /** Requests that ended with a server error or a broken response. */
   failed: number;
+  /** Requests for which the server was unreachable. */
   gone: number;
+  /** Requests that the server rejected as overloaded. */
   busy: number;
+  /** Requests that the caller abandoned. */
   left: number;
+  /** Prompt tokens that the server reported. */
   promptTokens: number;
-  /** Of those, what it had in its cache. */
+  /** How many of those it had cached. */
   cachedTokens: number;
-  /** What should have been cached, where the server does not say. */
+  /** Estimated cached tokens, for responses that do not report them. */
   expectedTokens: number;
-  /** Answers that said nothing of tokens. */
+  /** Responses without token counts. */
   uncounted: number;
 }
 
@@ -151,14 +157,14 @@ class Front {
     const { host } = this.#options;
     // A page in a browser can send requests to this machine, though it cannot read the answers.
     const isPage = request.headers.origin !== undefined || (host === '127.0.0.1' && !isAskedHere(request));
-    if (isPage) return refuse(response, 403, 'this address is for programs of this machine, not for pages in a browser');
+    if (isPage) return refuse(response, 403, 'requests from browsers or for other host names are not allowed');
     const metrics = (): string => exposition(this.#metrics.read());
     if (answerHealth(request, response, metrics, () => this.#readiness())) return;
     const path = (request.url ?? '').replace(/\?.*$/, '');
     if (request.method === 'GET' && path === '/v1/models') return void this.#models(request, response);
     if (request.method !== 'POST' || !PATHS.includes(path))
-      return refuse(response, 404, `there is no ${request.method} ${path} here: GET /v1/models, POST ${PATHS.join(', ')}`);
-    if (this.isEnding) return refuse(response, 503, 'it is being stopped');
+      return refuse(response, 404, `unknown route ${request.method} ${path}; use GET /v1/models or POST ${PATHS.join(', ')}`);
+    if (this.isEnding) return refuse(response, 503, 'the proxy is shutting down');
     void this.#take(path, request, response);
   }
 
@@ -178,12 +184,12 @@ class Front {
     for (let step; (step = this.#routing.next(performance.now())) !== null;) {
       const { ask: call } = step;
       if (step.kind === 'send') this.#send(call, step.server, step.held);
-      else if (step.kind === 'cut') call.cut('its server does not answer any more');
+      else if (step.kind === 'cut') call.cut('the model server stopped responding');
       else {
         const full = step.why === 'full';
         this.refused += 1;
         call.response.setHeader('retry-after', '5');
-        refuse(call.response, full ? 429 : 503, full ? 'too many requests wait already' : 'no model server answers');
+        refuse(call.response, full ? 429 : 503, full ? 'too many requests are queued' : 'no model server is available');
       }
     }
   }
@@ -198,8 +204,8 @@ class Front {
       for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
         bytes += chunk.length;
         this.#heldBytes += chunk.length;
-        if (bytes > BODY_BYTES_MAX) return refuse(response, 413, `a request has at most ${BODY_BYTES_MAX} bytes`);
-        if (this.#heldBytes > HELD_BYTES_MAX) return refuse(response, 503, 'all requests together are too large: try again');
+        if (bytes > BODY_BYTES_MAX) return refuse(response, 413, `the request body exceeds ${BODY_BYTES_MAX} bytes`);
+        if (this.#heldBytes > HELD_BYTES_MAX) return refuse(response, 503, 'pending requests exceed the memory limit; try again');
         chunks.push(chunk);
       }
     } catch {
@@ -209,7 +215,7 @@ class Front {
     }
     const body = Buffer.concat(chunks);
     const prompt = promptOf(path, request.headers, body);
-    if (prompt === null) return refuse(response, 400, 'the body is no JSON object');
+    if (prompt === null) return refuse(response, 400, 'the request body is not a JSON object');
     const { parts, ...asked } = prompt;
     const call: Call = {
       ...asked,
@@ -222,7 +228,7 @@ class Front {
       cut: () => void this.#routing.ended(call, 'left', performance.now()),
     };
     response.once('close', () => {
-      if (!response.writableFinished) call.cut('whoever asked went away');
+      if (!response.writableFinished) call.cut('the client disconnected');
     });
     this.#routing.ask(call);
     this.turn();
@@ -247,7 +253,7 @@ class Front {
     const broken = (why: string, how: inference.End = 'failed'): void => {
       if (state === 'moved' || (state === 'asked' && end(response.destroyed ? 'left' : how))) return;
       if (isBegun) response.destroy(); // a clean end would pass for a whole answer
-      else refuse(response, 502, `${server.host} gave no answer: ${why}`);
+      else refuse(response, 502, `${server.host} did not respond: ${why}`);
     };
     const { request: send } = process.getBuiltinModule(server.protocol === 'https:' ? 'node:https' : 'node:http');
     const headers = { ...call.headers, 'content-length': String(body.length), 'accept-encoding': 'identity' };
@@ -261,7 +267,7 @@ class Front {
     outgoing.on('error', (error: NodeJS.ErrnoException) =>
       broken(error.message, ABSENT.has(error.code ?? '') ? 'gone' : 'failed'),
     );
-    outgoing.setTimeout(BEGIN_MS_MAX, () => call.cut(`it said nothing for ${(isBegun ? PAUSE_MS_MAX : BEGIN_MS_MAX) / 1000} s`));
+    outgoing.setTimeout(BEGIN_MS_MAX, () => call.cut(`no data for ${(isBegun ? PAUSE_MS_MAX : BEGIN_MS_MAX) / 1000} s`));
     outgoing.on('response', (incoming) => {
       incoming.on('error', () => {}); // `close` comes too
       const { statusCode: status = 502, headers: answered } = incoming;
@@ -287,7 +293,7 @@ class Front {
         response.once('drain', () => incoming.resume());
       });
       incoming.once('close', () => {
-        if (!incoming.complete) return broken('it broke off');
+        if (!incoming.complete) return broken('the connection closed early');
         begin();
         response.end();
         if (state !== 'asked') return; // an error that was passed on
@@ -329,7 +335,7 @@ class Front {
     const down = this.#routing.picture(performance.now()).flatMap(({ state }, i) => (state === 'down' ? [i] : []));
     const { servers } = this.#options;
     const status = down.length === 0 ? 'ready' : down.length < servers.length ? 'degraded' : 'not-ready';
-    return { status, reasons: down.map((i) => `${servers[i]!.host} does not answer`) };
+    return { status, reasons: down.map((i) => `${servers[i]!.host} is not responding`) };
   }
 }
 

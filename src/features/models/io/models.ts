@@ -45,5 +45,5 @@ export function mergeModels(answers: readonly ModelsAnswer[]): { readonly status
   }
   const said = answers.find(({ status }) => status !== null);
   if (said !== undefined) return { status: said.status!, body: said.body };
-  return { status: 503, body: { error: { message: 'skein models: no model server answers', type: 'server_error' } } };
+  return { status: 503, body: { error: { message: 'skein models: no model server is available', type: 'server_error' } } };
 }

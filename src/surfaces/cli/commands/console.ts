@@ -18,7 +18,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   }
   emit(surface, json, { schema: 'skein.console.v1', url: console.url }, (style) => [
     style.paint('strong', console.url),
-    style.paint('dim', 'open it in a browser of this machine; whoever has the whole address can halt. Ctrl-C ends it'),
+    style.paint('dim', 'open this URL in a browser on this machine; anyone who has it can halt work. Press Ctrl-C to stop'),
   ]);
   await new Promise<void>((resolve) => surface.onSignal(() => resolve()));
   await console.close();

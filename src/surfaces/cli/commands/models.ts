@@ -16,23 +16,28 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const wrong = (what: string, next = EXAMPLE): ExitCode => fail(surface, json, usage(what, next).problem);
   const [what = 'nothing', ...addresses] = flags.words;
-  if (what !== 'serve') return wrong(`skein models takes serve and the addresses of your model servers, not ${what}`);
+  if (what !== 'serve') return wrong(`expected "serve" and the URLs of your model servers, got ${what}`);
   if (addresses.length === 0 || addresses.length > SERVERS_MAX)
-    return wrong(`it takes the addresses of 1 to ${SERVERS_MAX} model servers`);
+    return wrong(`serve needs the URLs of 1 to ${SERVERS_MAX} model servers`);
   const servers: URL[] = [];
   for (const address of addresses) {
     const url = URL.parse(address);
-    if (url === null || !['http:', 'https:'].includes(url.protocol)) return wrong(`"${address}" is no address of a model server`);
+    if (url === null || !['http:', 'https:'].includes(url.protocol))
+      return wrong(`invalid model server URL "${address}": expected http:// or https://`);
     // Addresses are printed; a key comes with each request.
     if (url.username !== '' || url.password !== '' || url.search !== '')
-      return wrong('an address holds more than host and path', 'leave the key to whoever asks: it is passed on');
+      return wrong(
+        'a model server URL must not contain credentials or a query string',
+        'send the API key with each request; it is forwarded to the server',
+      );
     servers.push(url);
   }
   const listen = listenOf(flags, PORT);
   if (!listen.ok) return fail(surface, json, listen.problem);
   const { host, port } = listen.value;
   const atOnce = Number(flags.text('at-once') ?? 32);
-  if (!(Number.isSafeInteger(atOnce) && atOnce >= 1)) return wrong('--at-once is a number of requests from 1', '--at-once 32');
+  if (!(Number.isSafeInteger(atOnce) && atOnce >= 1))
+    return wrong(`invalid --at-once "${flags.text('at-once')}": expected a positive integer`, '--at-once 32');
 
   const { openModels } = await import('../../../features/models/index.ts');
   let models: ModelServers;
@@ -44,7 +49,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const url = `${models.address}/v1`;
   const style = styleOf(surface, surface.stderr);
   if (surface.stderr.isTTY) {
-    const open = host === HERE ? [] : [style.paint('alarm', 'whoever reaches this interface can use your model servers')];
+    const open = host === HERE ? [] : [style.paint('alarm', 'anyone who can reach this address can use your model servers')];
     const use = `SKEIN_MODEL_BASE_URL=${url} skein run --agent model:openai-compatible/NAME, or OPENAI_BASE_URL`;
     surface.stderr.write(`${[style.paint('strong', url), style.paint('dim', use), ...open].join('\n')}\n`);
   } else surface.stderr.write(`${JSON.stringify({ schema: 'skein.models-up.v1', url, pid: process.pid })}\n`);
@@ -55,7 +60,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   await signal(surface);
   const again = signal(surface);
   const running = models.servers().reduce((all, server) => all + server.running, models.waiting());
-  if (running > 0 && surface.stderr.isTTY) painter.paint([`finishing ${plural(running, 'answer')}; Ctrl-C again ends them`], []);
+  if (running > 0 && surface.stderr.isTTY)
+    painter.paint([`finishing ${plural(running, 'request')}; press Ctrl-C again to abort`], []);
   await Promise.race([models.drain(), again]);
   still();
   if (surface.stderr.isTTY) painter.clear();
@@ -92,14 +98,14 @@ export function modelsLine(models: ModelServers, style: Style): string {
   const { done, promptTokens, cachedTokens, expectedTokens, uncounted } = sumsOf(models);
   const running = servers.reduce((all, each) => all + each.running, 0);
   const saved = cachedTokens + expectedTokens;
-  const share = `${Math.round((saved * 100) / promptTokens)} %${cachedTokens === 0 ? ', expected' : ''}`;
+  const share = `${Math.round((saved * 100) / promptTokens)} %${cachedTokens === 0 ? ', estimated' : ''}`;
   const parts = [
     `${servers.length - down.length}/${servers.length} servers`,
     `${running} running`,
     models.waiting() > 0 ? `${models.waiting()} waiting` : '',
     `${done} answered`,
     promptTokens > 0 ? `${whole(saved)} of ${whole(promptTokens)} prompt tokens were cached (${share})` : '',
-    uncounted > 0 ? `${plural(uncounted, 'answer')} without a count` : '',
+    uncounted > 0 ? `${plural(uncounted, 'response')} without token counts` : '',
   ].filter((part) => part !== '');
   const line = clip(style, parts.join('  '), style.width);
   if (down.length === 0) return line;

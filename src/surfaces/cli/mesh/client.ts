@@ -34,16 +34,20 @@ export async function freezeMesh(verb: 'freeze' | 'thaw', flags: Parsed, surface
 export async function askAgents(request: DeskRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const wrong = (name: string, wants: string): ExitCode =>
-    fail(surface, json, usage(`--${name} ${flags.text(name)} is no ${wants}`, `skein help ${request.verb}`).problem);
+    fail(
+      surface,
+      json,
+      usage(`invalid --${name} "${flags.text(name)}": expected ${wants}`, `skein help ${request.verb}`).problem,
+    );
   const number = (name: string): number | null => (flags.text(name) === null ? null : Number(flags.text(name)));
   const [sample, minutes, priority] = [number('sample'), number('minutes'), flags.text('priority')];
-  if (sample !== null && !(Number.isInteger(sample) && sample > 0)) return wrong('sample', 'number of agents');
-  if (minutes !== null && !(minutes > 0)) return wrong('minutes', 'number of minutes');
+  if (sample !== null && !(Number.isInteger(sample) && sample > 0)) return wrong('sample', 'a positive number of agents');
+  if (minutes !== null && !(minutes > 0)) return wrong('minutes', 'a positive number of minutes');
   if (priority !== null && !/^[0-3]$/.test(priority))
-    return wrong('priority', 'priority: 0 background, 1 usual, 2 urgent, 3 critical');
+    return wrong('priority', '0 (background), 1 (normal), 2 (urgent) or 3 (critical)');
   const [target, capability] = [targetWord(flags.text('to') ?? undefined), flags.text('capability')];
   const at = flags.text('at') === null ? null : instantOf(flags.text('at')!, surface.now());
-  if (at === null && flags.text('at') !== null) return wrong('at', 'instant such as 14:30, 14:30:05 or +30s');
+  if (at === null && flags.text('at') !== null) return wrong('at', 'a time such as 14:30, 14:30:05 or +30s');
   const known: readonly string[] = MESH_STRATEGIES[request.verb] ?? [];
   const stages = flags
     .text('stages')
@@ -51,10 +55,14 @@ export async function askAgents(request: DeskRequest, flags: Parsed, surface: Su
     .map((each) => each.trim());
   const strategy = flags.text('strategy')?.replaceAll('_', '-') ?? (stages === undefined ? undefined : 'pipeline');
   if (strategy !== undefined && !known.includes(strategy))
-    return wrong('strategy', `strategy of ${request.verb}: ${known.join(', ')}${hint(strategy, known)}`);
+    return wrong('strategy', `one of ${known.join(', ')}${hint(strategy, known)}`);
   if (stages !== undefined && strategy !== 'pipeline')
-    return fail(surface, json, usage(`stages are those of a pipeline, not of ${strategy}`, `skein help ${request.verb}`).problem);
-  if (stages?.includes('') === true) return wrong('stages', 'list of capabilities such as database,reasoning');
+    return fail(
+      surface,
+      json,
+      usage(`--stages requires the pipeline strategy, not ${strategy}`, `skein help ${request.verb}`).problem,
+    );
+  if (stages?.includes('') === true) return wrong('stages', 'a list of capabilities such as database,reasoning');
   const asked: DeskRequest = {
     ...request,
     text: flags.words.join(' '),
@@ -156,7 +164,7 @@ async function follow(
       jobs = next;
       // oxlint-disable-next-line no-await-in-loop
       if ((await Promise.race([left, once(surface, FOLLOW_MS)])) === 'left') {
-        surface.stderr.write('it goes on: skein mesh jobs\n');
+        surface.stderr.write('still running in the background; see: skein mesh jobs\n');
         return 0;
       }
     }

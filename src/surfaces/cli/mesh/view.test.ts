@@ -45,11 +45,11 @@ const top: MeshTop = {
 describe('a mesh on a terminal', () => {
   test('is a cell for each sector, what is wrong, and what takes long, on lines that fit', () => {
     const lines = meshFrame(top, 100_000, style);
-    expect(lines[0]).toBe('30,000 agents  29,700 there  frozen: sector/3  up 1 min 40 s');
+    expect(lines[0]).toBe('30,000 agents  29,700 active  frozen: sector/3  up 1 min 40 s');
     expect(lines[1]).toBe(`  sectors  ···‖········✗${'·'.repeat(37)}`);
-    expect(lines.join('\n')).toContain('300 agents gone');
+    expect(lines.join('\n')).toContain('300 agents offline');
     expect(lines.join('\n')).toContain('sync  12,000 ready  T in 400 ms');
-    expect(lines.join('\n')).toMatch(/agent 812 +analyse Q3 +waits for GPU memory +1 min 1 s/);
+    expect(lines.join('\n')).toMatch(/agent 812 +analyse Q3 +waiting for GPU memory +1 min 1 s/);
     expect(Math.max(...lines.map((line) => line.length))).toBeLessThanOrEqual(72);
   });
 
@@ -85,7 +85,7 @@ describe('a mesh on a terminal', () => {
     const after: MeshTop = { ...top, at: 101_000, incidents: [incident], last };
     expect(meshNews(top, after, style)).toEqual([
       '✗ host/1: its thread ended (15000 agents)',
-      '✓ sync "closed": 28,000 of 28,000 within 50 ms, half of them 0.4 ms aft…',
+      '✓ sync "closed": 28,000 of 28,000 within 50 ms, median 0.4 ms after T',
     ]);
     expect(meshNews(after, { ...after, at: 102_000 }, style)).toEqual([]);
   });

@@ -19,7 +19,7 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
   const up = active + degraded;
   const title = `${whole(agents)} agents`;
   const rest = [
-    up === agents ? 'all there' : `${whole(up)} there`,
+    up === agents ? 'all active' : `${whole(up)} active`,
     mode === 'FULL' ? '' : mode,
     frozen.length === 0 ? '' : `frozen: ${frozen.slice(0, 3).join(', ')}${frozen.length > 3 ? ', ...' : ''}`,
     `up ${formatDuration(now - startedAt)}`,
@@ -30,22 +30,25 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
   if (offline > 0)
     notes.push([
       'alarm',
-      `${symbol(style, 'open')} ${plural(offline, 'agent')} gone: started anew by themselves, or by skein heal`,
+      `${symbol(style, 'open')} ${plural(offline, 'agent')} offline: restarting automatically (or run skein heal)`,
     ]);
   if (quarantined > 0)
-    notes.push(['conflict', `${symbol(style, 'conflict')} ${plural(quarantined, 'agent')} in quarantine: skein heal`]);
+    notes.push(['conflict', `${symbol(style, 'conflict')} ${plural(quarantined, 'agent')} quarantined: run skein heal`]);
   if (status.openClusters > 0)
-    notes.push(['alarm', `${symbol(style, 'open')} ${plural(status.openClusters, 'cluster')} behind an open breaker`]);
+    notes.push(['alarm', `${symbol(style, 'open')} ${plural(status.openClusters, 'cluster')} with an open circuit breaker`]);
   if (conflictsHour > 0)
     notes.push(['conflict', `${symbol(style, 'conflict')} ${plural(conflictsHour, 'conflict')} in the last hour`]);
   for (const [i, text] of escalatedText(status, now).entries())
     notes.push(i === 0 ? ['alarm', `${symbol(style, 'conflict')} escalated: ${clean(text)}`] : ['plain', `  ${text}`]);
   for (const { job, asked, text } of top.asked.slice(0, ROWS_MAX))
-    notes.push(['strong', `${symbol(style, 'waiting')} job ${job} waits for ${asked.map(clean).join(' or ')}: ${clean(text)}`]);
+    notes.push([
+      'strong',
+      `${symbol(style, 'waiting')} job ${job} is waiting for ${asked.map(clean).join(' or ')}: ${clean(text)}`,
+    ]);
   for (const restriction of status.restrictions) notes.push(['plain', `${symbol(style, 'blocked')} ${restriction}`]);
   lines.push(...notes.map(([tone, text]) => style.paint(tone, clip(style, `  ${text}`, style.width))));
   for (const { operation, target, ready } of underWay.slice(0, ROWS_MAX)) {
-    const when = target > now ? `T in ${formatDuration(target - now)}` : 'counting';
+    const when = target > now ? `T in ${formatDuration(target - now)}` : 'collecting results';
     lines.push(
       clip(
         style,
@@ -60,7 +63,7 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
       { text: symbol(style, 'working'), tone: 'dim' },
       { text: `agent ${agent}` },
       { text: clean(text), tone: 'dim' },
-      { text: waitingOn.startsWith('its ') ? '' : `waits for ${clean(waitingOn)}` },
+      { text: waitingOn.startsWith('its ') ? '' : `waiting for ${clean(waitingOn)}` },
       { text: formatDuration(sinceMs), tone: 'dim' },
     ]);
   lines.push(...table(style, rows, [2, 3]));
@@ -68,7 +71,7 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
     lines.push(style.paint('dim', clip(style, `  last: ${lastText(last)}, ${formatDuration(now - last.at)} ago`, style.width)));
   const { rootLagP99Ms, hosts, memoryBytes } = figures;
   const late = Math.max(rootLagP99Ms, ...hosts.map(({ lagP99Ms }) => lagP99Ms));
-  const machine = `  ${plural(hosts.length, 'host')}, loops late by ${formatDuration(late)} at most, ${Math.round(memoryBytes / 1e6)} MB`;
+  const machine = `  ${plural(hosts.length, 'host')}, event loop lag ${formatDuration(late)} (p99), ${Math.round(memoryBytes / 1e6)} MB`;
   lines.push(style.paint('dim', clip(style, machine, style.width)));
   return lines;
 }
@@ -97,7 +100,7 @@ export function meshNews(before: MeshTop | null, after: MeshTop, style: Style): 
 
 function lastText({ verb, text, told, inWindow, windowMs, lateMs }: NonNullable<MeshTop['last']>): string {
   const said = text === '' ? verb : `${verb} "${clean(text).slice(0, 60)}"`;
-  const half = lateMs === null || told < FEW ? '' : `, half of them ${lateMs.toFixed(1)} ms after T`;
+  const half = lateMs === null || told < FEW ? '' : `, median ${lateMs.toFixed(1)} ms after T`;
   return `${said}: ${whole(inWindow)} of ${whole(told)} within ${windowMs} ms${half}`;
 }
 

@@ -38,7 +38,7 @@ function App(): View {
     });
   }, []);
   useEffect(() => void (document.documentElement.dataset['theme'] = dark ? 'dark' : 'light'), [dark]);
-  if (now === null) return html`<main class="wait"><p>${gone === '' ? 'looking' : gone}</p></main>`;
+  if (now === null) return html`<main class="wait"><p>${gone === '' ? 'loading' : gone}</p></main>`;
   const shown = view ?? (now.mesh === null ? 'runs' : 'mesh');
   const ask = async (event: Event): Promise<void> => {
     event.preventDefault();
@@ -52,12 +52,12 @@ function App(): View {
       <b class="brand">skein</b>
       <nav aria-label="Views">${now.mesh !== null && tab('mesh', 'Mesh')}${tab('runs', 'Runs')}</nav>
       ${now.mesh !== null && html`<span class=${`pill ${now.mesh.status.mode === 'FULL' ? 'ready' : 'open'}`}>${now.mesh.status.mode}</span>`}
-      ${now.mesh !== null && html`<form onSubmit=${ask}><input ref=${line} type="search" aria-label="Ask or act" placeholder="Ask or act: what is happening in sector 7?" /><kbd>/</kbd></form>`}
+      ${now.mesh !== null && html`<form onSubmit=${ask}><input ref=${line} type="search" aria-label="Ask or command" placeholder="Ask or command: what is happening in sector 7?" /><kbd>/</kbd></form>`}
       <span class=${`live ${gone === '' ? '' : 'stale'}`} role="status">${gone === '' ? 'live' : gone}</span>
       <button type="button" class="theme" onClick=${() => setDark(!dark)}>${dark ? 'Light' : 'Dark'}</button>
       <button type="button" class="halt" onClick=${() => dialog.current!.showModal()}>Halt…</button>
     </header>
-    ${now.halts.length > 0 && html`<p class="halted" role="alert">${now.halts.map(({ id, scope, level }) => `${scope} is ${level} (${id})`).join(', ')}. Only a person ends it, in a terminal: <code>skein resume ${now.halts[0]!.id}</code></p>`}
+    ${now.halts.length > 0 && html`<p class="halted" role="alert">${now.halts.map(({ id, scope, level }) => `${scope} is ${level} (${id})`).join(', ')}. To resume, run in a terminal: <code>skein resume ${now.halts[0]!.id}</code></p>`}
     ${said !== null && html`<div class="answer"><${Said} answer=${said} /><button type="button" onClick=${() => setSaid(null)}>Close</button></div>`}
     <main id="main" tabindex="-1">
       ${shown === 'mesh' && now.mesh !== null ? html`<${MeshView} mesh=${now.mesh} boot=${boot} dark=${dark} />` : html`<${RunsView} runs=${now.runs} run=${now.run} choose=${(run: string) => (asked = run)} />`}
@@ -74,8 +74,8 @@ function HaltDialog({ dialog, now }: { readonly dialog: { current: HTMLDialogEle
   const running = now.run !== null && now.run.phase !== 'finished' && now.run.phase !== 'stopped' ? now.run : null;
   const working = running?.tasks.filter(({ state }) => state === 'working').length ?? 0;
   const reached = [
-    ...(working > 0 ? [`${whole(working)} at work in run ${running!.run}`] : []),
-    ...(scope === 'all' && now.mesh !== null ? [`${whole(now.mesh.status.active)} of the mesh`] : []),
+    ...(working > 0 ? [`${whole(working)} running in run ${running!.run}`] : []),
+    ...(scope === 'all' && now.mesh !== null ? [`${whole(now.mesh.status.active)} in the mesh`] : []),
   ];
   const press = (): void => {
     if (held) return;
@@ -94,18 +94,18 @@ function HaltDialog({ dialog, now }: { readonly dialog: { current: HTMLDialogEle
   return html`<dialog ref=${dialog} aria-labelledby="halt-title" onClose=${() => setDone(null)}>
     <h2 id="halt-title">Halt work here?</h2>
     <fieldset>
-      <legend>How far</legend>
-      ${choice('level', 'reduce', verb, setVerb, html`<b>Reduce</b> what runs ends, nothing new begins`)}
-      ${choice('level', 'halt', verb, setVerb, html`<b>Halt</b> every program is stopped at once, what is kept stays`)}
+      <legend>Level</legend>
+      ${choice('level', 'reduce', verb, setVerb, html`<b>Reduce</b> finish running work, start nothing new`)}
+      ${choice('level', 'halt', verb, setVerb, html`<b>Halt</b> stop every program now, keep saved state`)}
     </fieldset>
     <fieldset>
-      <legend>Where</legend>
-      ${choice('scope', 'all', scope, setScope, 'everything here')}
+      <legend>Scope</legend>
+      ${choice('scope', 'all', scope, setScope, 'everything in this directory')}
       ${running !== null && choice('scope', `run/${running.run}`, scope, setScope, `run ${running.run}`)}
     </fieldset>
     <p class="dim">
-      ${reached.length === 0 ? 'No agent is at work.' : `Agents it reaches: ${reached.join(', ')}.`} To go on takes a person with
-      a key, in a terminal.
+      ${reached.length === 0 ? 'No agents are running.' : `Affected agents: ${reached.join(', ')}.`} To resume, you need a
+      terminal and your signing key.
     </p>
     ${done !== null && html`<${Said} answer=${done} />`}
     <div class="acts">

@@ -1,7 +1,8 @@
 /** One operation in two pictures: who was told when so that all are ready at T, and when they were there. */
 import { html } from 'htm/preact/standalone';
 import type { Boot, Operation } from './data.ts';
-import { span, whole, type View } from './figures.ts';
+import { whole, type View } from './figures.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
 
 const FROM_MS = -10; // of the arrival; half a millisecond each
 const STEP_MS = 0.5;
@@ -16,15 +17,15 @@ export function Formation({ last, boot }: { readonly last: Operation; readonly b
   const row = (i: number): number => 16 + (i * (HEIGHT - 50)) / Math.max(1, classes.length - 1);
   const middle = (HEIGHT - 34) / 2;
   const ticks = [10, 100, 1_000, 10_000].filter((ms) => ms < most);
-  return html`<svg viewBox=${`0 0 ${WIDTH} ${HEIGHT}`} role="img" aria-label="Who was told when, by class">
-    ${ticks.map((ms) => html`<line class="grid" x1=${x(ms)} x2=${x(ms)} y1="4" y2=${HEIGHT - 20} /><text x=${x(ms)} y=${HEIGHT - 5} text-anchor="middle">${`−${span(ms)}`}</text>`)}
+  return html`<svg viewBox=${`0 0 ${WIDTH} ${HEIGHT}`} role="img" aria-label="Send and ready times by class">
+    ${ticks.map((ms) => html`<line class="grid" x1=${x(ms)} x2=${x(ms)} y1="4" y2=${HEIGHT - 20} /><text x=${x(ms)} y=${HEIGHT - 5} text-anchor="middle">${`−${formatDuration(ms)}`}</text>`)}
     ${classes.map(({ agentClass, dots, tookMs }, i) => {
       const first = Math.max(0, ...dots.map(({ toldMs }) => toldMs));
       return html`<path class="way" d=${`M${x(first)} ${row(i)}L${right} ${middle}`} />
         ${dots.map(({ toldMs }, at) => html`<circle class="told" cx=${x(toldMs)} cy=${row(i) + ((at * 7) % 9) - 4} r="1.5" />`)}
         ${dots.map(({ readyMs }, at) => readyMs !== null && html`<circle class=${readyMs < 0 ? 'late' : 'there'} cx=${x(readyMs)} cy=${row(i) + ((at * 7) % 9) - 4} r="1.5" />`)}
         <text class="hi" x="0" y=${row(i) + 4}>${boot.classes[agentClass]}</text>
-        ${tookMs !== null && html`<title>${`${boot.classes[agentClass]}: ready ${span(tookMs.p50)} after it was told`}</title>`}`;
+        ${tookMs !== null && html`<title>${`${boot.classes[agentClass]}: ready ${formatDuration(tookMs.p50)} after the send`}</title>`}`;
     })}
     <line class="t" x1=${right} x2=${right} y1="4" y2=${HEIGHT - 20} />
     <circle class="t" cx=${right} cy=${middle} r="4" />
@@ -46,7 +47,7 @@ export function Arrival({ last }: { readonly last: Operation }): View {
   return html`<svg
     viewBox=${`0 0 ${WIDTH} ${HEIGHT}`}
     role="img"
-    aria-label=${`${whole(inWindow)} of ${whole(invited)} were there within ${windowMs} ms of T`}
+    aria-label=${`${whole(inWindow)} of ${whole(invited)} committed within ${windowMs} ms of T`}
   >
     <rect
       class="window"

@@ -8,10 +8,4 @@ export const whole = (value: number): string => english.format(Math.round(value)
 export const percent = (part: number, of: number): string =>
   of === 0 ? '0' : part === of ? '100' : (Math.floor((1000 * part) / of) / 10).toFixed(1);
 
-export function span(ms: number): string {
-  if (ms < 1000) return `${Math.round(ms)} ms`;
-  const seconds = Math.round(ms / 1000);
-  return seconds < 60 ? `${(ms / 1000).toFixed(1)} s` : `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;
-}
-
 export const clock = (at: number): string => new Date(at).toTimeString().slice(0, 8);

@@ -2,7 +2,8 @@
 import { html, useEffect, useState } from 'htm/preact/standalone';
 import { Arrival, Formation } from './charts.ts';
 import type { Answer, Boot, Mesh } from './data.ts';
-import { clock, percent, span, whole, type View } from './figures.ts';
+import { clock, percent, whole, type View } from './figures.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
 import { decode, MeshMap } from './map.ts';
 import { act } from './wire.ts';
 
@@ -19,38 +20,38 @@ export function MeshView({ mesh, boot, dark }: { readonly mesh: Mesh; readonly b
       ? [
           strong(next.operation.replace(/-[0-9a-f]{12}$/, '')),
           ' in ',
-          strong(span(next.target - mesh.at)),
+          strong(formatDuration(next.target - mesh.at)),
           `, ${whole(next.ready)} are ready`,
         ]
       : last === null
-        ? ['Nothing was said to it yet: ask it something above.']
+        ? ['No operations yet. Start one with skein broadcast, ask or delegate.']
         : [
-            `Last, ${last.verb === 'sync' ? 'all were told' : last.verb} `,
+            `Last operation: ${last.verb === 'sync' ? 'broadcast' : last.verb} `,
             strong(last.text.slice(0, 60)),
             ': ',
             strong(`${percent(last.inWindow, last.invited)} %`),
-            ` knew it within ${last.windowMs} ms of T, ${span(mesh.at - last.target)} ago`,
+            ` committed within ${last.windowMs} ms of the target time T, ${formatDuration(mesh.at - last.target)} ago`,
           ];
   const notes = [
-    ...(status.openClusters > 0 ? [`${whole(status.openClusters)} clusters are behind open breakers`] : []),
+    ...(status.openClusters > 0 ? [`${whole(status.openClusters)} clusters have an open circuit breaker`] : []),
     ...(status.frozen.length > 0 ? [`frozen: ${status.frozen.slice(0, 4).join(', ')}`] : []),
     ...status.restrictions,
-    ...mesh.asked.map(({ job, asked, text }) => `job ${job} waits for ${asked.join(' or ')}: ${text}`),
+    ...mesh.asked.map(({ job, asked, text }) => `job ${job} is waiting for ${asked.join(' or ')}: ${text}`),
   ];
   return html`<section class="view" aria-label="Mesh">
     <div class="main">
       <div class="head">
         <div>
-          <h1>${whole(there)} of ${whole(status.agents)} agents there</h1>
+          <h1>${whole(there)} of ${whole(status.agents)} agents active</h1>
           <p class="lede">${lede}</p>
         </div>
         <dl class="facts">
           <div>
-            <dt>Impedance, mean</dt>
-            <dd>${span(status.meanImpedanceMs)}</dd>
+            <dt>Mean time to be ready</dt>
+            <dd>${formatDuration(status.meanImpedanceMs)}</dd>
           </div>
           <div>
-            <dt>Gone</dt>
+            <dt>Offline</dt>
             <dd class=${status.offline > 0 ? 'open' : ''}>${whole(status.offline)}</dd>
           </div>
           <div>
@@ -60,7 +61,7 @@ export function MeshView({ mesh, boot, dark }: { readonly mesh: Mesh; readonly b
           ${
             last?.offUs != null &&
             html`<div>
-              <dt>Half were late by</dt>
+              <dt>Median delay after T</dt>
               <dd>${(last.offUs.p50 / 1000).toFixed(2)} ms</dd>
             </div>`
           }
@@ -74,29 +75,29 @@ export function MeshView({ mesh, boot, dark }: { readonly mesh: Mesh; readonly b
       }
       <ul class="legend">
         ${moment.counts.map((count, state) => count > 0 && html`<li key=${state}><i class=${`sw s${state}`}></i>${boot.states[state]} <b>${whole(count)}</b></li>`)}
-        <li class="hint">one cell, one agent; the stronger, the longer it takes</li>
+        <li class="hint">one cell per agent; a stronger colour means a slower agent</li>
       </ul>
       <${MeshMap} moment=${moment} boot=${boot} dark=${dark} chosen=${chosen} choose=${choose} />
       ${
         last !== null &&
         html`<div class="strips">
           <figure>
-            <figcaption><b>Formation</b> who was told when, so that all are ready at T</figcaption>
+            <figcaption><b>Dispatch</b> when each class was sent the message, and when it was ready</figcaption>
             <${Formation} last=${last} boot=${boot} />
           </figure>
           <figure>
-            <figcaption><b>Arrival</b> when they were there; within ${last.windowMs} ms is shaded</figcaption>
+            <figcaption><b>Arrival</b> commit times relative to T; the ${last.windowMs} ms window is shaded</figcaption>
             <${Arrival} last=${last} />
           </figure>
         </div>`
       }
     </div>
-    <aside class="inspect" aria-label="Chosen sector">
-      ${chosen === null ? html`<p class="dim">Choose a sector on the map to see its clusters, and what healing it would do.</p>` : html`<${Sector} key=${chosen} sector=${chosen} mesh=${mesh} />`}
-      <h2 class="small">What happened</h2>
+    <aside class="inspect" aria-label="Selected sector">
+      ${chosen === null ? html`<p class="dim">Select a sector on the map to see its clusters and what healing it would do.</p>` : html`<${Sector} key=${chosen} sector=${chosen} mesh=${mesh} />`}
+      <h2 class="small">Incidents</h2>
       ${
         mesh.incidents.length === 0
-          ? html`<p class="dim">Nothing since it was started.</p>`
+          ? html`<p class="dim">No incidents.</p>`
           : html`<ol class="feed">
               ${mesh.incidents.map(
                 ({ at, where, agents, done }) =>
@@ -128,19 +129,19 @@ function Sector({ sector, mesh }: { readonly sector: number; readonly mesh: Mesh
   const press = (verb: string) => async (): Promise<void> => setDone(await act([verb, target]));
   return html`<div class="ihead">
       <h2><small>sector</small> ${sector}</h2>
-      ${isFrozen && html`<span class="pill">frozen</span>`}${lost > 0 && html`<span class="pill open">${lost} gone</span>`}
+      ${isFrozen && html`<span class="pill">frozen</span>`}${lost > 0 && html`<span class="pill open">${lost} offline</span>`}
     </div>
-    <p class="dim">${whole(all - lost)} of ${whole(all)} agents there</p>
+    <p class="dim">${whole(all - lost)} of ${whole(all)} agents active</p>
     <div class="clusters">
-      ${clusters.map((cluster, i) => html`<div key=${i} role="img" aria-label=${`cluster ${i}: ${cluster.filter((cell) => cell !== 255 && (cell & 7) !== LOST).length} there`}>${[...cluster].map((cell) => cell !== 255 && html`<i class=${`sw s${cell & 7}`}></i>`)}</div>`)}
+      ${clusters.map((cluster, i) => html`<div key=${i} role="img" aria-label=${`cluster ${i}: ${cluster.filter((cell) => cell !== 255 && (cell & 7) !== LOST).length} active`}>${[...cluster].map((cell) => cell !== 255 && html`<i class=${`sw s${cell & 7}`}></i>`)}</div>`)}
     </div>
-    ${plan !== null && plan.says.length > 0 && html`<div class="plan"><b>Heal would</b>${plan.says.map((line) => html`<span>${line}</span>`)}</div>`}
+    ${plan !== null && plan.says.length > 0 && html`<div class="plan"><b>Heal plan</b>${plan.says.map((line) => html`<span>${line}</span>`)}</div>`}
     <div class="acts">
       <button type="button" onClick=${press('heal')} disabled=${lost === 0}>Heal</button
       ><button type="button" onClick=${press('freeze')} disabled=${isFrozen}>Freeze</button>
     </div>
     ${done !== null && html`<${Said} answer=${done} />`}
-    ${isFrozen && html`<p class="dim">To thaw it takes a terminal: <code>skein mesh thaw ${target}</code></p>`}`;
+    ${isFrozen && html`<p class="dim">To thaw it, run in a terminal: <code>skein mesh thaw ${target}</code></p>`}`;
 }
 
 export function Said({ answer }: { readonly answer: Answer }): View {

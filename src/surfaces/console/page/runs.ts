@@ -1,7 +1,8 @@
 /** Runs: all of them, and one as it goes: each task with who tried it and why it was refused. */
 import { html } from 'htm/preact/standalone';
 import type { Run, RunRow } from './data.ts';
-import { clock, span, type View } from './figures.ts';
+import { clock, type View } from './figures.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
 
 const WORKING = new Set(['preparing', 'working', 'taking', 'vetting', 'queued', 'landing']);
 
@@ -13,9 +14,9 @@ export function RunsView(properties: {
   const { runs, run, choose } = properties;
   if (run === null)
     return html`<section class="view empty">
-      <h1>No run here yet</h1>
+      <h1>No runs yet</h1>
       <p class="lede">
-        <code>skein run</code> looks for what this repository itself asks for; tasks go in words:
+        <code>skein run</code> finds tasks in this repository. To give it a task of your own:
         <code>skein run -m 'fix the parser'</code>
       </p>
     </section>`;
@@ -34,7 +35,7 @@ export function RunsView(properties: {
           </div>
           <div>
             <dt>Time</dt>
-            <dd>${span(run.durationMs)}<small> of ${span(run.limits.wallTimeMs)}</small></dd>
+            <dd>${formatDuration(run.durationMs)}<small> of ${formatDuration(run.limits.wallTimeMs)}</small></dd>
           </div>
           <div>
             <dt>Spent</dt>
@@ -45,7 +46,7 @@ export function RunsView(properties: {
       ${
         run.halts.length > 0 &&
         html`<ul class="notes">
-          ${run.halts.map(({ id, level, reason }) => html`<li>${level}: ${reason === '' ? 'no reason was given' : reason}; <code>skein resume ${id}</code> ends it</li>`)}
+          ${run.halts.map(({ id, level, reason }) => html`<li>${level}: ${reason === '' ? 'no reason was given' : reason}; resume with <code>skein resume ${id}</code></li>`)}
         </ul>`
       }
       <ol class="tasks">
@@ -64,7 +65,7 @@ export function RunsView(properties: {
         )}
       </ol>
       <p class="dim">
-        On <code>${run.branch.replace('refs/heads/', '')}</code>. Step by step: <code>skein explain TASK --run ${run.run}</code>
+        Branch <code>${run.branch.replace('refs/heads/', '')}</code>. Details: <code>skein explain TASK --run ${run.run}</code>
       </p>
     </div>
     <aside class="inspect" aria-label="All runs">

@@ -27,7 +27,7 @@ export async function follow(run: () => string | null, tell: (now: Now | null, w
     const timer = setInterval(look, 100);
     try {
       const response = await fetch(`/live${asked === null ? '' : `?run=${asked}`}`, { headers, signal: stop.signal });
-      if (response.status === 401) tell(null, 'this address has no token: open the one that skein console printed');
+      if (response.status === 401) tell(null, 'missing or invalid token: open the URL that skein console printed');
       else if (response.body !== null) {
         let rest = '';
         const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -43,7 +43,7 @@ export async function follow(run: () => string | null, tell: (now: Now | null, w
     }
     clearInterval(timer);
     if (stop.signal.aborted) continue;
-    tell(null, 'skein console has ended, or cannot be reached');
+    tell(null, 'skein console has stopped or is unreachable');
     await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
   }
 }

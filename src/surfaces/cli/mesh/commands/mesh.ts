@@ -72,7 +72,11 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     case 'conflicts': {
       const [type, hours, before] = [flags.text('type'), flags.text('hours'), flags.text('before')];
       if (hours !== null && !(Number(hours) > 0))
-        return fail(surface, json, usage(`"${hours}" is no number of hours`, 'skein mesh conflicts --hours 24').problem);
+        return fail(
+          surface,
+          json,
+          usage(`invalid --hours "${hours}": expected a positive number`, 'skein mesh conflicts --hours 24').problem,
+        );
       const asked = {
         ...(first === undefined ? {} : { target: /^\d+$/.test(first) ? `agent/${first}` : (targetWord(first) ?? 'mesh') }),
         ...(type === null ? {} : { type }),
@@ -86,7 +90,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
         return fail(
           surface,
           json,
-          usage('resolve takes the name of a conflict and how it was settled', 'skein mesh conflicts --open').problem,
+          usage('resolve needs a conflict id and a note on how it was resolved', 'skein mesh conflicts --open').problem,
         );
       return askMesh({ verb: 'resolve', target: words[0]!, text: words.slice(1).join(' ') }, flags, surface);
     case 'freeze':
@@ -97,13 +101,17 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     case 'add': {
       const count = Number(words[0] ?? 1_000);
       if (!Number.isInteger(count) || count < 1 || count > AGENTS_MAX)
-        return fail(surface, json, usage(`"${words[0]}" is no number of agents`, 'skein mesh add 1000').problem);
+        return fail(
+          surface,
+          json,
+          usage(`invalid agent count "${words[0]}": expected 1 to ${AGENTS_MAX}`, 'skein mesh add 1000').problem,
+        );
       const agentClass = (flags.text('class') ?? 'A').toUpperCase();
       if (!/^[A-F]$/.test(agentClass))
         return fail(
           surface,
           json,
-          usage(`"${flags.text('class')}" is no class of agents: A to F`, 'skein mesh add 1000 --class C').problem,
+          usage(`invalid --class "${flags.text('class')}": expected A to F`, 'skein mesh add 1000 --class C').problem,
         );
       return askMesh({ verb: 'add', count, target: `class/${agentClass}`, existing: flags.on('existing') }, flags, surface);
     }
@@ -114,9 +122,17 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       const share = words.find((word) => /^\d+(\.\d+)?%$/.test(word));
       const target = targetWord(words.find((word) => word !== share)) ?? 'mesh';
       if (Number.parseFloat(share ?? '0') > 100)
-        return fail(surface, json, usage(`${share} of the agents are more than there are`, 'skein mesh kill 1%').problem);
+        return fail(
+          surface,
+          json,
+          usage(`cannot kill ${share} of the agents: the maximum is 100%`, 'skein mesh kill 1%').problem,
+        );
       if (share === undefined && target === 'mesh')
-        return fail(surface, json, usage('say how many: a share, a sector, a cluster or an agent', 'skein mesh kill 1%').problem);
+        return fail(
+          surface,
+          json,
+          usage('kill needs a percentage, a sector, a cluster, an agent or a host', 'skein mesh kill 1%').problem,
+        );
       return askMesh(
         { verb: 'kill', target, ...(share === undefined ? {} : { count: Number.parseFloat(share) }) },
         flags,
@@ -125,8 +141,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     }
     case 'jobs': {
       const job = Number(first ?? 0);
-      if (!Number.isInteger(job))
-        return fail(surface, json, usage(`"${first}" is no number of a job`, 'skein mesh jobs').problem);
+      if (!Number.isInteger(job)) return fail(surface, json, usage(`invalid job number "${first}"`, 'skein mesh jobs').problem);
       return askMesh(first === undefined ? { verb: 'jobs' } : { verb: 'job', job }, flags, surface);
     }
     case 'answer':
@@ -134,14 +149,26 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       const job = Number(first);
       const text = words.slice(1).join(' ');
       if (!Number.isInteger(job) || (action === 'answer' && text === ''))
-        return fail(surface, json, usage(`${action} takes the number of a job`, `skein mesh ${action} 3 "yes"`).problem);
+        return fail(
+          surface,
+          json,
+          usage(`${action} needs a job number${action === 'answer' ? ' and an answer' : ''}`, `skein mesh ${action} 3 "yes"`)
+            .problem,
+        );
       const name = surface.env['USER'] ?? 'operator';
       return askMesh({ verb: action, job, text, name }, flags, surface);
     }
     case 'on-call': {
       const windows = windowsOf(words.slice(1).join(' ') || 'always');
       if (first === undefined || windows === null)
-        return fail(surface, json, usage('on-call takes a name and when', 'skein mesh on-call ann "mon-fri 9:00-17:00"').problem);
+        return fail(
+          surface,
+          json,
+          usage(
+            'on-call needs a name and hours such as "mon-fri 9-17", "always" or "off"',
+            'skein mesh on-call ann "mon-fri 9:00-17:00"',
+          ).problem,
+        );
       const capability = flags.text('capability');
       return askMesh(
         {
@@ -168,7 +195,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
         return fail(
           surface,
           json,
-          usage(`skein mesh cannot "${action}"${hint(action, ACTIONS)}`, `skein mesh [${ACTIONS.join('|')}], or a sentence`)
+          usage(`unknown mesh command "${action}"${hint(action, ACTIONS)}`, `skein mesh [${ACTIONS.join('|')}], or a sentence`)
             .problem,
         );
       return askMesh({ verb: 'say', text: flags.words.join(' ') }, flags, surface);
@@ -181,7 +208,7 @@ async function restore(file: string, json: boolean, surface: Surface): Promise<E
   if (!done.ok) return fail(surface, json, done.problem);
   const { agents, records, started } = done.value;
   emit(surface, json, { schema: 'skein.mesh-restore.v1', ...done.value }, (style) => [
-    `${agents} agents and ${records} records are as they were`,
+    `restored ${agents} agents and ${records} records`,
     `${style.paint('dim', 'next:')}  skein mesh up --agents ${started}`,
   ]);
   return 0;
@@ -204,11 +231,15 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
     return fail(
       surface,
       json,
-      usage(`a mesh of "${flags.text('agents')}" agents: 60 to ${AGENTS_MAX}`, 'skein mesh up --agents 30000').problem,
+      usage(`invalid --agents "${flags.text('agents')}": expected 60 to ${AGENTS_MAX}`, 'skein mesh up --agents 30000').problem,
     );
   const hosts = Number(flags.text('hosts') ?? 2);
   if (!Number.isInteger(hosts) || hosts < 1 || hosts > 64)
-    return fail(surface, json, usage('1 to 64 hosts', 'skein mesh up --hosts 2').problem);
+    return fail(
+      surface,
+      json,
+      usage(`invalid --hosts "${flags.text('hosts')}": expected 1 to 64`, 'skein mesh up --hosts 2').problem,
+    );
   const port = portOf(flags);
   if (!port.ok) return fail(surface, json, port.problem);
   const work = flags.text('work') ?? 'none';
@@ -223,7 +254,7 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const meant = limitsOfNobody(flags, Object.keys(programs.value));
   if (!meant.ok) return fail(surface, json, meant.problem);
   const { agentsMax, costMax, allowances } = settings.value;
-  const taken = { kind: 'refused', what: 'a mesh is alive here already', details: [], next: 'skein status mesh' } as const;
+  const taken = { kind: 'refused', what: 'a mesh is already running here', details: [], next: 'skein status mesh' } as const;
   if (meshIsLive(place)) return fail(surface, json, taken);
   let end = (): void => {};
   const over = new Promise<void>((resolve) => (end = resolve));
@@ -235,7 +266,7 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
   try {
     const style = styleOf(surface, surface.stderr);
     surface.stderr.write(
-      `${style.paint('dim', `starting ${agents} agents on ${hosts} hosts, and measuring each of them five times`)}\n`,
+      `${style.paint('dim', `starting ${agents} agents in ${hosts} host threads and measuring each five times`)}\n`,
     );
     const live = await openMesh({
       agents,
@@ -263,7 +294,7 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const forget = surface.onSignal(() => end());
     const document = { schema: 'skein.mesh-up.v1', agents: live.size, hosts, work, pid: process.pid, place, address };
     emit(surface, json, document, (look) => [
-      `${look.paint('strong', `${live.size} agents are up`)}  ${look.paint('dim', 'from any terminal: skein status mesh, skein broadcast "...", skein ask "...", skein mesh down')}`,
+      `${look.paint('strong', `${live.size} agents are up`)}  ${look.paint('dim', 'in another terminal: skein status mesh, skein broadcast "...", skein ask "...", skein mesh down')}`,
       ...(address === null ? [] : [look.paint('dim', `${address}/metrics, /healthz and /readyz`)]),
     ]);
     // Nobody looks at a panel in a file; whoever has a terminal sees the same as by `skein top`.

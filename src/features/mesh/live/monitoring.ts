@@ -1,0 +1,28 @@
+/** What monitoring reads from a mesh: its readiness, and the operations in its ledger. */
+import { fromUtf8 } from '../../../kernel/index.ts';
+import type { OpenHost } from '../../../platform/open-host.ts';
+import { readEntries, type Readiness } from '../../../runtime/embedded/index.ts';
+import type { OperationEntry } from '../kpis.ts';
+import type { SectorHealth } from './types.ts';
+
+export function readinessOf(sectors: readonly SectorHealth[], alerts: OpenHost['alerts']): Readiness {
+  if (sectors.every(({ isFrozen }) => isFrozen)) return { status: 'not-ready', reasons: ['the whole mesh is frozen'] };
+  const frozen = sectors.flatMap(({ isFrozen }, sector) => (isFrozen ? [`sector/${sector} is frozen`] : []));
+  const lost = sectors.flatMap(({ permille }, sector) =>
+    permille < 950 ? [`sector/${sector} has ${permille / 10} % of its agents`] : [],
+  );
+  const reasons = [...alerts.map(({ rule, detail }) => `${rule}: ${detail}`), ...frozen, ...lost];
+  return { status: reasons.length > 0 ? 'degraded' : 'ready', reasons };
+}
+
+export function readOperations(store: string): readonly OperationEntry[] {
+  return readEntries(store).flatMap(({ body }): OperationEntry[] => {
+    const said = body === null ? null : (JSON.parse(fromUtf8(body) ?? 'null') as Partial<OperationEntry> | null);
+    return isOperation(said) ? [said] : [];
+  });
+}
+
+/** Other kinds of ledger entry have no operation. */
+function isOperation(said: Partial<OperationEntry> | null): said is OperationEntry {
+  return said?.operation !== undefined && said.invited !== undefined && said.missed !== undefined;
+}
