@@ -84,7 +84,7 @@ describe('the transcript of a script', { timeout: 300_000 }, () => {
     expect((await skein('logs')).attempts).toMatchObject([
       {
         outcome: 'interrupted',
-        note: expect.stringContaining('no end'),
+        note: expect.stringContaining('is incomplete'),
         events: [{ type: 'start' }, { text: 'before the crash' }],
       },
     ]);
