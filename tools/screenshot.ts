@@ -12,7 +12,7 @@ if (executable === undefined) throw new Error('chromium is not on PATH');
 
 const browser = await openBrowser();
 try {
-  const page = await browser.newPage({ viewport: { width: 1100, height: 700 }, colorScheme: 'light' });
+  const page = await browser.newPage({ viewport: { width: 1200, height: 800 }, colorScheme: 'light' });
   await page.goto(pathToFileURL(report).href);
   await page.screenshot({ path: IMAGE });
 } finally {

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { main, processSurface, type Terminal } from 'skein/cli';
+import { blockOf, blocksOf } from '../../test/manual/examples.ts';
 import { makeDemonstration } from './repository.ts';
 
 interface Summary {
@@ -35,6 +36,9 @@ describe('the demo scripts, with an empty HOME', () => {
     const { status, stdout, stderr } = start('main.ts');
     expect(status, stdout + stderr).toBe(0);
     expect(stdout).toContain('Success: all 3 tasks are on the branch skein/1.');
+    const stable = (text: string) => text.replaceAll(/\b[\da-f]{9}\b/g, 'COMMIT');
+    const sample = blockOf(blocksOf('README.md'), { language: 'text' }).text.split('\n');
+    expect(stable(stdout).split('\n')).toEqual(expect.arrayContaining(sample.filter((line) => line !== '...').map(stable)));
     const top = /Repository: (.*)/.exec(stdout)![1]!;
     const changed = execFileSync('git', ['diff', '--name-only', 'main', 'skein/1'], { cwd: top, encoding: 'utf8' });
     expect(changed.trim().split('\n')).toEqual([

@@ -25,6 +25,11 @@ export function makeDemonstration(tasks: string): string {
     return `  ${name}: { command: ${JSON.stringify(command)}, price: 0 }\n`;
   });
   // Its own `npm test` also lints and measures coverage with tools that are not installed here.
+  const manifest: { devDependencies: object } = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8'));
+  manifest.devDependencies = Object.fromEntries(
+    Object.entries(manifest.devDependencies).filter(([name]) => TEST_PACKAGES.includes(name)),
+  );
+  writeFileSync(join(top, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
   writeFileSync(join(top, 'skein.yaml'), `checks:\n  - node --test\nagents:\n${agents.join('')}`);
   cpSync(join(here, tasks), join(top, 'tasks.md'));
   writeFileSync(join(top, '.gitignore'), 'node_modules/\n');

@@ -63,7 +63,7 @@ describe('a codemod', () => {
     ]);
     expect(findings[1]!.show).toBe('npx --package @ast-grep/cli ast-grep scan --rule rules/all.yml lib/b.js');
     expect(notes).toEqual([
-      'codemod: no-fix: it has no fix, so there is nothing to apply',
+      'codemod: no-fix: the rule has no fix to apply',
       'codemod: lib/a.js:5: the fix of again produces code that matches the rule again; skipped',
     ]);
     const task = { ...tasks[0]!, given: false, goal: 'codemod' };
@@ -90,7 +90,7 @@ describe('a codemod', () => {
         'lib/a.js:3: 2 matches of call-with',
       ]);
       expect((await ask('rules/all.yml#nobody')).notes).toEqual(['codemod: rules/all.yml: the file has no rule named nobody']);
-      expect((await ask('nobody')).notes[0]).toContain('is neither a file of this repository nor a rule');
+      expect((await ask('nobody')).notes[0]).toContain('is neither a file in this repository nor a rule');
       expect((await ask('transform.js')).notes).toEqual(['codemod: transform.js does not exist']);
     },
   );

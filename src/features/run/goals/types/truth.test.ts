@@ -167,7 +167,7 @@ describe('a new type', () => {
 
 describe('a type that stands there already', () => {
   it.each([
-    [true, ['done says (x: string) => void, the tests pass undefined']],
+    [true, ['done is annotated as (x: string) => void, the tests pass undefined']],
     [false, []],
   ])('is untrue when tests pass what it excludes; strictNullChecks: %s', async (strictNullChecks, says) => {
     await recorded;
