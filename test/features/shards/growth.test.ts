@@ -1,10 +1,8 @@
-/** A fleet that grows and shrinks by itself, and the example of the reference as a program. */
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+/** A fleet that grows and shrinks by itself. */
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openShard, type WorkHandler } from '../../../src/index.ts';
 
@@ -40,16 +38,6 @@ async function watched(work: Readonly<Record<string, WorkHandler>>, fullMs: numb
 }
 
 describe('shards', () => {
-  it('find each other, and one does what another needs, as the reference shows', async ({ annotate }) => {
-    await annotate('runs the example as a program');
-    const page = readFileSync(new URL('../../../docs/guides/shards.md', import.meta.url), 'utf8');
-    writeFileSync(join(home, 'shards.mts'), /```ts shards\.ts\n([^]*?)```/.exec(page)![1]!);
-    mkdirSync(join(home, 'node_modules'));
-    symlinkSync(fileURLToPath(new URL('../../..', import.meta.url)), join(home, 'node_modules', 'skein'));
-    const argv = ['--conditions=skein-source', 'shards.mts'];
-    expect(execFileSync(process.execPath, argv, { cwd: home, encoding: 'utf8' })).toBe('{ workers: 9 }\n');
-  });
-
   it('get help for a role when one has more than it can do, and end it when it idles', async ({ annotate }) => {
     await annotate('opens a host for the helper');
     let begun = 0;

@@ -1,0 +1,61 @@
+/** The examples of docs/guides/flows.md, as a reader runs them. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, it } from 'vitest';
+import { blockOf, blocksOf, scratchProject } from './examples.ts';
+
+const page = blocksOf('docs/guides/flows.md');
+const shop = blockOf(page, { file: 'shop.ts' });
+const shell = (containing) => blockOf(page, { language: 'sh', containing });
+
+async function succeeds(project, example, options) {
+  const { code, stdout, stderr } = await project.run(example, options);
+  expect(code, stdout + stderr).toBe(0);
+  return stdout;
+}
+
+it('runs the quick start once, then inspects, replays and fuzzes it outside a repository', async () => {
+  const project = scratchProject({ files: page });
+  expect(await succeeds(project, shop)).toBe(blockOf(page, { heading: 'Quick start', language: 'text' }).text);
+  expect(await succeeds(project, shop)).toBe('');
+  expect(await succeeds(project, shell('skein flow show shop'))).toMatch(/"skein\.flows\.v1"[^]*"skein\.flow\.v1"[^]*"done": 2/);
+  const replayed = await succeeds(project, shell('skein flow replay'));
+  expect(replayed.match(/"messages": 2,[^]*?"differing": 0/g)).toHaveLength(2);
+  expect(replayed).toContain('"findings": []');
+});
+
+it('halts a running flow from another process, and resumes it without losing a message', async () => {
+  const project = scratchProject({ files: page });
+  const status = async () => JSON.parse(await succeeds(project, 'skein flow show ticker')).agents[0];
+  const ticker = project.start(shell('node ticker.ts'));
+  await ticker.waitFor(/tick 2\n/);
+
+  expect(await succeeds(project, shell('skein halt'))).toContain('halt/1');
+  const halted = await status();
+  let later = halted;
+  // oxlint-disable-next-line no-await-in-loop -- polls until the program has queued several more messages
+  while (later.waiting < halted.waiting + 4) later = await sleep(250).then(status);
+  expect(later.done).toBe(halted.done);
+
+  await succeeds(project, shell('skein resume'));
+  const last = later.done + later.waiting + 1;
+  await ticker.waitFor(new RegExp(`tick ${last}\n`));
+  const { stdout } = await ticker.stop();
+  // A handler that the halt interrupted after printing runs again.
+  const ticks = [...new Set(stdout.match(/\d+/g))].map(Number);
+  expect(ticks.slice(0, last)).toEqual(Array.from({ length: last }, (_, n) => n + 1));
+});
+
+it('lists, retries and explains a dead letter', async () => {
+  const broken = shop.text.replace('  remember(', "  if (order.cents === 300) throw new Error('no ink');\n  remember(");
+  const project = scratchProject({ git: true, files: { 'broken.ts': broken } });
+  expect(await succeeds(project, 'node broken.ts')).toBe('acme owes 1200 cents\n');
+  const { letters } = JSON.parse(await succeeds(project, 'skein dlq --run host/flow/shop'));
+  expect(letters).toMatchObject([{ detail: 'no ink', triesTotal: 5 }]);
+
+  const env = { KEY: letters[0].key.slice(-6), ID: JSON.parse(letters[0].bytes).correlation };
+  expect(await succeeds(project, shell('skein dlq retry'), { env })).toMatch(/"done": "noted"[^]*"findings": \[\]/);
+  expect(await succeeds(project, shop)).toBe('acme owes 1500 cents\n');
+  const { steps } = JSON.parse(await succeeds(project, 'skein explain "$ID"', { env }));
+  const decisions = steps.flatMap(({ what }) => /agent (\w+).*(gave_up|said)/.exec(what)?.slice(1).join(' ') ?? []);
+  expect(decisions).toEqual(['bill gave_up', 'bill said']);
+});

@@ -1,0 +1,49 @@
+/** The examples of docs/guides/memory.md, as a reader runs them. */
+import { expect, it } from 'vitest';
+import { blockOf, blocksOf, scratchProject } from './examples.ts';
+
+const page = blocksOf('docs/guides/memory.md');
+const shell = (containing) => blockOf(page, { language: 'sh', containing });
+
+async function succeeds(project, example, options) {
+  const { code, stdout, stderr } = await project.run(example, options);
+  expect(code, stdout + stderr).toBe(0);
+  return stdout;
+}
+
+it('learns, recalls, syncs with a clone and resolves the conflict on both', async () => {
+  const project = scratchProject({ git: true });
+  expect(await succeeds(project, shell('memory recall node'))).toMatch(/skein\.memory-recalled\.v1[^]*the build needs node 24/);
+  await succeeds(project, shell('git clone'));
+  const conflicts = async (cwd) => JSON.parse(await succeeds(project, 'skein memory conflicts', { cwd })).conflicts;
+  const open = await conflicts('../other-clone');
+  expect(open).toMatchObject([{ about: 'node version is', sides: [{}, {}] }]);
+  await succeeds(project, shell('memory resolve'), { env: { CONFLICT: open[0].id.slice(0, 8) } });
+  expect(await conflicts('../other-clone')).toEqual([]);
+});
+
+it.each([
+  ['remember.ts', /^\[ 'the staging database is reset on Mondays' \]\nKnown\n- the staging database/],
+  ['team.ts', /^the cache is cold after a deploy\n$/],
+])('%s finds what it learned', async (file, expected) => {
+  expect(await succeeds(scratchProject(), blockOf(page, { file }))).toMatch(expected);
+});
+
+it('encrypts at rest and changes the passphrase', async () => {
+  const project = scratchProject();
+  await succeeds(project, shell('memory rekey'));
+  const recall = (key) => project.run('skein memory recall vault --home ../private', { env: { SKEIN_MEMORY_KEY: key } });
+  expect((await recall('second passphrase')).stdout).toContain('room 12');
+  expect((await recall('first passphrase')).code).not.toBe(0);
+  expect((await recall('')).stdout).toContain('is encrypted: set SKEIN_MEMORY_KEY');
+});
+
+it('passes an encrypted scope through a relay that cannot read it', async () => {
+  const project = scratchProject({ git: true });
+  const [, scope] = /"scope": "(collective\/team~\w+)"/.exec(await succeeds(project, shell('memory encrypt')));
+  expect(await succeeds(project, 'skein memory recall launch --home ../desktop')).toContain('3 March');
+  const { scopes } = JSON.parse(await succeeds(project, 'skein memory scopes --home ../relay'));
+  expect(scopes).toContainEqual(expect.objectContaining({ name: scope, sealed: true, readable: false }));
+  const alias = JSON.parse(await succeeds(project, 'skein memory seal team'));
+  expect(alias).toMatchObject({ schema: 'skein.memory-sealed.v1', scope });
+});
