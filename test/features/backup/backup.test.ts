@@ -261,7 +261,7 @@ describe('a backup', () => {
     writeFileSync(join(top, 'empty'), '');
     expect(await back(top, join(top, 'empty'))).toMatchObject({
       ok: false,
-      problem: { what: expect.stringContaining('no backup') },
+      problem: { what: expect.stringContaining('is not a backup') },
     });
     rmSync(join(top, 'empty'));
     expect([readdirSync(top), git(top, 'for-each-ref')]).toEqual(before);

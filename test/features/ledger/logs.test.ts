@@ -232,7 +232,7 @@ describe('a fork', () => {
     expect(view.run).toMatchObject({ phase: 'working', landed: 0 });
     expect(view.run.spec).toMatchObject({ run: '2', branch: 'refs/heads/skein/2' });
     expect(git(top, 'rev-parse', 'skein/2')).toBe(git(top, 'rev-parse', 'main'));
-    expect(value(await fleet.explain('2', task)).lines.at(-1)).toMatchObject({ kind: 'outcome', what: 'it is working' });
+    expect(value(await fleet.explain('2', task)).lines.at(-1)).toMatchObject({ kind: 'outcome', what: 'working' });
     expect((await resumed('2')).run).toMatchObject({ phase: 'finished', landed: 1 });
     expect(git(top, 'show', 'skein/2:sum.js')).toBe('// the sum');
     expect(value(await fleet.verify('2'))).toMatchObject({ sound: true });

@@ -39,12 +39,3 @@ function markedDigits({ decimal }: { readonly decimal?: unknown }, mark: string)
   const text = argument?.Value;
   return typeof text === 'string' && text.startsWith(mark) ? text.slice(mark.length) : null;
 }
-
-/** JSON in which integers beyond 2^53 become bigint, so that nothing is rounded. Throws what JSON.parse throws. */
-export function parseExact(text: string): unknown {
-  return JSON.parse(text, (_name: string, value: unknown, context?: { readonly source?: string }) => {
-    const { source } = context ?? {};
-    const rounded = typeof value === 'number' && !Number.isSafeInteger(value) && source !== undefined;
-    return rounded && /^-?[0-9]+$/.test(source) ? BigInt(source) : value;
-  });
-}
