@@ -1,8 +1,9 @@
 /** `skein run` in a repository where a policy is in force: what it forbids is not started, not once. */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadPolicy, policyFiles, shadowPolicy } from '../../src/index.ts';
+import { blocksOf } from '../manual/examples.ts';
 import { gateInForce } from '../../src/platform/policy/gate.ts';
 import { ruleGate } from '../../src/host/index.ts';
 import { repository, request, runToEnd, shell } from '../features/run/repositories.ts';
@@ -45,8 +46,9 @@ describe('a run under a policy', () => {
       'package.json': JSON.stringify({ name: 'governed', scripts: { test: 'node -e ""' } }),
     });
     const reviewers = ['alice', 'boris'].map((name) => reviewer(dirname(top), name));
-    const page = readFileSync(new URL('../../docs/reference/policy.md', import.meta.url), 'utf8');
-    const files = [...page.matchAll(/^`policy\/(\S+)`\n\n```\w+\n([^`]+)```$/gm)].map(([, name, text]) => [name!, text!]);
+    const files = blocksOf('docs/guides/policy.md').flatMap(({ file, text }) =>
+      file === undefined || file === 'policy/reviewers.json' ? [] : [[file.slice('policy/'.length), text]],
+    );
     writePolicy(top, reviewers, Object.fromEntries(files));
     const activated = await activate(top, reviewers);
     if (!activated.ok || !activated.value.active) throw new Error('the policy is not in force');

@@ -1,0 +1,23 @@
+import { expect, it } from 'vitest';
+import { blockOf, blocksOf, scratchProject } from './examples.ts';
+
+const page = blocksOf('docs/guides/audit.md');
+
+it('verifies, explains, replays, proves and forks the run of the guide', async () => {
+  const project = scratchProject({ git: true, files: { 'README.md': '# Project\n' } });
+  const succeeds = async (heading: string): Promise<string> => {
+    const { code, stdout, stderr } = await project.run(blockOf(page, { heading, language: 'sh' }));
+    expect(code, stdout + stderr).toBe(0);
+    return stdout;
+  };
+  expect(await succeeds('Audit a run')).toContain('attempt 1 landed as');
+  expect(JSON.parse(await succeeds('Keep a checkpoint elsewhere'))).toMatchObject({ sound: true });
+
+  await succeeds('Prove one entry');
+  project.write(blocksOf('docs/reference/ledger.md'));
+  const proven = await project.run('node check-proof.mjs ../proof.json .skein/runs/1/host.pub');
+  expect(proven.stdout).toMatch(/^entry 3 is in the log/);
+
+  await succeeds('Fork a run');
+  expect((await project.run('git show skein/2:hello.txt')).stdout).toBe('hello\n');
+}, 180_000);

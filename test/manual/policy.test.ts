@@ -1,0 +1,37 @@
+import { generateKeyPairSync } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { blockOf, blocksOf, scratchProject } from './examples.ts';
+
+const page = blocksOf('docs/guides/policy.md');
+
+it('checks, activates and explains the policy of the guide', async () => {
+  const project = scratchProject({ git: true, files: page.filter(({ file }) => file !== 'policy/reviewers.json') });
+  const checked = await project.run(blockOf(page, { heading: 'Check and test it' }));
+  expect(checked.code, checked.stdout + checked.stderr).toBe(0);
+
+  let reviewers = blockOf(page, { file: 'policy/reviewers.json' }).text;
+  for (const name of ['alice', 'bob']) {
+    const pem = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' });
+    writeFileSync(join(project.env.HOME!, `${name}.pem`), pem, { mode: 0o600 });
+    // oxlint-disable-next-line no-await-in-loop -- two keys
+    const { publicKey } = JSON.parse((await project.run(`skein operators key ~/${name}.pem`)).stdout);
+    reviewers = reviewers.replace(`${name.toUpperCase()}_PUBLIC_KEY`, publicKey);
+  }
+  project.write({ 'policy/reviewers.json': reviewers });
+
+  const first = await project.run(blockOf(page, { heading: 'Activate it', containing: 'alice.pem' }));
+  expect([first.code, JSON.parse(first.stdout)]).toMatchObject([3, { active: false, signed: ['alice'] }]);
+  const second = await project.run(blockOf(page, { heading: 'Activate it', containing: 'bob.pem' }));
+  expect(second.code, second.stdout + second.stderr).toBe(0);
+
+  const explained = await project.run(blockOf(page, { heading: 'Explain a decision' }));
+  expect(JSON.parse(explained.stdout)).toMatchObject({
+    inForce: true,
+    decisions: [
+      { verdict: 'deny', policies: [{ id: 'infra-is-for-people' }] },
+      { verdict: 'deny', policies: [{ id: 'no-tasks-in-infra' }] },
+    ],
+  });
+}, 180_000);
