@@ -72,8 +72,9 @@ test('each program is given each text once, in order, and again in a new life', 
   // A few are gone: nobody hears for them what is said meanwhile.
   let since = lines().length;
   await desk.answer({ verb: 'kill', target: 'cluster/3' });
-  const { picture } = await mesh.broadcast('two', BUSY);
-  expect(picture!.committed).toBe(rest.length);
+  // A wide window does not move T: after a stall the automatic T may pass before anything is sent.
+  const { picture, result } = await mesh.broadcast('two', { ...BUSY, at: Date.now() + 4_000 });
+  expect(picture?.committed, result.recommendation).toBe(rest.length);
   expect(await desk.answer({ verb: 'heal', target: 'cluster/3' })).toMatchObject({ ok: true, data: { left: 0 } });
   await caughtUp();
   expect([textsOf(gone, lines().slice(since)), textsOf(rest, lines().slice(since))]).toEqual([['one, two'], ['two']]);
