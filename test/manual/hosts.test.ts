@@ -8,6 +8,16 @@ it('handles a message once, also after a restart, and leaves a ledger that verif
   const tally = blockOf(page, { file: 'tally.ts' });
   expect(await project.run(tally)).toMatchObject({ code: 0, stdout: '2\n' });
   expect(await project.run(tally)).toMatchObject({ code: 0, stdout: '2\n' });
-  const verified = await project.run('skein verify host/shop/till');
-  expect(verified.code, verified.stderr).toBe(0);
+  const inspected = await project.run(blockOf(page, { heading: 'Inspect a host' }));
+  expect(inspected.code, inspected.stdout + inspected.stderr).toBe(0);
+});
+
+it('runs an activity that a rule allows, and denies it without the rule', async () => {
+  const project = scratchProject();
+  const receipts = blockOf(page, { file: 'receipts.ts' });
+  const denied = await project.run({ ...receipts, text: receipts.text.replace(/^ *rules: .*\n/m, '') });
+  expect(denied).toMatchObject({ code: 0, stdout: 'order-7 "refused"\n' });
+  expect(() => project.read('receipt-7.txt')).toThrow('ENOENT');
+  expect(await project.run(receipts)).toMatchObject({ code: 0, stdout: 'order-7 "done"\n' });
+  expect(project.read('receipt-7.txt')).toBe('Order 7\n');
 });

@@ -129,6 +129,6 @@ describe.skipIf(!hasNats)('hosts that meet over a server (needs nats-server)', (
     const user = { servers: `127.0.0.1:${server.port}`, user: 'u', password: 'p' };
     await expect(openHost({ ...plan, nats: user })).rejects.toThrow(/allow the user to publish and subscribe to sk\.r\.>/);
     await expect(openHost({ ...plan, nats: 'http://127.0.0.1' })).rejects.toThrow(/is not a valid NATS server address/);
-    await expect(openHost({ realm: REALM, name: 'x', rooms: [], nats: server.url })).rejects.toThrow(/give `home`/);
+    await expect(openHost({ realm: REALM, name: 'x', rooms: [], nats: server.url })).rejects.toThrow(/`nats` requires `home`/);
   });
 });
