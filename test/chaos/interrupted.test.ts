@@ -94,6 +94,7 @@ describe('the same run, interrupted in every way', () => {
     expect(await fleet.drop('1', { force: true })).toMatchObject(checkedOut);
     git(top, 'switch', '-q', 'main');
     expect(await fleet.prune({ keep: 0, days: 0, dryRun: false })).toEqual([]); // its work is in no other branch
+    expect(await fleet.prune({ keep: 0, days: 0, dryRun: true })).toEqual([]);
     const unmerged = { ok: false, problem: { what: expect.stringContaining('3 landed commits') as unknown } };
     expect(await fleet.drop('1', { force: false })).toMatchObject(unmerged);
     expect(await fleet.drop('1', { force: true })).toMatchObject({ ok: true });

@@ -28,26 +28,9 @@ export async function dropRun(
   run: string,
   options: { readonly force: boolean },
 ): Promise<Outcome<{ readonly freedBytes: number | null }>> {
-  const reply = await callHost(site.places.hostFile(run), { verb: 'ping' }, HOST_ANSWERS_MS);
-  if (reply.kind === 'answer' || reply.kind === 'no-answer')
-    return liveProblem(run, reply.kind === 'no-answer' ? reply.pid : null);
-  if (!(await isKnownRun(site, run))) return unknownRun(run);
+  const droppable = await checkDroppable(site, run, options.force);
+  if (!droppable.ok) return droppable;
   const stored = await storedRun(site, run);
-  if (stored.ok && stored.value.reading.owner !== null) return liveProblem(run, stored.value.reading.owner);
-  const held = stored.ok ? stored.value.view.tasks.filter(({ state }) => state === 'held').length : 0;
-  if (held > 0 && !options.force) {
-    const what = `run ${run} has ${held} ${held === 1 ? 'change that needs' : 'changes that need'} review`;
-    return refuse('refused', what, [], `skein review ${run}, or skein runs drop ${run} --force`);
-  }
-  const unmerged = await unlandedCommits(site.io, site.repository, run);
-  if (unmerged > 0 && !options.force) {
-    return refuse(
-      'refused',
-      `run ${run} has ${unmerged} landed ${unmerged === 1 ? 'commit' : 'commits'} not merged into any other branch`,
-      [],
-      `skein land ${run}, or skein runs drop ${run} --force`,
-    );
-  }
   const used = await diskUsage(site, run);
   try {
     await removeRun(site.io, site.repository, run);
@@ -62,6 +45,31 @@ export async function dropRun(
   return { ok: true, value: { freedBytes: used.usedBytes } };
 }
 
+/** Fails for a live run and, without `force`, for one whose work would be lost. */
+async function checkDroppable(site: Site, run: string, force: boolean): Promise<Outcome<null>> {
+  const reply = await callHost(site.places.hostFile(run), { verb: 'ping' }, HOST_ANSWERS_MS);
+  if (reply.kind === 'answer' || reply.kind === 'no-answer')
+    return liveProblem(run, reply.kind === 'no-answer' ? reply.pid : null);
+  if (!(await isKnownRun(site, run))) return unknownRun(run);
+  const stored = await storedRun(site, run);
+  if (stored.ok && stored.value.reading.owner !== null) return liveProblem(run, stored.value.reading.owner);
+  const held = stored.ok ? stored.value.view.tasks.filter(({ state }) => state === 'held').length : 0;
+  if (held > 0 && !force) {
+    const what = `run ${run} has ${held} ${held === 1 ? 'change that needs' : 'changes that need'} review`;
+    return refuse('refused', what, [], `skein review ${run}, or skein runs drop ${run} --force`);
+  }
+  const unmerged = await unlandedCommits(site.io, site.repository, run);
+  if (unmerged > 0 && !force) {
+    return refuse(
+      'refused',
+      `run ${run} has ${unmerged} landed ${unmerged === 1 ? 'commit' : 'commits'} not merged into any other branch`,
+      [],
+      `skein land ${run}, or skein runs drop ${run} --force`,
+    );
+  }
+  return { ok: true, value: null };
+}
+
 export async function pruneRuns(
   site: Site,
   options: { readonly keep: number; readonly days: number; readonly dryRun: boolean },
@@ -72,7 +80,8 @@ export async function pruneRuns(
     const over = row.phase === 'finished' || row.phase === 'stopped';
     const old = over ? index >= options.keep && row.startedAt <= oldest : await neverStarted(site, row);
     if (!old) continue;
-    if (options.dryRun || (await dropRun(site, row.run, { force: false })).ok) pruned.push(row.run);
+    const result = await (options.dryRun ? checkDroppable(site, row.run, false) : dropRun(site, row.run, { force: false }));
+    if (result.ok) pruned.push(row.run);
   }
   return pruned;
 }
