@@ -72,10 +72,6 @@ export class Fence {
     this.#highest = highest;
   }
 
-  get highest(): number {
-    return this.#highest;
-  }
-
   admit(token: number): boolean {
     if (token < this.#highest) return false;
     this.#highest = token;

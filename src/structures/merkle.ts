@@ -108,10 +108,6 @@ export class MerkleRange {
     return completed;
   }
 
-  peaks(): readonly Uint8Array[] {
-    return [...this.#peaks];
-  }
-
   root(): Uint8Array {
     return this.#size === 0 ? emptyMerkleRoot(this.#hash) : fold(this.#peaks, this.#hash);
   }
