@@ -28,7 +28,7 @@ describe('the demo scripts, with an empty HOME', () => {
   afterAll(() => rmSync(root, { recursive: true, force: true }));
   const start = (script: string, env = {}) =>
     spawnSync(process.execPath, ['--conditions=skein-source', fileURLToPath(new URL(script, import.meta.url))], {
-      env: { PATH: process.env.PATH, HOME: mkdtempSync(join(root, 'home-')), TMPDIR: root, ...env },
+      env: { PATH: process.env.PATH, HOME: mkdtempSync(join(root, 'home-')), TMPDIR: root, LC_ALL: 'C.UTF-8', ...env },
       encoding: 'utf8',
     });
 

@@ -1,6 +1,6 @@
 /**
  * `npm start`: runs three tasks on the source of light-my-request, then reviews and approves the change that is held. The agent is
- * scripted. The commands, the repository, the bugs and the tests are real.
+ * scripted. The commands, the repository, the bugs and the tests are real. Arguments go to `skein run`: `npm start -- --no-sandbox`.
  */
 import assert from 'node:assert/strict';
 import { main, processSurface, type Terminal } from 'skein/cli';
@@ -49,7 +49,7 @@ Both bugs are in the published package; neither was planted. The agent is a scri
 model, and its first fix for "query" is wrong on purpose. Repository: ${top}`);
 
 const fixes = { timeout: 'landed, verified', query: 'refused, landed, verified' };
-await skein('run', 'tasks.md', '--agent', 'scripted');
+await skein('run', 'tasks.md', '--agent', 'scripted', ...process.argv.slice(2));
 assert.deepEqual(await outcomes(), { ...fixes, ci: 'held' });
 assert.equal(await skein('review', '1', 'ci'), 0);
 assert.equal(await skein('approve', '1', 'ci'), 0);

@@ -93,7 +93,7 @@ export function meshPage(data: MeshReport): string {
       </section>
       <section id="kpis"><h2>Metrics <small>from ${count(kpis.operations)} ledger entries, one per operation</small></h2>
         <div class="scroll"><table><thead><tr><th>Metric</th><th class="n">Measured</th><th>Target</th></tr></thead>
-        <tbody>${kpis.rows.map(({ name, value, target, met }) => markup`<tr><td>${name}</td><td class="n ${met === false ? 'open' : ''}">${value}</td><td class="dim">${target}</td></tr>`)}</tbody></table></div>
+        <tbody>${kpis.rows.map(({ name, label = name, value, target, met }) => markup`<tr><td>${label}</td><td class="n ${met === false ? 'open' : ''}">${value}</td><td class="dim">${target}</td></tr>`)}</tbody></table></div>
       </section>
       <footer><p>All figures were measured on the running mesh. Latencies depend on the machine's load average, which was ${data.load.toFixed(1)}.</p></footer>
     </main>`;

@@ -11,8 +11,7 @@ const tokens = Object.entries(TOKENS)
 
 export const STYLE: string = `
 :root{color-scheme:light dark;${tokens}
-  --sans:Inter,system-ui,"Segoe UI",Roboto,sans-serif;--mono:"JetBrains Mono",ui-monospace,"SF Mono",Menlo,C
-import { TOKENS } from '../console/theme.ts';onsolas,monospace}
+  --sans:Inter,system-ui,"Segoe UI",Roboto,sans-serif;--mono:"JetBrains Mono",ui-monospace,"SF Mono",Menlo,Consolas,monospace}
 :root[data-theme=light]{color-scheme:light}
 :root[data-theme=dark]{color-scheme:dark}
 *{box-sizing:border-box;margin:0}
