@@ -1,11 +1,9 @@
 /**
- * The seven trading contracts as they were first written, as a profile for peers that still speak them: one document
- * `{envelope, payload}`, amounts as JSON numbers. Read here, never sent. The payload stands in it twice and only one of the two
- * is signed, so both must be equal. Their successors are in `trading`, the way from one to the other in `trading-upgrade`.
+ * Version 1 of the seven trading contracts: one document `{envelope, payload}`, with amounts as JSON numbers. They remain in the
+ * catalogue because they were released. Skein neither sends nor converts them; new code uses version 2, in `trading.ts`.
  */
 import type { Static, TSchema } from 'typebox';
-import { equalJson } from '../kernel/index.ts';
-import { type Contract, type ContractTerms, defineContract, type Refusal, Type } from '../protocol/index.ts';
+import { type Contract, type ContractTerms, defineContract, Type } from '../protocol/index.ts';
 import { closed, recordOf } from './words.ts';
 
 const symbol = Type.String({ pattern: '^[A-Z0-9_.-]{1,20}$' });
@@ -190,26 +188,3 @@ export const RouteV1: Contract<LegacyDocument<LegacyRoute>> = legacy('order.inte
 export const FillV1: Contract<LegacyDocument<LegacyFill>> = legacy('execution.event.fill.v1', Fill);
 export const AlertV1: Contract<LegacyDocument<LegacyAlert>> = legacy('compliance.event.alert.v1', Alert);
 export const SnapshotV1: Contract<LegacyDocument<LegacySnapshot>> = legacy('reporter.event.snapshot.v1', Snapshot);
-
-export type LegacyRead<P> =
-  | { readonly ok: true; readonly document: LegacyDocument<P> }
-  | { readonly ok: false; readonly refusal: Refusal };
-
-/**
- * A document of the legacy profile, if it is one: its schema fits, it names this contract, and what is acted on is what was
- * signed. The signature itself is the host's to check, over the envelope's bytes.
- */
-export function readLegacy<P>(contract: Contract<LegacyDocument<P>>, value: unknown): LegacyRead<P> {
-  const refuse = (detail: string): LegacyRead<P> => ({
-    ok: false,
-    refusal: { reason: 'invalid', detail: `${contract.type}: ${detail}` },
-  });
-  if (!contract.check(value)) return refuse(contract.explain(value).join('; '));
-  const { envelope, payload } = value;
-  const bare = contract.type.slice(0, -'.v1'.length);
-  if (envelope.type !== bare && envelope.type !== contract.type)
-    return refuse(`the envelope says it is ${envelope.type}: hand it to the contract of that name`);
-  if (!equalJson(envelope.payload, payload))
-    return refuse('envelope.payload and payload differ, and only the first is signed: send the same in both, or speak v2');
-  return { ok: true, document: value };
-}

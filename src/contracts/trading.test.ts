@@ -4,7 +4,6 @@ import { type Contract, deedOf, makeEnvelope } from '../protocol/index.ts';
 import { catalogue } from './catalogue.ts';
 import * as marketdata from './marketdata.ts';
 import * as legacy from './trading-legacy.ts';
-import * as upgrade from './trading-upgrade.ts';
 import * as trading from './trading.ts';
 
 const KEY = 'k'.repeat(16);
@@ -92,25 +91,28 @@ const approval: trading.Approval = {
   key_id: 'b'.repeat(32),
   signature: `${'A'.repeat(86)}==`,
 };
-const more = { pnl: { realised: '1', unrealised: '0', fees: '0.01' }, hedge_hints: [] };
-const routed = (): trading.Route => {
-  const upgraded = upgrade.upgradeRoute('desk', document(legacy.RouteV1, order), approval);
-  if (!upgraded.ok) throw new Error(upgraded.refusal.detail);
-  return upgraded.data;
-};
+const routed = (): trading.Route => ({
+  order_id: 'o-1',
+  symbol: 'XAUUSD',
+  side: 'BUY',
+  size: '1.5',
+  time_in_force: 'IOC',
+  routing_plan: [{ venue: 'X', weight: '1' }],
+  approval,
+});
 /** Fields of a contract's schema, required ones with a `!`. */
 const fields = (contract: Contract): string[] => {
   const { properties, required = [] } = contract.schema as unknown as { properties: object; required?: string[] };
   return Object.keys(properties).map((name) => (required.includes(name) ? `${name}!` : name));
 };
 const PAIRS = [
-  [legacy.OpportunityV1, signal, (value: unknown) => upgrade.upgradeOpportunity('desk', value)],
-  [legacy.AllocateV1, allocation, (value: unknown) => upgrade.upgradeAllocate('desk', value, ['rebalance'])],
-  [legacy.RiskContextV1, risk, (value: unknown) => upgrade.upgradeRiskContext('desk', value, [])],
-  [legacy.RouteV1, order, (value: unknown) => upgrade.upgradeRoute('desk', value, approval)],
-  [legacy.FillV1, fill, (value: unknown) => upgrade.upgradeFill('desk', value, more)],
-  [legacy.AlertV1, alert, (value: unknown) => upgrade.upgradeAlert('desk', value)],
-  [legacy.SnapshotV1, snapshot, (value: unknown) => upgrade.upgradeSnapshot('desk', value)],
+  [legacy.OpportunityV1, signal],
+  [legacy.AllocateV1, allocation],
+  [legacy.RiskContextV1, risk],
+  [legacy.RouteV1, order],
+  [legacy.FillV1, fill],
+  [legacy.AlertV1, alert],
+  [legacy.SnapshotV1, snapshot],
 ] as const;
 
 describe('the legacy trading profile', () => {
@@ -118,42 +120,18 @@ describe('the legacy trading profile', () => {
     'reads %s',
     (_type, contract, payload) => {
       const one = contract as Contract<legacy.LegacyDocument<unknown>>;
-      expect(legacy.readLegacy(one, document(one, payload))).toMatchObject({ ok: true });
       const { envelope } = document(one, payload);
-      expect(legacy.readLegacy(one, { envelope: { ...envelope, type: one.type }, payload }).ok).toBe(true);
-      expect(legacy.readLegacy(one, { envelope: { ...envelope, type: 'other' }, payload }).ok).toBe(false);
+      expect(one.check({ envelope, payload })).toBe(true);
       expect(one.check({ envelope: { ...envelope, nonce: 1 }, payload })).toBe(false);
       expect(one.check({ envelope, payload: { ...(payload as object), more: 1 } })).toBe(false);
       for (const name of Object.keys(payload).filter((key) => fields(one).includes(key)))
         expect(one.check({ envelope, payload: { ...(payload as object), [name]: undefined } })).toBe(false);
     },
   );
-
-  it.each(PAIRS.map(([contract, payload, to]) => [contract.type, contract, payload, to] as const))(
-    'is upgraded from %s to a document of version 2',
-    (_type, contract, payload, to) => {
-      const one = contract as Contract<legacy.LegacyDocument<unknown>>;
-      const upgraded = to(document(one, payload));
-      if (!upgraded.ok) throw new Error(upgraded.refusal.detail);
-      expect(upgraded.contract.check(upgraded.data)).toBe(true);
-      expect(upgraded.contract.type).toBe(contract.type.replace('.v1', '.v2'));
-      expect(upgraded).toMatchObject({ source: 'agent:desk/order', ttl: 5000, time: Date.UTC(2026, 0, 2, 3, 4, 5) });
-    },
-  );
 });
 
 describe('what version 1 could not say and version 2 can', () => {
-  it('1: there is one payload; a legacy document whose two differ is refused', () => {
-    const forged = document(legacy.RouteV1, order);
-    const acted = { envelope: forged.envelope, payload: { ...order, size: 1500 } };
-    expect(legacy.RouteV1.check(acted)).toBe(true);
-    expect(legacy.readLegacy(legacy.RouteV1, acted)).toMatchObject({
-      ok: false,
-      refusal: { reason: 'invalid', detail: expect.stringContaining('only the first is signed') },
-    });
-    expect(upgrade.upgradeRoute('desk', acted, approval).ok).toBe(false);
-    const reordered = { envelope: forged.envelope, payload: Object.fromEntries(Object.entries(order).toReversed()) };
-    expect(legacy.readLegacy(legacy.RouteV1, reordered).ok).toBe(true);
+  it('1: there is one payload', () => {
     for (const [contract] of PAIRS)
       expect(catalogue().get(contract.type.replace('.v1', '.v2'))).toSatisfy(
         (v2: Contract) => !fields(v2).some((name) => /payload|envelope/.test(name)),
@@ -185,11 +163,7 @@ describe('what version 1 could not say and version 2 can', () => {
       true,
       false,
     ]);
-    expect(upgrade.upgradeRoute('desk', document(legacy.RouteV1, order), null)).toMatchObject({
-      ok: false,
-      refusal: { reason: 'denied' },
-    });
-    expect(upgrade.upgradeRoute('desk', document(legacy.RouteV1, order), { ...approval, policy_hash: 'a' }).ok).toBe(false);
+    expect(trading.RouteIntent.check({ ...bare, approval: { ...approval, policy_hash: 'a' } })).toBe(false);
   });
 
   it('4: risk says what it trimmed: intent, before, after, reason, and the limit that was strictest', () => {
@@ -201,10 +175,17 @@ describe('what version 1 could not say and version 2 can', () => {
       reason_code: 'leverage-limit',
       limit: 'canvas:max-leverage',
     };
-    const upgraded = upgrade.upgradeRiskContext('desk', document(legacy.RiskContextV1, risk), [trim]);
-    expect(upgraded).toMatchObject({ ok: true, data: { trims: [trim] } });
+    const context = {
+      context_id: KEY,
+      portfolio_var: '2.5',
+      daily_drawdown_pct: '1',
+      treasury_utilisation: '0.5',
+      volatility: '0.2',
+      risk_level: 'LOW',
+    };
+    expect(trading.RiskContextState.check({ ...context, trims: [trim] })).toBe(true);
     const { reason_code: _, ...unexplained } = trim;
-    expect(trading.RiskContextState.check(upgraded.ok && { ...upgraded.data, trims: [unexplained] })).toBe(false);
+    expect(trading.RiskContextState.check({ ...context, trims: [unexplained] })).toBe(false);
   });
 
   it('5: ticks and bars have contracts of their own, so that a signal is not asked for its score', () => {
@@ -243,14 +224,6 @@ describe('what version 1 could not say and version 2 can', () => {
   it('6: an allocation carries exposure deltas and reasons, a fill its profit and loss and hedge hints', () => {
     expect(fields(trading.AllocateIntent)).toEqual(expect.arrayContaining(['exposure_deltas!', 'reason_codes!']));
     expect(fields(trading.FillEvent)).toEqual(expect.arrayContaining(['pnl!', 'hedge_hints!']));
-    expect(upgrade.upgradeAllocate('desk', document(legacy.AllocateV1, allocation), ['rebalance'])).toMatchObject({
-      data: {
-        exposure_deltas: [{ symbol: 'XAUUSD', before: '-1.25', after: '3' }],
-        reason_codes: ['rebalance'],
-        constraints: { leverage: '8' },
-      },
-    });
-    expect(upgrade.upgradeAllocate('desk', document(legacy.AllocateV1, allocation), []).ok).toBe(false);
   });
 
   it('7: a symbol may be written as exchanges write it', () => {
@@ -287,32 +260,9 @@ describe('what version 1 could not say and version 2 can', () => {
     for (const contract of [...Object.values(trading), marketdata.TickEvent, marketdata.BarEvent]) {
       if (typeof contract === 'object' && 'schema' in contract) expect(types(contract.schema)).not.toContain('number');
     }
-    expect(upgrade.upgradeFill('desk', document(legacy.FillV1, fill), more)).toMatchObject({
-      data: { filled_size: '0.1', price: '0.0000001', latency_ms: 12 },
-    });
     for (const size of ['1e3', '01', '1.', '.5', '+1', '0', '0.0', '-1', '1.0000000000001', ' 1'])
       expect(trading.RouteIntent.check({ ...routed(), size }), size).toBe(false);
     for (const size of ['1', '0.000000000001', '10.50', '999999999999999999'])
       expect(trading.RouteIntent.check({ ...routed(), size }), size).toBe(true);
-  });
-
-  it('9: a number with more digits than a decimal holds is refused, not rounded', () => {
-    for (const price of [1e-13, 1e18 + 1000, 1.0000000000001]) {
-      expect(upgrade.upgradeFill('desk', document(legacy.FillV1, { ...fill, price }), more)).toMatchObject({
-        ok: false,
-        refusal: { reason: 'invalid' },
-      });
-    }
-    for (const [price, text] of [
-      [1e17, '100000000000000000'],
-      [-0, '0'],
-      [123.456, '123.456'],
-      [-1.5e-9, '-0.0000000015'],
-    ] as const) {
-      expect(upgrade.upgradeFill('desk', document(legacy.FillV1, { ...fill, price }), more)).toMatchObject({
-        ok: true,
-        data: { price: text },
-      });
-    }
   });
 });
