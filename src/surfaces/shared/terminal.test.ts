@@ -1,4 +1,5 @@
 import * as fc from 'fast-check';
+import stringWidth from 'string-width';
 import { describe, expect, test } from 'vitest';
 import { bytes, cells, clean, clip, money, styleFor, table } from './terminal.ts';
 import { formatDuration } from '../../kernel/duration.ts';
@@ -29,6 +30,30 @@ describe('a terminal', () => {
 
   test('wide letters count two columns, combining ones none', () => {
     expect([cells('abc'), cells('日本'), cells('e\u0301'), cells('👍')]).toEqual([3, 4, 1, 2]);
+  });
+
+  test('an emoji takes two columns, however many code points it has', () => {
+    expect(['\u2705', '👍🏽', '👩‍👩‍👧', '🇳🇴', '❤️'].map(cells)).toEqual([2, 2, 2, 2, 2]);
+  });
+
+  test('the fast path agrees with the Unicode tables', () => {
+    for (let code = 0; code < 0x28_00; code++) {
+      const char = String.fromCodePoint(code);
+      if (cells(char) !== stringWidth(char)) expect.fail(`U+${code.toString(16)}`);
+    }
+  });
+
+  test('clipping keeps whole graphemes and never exceeds the width', () => {
+    expect(clip(style(), 'a👍🏽👩‍👩‍👧b', 4)).toBe('a👍🏽…');
+    expect(clip(style({ SKEIN_ASCII: '1' }), '日本語', 2)).toBe('日');
+    const graphemes = fc.array(fc.constantFrom('a', ' ', 'e\u0301', '日', '\u2705', '👍🏽', '👩‍👩‍👧', '🇳🇴', '✓'));
+    fc.assert(
+      fc.property(graphemes, fc.nat(12), (parts, width) => {
+        const clipped = clip(style(), parts.join(''), width);
+        expect(cells(clipped)).toBeLessThanOrEqual(width);
+        expect(['', ...parts.map((_, i) => parts.slice(0, i + 1).join(''))]).toContain(clipped.replace(/…$/, ''));
+      }),
+    );
   });
 
   test('a table never grows beyond its width while a column can give way', () => {

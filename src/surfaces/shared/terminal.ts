@@ -2,6 +2,7 @@
  * How text looks on this terminal: few colours, symbols whose shape says as much as their colour, columns that fit.
  * Healthy is dim, exceptions shine; violet is a conflict (information), vermilion only refused, open and halt. Pure.
  */
+import { createRequire } from 'node:module';
 import { stripVTControlCharacters } from 'node:util';
 
 export type Tone = 'plain' | 'dim' | 'strong' | 'conflict' | 'alarm';
@@ -58,38 +59,38 @@ export function clean(text: string): string {
   return stripVTControlCharacters(text).replaceAll(/[\p{Cc}\p{Cf}\u2028\u2029]+/gu, ' ');
 }
 
-/** The columns that text takes. */
+/** Text in which every UTF-16 unit takes one column: printable ASCII and Skein's own symbols. */
+const NARROW = new RegExp(
+  `^[ -~→${Object.values(SYMBOLS)
+    .map(([unicode]) => unicode)
+    .join('')}]*$`,
+);
+
+let stringWidth: typeof import('string-width').default | undefined;
+let segmenter: Intl.Segmenter | undefined;
+
+/** The number of terminal columns that the text takes. The Unicode tables load on first use, because most output needs none. */
 export function cells(text: string): number {
-  let total = 0;
-  for (const char of text) {
-    if (/^[\p{Mn}\p{Me}\p{Cf}]$/u.test(char)) continue;
-    const code = char.codePointAt(0)!;
-    const wide =
-      (code >= 0x11_00 && code <= 0x11_5f) ||
-      (code >= 0x2e_80 && code <= 0xa4_cf) ||
-      (code >= 0xac_00 && code <= 0xd7_a3) ||
-      (code >= 0xf9_00 && code <= 0xfa_ff) ||
-      (code >= 0xfe_30 && code <= 0xfe_6f) ||
-      (code >= 0xff_00 && code <= 0xff_60) ||
-      (code >= 0x1_f3_00 && code <= 0x1_fa_ff) ||
-      (code >= 0x2_00_00 && code <= 0x3_ff_fd);
-    total += wide ? 2 : 1;
-  }
-  return total;
+  if (NARROW.test(text)) return text.length;
+  stringWidth ??= (createRequire(import.meta.url)('string-width') as typeof import('string-width')).default;
+  return stringWidth(text);
 }
 
-/** At most `width` columns; what was cut is marked. */
+/** Shortens the text to at most `width` columns, ending in an ellipsis if there is room for one. Never splits a grapheme. */
 export function clip(style: Style, text: string, width: number): string {
   if (cells(text) <= width) return text;
   const mark = symbol(style, 'ellipsis');
-  let out = '';
-  let used = mark.length;
-  for (const char of text) {
-    used += cells(char);
-    if (used > width) break;
-    out += char;
+  return width < mark.length ? prefix(text, width) : prefix(text, width - mark.length) + mark;
+}
+
+function prefix(text: string, width: number): string {
+  if (NARROW.test(text)) return text.slice(0, Math.max(0, width));
+  let used = 0;
+  for (const { segment, index } of (segmenter ??= new Intl.Segmenter()).segment(text)) {
+    used += cells(segment);
+    if (used > width) return text.slice(0, index);
   }
-  return width < mark.length ? text.slice(0, Math.max(0, width)) : out + mark;
+  return text;
 }
 
 export function pad(text: string, width: number): string {
