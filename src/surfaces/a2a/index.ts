@@ -1,2 +1,2 @@
-/** Tasks that arrive through the A2A protocol. */
-export { KeptTasks, Work } from './work.ts';
+/** The server behind `skein a2a`. */
+export { type A2aOptions, type A2aServer, serveA2a } from './server.ts';

@@ -99,7 +99,7 @@ export class Work implements AgentExecutor {
     const { AgentEvent, TaskState } = this.#options.sdk;
     const voice = new Voice(this.#options, { taskId, contextId }, bus);
     if (known?.status !== undefined) {
-      const words = 'a task does not change while it is done: cancel it, or give the rest as another one';
+      const words = 'a task cannot be changed after it is submitted: cancel it, or send a new task';
       await voice.status(known.status.state, words);
       // When this returns the handler takes the task for over: it hangs up on who listens, and cancels without telling us.
       return this.#tasks.get(taskId)?.done;
@@ -109,9 +109,10 @@ export class Work implements AgentExecutor {
     const metadata = { came: `${timestamp} ${taskId}` };
     await voice.say(AgentEvent.task({ id: taskId, contextId, status, artifacts: [], history: [userMessage], metadata }));
     const asked = wordsIn(userMessage);
-    if (asked === '') return voice.status(TaskState.TASK_STATE_REJECTED, 'a task is said in words, as a text part');
+    if (asked === '')
+      return voice.status(TaskState.TASK_STATE_REJECTED, 'the message has no text part: describe the task in plain text');
     if (this.#tasks.size >= WAITING_MAX)
-      return voice.status(TaskState.TASK_STATE_REJECTED, `${WAITING_MAX} tasks wait already: ask again later`);
+      return voice.status(TaskState.TASK_STATE_REJECTED, `the queue is full (${WAITING_MAX} tasks): retry later`);
     await this.#inTurn(taskId, voice, () => this.#start(taskId, asked, voice));
   }
 
@@ -174,7 +175,7 @@ export class Work implements AgentExecutor {
       | null;
     if (signal.aborted || this.#isEnding) return;
     if (document === null || document.schema !== 'skein.run-summary.v1')
-      return voice.status(TaskState.TASK_STATE_FAILED, document === null ? 'the run ended without a word' : document.what);
+      return voice.status(TaskState.TASK_STATE_FAILED, document === null ? 'the run exited without a result' : document.what);
     const patch = document.landed === 0 ? [] : [text(await patchOf(document), 'text/x-patch', `skein-${document.run}.patch`)];
     const report: Part = {
       content: { $case: 'data', value: document },
@@ -210,7 +211,7 @@ export class Work implements AgentExecutor {
         if (tasks.some((task) => task.id === taskOf(id))) return run;
       }
       if (!mayBegin) return null;
-      if (looks === 0) await voice.working('waits for the run that was begun for it');
+      if (looks === 0) await voice.working('waiting for the run that was started before the server restarted');
       await sleep(LOOK_MS, undefined, { ref: false });
     }
   }
@@ -219,7 +220,7 @@ export class Work implements AgentExecutor {
   async #goOn(run: string, voice: Voice): Promise<Call> {
     const { calls, flags } = this.#options;
     const day = flags.filter((flag) => flag.startsWith('--max-cost-day=')); // its other limits a run remembers
-    await voice.working(`goes on with run ${run}`, { run });
+    await voice.working(`resuming run ${run}`, { run });
     for (;;) {
       const { state, summary } = (await this.#ask(['status', run])) as { state?: string; summary?: RunSummary };
       if (state !== 'live') {
@@ -313,8 +314,8 @@ type Heard = { readonly type: string } & Readonly<Record<'task' | 'agent' | 'out
 
 /** What somebody who waits wants to hear of a run; nothing of the rest. */
 function wordsOf({ type, agent, outcome, commit }: Heard): string {
-  if (type === 'attempt-started') return `${agent} works on it`;
-  if (type === 'attempt-ended') return `the attempt of ${agent}: ${outcome}`;
+  if (type === 'attempt-started') return `${agent} started an attempt`;
+  if (type === 'attempt-ended') return `attempt by ${agent} ended: ${outcome === 'refused' ? 'rejected' : outcome}`;
   return type === 'landed' ? `landed as ${commit}` : '';
 }
 

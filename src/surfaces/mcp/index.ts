@@ -1,2 +1,2 @@
-/** The tools that `skein mcp` offers. */
-export { RUN_TOOL, type Tool, TOOLS } from './tools.ts';
+/** The server behind `skein mcp`. */
+export { type McpOptions, serveMcp } from './server.ts';

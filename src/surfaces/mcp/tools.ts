@@ -24,7 +24,7 @@ function tool<T extends TObject>(
 const text = (description: string): ReturnType<typeof Type.String> =>
   Type.String({ minLength: 1, maxLength: 16_000, description });
 const closed = { additionalProperties: false };
-const run = Type.Optional(text('a run: 12; without it the newest'));
+const run = Type.Optional(text('Run number, such as 12 (default: the newest run)'));
 
 /** A flag with its value as one word, so that no value is taken for a flag. */
 const flag = (name: string, value: string | number | undefined): readonly string[] =>
@@ -35,59 +35,58 @@ export const TOOLS: readonly Tool[] = [
   tool(
     'status',
     true,
-    'How a run goes or how it ended: tasks, what landed on its branch, what was refused and why, cost. Also of the live mesh.',
-    Type.Object({ of: Type.Optional(text('12 (a run), mesh, sector/3, agent/812; without it the newest run')) }, closed),
+    'Shows the state of a run: its tasks, what landed on its branch, what was rejected and why, and the cost. Can also show the running mesh.',
+    Type.Object(
+      { of: Type.Optional(text('A run number such as 12, or mesh, sector/3 or agent/812 (default: the newest run)')) },
+      closed,
+    ),
     ({ of }) => ['status', ...(of === undefined ? [] : ['--', of])],
   ),
-  tool('runs', true, 'All runs in this repository, the newest first.', Type.Object({}, closed), () => ['runs']),
+  tool('runs', true, 'Lists the runs of this repository, newest first.', Type.Object({}, closed), () => ['runs']),
   tool(
     'plan',
     true,
-    'What a run of these tasks would do: order, critical path, limits and every command. Starts nothing.',
-    Type.Object({ tasks: Type.Array(text('a task in words'), { minItems: 1, maxItems: 100 }) }, closed),
+    'Shows what a run of these tasks would do: order, critical path, limits and every command. Starts nothing.',
+    Type.Object({ tasks: Type.Array(text('A task in plain language'), { minItems: 1, maxItems: 100 }) }, closed),
     () => ['plan'],
   ),
   tool(
     'explain',
     true,
-    'Every step from what was asked for to what came of it, with who decided: why a task landed, was refused or is still open.',
-    Type.Object({ what: text('id of a task or a message'), run }, closed),
+    'Lists every recorded step of a task or message and who decided it. Use it to find out why a task landed, was rejected or is still open.',
+    Type.Object({ what: text('Id of a task or a message'), run }, closed),
     ({ what, run: of }) => ['explain', ...flag('run', of), '--', what],
   ),
   tool(
     'review',
     true,
-    'The changes of a run that need review, with their reasons and diffs. Show them to the user: only a person may approve or reject them.',
+    'Lists the changes of a run that need review, with their reasons and diffs. Show them to the user: only a person may approve or reject them.',
     Type.Object({ run }, closed),
     ({ run: of }) => ['review', ...(of === undefined ? [] : ['--', of])],
   ),
-  tool(
+  tool('verify', true, "Checks that a run's signed ledger has not been altered.", Type.Object({ run }, closed), ({ run: of }) => [
     'verify',
-    true,
-    "Recomputes a run's signed ledger and says whether anything in it was changed since.",
-    Type.Object({ run }, closed),
-    ({ run: of }) => ['verify', ...(of === undefined ? [] : ['--', of])],
-  ),
+    ...(of === undefined ? [] : ['--', of]),
+  ]),
   tool(
     'recall',
     true,
-    'What agents and people learned about this repository, with how sure it is, why it was found, and what is not known.',
-    Type.Object(
-      { question: text('words to look for'), limit: Type.Optional(Type.Integer({ minimum: 1, maximum: 100 })) },
-      closed,
-    ),
+    'Searches what agents and people have learned about this repository. Returns each memory with its confidence and why it matched, and reports gaps.',
+    Type.Object({ question: text('Search terms'), limit: Type.Optional(Type.Integer({ minimum: 1, maximum: 100 })) }, closed),
     ({ question, limit }) => ['memory', ...flag('limit', limit), '--', 'recall', question],
   ),
   tool(
     'learn',
     false,
-    'Remembers something for whoever works here next. Only what was seen or measured here and is not plain from the code.',
+    'Stores a memory for the next agent or person who works here. Store only what you observed or measured here and what is not obvious from the code.',
     Type.Object(
       {
-        text: text('one statement that is understood without its context'),
-        fact: Type.Optional(text('the same with one answer, "node version = 24": another answer then shows as a conflict')),
-        confidence: Type.Optional(Type.Integer({ minimum: 1, maximum: 100, description: 'percent' })),
-        tags: Type.Optional(Type.Array(text('a tag'), { maxItems: 16 })),
+        text: text('One self-contained statement'),
+        fact: Type.Optional(
+          text('The statement as a single-valued fact, such as "node version = 24", so that another value causes a conflict'),
+        ),
+        confidence: Type.Optional(Type.Integer({ minimum: 1, maximum: 100, description: 'Confidence in percent' })),
+        tags: Type.Optional(Type.Array(text('A tag'), { maxItems: 16 })),
       },
       closed,
     ),
@@ -104,8 +103,11 @@ export const TOOLS: readonly Tool[] = [
   tool(
     'halt',
     false,
-    'Stops at once every program that Skein runs here, or those of one run or agent. Only a person ends a halt.',
-    Type.Object({ what: Type.Optional(text('run/12 or agent/NAME; without it everything')), reason: text('why') }, closed),
+    'Immediately stops every process that Skein runs in this repository, or those of one run or agent. Only a person can lift a halt.',
+    Type.Object(
+      { what: Type.Optional(text('run/12 or agent/NAME (default: everything)')), reason: text('Reason for the halt') },
+      closed,
+    ),
     ({ what, reason }) => ['halt', ...flag('reason', reason), ...(what === undefined ? [] : ['--', what])],
   ),
 ];
@@ -114,11 +116,15 @@ export const TOOLS: readonly Tool[] = [
 export const RUN_TOOL: Tool = tool(
   'run',
   false,
-  'Runs agents on tasks, each in a private clone; only what the checks of this repository accept lands, on a branch of its own. Without tasks it looks for what the repository itself asks for. Answers at the end, or after wait_s while the run goes on: then ask for its status.',
+  'Runs agents on tasks, each in a private clone, and lands the changes that pass the checks on a new branch. Without tasks, looks for work such as type errors and lint findings. Returns when the run ends, or after wait_s seconds while the run continues; then call status.',
   Type.Object(
     {
-      tasks: Type.Optional(Type.Array(text('a task in words, with everything its agent has to know'), { maxItems: 100 })),
-      wait_s: Type.Optional(Type.Integer({ minimum: 1, maximum: 3600, description: 'default 50' })),
+      tasks: Type.Optional(
+        Type.Array(text('A task in plain language, with all the context that its agent needs'), { maxItems: 100 }),
+      ),
+      wait_s: Type.Optional(
+        Type.Integer({ minimum: 1, maximum: 3600, description: 'Seconds to wait for the run to end (default: 50)' }),
+      ),
     },
     closed,
   ),

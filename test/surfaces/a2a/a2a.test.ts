@@ -96,7 +96,7 @@ describe('skein a2a', () => {
       if (payload?.$case === 'artifactUpdate') patch = String(payload.value.artifact!.parts[0]!.content!.value);
     }
     expect(heard).toContainEqual(expect.stringMatching(/landed as [0-9a-f]{12}/));
-    expect(heard.at(-1)).toBe(`${TaskState.TASK_STATE_COMPLETED} every given task is done`);
+    expect(heard.at(-1)).toBe(`${TaskState.TASK_STATE_COMPLETED} all tasks landed`);
     expect(patch).toContain('+// the sum');
     expect(git(top, 'show', 'skein/1:sum.js')).toBe('// the sum');
   });
@@ -147,7 +147,10 @@ describe('skein a2a', () => {
       served.kill('SIGKILL');
       await once(served, 'close');
       expect(await serve()).toBe(1);
-      await until(id, ({ status, metadata: now }) => said(status?.message).startsWith('waits') || now?.['run'] !== undefined);
+      await until(
+        id,
+        ({ status, metadata: now }) => said(status?.message).startsWith('waiting for the run') || now?.['run'] !== undefined,
+      );
       process.kill(by.pid, 'SIGCONT');
       const done = await until(id, isOver);
       expect(done.metadata!['run']).toBe('5');

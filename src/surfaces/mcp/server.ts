@@ -1,0 +1,104 @@
+/** The MCP server, on standard input and output. Each tool call runs one `skein` command in a process of its own. */
+import type { CallToolResult, ServerContext } from '@modelcontextprotocol/server';
+import type { Outcome } from '../../platform/index.ts';
+import { Calls, parsed, tasksOf } from '../shared/calls.ts';
+import { RUN_TOOL, type Tool, TOOLS } from './tools.ts';
+
+const WAIT_S = 50; // many clients time out after a minute
+const TEXT_MAX = 200_000;
+
+const INSTRUCTIONS =
+  'Skein runs agents on this repository and records what happened. Call recall before you start work here, and learn to store what the next agent should know. A task that landed passed the checks of this repository; explain shows why a task did not land. A task in the state held needs review: tell the user, who decides with skein approve or skein reject. Do not run these commands yourself.';
+
+export interface McpOptions {
+  readonly cwd: string;
+  readonly version: string;
+  /** The flags of every run that the client starts; null if it may start none. */
+  readonly runFlags: readonly string[] | null;
+}
+
+/** Starts serving. `close` also stops the commands that are still running. */
+export async function serveMcp({ cwd, version, runFlags }: McpOptions): Promise<Outcome<{ close(): Promise<void> }>> {
+  const sdk = await load();
+  if (sdk === null) {
+    const what = 'skein mcp needs the package @modelcontextprotocol/server, which is not installed';
+    return { ok: false, problem: { kind: 'missing', what, details: [], next: 'npm install @modelcontextprotocol/server@2' } };
+  }
+  const { McpServer, fromJsonSchema, serveStdio } = sdk;
+  const calls = new Calls(cwd);
+  const server = serveStdio(() => {
+    const mcp = new McpServer({ name: 'skein', version }, { instructions: INSTRUCTIONS });
+    for (const tool of runFlags === null ? TOOLS : [...TOOLS, RUN_TOOL]) {
+      const flags = tool === RUN_TOOL || tool.name === 'plan' ? (runFlags ?? []) : [];
+      mcp.registerTool(
+        tool.name,
+        {
+          description: tool.does,
+          inputSchema: fromJsonSchema(tool.takes as unknown as Parameters<typeof fromJsonSchema>[0]),
+          annotations: { readOnlyHint: tool.reads, destructiveHint: tool.name === 'halt', openWorldHint: tool === RUN_TOOL },
+        },
+        (input, context) => callTool(tool, input, flags, context, calls),
+      );
+    }
+    return mcp;
+  });
+  const close = async (): Promise<void> => {
+    await calls.end();
+    await server.close();
+  };
+  return { ok: true, value: { close } };
+}
+
+async function load(): Promise<
+  (typeof import('@modelcontextprotocol/server') & typeof import('@modelcontextprotocol/server/stdio')) | null
+> {
+  try {
+    const [server, stdio] = await Promise.all([
+      import('@modelcontextprotocol/server'),
+      import('@modelcontextprotocol/server/stdio'),
+    ]);
+    return { ...server, ...stdio };
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw error;
+    return null;
+  }
+}
+
+/** Resolves when the command exits. A run that outlasts `wait_s` continues in the background. */
+async function callTool(
+  tool: Tool,
+  input: unknown,
+  more: readonly string[],
+  { mcpReq: { signal, notify, _meta } }: ServerContext,
+  calls: Calls,
+): Promise<CallToolResult> {
+  const [name, ...words] = tool.args(input);
+  const { tasks = [] } = input as { readonly tasks?: readonly string[] };
+  const { progressToken } = _meta ?? {};
+  let progress = 0;
+  const onLine = (message: string): void => {
+    if (progressToken === undefined) return;
+    void notify({ method: 'notifications/progress', params: { progressToken, progress: (progress += 1), message } }).catch(
+      () => {},
+    );
+  };
+  const call = calls.start([name!, ...more, ...words, ...(tasks.length > 0 ? ['-'] : [])], onLine, tasksOf(tasks));
+  signal.addEventListener('abort', call.stop, { once: true });
+  if (tool !== RUN_TOOL) return answer(await call.document);
+  const wait = (input as { readonly wait_s?: number }).wait_s ?? WAIT_S;
+  const over = new Promise<null>((resolve) => setTimeout(resolve, wait * 1000, null).unref());
+  const document = await Promise.race([call.document, over]);
+  if (document !== null) return answer(document);
+  signal.removeEventListener('abort', call.stop);
+  const run = call.run.then((its) => JSON.stringify({ run: its, state: 'running', next: 'call the status tool for this run' }));
+  return answer(await Promise.race([run, call.document])); // a run that fails to start never gets a number
+}
+
+/** Removes the indentation, because the client pays for every token. */
+function answer(text: string): CallToolResult {
+  const document = parsed(text) as { readonly schema?: string } | null;
+  const compact = document === null ? text : JSON.stringify(document);
+  const cut =
+    compact.length > TEXT_MAX ? `${compact.slice(0, TEXT_MAX)}\n(${compact.length - TEXT_MAX} more characters)` : compact;
+  return { content: [{ type: 'text', text: cut }], isError: document === null || document.schema === 'skein.problem.v1' };
+}
