@@ -35,8 +35,8 @@ const SHOWN_MAX = 5; // of one kind: the next ones say the same
 
 /** What Skein gets from packages that it does not bring. */
 export const EXTRAS: readonly { readonly gives: string; readonly packages: readonly string[] }[] = [
-  { gives: 'models as agents', packages: ['ai', '@ai-sdk/openai-compatible'] },
-  { gives: 'hosts on several machines', packages: ['@nats-io/jetstream', '@nats-io/transport-node'] },
+  { gives: 'model: agents', packages: ['ai', '@ai-sdk/openai-compatible'] },
+  { gives: 'hosts on multiple machines', packages: ['@nats-io/jetstream', '@nats-io/transport-node'] },
   { gives: 'skein mcp', packages: ['@modelcontextprotocol/server'] },
   { gives: 'skein a2a', packages: ['@a2a-js/sdk', 'express'] },
   { gives: '--goal codemod', packages: ['@ast-grep/napi'] },
@@ -70,14 +70,14 @@ async function sandboxHere(): Promise<Finding> {
   if (mode === 'full') return fit('sandbox', `full${why === '' ? '' : `; ${why}`}`);
   const means =
     mode === 'none'
-      ? 'agents and checks run as you, and what they change elsewhere is noticed, not prevented'
-      : 'checks have no network, but what programs change elsewhere is noticed, not prevented';
+      ? 'agents and checks run with your permissions; changes outside their clones are detected, not prevented'
+      : 'checks have no network access; changes outside the clones are detected, not prevented';
   const next =
     process.platform !== 'linux'
-      ? 'run it on Linux where that matters'
+      ? 'use Linux if you need the full sandbox'
       : why.includes('not found')
         ? 'install util-linux, or bubblewrap'
-        : 'install bubblewrap, or let users make namespaces: sysctl kernel.apparmor_restrict_unprivileged_userns=0 on Ubuntu';
+        : 'install bubblewrap, or allow user namespaces: sysctl kernel.apparmor_restrict_unprivileged_userns=0 on Ubuntu';
   return less('sandbox', `${mode}: ${means} (${why})`, next);
 }
 
@@ -87,7 +87,7 @@ async function cacheHere(): Promise<Finding> {
   if (clones === cache && /[/\\]\./.test(cache) && process.env.SKEIN_CACHE !== cache)
     return less(
       'cache',
-      `${cache}, ${free}: it is hidden, and tools that pass hidden directories by find nothing in the clones there`,
+      `${cache}, ${free}: tools that skip hidden directories will find no files in the clones there`,
       'set SKEIN_CACHE to a directory that is not hidden',
     );
   return fit('cache', clones === cache ? `${cache}, ${free}` : `${cache}, clones in ${clones}, ${free}`);
@@ -99,7 +99,7 @@ function agentsHere(): readonly Finding[] {
     return [
       less(
         'agents',
-        'none on PATH: a run finds work and does what needs no model; tasks of yours need an agent',
+        'none on PATH: Skein can find work and apply automatic fixes, but your own tasks need an agent',
         "install claude, codex, gemini, opencode or aider, or use any command: --agent './fix.sh {task}'",
       ),
     ];
@@ -109,7 +109,7 @@ function agentsHere(): readonly Finding[] {
       return fit(name, `on PATH, login: ${seen}; if its credentials are in ${hidden}, runs need --sandbox-read ${hidden}`);
     if (seen !== null) return fit(name, `on PATH, login: ${seen}`);
     // A keychain shows its names to nobody, and who has one agent that works may keep another for later.
-    const what = 'on PATH, and no login is to be seen';
+    const what = 'on PATH, but no login was found';
     return process.platform === 'darwin' || ready.length > 0 ? fit(name, what) : less(name, what, next);
   });
 }
@@ -125,8 +125,8 @@ async function openFiles(): Promise<Finding> {
   });
   const text = stdout.toString().trim();
   if (Number(text) < FILES_MIN)
-    return less('open files', `${text} for each program: test runners need ${FILES_MIN}`, `ulimit -n ${FILES_MIN}`);
-  return fit('open files', `${text} for each program`);
+    return less('open files', `the limit is ${text} per process, but test runners need ${FILES_MIN}`, `ulimit -n ${FILES_MIN}`);
+  return fit('open files', `${text} per process`);
 }
 
 function extras(cwd: string): Finding {
@@ -134,7 +134,10 @@ function extras(cwd: string): Finding {
   const here = EXTRAS.filter(isHere);
   const absent = EXTRAS.filter((one) => !here.includes(one));
   const install = absent.map(({ gives, packages }) => `${gives} (npm install ${packages.join(' ')})`).join(', ');
-  return fit('packages', absent.length === 0 ? 'all optional ones' : `not installed, and only needed for: ${install}`);
+  return fit(
+    'packages',
+    absent.length === 0 ? 'all optional packages are installed' : `optional packages are not installed for: ${install}`,
+  );
 }
 
 /** What a run without tasks would say before it starts. */
@@ -173,20 +176,20 @@ export async function examineHome(
       ? [
           less(
             'clock',
-            `it is ${Math.round((last - now) / 60_000)} min behind what was written here: limits in time count wrongly`,
-            'set the clock of this machine, or let it follow a time server',
+            `the clock is ${Math.round((last - now) / 60_000)} min behind the newest record, so time limits will be wrong`,
+            'correct the system clock, or enable NTP',
           ),
         ]
       : []),
-    fit('.skein', `runs: ${runs.length}, ${size === null ? 'a great many files' : `${Math.ceil(size / 1e6)} MB`}`),
+    fit('.skein', `runs: ${runs.length}, ${size === null ? 'too many files to measure' : `${Math.ceil(size / 1e6)} MB`}`),
   ];
   return { findings, halts: halts.ok ? halts.value : [] };
 }
 
 function runFinding({ run, phase, reason, landed, tasks }: RunRow): readonly Finding[] {
-  if (phase === 'unreadable') return [less(`run ${run}`, reason, `skein status ${run} says what to do`)];
+  if (phase === 'unreadable') return [less(`run ${run}`, reason, `skein status ${run}`)];
   if (phase !== 'interrupted') return [];
-  return [less(`run ${run}`, `its process is gone; ${landed} of ${tasks} tasks landed`, `skein resume ${run}`)];
+  return [less(`run ${run}`, `interrupted; ${landed} of ${tasks} tasks landed`, `skein resume ${run}`)];
 }
 
 /** Of hosts that are no runs only what is wrong: one that was killed goes on by itself when it is opened. */
@@ -218,5 +221,5 @@ function hostsIn(
 
 function few(findings: readonly Finding[], all: string): readonly Finding[] {
   const more = findings.length - SHOWN_MAX;
-  return more <= 0 ? findings : [...findings.slice(0, SHOWN_MAX), less('more', `${more} like these`, all)];
+  return more <= 0 ? findings : [...findings.slice(0, SHOWN_MAX), less('more', `${more} more of the same kind`, all)];
 }

@@ -27,7 +27,7 @@ if (found[0]! < 22 || (found[0] === 22 && found[1]! < 18)) {
     })
     .then((surface) => surface.start())
     .catch((error: Error) => {
-      process.stderr.write('skein met a defect in itself: ' + (error.stack || error.message) + '\n');
+      process.stderr.write('skein: internal error, please report it: ' + (error.stack || error.message) + '\n');
       process.exitCode = 1;
     });
 }

@@ -1,16 +1,16 @@
-/** One call of `skein`: the verb is found, its flags are checked, its code is loaded, and only then anything happens. */
+/** One invocation of `skein`: finds the command, validates its flags, and only then loads and runs it. */
 import { parseFlags } from '../shared/flags.ts';
 import { hint } from '../shared/nearest.ts';
 import { type ExitCode, fail, styleOf, type Surface, wantsJson } from '../shared/surface.ts';
 import type { Problem } from '../../platform/index.ts';
-import { VERBS } from './commands.ts';
+import { COMMANDS, GROUPS } from './commands.ts';
 
 export async function main(args: readonly string[], surface: Surface): Promise<ExitCode> {
-  const [first, ...rest] = args;
+  const [name, ...rest] = args;
   const json = wantsJson(surface, args.includes('--json'));
-  if (first === undefined || ['help', '--help', '-h'].includes(first))
-    return help(rest.find((word) => !word.startsWith('-')) ?? null, surface);
-  if (['version', '--version', '-V', '-v'].includes(first)) {
+  if (name === undefined || ['help', '--help', '-h'].includes(name))
+    return help(rest.find((word) => !word.startsWith('-')) ?? 'help', surface);
+  if (['version', '--version', '-V', '-v'].includes(name)) {
     const { skein, node, platform } = surface.versions;
     // Plain text even when piped: `$(skein --version)` is what people write; --json gives the document.
     surface.stdout.write(
@@ -18,49 +18,53 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
     );
     return 0;
   }
-  const verb = Object.hasOwn(VERBS, first) ? VERBS[first] : undefined;
-  if (verb === undefined) {
-    const what = `skein has no verb "${first}"${hint(first, [...Object.keys(VERBS), 'help', 'version'])}`;
-    return fail(surface, json, { kind: 'usage', what, details: [], next: 'skein help' });
-  }
-  const flags = parseFlags(first, rest, verb.flags, verb.wordsMax);
+  if (!Object.hasOwn(COMMANDS, name)) return fail(surface, json, unknownCommand(name));
+  const command = COMMANDS[name]!;
+  const flags = parseFlags(name, rest, command.flags, command.argumentsMax);
   if (!flags.ok) return fail(surface, json, flags.problem);
-  if (flags.value.on('help')) return help(first, surface);
-  const loaded = await verb.load();
+  if (flags.value.on('help')) return help(name, surface);
+  const loaded = await command.load();
   try {
-    return await loaded.verb(flags.value, surface);
+    return await loaded.verb(flags.value, surface, COMMANDS);
   } catch (error) {
-    const problem = refusalOf(error as NodeJS.ErrnoException);
+    const problem = fileSystemProblem(error as NodeJS.ErrnoException);
     if (problem === null) throw error;
     return fail(surface, json, problem);
   }
 }
 
-const [MAY_NOT, NO_ROOM, IN_THE_WAY] = ['let this user write there', 'free some room there', 'move away what lies there'];
-const NEXT: Readonly<Record<string, string>> = {
-  EACCES: MAY_NOT,
-  EPERM: MAY_NOT,
-  EROFS: 'work in a copy on a disk that can be written',
-  ENOSPC: NO_ROOM,
-  EDQUOT: NO_ROOM,
-  EEXIST: IN_THE_WAY,
-  ENOTDIR: IN_THE_WAY,
+function unknownCommand(name: string): Problem {
+  const what = `unknown command "${name}"${hint(name, [...Object.keys(COMMANDS), 'help', 'version'])}`;
+  return { kind: 'usage', what, details: [], next: 'skein help' };
+}
+
+const NO_PERMISSION = 'give this user read and write permission for that path';
+const NO_SPACE = 'free some space on that disk';
+const OCCUPIED = 'move or remove the file that is in the way';
+const REMEDIES: Readonly<Record<string, string>> = {
+  EACCES: NO_PERMISSION,
+  EPERM: NO_PERMISSION,
+  EROFS: 'work in a copy on a writable disk',
+  ENOSPC: NO_SPACE,
+  EDQUOT: NO_SPACE,
+  EEXIST: OCCUPIED,
+  ENOTDIR: OCCUPIED,
 };
 
-/** What the machine refuses is no defect of Skein. null: it may be one. */
-function refusalOf({ code = '', path, message }: NodeJS.ErrnoException): Problem | null {
-  const next = NEXT[code];
+/** A file system error that the user can fix. Null for any other error, which may be a bug in Skein. */
+function fileSystemProblem({ code = '', path, message }: NodeJS.ErrnoException): Problem | null {
+  const next = REMEDIES[code];
   if (next === undefined || path === undefined) return null;
   const why = message.slice(`${code}: `.length, message.lastIndexOf(', '));
   return { kind: 'missing', what: `${path} cannot be used: ${why}`, details: [], next };
 }
 
-async function help(verb: string | null, surface: Surface): Promise<ExitCode> {
-  if (verb !== null && !Object.hasOwn(VERBS, verb)) {
-    const what = `skein has no verb "${verb}"${hint(verb, Object.keys(VERBS))}`;
-    return fail(surface, wantsJson(surface, false), { kind: 'usage', what, details: [], next: 'skein help' });
-  }
-  const { helpText } = await import('./help.ts');
-  surface.stdout.write(`${helpText(verb, styleOf(surface, surface.stdout)).join('\n')}\n`);
+async function help(name: string, surface: Surface): Promise<ExitCode> {
+  const isOverview = name === 'help' || name === 'version';
+  if (!isOverview && !Object.hasOwn(COMMANDS, name)) return fail(surface, wantsJson(surface, false), unknownCommand(name));
+  const { commandHelp, overview } = await import('./help/text.ts');
+  const style = styleOf(surface, surface.stdout);
+  const lines = isOverview ? overview(GROUPS, style) : commandHelp(name, COMMANDS[name]!, style);
+  surface.stdout.write(`${lines.join('\n')}\n`);
   return 0;
 }

@@ -31,7 +31,7 @@ export function stepsOn(surface: Surface, verb: string): Steps {
   };
 }
 
-/** What seals private keys in a backup; null: they stay out of it. */
+/** The passphrase for the private keys in a backup. Null if they are not wanted; undefined if they are and it is not set. */
 export function backupKey(surface: Surface, wanted: boolean): string | null | undefined {
   const text = surface.env.SKEIN_BACKUP_KEY ?? '';
   return !wanted ? null : text === '' ? undefined : text;

@@ -63,7 +63,7 @@ export class Calls {
       child.once('error', reject);
       child.once('close', (code) => {
         this.#open.delete(child);
-        resolve(out === '' ? `${said}\nskein ended with ${code}` : out);
+        resolve(out === '' ? `${said}\nskein exited with code ${code}` : out);
       });
     });
     return { document, run, stop: () => void child.kill('SIGTERM') };

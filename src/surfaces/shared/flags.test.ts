@@ -35,7 +35,7 @@ describe('flags', () => {
     [['--agent', '--json'], 'usage: --agent needs a value before --json'],
     [['--json=yes'], 'usage: --json takes no value, but has "yes"'],
     [['--max-cost', '1', '--max-cost', '2'], 'usage: --max-cost is given twice'],
-    [['a.md', 'b.md'], 'usage: skein run does not know what to do with "b.md"'],
+    [['a.md', 'b.md'], 'usage: unexpected argument "b.md" for skein run'],
   ])('%j is refused: %s', (args, expected) => {
     expect(problem(...args)).toBe(expected);
   });

@@ -1,6 +1,7 @@
-/** The flags of every verb as one table: parsing, help and the nearest-flag hint all read it. Pure. */
+/** The flags that several commands share, and the flag parser. Pure. */
 import { parseArgs } from 'node:util';
 import { shellWord } from '../../kernel/shell-quote.ts';
+import { REVIEW_KINDS } from '../../protocol/review-kinds.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { hint } from './nearest.ts';
 
@@ -10,105 +11,132 @@ export interface Flag {
   readonly short?: string;
   /** Placeholder of the value in help. */
   readonly value?: string;
+  /** Backticks mark code. */
   readonly help: string;
+  /** The default, as help shows it. The command itself applies it. */
+  readonly default?: string;
+  /** Values that shell completion offers. The command itself validates them. */
+  readonly choices?: readonly string[];
 }
 
 export type Flags = Readonly<Record<string, Flag>>;
 
 export const COMMON: Flags = {
-  json: { type: 'boolean', help: 'one JSON document on stdout, as when stdout is not a terminal' },
-  help: { type: 'boolean', short: 'h', help: 'say what this verb does' },
+  json: { type: 'boolean', help: 'Print JSON, as when standard output is not a terminal' },
+  help: { type: 'boolean', short: 'h', help: 'Show help for this command' },
 };
 
 export const LIMITS: Flags = {
-  'max-minutes': { type: 'string', value: 'N', help: 'time box of this sitting (10)' },
-  'max-agents': { type: 'string', value: 'N', help: 'agents at once (as cores and free memory allow)' },
-  'max-attempts': { type: 'string', value: 'N', help: 'failed attempts before a task is left to a person (3)' },
-  'max-cost': { type: 'string', value: 'USD', help: 'money cap of the whole run (20, of what is known)' },
-  'max-cost-day': { type: 'string', value: 'USD', help: 'money cap of all runs here within 24 hours (none)' },
+  'max-minutes': { type: 'string', value: 'N', help: 'Time limit of this session in minutes', default: '10' },
+  'max-agents': {
+    type: 'string',
+    value: 'N',
+    help: 'Maximum number of concurrent agents',
+    default: 'as many as cores and free memory allow',
+  },
+  'max-attempts': { type: 'string', value: 'N', help: 'Failed attempts after which a task is left open', default: '3' },
+  'max-cost': { type: 'string', value: 'USD', help: 'Budget of the whole run', default: '20, counting known costs only' },
+  'max-cost-day': { type: 'string', value: 'USD', help: "Budget of all the repository's runs per 24 hours", default: 'no limit' },
   limit: {
     type: 'string',
     multiple: true,
     value: 'WHO.WHAT=N',
-    help: 'run, each or an agent, and tokens, memory, processes, files, cost, agents or minutes: each.memory=4G, claude.agents=2',
+    help: "Resource limit, such as `each.memory=4G` or `claude.agents=2`. WHO is `run`, `each` (attempt) or an agent's name. WHAT is tokens, memory, processes or files; also cost for `each`; also cost, agents or minutes for an agent",
   },
 };
 
-export const ELSEWHERE: Flags = {
+export const REMOTE: Flags = {
   on: {
     type: 'string',
     multiple: true,
     value: 'HOST:DIR',
-    help: 'agents also run in the clone of this repository in DIR on HOST, by ssh; or a command that ends in `skein worker`',
+    help: 'Also run agents over SSH in the clone at DIR on HOST, or through a command that ends in `skein worker`',
   },
 };
 
-export const LISTEN: Flags = {
-  listen: {
-    type: 'string',
-    value: 'PORT',
-    help: 'serve /metrics, /healthz and /readyz on 127.0.0.1 while it runs; 0 = any port',
-  },
-};
+export const LISTEN = {
+  listen: { type: 'string', value: 'PORT', help: 'Serve /metrics, /healthz and /readyz on 127.0.0.1; 0 picks a free port' },
+} as const satisfies Flags;
 
 export const FAIL_ON: Flags = {
-  'fail-on': { type: 'string', value: 'open', help: 'open: exit 1 for anything left open or red, given or not' },
+  'fail-on': {
+    type: 'string',
+    value: 'open',
+    choices: ['open'],
+    help: 'Also exit with 1 if a check still fails or a task that Skein found is left open',
+  },
 };
 
-/** Of every verb that loosens something: loosening.ts. */
-export const YES: Flags = { yes: { type: 'boolean', help: 'for scripts: this loosens what holds, and is meant' } };
+/** For every command that relaxes a restriction: see `cli/confirmation.ts`. */
+export const YES: Flags = { yes: { type: 'boolean', help: 'Skip the confirmation prompt' } };
+
+export const KEY = {
+  key: { type: 'string', value: 'FILE', help: 'Private key of an operator', default: "the repository's key" },
+} as const satisfies Flags;
+
+const PRESETS = ['claude', 'codex', 'gemini', 'opencode', 'aider'];
 
 export const RUN: Flags = {
-  message: { type: 'string', short: 'm', multiple: true, value: 'TEXT', help: 'a task in words; may be repeated' },
+  message: { type: 'string', short: 'm', multiple: true, value: 'TEXT', help: 'Add a task' },
   agent: {
     type: 'string',
     short: 'a',
     multiple: true,
     value: 'SPEC',
-    help: 'claude, codex, gemini, opencode, aider (each with its flags: "claude --model haiku"), acp:COMMAND, a name from skein.yaml, model:PROVIDER/NAME, recorded:DIR, or a command: "./fix.sh {task}"',
+    choices: PRESETS,
+    help: `Agent to use: ${PRESETS.join(', ')} (optionally with flags, as in \`'claude --model haiku'\`), a name from skein.yaml, \`acp:COMMAND\`, \`model:PROVIDER/NAME\`, \`recorded:DIR\`, or a command such as \`'./fix.sh {task}'\``,
   },
   goal: {
     type: 'string',
     multiple: true,
     value: 'GOAL',
-    help: 'find work: types, lint, "codemod RULE.yaml"; without tasks and goals: what the repository itself asks for',
+    choices: ['types', 'lint', 'codemod', 'fixable', 'type-errors', 'health', 'mutants'],
+    help: "Find tasks with a goal: `types`, `lint`, `'codemod RULE.yaml'`, or your own module, such as `./goal.ts`, `./pack.ts#name` or a package name",
+    default: 'without tasks, fixable, type-errors, health and mutants',
   },
-  mutants: { type: 'boolean', help: 'measure what the checks notice also outside a full sandbox, by running changed copies' },
+  mutants: { type: 'boolean', help: 'Run mutation testing even without the full sandbox; this executes modified code' },
   ...LIMITS,
-  ...ELSEWHERE,
-  check: { type: 'string', multiple: true, value: 'CMD', help: 'a check to use instead of those found; may be repeated' },
+  ...REMOTE,
+  check: { type: 'string', multiple: true, value: 'CMD', help: 'Check to run', default: 'those in skein.yaml, or detected' },
   'model-price': {
     type: 'string',
     value: 'IN/OUT',
-    help: 'USD for a million tokens of model agents; without it their cost is unknown',
+    help: 'Price of `model:` agents in USD per million input and output tokens',
+    default: 'unknown',
   },
-  'pass-env': { type: 'string', multiple: true, value: 'NAME', help: 'give this variable back to agents and checks' },
+  'pass-env': { type: 'string', multiple: true, value: 'NAME', help: 'Pass this environment variable to agents and checks' },
   allow: {
     type: 'string',
     multiple: true,
     value: 'KIND',
-    help: 'land this kind of change without review: dependency, lock-file, ci, ... (see skein help review)',
+    choices: REVIEW_KINDS,
+    help: 'Land this kind of change without review, such as `dependency` or `ci`; `skein help review` lists the kinds',
   },
-  reviewer: { type: 'string', value: 'SPEC', help: 'an agent that compares each diff with its task and can hold it for review' },
+  reviewer: {
+    type: 'string',
+    value: 'SPEC',
+    choices: PRESETS,
+    help: 'Agent that compares each diff with its task and can hold it for review',
+  },
   'sandbox-read': {
     type: 'string',
     multiple: true,
     value: 'PATH',
-    help: 'let agents and checks read a path that the sandbox hides, such as ~/.aws',
+    help: 'Let agents and checks read a path that the sandbox hides, such as `~/.aws`',
   },
   'sandbox-file': {
     type: 'string',
     multiple: true,
     value: 'GLOB',
-    help: 'copy git-ignored files, such as .env.test, into every checkout',
+    help: 'Copy git-ignored files, such as `.env.test`, into every checkout',
   },
   'sandbox-service': {
     type: 'string',
     multiple: true,
     value: 'PORT',
-    help: 'let checks reach a local service: a TCP port or the path of a Unix socket',
+    help: 'Let checks reach a local service: a TCP port or the path of a Unix socket',
   },
-  'no-sandbox': { type: 'boolean', help: 'run agents and checks as you' },
+  'no-sandbox': { type: 'boolean', help: 'Run agents and checks without the sandbox, with your full permissions' },
   ...FAIL_ON,
 };
 
@@ -122,7 +150,7 @@ export interface Parsed {
 }
 
 /** Every mistake is found here, before anything else happens. */
-export function parseFlags(verb: string, args: readonly string[], flags: Flags, wordsMax: number): Outcome<Parsed> {
+export function parseFlags(command: string, args: readonly string[], flags: Flags, wordsMax: number): Outcome<Parsed> {
   const known = { ...flags, ...COMMON };
   const options = Object.fromEntries(
     Object.entries(known).map(([name, flag]) => [
@@ -143,21 +171,21 @@ export function parseFlags(verb: string, args: readonly string[], flags: Flags, 
     const flag = Object.hasOwn(known, token.name) ? known[token.name] : undefined;
     if (flag === undefined) {
       const near = hint(token.name, Object.keys(known)).replace('did you mean ', 'did you mean --');
-      return usage(`skein ${verb} has no flag ${token.rawName}${near}`, `skein help ${verb}`);
+      return usage(`skein ${command} has no flag ${token.rawName}${near}`, `skein help ${command}`);
     }
     if (flag.type === 'boolean' && token.value !== undefined)
-      return usage(`${token.rawName} takes no value, but has "${token.value}"`, `skein help ${verb}`);
+      return usage(`${token.rawName} takes no value, but has "${token.value}"`, `skein help ${command}`);
     if (flag.type === 'string' && (token.value === undefined || token.value === ''))
-      return usage(`${token.rawName} needs a value: ${token.rawName} ${flag.value}`, `skein help ${verb}`);
+      return usage(`${token.rawName} needs a value: ${token.rawName} ${flag.value}`, `skein help ${command}`);
     // `--agent --json` is a forgotten value, not an agent called --json.
     if (flag.type === 'string' && token.inlineValue === false && /^--?[a-z]/.test(token.value ?? ''))
       return usage(`${token.rawName} needs a value before ${token.value}`, `--${token.name}=${token.value} if that is the value`);
-    if (flag.multiple !== true && seen.has(token.name)) return usage(`${token.rawName} is given twice`, 'give it once');
+    if (flag.multiple !== true && seen.has(token.name)) return usage(`${token.rawName} is given twice`, 'remove one of them');
     seen.add(token.name);
   }
   if (positionals.length > wordsMax) {
     const extra = positionals[wordsMax]!;
-    return usage(`skein ${verb} does not know what to do with "${extra}"`, `skein help ${verb}`);
+    return usage(`unexpected argument "${extra}" for skein ${command}`, `skein help ${command}`);
   }
   return {
     ok: true,
@@ -165,7 +193,7 @@ export function parseFlags(verb: string, args: readonly string[], flags: Flags, 
       words: positionals,
       commandLine: (...more) => {
         const end = tokens.find(({ kind }) => kind === 'option-terminator')?.index ?? args.length;
-        return ['skein', verb, ...args.toSpliced(end, 0, ...more)].map(shellWord).join(' ');
+        return ['skein', command, ...args.toSpliced(end, 0, ...more)].map(shellWord).join(' ');
       },
       text: (name) => (typeof values[name] === 'string' ? values[name] : null),
       all: (name) => (Array.isArray(values[name]) ? values[name].filter((value) => typeof value === 'string') : []),

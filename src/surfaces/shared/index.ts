@@ -25,7 +25,8 @@ export {
 } from './surface.ts';
 export { type Call, Calls, parsed, tasksOf, flagsOfRun } from './calls.ts';
 export {
-  ELSEWHERE,
+  KEY,
+  REMOTE,
   FAIL_ON,
   type Flag,
   type Flags,

@@ -5,32 +5,36 @@
 import type { Static, TSchema } from 'typebox';
 import type { Allowances, Outcome } from '../../platform/index.ts';
 import { checking, Type } from '../../protocol/schema.ts';
+import { described } from './described.ts';
 import { type Parsed, usage } from './flags.ts';
 import { hint } from './nearest.ts';
 
 const Amount = Type.Union([Type.Number({ minimum: 0 }), Type.String({ pattern: '^[0-9]+(\\.[0-9]+)?[kMG]?$', maxLength: 20 })]);
-const amounts = {
-  /** Tokens as the agent's program reports them. */
-  tokens: Type.Optional(Amount),
-  /** Bytes at one time: 4G. */
-  memory: Type.Optional(Amount),
-  /** At one time. */
-  processes: Type.Optional(Amount),
-  /** Open at one time. */
-  files: Type.Optional(Amount),
-};
-const Usd = Type.Optional(Type.Number({ minimum: 0, maximum: 1_000_000 }));
+const amounts = (defaults: Readonly<Record<'tokens' | 'memory' | 'processes' | 'files', string>>) => ({
+  tokens: Type.Optional(described(`Model tokens, as agents report them. Default: ${defaults.tokens}.`, Amount)),
+  memory: Type.Optional(described(`Memory in use at one time, in bytes. Default: ${defaults.memory}.`, Amount)),
+  processes: Type.Optional(described(`Concurrent processes. Default: ${defaults.processes}.`, Amount)),
+  files: Type.Optional(described(`Open files. Default: ${defaults.files}.`, Amount)),
+});
+const Usd = Type.Optional(described('Budget in USD. Default: no limit.', Type.Number({ minimum: 0, maximum: 1_000_000 })));
 const closed = { additionalProperties: false } as const;
-export const RunAmounts = Type.Object(amounts, closed);
-export const EachAmounts = Type.Object({ cost: Usd, ...amounts }, closed);
+export const RunAmounts = Type.Object(
+  amounts({ tokens: '100M', memory: "80 % of the machine's", processes: '2048', files: '65536' }),
+  closed,
+);
+const HALF = "half the run's default";
+export const EachAmounts = Type.Object(
+  { cost: Usd, ...amounts({ tokens: '30M', memory: HALF, processes: HALF, files: HALF }) },
+  closed,
+);
 export const AgentAmounts = Type.Object(
   {
-    /** Attempts of it at once. */
-    agents: Type.Optional(Type.Integer({ minimum: 1, maximum: 1024 })),
-    /** Of each sitting. */
-    minutes: Type.Optional(Type.Number({ minimum: 0, maximum: 100_000 })),
+    agents: Type.Optional(
+      described('Concurrent attempts of this agent. Default: no limit.', Type.Integer({ minimum: 1, maximum: 1024 })),
+    ),
+    minutes: Type.Optional(described('Minutes per session. Default: no limit.', Type.Number({ minimum: 0, maximum: 100_000 }))),
     cost: Usd,
-    ...amounts,
+    ...amounts({ tokens: 'no limit', memory: 'no limit', processes: 'no limit', files: 'no limit' }),
   },
   closed,
 );
@@ -63,10 +67,7 @@ export function limitsOfNobody(flags: Parsed, agents: readonly string[]): Outcom
     const who = LIMIT.exec(text)![1]!;
     const known = ['run', 'each', ...agents];
     if (!known.includes(who))
-      return usage(
-        `--limit is "${text}", and no agent here is called ${who}${hint(who, known)}`,
-        `there are ${known.join(', ')}`,
-      );
+      return usage(`--limit ${text}: this run has no agent named ${who}${hint(who, known)}`, `use one of ${known.join(', ')}`);
   }
   return { ok: true, value: null };
 }
@@ -86,14 +87,15 @@ export function allowancesOf(flags: Parsed, file: Written): Outcome<Allowances> 
     const [, who = '', what = '', written = ''] = LIMIT.exec(text) ?? [];
     const { properties } = who === 'run' ? RunAmounts : who === 'each' ? EachAmounts : AgentAmounts;
     if (!Object.hasOwn(properties, what)) {
-      const forms = 'run, each or the name of an agent, then tokens, memory, processes, files, cost, agents or minutes';
+      const names = Object.keys(properties);
+      const expected = `expected WHO.WHAT=N, where WHAT is one of ${names.join(', ')}`;
       const next = (who === 'run' ? OF_RUN[what] : undefined) ?? '--limit each.memory=4G';
-      return usage(`--limit is "${text}", which names no limit${hint(what, Object.keys(properties))} (${forms})`, next);
+      return usage(`--limit ${text}: unknown limit${hint(what, names)} (${expected})`, next);
     }
     const amount = /^\d+(\.\d+)?$/.test(written) ? Number(written) : written;
     if (!checking().Check((properties as Readonly<Record<string, TSchema>>)[what]!, amount)) {
       const example = `--limit ${who}.${what}=${EXAMPLES[what as keyof Amounts]}`;
-      return usage(`--limit is "${text}", and ${written === '' ? 'nothing' : written} is no amount of ${what}`, example);
+      return usage(`--limit ${text}: "${written}" is not a valid value for ${what}`, example);
     }
     of(who)[what] = amount;
   }

@@ -3,6 +3,7 @@
  * never removed or given another meaning; anything else is a new version. Money in micro-units of USD, time in ms or ISO 8601.
  */
 import { type Static, type TSchema, Type } from 'typebox';
+import { described } from './described.ts';
 import { SkeinFile } from './skein-file.ts';
 
 const closed = { additionalProperties: false } as const;
@@ -17,14 +18,17 @@ const Exit = Type.Integer({ minimum: 0, maximum: 4 });
 const Verdict = Type.Object(
   {
     check: Text,
-    status: Type.Enum(['green', 'red', 'timed-out', 'unavailable']),
+    status: described(
+      '`green` means passed and `red` failed; `unavailable` means that the check could not run.',
+      Type.Enum(['green', 'red', 'timed-out', 'unavailable']),
+    ),
     cause: Text,
     passed: Count,
     failed: Count,
     skipped: Count,
     findings: Count,
     durationMs: Count,
-    cached: Type.Boolean(),
+    cached: described('True if the result was reused from an identical tree.', Type.Boolean()),
   },
   closed,
 );
@@ -33,37 +37,40 @@ const Violation = Type.Object({ rule: Text, detail: Text }, closed);
 
 const Attempt = Type.Object(
   {
-    /** The lease this attempt held; grows with every attempt of the task. */
-    fence: Count,
+    fence: described("Fencing token of the attempt's lease. It increases with every attempt of the task.", Count),
     agent: Text,
-    /** Where it ran, if not here: as `--on` said it. */
-    machine: Type.Optional(Text),
-    tier: Type.Integer({ minimum: 1, maximum: 3 }),
-    outcome: Type.Enum([
-      'running',
-      'candidate',
-      'landed',
-      'held',
-      'outscored',
-      'nothing',
-      'refused',
-      'conflict',
-      'interrupted',
-      'agent-failed',
-    ]),
+    machine: described('The remote worker that ran the attempt, as given to `--on`.', Type.Optional(Text)),
+    tier: described(
+      '1: the first attempt; 2: the same agent, with the error; 3: a fresh agent.',
+      Type.Integer({ minimum: 1, maximum: 3 }),
+    ),
+    outcome: described(
+      'How the attempt ended. `refused` means that the change was rejected, and `held` that it needs review.',
+      Type.Enum([
+        'running',
+        'candidate',
+        'landed',
+        'held',
+        'outscored',
+        'nothing',
+        'refused',
+        'conflict',
+        'interrupted',
+        'agent-failed',
+      ]),
+    ),
     startedAt: Time,
     endedAt: orNull(Time),
     durationMs: orNull(Count),
-    cost: Money,
-    violations: Type.Array(Violation),
-    /** How its program failed, in its own words; '' when it did not. */
-    failure: Text,
-    /** The agent's last message. */
-    said: Type.Optional(Text),
-    /** The commit that holds what the agent left, kept under refs/skein/. */
-    change: orNull(Text),
-    /** What its vetting said: items that it closes, and test files that ran because they import what it changed. */
-    vet: orNull(Type.Object({ closed: Type.Array(Text), more: Count, testFiles: Count }, closed)),
+    cost: described('Cost in millionths of a USD.', Money),
+    violations: described('The reasons why the change was rejected.', Type.Array(Violation)),
+    failure: described("The agent's error message; empty if it did not fail.", Text),
+    said: described("The agent's last message.", Type.Optional(Text)),
+    change: described("The commit with the agent's change, kept under `refs/skein/`.", orNull(Text)),
+    vet: described(
+      "Result of the goal's own check: the items that the change resolves, and how many affected test files ran.",
+      orNull(Type.Object({ closed: Type.Array(Text), more: Count, testFiles: Count }, closed)),
+    ),
     filesTotal: Count,
     files: Type.Array(Type.Object({ path: Text, status: Text, added: Count, removed: Count, binary: Type.Boolean() }, closed)),
   },
@@ -76,50 +83,57 @@ const Task = Type.Object(
   {
     id: Text,
     title: Text,
-    given: Type.Boolean(),
-    /** The goal that found it; null = a person wrote it. */
-    goal: orNull(Text),
+    given: described('True if the user gave the task; false if Skein found it.', Type.Boolean()),
+    goal: described('The goal that found the task; null if the user gave it.', orNull(Text)),
     rivals: Type.Array(Text),
-    state: Type.Enum([
-      'waiting',
-      'ready',
-      'preparing',
-      'working',
-      'taking',
-      'vetting',
-      'queued',
-      'landing',
-      'landed',
-      'held',
-      'open',
-      'blocked',
-      'failed',
-    ]),
+    state: described(
+      '`landed` is done, `held` needs review, `open` has no attempts left, and `blocked` depends on a task that did not land.',
+      Type.Enum([
+        'waiting',
+        'ready',
+        'preparing',
+        'working',
+        'taking',
+        'vetting',
+        'queued',
+        'landing',
+        'landed',
+        'held',
+        'open',
+        'blocked',
+        'failed',
+      ]),
+    ),
     detail: Text,
     order: Count,
-    needs: Type.Array(Text),
-    claims: Type.Array(Text),
+    needs: described('Ids of the tasks that must land first.', Type.Array(Text)),
+    claims: described('Paths that the task expects to change.', Type.Array(Text)),
     agent: orNull(Text),
     commit: orNull(Text),
     conflicts: Count,
     attempts: Type.Array(Attempt),
     verdicts: Type.Array(Verdict),
-    /** Of a landed task: the commit whose tree the verdicts are about. It is a later one if they landed as a batch. */
-    checkedAs: Type.Optional(Text),
-    /** Of a landed task: true only when a test or its own check fails before the change and passes after it. */
-    verified: Type.Optional(Type.Boolean()),
+    checkedAs: described(
+      'For a landed task: the commit that the verdicts refer to. It is a later commit if the task landed in a batch.',
+      Type.Optional(Text),
+    ),
+    verified: described(
+      'For a landed task: true only when a test or its own check fails before the change and passes after it.',
+      Type.Optional(Type.Boolean()),
+    ),
     verifiedBy: Type.Optional(Type.Array(Text)),
-    /** Of a landed task: `verified by ...`, or `no regression; completion not verified`. */
-    completion: Type.Optional(Text),
-    /** Of a held task: why its change needs review. */
-    needsReview: Type.Optional(Reasons),
-    /** Of a landed task: the reasons for review that `allow:` or an approval covered. */
-    accepted: Type.Optional(Reasons),
+    completion: described(
+      'For a landed task: `verified by ...`, or `no regression; completion not verified`.',
+      Type.Optional(Text),
+    ),
+    needsReview: described('For a held task: why its change needs review.', Type.Optional(Reasons)),
+    accepted: described(
+      'For a landed task: the reasons for review that `allow:` or an approval covered.',
+      Type.Optional(Reasons),
+    ),
     approvedBy: Type.Optional(Text),
-    /** Tests that failed and then passed on the same tree. */
-    flaky: Type.Optional(Type.Array(Text)),
-    /** Of a task that is not done: what to do about it. */
-    next: Type.Optional(Text),
+    flaky: described('Tests that failed and then passed on the same tree.', Type.Optional(Type.Array(Text))),
+    next: described('For a task that is not done: what to do about it.', Type.Optional(Text)),
   },
   closed,
 );
@@ -138,12 +152,10 @@ const Probe = Type.Object(
     detail: Text,
     durationMs: orNull(Count),
     findings: Type.Array(Finding),
-    /** Findings beyond those listed. */
-    more: Count,
+    more: described('Number of findings that are not listed.', Count),
     measures: Type.Array(Type.Object({ name: Text, value: Type.Number(), unit: Text, text: Text }, closed)),
     notes: Type.Array(Text),
-    /** Ids of the tasks it gave. */
-    tasks: Type.Array(Text),
+    tasks: described('Ids of the tasks that the probe created.', Type.Array(Text)),
   },
   closed,
 );
@@ -163,13 +175,14 @@ const LimitsInForce = Type.Object(
     checksMax: Count,
     attemptsMax: Count,
     wallTimeMs: Count,
-    /** Null: no cap was given. */
-    costMax: orNull(Count),
-    /** For each attempt of an agent, for all that the run starts, and for all attempts of one agent. */
-    each: Type.Optional(Type.Object(amounts, closed)),
-    all: Type.Optional(Type.Object(amounts, closed)),
-    agents: Type.Optional(
-      Type.Array(Type.Object({ name: Text, atOnce: Type.Optional(Count), wallTime: Type.Optional(Count), ...amounts }, closed)),
+    costMax: described('Budget in millionths of a USD; null if none was set.', orNull(Count)),
+    each: described('Limits for each attempt. Memory is in bytes.', Type.Optional(Type.Object(amounts, closed))),
+    all: described('Limits for all processes of the run together.', Type.Optional(Type.Object(amounts, closed))),
+    agents: described(
+      'Limits for all attempts of one agent together.',
+      Type.Optional(
+        Type.Array(Type.Object({ name: Text, atOnce: Type.Optional(Count), wallTime: Type.Optional(Count), ...amounts }, closed)),
+      ),
     ),
   },
   closed,
@@ -180,8 +193,10 @@ const AgentInForce = Type.Object(
     name: Text,
     kind: Type.Enum(['shell', 'recorded', 'preset', 'model', 'acp']),
     command: Text,
-    /** Declared price of one attempt, counted where none is reported. */
-    attemptPrice: Money,
+    attemptPrice: described(
+      'Declared price of one attempt in millionths of a USD, charged when the agent reports no cost.',
+      Money,
+    ),
   },
   closed,
 );
@@ -194,74 +209,82 @@ const Found = Type.Array(Type.Object({ name: Text, command: Text }, closed));
 export const RunSummary = Type.Object(
   {
     schema: Type.Literal('skein.run-summary.v1'),
-    run: Text,
+    run: described('The run number.', Text),
     repository: Text,
-    branch: Text,
-    base: Type.Object({ commit: Text, tree: Text }, closed),
-    tip: Type.Object({ commit: Text }, closed),
-    /** The plan's hash. It fixes order and ranks; nothing in a plan is drawn at random. */
-    seed: Type.String({ pattern: '^[0-9a-f]{64}$' }),
+    branch: described('The branch that the changes land on.', Text),
+    base: described('The commit that the run started from.', Type.Object({ commit: Text, tree: Text }, closed)),
+    tip: described("The newest commit of the run's branch.", Type.Object({ commit: Text }, closed)),
+    seed: described('Hash of the plan, which determines the order of the tasks.', Type.String({ pattern: '^[0-9a-f]{64}$' })),
     versions: Versions,
     phase: Type.Enum(['baseline', 'working', 'draining', 'stopped', 'finished', 'interrupted']),
-    reason: Text,
+    reason: described('Why the run stopped or finished.', Text),
     detail: Text,
     startedAt: Time,
     endedAt: orNull(Time),
     durationMs: Count,
-    sittings: Count,
+    sittings: described('Number of sessions: one for `skein run`, and one for each resume.', Count),
     sandbox: Sandbox,
     limits: LimitsInForce,
     agents: Type.Array(AgentInForce),
     agentsFound: Found,
     checks: Type.Array(CheckInForce),
-    baseline: orNull(
-      Type.Object(
-        {
-          verdicts: Type.Array(Verdict),
-          /** What two runs of the same tree disagreed about. */
-          unstable: Type.Array(Text),
-          serial: Type.Boolean(),
-          notes: Type.Array(Text),
-          /** Checks that cannot judge a change. */
-          unusable: Type.Optional(Type.Array(Type.Object({ check: Text, cause: Text, remedy: Text }, closed))),
-        },
-        closed,
+    baseline: described(
+      'Results of the checks before any change.',
+      orNull(
+        Type.Object(
+          {
+            verdicts: Type.Array(Verdict),
+            unstable: described('Results that differed between two executions on the same tree.', Type.Array(Text)),
+            serial: Type.Boolean(),
+            notes: Type.Array(Text),
+            unusable: described(
+              'Checks that cannot judge a change.',
+              Type.Optional(Type.Array(Type.Object({ check: Text, cause: Text, remedy: Text }, closed))),
+            ),
+          },
+          closed,
+        ),
       ),
     ),
     cost: Type.Object(
       {
         currency: Type.Literal('USD'),
-        /** What is known to be spent: reported, or counted at the declared price. */
-        spent: Count,
+        spent: described('Known cost in millionths of a USD: reported, or charged at the declared price.', Count),
         total: Money,
         unknownAttempts: Count,
         cap: orNull(Count),
       },
       closed,
     ),
-    /** By agent, over all sittings. */
-    used: Type.Array(Type.Object({ agent: Text, attempts: Count, cost: Money, tokens: Money }, closed)),
-    /** What somebody had to know, the newest first. */
-    alerts: Type.Array(Type.Object({ rule: Text, severity: Text, state: Text, detail: Text, runbook: Text, at: Time }, closed)),
-    /** What holds it now, most severe first: it does not go on before `ends` was done; '' = never. */
-    halts: Type.Array(Type.Object({ id: Text, scope: Text, level: Text, by: Text, reason: Text, ends: Text }, closed)),
-    landed: Count,
+    used: described(
+      'Usage per agent, over all sessions.',
+      Type.Array(Type.Object({ agent: Text, attempts: Count, cost: Money, tokens: Money }, closed)),
+    ),
+    alerts: described(
+      'Alerts, newest first.',
+      Type.Array(Type.Object({ rule: Text, severity: Text, state: Text, detail: Text, runbook: Text, at: Time }, closed)),
+    ),
+    halts: described(
+      'Active halts that cover the run, most severe first. `ends` is the command that ends one; it is empty for a permanent halt.',
+      Type.Array(Type.Object({ id: Text, scope: Text, level: Text, by: Text, reason: Text, ends: Text }, closed)),
+    ),
+    landed: described('Number of tasks that landed.', Count),
     tasks: Type.Array(Task),
-    /** Whether several agents at once pay for the tasks that were found here; null where none were. */
-    swarm: orNull(
-      Type.Object(
-        { worth: Type.Boolean(), why: Text, criticalPath: Type.Array(Text), makespanMs: Count, sequentialMs: Count },
-        closed,
+    swarm: described(
+      'Whether concurrent agents would speed up the tasks that Skein found; null if it found none.',
+      orNull(
+        Type.Object(
+          { worth: Type.Boolean(), why: Text, criticalPath: Type.Array(Text), makespanMs: Count, sequentialMs: Count },
+          closed,
+        ),
       ),
     ),
-    /** What looked for work, in order, with what it found. */
-    probes: Type.Array(Probe),
+    probes: described('The probes that looked for work, in order, with their findings.', Type.Array(Probe)),
     notes: Type.Array(Text),
-    /** The page about it, made when it ended; null = there is none. */
-    report: orNull(Text),
-    exit: Type.Object({ code: Exit, why: Text }, closed),
+    report: described('Path of the HTML report that is written when the run ends; null if there is none.', orNull(Text)),
+    exit: described('The exit code and its explanation.', Type.Object({ code: Exit, why: Text }, closed)),
   },
-  { ...closed, $id: 'urn:skein:schema:run-summary.v1', title: 'What a run did' },
+  { ...closed, $id: 'urn:skein:schema:run-summary.v1', title: 'Summary of a run' },
 );
 export type RunSummary = Static<typeof RunSummary>;
 
@@ -308,7 +331,7 @@ export const RunEvent = Type.Union(
     event('agent', { task: Text, fence: Count, role: Text, kind: Text, tool: orNull(Text), text: Text }),
     event('landed', { task: Text, agent: Text, commit: Text, files: Count, added: Count, removed: Count }),
   ],
-  { $id: 'urn:skein:schema:run-event.v1', title: 'One line on stderr while a run goes on' },
+  { $id: 'urn:skein:schema:run-event.v1', title: 'Progress event of a run, one per line on standard error' },
 );
 export type RunEvent = Static<typeof RunEvent>;
 
@@ -316,21 +339,22 @@ export type RunEvent = Static<typeof RunEvent>;
 const Rehearsal = Type.Object(
   {
     mode: Type.Literal('rehearsal'),
-    /** Virtual runs behind the figures. */
-    runs: Count,
-    /** Every assumption. Shares are 0 to 1, times in ms, prices in micro-units. */
-    model: Type.Object(
-      {
-        attemptMs: Count,
-        spread: Type.Number({ minimum: 1 }),
-        refusedShare: Type.Number({ minimum: 0, maximum: 1 }),
-        failedShare: Type.Number({ minimum: 0, maximum: 1 }),
-        checkMs: Count,
-        setupMs: Count,
-        attemptPrice: Type.Union([Type.Object({ low: Count, high: Count }, closed), Type.Literal('unknown')]),
-        seed: Text,
-      },
-      closed,
+    runs: described('Number of simulated runs behind the estimates.', Count),
+    model: described(
+      'The assumptions. Shares are 0 to 1, times are in milliseconds and prices in millionths of a USD.',
+      Type.Object(
+        {
+          attemptMs: Count,
+          spread: Type.Number({ minimum: 1 }),
+          refusedShare: Type.Number({ minimum: 0, maximum: 1 }),
+          failedShare: Type.Number({ minimum: 0, maximum: 1 }),
+          checkMs: Count,
+          setupMs: Count,
+          attemptPrice: Type.Union([Type.Object({ low: Count, high: Count }, closed), Type.Literal('unknown')]),
+          seed: Text,
+        },
+        closed,
+      ),
     ),
     gate: Type.Object({ ms: Count, measured: Count, checks: Count }, closed),
     tasks: Count,
@@ -356,12 +380,12 @@ export const PlanDocument = Type.Object(
     versions: Versions,
     sandbox: Sandbox,
     swarm: Type.Object({ worth: Type.Boolean(), why: Text }, closed),
-    agentsAtOnce: Count,
-    makespanMs: Count,
-    sequentialMs: Count,
-    criticalPath: Type.Array(Text),
+    agentsAtOnce: described('Planned number of concurrent agents.', Count),
+    makespanMs: described('Estimated duration.', Count),
+    sequentialMs: described('Estimated duration with one agent.', Count),
+    criticalPath: described('Ids of the longest chain of dependent tasks.', Type.Array(Text)),
     limits: LimitsInForce,
-    attemptsMost: Count,
+    attemptsMost: described('Upper bound on the number of attempts.', Count),
     costCap: Money,
     tasks: Type.Array(
       Type.Object(
@@ -373,8 +397,10 @@ export const PlanDocument = Type.Object(
           needs: Type.Array(Text),
           claims: Type.Array(Text),
           checks: Type.Array(Text),
-          /** Kinds of change that land without review for this task, in addition to the run's. */
-          allow: Type.Optional(Type.Array(Text)),
+          allow: described(
+            "Kinds of change that land without review for this task, in addition to the run's.",
+            Type.Optional(Type.Array(Text)),
+          ),
           startMs: Count,
           finishMs: Count,
           critical: Type.Boolean(),
@@ -382,21 +408,23 @@ export const PlanDocument = Type.Object(
         closed,
       ),
     ),
-    commands: Type.Array(Type.Object({ what: Text, name: Text, command: Text, source: Text }, closed)),
+    commands: described(
+      'Every command that the run would execute.',
+      Type.Array(Type.Object({ what: Text, name: Text, command: Text, source: Text }, closed)),
+    ),
     agents: Type.Array(AgentInForce),
     reviewer: Type.Optional(AgentInForce),
-    /** Kinds of change that land without review. */
-    allow: Type.Optional(Type.Array(Text)),
-    /** Sandbox grants: hidden paths, git-ignored files and local services. */
-    access: Type.Optional(Type.Object({ read: Type.Array(Text), files: Type.Array(Text), services: Type.Array(Text) }, closed)),
-    /** Names of the environment variables that agents and checks are given. */
-    passEnv: Type.Optional(Type.Array(Text)),
+    allow: described('Kinds of change that land without review.', Type.Optional(Type.Array(Text))),
+    access: described(
+      'Sandbox grants: hidden paths, git-ignored files and local services.',
+      Type.Optional(Type.Object({ read: Type.Array(Text), files: Type.Array(Text), services: Type.Array(Text) }, closed)),
+    ),
+    passEnv: described('Names of the environment variables that agents and checks are given.', Type.Optional(Type.Array(Text))),
     agentsFound: Found,
     notes: Type.Array(Text),
-    /** Where the run has tasks and nobody to do them. */
-    rehearsal: Type.Optional(Rehearsal),
+    rehearsal: described('A simulated estimate of the run. Present when there are tasks but no agent.', Type.Optional(Rehearsal)),
   },
-  { ...closed, $id: 'urn:skein:schema:plan.v1', title: 'What a run would do; nothing was started' },
+  { ...closed, $id: 'urn:skein:schema:plan.v1', title: 'Plan of a run' },
 );
 export type PlanDocument = Static<typeof PlanDocument>;
 
@@ -406,14 +434,10 @@ const Figures = Type.Object(
     landed: Count,
     attempts: Count,
     refused: Count,
-    /** Attempts whose program ended by itself and left a change. */
-    saidDone: Count,
-    /** Of those, the ones that landed. */
-    verified: Count,
-    /** Of those, the ones that were sound and less than what a rival landed. */
-    outscored: Count,
-    /** Of all attempts together. */
-    workMs: Count,
+    saidDone: described('Attempts whose agent finished normally and left a change.', Count),
+    verified: described('How many of `saidDone` landed.', Count),
+    outscored: described('How many of `saidDone` were valid but lost to a better competing change.', Count),
+    workMs: described('Total duration of all attempts.', Count),
     cost: Money,
   },
   closed,
@@ -422,32 +446,40 @@ const Figures = Type.Object(
 export const Comparison = Type.Object(
   {
     schema: Type.Literal('skein.compare.v1'),
-    /** False when the sides were not asked the same question; `differences` says how, and the figures are of what they share. */
-    comparable: Type.Boolean(),
+    comparable: described(
+      'False if the sides did not have the same tasks or conditions. `differences` then lists how, and the figures cover what they share.',
+      Type.Boolean(),
+    ),
     differences: Type.Array(Text),
     sentence: Text,
-    /** Two runs, or the agents of one. */
-    sides: Type.Array(Type.Object({ run: Text, agent: orNull(Text), label: Text }, closed)),
-    /** In the order of the sides, as in each task; null = it did not try the task. */
-    totals: Type.Array(Figures),
+    sides: described(
+      'Two runs, or the agents of one.',
+      Type.Array(Type.Object({ run: Text, agent: orNull(Text), label: Text }, closed)),
+    ),
+    totals: described(
+      'Totals, in the order of `sides`. Within a task, null means that the side did not attempt it.',
+      Type.Array(Figures),
+    ),
     tasks: Type.Array(Type.Object({ id: Text, title: Text, sides: Type.Array(orNull(Figures)) }, closed)),
   },
-  { ...closed, $id: 'urn:skein:schema:compare.v1', title: 'Two runs of the same tasks, or the agents of one run' },
+  { ...closed, $id: 'urn:skein:schema:compare.v1', title: 'Comparison of two runs, or of the agents of one run' },
 );
 export type Comparison = Static<typeof Comparison>;
 
 export const ProblemDocument = Type.Object(
   {
     schema: Type.Literal('skein.problem.v1'),
-    exit: Exit,
-    kind: Type.Enum(['refused', 'usage', 'policy', 'missing']),
-    what: Text,
+    exit: described('The exit code.', Exit),
+    kind: described(
+      '`refused` exits with 1, `usage` with 2, `policy` with 3 and `missing` with 4.',
+      Type.Enum(['refused', 'usage', 'policy', 'missing']),
+    ),
+    what: described('What failed. The wording may change between releases.', Text),
     details: Type.Array(Text),
-    next: Text,
-    /** Where the run has tasks and nobody to do them. */
-    rehearsal: Type.Optional(Rehearsal),
+    next: described('The suggested command or action; may be empty.', Text),
+    rehearsal: described('A simulated estimate of the run. Present when there are tasks but no agent.', Type.Optional(Rehearsal)),
   },
-  { ...closed, $id: 'urn:skein:schema:problem.v1', title: 'Why nothing was done' },
+  { ...closed, $id: 'urn:skein:schema:problem.v1', title: 'Error' },
 );
 export type ProblemDocument = Static<typeof ProblemDocument>;
 
@@ -455,11 +487,10 @@ export const InitDocument = Type.Object(
   {
     schema: Type.Literal('skein.init.v1'),
     path: Text,
-    /** False when it was only printed. */
-    written: Type.Boolean(),
+    written: described('False if the file was only printed.', Type.Boolean()),
     text: Text,
   },
-  { ...closed, $id: 'urn:skein:schema:init.v1', title: 'The skein.yaml that was written' },
+  { ...closed, $id: 'urn:skein:schema:init.v1', title: 'Result of skein init' },
 );
 export type InitDocument = Static<typeof InitDocument>;
 
@@ -467,16 +498,15 @@ export type InitDocument = Static<typeof InitDocument>;
 export const DoctorDocument = Type.Object(
   {
     schema: Type.Literal('skein.doctor.v1'),
-    /** Nothing that a run needs is missing; the exit code is 0, else 4. */
-    fit: Type.Boolean(),
+    fit: described('True if nothing prevents a run. The exit code is then 0, and otherwise 4.', Type.Boolean()),
     repository: orNull(Text),
     versions: RunSummary.properties.versions,
-    /** less: it works with less than it could, or something waits for a person. `next`: what to do, or ''. */
-    findings: Type.Array(
-      Type.Object({ about: Text, state: Type.Enum(['fit', 'less', 'missing']), what: Text, next: Text }, closed),
+    findings: described(
+      'The results. `state` is `fit` (passed), `less` (warning) or `missing` (prevents a run); `next` is the suggested fix, or empty.',
+      Type.Array(Type.Object({ about: Text, state: Type.Enum(['fit', 'less', 'missing']), what: Text, next: Text }, closed)),
     ),
   },
-  closed,
+  { ...closed, $id: 'urn:skein:schema:doctor.v1', title: 'Result of skein doctor' },
 );
 export type DoctorDocument = Static<typeof DoctorDocument>;
 

@@ -2,12 +2,13 @@
  * `skein.yaml`: what it may hold, and what is wrong with it, by line. It says which agents exist; only the command line (or SKEIN_AGENT)
  * says which are used, because they cost money. Loaded where there is such a file. Pure: text in, a value out.
  */
-import type { Static } from 'typebox';
+import type { Static, TSchema } from 'typebox';
 import { isMap as isMapNode, LineCounter, parseDocument } from 'yaml';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { HALT_SCOPES } from '../../protocol/halt-order.ts';
 import { REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
 import { checking, Type } from '../../protocol/schema.ts';
+import { described } from './described.ts';
 import { AgentAmounts, EachAmounts, RunAmounts } from './limits.ts';
 import { hint } from './nearest.ts';
 
@@ -17,45 +18,77 @@ const Word = Type.String({ minLength: 1, maxLength: 200 });
 const Minutes = Type.Number({ exclusiveMinimum: 0, maximum: 7 * 24 * 60 });
 const Usd = Type.Number({ minimum: 0, maximum: 1_000_000 });
 
+/** An optional key. A description that ends in "Default: ..." fills that column of `docs/reference/skein-yaml.md`. */
+const option = <T extends TSchema>(description: string, schema: T) => Type.Optional(described(description, schema));
+
 const CheckEntry = Type.Object(
   {
-    name: Type.Optional(Word),
-    command: Line,
-    directory: Type.Optional(Type.String({ maxLength: 1024 })),
-    kind: Type.Optional(Type.Union([Type.Literal('tests'), Type.Literal('findings'), Type.Literal('build')])),
-    minutes: Type.Optional(Minutes),
-    /** Glob of the JUnit XML reports that the command writes. */
-    junit: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),
+    name: option('Name in output and reports. Default: the command.', Word),
+    command: described('Shell command to run.', Line),
+    directory: option('Working directory, relative to the repository. Default: its root.', Type.String({ maxLength: 1024 })),
+    kind: option(
+      'How to read the result: as test results, as diagnostics of a linter or compiler, or by exit code alone. Default: inferred from the command.',
+      Type.Union([Type.Literal('tests'), Type.Literal('findings'), Type.Literal('build')]),
+    ),
+    minutes: option('Time limit in minutes. Default: 10.', Minutes),
+    junit: option(
+      "Glob of the JUnit XML reports that the command writes, relative to the check's directory. Default: the locations that Maven and Gradle use.",
+      Type.String({ minLength: 1, maxLength: 1024 }),
+    ),
   },
   closed,
 );
-/** What a halt may name to stop it: `venue/x`, `client/acme`. */
-const Scopes = Type.Optional(
-  Type.Array(Type.String({ pattern: `^(?:${HALT_SCOPES.join('|')})/[!-~]{1,200}$` }), { maxItems: 14 }),
-);
+const Scopes = Type.Array(Type.String({ pattern: `^(?:${HALT_SCOPES.join('|')})/[!-~]{1,200}$` }), { maxItems: 14 });
 const Shared = {
-  'pass-env': Type.Optional(Type.Array(Word, { maxItems: 64 })),
-  minutes: Type.Optional(Minutes),
-  limits: Type.Optional(AgentAmounts),
-  scopes: Scopes,
+  'pass-env': option('Names of environment variables to pass to this agent.', Type.Array(Word, { maxItems: 64 })),
+  minutes: option('Time limit of one attempt in minutes. Default: 30.', Minutes),
+  limits: option('Limits for all attempts of this agent together.', AgentAmounts),
+  scopes: option('Scopes such as `venue/x`. Halting one of them stops this agent.', Scopes),
 };
-const Args = { args: Type.Optional(Type.Array(Type.String({ maxLength: 4096 }), { maxItems: 64 })) };
-const Price = Type.Optional(Usd);
-/** An agent is exactly one of these; the key tells which. */
+const Program = {
+  args: option('Additional command-line arguments.', Type.Array(Type.String({ maxLength: 4096 }), { maxItems: 64 })),
+  ...Shared,
+  price: option('Price of one attempt in USD, charged when the agent reports no cost. Default: unknown.', Usd),
+};
+/** An agent has exactly one of these keys, which determines its other keys. */
 export const AGENTS = {
-  preset: Type.Object({ preset: Word, ...Args, ...Shared, price: Price }, closed),
-  command: Type.Object({ command: Line, ...Args, ...Shared, price: Price }, closed),
+  preset: Type.Object(
+    { preset: described('Built-in agent: `claude`, `codex`, `gemini`, `opencode` or `aider`.', Word), ...Program },
+    closed,
+  ),
+  command: Type.Object(
+    { command: described('Shell command that edits the clone. It may contain placeholders such as `{task}`.', Line), ...Program },
+    closed,
+  ),
   model: Type.Object(
     {
-      /** `openai-compatible/qwen3` */
-      model: Type.String({ pattern: '^[a-z0-9][a-z0-9-]{0,63}/\\S{1,200}$' }),
-      baseUrl: Type.Optional(Type.String({ pattern: '^https?://', maxLength: 2048 })),
-      /** Name of the variable that holds the key. */
-      apiKeyEnv: Type.Optional(Type.String({ pattern: '^[A-Za-z_][A-Za-z0-9_]{0,199}$' })),
-      /** Of one attempt, or of a million tokens in and out. */
-      price: Type.Optional(Type.Union([Usd, Type.Object({ input: Usd, output: Usd }, closed)])),
-      steps: Type.Optional(Type.Integer({ minimum: 1, maximum: 1000 })),
-      tokens: Type.Optional(Type.Integer({ minimum: 1, maximum: 1_000_000_000 })),
+      model: described(
+        "Model for Skein's own agent, as `PROVIDER/NAME`. Needs the packages `ai` and `@ai-sdk/PROVIDER`.",
+        Type.String({ pattern: '^[a-z0-9][a-z0-9-]{0,63}/\\S{1,200}$' }),
+      ),
+      baseUrl: option(
+        "URL of the model API. Default: `SKEIN_MODEL_BASE_URL`, or the provider's.",
+        Type.String({ pattern: '^https?://', maxLength: 2048 }),
+      ),
+      apiKeyEnv: option(
+        "Name of the variable that holds the API key. Default: the provider's, such as `OPENAI_API_KEY`.",
+        Type.String({ pattern: '^[A-Za-z_][A-Za-z0-9_]{0,199}$' }),
+      ),
+      price: option(
+        'Price in USD of one attempt, or per million tokens. Default: unknown.',
+        Type.Union([
+          Usd,
+          Type.Object(
+            { input: described('USD per million input tokens.', Usd), output: described('USD per million output tokens.', Usd) },
+            closed,
+          ),
+        ]),
+      ),
+      steps: option('Maximum number of model calls per attempt. Default: 60.', Type.Integer({ minimum: 1, maximum: 1000 })),
+      tokens: option(
+        'Maximum number of tokens per attempt. Default: 2000000.',
+        Type.Integer({ minimum: 1, maximum: 1_000_000_000 }),
+      ),
       ...Shared,
     },
     closed,
@@ -64,56 +97,69 @@ export const AGENTS = {
 const AgentEntry = Type.Union([AGENTS.preset, AGENTS.command, AGENTS.model]);
 export type AgentEntry = Static<typeof AgentEntry>;
 const AGENT_NAME = '^[A-Za-z][A-Za-z0-9_-]{0,63}$';
+const Concurrency = Type.Integer({ minimum: 1, maximum: 1024 });
 export const SkeinFile = Type.Object(
   {
-    checks: Type.Optional(Type.Array(Type.Union([Line, CheckEntry]), { maxItems: 256 })),
-    setup: Type.Optional(Line),
-    /** Kinds of change that land without review. */
-    allow: Type.Optional(Type.Array(Type.Unsafe<ReviewKind>({ type: 'string', enum: [...REVIEW_KINDS] }), { maxItems: 32 })),
-    /** What sandboxed programs are granted in addition to the defaults. */
-    sandbox: Type.Optional(
+    checks: option(
+      'Commands that judge each change. Listing any turns detection off, and `--check` replaces the list. Default: detected.',
+      Type.Array(Type.Union([Line, CheckEntry]), { maxItems: 256 }),
+    ),
+    setup: option('Shell command that prepares a fresh clone, when linking the installed dependencies is not enough.', Line),
+    allow: option(
+      'Kinds of change that land without review. `--allow` adds to the list.',
+      Type.Array(Type.Unsafe<ReviewKind>({ type: 'string', enum: [...REVIEW_KINDS] }), { maxItems: 32 }),
+    ),
+    sandbox: option(
+      'Additional access for agents and checks. The `--sandbox-*` flags add to these lists.',
       Type.Object(
         {
-          read: Type.Optional(Type.Array(Line, { maxItems: 128 })),
-          files: Type.Optional(Type.Array(Line, { maxItems: 128 })),
-          services: Type.Optional(
+          read: option('Hidden paths to make readable, such as `~/.aws`.', Type.Array(Line, { maxItems: 128 })),
+          files: option('Globs of git-ignored files to copy into every checkout.', Type.Array(Line, { maxItems: 128 })),
+          services: option(
+            'Local services that checks may reach: TCP ports or paths of Unix sockets.',
             Type.Array(Type.Union([Line, Type.Integer({ minimum: 1, maximum: 65_535 })]), { maxItems: 128 }),
           ),
         },
         closed,
       ),
     ),
-    /** Template for the messages of landed commits. */
-    'commit-message': Type.Optional(Line),
-    agents: Type.Optional(
+    'commit-message': option(
+      'Template for the messages of landed commits, with the placeholders `{title}`, `{text}`, `{id}`, `{run}` and `{agent}`.',
+      Line,
+    ),
+    agents: option(
+      'Agent definitions by name. Defining an agent does not start it; `--agent NAME` does.',
       Type.Unsafe<Record<string, AgentEntry>>({ type: 'object', patternProperties: { [AGENT_NAME]: AgentEntry }, ...closed }),
     ),
-    limits: Type.Optional(
+    limits: option(
+      'Limits of a run. Flags and `SKEIN_MAX_*` variables take precedence.',
       Type.Object(
         {
-          minutes: Type.Optional(Minutes),
-          agents: Type.Optional(Type.Integer({ minimum: 1, maximum: 1024 })),
-          checks: Type.Optional(Type.Integer({ minimum: 1, maximum: 1024 })),
-          attempts: Type.Optional(Type.Integer({ minimum: 1, maximum: 100 })),
-          cost: Type.Optional(Usd),
-          /** For all runs of this repository within 24 hours. */
-          'cost-day': Type.Optional(Usd),
-          /** For everything that a run starts, together. */
-          run: Type.Optional(RunAmounts),
-          /** For each attempt of an agent. */
-          each: Type.Optional(EachAmounts),
+          minutes: option('Time limit of one session in minutes. Default: 10.', Minutes),
+          agents: option('Maximum number of concurrent agents. Default: as many as cores and free memory allow.', Concurrency),
+          checks: option('Maximum number of changes checked concurrently. Default: half the cores.', Concurrency),
+          attempts: option(
+            'Failed attempts after which a task is left open. Default: 3.',
+            Type.Integer({ minimum: 1, maximum: 100 }),
+          ),
+          cost: option('Budget of the whole run in USD. Default: 20, counting known costs only.', Usd),
+          'cost-day': option("Budget of all the repository's runs per 24 hours in USD. Default: no limit.", Usd),
+          run: option('Limits for all processes of a run together.', RunAmounts),
+          each: option('Limits for each attempt.', EachAmounts),
         },
         closed,
       ),
     ),
-    scopes: Scopes,
-    policies: Type.Optional(
+    scopes: option('Scopes such as `client/acme`. Halting one of them stops every run of this repository.', Scopes),
+    policies: option(
+      'Stricter rules for runs.',
       Type.Object(
         {
-          /** Exit 1 for anything left open or red, given or not. */
-          'fail-on': Type.Optional(Type.Literal('open')),
-          /** Start nothing where agents and checks cannot be held this far. */
-          sandbox: Type.Optional(Type.Literal('full')),
+          'fail-on': option(
+            'Also exit with 1 if a check still fails or a task that Skein found is left open.',
+            Type.Literal('open'),
+          ),
+          sandbox: option('Refuse to start unless the full sandbox is available.', Type.Literal('full')),
         },
         closed,
       ),
@@ -128,9 +174,9 @@ const FILE_LENGTH_MAX = 1024 * 1024;
 export function parseSkeinFile(text: string, name = 'skein.yaml'): Outcome<SkeinFile> {
   const refuse = (details: string[]): { ok: false; problem: Problem } => ({
     ok: false,
-    problem: { kind: 'missing', what: `${name} cannot be used`, details, next: `correct ${name}; nothing was started` },
+    problem: { kind: 'missing', what: `${name} is not valid`, details, next: `correct ${name}; nothing was started` },
   });
-  if (text.length > FILE_LENGTH_MAX) return refuse([`${name} has ${text.length} characters; ${FILE_LENGTH_MAX} are the most`]);
+  if (text.length > FILE_LENGTH_MAX) return refuse([`${name} has ${text.length} characters; the maximum is ${FILE_LENGTH_MAX}`]);
   const lines = new LineCounter();
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
   const at = (offset: number): string => `${name}:${lines.linePos(offset).line}`;
@@ -180,7 +226,8 @@ function problemsOf(value: unknown): Finding[] {
     for (const key of Object.keys(thing))
       if (!known.includes(key)) add([...path, key], `unknown key "${key}"${hint(key, known)} (known: ${known.join(', ')})`);
   };
-  if (!isMap(value)) return [{ path: [], message: `the file is a map of ${Object.keys(SkeinFile.properties).join(', ')}` }];
+  if (!isMap(value))
+    return [{ path: [], message: `the file must be a mapping with the keys ${Object.keys(SkeinFile.properties).join(', ')}` }];
   keys(value, [], Object.keys(SkeinFile.properties));
   for (const key of ['limits', 'policies', 'sandbox'] as const)
     keys(value[key], [key], Object.keys(SkeinFile.properties[key].properties));
@@ -199,7 +246,7 @@ function problemsOf(value: unknown): Finding[] {
     for (const [name, agent] of Object.entries(value.agents)) {
       const path = ['agents', name];
       if (!new RegExp(AGENT_NAME).test(name))
-        add(path, `"${name}" is no name for an agent: a letter, then letters, digits, - and _, at most 64`);
+        add(path, `"${name}" is not a valid agent name: use up to 64 letters, digits, - and _, starting with a letter`);
       const kinds = isMap(agent) ? KINDS.filter((kind) => Object.hasOwn(agent, kind)) : [];
       if (kinds.length !== 1) {
         add(path, `agent ${name} needs exactly one of preset:, command: and model:`);

@@ -89,8 +89,8 @@ export async function skeinFile(repository: string): Promise<Outcome<SkeinFile>>
     text = await readFile(join(repository, 'skein.yaml'), 'utf8');
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { ok: true, value: {} };
-    const what = `skein.yaml cannot be read: ${(error as Error).message}`;
-    return { ok: false, problem: { kind: 'missing', what, details: [], next: 'make it readable or move it away' } };
+    const what = `cannot read skein.yaml: ${(error as Error).message}`;
+    return { ok: false, problem: { kind: 'missing', what, details: [], next: 'make the file readable, or remove it' } };
   }
   return (await import('./skein-file.ts')).parseSkeinFile(text);
 }
@@ -101,7 +101,7 @@ export function runNumber(word: string): Outcome<string> {
   if (number !== undefined) return { ok: true, value: number };
   return {
     ok: false,
-    problem: { kind: 'usage', what: `"${word}" is no run: a run is a number such as 12`, details: [], next: 'skein runs' },
+    problem: { kind: 'usage', what: `"${word}" is not a run number, such as 12`, details: [], next: 'skein runs' },
   };
 }
 

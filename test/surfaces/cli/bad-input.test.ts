@@ -82,7 +82,7 @@ it('something else in the place of .skein: where it lies, and no trace of the pr
   expect([answer.code, answer.document.what, answer.document.next]).toEqual([
     4,
     `${top}/.skein cannot be used: file already exists`,
-    'move away what lies there',
+    'move or remove the file that is in the way',
   ]);
 });
 
@@ -114,7 +114,9 @@ describe('where work can go on', () => {
 
   it('a dirty tree: work goes on from HEAD, says so, and leaves the changes alone', () => {
     expect([answer.code, (answer.document as unknown as RunSummary).baseline!.verdicts[0]!.status]).toEqual([0, 'green']);
-    expect(notes(answer)).toMatch(/work goes on from HEAD: 2 uncommitted paths \(sum\.js, new\.txt\) are not seen by agents/);
+    expect(notes(answer)).toMatch(
+      /the run starts from HEAD: 2 uncommitted paths \(sum\.js, new\.txt\) are not visible to agents/,
+    );
     expect(belongings(top)).toEqual(before);
   });
 
@@ -218,22 +220,22 @@ describe('what was typed', () => {
       [['run', '-m', 'x', '-a', 'clod'], 2, /agent "clod" is not known.*\(claude, [\s\S]*--agent 'sh:clod'/],
       [['run', '-m', 'x', '-a', 'aider'], 4, /aider is not on PATH[\s\S]*install it/],
       [['run', '-m', 'x', '-a', 'surely-not-a-program {task}'], 4, /surely-not-a-program is not on PATH/],
-      [['run', '-m', 'x', '-a', './fix.sh {task}'], 4, /\.\/fix\.sh is not in the commit[\s\S]*git add \.\/fix\.sh/],
-      [['run', '-m', 'x', '-a', 'sh:true', '--max-cost', '5'], 2, /true does not say what it costs[\s\S]*price: 0/],
-      [['run', '-m', 'x', '-a', 'sh:true', '--limit', 'each.cost=1'], 2, /nobody could keep a cap of 1 USD/],
-      [['run', '-m', 'x', '-a', 'sh:true', '--limit', 'ture.tokens=5'], 2, /no agent here is called ture; did you mean true\?/],
-      [['run', '-m', 'x', '-a', '/nowhere/fix.sh'], 4, /there is no \/nowhere\/fix\.sh/],
-      [['run', '-m', 'x'], 4, /an agent is started only when you ask for it/],
-      [['run', '-m', ' '], 2, /say what is to be done|needs a value|says nothing/],
+      [['run', '-m', 'x', '-a', './fix.sh {task}'], 4, /\.\/fix\.sh is not committed[\s\S]*git add \.\/fix\.sh/],
+      [['run', '-m', 'x', '-a', 'sh:true', '--max-cost', '5'], 2, /true does not report its cost[\s\S]*price: 0/],
+      [['run', '-m', 'x', '-a', 'sh:true', '--limit', 'each.cost=1'], 2, /a cost limit of 1 USD cannot be enforced/],
+      [['run', '-m', 'x', '-a', 'sh:true', '--limit', 'ture.tokens=5'], 2, /no agent named ture; did you mean true\?/],
+      [['run', '-m', 'x', '-a', '/nowhere/fix.sh'], 4, /\/nowhere\/fix\.sh does not exist/],
+      [['run', '-m', 'x'], 4, /starts an agent only if you name it/],
+      [['run', '-m', ' '], 2, /describe the task|needs a value|says nothing/],
       [['run', '--max-minutes', '0'], 2, /--max-minutes is "0".*for example --max-minutes 10/s],
       [['run', '--max-minuets', '3'], 2, /no flag --max-minuets; did you mean --max-minutes\?/],
-      [['rnu'], 2, /no verb "rnu"; did you mean run\?/],
-      [['status', '99'], 2, /there is no run 99 here[\s\S]*skein runs/],
-      [['resume', '99'], 2, /there is no run 99 here/],
-      [['land', '99'], 2, /there is no run 99 here/],
-      [['pr', '99'], 2, /there is no run 99 here/],
-      [['runs', 'show', '99'], 2, /there is no run 99 here/],
-      [['runs', 'drop', '99'], 2, /there is no run 99 here/],
+      [['rnu'], 2, /unknown command "rnu"; did you mean run\?/],
+      [['status', '99'], 2, /there is no run 99 in this repository[\s\S]*skein runs/],
+      [['resume', '99'], 2, /there is no run 99 in this repository/],
+      [['land', '99'], 2, /there is no run 99 in this repository/],
+      [['pr', '99'], 2, /there is no run 99 in this repository/],
+      [['runs', 'show', '99'], 2, /there is no run 99 in this repository/],
+      [['runs', 'drop', '99'], 2, /there is no run 99 in this repository/],
       [['land'], 4, /no run yet/],
     ].map(([args, code, words]) => ({ args, code, words, line: (args as string[]).join(' ').slice(0, 60) })) as Typed[],
   )('skein $line: exit $code', async ({ args, code, words }) => {
@@ -334,7 +336,7 @@ describe.concurrent('landing', () => {
     const run = await typed(top, ['run', '-m', 'give up', '-a', `${program} {task}`, '--max-attempts', '1']);
     expect(run.document.checks).toEqual([]);
     expect(notes(run)).toMatch(
-      /npm test is the placeholder .* counts as no tests[\s\S]*no checks found: .*under checks: in skein\.yaml/,
+      /npm test is the placeholder .* counts as no tests[\s\S]*no checks found, .*under checks: in skein\.yaml/,
     );
     const [attempt] = (run.document as unknown as RunSummary).tasks[0]!.attempts;
     expect([run.code, attempt!.outcome, attempt!.failure]).toEqual([
@@ -344,7 +346,10 @@ describe.concurrent('landing', () => {
     ]);
     for (const verb of ['land', 'pr']) {
       const answer = await typed(top, [verb]);
-      expect([answer.code, says(answer)]).toEqual([1, expect.stringMatching(/run 1 landed nothing[\s\S]*skein runs open 1/)]);
+      expect([answer.code, says(answer)]).toEqual([
+        1,
+        expect.stringMatching(/run 1 has no landed changes[\s\S]*skein runs open 1/),
+      ]);
     }
   });
 });

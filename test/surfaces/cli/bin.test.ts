@@ -36,7 +36,7 @@ describe('the program itself', () => {
     expect(JSON.parse(stdout)).toMatchObject({
       schema: 'skein.problem.v1',
       exit: 2,
-      what: 'skein has no verb "rnu"; did you mean run?',
+      what: 'unknown command "rnu"; did you mean run?',
     });
   });
 

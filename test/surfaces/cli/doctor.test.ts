@@ -36,7 +36,7 @@ test('a repository that is fit stays as it was: not even .skein is made', async 
   const { code, document, page } = await doctor(top);
   expect([code, document.fit, existsSync(join(top, '.skein'))]).toEqual([0, true, false]);
   expect(about(document, 'checks')).toMatchObject({ state: 'fit', what: 'npm test' });
-  expect(page).toMatch(/^fit/);
+  expect(page).toMatch(/^ready/);
   expect(page).toMatch(/^ {2}✓ node +\d+\.\d+\.\d+$/m);
 });
 
@@ -64,7 +64,7 @@ test('what is broken, newer, halted or waits for a person is named with what to 
   ]);
   expect(about(document, 'run 3')).toMatchObject({ state: 'less', what: expect.stringContaining('damaged') });
   expect(about(document, 'run 4')).toMatchObject({ state: 'less', what: expect.stringContaining('use a newer Skein') });
-  expect(page).toMatch(/^fit, \d things to look at/);
+  expect(page).toMatch(/^ready, \d warnings/);
   expect(page).toContain('    next:  skein thaw all\n');
   expect(readFileSync(join(home, 'halt.db')).equals(orders)).toBe(true);
 });
@@ -73,7 +73,7 @@ test('without a repository, with an old git or with settings that nobody can rea
   const nowhere = await doctor(temporary('doctor-nowhere'));
   expect([nowhere.code, nowhere.document.repository]).toEqual([4, null]);
   expect(about(nowhere.document, 'repository')).toMatchObject({ state: 'missing', next: expect.stringContaining('git init') });
-  expect(nowhere.page).toMatch(/^1 thing missing/);
+  expect(nowhere.page).toMatch(/^not ready: 1 problem/);
 
   const top = repository('doctor-old', CALCULATOR);
   writeFileSync(join(top, 'skein.yaml'), 'limts: 3\n');

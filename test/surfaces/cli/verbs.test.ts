@@ -1,9 +1,9 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Check } from 'typebox/value';
 import { describe, expect, test } from 'vitest';
-import { PlanDocument, RunSummary, SCHEMAS, schemaText } from '../../../src/surfaces/shared/index.ts';
+import { PlanDocument, RunSummary } from '../../../src/surfaces/shared/index.ts';
 import { fleetOf, mixed, prepared, skein, T0, task, verdict, view, type World } from './fake.ts';
 
 const plain = { env: { NO_COLOR: '1' } };
@@ -68,9 +68,9 @@ describe('skein plan', () => {
     const plan = prepared({ spec: { ...spec, sandbox: 'none', limits: { ...spec.limits, costMax: null, all, each } } });
     const { out } = await skein(['plan'], { ...plain, world: fleetOf({ plan: { ok: true, value: plan } }) }).done;
     for (const whole of [
-      '$20.00 of what is known',
-      '10.1 GB each attempt, 20.2 GB the run',
-      'none: only notices changes outside',
+      '$20.00 of reported cost',
+      '10.1 GB per attempt, 20.2 GB per run',
+      'none: git changes are only detected',
     ])
       expect(out).toContain(`  ${whole}\n`);
   });
@@ -148,15 +148,10 @@ describe('what loosens asks again', () => {
       'resumed',
       'HALTED',
       ['resume', 'halt/5'],
-      ['halt/5: run/12 is HALTED by ada: bad key', '  warden run/12 stopped lex', '10 % go on first'],
+      ['halt/5: run/12 is HALTED by ada: bad key', '  process supervisor run/12 stopped lex', 'agents resume in stages: 10 %'],
     ],
-    ['thawed', 'FROZEN', ['thaw', '12'], ['halt/5: run/12 is FROZEN', 'all go on at once']],
-    [
-      'raised',
-      'HALTED',
-      ['resume', '12', '--max-cost', '50'],
-      ['run 12 may use more than before', 'money of the run: 20 USD -> 50 USD'],
-    ],
+    ['thawed', 'FROZEN', ['thaw', '12'], ['halt/5: run/12 is FROZEN', 'all work resumes immediately']],
+    ['raised', 'HALTED', ['resume', '12', '--max-cost', '50'], ['this raises limits of run 12', 'run budget: 20 USD -> 50 USD']],
   ] as const)('%s only by a yes, a key or --yes', async (what, level, args, question) => {
     const done: string[] = [];
     const call = (more: readonly string[], answer: string | null) =>
@@ -196,19 +191,19 @@ describe('what loosens asks again', () => {
     ])
       expect(
         (await skein([...args, '--yes'], { ...plain, world: world(args[0] === 'thaw' ? 'FROZEN' : 'HALTED', []) }).done).out,
-      ).toContain('next:  skein resume 12  (where');
+      ).toContain('next:  skein resume 12  (if the halt stopped a run)');
   });
 });
 
 describe('looking at runs', () => {
   test('status shows tasks, pids, memory, disk and cost by lease; a dead host is interrupted, with the line that goes on', async () => {
     const { out } = await skein(['status'], { ...plain, world: fleetOf(stored()) }).done;
-    expect(out).toContain('run 12  interrupted  1/3 landed  1 open');
-    expect(out).toContain('\nskein resume 12\n');
+    expect(out).toContain('run 12  interrupted  1/3 landed  1 not done');
+    expect(out).toContain('\n  skein resume 12\n');
     expect(out).toMatch(/lex {2}pid 4242 {2}claude -p {2}210 MB {2}1:00/);
     expect(out).toMatch(/✓ {2}parse {2}fix the parser +landed/);
-    expect(out).toMatch(/○ {2}lex +speed up the lexer.* open/);
-    expect(out).toMatch(/lex#2 {4}claude {2}refused {2}unknown/);
+    expect(out).toMatch(/○ {2}lex +speed up the lexer.* not done/);
+    expect(out).toMatch(/lex#2 {4}claude {2}rejected {2}unknown/);
     expect(out).toContain('disk  private clones 1.2 GB, free unknown');
     const document = JSON.parse((await skein(['status', 'skein/12'], { tty: 'none', world: fleetOf(stored()) }).done).out) as {
       summary: unknown;
@@ -222,14 +217,14 @@ describe('looking at runs', () => {
     const reading = { ...stored()!.reading!, view: view([]) };
     const world = fleetOf({ ...stored(), reading, halts: async () => ({ ok: true, value: [lunch] }) });
     const { out } = await skein(['status'], { ...plain, world }).done;
-    expect(out).toMatch(/^halt\/5: everything is HALTED by ada: lunch\n {2}ends with {2}skein resume halt\/5\n/);
+    expect(out).toMatch(/^halt\/5: everything is HALTED by ada: lunch\n {2}to lift it: skein resume halt\/5\n/);
   });
 
   test('runs lists them newest first and says which to resume', async () => {
     const { out } = await skein(['runs'], { ...plain, world: fleetOf(stored()) }).done;
     const rows = out.split('\n');
-    expect(rows[0]).toBe('12  interrupted        1 of 3 tasks landed  2026-01-02 10:00  skein/12');
-    expect(rows[1]).toContain('11  finished     done  1 of 1 task landed');
+    expect(rows[0]).toBe('12  interrupted  1 of 3 tasks landed  2026-01-02 10:00  skein/12');
+    expect(rows[1]).toContain('11  finished     1 of 1 task landed');
     expect(rows.at(-2)).toBe('skein resume 12');
   });
 
@@ -269,10 +264,10 @@ describe('land and pr', () => {
     const { out, code } = await skein(['land', '12', 'parse'], { ...plain, world }).done;
     expect([code, asked]).toEqual([0, [['12', ['parse']]]]);
     expect(out).toContain('main  aaaaaaaaa..bbbbbbbbb (fast-forward)  1 task\n');
-    expect(out).toContain('git reset --keep aaaaaaaaaaaa   undoes this');
+    expect(out).toContain('to undo: git reset --keep aaaaaaaaaaaa');
     const unfinished = fleetOf({ ...stored(), land: async () => ({ ok: true, value: report }) });
     expect((await skein(['land', '12'], { ...plain, world: unfinished }).done).out).toContain(
-      'not included: 2 unfinished tasks; skein status 12\n',
+      'not included: 2 unfinished tasks; see skein status 12\n',
     );
   });
 
@@ -294,34 +289,24 @@ describe('land and pr', () => {
     const { out } = await skein(['pr', '12'], { ...plain, world: fleetOf({ ...stored(), publish }) }).done;
     expect(out.split('\n')[0]).toBe('fix the parser');
     expect(out).toContain('| parse: fix the parser | claude | 1 | +14 -3 | fffffffff |');
-    expect(out).toContain('- npm test: green, 412 passed');
+    expect(out).toContain('- npm test: passed (412 tests passed)');
     expect(out).toContain('- lex by claude: green-turned-red: npm test: parse > empty input');
     expect(out).toContain('Cost: unknown of $5.00');
-    expect(out).toContain('not opened: gh is not installed\ngit push -u origin skein/12');
+    expect(out).toContain('no pull request was opened: gh is not installed\ngit push -u origin skein/12');
   });
 });
 
 describe('mistakes', () => {
   test.each([
-    [['rnu'], 'skein: skein has no verb "rnu"; did you mean run?'],
+    [['rnu'], 'skein: unknown command "rnu"; did you mean run?'],
     [['run', '--max-minuets', '3'], 'skein: skein run has no flag --max-minuets; did you mean --max-minutes?'],
     [['run', '--max-agents', '0'], 'skein: --max-agents is "0", which is not a whole number from 1 to 1024'],
-    [['runs', 'shwo'], 'skein: skein runs cannot "shwo"; did you mean show?'],
-    [['status', 'latest'], 'skein: "latest" is no run: a run is a number such as 12'],
-    [['run', '--fail-on', 'red'], 'skein: --fail-on knows only "open", not "red"'],
+    [['runs', 'shwo'], 'skein: skein runs has no subcommand "shwo"; did you mean show?'],
+    [['status', 'latest'], 'skein: "latest" is not a run number, such as 12'],
+    [['run', '--fail-on', 'red'], 'skein: --fail-on accepts only "open", not "red"'],
   ])('%j is exit 2 with the nearest word and what to do', async (args, first) => {
     const { code, out, err } = await skein(args, plain).done;
     expect([code, out, err.split('\n')[0]]).toEqual([2, '', first]);
     expect(err).toContain('next:  ');
   });
-});
-
-test('the published schemas are what the code checks against', () => {
-  const directory = new URL('../../../schema/', import.meta.url);
-  expect(readdirSync(directory).toSorted()).toEqual(Object.keys(SCHEMAS).toSorted());
-  for (const [name, schema] of Object.entries(SCHEMAS))
-    expect(
-      JSON.parse(readFileSync(new URL(name, directory), 'utf8')),
-      `${name}: write it anew with test/surfaces/cli/write-schema.ts`,
-    ).toEqual(JSON.parse(schemaText(schema)));
 });

@@ -1,4 +1,4 @@
-/** `skein doctor`: whether this machine and this repository are fit, and what to do about what is not. Changes nothing. */
+/** `skein doctor`: checks prerequisites and suggests fixes. Changes nothing. */
 import type { Fleet, Finding } from '../../../features/repo/index.ts';
 import { requestOf, settingsOf } from '../config/config.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -8,6 +8,8 @@ import { emit, type ExitCode, skeinFile, type Surface, wantsJson } from '../../s
 import { beside, clean, pad, plural, type Style, symbol, wrap } from '../../shared/terminal.ts';
 
 const LINES_MAX = 6; // of one finding; the document has all of it
+/** Programs match on `about`, so its values stay as released and only the terminal shows a better label. */
+const LABELS: ReadonlyMap<string, string> = new Map([['at once', 'concurrency']]);
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const { examineMachine, missing } = await import('../../../features/repo/doctor.ts');
@@ -44,14 +46,15 @@ async function examineHere(fleet: Fleet, flags: Parsed, surface: Surface): Promi
   return [...held, ...findings, ...plan];
 }
 
-function page({ fit, repository, findings }: DoctorDocument, style: Style): string[] {
+function page({ fit, repository, findings: all }: DoctorDocument, style: Style): string[] {
+  const findings = all.map((finding) => ({ ...finding, about: LABELS.get(finding.about) ?? finding.about }));
   const needy = findings.filter(({ state }) => state !== 'fit');
   const sound = findings.filter(({ state }) => state === 'fit');
-  const look = needy.filter(({ state }) => state === 'less').length;
-  const missing = needy.length - look;
-  const verdict = fit
-    ? `fit${look === 0 ? '' : `, ${plural(look, 'thing')} to look at`}`
-    : `${plural(missing, 'thing')} missing${look === 0 ? '' : `, ${look} to look at`}`;
+  const warnings = needy.filter(({ state }) => state === 'less').length;
+  const verdict = [
+    fit ? 'ready' : `not ready: ${plural(needy.length - warnings, 'problem')}`,
+    ...(warnings === 0 ? [] : [plural(warnings, 'warning')]),
+  ].join(', ');
   const width = 2 + Math.max(...findings.map(({ about }) => about.length));
   return [
     `${style.paint(fit ? 'strong' : 'alarm', verdict)}${repository === null ? '' : `  ${style.paint('dim', clean(repository))}`}`,

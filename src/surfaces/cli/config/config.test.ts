@@ -50,13 +50,13 @@ limits: { minutes: 20, cost: 5 }
   test('bounds hold and the line is named', () => {
     expect(refused('limits:\n  agents: 0\n')[0]).toMatch(/^skein\.yaml:2: limits\.agents /);
     expect(refused('limits:\n  minutes: soon\n')[0]).toMatch(/^skein\.yaml:2: limits\.minutes /);
-    expect(refused('agents:\n  1st: { preset: claude }\n')[0]).toMatch(/^skein\.yaml:2: "1st" is no name for an agent/);
+    expect(refused('agents:\n  1st: { preset: claude }\n')[0]).toMatch(/^skein\.yaml:2: "1st" is not a valid agent name/);
     expect(refused('agents:\n  x: {}\n')[0]).toBe('skein.yaml:2: agent x needs exactly one of preset:, command: and model:');
   });
 
   test('broken YAML, a list and a billion laughs are refused with words', () => {
     expect(refused('checks: [npm test')[0]).toMatch(/^skein\.yaml:\d+: /);
-    expect(refused('- npm test\n')[0]).toContain('a map of checks, setup, allow');
+    expect(refused('- npm test\n')[0]).toContain('a mapping with the keys checks, setup, allow');
     const laughs = `a: &a [x,x,x,x,x,x,x,x,x,x]\n${'bcdefgh'
       .split('')
       .map((name, i) => `${name}: &${name} [${Array(10).fill(`*${'abcdefg'[i]}`).join(',')}]`)
@@ -91,12 +91,12 @@ describe('what is in force', () => {
   });
 
   test.each([
-    ['claude.agents=0', /claude\.agents=0.*0 is/, '--limit claude.agents=2'],
-    ['run.tokens=1.000.000', /1\.000\.000 is no amount of tokens/, '--limit run.tokens=5M'],
-    ['each.processes=.', /\. is no amount of processes/, '--limit each.processes=200'],
-    ['each.cost=5k', /5k is no/, '--limit each.cost=2.50'],
+    ['claude.agents=0', /claude\.agents=0.*"0" is not/, '--limit claude.agents=2'],
+    ['run.tokens=1.000.000', /"1\.000\.000" is not a valid value for tokens/, '--limit run.tokens=5M'],
+    ['each.processes=.', /"\." is not a valid value for processes/, '--limit each.processes=200'],
+    ['each.cost=5k', /"5k" is not a valid value for cost/, '--limit each.cost=2.50'],
     ['each.memroy=4G', /did you mean memory\?/, '--limit each.memory=4G'],
-    ['run.agents=2', /names no limit/, '--max-agents'],
+    ['run.agents=2', /unknown limit/, '--max-agents'],
   ])('the limit %s is refused in words', (text, what, next) => {
     const result = settingsOf(flagsOf('--limit', text), {}, {});
     expect(result).toMatchObject({ ok: false, problem: { kind: 'usage', next: expect.stringContaining(next) } });

@@ -80,7 +80,7 @@ export function settingsOf(flags: Parsed, env: Env, file: SkeinFile): Outcome<Se
   const allowances = allowancesOf(flags, { run: limits.run, each: limits.each, agents: ofAgents });
   if (!allowances.ok) return allowances;
   const failOn = flags.text('fail-on') ?? env.SKEIN_FAIL_ON ?? file.policies?.['fail-on'] ?? '';
-  if (!['', 'open'].includes(failOn)) return usage(`--fail-on knows only "open", not "${failOn}"`, '--fail-on open');
+  if (!['', 'open'].includes(failOn)) return usage(`--fail-on accepts only "open", not "${failOn}"`, '--fail-on open');
   return {
     ok: true,
     value: {
@@ -100,7 +100,7 @@ export function portOf(flags: Parsed): Outcome<number | null> {
   const text = flags.text('listen');
   if (text === null) return { ok: true, value: null };
   if (/^\d{1,5}$/.test(text) && Number(text) <= 65_535) return { ok: true, value: Number(text) };
-  return usage(`--listen is "${text}", which is no port from 0 to 65535`, '--listen 9464');
+  return usage(`--listen is "${text}", which is not a port from 0 to 65535`, '--listen 9464');
 }
 
 /** Where other programs find it: `[HOST:]PORT`; without a host only programs of this machine do. */
@@ -150,7 +150,7 @@ export function requestOf(
   if (wrong !== undefined)
     return usage(
       `--pass-env takes the name of a variable, not "${wrong}"`,
-      'name it only: its value is read from your environment',
+      'give only the name; the value is read from your environment',
     );
   return {
     ok: true,
@@ -248,7 +248,7 @@ function tokenPrice(text: string | null): Outcome<{ input: number; output: numbe
   if (input !== undefined && output !== undefined)
     return { ok: true, value: { input: micros(Number(input)), output: micros(Number(output)) } };
   return usage(
-    `--model-price is "${text}", which is not USD in and out for a million tokens`,
+    `--model-price is "${text}", but must be INPUT/OUTPUT in USD per million tokens`,
     'for example --model-price 0.25/2',
   );
 }

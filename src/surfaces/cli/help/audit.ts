@@ -1,0 +1,113 @@
+/** The commands that verify, replay and recover recorded work. */
+import type { Commands } from './command.ts';
+
+export const AUDIT: Commands = {
+  verify: {
+    usage: '[run | policy]',
+    argumentsMax: 1,
+    summary: 'Check that a ledger has not been altered',
+    description: [
+      'Recomputes the hashes and checks the signatures of a ledger: that of a run (default: the newest), of policy changes (`policy`), or of a host or mesh as `--all` names it. Exits with 1 if anything was changed.',
+    ],
+    flags: {
+      against: {
+        type: 'string',
+        value: 'FILE',
+        help: 'Compare with a checkpoint that you stored elsewhere; also detects a truncated or rewritten ledger',
+      },
+      all: { type: 'boolean', help: 'Verify every ledger against the witness, and detect missing ledgers' },
+      keys: {
+        type: 'string',
+        value: 'FILE',
+        help: 'Trusted public keys, one per line',
+        default: 'the keys stored with the ledger',
+      },
+      checkpoint: { type: 'boolean', help: 'Print the newest signed checkpoint; with --all, one that covers every ledger' },
+      proof: { type: 'string', value: 'N', help: 'Print an inclusion proof for entry N' },
+    },
+    examples: [
+      ['skein verify --all', 'Verify every ledger'],
+      ['skein verify 12 --checkpoint > run-12.checkpoint', 'Save a checkpoint'],
+      ['skein verify 12 --against run-12.checkpoint', 'Verify against it later'],
+    ],
+    guide: 'guides/audit.md',
+    load: () => import('../commands/verify.ts'),
+  },
+  replay: {
+    usage: '[run]',
+    argumentsMax: 1,
+    summary: "Replay a run's recorded inputs and compare the results",
+    description: [
+      'Feeds the journal of a run (default: the newest) through this version of Skein. Starts no agent and changes nothing. If the results differ, reports the first difference and exits with 1.',
+    ],
+    flags: {},
+    examples: [['skein replay 12', 'Replay run 12']],
+    guide: 'guides/audit.md',
+    load: () => import('../commands/replay.ts'),
+  },
+  fork: {
+    usage: '[run]',
+    argumentsMax: 1,
+    summary: 'Create a run from an earlier state of another run',
+    description: [
+      'Copies the state of a run (default: the newest) at one ledger entry into a new run with its own branch. Start the new run with `skein resume`. `skein explain` shows entry numbers.',
+    ],
+    flags: { at: { type: 'string', value: 'N', help: 'Ledger entry to fork at (required)' } },
+    examples: [['skein fork 12 --at 40', 'Fork run 12 at entry 40']],
+    guide: 'guides/audit.md',
+    load: () => import('../commands/fork.ts'),
+  },
+  dlq: {
+    usage: '[list | show | retry | drop] [letter]',
+    argumentsMax: 2,
+    summary: 'List, show, retry or drop dead letters',
+    description: [
+      'A dead letter is a message that a host could not process. Name one by its key, or by a unique suffix of the key. Retries are checked against policy again.',
+    ],
+    subcommands: [
+      ['list', 'List the dead letters (default)'],
+      ['show <letter>', 'Show the content and the failed attempts'],
+      ['retry <letter>', 'Deliver it again'],
+      ['drop <letter>', 'Discard it, and record that in the ledger'],
+    ],
+    flags: {
+      run: { type: 'string', value: 'N', help: 'A run, or a host as `host/REALM/NAME`', default: 'the newest run' },
+    },
+    examples: [
+      ['skein dlq list --run host/flow/orders', 'List the dead letters of a flow'],
+      ['skein dlq retry 3f9a1c07d2b4', 'Retry one'],
+    ],
+    guide: 'guides/dead-letters.md',
+    load: () => import('../commands/dlq.ts'),
+  },
+  backup: {
+    usage: '<file>',
+    argumentsMax: 1,
+    summary: "Back up Skein's state and branches to one file",
+    description: [
+      'Saves the runs, ledgers, memory, policies, halts and `skein/*` branches of this repository. Runs may be active meanwhile. The file is not encrypted. Exits with 1 if something could not be included.',
+    ],
+    flags: { keys: { type: 'boolean', help: 'Include the private keys, encrypted with the passphrase in SKEIN_BACKUP_KEY' } },
+    examples: [['skein backup ../project.backup', 'Write a backup']],
+    guide: 'guides/backup.md',
+    load: () => import('../commands/backup.ts'),
+  },
+  restore: {
+    usage: '<file>',
+    argumentsMax: 1,
+    summary: 'Restore a backup',
+    description: [
+      'Verifies a backup and restores it into this repository, which may be a new clone. Restores all of it or nothing.',
+    ],
+    flags: {
+      replace: { type: 'boolean', help: 'Replace existing state, which is kept in `.skein.before-TIME`' },
+      keys: {
+        type: 'boolean',
+        help: 'Restore the private keys too, with the passphrase in SKEIN_BACKUP_KEY. The original must then never run again',
+      },
+    },
+    examples: [['skein restore ../project.backup', 'Restore into a new clone']],
+    guide: 'guides/backup.md',
+    load: () => import('../commands/restore.ts'),
+  },
+};

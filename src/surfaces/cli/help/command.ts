@@ -1,0 +1,27 @@
+/** The description of a command. Flag parsing, help, shell completion and `docs/reference/cli.md` are all derived from it. */
+import type { Flags, Parsed } from '../../shared/flags.ts';
+import type { ExitCode, Surface } from '../../shared/surface.ts';
+
+export interface Command {
+  /** What follows the command's name in its usage line. */
+  readonly usage: string;
+  /** The maximum number of positional arguments, including the subcommand. */
+  readonly argumentsMax: number;
+  /** One line for `skein --help`. */
+  readonly summary: string;
+  /** Paragraphs. Backticks mark code. */
+  readonly description: readonly string[];
+  readonly subcommands?: readonly (readonly [usage: string, summary: string])[];
+  readonly flags: Flags;
+  readonly examples: readonly (readonly [commandLine: string, explanation: string])[];
+  /** A page of the manual, relative to `docs/`. */
+  readonly guide: string;
+  load(): Promise<{ verb(flags: Parsed, surface: Surface, commands: Commands): Promise<ExitCode> }>;
+}
+
+export type Commands = Readonly<Record<string, Command>>;
+
+export interface CommandGroup {
+  readonly title: string;
+  readonly commands: Commands;
+}

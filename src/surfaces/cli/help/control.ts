@@ -1,0 +1,169 @@
+/** The commands that stop agents and that decide what agents and operators may do. */
+import { type Flags, KEY, YES } from '../../shared/flags.ts';
+import type { Commands } from './command.ts';
+
+const TARGET = '[run/N | agent/NAME | venue/X | ... | all]';
+const TARGETS =
+  'The target is a run, an agent, `mesh`, or a scope such as `sector/7` or `venue/x`. The default is `all`: everything in this repository.';
+
+const ORDER: Flags = {
+  reason: { type: 'string', value: 'TEXT', help: 'Reason to record and sign with the order' },
+  key: { ...KEY.key, default: "SKEIN_OPERATOR_KEY, or the repository's key" },
+};
+
+export const CONTROL: Commands = {
+  halt: {
+    usage: TARGET,
+    argumentsMax: 1,
+    summary: 'Stop agents immediately',
+    description: [
+      'Kills the agents and everything that they started, even if their host is unresponsive. The halt is recorded on disk, and nothing that it covers starts until `skein resume halt/N` lifts it. Exits with 1 if a process did not confirm the stop, or nothing that is running matches the target.',
+      TARGETS,
+    ],
+    flags: {
+      ...ORDER,
+      kill: { type: 'boolean', help: 'Make the halt permanent: it can never be lifted' },
+      list: { type: 'boolean', help: 'List the active halts, drains and freezes; stop nothing' },
+    },
+    examples: [
+      ['skein halt', 'Stop everything'],
+      ["skein halt agent/claude --reason 'leaked key'", 'Stop one agent in every run'],
+      ['skein halt --list', 'See what is halted'],
+    ],
+    guide: 'guides/halt.md',
+    load: () => import('../halt/commands/halt.ts'),
+  },
+  reduce: {
+    usage: TARGET,
+    argumentsMax: 1,
+    summary: 'Drain: start no new agents and land finished work',
+    description: [
+      'Lets running work finish, and allows only operations that reduce the work in flight. Lift it with `skein resume halt/N`.',
+      TARGETS,
+    ],
+    flags: ORDER,
+    examples: [['skein reduce run/12', 'Drain one run']],
+    guide: 'guides/halt.md',
+    load: () => import('../halt/commands/reduce.ts'),
+  },
+  freeze: {
+    usage: TARGET,
+    argumentsMax: 1,
+    summary: 'Pause new work until skein thaw',
+    description: ['Lets running work finish and land. Nothing new starts until `skein thaw`.', TARGETS],
+    flags: ORDER,
+    examples: [["skein freeze --reason 'release in progress'", 'Pause everything']],
+    guide: 'guides/halt.md',
+    load: () => import('../halt/commands/freeze.ts'),
+  },
+  thaw: {
+    usage: TARGET,
+    argumentsMax: 1,
+    summary: 'End a freeze',
+    description: [
+      'Ends the freeze of the target (default: `all`) after confirmation. A run that stopped during the freeze continues with `skein resume`.',
+    ],
+    flags: { ...KEY, ...YES },
+    examples: [['skein thaw all --yes', 'End a freeze from a script']],
+    guide: 'guides/halt.md',
+    load: () => import('../halt/commands/thaw.ts'),
+  },
+  drill: {
+    usage: '',
+    argumentsMax: 0,
+    summary: 'Test that a halt works on this machine',
+    description: [
+      'Starts test processes, halts them and reports how long each step took. Exits with 1 if a step failed or was too slow.',
+    ],
+    flags: {},
+    examples: [['skein drill', 'Run a halt drill']],
+    guide: 'guides/halt.md',
+    load: () => import('../halt/commands/drill.ts'),
+  },
+  operators: {
+    usage: '[list | key FILE | set ROLE=KEY ...]',
+    argumentsMax: 66,
+    summary: 'Manage who may halt and resume',
+    description: ['Any one operator can halt. Lifting a halt can require several operators with different roles.'],
+    subcommands: [
+      ['list', 'List the operators and how many must agree (default)'],
+      ['key <file>', 'Create a private key if the file is missing, and print its public key'],
+      ['set <role=key>...', 'Replace the operators; the current operators must confirm'],
+    ],
+    flags: {
+      needs: { type: 'string', value: 'M', help: 'set: number of different roles needed to lift a halt', default: '1' },
+      ...KEY,
+    },
+    examples: [
+      ['skein operators key ~/.skein-operator', 'Create your key'],
+      ['skein operators set risk=$RISK_KEY compliance=$COMPLIANCE_KEY --needs 2', 'Require two people to lift a halt'],
+    ],
+    guide: 'guides/halt.md',
+    load: () => import('../halt/commands/operators.ts'),
+  },
+  lease: {
+    usage: '[follow SOURCE | serve | end]',
+    argumentsMax: 2,
+    summary: "Apply another machine's halts to this machine",
+    description: [
+      'While this machine follows another, it works only under a lease that the other machine keeps renewing. A halt there, or a lost connection, stops the agents here within 2 seconds.',
+    ],
+    subcommands: [
+      ['follow <source>', 'Follow another clone, or a command that runs `skein lease serve`; keep it running'],
+      ['serve', 'Grant leases over standard input and output'],
+      ['end', 'Stop following, after confirmation'],
+    ],
+    flags: {
+      home: { type: 'string', value: 'DIR', help: 'State directory with the halt record', default: '.skein in the repository' },
+      'clock-bound': {
+        type: 'string',
+        value: 'MS',
+        help: 'follow: maximum offset between the two clocks. If it is above 250 or unknown, each lease is requested separately',
+        default: 'unknown',
+      },
+      ...KEY,
+      ...YES,
+    },
+    examples: [["skein lease follow 'ssh main skein lease serve --home /srv/app/.skein'", 'Follow a machine over SSH']],
+    guide: 'guides/halt.md',
+    load: () => import('../halt/commands/lease.ts'),
+  },
+  policy: {
+    usage: '[check | test | shadow | activate | rollback | explain | grant | accept] [folder | file]',
+    argumentsMax: 2,
+    summary: 'Check, test and activate authorization policies',
+    description: [
+      'Policies are Cedar rules that decide what each agent may do. The default folder is `policy` in the repository. Activation needs the signatures of two reviewers; `activate` exits with 3 until it has both.',
+    ],
+    subcommands: [
+      ['check [folder]', 'Parse, validate and compile the policies (default)'],
+      ['test [folder]', 'Run the test cases and measure their coverage'],
+      ['shadow [folder]', 'Show which recorded decisions the policies would change'],
+      ['activate [folder]', 'Sign the policies as a reviewer'],
+      ['rollback', 'Return to the previous policies'],
+      [
+        'explain [file | decision]',
+        'Explain test cases or a recorded decision; without an argument, show the activation history',
+      ],
+      ['grant [file]', 'Print a signed capability; with a file, delegate part of that capability'],
+      ['accept <file>', 'Register a capability for a principal, signed by its holder'],
+    ],
+    flags: {
+      coverage: { type: 'boolean', help: 'test: list the policies that no test case reaches' },
+      last: { type: 'string', value: 'N', help: 'shadow: number of recorded decisions to replay', default: '10000' },
+      key: { type: 'string', value: 'FILE', help: 'activate, rollback, grant, accept: your Ed25519 private key, in PEM format' },
+      to: { type: 'string', value: 'KEY', help: "grant: the recipient's public key, as a PEM file or in hexadecimal" },
+      action: { type: 'string', multiple: true, value: 'NAME', help: 'grant: permitted action, such as `order.intent.*`' },
+      resource: { type: 'string', multiple: true, value: 'NAME', help: 'grant: permitted resource, such as `venue:*`' },
+      limit: { type: 'string', multiple: true, value: 'FIELD=N', help: 'grant: maximum value of an input field' },
+      hours: { type: 'string', value: 'N', help: 'grant: hours until the capability expires', default: '8' },
+      as: { type: 'string', value: 'WHO', help: 'accept: the principal, such as `agent:desk/trader`' },
+    },
+    examples: [
+      ['skein policy test --coverage', 'Test the policies'],
+      ['skein policy activate --key reviewer.pem', 'Sign them as one of the reviewers'],
+    ],
+    guide: 'guides/policy.md',
+    load: () => import('../commands/policy.ts'),
+  },
+};

@@ -1,0 +1,220 @@
+/** The commands that operate a mesh. */
+import { type Flag, type Flags, LISTEN, YES } from '../../shared/flags.ts';
+import type { Commands } from './command.ts';
+
+const STRATEGIES = ['pipelined', 'parallel', 'wave', 'priority-first'];
+const STRATEGY_HELP =
+  '`pipelined` (all together, 95 % must be ready), `parallel` (all together, 90 % suffice), `wave` (coordinators, then leads, then the rest) or `priority-first` (class by class)';
+
+const CAPABILITY: Flag = {
+  type: 'string',
+  value: 'NAME',
+  help: 'Only agents with this capability, such as reasoning, inference or database',
+};
+
+const DELIVERY: Flags = {
+  to: {
+    type: 'string',
+    value: 'TARGET',
+    help: 'Only sector/N, cluster/N, agent/N or class/A to class/F',
+    default: 'every agent',
+  },
+  at: {
+    type: 'string',
+    value: 'TIME',
+    help: 'Time at which the agents act: 14:30, 14:30:05 or +30s',
+    default: 'as soon as enough agents are ready',
+  },
+  priority: {
+    type: 'string',
+    value: '0..3',
+    choices: ['0', '1', '2', '3'],
+    help: '0 background, 1 normal, 2 urgent, 3 critical',
+    default: '1',
+  },
+  yes: { type: 'boolean', help: 'Confirm the request, which a mesh requires after it has lost many agents' },
+};
+
+export const MESH: Commands = {
+  mesh: {
+    usage:
+      '[status | up | down | freeze | thaw | add | exclude | include | calibrate | daily | kpis | incidents | conflicts | resolve | kill | jobs | answer | cancel | on-call | backup | restore | report | a sentence]',
+    argumentsMax: 1000,
+    summary: 'Start, stop and administer a mesh of agents',
+    description: [
+      'A mesh is a group of thousands of lightweight agents on one machine that can act at the same instant. Agents form clusters, and clusters form sectors. A target is `mesh`, `sector/N`, `cluster/N` or `agent/N`.',
+      'Instead of a subcommand you can give a sentence such as "what\'s happening in sector 7?" or "route around them". It is matched against fixed rules, without a model.',
+    ],
+    subcommands: [
+      ['status [target]', 'Show health and open conflicts (default)'],
+      ['up', 'Start a mesh in the foreground'],
+      ['down', 'Stop the mesh'],
+      ['freeze [target]', 'Accept no new work'],
+      ['thaw [target]', 'End a freeze'],
+      ['add [count]', 'Add agents (default: 1000)'],
+      ['exclude <class> <capability>', 'Withdraw a capability from a class of agents'],
+      ['include <class> <capability>', 'Restore that capability'],
+      ['calibrate [target]', "Measure the agents' latency again"],
+      ['daily', 'Summarize the last 24 hours'],
+      ['kpis', 'Show key figures from the ledger'],
+      ['incidents', 'List failures and how they were handled'],
+      ['conflicts [target]', 'List conflicts between agents'],
+      ['resolve <id> <text>', 'Record how a conflict was resolved'],
+      ['kill <percent | target>', 'Kill agents to test recovery, as in `kill 1%`'],
+      ['jobs [job]', 'List the delegated jobs, or follow one'],
+      ['answer <job> <text>', 'Answer a job that was assigned to a person'],
+      ['cancel <job>', 'Cancel a job'],
+      ['on-call <name> [hours]', 'Set when a person takes jobs: `mon-fri 9:00-17:00`, `always` (default) or `off`'],
+      ['backup <file>', "Save the mesh's state"],
+      ['restore <file>', 'Restore it while the mesh is down'],
+      ['report [file]', 'Write an HTML report (default: `mesh-report.html`)'],
+    ],
+    flags: {
+      agents: { type: 'string', value: 'N', help: 'up: number of agents, 60 to 1000000', default: '30000' },
+      hosts: { type: 'string', value: 'N', help: 'up: number of host threads, 1 to 64', default: '2' },
+      work: {
+        type: 'string',
+        value: 'WHAT',
+        choices: ['none', 'pace'],
+        help: "up: what each agent does: `none`, `pace` (wait for its class's typical latency), or the path of a module",
+        default: 'none',
+      },
+      agent: {
+        type: 'string',
+        multiple: true,
+        value: 'CAPABILITY=SPEC',
+        help: 'up: agent program for jobs that need this capability, such as `reasoning=claude`',
+      },
+      'pass-env': { type: 'string', multiple: true, value: 'NAME', help: 'up: pass this environment variable to agent programs' },
+      'max-agents': { type: 'string', value: 'N', help: 'up: maximum number of concurrent agent programs', default: '8' },
+      'max-cost': { type: 'string', value: 'USD', help: 'up: budget for the reported cost of all agent programs', default: '20' },
+      limit: {
+        type: 'string',
+        multiple: true,
+        value: 'WHO.WHAT=N',
+        help: 'up: resource limit for `run` (all programs), `each` or a capability, such as `each.memory=4G` or `reasoning.tokens=5M`',
+      },
+      tell: {
+        type: 'string',
+        value: 'CMD',
+        help: 'up: command that notifies a person of a job. It receives SKEIN_PERSON, SKEIN_JOB, and the question on standard input',
+      },
+      listen: { ...LISTEN.listen, help: 'up: serve /metrics, /healthz and /readyz on 127.0.0.1; 0 picks a free port' },
+      class: {
+        type: 'string',
+        value: 'A..F',
+        choices: ['A', 'B', 'C', 'D', 'E', 'F'],
+        help: 'add: class of the new agents',
+        default: 'A',
+      },
+      existing: { type: 'boolean', help: 'add: fill existing clusters before creating new ones' },
+      open: { type: 'boolean', help: 'conflicts: only unresolved conflicts' },
+      type: { type: 'string', value: 'TYPE', help: 'conflicts: only this type, such as data-contradiction or hash-mismatch' },
+      hours: { type: 'string', value: 'N', help: 'conflicts: only those of the last N hours', default: 'all' },
+      before: { type: 'string', value: 'ID', help: 'conflicts: only those older than this conflict' },
+      capability: { type: 'string', value: 'NAME,..', help: "on-call: the person's capabilities", default: 'judgment' },
+      consents: {
+        type: 'string',
+        multiple: true,
+        value: 'NAME',
+        help: 'on-call: capability for which the person answers yes in advance',
+      },
+      'dry-run': { type: 'boolean', help: 'freeze, thaw, add, exclude, include, kill: show the plan without applying it' },
+      ...YES,
+    },
+    examples: [
+      ['skein mesh up --agents 30000', 'Start a mesh; use it from another terminal'],
+      ['skein mesh kill 1%', 'Kill some agents and watch the mesh recover'],
+      ['skein mesh conflicts --open --hours 24', "List the last day's unresolved conflicts"],
+    ],
+    guide: 'guides/mesh.md',
+    load: () => import('../mesh/commands/mesh.ts'),
+  },
+  broadcast: {
+    usage: '<text>',
+    argumentsMax: 1000,
+    summary: 'Send a message to every agent of the mesh',
+    description: ['Delivers the text so that it takes effect for all agents at the same instant, and counts who received it.'],
+    flags: {
+      strategy: { type: 'string', value: 'NAME', choices: STRATEGIES, help: `Delivery order: ${STRATEGY_HELP}` },
+      ...DELIVERY,
+    },
+    examples: [["skein broadcast 'Use the new price list' --at +30s", 'Take effect in 30 seconds']],
+    guide: 'guides/mesh.md',
+    load: () => import('../mesh/commands/broadcast.ts'),
+  },
+  ask: {
+    usage: '<question>',
+    argumentsMax: 1000,
+    summary: 'Ask a sample of the mesh a question',
+    description: ['Asks a question that has no side effects, and groups equal answers.'],
+    flags: {
+      sample: { type: 'string', value: 'N', help: 'Number of agents to ask', default: '100, or 1 if they run an agent program' },
+      capability: CAPABILITY,
+      strategy: {
+        type: 'string',
+        value: 'NAME',
+        choices: ['gather', ...STRATEGIES],
+        help: `\`gather\` asks a sample. These ask every agent: ${STRATEGY_HELP}`,
+        default: 'gather',
+      },
+      ...DELIVERY,
+    },
+    examples: [["skein ask 'Which schema version do you use?' --sample 500", 'Ask 500 agents']],
+    guide: 'guides/mesh.md',
+    load: () => import('../mesh/commands/ask.ts'),
+  },
+  delegate: {
+    usage: '<task>',
+    argumentsMax: 1000,
+    summary: 'Give a task to the best-suited agent of the mesh',
+    description: [
+      'Assigns the task to one agent, which may run an agent program or be a person on call, and waits for the answer. After Ctrl-C the job continues; `skein mesh jobs` lists it.',
+    ],
+    flags: {
+      capability: CAPABILITY,
+      stages: {
+        type: 'string',
+        value: 'NAME,..',
+        help: "Run one agent per capability in sequence; each receives the previous agent's answer",
+      },
+      strategy: {
+        type: 'string',
+        value: 'NAME',
+        choices: ['direct', 'pipeline', ...STRATEGIES],
+        help: `\`direct\` picks one agent, and \`pipeline\` follows --stages. These give the task to every agent: ${STRATEGY_HELP}`,
+        default: 'direct',
+      },
+      ...DELIVERY,
+      minutes: { type: 'string', value: 'N', help: 'Time limit in minutes', default: '30 for a program, 60 for a person' },
+    },
+    examples: [
+      ["skein delegate 'Why did orders drop?' --capability database", 'Pick an agent by capability'],
+      ["skein delegate 'Why did orders drop?' --stages database,reasoning", 'Chain two agents'],
+    ],
+    guide: 'guides/mesh.md',
+    load: () => import('../mesh/commands/delegate.ts'),
+  },
+  heal: {
+    usage: '[sector/N | cluster/N | agent/N | mesh]',
+    argumentsMax: 1,
+    summary: 'Restart the failed agents of the mesh',
+    description: [
+      'Restarts failed agents, replays earlier broadcasts to them and closes circuit breakers. The default target is the whole mesh.',
+    ],
+    flags: { 'dry-run': { type: 'boolean', help: 'Show the plan without applying it' } },
+    examples: [['skein heal sector/12', 'Heal one sector']],
+    guide: 'guides/mesh.md',
+    load: () => import('../mesh/commands/heal.ts'),
+  },
+  top: {
+    usage: '',
+    argumentsMax: 0,
+    summary: 'Watch the mesh in the terminal',
+    description: ['Shows agents, event loops and slow operations, refreshed every second. When piped, prints one snapshot.'],
+    flags: { once: { type: 'boolean', help: 'Print one snapshot and exit' } },
+    examples: [['skein top', 'Watch until Ctrl-C']],
+    guide: 'guides/mesh.md',
+    load: () => import('../mesh/commands/top.ts'),
+  },
+};

@@ -1,0 +1,314 @@
+/** The commands that start, review, land and inspect runs. */
+import { REVIEW_KINDS } from '../../../protocol/review-kinds.ts';
+import { FAIL_ON, type Flags, KEY, LIMITS, LISTEN, REMOTE, RUN, YES } from '../../shared/flags.ts';
+import type { Commands } from './command.ts';
+
+const NEWEST = 'The default is the newest run.';
+
+export const RUNNING: Commands = {
+  run: {
+    usage: '[tasks-file | -]',
+    argumentsMax: 1,
+    summary: 'Run agents on tasks and land the changes that pass the checks',
+    description: [
+      "Gives each task to an agent in a private clone, runs the repository's checks on the result, and lands the changes that pass on the branch `skein/N`. Your files and the branch that you have checked out are not changed.",
+      'Tasks come from a file, from standard input (`-`) or from `--message`. Without tasks, Skein runs the checks and looks for work, such as type errors and lint findings. A paid agent starts only when you name it with `--agent` or `SKEIN_AGENT`.',
+      'An agent command may contain `{task}`, `{prompt}`, `{files}`, `{failure}`, `{workspace}`, `{scratch}`, `{session}` and `{usd}`. The values are never parsed as shell code. The command also receives them as `SKEIN_TASK`, `SKEIN_PROMPT` and so on, and as JSON in the file named by `SKEIN_TASK_FILE`.',
+      'Flags take precedence over `SKEIN_*` variables, which take precedence over `skein.yaml`.',
+    ],
+    flags: { ...RUN, ...LISTEN, record: { type: 'boolean', help: 'Journal every input, so that the whole run can be replayed' } },
+    examples: [
+      ["skein run -m 'Fix the parser' --agent claude", 'Run one task'],
+      ['skein run tasks.md --agent claude --max-cost 5', 'Run a task list with a budget of 5 USD'],
+      ["skein run tasks.md --agent './fix.sh {task}' --check 'make test'", 'Use your own agent and check'],
+      ['skein run', 'Run the checks and look for work'],
+    ],
+    guide: 'guides/run.md',
+    load: () => import('../run/commands/run.ts'),
+  },
+  plan: {
+    usage: '[tasks-file | -]',
+    argumentsMax: 1,
+    summary: 'Show what a run would do, without starting it',
+    description: [
+      'Prints the order of the tasks, the critical path, the limits and every command that `skein run` would execute with the same arguments. Starts no agent.',
+    ],
+    flags: RUN,
+    examples: [['skein plan tasks.md --agent claude', 'Preview a run']],
+    guide: 'guides/run.md',
+    load: () => import('../run/commands/plan.ts'),
+  },
+  status: {
+    usage: '[run | mesh | sector/N | cluster/N | agent/N]',
+    argumentsMax: 1,
+    summary: 'Show the state of a run or of the mesh',
+    description: [
+      `Shows the tasks, processes, memory, disk use and cost of a run, from any terminal. ${NEWEST}`,
+      'With `mesh`, a sector, a cluster or an agent number, shows the health of that part of the running mesh.',
+    ],
+    flags: {},
+    examples: [
+      ['skein status', 'Show the newest run'],
+      ['skein status sector/7', 'Show one sector of the mesh'],
+    ],
+    guide: 'guides/run.md',
+    load: () => import('../run/commands/status.ts'),
+  },
+  logs: {
+    usage: '[run] [task]',
+    argumentsMax: 2,
+    summary: "Show the agents' messages, tool calls and retries",
+    description: [
+      `Prints the transcript of each attempt. ${NEWEST} A single argument names a run if that run exists, and otherwise a task of the newest run.`,
+    ],
+    flags: {
+      follow: { type: 'boolean', short: 'f', help: 'Keep printing until the run ends (NDJSON when piped)' },
+      full: { type: 'boolean', help: 'Show tool input and output in full' },
+    },
+    examples: [
+      ['skein logs --follow', 'Watch the newest run'],
+      ['skein logs 12 parser --full', 'Show everything about one task of run 12'],
+    ],
+    guide: 'guides/logs.md',
+    load: () => import('../run/commands/logs.ts'),
+  },
+  resume: {
+    usage: '[run | halt/N]',
+    argumentsMax: 1,
+    summary: 'Resume a stopped or interrupted run, or lift a halt',
+    description: [
+      `Starts a new session of a run. ${NEWEST} The run keeps its limits unless you give new ones, so the defaults below apply only to a new run. Raising a limit needs confirmation.`,
+      'With `halt/N`, lifts that halt after confirmation. A run that the halt stopped must then be resumed separately.',
+    ],
+    flags: {
+      ...LIMITS,
+      ...REMOTE,
+      ...LISTEN,
+      ...FAIL_ON,
+      reason: { type: 'string', value: 'TEXT', help: 'Reason for lifting the halt; only with halt/N' },
+      ...KEY,
+      ...YES,
+    },
+    examples: [
+      ['skein resume', 'Resume the newest run'],
+      ['skein resume 12 --max-cost 50 --yes', 'Resume run 12 with a higher budget'],
+      ["skein resume halt/3 --reason 'key rotated'", 'Lift a halt'],
+    ],
+    guide: 'guides/run.md',
+    load: () => import('../run/commands/resume.ts'),
+  },
+};
+
+const DECISION: Flags = {
+  change: { type: 'string', value: 'COMMIT', help: 'The change that you reviewed; fail if the task now holds another one' },
+  all: { type: 'boolean', help: 'Decide on every held change of the run' },
+  yes: { type: 'boolean', help: 'Has no effect: this command never asks for confirmation' },
+};
+const WHICH_TASKS = `${NEWEST} If several changes are held, name the tasks or add \`--all\`.`;
+
+export const REVIEW: Commands = {
+  review: {
+    usage: '[run] [task...]',
+    argumentsMax: 1000,
+    summary: 'Show the changes that need review',
+    description: [
+      `A change is held for review when its checks pass but it also alters how it is judged, for example by editing a test. This command shows each held change with its reasons, and the diff if you name the task or only one change is held. ${NEWEST}`,
+      `Decide with \`skein approve\` or \`skein reject\`. To approve a kind of change in advance, use \`skein run --allow\`, or \`allow:\` in \`skein.yaml\` or on a task. The kinds are ${REVIEW_KINDS.join(', ')}.`,
+    ],
+    flags: {},
+    examples: [
+      ['skein review', 'List the held changes'],
+      ['skein review 12 parser', 'Show the diff of one task'],
+    ],
+    guide: 'guides/review.md',
+    load: () => import('../run/commands/review.ts'),
+  },
+  approve: {
+    usage: '[run] [task...]',
+    argumentsMax: 1000,
+    summary: 'Approve a held change',
+    description: [
+      `Checks the change again on the run's branch and lands it there. Starts no agent, and exits with 1 if the change does not land. ${WHICH_TASKS}`,
+    ],
+    flags: { message: { type: 'string', short: 'm', value: 'TEXT', help: 'Comment to record in the ledger' }, ...DECISION },
+    examples: [["skein approve 12 parser -m 'The old test was wrong'", 'Approve one change']],
+    guide: 'guides/review.md',
+    load: () => import('../run/commands/approve.ts'),
+  },
+  reject: {
+    usage: '[run] [task...]',
+    argumentsMax: 1000,
+    summary: 'Reject a held change',
+    description: [`Rejects the change. The task's next attempt receives the diff and your reason. ${WHICH_TASKS}`],
+    flags: {
+      message: { type: 'string', short: 'm', value: 'REASON', help: 'What the agent should change (required)' },
+      ...DECISION,
+    },
+    examples: [["skein reject 12 parser -m 'Fix the code, not the test'", 'Send a change back']],
+    guide: 'guides/review.md',
+    load: () => import('../run/commands/reject.ts'),
+  },
+  land: {
+    usage: '[run] [task...]',
+    argumentsMax: 1000,
+    summary: "Bring a run's changes into your current branch",
+    description: [
+      `Checks the run's landed changes again on top of your current branch, then moves that branch. The working tree must be clean. ${NEWEST} To take only some tasks, name the run and then the tasks.`,
+    ],
+    flags: { 'no-verify': { type: 'boolean', help: "Skip the repository's commit hooks" } },
+    examples: [
+      ['skein land', 'Land the newest run'],
+      ['skein land 12 parser docs', 'Land two tasks of run 12'],
+    ],
+    guide: 'guides/git.md',
+    load: () => import('../run/commands/land.ts'),
+  },
+  pr: {
+    usage: '[run]',
+    argumentsMax: 1,
+    summary: 'Open a pull request for a run',
+    description: [
+      `Pushes the run's branch and opens a pull request with the GitHub CLI, \`gh\`. Without \`gh\` or a remote, prints the title, the body and the commands to run. ${NEWEST}`,
+    ],
+    flags: {
+      print: { type: 'boolean', help: 'Print the title and body; do not push' },
+      remote: { type: 'string', value: 'NAME', help: 'Remote to push to', default: "the base branch's push remote" },
+      base: { type: 'string', value: 'BRANCH', help: 'Branch to merge into', default: 'the branch that the run started from' },
+    },
+    examples: [
+      ['skein pr', 'Open a pull request for the newest run'],
+      ['skein pr 12 --print', 'Preview its text'],
+    ],
+    guide: 'guides/git.md',
+    load: () => import('../run/commands/pr.ts'),
+  },
+};
+
+export const SETUP: Commands = {
+  doctor: {
+    usage: '',
+    argumentsMax: 0,
+    summary: 'Check prerequisites and suggest fixes',
+    description: [
+      'Examines Node, git, the sandbox, agents and their logins, the checks, disk space, halts and earlier runs. Starts no agent and changes nothing in the repository. Exits with 4 if a problem would prevent a run.',
+    ],
+    flags: {},
+    examples: [['skein doctor', 'Check this machine and repository']],
+    guide: 'troubleshooting.md',
+    load: () => import('../commands/doctor.ts'),
+  },
+  init: {
+    usage: '',
+    argumentsMax: 0,
+    summary: 'Write a commented skein.yaml',
+    description: [
+      'Writes `skein.yaml` with the default limits, and the detected checks as comments. The file is optional. An existing file is never overwritten.',
+    ],
+    flags: { print: { type: 'boolean', help: 'Print the file instead of writing it' } },
+    examples: [
+      ['skein init', 'Write the file'],
+      ['skein init --print', 'Preview it'],
+    ],
+    guide: 'reference/skein-yaml.md',
+    load: () => import('../run/commands/init.ts'),
+  },
+  completion: {
+    usage: '<bash | zsh | fish>',
+    argumentsMax: 1,
+    summary: 'Print a shell completion script',
+    description: [
+      'The script completes commands, subcommands, flags and their values, and otherwise file names. If you save it to a file, save it again after you upgrade Skein.',
+    ],
+    subcommands: [
+      ['bash', 'Add `eval "$(skein completion bash)"` to `~/.bashrc`'],
+      ['zsh', 'Add `eval "$(skein completion zsh)"` to `~/.zshrc`, after `compinit`'],
+      ['fish', 'Save the script as `~/.config/fish/completions/skein.fish`'],
+    ],
+    flags: {},
+    examples: [['skein completion fish > ~/.config/fish/completions/skein.fish', 'Install completion for fish']],
+    guide: 'reference/cli.md',
+    load: () => import('../commands/completion.ts'),
+  },
+};
+
+export const INSPECT: Commands = {
+  runs: {
+    usage: '[list | show | open | drop | prune] [run]',
+    argumentsMax: 2,
+    summary: 'List, show or remove runs',
+    description: ['Manages the runs of this repository. `show` and `open` default to the newest run.'],
+    subcommands: [
+      ['list', 'List the runs, newest first (default)'],
+      ['show [run]', "Print a run's summary"],
+      ['open [run]', "List a run's unfinished tasks and what was tried"],
+      ['drop <run>', 'Remove a run and its branch'],
+      ['prune', 'Remove old runs whose changes are in another branch'],
+    ],
+    flags: {
+      force: { type: 'boolean', help: 'drop: remove the run even if its changes are in no other branch' },
+      keep: { type: 'string', value: 'N', help: 'prune: keep the newest N runs', default: '20' },
+      days: { type: 'string', value: 'N', help: 'prune: keep the runs of the last N days', default: '7' },
+      'dry-run': { type: 'boolean', help: 'prune: list the old runs without removing them' },
+    },
+    examples: [
+      ['skein runs open 12', 'See what is left of run 12'],
+      ['skein runs prune --keep 5 --dry-run', 'Preview a cleanup'],
+    ],
+    guide: 'guides/run.md',
+    load: () => import('../run/commands/runs.ts'),
+  },
+  explain: {
+    usage: '<task | message | halt/N>',
+    argumentsMax: 1,
+    summary: 'Trace the history of a task, a message or a halt',
+    description: ['Lists every recorded step from the first input to the outcome, with its time and who decided it.'],
+    flags: {
+      run: { type: 'string', value: 'N', help: 'Run to search', default: 'the newest; for a message id, every host' },
+    },
+    examples: [
+      ['skein explain parser --run 12', 'Find out why a task did not land'],
+      ['skein explain halt/3', 'See what a halt stopped'],
+    ],
+    guide: 'guides/audit.md',
+    load: () => import('../commands/explain.ts'),
+  },
+  compare: {
+    usage: '[run] [run]',
+    argumentsMax: 2,
+    summary: 'Compare two runs, or the agents of one run',
+    description: [
+      `Shows attempts, time and cost side by side, and how many of the changes that agents reported as done really landed. With one run, compares its agents. ${NEWEST}`,
+    ],
+    flags: {},
+    examples: [['skein compare 11 12', 'Compare two runs of the same tasks']],
+    guide: 'guides/run.md',
+    load: () => import('../run/commands/compare.ts'),
+  },
+  metrics: {
+    usage: '[run]',
+    argumentsMax: 1,
+    summary: "Print a run's metrics in Prometheus format",
+    description: [`${NEWEST} The output is Prometheus text even when piped; \`--json\` wraps the metrics in a document.`],
+    flags: { rules: { type: 'boolean', help: 'Print the Prometheus alert rules instead' } },
+    examples: [
+      ['skein metrics 12', 'Print the metrics of run 12'],
+      ['skein metrics --rules > skein-rules.yaml', 'Save the alert rules'],
+    ],
+    guide: 'guides/monitoring.md',
+    load: () => import('../run/commands/metrics.ts'),
+  },
+  console: {
+    usage: '',
+    argumentsMax: 0,
+    summary: 'Serve a live web dashboard for runs and the mesh',
+    description: [
+      'Prints a URL and serves the dashboard until Ctrl-C. The URL contains an access token: anyone who has it can query, heal and halt agents.',
+    ],
+    flags: {
+      listen: { type: 'string', value: '[HOST:]PORT', help: 'Address to listen on', default: '127.0.0.1, any free port' },
+    },
+    examples: [['skein console --listen 4100', 'Serve the dashboard on port 4100']],
+    guide: 'guides/console.md',
+    load: () => import('../commands/console.ts'),
+  },
+};

@@ -1,0 +1,268 @@
+/** The commands for memory, flows, contracts and simulation, and those that serve other programs. */
+import type { FaultClass } from '../../../features/simulate/index.ts';
+import { RUN, YES } from '../../shared/flags.ts';
+import type { Commands } from './command.ts';
+
+/** A record, so that the compiler checks the list against the simulator without help having to load it. */
+const FAULTS: Readonly<Record<FaultClass, true>> = {
+  crash: true,
+  disk: true,
+  network: true,
+  partition: true,
+  clog: true,
+  clock: true,
+  halt: true,
+  activity: true,
+  delay: true,
+};
+
+export const MEMORY_AND_FLOWS: Commands = {
+  memory: {
+    usage:
+      '[learn | recall | sync | conflicts | resolve | share | accept | scopes | stats | gc | forget | card | encrypt | seal | revoke | rekey | checkpoint | serve] [words...]',
+    argumentsMax: 1000,
+    summary: 'Store, search and synchronize shared memory',
+    description: [
+      'Memory holds what people and agents have learned. `skein run` adds what it learns about the repository, and uses that when it plans.',
+      'Set `SKEIN_MEMORY_KEY` to encrypt memory on disk.',
+    ],
+    subcommands: [
+      ['stats', 'Show size, conflicts and replicas (default)'],
+      ['learn <text>', 'Store a memory'],
+      ['recall <words>', 'Search the memories'],
+      ['forget [id]', 'Erase one memory, the local copy of a `--scope`, or `--all`'],
+      ['sync <replica>', 'Synchronize with another clone, or with a command that runs `skein memory serve`'],
+      ['serve', 'Answer a `sync` over standard input and output'],
+      ['conflicts', 'List memories that contradict each other'],
+      [
+        'resolve <id> <choice>',
+        'Resolve a conflict with the number of a side, `both`, `newest`, `local`, `remote`, `highest-confidence`, `merge`, or new text',
+      ],
+      ['share <id>', 'Copy a memory to another `--scope`, or offer it to an agent (`--with`)'],
+      ['accept [number]', 'List the memories that others offer, or accept one'],
+      ['scopes', 'List the scopes'],
+      ['gc', 'Erase old archived memories and compact the log'],
+      ['card', "Print this replica's public identity, for use with `encrypt`"],
+      ['encrypt <name>', 'Create an end-to-end encrypted scope, or add members and relays to it'],
+      ['seal <name>', 'Deprecated alias of `encrypt`'],
+      ['revoke <card>', 'Remove a member from an encrypted `--scope`'],
+      ['rekey', 'Rotate the on-disk encryption keys; `SKEIN_MEMORY_NEW_KEY` sets a new passphrase'],
+      ['checkpoint [checkpoint]', "Print a checkpoint of a scope, or compare with another replica's"],
+    ],
+    flags: {
+      tag: { type: 'string', multiple: true, value: 'TAG', help: 'learn: add this tag; recall: filter by it' },
+      fact: { type: 'string', value: 'A = B', help: 'learn: a single-valued fact, so that another value causes a conflict' },
+      confidence: {
+        type: 'string',
+        value: 'PERCENT',
+        help: 'learn: your confidence; recall: minimum confidence; accept: how far you trust the offer',
+      },
+      scope: {
+        type: 'string',
+        value: 'SCOPE',
+        choices: ['instance', 'agent', 'universal'],
+        help: '`instance`, `agent`, `universal`, `collective/ID`, or the name of an encrypted scope',
+      },
+      limit: { type: 'string', value: 'N', help: 'recall: maximum number of results, 1 to 100', default: '10' },
+      hops: { type: 'string', value: 'N', help: 'recall: number of links to follow, 0 to 3', default: '1' },
+      days: {
+        type: 'string',
+        value: 'N',
+        help: 'recall: only the last N days; gc: erase what was archived more than N days ago',
+        default: 'no limit for recall, 90 for gc',
+      },
+      archived: { type: 'boolean', help: 'recall: include archived memories' },
+      with: { type: 'string', value: 'AGENT', help: 'share: the recipient, as `agent:REALM/NAME`' },
+      redact: { type: 'string', multiple: true, value: 'WORD', help: 'share --with: remove this word from the copy' },
+      'on-conflict': {
+        type: 'string',
+        value: 'CMD',
+        help: 'sync: command that reads a conflict as JSON and prints a choice, as for `resolve`',
+      },
+      member: { type: 'string', multiple: true, value: 'CARD', help: 'encrypt: a replica that can read the scope' },
+      relay: {
+        type: 'string',
+        multiple: true,
+        value: 'CARD',
+        help: 'encrypt: a replica that stores the scope but cannot read it',
+      },
+      all: { type: 'boolean', help: "forget: erase this replica's whole memory" },
+      home: { type: 'string', value: 'DIR', help: 'State directory', default: '.skein in the repository' },
+    },
+    examples: [
+      ["skein memory learn 'The build needs Node 24' --fact 'node version = 24'", 'Store a fact'],
+      ['skein memory recall node version', 'Search'],
+      ["skein memory sync 'ssh build skein memory serve --home /srv/app/.skein'", 'Synchronize over SSH'],
+    ],
+    guide: 'guides/memory.md',
+    load: () => import('../memory/command.ts'),
+  },
+  flow: {
+    usage: '[list | show | replay | promote | rollback] [flow] [agent | module], or fuzz [module]',
+    argumentsMax: 3,
+    summary: 'Inspect, replay and fuzz flows; manage canary releases',
+    description: [
+      'Works on the flows that your programs open with `openFlow`, whether or not they are running. `replay` and `fuzz` exit with 1 when they find a difference or a failure.',
+    ],
+    subcommands: [
+      ['list', 'List the flows with their message counts and latency (default)'],
+      ['show <flow>', "Show a flow's agents and canaries"],
+      ['replay <flow> <module>', "Replay recorded messages through the module's agents and compare the results"],
+      ['fuzz <module>', "Test the module's agents with generated messages"],
+      ['promote <flow> <agent>', "Send all messages to the agent's canary version"],
+      ['rollback <flow> <agent>', "Send all messages to the agent's previous version"],
+    ],
+    flags: {
+      home: {
+        type: 'string',
+        value: 'DIR',
+        help: 'State directory that the program passed to `openFlow`',
+        default: '.skein in the repository or the current directory',
+      },
+      agent: { type: 'string', value: 'NAME', help: 'replay, fuzz: only this agent of the module' },
+      next: { type: 'boolean', help: "replay: use each agent's canary version" },
+      seed: { type: 'string', value: 'TEXT', help: 'fuzz: random seed', default: '1' },
+      messages: { type: 'string', value: 'N', help: 'fuzz: number of messages per agent', default: '2000' },
+      ...YES,
+    },
+    examples: [
+      ['skein flow show orders', 'Show one flow'],
+      ['skein flow replay orders ./agents.ts', 'Test changed agents against recorded messages'],
+    ],
+    guide: 'guides/flows.md',
+    load: () => import('../commands/flow.ts'),
+  },
+  contracts: {
+    usage: '[list | show | check | asyncapi] [name | file] [name | file]',
+    argumentsMax: 3,
+    summary: 'List message contracts and check their compatibility',
+    description: ['A contract is the schema and the delivery guarantees of one message type. This command needs no repository.'],
+    subcommands: [
+      ['list', 'List the built-in contracts (default)'],
+      ['show <name>', 'Show a contract and its JSON Schema'],
+      ['check <old> <new>', 'Compare two contracts or JSON Schema files; exit with 1 if the change needs a new version'],
+      ['asyncapi', 'Print all contracts as an AsyncAPI 3.1 document'],
+    ],
+    flags: {},
+    examples: [['skein contracts check old.json new.json', 'Check whether a schema change is compatible']],
+    guide: 'reference/contracts.md',
+    load: () => import('../commands/contracts.ts'),
+  },
+  simulate: {
+    usage: '',
+    argumentsMax: 0,
+    summary: 'Run a deterministic simulation with injected faults',
+    description: [
+      'Simulates hosts and agents in virtual time, injects faults and checks invariants. The same seed always gives the same run. If an invariant fails, prints a smaller command that reproduces the failure and exits with 1.',
+    ],
+    flags: {
+      seed: { type: 'string', value: 'SEED', help: 'Random seed: a number or a word', default: '1' },
+      seeds: { type: 'string', value: 'N', help: 'Number of consecutive seeds to run', default: '1' },
+      hosts: { type: 'string', value: 'N', help: 'Number of hosts', default: '3 to 8, chosen by the seed' },
+      agents: { type: 'string', value: 'N', help: 'Total number of agents', default: '300' },
+      storm: { type: 'string', value: 'MS', help: 'Duration of fault injection, in simulated milliseconds', default: '36000' },
+      without: {
+        type: 'string',
+        value: 'CLASS,..',
+        choices: Object.keys(FAULTS),
+        help: `Fault classes to disable: ${Object.keys(FAULTS).join(', ')}`,
+      },
+      only: { type: 'string', value: 'N,..', help: 'Inject only the incidents with these indexes, or `none`' },
+      codec: { type: 'boolean', help: 'Encode and sign messages with the real codec; otherwise one seed in a hundred does' },
+      trace: { type: 'boolean', help: 'Print every event' },
+    },
+    examples: [
+      ['skein simulate --seeds 100', 'Run seeds 1 to 100'],
+      ['skein simulate --seed 7 --without disk,clock --trace', 'Trace one seed with fewer faults'],
+    ],
+    guide: 'guides/simulation.md',
+    load: () => import('../commands/simulate.ts'),
+  },
+};
+
+export const INTEGRATIONS: Commands = {
+  mcp: {
+    usage: '',
+    argumentsMax: 0,
+    summary: 'Serve Skein as tools over the Model Context Protocol',
+    description: [
+      'Runs an MCP server on standard input and output. The client can inspect runs, use memory and halt agents. With `--run` it can also start runs, which use the agents and limits of this command line. Needs the package `@modelcontextprotocol/server`.',
+    ],
+    flags: {
+      run: { type: 'boolean', help: 'Let the client start runs. The flags of `skein run` apply only with this flag' },
+      ...RUN,
+    },
+    examples: [
+      ['skein mcp', 'Serve the tools that start no agent'],
+      ['skein mcp --run --agent claude --max-cost 5', 'Also allow runs, each with a budget of 5 USD'],
+    ],
+    guide: 'guides/mcp.md',
+    load: () => import('../commands/mcp.ts'),
+  },
+  a2a: {
+    usage: '',
+    argumentsMax: 0,
+    summary: 'Accept tasks over the Agent2Agent protocol',
+    description: [
+      'Runs an A2A server until Ctrl-C, and prints its URL and bearer token. Each task becomes a run with the agents and limits of this command line, and the client receives the patch that passed the checks. Needs the packages `@a2a-js/sdk` and `express`.',
+    ],
+    flags: {
+      listen: { type: 'string', value: '[HOST:]PORT', help: 'Address to listen on', default: '127.0.0.1, any free port' },
+      'public-url': {
+        type: 'string',
+        value: 'URL',
+        help: 'URL that the agent card advertises, such as that of a proxy',
+        default: 'the listening address',
+      },
+      ...RUN,
+    },
+    examples: [['skein a2a --agent claude --max-cost 5 --listen 4100', 'Accept tasks on port 4100']],
+    guide: 'guides/a2a.md',
+    load: () => import('../commands/a2a.ts'),
+  },
+  models: {
+    usage: 'serve <address...>',
+    argumentsMax: 65,
+    summary: 'Load-balance your model servers behind one URL',
+    description: [
+      'Routes OpenAI-compatible requests to your own servers (vLLM, SGLang, llama.cpp), preferring the server that has the prompt cached. API keys are forwarded and never stored. The same port serves `/metrics`, `/healthz` and `/readyz`.',
+    ],
+    subcommands: [['serve <address...>', 'Serve up to 64 model servers until Ctrl-C']],
+    flags: {
+      listen: {
+        type: 'string',
+        value: '[HOST:]PORT',
+        help: 'Address to listen on; port 0 picks a free port, and host 0.0.0.0 admits other machines',
+        default: '127.0.0.1:4321',
+      },
+      'at-once': {
+        type: 'string',
+        value: 'N',
+        help: 'Maximum number of concurrent requests per server; further requests are queued fairly among clients',
+        default: '32',
+      },
+    },
+    examples: [['skein models serve http://gpu1:8000 http://gpu2:8000', 'Balance two servers']],
+    guide: 'guides/model-servers.md',
+    load: () => import('../commands/models.ts'),
+  },
+  worker: {
+    usage: '',
+    argumentsMax: 0,
+    summary: 'Run agents for a run on another machine',
+    description: [
+      'The remote end of `skein run --on`, which starts it over SSH in a clone of the repository and communicates with it over standard input and output.',
+    ],
+    flags: {
+      'pass-env': {
+        type: 'string',
+        multiple: true,
+        value: 'NAME',
+        help: "Pass this variable of the worker's environment to agents",
+      },
+    },
+    examples: [['skein run tasks.md --agent claude --on build1:app', 'Start a worker in the directory app on the host build1']],
+    guide: 'guides/remote-workers.md',
+    load: () => import('../run/commands/worker.ts'),
+  },
+};

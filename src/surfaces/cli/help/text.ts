@@ -1,0 +1,85 @@
+/** Renders the command table as terminal help. */
+import { fileURLToPath } from 'node:url';
+import { COMMON, type Flag } from '../../shared/flags.ts';
+import { type Style, wrap } from '../../shared/terminal.ts';
+import type { Command, CommandGroup } from './command.ts';
+
+const DOCS = new URL('../../../../docs/', import.meta.url);
+const LABEL_COLUMNS = 28;
+
+export function overview(groups: readonly CommandGroup[], style: Style): string[] {
+  const column = 4 + Math.max(...groups.flatMap(({ commands }) => Object.keys(commands).map((name) => name.length)));
+  return [
+    ...wrap(style, 'Skein runs agents on your tasks, within your limits, and proves what happened.', 0),
+    '',
+    'Usage: skein <command> [arguments] [flags]',
+    ...groups.flatMap(({ title, commands }) =>
+      section(
+        style,
+        title,
+        Object.entries(commands).flatMap(([name, { summary }]) => row(style, name, summary, column)),
+      ),
+    ),
+    ...section(style, 'Get started', ['  skein doctor', "  skein run -m 'Fix the parser' --agent claude", '  skein land']),
+    '',
+    'Run skein help <command> for its flags and examples, or skein --version.',
+    ...wrap(
+      style,
+      'Exit codes: 0 success, 1 work not done, 2 usage error, 3 stopped by a limit or policy, 4 missing prerequisite.',
+      0,
+    ),
+    `Manual: ${pathOf('README.md')}`,
+  ];
+}
+
+export function commandHelp(name: string, command: Command, style: Style): string[] {
+  const { usage, summary, description, subcommands = [], flags, examples, guide } = command;
+  return [
+    `skein ${name} ${usage}`.trimEnd(),
+    ...[`${summary}.`, ...description].flatMap((text) => ['', ...wrap(style, text, 2)]),
+    ...section(
+      style,
+      'Subcommands',
+      subcommands.flatMap(([label, text]) => row(style, label, text, LABEL_COLUMNS)),
+    ),
+    ...section(
+      style,
+      'Flags',
+      Object.entries({ ...flags, ...COMMON }).flatMap(([long, flag]) =>
+        row(style, `${flag.short === undefined ? '    ' : ''}${flagLabel(long, flag)}`, flagHelp(flag), LABEL_COLUMNS),
+      ),
+    ),
+    ...section(
+      style,
+      'Examples',
+      examples.flatMap(([line, explanation]) => [style.paint('dim', `  # ${explanation}`), `  ${line}`]),
+    ),
+    '',
+    `Guide: ${pathOf(guide)}`,
+  ];
+}
+
+/** `-a, --agent SPEC` */
+export function flagLabel(name: string, { short, value }: Flag): string {
+  return `${short === undefined ? '' : `-${short}, `}--${name}${value === undefined ? '' : ` ${value}`}`;
+}
+
+function flagHelp(flag: Flag): string {
+  const notes = [...(flag.multiple ? ['repeatable'] : []), ...(flag.default === undefined ? [] : [`default: ${flag.default}`])];
+  return notes.length === 0 ? flag.help : `${flag.help} (${notes.join('; ')})`;
+}
+
+function section(style: Style, title: string, lines: readonly string[]): string[] {
+  return lines.length === 0 ? [] : ['', style.paint('strong', `${title}:`), ...lines];
+}
+
+/** A label with its text beside it, or below it if the label is too long. */
+function row(style: Style, label: string, text: string, column: number): string[] {
+  const lead = `  ${label}`;
+  const [first, ...rest] = wrap(style, text, column);
+  return lead.length + 2 <= column ? [lead.padEnd(column) + first!.trimStart(), ...rest] : [lead, first!, ...rest];
+}
+
+function pathOf(page: string): string {
+  return fileURLToPath(new URL(page, DOCS));
+}

@@ -1,0 +1,71 @@
+/** The command table against the flag parser, the implementations and the manual. */
+import { existsSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
+import { MESH_STRATEGIES } from '../../../src/features/mesh/index.ts';
+import { COMMANDS, GROUPS } from '../../../src/surfaces/cli/commands.ts';
+import { settingsOf } from '../../../src/surfaces/cli/config/config.ts';
+import { parseFlags } from '../../../src/surfaces/shared/index.ts';
+import { skein } from './fake.ts';
+
+const help = async (...args) => (await skein(['help', ...args], { env: { NO_COLOR: '1' } }).done).out;
+const subcommandsOf = (name) => (COMMANDS[name].subcommands ?? []).map(([usage]) => usage.split(' ')[0]);
+
+/** The arguments that a shell would pass. Examples use only single quotes and `>`. */
+function argumentsOf(line) {
+  const words = line.match(/'[^']*'|\S+/g);
+  return words.slice(0, words.includes('>') ? words.indexOf('>') : undefined).map((word) => word.replace(/^'(.*)'$/, '$1'));
+}
+
+test('the overview lists each command once, on one line of 80 columns, with run first', async () => {
+  const listed = [...(await help()).matchAll(/^ {2}(?!skein )([a-z][\w-]*) {2,}(.*)$/gm)].map(([, name, summary]) => [
+    name,
+    summary,
+  ]);
+  expect(listed).toEqual(
+    GROUPS.flatMap(({ commands }) => Object.entries(commands).map(([name, { summary }]) => [name, summary])),
+  );
+  expect(new Set(listed.map(([name]) => name)).size).toBe(listed.length);
+  expect(listed[0][0]).toBe('run');
+});
+
+describe.each(Object.entries(COMMANDS))('skein help %s', (name, command) => {
+  test('lists every flag and subcommand, and a guide that exists', async () => {
+    const text = await help(name);
+    const flags = [...text.matchAll(/^ {2}(?:-\w, | {4})--([\w-]+)/gm)].map(([, flag]) => flag);
+    expect(flags).toEqual([...Object.keys(command.flags), 'json', 'help']);
+    for (const subcommand of subcommandsOf(name)) {
+      expect(text).toMatch(new RegExp(`^  ${subcommand}\\b`, 'm'));
+      expect(command.usage).toContain(subcommand);
+    }
+    expect(existsSync(/^Guide: (.*)$/m.exec(text)[1]), command.guide).toBe(true);
+  });
+
+  test('has examples that the parser accepts', () => {
+    expect(command.examples.length).toBeGreaterThan(0);
+    for (const [line] of command.examples) {
+      const [program, used, ...args] = argumentsOf(line);
+      expect(program).toBe('skein');
+      const parsed = parseFlags(used, args, COMMANDS[used].flags, COMMANDS[used].argumentsMax);
+      expect(parsed.problem, line).toBeUndefined();
+      if (subcommandsOf(used).length > 0) expect(subcommandsOf(used), line).toContain(parsed.value.words[0]);
+      if ('max-minutes' in COMMANDS[used].flags) expect(settingsOf(parsed.value, {}, {}).problem, line).toBeUndefined();
+    }
+  });
+});
+
+test.each(['runs', 'dlq', 'flow', 'memory', 'mesh', 'contracts', 'policy'])(
+  'skein %s recognizes each documented subcommand',
+  async (name) => {
+    // A misspelling is corrected from the implementation's own list, and nothing runs.
+    for (const subcommand of subcommandsOf(name))
+      expect((await skein([name, `${subcommand}x`]).done).err).toContain(`did you mean ${subcommand}?`);
+  },
+);
+
+test.each(['broadcast', 'ask', 'delegate'])('the strategies of skein %s are those of the mesh', (name) => {
+  expect(COMMANDS[name].flags.strategy.choices.toSorted()).toEqual(MESH_STRATEGIES[name].toSorted());
+});
+
+test('help for an unknown command suggests the nearest one', async () => {
+  expect(await skein(['help', 'aprove']).done).toMatchObject({ code: 2, err: expect.stringContaining('did you mean approve?') });
+});
