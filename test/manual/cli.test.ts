@@ -1,0 +1,85 @@
+/** The examples of json-output.md, skein-yaml.md, mcp.md, a2a.md and troubleshooting.md. */
+import { Client } from '@modelcontextprotocol/client';
+import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
+import { globSync, readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+import { COMMANDS } from '../../src/surfaces/cli/commands.ts';
+import { parseFlags, parseSkeinFile, RunEvent, SkeinFile } from '../../src/surfaces/shared/index.ts';
+import { blockOf, blocksOf, scratchProject } from './examples.ts';
+
+const repository = () => scratchProject({ git: true, files: { 'a.txt': 'a\n' } });
+const textOf = (page) => readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8');
+
+test('json-output.md: a run prints its summary and events, and a mistake prints a problem', async () => {
+  const page = blocksOf('docs/reference/json-output.md');
+  const project = repository();
+  const { code, stdout, stderr } = await project.run(blockOf(page, { language: 'sh' }));
+  expect([code, stdout], stderr).toEqual([0, blockOf(page, { language: 'text' }).text]);
+  const events = project.read('events.ndjson').trimEnd().split('\n');
+  expect(events.map((line) => JSON.parse(line).seq)).toEqual([...events.keys()]);
+  expect(await project.run('skein rnu')).toMatchObject({ code: 2, stdout: blockOf(page, { language: 'json' }).text });
+});
+
+test('json-output.md lists every event type', () => {
+  const table = textOf('docs/reference/json-output.md').split('| `type` |')[1].split('\n\n')[0];
+  for (const { properties } of RunEvent.anyOf) expect(table).toContain(`\`${properties.type.const}\``);
+});
+
+test('skein-yaml.md: the example is valid and uses every top-level key', () => {
+  const parsed = parseSkeinFile(blockOf(blocksOf('docs/reference/skein-yaml.md'), { file: 'skein.yaml' }).text);
+  expect(parsed.problem).toBeUndefined();
+  expect(Object.keys(parsed.value).toSorted()).toEqual(Object.keys(SkeinFile.properties).toSorted());
+});
+
+test('the documented default limits are those of a run', async () => {
+  const { stdout } = await repository().run("skein plan -m 'Add a greeting' --agent sh:true");
+  const { wallTimeMs, attemptsMax, all, each } = JSON.parse(stdout).limits;
+  const documented = (schema) => /Default: (\w+)/.exec(schema.description)[1];
+  const limits = SkeinFile.properties.limits.properties;
+  const { flags } = COMMANDS.run;
+  expect([flags['max-minutes'].default, flags['max-attempts'].default]).toEqual([`${wallTimeMs / 60_000}`, `${attemptsMax}`]);
+  expect(
+    [limits.minutes, limits.attempts, limits.cost, limits.run.properties.tokens, limits.each.properties.tokens].map(documented),
+  ).toEqual([`${wallTimeMs / 60_000}`, `${attemptsMax}`, `${all.cost / 1e6}`, `${all.tokens / 1e6}M`, `${each.tokens / 1e6}M`]);
+});
+
+test('mcp.md: the configuration starts a server with the documented tools and arguments', async () => {
+  const page = blocksOf('docs/guides/mcp.md');
+  const { command, args } = JSON.parse(blockOf(page, { file: '.mcp.json' }).text).mcpServers.skein;
+  const withRuns = JSON.parse(blockOf(page, { heading: 'Let the client start runs' }).text);
+  expect(parseFlags(args[0], args.slice(1), COMMANDS.mcp.flags, 0).ok).toBe(true);
+  const { directory, env } = repository();
+  const client = new Client({ name: 'test', version: '1' });
+  await client.connect(new StdioClientTransport({ command, args: withRuns, cwd: directory, env })); // listing tools starts no agent
+  const { tools } = await client.listTools().finally(() => client.close());
+  expect(tools.at(-1).name).toBe('run');
+  for (const { name, inputSchema } of tools) {
+    const names = Object.keys(inputSchema.properties).map((argument) => ` \`${argument}\``);
+    expect(textOf('docs/guides/mcp.md')).toContain(`| \`${name}\` |${names.join(',')} |`);
+  }
+});
+
+test('a2a.md: a client sends a task and receives the patch', async () => {
+  const page = blocksOf('docs/guides/a2a.md');
+  const project = repository();
+  const server = project.start(blockOf(page, { language: 'sh' }), { env: { SKEIN_A2A_TOKEN: '' } }); // empty counts as unset
+  const [, A2A_URL, A2A_TOKEN] = await server.waitFor(/"url": "(.+)",\s+"token": "(.*)"/);
+  const { stdout, stderr } = await project.run(blockOf(page, { file: 'send.ts' }), { env: { A2A_URL, A2A_TOKEN } });
+  await server.stop();
+  expect(stdout, stderr).toMatch(/^TASK_STATE_COMPLETED\ndiff --git a\/greeting\.txt[\s\S]*\n\+hello\n/);
+});
+
+test('troubleshooting.md: doctor exits with 0 in a repository, and each quoted message is in the source', async () => {
+  const { code, stdout } = await repository().run(blockOf(blocksOf('docs/troubleshooting.md'), { language: 'sh' }));
+  expect([code, JSON.parse(stdout).fit]).toEqual([0, true]);
+  const sources = globSync('src/**/*.ts', { cwd: fileURLToPath(new URL('../..', import.meta.url)) });
+  const source = sources
+    .filter((path) => !path.endsWith('.test.ts'))
+    .map(textOf)
+    .join('\n');
+  const symptoms = textOf('docs/troubleshooting.md').match(/^\| [^|]+/gm);
+  const quoted = symptoms.flatMap((cell) => [...cell.matchAll(/`([^`]+)`/g)].map(([, message]) => message));
+  expect(quoted.length).toBeGreaterThan(20);
+  expect(quoted.filter((message) => !source.includes(message))).toEqual([]);
+});

@@ -1,0 +1,10 @@
+/** `npm run reference`: regenerates `schema/*.json` and the generated pages of `docs/reference/`. */
+import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { generatedFiles } from './reference/files.ts';
+
+const ROOT = new URL('../', import.meta.url);
+
+for (const [path, text] of Object.entries(generatedFiles())) writeFileSync(new URL(path, ROOT), text);
+execFileSync(process.execPath, ['node_modules/oxfmt/bin/oxfmt', 'schema'], { cwd: fileURLToPath(ROOT) });

@@ -1,0 +1,143 @@
+/** `docs/reference/environment.md`. A test fails if the source names a `SKEIN_` variable that this file does not. */
+import { code, page, table } from './markdown.ts';
+
+interface Section {
+  readonly title: string;
+  readonly introduction?: string;
+  /** Names separated by spaces, a description, and the default if the section has any. */
+  readonly variables: readonly (readonly [names: string, description: string, byDefault?: string])[];
+}
+
+/** Not for users. `SKEIN_EXEC` marks the processes of one execution, so that the process supervisor can find them all. */
+export const INTERNAL: readonly string[] = ['SKEIN_EXEC'];
+
+export const SECTIONS: readonly Section[] = [
+  {
+    title: 'Run settings',
+    introduction:
+      'Each takes precedence over [`skein.yaml`](skein-yaml.md), unless noted. [Flags](cli.md) take precedence over both.',
+    variables: [
+      ['SKEIN_AGENT', 'The agent to use when there is no `--agent`', 'none'],
+      ['SKEIN_MAX_MINUTES', 'Time limit of a session in minutes', '10'],
+      ['SKEIN_MAX_AGENTS', 'Maximum number of concurrent agents; also read by `skein mesh up`', 'by cores and free memory'],
+      ['SKEIN_MAX_ATTEMPTS', 'Failed attempts after which a task is left open', '3'],
+      ['SKEIN_MAX_COST', 'Budget of a run in USD; also read by `skein mesh up`', '20, counting known costs only'],
+      ['SKEIN_MAX_COST_DAY', "Budget of all the repository's runs per 24 hours in USD", 'no limit'],
+      ['SKEIN_FAIL_ON', '`open` has the effect of `--fail-on open`'],
+      ['SKEIN_PASS_ENV', 'Comma-separated names of variables to pass to agents and checks, in addition to `--pass-env`'],
+      [
+        'SKEIN_MODEL_BASE_URL',
+        'URL of the model API for `model:` agents that have no `baseUrl` in `skein.yaml`',
+        "the provider's",
+      ],
+    ],
+  },
+  {
+    title: 'Keys and tokens',
+    variables: [
+      ['SKEIN_OPERATOR_KEY', 'Path of the private key that signs `skein halt`, `reduce` and `freeze`', "the repository's key"],
+      [
+        'SKEIN_BACKUP_KEY',
+        'Passphrase that encrypts the private keys in `skein backup --keys` and decrypts them in `restore --keys`',
+      ],
+      ['SKEIN_MEMORY_KEY', 'Passphrase that encrypts memory on disk', 'not encrypted'],
+      ['SKEIN_MEMORY_NEW_KEY', 'The new passphrase for `skein memory rekey`', 'unchanged'],
+      ['SKEIN_A2A_TOKEN', 'Bearer token of `skein a2a`', 'random at each start'],
+      [
+        '<PROVIDER>_API_KEY',
+        'API key of a `model:` agent, such as `OPENAI_API_KEY`; `apiKeyEnv` in `skein.yaml` names another variable',
+      ],
+    ],
+  },
+  {
+    title: 'Directories and sandbox',
+    variables: [
+      [
+        'SKEIN_CACHE',
+        'Directory for clones and cached check results. If it is unset and the cache is below a hidden directory, clones go to `/var/tmp/skein-UID`',
+        '`$XDG_CACHE_HOME/skein`, else `~/.cache/skein` (macOS: `~/Library/Caches/skein`)',
+      ],
+      ['XDG_RUNTIME_DIR', 'Control sockets are created in its subdirectory `skein`', '`$TMPDIR/skein-UID`'],
+      ['SKEIN_SANDBOX_BACKEND', '`unshare` or `bwrap`: use only this sandbox back end', 'the first that works'],
+      ['PATH', 'Where agents and checks are found. Relative entries and `node_modules/.bin` entries are ignored'],
+    ],
+  },
+  {
+    title: 'Terminal',
+    variables: [
+      ['NO_COLOR', 'Any non-empty value disables color, as does `TERM=dumb`'],
+      ['FORCE_COLOR', 'Any non-empty value except `0` enables color, even without a terminal'],
+      ['SKEIN_ASCII', 'Any non-empty value selects ASCII symbols'],
+      ['LC_ALL LC_CTYPE LANG', 'Unicode symbols are used if the first of these that is set names UTF-8'],
+      ['USER', 'The name that is recorded for mesh answers and canary decisions'],
+    ],
+  },
+  {
+    title: 'Set for agents and checks',
+    introduction:
+      'Agents and checks do not inherit your environment. They receive your `HOME`, `USER`, `SHELL`, `TERM`, locale and time zone, the locations of language tools and certificates, compiler settings, and what you name with `--pass-env`. Preset agents also receive the variables of their [provider](../guides/agents.md). Variables that inject code or redirect git, such as `NODE_OPTIONS`, `LD_PRELOAD`, `BASH_ENV` and `GIT_*`, are never passed. Skein sets these:',
+    variables: [
+      ['CI', '`1`'],
+      ['PORT', 'A TCP port that was free when the process started'],
+      ['PATH', "Your `PATH`, preceded by the clone's own tools"],
+      ['TMPDIR TMP TEMP', 'A private temporary directory'],
+      ['XDG_CACHE_HOME XDG_STATE_HOME npm_config_cache GOCACHE', 'Private cache and state directories'],
+      ['npm_config_update_notifier', '`false`'],
+      ['PYTHONDONTWRITEBYTECODE', '`1`'],
+      ['GIT_TERMINAL_PROMPT', '`0`'],
+      ['SKEIN_RUN', 'The run number'],
+    ],
+  },
+  {
+    title: 'Set for agent commands',
+    introduction:
+      'Each value except the first is also a placeholder of the [agent command](../guides/agents.md), such as `{task}`.',
+    variables: [
+      ['SKEIN_TASK_FILE', 'Path of a JSON file with the whole task'],
+      ['SKEIN_TASK', "The task's title and text"],
+      ['SKEIN_PROMPT', 'The full prompt that preset agents receive: task, claims, checks and earlier failures'],
+      ['SKEIN_FILES', 'The paths that the task claims, one per line'],
+      ['SKEIN_FAILURE', 'Why earlier attempts were rejected'],
+      ['SKEIN_WORKSPACE', "Path of the agent's clone"],
+      ['SKEIN_SCRATCH', 'A temporary directory outside the clone'],
+      ['SKEIN_SESSION', 'The agent session that a retry continues; empty if there is none'],
+      ['SKEIN_USD', "The attempt's budget in USD; empty if there is none"],
+    ],
+  },
+  {
+    title: 'Set for goal programs',
+    introduction: 'See [Goals](../guides/goals.md).',
+    variables: [
+      ['SKEIN_PROBE_FILE', "Path of a probe's JSON input"],
+      ['SKEIN_JUDGE_FILE', "Path of a judge's JSON input"],
+      ['SKEIN_SERVICE_<NAME>', "Path of the Unix socket of a goal's service; set for probes, agents, judges and checks"],
+      ['SKEIN_SERVICE_TYPES', 'The same for the compiler service of `--goal types`'],
+    ],
+  },
+  {
+    title: 'Set for mesh notifications',
+    introduction: 'For the command given to `skein mesh up --tell`.',
+    variables: [
+      ['SKEIN_PERSON', 'The name of the person on call'],
+      ['SKEIN_JOB', 'The job number, for `skein mesh answer`'],
+    ],
+  },
+];
+
+export function environmentPage(): string {
+  return page('Environment variables', 'tools/reference/environment.ts', [
+    'The variables that Skein reads, followed by those that it sets for the programs that it starts. None is required.',
+    ...SECTIONS.flatMap(({ title, introduction, variables }) => {
+      const columns = variables.some((variable) => variable[2] !== undefined) ? 3 : 2;
+      const rows = variables.map(([names, text, byDefault = '']) => [names.split(' ').map(code).join(', '), text, byDefault]);
+      return [
+        `## ${title}`,
+        ...(introduction === undefined ? [] : [introduction]),
+        table(
+          ['Variable', 'Description', 'Default'].slice(0, columns),
+          rows.map((row) => row.slice(0, columns)),
+        ),
+      ];
+    }),
+  ]);
+}

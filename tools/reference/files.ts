@@ -1,0 +1,14 @@
+/** Every generated file, by its path in the repository. */
+import { SCHEMAS, schemaText } from '../../src/surfaces/shared/index.ts';
+import { cliPage } from './cli.ts';
+import { environmentPage } from './environment.ts';
+import { skeinYamlPage } from './skein-yaml.ts';
+
+export function generatedFiles(): Record<string, string> {
+  return {
+    ...Object.fromEntries(Object.entries(SCHEMAS).map(([name, schema]) => [`schema/${name}`, schemaText(schema)])),
+    'docs/reference/cli.md': cliPage(),
+    'docs/reference/skein-yaml.md': skeinYamlPage(),
+    'docs/reference/environment.md': environmentPage(),
+  };
+}

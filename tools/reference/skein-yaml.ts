@@ -1,0 +1,138 @@
+/** `docs/reference/skein-yaml.md`, from the file's schema. */
+import { AGENTS, SkeinFile } from '../../src/surfaces/shared/index.ts';
+import { code, fenced, page, table } from './markdown.ts';
+
+/** The part of JSON Schema that `skein.yaml` uses. */
+interface Schema {
+  readonly type?: string;
+  readonly description?: string;
+  readonly const?: string;
+  readonly enum?: readonly string[];
+  readonly anyOf?: readonly Schema[];
+  readonly items?: Schema;
+  readonly properties?: Readonly<Record<string, Schema>>;
+  readonly required?: readonly string[];
+  readonly minimum?: number;
+  readonly maximum?: number;
+}
+
+const EXAMPLE = `checks:
+  - npm test
+  - name: api
+    command: ./gradlew test
+    directory: services/api
+    kind: tests
+    minutes: 20
+    junit: build/reports/*.xml
+setup: npm ci
+allow: [lock-file]
+commit-message: 'fix({id}): {title}'
+scopes: [client/acme]
+
+sandbox:
+  read: ['~/.aws']
+  files: [.env.test]
+  services: [5432]
+
+agents:
+  fast:
+    preset: claude
+    args: [--model, haiku]
+    minutes: 15
+    limits: { agents: 2, cost: 3 }
+  script:
+    command: ./fix.sh {task}
+    price: 0
+    pass-env: [DATABASE_URL]
+  local:
+    model: openai-compatible/qwen3
+    baseUrl: http://127.0.0.1:8080/v1
+    apiKeyEnv: LOCAL_MODEL_KEY
+    price: { input: 0.25, output: 2 }
+    steps: 40
+
+limits:
+  minutes: 30
+  agents: 4
+  checks: 2
+  attempts: 3
+  cost: 10
+  cost-day: 50
+  run: { tokens: 100M, memory: 16G }
+  each: { cost: 2, memory: 4G }
+
+policies:
+  fail-on: open
+  sandbox: full
+`;
+
+const HEAD = ['Key', 'Type', 'Description', 'Default'];
+
+export function skeinYamlPage(): string {
+  const file = SkeinFile as unknown as Schema;
+  const { checks, sandbox, limits, policies } = file.properties!;
+  return page('skein.yaml', 'src/surfaces/shared/skein-file.ts and tools/reference/skein-yaml.ts', [
+    'An optional file at the root of the repository. `skein init` writes a commented template, and `skein plan` shows the effective settings. [Flags](cli.md) take precedence over [environment variables](environment.md), which take precedence over this file. An unknown key or an invalid value is an error that names its line.',
+    'For validation and completion in an editor, use the [JSON Schema](../../schema/skein-yaml.v1.json).',
+    '## Example',
+    fenced('yaml title="skein.yaml"', EXAMPLE),
+    '## Top-level keys',
+    table(HEAD, rows(file, '', false)),
+    '## checks',
+    'Each entry is a command, or a mapping with these keys. See [Checks](../guides/checks.md).',
+    table(HEAD, rows(checks!.items!.anyOf![1]!)),
+    '## sandbox',
+    'See [Sandbox](../guides/sandbox.md).',
+    table(HEAD, rows(sandbox!)),
+    '## agents',
+    'A name has up to 64 letters, digits, `-` and `_`, and starts with a letter. Each agent has exactly one of the keys `preset`, `command` and `model`. See [Agents](../guides/agents.md).',
+    ...agentTables(),
+    '## limits',
+    'An amount is a number with an optional suffix `k`, `M` or `G` (powers of 1000). See [Limits](../guides/limits.md).',
+    table(HEAD, rows(limits!)),
+    '## policies',
+    table(HEAD, rows(policies!)),
+  ]);
+}
+
+function agentTables(): string[] {
+  const kinds = Object.entries(AGENTS as unknown as Record<string, Schema>).map(([kind, schema]) => ({
+    kind,
+    rows: rows(schema),
+  }));
+  const isShared = (row: readonly string[]): boolean =>
+    kinds.every((kind) => kind.rows.some((other) => other.join() === row.join()));
+  return [
+    '### Every agent',
+    table(HEAD, kinds[0]!.rows.filter(isShared)),
+    ...kinds.flatMap((kind) => [
+      `### With ${code(kind.kind)}`,
+      table(
+        HEAD,
+        kind.rows.filter((row) => !isShared(row)),
+      ),
+    ]),
+  ];
+}
+
+function rows({ properties = {}, required = [] }: Schema, prefix = '', recurse = true): string[][] {
+  return Object.entries(properties).flatMap(([key, schema]) => {
+    if (schema.description === undefined) throw new Error(`the skein.yaml key ${prefix}${key} has no description`);
+    const [text, byDefault = ''] = schema.description.split(' Default: ');
+    const nested = recurse ? (schema.anyOf ?? [schema]).flatMap((variant) => rows(variant, `${prefix}${key}.`)) : [];
+    return [
+      [code(prefix + key), typeOf(schema), text!, required.includes(key) ? 'required' : byDefault.replace(/\.$/, '')],
+      ...nested,
+    ];
+  });
+}
+
+function typeOf(schema: Schema): string {
+  const variants = schema.anyOf?.map(typeOf).join(' or ');
+  if (variants !== undefined) return variants === 'number or string' ? 'amount' : variants;
+  if (schema.const !== undefined) return code(schema.const);
+  if (schema.enum !== undefined) return schema.enum.map(code).join(', ');
+  if (schema.items !== undefined) return `list of ${typeOf(schema.items)}`;
+  if (schema.type === 'integer') return `integer (${schema.minimum} to ${schema.maximum})`;
+  return schema.type === 'object' ? 'mapping' : schema.type!;
+}
