@@ -1,4 +1,4 @@
-/** `npm run reference`: regenerates `schema/*.json` and the generated pages of `docs/reference/`. */
+/** `npm run generate`: regenerates `schema/*.json` and the generated pages of `docs/reference/`. */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

@@ -17,7 +17,7 @@ function matchesIn(directory, pattern) {
 
 test.each(Object.entries(generatedFiles()))('%s is up to date', (path, text) => {
   const content = path.endsWith('.json') ? JSON.parse : String; // the formatter lays out the JSON
-  expect(content(read(path)), 'run: npm run reference').toEqual(content(text));
+  expect(content(read(path)), 'run: npm run generate').toEqual(content(text));
 });
 
 test('schema/ holds only generated files', () => {

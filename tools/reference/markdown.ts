@@ -1,7 +1,7 @@
 /** Markdown building blocks for the generated pages. */
 
 export function page(title: string, source: string, blocks: readonly string[]): string {
-  const notice = `<!-- Generated from ${source}. Edit that and run: npm run reference -->`;
+  const notice = `<!-- Generated from ${source}. Edit that and run: npm run generate -->`;
   return `${[`# ${title}`, notice, ...blocks].join('\n\n')}\n`;
 }
 

@@ -242,13 +242,13 @@ export const INSPECT: Commands = {
       ['show [run]', "Print a run's summary"],
       ['open [run]', "List a run's unfinished tasks and what was tried"],
       ['drop <run>', 'Remove a run and its branch'],
-      ['prune', 'Remove old runs whose changes are in another branch'],
+      ['prune', 'Remove old runs that have no unmerged or held changes'],
     ],
     flags: {
-      force: { type: 'boolean', help: 'drop: remove the run even if its changes are in no other branch' },
+      force: { type: 'boolean', help: 'drop: remove the run even if it has unmerged or held changes' },
       keep: { type: 'string', value: 'N', help: 'prune: keep the newest N runs', default: '20' },
       days: { type: 'string', value: 'N', help: 'prune: keep the runs of the last N days', default: '7' },
-      'dry-run': { type: 'boolean', help: 'prune: list the old runs without removing them' },
+      'dry-run': { type: 'boolean', help: 'prune: only list the runs that would be removed' },
     },
     examples: [
       ['skein runs open 12', 'See what is left of run 12'],
