@@ -241,26 +241,16 @@ export {
   /** @deprecated Internal to the CLI. */
   dropScope,
   /** @deprecated Internal to the CLI. */
-  forgetMemory,
-  /** @deprecated Internal to the CLI. */
   isOfAnother,
   /** @deprecated Internal to the CLI. */
   memoryIdentity,
   /** @deprecated Internal to the CLI. */
   personAgent,
-  /** @deprecated Internal to the CLI. */
-  rekeyMemory,
 } from './features/memory/open.ts';
 export {
   /** @deprecated Internal to the CLI. */
   hasMemory,
 } from './features/memory/location.ts';
-export {
-  /** @deprecated Internal to the CLI. */
-  type Card,
-  /** @deprecated Internal to the CLI. */
-  readCard,
-} from './features/memory/card.ts';
 export {
   /** @deprecated Internal to the CLI. */
   compareWithCheckpoint,
@@ -277,3 +267,7 @@ export {
   /** @deprecated Internal to the CLI. */
   rememberRuns,
 } from './features/run/run-memory.ts';
+export type {
+  /** @deprecated Use `MemoryOptions`. */
+  MemoryPlan,
+} from './features/memory/open.ts';

@@ -27,24 +27,47 @@ export {
   type Flow,
   type FlowOptions,
 } from './features/flow/open.ts';
-export type { FlowMessage } from './features/flow/core/index.ts';
+export type {
+  /** A message with its id, its contract type and the ids of what caused it. */
+  FlowMessage,
+} from './features/flow/core/index.ts';
 export type { FlowOutput } from './features/flow/open.ts';
-export type { FlowStatus } from './features/flow/core/index.ts';
+export type {
+  /** Queue lengths, counts, latencies and canary state of a flow. */
+  FlowStatus,
+} from './features/flow/core/index.ts';
 export type { CanaryOptions, AgentRelease } from './features/flow/open.ts';
-export { replayFlow, type ReplayFlowOptions, type FlowReplayed, type FlowDifference } from './features/flow/replay.ts';
-export { fuzzAgent, type Fuzzed, type FuzzFinding } from './features/flow/fuzz.ts';
+export {
+  replayFlow,
+  type ReplayFlowOptions,
+  /** The result of `replayFlow`. */
+  type FlowReplayed,
+  /** A message for which the replayed agent behaved differently. */
+  type FlowDifference,
+} from './features/flow/replay.ts';
+export {
+  fuzzAgent,
+  /** The result of `fuzzAgent`. */
+  type Fuzzed,
+  /** A sequence of messages on which an agent failed or was not deterministic. */
+  type FuzzFinding,
+} from './features/flow/fuzz.ts';
 
 // # Memory
+export { openMemory, MemoryRefused, type Memory, type MemoryStats, type Placing } from './features/memory/open.ts';
 export {
-  openMemory,
-  MemoryRefused,
-  type Memory,
-  type MemoryPlan,
-  type MemoryStats,
-  type Placing,
-} from './features/memory/open.ts';
-export { syncOverStream, type StreamSync } from './features/memory/stream-sync.ts';
+  syncOverStream,
+  /** The options of `syncOverStream`. */
+  type StreamSync,
+} from './features/memory/stream-sync.ts';
 export { sharing, type Sharing } from './features/memory/open.ts';
+export type { MemoryOptions } from './features/memory/options.ts';
+export {
+  /** The public identity of a memory, which another memory needs in order to admit it. */
+  type Card,
+  readCard,
+} from './features/memory/card.ts';
+export { forgetMemory, rekeyMemory } from './features/memory/open.ts';
 
 // # Shards
 export {
@@ -52,12 +75,20 @@ export {
   type Shard,
   type ShardOptions,
   type ShardWork,
+  /** The function behind one capability of a shard. It returns the result of the work. */
   type WorkHandler,
   type NeedOptions,
   type NeedAnswer,
   type Entity,
 } from './features/shards/open.ts';
-export type { FleetView, FleetTiming, GrowthRules } from './features/shards/core/index.ts';
+export type {
+  /** What one shard knows about the others. */
+  FleetView,
+  /** The heartbeat and timeout settings of a shard, in milliseconds. */
+  FleetTiming,
+  /** When a fleet of shards starts and retires helper shards. */
+  GrowthRules,
+} from './features/shards/core/index.ts';
 
 // # Mesh
 export { openMesh, type LiveMesh, type MeshOptions, type AskOptions, type WorkOptions } from './features/mesh/live-mesh.ts';
@@ -69,8 +100,18 @@ export { openModels, type ModelsOptions, type ModelServers, type ModelServer } f
 // # Hosts
 export { openHost } from './platform/open-host.ts';
 export { hostAddress } from './platform/host-address.ts';
-export { allHosts, CannotStart, type HostOptions, type HostRule, type OpenHost } from './platform/open-host.ts';
-export type { Left } from './platform/residence.ts';
+export {
+  allHosts,
+  CannotStart,
+  type HostOptions,
+  type HostRule,
+  /** A running host. */
+  type OpenHost,
+} from './platform/open-host.ts';
+export type {
+  /** What `release` returns for an agent, to be passed to `adopt` on its next host. */
+  Left,
+} from './platform/residence.ts';
 export type { Room, RoomInput, Context, Effects, Draft } from './ports/index.ts';
 export type { Envelope } from './protocol/index.ts';
 export type { StoredRecord, Activity, Outcome as ActivityOutcome } from './ports/index.ts';

@@ -43,7 +43,7 @@ import {
 } from './io/index.ts';
 import { BUNDLE, type BackupSays, KEYS } from './backup.ts';
 import { Halts, openHome } from '../../platform/halt/halts.ts';
-import { AUTHOR } from '../memory/open.ts';
+import { AUTHOR } from '../memory/keys.ts';
 import { refuse } from '../../platform/problem.ts';
 import { BESIDE, isRestoring, MARK } from './restoring.ts';
 import type { HaltRow } from '../../platform/halt/types.ts';

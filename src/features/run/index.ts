@@ -59,3 +59,4 @@ export { NO_CHECKS } from './io/checks/detect.ts';
 export { landRun } from './delivery/land-run.ts';
 export { publishRun } from './delivery/publish-run.ts';
 export { haltScopes } from './halt-scopes.ts';
+export { withGoalModules } from './goal-modules.ts';

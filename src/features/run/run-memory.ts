@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { memory, type work } from '../../contracts/index.ts';
 import { placesOf, readStore } from '../../runtime/embedded/index.ts';
 import type { Durations } from './core/index.ts';
-import type { Memory } from '../memory/open.ts';
+import type { Memory } from '../memory/client.ts';
 import { hasMemory, MEMORY_REALM } from '../memory/location.ts';
 import { viewOf } from './projection.ts';
 import type { RunView } from './types.ts';

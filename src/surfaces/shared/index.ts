@@ -75,6 +75,17 @@ export {
 export { parseSkeinFile, SkeinFile, type AgentEntry, AGENTS } from './skein-file.ts';
 export { allowancesOf, limitsOfNobody } from './limits.ts';
 export { readRun, type Read } from './reading.ts';
-export { costText, goesOn, standingOf, tipVerdicts, whenLeft, type Task, type Verdict } from './summary-text.ts';
+export {
+  costText,
+  goesOn,
+  standingOf,
+  tipVerdicts,
+  whenLeft,
+  type Task,
+  type Verdict,
+  outcomeText,
+  stopReasonText,
+  checkStatusText,
+} from './summary-text.ts';
 export { titleBeside } from './titles.ts';
 export { type Credit, creditOf } from './credit.ts';
