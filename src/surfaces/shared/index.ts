@@ -25,7 +25,8 @@ export {
 } from './surface.ts';
 export { type Call, Calls, parsed, tasksOf, flagsOfRun } from './calls.ts';
 export {
-  ELSEWHERE,
+  KEY,
+  REMOTE,
   FAIL_ON,
   type Flag,
   type Flags,
@@ -74,6 +75,17 @@ export {
 export { parseSkeinFile, SkeinFile, type AgentEntry, AGENTS } from './skein-file.ts';
 export { allowancesOf, limitsOfNobody } from './limits.ts';
 export { readRun, type Read } from './reading.ts';
-export { costText, goesOn, standingOf, tipVerdicts, whenLeft, type Task, type Verdict } from './summary-text.ts';
+export {
+  costText,
+  goesOn,
+  standingOf,
+  tipVerdicts,
+  whenLeft,
+  type Task,
+  type Verdict,
+  outcomeText,
+  stopReasonText,
+  checkStatusText,
+} from './summary-text.ts';
 export { titleBeside } from './titles.ts';
 export { type Credit, creditOf } from './credit.ts';
