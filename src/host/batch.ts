@@ -4,7 +4,8 @@ import { assert, assertCanonical, canonicalJson, type Id, type Json, type Millis
 import type { Envelope, Refusal } from '../protocol/index.ts';
 import type { Message } from './inputs.ts';
 import type { Pending } from './pending.ts';
-import type { Activity, AuditEntry, Draft, Effects, LedgerDraft, RecordWrite, Tried } from '../ports/index.ts';
+import { queryProblem } from '../ports/cold-records.ts';
+import type { Activity, AuditEntry, ColdEffects, Draft, LedgerDraft, RecordWrite, StoreQuery, Tried } from '../ports/index.ts';
 
 export const RECORD_BYTES_MAX: number = 256 * 1024; // a quarter of a frame: four records still travel together
 const OWN_RECORD_CHARS_MAX = 4 * 1024 * 1024; // a message of one frame, written as text inside a dead letter
@@ -38,6 +39,18 @@ export interface Send {
   /** For the bus, and in the outbox of a peer: once the batch is durable. */
   said: Envelope | null;
   pending: Pending | null;
+}
+
+/** One `read` of a room. */
+export interface ReadOrder {
+  readonly key: string;
+  readonly query: StoreQuery;
+  readonly causation: Id | null;
+}
+
+/** Sees every write of a batch as it is made. */
+export interface WriteObserver {
+  wrote(write: RecordWrite): void;
 }
 
 /** What is to be done once a batch is durable: acknowledgements, answers. */
@@ -88,6 +101,11 @@ export class Writes {
   #places: Map<string, number> | null = null;
   /** And for each of them the one before it with the same key, of another table; -1 = none. */
   readonly #before: number[] = [];
+  readonly #observer: WriteObserver | null;
+
+  constructor(observer: WriteObserver | null = null) {
+    this.#observer = observer;
+  }
 
   set(room: string, version: number, table: string, key: string, value: string | null): void {
     const { list } = this;
@@ -96,6 +114,7 @@ export class Writes {
     const at = list.length <= FEW ? this.#search(room, table, key) : this.#lookUp(room, table, key);
     if (at < 0) list.push(write);
     else list[at] = write;
+    this.#observer?.wrote(write);
   }
 
   /** A new record that is written once: there is nothing to look for. */
@@ -140,7 +159,8 @@ export interface Buried {
 }
 
 export class Batch {
-  readonly writes: Writes = new Writes();
+  readonly writes: Writes;
+  readonly reads: ReadOrder[] = [];
   readonly entries: LedgerDraft[] = [];
   readonly sends: Send[] = [];
   readonly timers: { readonly key: string; readonly at: Millis | null }[] = [];
@@ -152,6 +172,10 @@ export class Batch {
   readonly after: Leaving[] = [];
   /** What the room answered to the message at hand, as canonical JSON. */
   answer: string | null = null;
+
+  constructor(observer: WriteObserver | null = null) {
+    this.writes = new Writes(observer);
+  }
 
   put(room: string, version: number, table: string, key: string, value: Json | null): void {
     const text = value === null ? null : canonicalJson(value);
@@ -221,7 +245,7 @@ export function canonicalMessage(envelope: Envelope, data: string): string {
  * input there is none.
  */
 export class Collector {
-  readonly effects: Effects;
+  readonly effects: ColdEffects;
   readonly #room: string;
   #batch: Batch | null = null;
   #causation: Id | null = null;
@@ -234,6 +258,12 @@ export class Collector {
     // Its own enumerable functions: who stands around a room spreads them.
     this.effects = {
       put: (table, key, value) => this.#at().put(room, version, table, key, value),
+      read: (key, query) => {
+        const problem = queryProblem(query);
+        if (problem !== null) assert(false, `read ${key} of actor ${room}: ${problem}`);
+        const copy = 'keys' in query ? { room, table: query.table, keys: [...query.keys] } : { ...query, room };
+        this.#at().reads.push({ key, query: copy, causation: this.#causation });
+      },
       send: (draft) => {
         const { sends } = this.#beyondLoading('send');
         // What cannot be written fails here, where the input that caused it is known; so does a payload.
@@ -267,7 +297,7 @@ export class Collector {
     };
   }
 
-  begin(batch: Batch, causation: Id | null, now: Millis, loading: boolean): Effects {
+  begin(batch: Batch, causation: Id | null, now: Millis, loading: boolean): ColdEffects {
     this.#batch = batch;
     this.#causation = causation;
     this.#now = now;
@@ -286,7 +316,7 @@ export class Collector {
 
   #beyondLoading(what: string): Batch {
     if (this.#loading)
-      assert(false, `actor ${this.#room} called ${what} while loading; only timer, put and measure are allowed there`);
+      assert(false, `actor ${this.#room} called ${what} while loading; only timer, put, read and measure are allowed there`);
     return this.#at();
   }
 }

@@ -26,10 +26,24 @@ import {
   utf8,
 } from '../kernel/index.ts';
 import type { Envelope, KeyFact, Refusal } from '../protocol/index.ts';
-import type { Commit, HaltRecord, RoomInput, StoredRecord, StoredWrite, StoreError } from '../ports/index.ts';
+import { queryProblem } from '../ports/cold-records.ts';
+import type {
+  ColdRoomInput,
+  Commit,
+  HaltRecord,
+  RecordQuery,
+  Room,
+  RoomInput,
+  StoredRecord,
+  StoredWrite,
+  StoreError,
+  StoreQuery,
+  TableName,
+} from '../ports/index.ts';
 import { Admission } from './admission.ts';
-import { Batch, HOST_RECORD_VERSION } from './batch.ts';
+import { Batch, HOST_RECORD_VERSION, type ReadOrder } from './batch.ts';
 import { ClockSteps } from './clock-steps.ts';
+import { ColdReads } from './cold-reads.ts';
 import { DeadLetters } from './dead-letters.ts';
 import { Delivery } from './delivery.ts';
 import { EffectAdapter } from './effects.ts';
@@ -55,6 +69,8 @@ const HOST = own.HOST_ROOM;
 interface Question {
   readonly room: string;
   readonly asked: unknown;
+  /** Set if the store answers it instead of the room. */
+  readonly read: StoreQuery | null;
   readonly done: (answer: unknown) => void;
   readonly failed: (error: unknown) => void;
 }
@@ -85,6 +101,7 @@ export class Host {
   #keyFacts = new Set<string>();
   #timers = new Timers();
   #effects!: EffectAdapter;
+  #cold!: ColdReads<ReadOrder>;
   #letters!: DeadLetters;
   #peers!: Peers;
   #sequence = 0;
@@ -162,7 +179,22 @@ export class Host {
    * `failed`: there is no such room, it threw, or the host ended without knowing what is durable. One of the two is called, once.
    */
   query(room: string, asked: unknown, done: Question['done'], failed: Question['failed']): void {
-    const question = { room, asked, done, failed };
+    this.#ask({ room, asked, read: null, done, failed });
+  }
+
+  /** Reads durable records of any table of an actor. Exactly one of the callbacks is called. */
+  read(room: string, query: RecordQuery, done: (records: readonly StoredRecord[]) => void, failed: Question['failed']): void {
+    const problem = typeof room === 'string' ? queryProblem(query) : 'the name of the actor must be a string';
+    if (problem !== null) return failed(new RangeError(`cannot read records: ${problem}`));
+    const { table } = query;
+    const read: StoreQuery =
+      'keys' in query
+        ? { room, table, keys: [...query.keys] }
+        : { room, table, prefix: query.prefix, limit: query.limit, ...(query.after === undefined ? {} : { after: query.after }) };
+    this.#ask({ room, asked: null, read, done: (rows) => done((rows as readonly StoredWrite[]).map(parsed)), failed });
+  }
+
+  #ask(question: Question): void {
     this.#questions.add(question);
     if (this.#isLoaded) this.#answer(question);
     else if (this.#phase === 'closed' || this.#phase === 'failed') this.#endQuestions();
@@ -174,12 +206,23 @@ export class Host {
     let answer: unknown;
     try {
       assert(slot !== undefined || room === HOST, `host ${this.#options.host} has no actor named ${room}`);
+      if (question.read !== null) return this.#answerFromStore(question, question.read);
       answer = slot === undefined ? this.#own.answer(asked as own.HostQuestion) : slot.room.query(asked);
     } catch (error) {
       this.#questions.delete(question);
       return failed(error);
     }
     this.#leave(this.#sequence, () => this.#questions.delete(question) && done(answer));
+  }
+
+  #answerFromStore(question: Question, query: StoreQuery): void {
+    if (this.#phase !== 'open') throw new Error(`host ${this.#options.host} is ${this.#phase}: reopen it to read ${query.room}`);
+    const life = this.#life;
+    this.#options.store.readRecords([query], (error, [records]) => {
+      if (life !== this.#life) return; // it is asked again after a reload
+      if (error !== null) return void (this.#questions.delete(question) && question.failed(error));
+      this.#leave(this.#sequence, () => this.#questions.delete(question) && question.done(records));
+    });
   }
 
   #endQuestions(): void {
@@ -224,6 +267,11 @@ export class Host {
     this.#closed = null;
     this.#life += 1;
     if (this.#durable < this.#sequence) this.#endQuestions();
+    for (const question of this.#questions) {
+      if (question.read === null) continue;
+      this.#questions.delete(question);
+      question.failed(new Error(`host ${this.#options.host} was closed before it read ${question.room}`));
+    }
     this.#intake.disown({ reason: 'unavailable', detail: `host ${this.#options.host} was closed` });
     closed?.();
   }
@@ -236,7 +284,7 @@ export class Host {
     this.#peers.flush(this.#nextId);
     this.#stalled = this.#sequence - this.#durable >= COMMITS_PENDING_MAX;
     if (this.#stalled) return; // the next commit that becomes durable takes it up again
-    const batch = new Batch();
+    const batch = new Batch(this.#cold);
     const now = this.#options.clock.now();
     const by = this.#steps.look(now, this.#options.clock.monotonic());
     if (by !== 0) this.#urgent.push({ kind: 'clock', by });
@@ -274,6 +322,8 @@ export class Host {
   }
 
   #nextInput(now: Millis, held: (room: string) => boolean): Input | null {
+    const answered = this.#cold.next();
+    if (answered !== null) return { kind: 'records', read: answered.reader, records: answered.records };
     if (this.#urgent.length > 0) return this.#urgent.shift()!;
     for (let key = this.#timers.due(now); key !== null; key = this.#timers.due(now)) {
       const timer: Input = { kind: 'timer', key };
@@ -294,6 +344,11 @@ export class Host {
           return ended === null ? undefined : this.#own.ended(ended, now, batch);
         }
         this.#feed(room, { kind: 'timer', key }, null, now, batch);
+        return this.#strikes.isEmpty ? undefined : this.#strikes.wentWell(inputName(input), now);
+      }
+      case 'records': {
+        const { key, query, causation } = input.read;
+        this.#feed(query.room, { kind: 'records', key, records: input.records.map(parsed) }, causation, now, batch);
         return this.#strikes.isEmpty ? undefined : this.#strikes.wentWell(inputName(input), now);
       }
       case 'unsendable': {
@@ -327,7 +382,7 @@ export class Host {
     }
   }
 
-  #feed(room: string, input: RoomInput, causation: Id | null, now: Millis, batch: Batch): void {
+  #feed(room: string, input: ColdRoomInput, causation: Id | null, now: Millis, batch: Batch): void {
     const slot = this.#slots.get(room);
     if (slot === undefined) assert(false, `host ${this.#options.host} has no actor named ${room}`);
     const orders = batch.orders.length;
@@ -336,6 +391,7 @@ export class Host {
     const ids = slot.handle(input, causation, now, batch);
     // At once: an input later in this turn must not meet a timer that this one has moved or disarmed.
     this.#armTimers(batch);
+    this.#requestReads(batch);
     // What cannot be committed has to fail here, where the input that caused it is known.
     for (let i = orders; i < batch.orders.length; i++) this.#effects.check(batch.orders[i]!, batch);
     // A durable message is in its peer's account before the next input is looked at.
@@ -346,7 +402,17 @@ export class Host {
     for (let i = buried; i < batch.buried.length; i++) this.#intake.buryOwn(batch.buried[i]!, now, batch);
     if (ids === null) return;
     const keep = input.kind === 'message' ? this.#admission.target(input.envelope.type)?.contract.journal : 'full';
-    this.#options.journal?.record({ room, input, at: now, causation, ids }, keep ?? 'full');
+    this.#options.journal?.record({ room, input: input as RoomInput, at: now, causation, ids }, keep ?? 'full');
+  }
+
+  #requestReads(batch: Batch): void {
+    if (batch.reads.length === 0) return;
+    for (const read of batch.reads) {
+      const { room, table } = read.query;
+      if (!this.#cold.isCold(room, table)) assert(false, `actor ${room} read the table ${table}: add it to its coldTables`);
+      this.#cold.request(read.query, read);
+    }
+    batch.reads.length = 0;
   }
 
   /** Everything of a batch becomes durable in one transaction; then, and only then, does it leave. */
@@ -366,6 +432,7 @@ export class Host {
     this.#armTimers(batch);
     for (const { name, value } of batch.measures) this.#options.telemetry.measure(name, value);
 
+    this.#cold.flush();
     if (batch.writes.list.length > 0 || batch.entries.length > 0) {
       this.#sequence = sequence;
       const life = this.#life;
@@ -385,15 +452,17 @@ export class Host {
   }
 
   #committed(error: StoreError | null, commit: Commit): void {
-    if (error !== null) {
-      if (this.#phase === 'closed') return this.#finishClosing();
-      this.#reload((failed) => failed !== null && this.#fail(failed));
-      return;
-    }
+    if (error !== null) return this.#storeFailed();
     this.#durable = commit.sequence;
+    this.#cold.durable(commit.writes);
     this.#options.onCommitted(commit.writes, false);
     while (this.#waiting.length > 0 && this.#waiting[0]!.sequence <= this.#durable) this.#waiting.shift()!.leave();
     if (this.#stalled || this.#urgent.length > 0 || this.#intake.inbox.size > 0) this.#scheduleTurn();
+  }
+
+  #storeFailed(): void {
+    if (this.#phase === 'closed') return this.#finishClosing();
+    this.#reload((failed) => failed !== null && this.#fail(failed));
   }
 
   #leave(sequence: number, leave: () => void): void {
@@ -480,6 +549,23 @@ export class Host {
     }
     this.#forgetAll();
     const life = this.#life;
+    const failed = (failure: unknown): void => {
+      this.#phase = 'failed';
+      done(failure instanceof Error ? failure : new Error(String(failure)));
+    };
+    let rooms: readonly Room[];
+    let cold: readonly TableName[];
+    try {
+      rooms = this.#options.rooms.map((make) => make());
+      cold = rooms.flatMap(({ name, coldTables = [] }) => coldTables.map((table) => [name, table] as const));
+    } catch (failure) {
+      return failed(failure);
+    }
+    this.#cold = new ColdReads(this.#options.store, cold, (error) => {
+      if (life !== this.#life || this.#phase !== 'open') return;
+      if (error === null) this.#scheduleTurn();
+      else this.#storeFailed();
+    });
     this.#options.store.open((error, opened) => {
       if (life !== this.#life) return;
       if (error !== null) {
@@ -488,31 +574,30 @@ export class Host {
       }
       assert(opened, 'a store opens with records or an error');
       try {
-        this.#load(opened.incarnation, opened.records);
+        this.#load(opened.incarnation, rooms, opened.records);
       } catch (failure) {
-        this.#phase = 'failed';
-        return done(failure instanceof Error ? failure : new Error(String(failure)));
+        return failed(failure);
       }
       done(null);
-    });
+    }, cold);
   }
 
-  #load(incarnation: number, records: readonly StoredWrite[]): void {
-    const { host, seed, rooms } = this.#options;
+  #load(incarnation: number, rooms: readonly Room[], records: readonly StoredWrite[]): void {
+    const { host, seed } = this.#options;
     this.#incarnation = incarnation;
     this.#ids = idSource(host, incarnation);
     this.#jitter = seededRandom(`${seed}/${host}/${HOST}/${incarnation}`);
     const now = this.#options.clock.now();
-    const batch = new Batch();
+    const batch = new Batch(this.#cold);
     batch.audit({ kind: 'host.started', body: { host, incarnation, records: records.length } }, this.#nextId(), null, now);
-    for (const make of rooms) {
-      const room = make();
+    for (const room of rooms) {
       assert(!this.#slots.has(room.name) && room.name !== HOST, `two actors are named ${room.name}: give each a unique name`);
       const random = roomRandom(seed, host, room.name, incarnation);
       const slot = new RoomSlot(room, { random, host, incarnation }, this.#nextId, this.#options.journal !== undefined);
       this.#slots.set(room.name, slot);
       for (const contract of room.contracts) this.#admission.register(contract, room.name);
       slot.load(recordsOf(records, room.name), now, batch);
+      this.#requestReads(batch);
       this.#options.journal?.record({ room: room.name, input: { kind: 'load' }, at: now, causation: null, ids: [] }, 'full');
     }
     this.#phase = 'open';
@@ -567,7 +652,7 @@ export class Host {
     if (strikes > STRIKES_MAX) return this.#fail(error); // even the refusal of an outcome makes the room fail
     this.#reload((failed) => {
       if (failed !== null) return this.#fail(failed);
-      const batch = new Batch();
+      const batch = new Batch(this.#cold);
       const now = this.#options.clock.now();
       const evidence = { input: name, error: error.message.slice(0, 4000), strikes };
       batch.audit({ kind: 'input.refused', body: evidence }, this.#nextId(), causeOf(input), now);
@@ -646,9 +731,11 @@ export class Host {
 }
 
 function* recordsOf(records: readonly StoredWrite[], room: string): Iterable<StoredRecord> {
-  for (const { room: owner, table, key, version, value } of records) {
-    if (owner === room) yield { table, key, version, value: JSON.parse(value) as Json };
-  }
+  for (const record of records) if (record.room === room) yield parsed(record);
+}
+
+function parsed({ table, key, version, value }: StoredWrite): StoredRecord {
+  return { table, key, version, value: JSON.parse(value) as Json };
 }
 
 function factKey(fact: KeyFact): string {

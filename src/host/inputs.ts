@@ -1,7 +1,8 @@
 /** What a host handles one at a time, and the name by which it knows the same one again after a reload. */
 import { canonicalJson, type Id } from '../kernel/index.ts';
 import type { Envelope, KeyFact, Refusal } from '../protocol/index.ts';
-import type { HaltRecord, Outcome } from '../ports/index.ts';
+import type { HaltRecord, Outcome, StoredWrite } from '../ports/index.ts';
+import type { ReadOrder } from './batch.ts';
 import { flightKey, type InFlight } from './in-flight.ts';
 import type { Acknowledge } from './options.ts';
 
@@ -39,6 +40,7 @@ export type Input =
   | Message
   | { readonly kind: 'timer'; readonly key: string }
   | { readonly kind: 'outcome'; readonly flight: InFlight; readonly outcome: Outcome }
+  | { readonly kind: 'records'; readonly read: ReadOrder; readonly records: readonly StoredWrite[] }
   | { readonly kind: 'halt'; readonly record: HaltRecord }
   | { readonly kind: 'key'; readonly fact: KeyFact }
   /** A message to another host that no bus can carry. */
@@ -56,6 +58,8 @@ export function inputName(input: Input): string {
       const { room, key, fence } = input.flight.request;
       return `outcome ${flightKey(room, key)} fence ${fence}`;
     }
+    case 'records':
+      return `records ${input.read.query.room}/${input.read.key}`;
     case 'unsendable':
       return `unsendable ${input.id}`;
     case 'clock':
@@ -70,6 +74,7 @@ export function inputName(input: Input): string {
 /** The message that it is, or that it goes back to; null: none. */
 export function causeOf(input: Input): Id | null {
   if (input.kind === 'message') return input.envelope.id;
+  if (input.kind === 'records') return input.read.causation;
   return input.kind === 'outcome' ? input.flight.request.causation : null;
 }
 

@@ -12,6 +12,7 @@ export {
   type StoredRecord,
   type Tried,
 } from './room.ts';
+export { type ColdEffects, type ColdRoom, type ColdRoomInput, type RecordQuery, type RecordsInput } from './cold-records.ts';
 export { type Clock } from './clock.ts';
 export {
   type Commit,
@@ -19,9 +20,12 @@ export {
   type LedgerDraft,
   type LedgerEntry,
   type Opened,
+  type RecordsRead,
   type RecordWrite,
   type Store,
   type StoredWrite,
+  type StoreQuery,
+  type TableName,
   NewerStoreError,
   StoreError,
   type Survives,

@@ -161,6 +161,8 @@ export interface Room<I = RoomInput, Q = unknown, A = unknown> {
   readonly recordVersion: number;
   /** The contracts of the messages that this actor handles. */
   readonly contracts: readonly Contract[];
+  /** Tables whose records are not passed to `load`. See `ColdRoom`, which reads them on demand. Default: none. */
+  readonly coldTables?: readonly string[];
   /** Rebuilds the state from records sorted by table and key. Only `timer`, `put` and `measure` are allowed on `out`. */
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void;
   /** Handles one input synchronously; aim for under 2 ms. If it throws, its effects are discarded and the actor is reloaded. */

@@ -4,6 +4,7 @@
  */
 import type { Id, Millis } from '../kernel/index.ts';
 import type { LedgerKind } from '../protocol/index.ts';
+import type { RecordQuery } from './cold-records.ts';
 
 /** The worst event after which every acknowledged commit is still there. */
 export type Survives = 'nothing' | 'process-kill' | 'os-crash' | 'node-loss';
@@ -38,6 +39,13 @@ export interface Commit {
   readonly entries: readonly LedgerDraft[];
 }
 
+export type TableName = readonly [room: string, table: string];
+
+export type StoreQuery = RecordQuery & { readonly room: string };
+
+/** `answers` has one list of records for each query, and is empty after an error. */
+export type RecordsRead = (error: StoreError | null, answers: readonly (readonly StoredWrite[])[]) => void;
+
 export interface Opened {
   /** Never handed out before for this host: raised durably by `open`. */
   readonly incarnation: number;
@@ -66,7 +74,13 @@ export class NewerStoreError extends StoreError {
  *  host that drops its memory starts over with what was committed. */
 export interface Store {
   readonly survives: Survives;
-  open(done: (error: StoreError | null, opened: Opened | null) => void): void;
+  /** The records of the `cold` tables are left out, and their number does not affect the cost of opening. */
+  open(done: (error: StoreError | null, opened: Opened | null) => void, cold?: readonly TableName[]): void;
+  /**
+   * Reads records of any table. The answers reflect every commit that was acknowledged before the call, and may reflect later ones.
+   * `done` is called once, never from inside this call, and in no particular order relative to other calls.
+   */
+  readRecords(queries: readonly StoreQuery[], done: RecordsRead): void;
   /** `done` is called once, in order of sequence, after the transaction is as durable as `survives` says. */
   commit(commit: Commit, done: (error: StoreError | null, sequence: number) => void): void;
   close(done: () => void): void;

@@ -35,6 +35,7 @@ export {
   readBurial,
   readLedger,
   readStore,
+  queryStore,
   committedAt,
   lookAtStore,
   type StoreLook,

@@ -336,7 +336,10 @@ export class SimHost {
       ...(halt === undefined ? {} : { halt: this.#haltOf(halt, enter) }),
       store: {
         survives: store.survives,
-        open: (done) => store.open((error, opened) => enter('opened', () => done(error, opened))),
+        open: (done, cold) => store.open((error, opened) => enter('opened', () => done(error, opened)), cold),
+        readRecords: (queries, done) => {
+          if (current() !== null) store.readRecords(queries, (error, answers) => enter('read', () => done(error, answers)));
+        },
         commit: (commit, done) => {
           if (!reaches('handled', '', commit.sequence, unhashed === true ? 0 : written(commit))) return;
           store.commit(commit, (error, sequence) => {

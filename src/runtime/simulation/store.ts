@@ -6,17 +6,21 @@
  * The ledger is the same Merkle log as on disk; hashes are computed when somebody reads them.
  */
 import { assert, concat, type Millis, PassingMap, type Random, sha256, utf8 } from '../../kernel/index.ts';
+import { compareKeys, isInRange } from '../../ports/cold-records.ts';
 import {
   type Commit,
   type Ledger,
   type LedgerDraft,
   type LedgerEntry,
   type Opened,
+  type RecordsRead,
   type RecordWrite,
   type Store,
   StoreError,
   type StoredWrite,
+  type StoreQuery,
   type Survives,
+  type TableName,
 } from '../../ports/index.ts';
 import { encodeLedgerHeader, erasedBy, ledgerLeafOfHash } from '../../protocol/index.ts';
 import { MerkleRange } from '../../structures/index.ts';
@@ -104,6 +108,13 @@ export class SimDisk {
 
   record(room: string, table: string, key: string): StoredWrite | undefined {
     return this.records.table(room, table).get(key);
+  }
+
+  select(query: StoreQuery): readonly StoredWrite[] {
+    const table = this.records.table(query.room, query.table);
+    if ('keys' in query) return query.keys.flatMap((key) => table.get(key) ?? []);
+    const records = [...table.values()].filter(({ key }) => isInRange(key, query));
+    return records.toSorted((a, b) => compareKeys(a.key, b.key)).slice(0, query.limit);
   }
 
   /** What a store does before it serves anything. Answers whether all that was durable is as it was written. */
@@ -232,7 +243,7 @@ export class SimStore implements Store, Ledger {
     return this.#disk.record(room, table, key)?.value ?? null;
   }
 
-  open(done: (error: StoreError | null, opened: Opened | null) => void): void {
+  open(done: (error: StoreError | null, opened: Opened | null) => void, cold: readonly TableName[] = []): void {
     this.#lose(); // opened again by a host that gave up on what it had issued
     const generation = this.#generation;
     this.#timeline.after(1, () => {
@@ -251,7 +262,18 @@ export class SimStore implements Store, Ledger {
       this.#sequence = 0;
       this.#durable = 0;
       this.#open = true;
-      done(null, { incarnation: disk.incarnation, records: this.records() });
+      const records = this.records().filter(({ room, table }) => !cold.some((name) => name[0] === room && name[1] === table));
+      done(null, { incarnation: disk.incarnation, records });
+    });
+  }
+
+  /** Answers with the oldest state that the port allows, after a delay, so that callers meet stale answers. */
+  readRecords(queries: readonly StoreQuery[], done: RecordsRead): void {
+    const generation = this.#generation;
+    const error = this.#open ? this.#failure : new StoreError('failed', `the store of host ${this.#host} is closed: open it`);
+    const answers = error === null ? queries.map((query) => this.#disk.select(query)) : [];
+    this.#timeline.after(this.#random.below(this.#commitDelayMax() + 1), () => {
+      if (generation === this.#generation) done(error, answers);
     });
   }
 

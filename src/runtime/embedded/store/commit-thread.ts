@@ -42,6 +42,7 @@ try {
   port.on('message', (message: ToCommitThread) => {
     if (message.kind === 'commit') commit(partition, message);
     else if (message.kind === 'read') read(message.call, () => partition.entries(message.index, message.max));
+    else if (message.kind === 'records') readRecords(partition, message);
     else if (message.kind === 'fold') read(message.call, () => partition.fold());
     else {
       partition.close();
@@ -78,6 +79,16 @@ function sync(partition: Partition): void {
     for (const one of covered) one();
     if (unsaid.length > 0) sync(partition);
   });
+}
+
+/** Does not wait for the sync: the host releases nothing that depends on a commit before that commit is durable. */
+function readRecords(partition: Partition, { call, queries }: ToCommitThread & { kind: 'records' }): void {
+  try {
+    say({ kind: 'records', call, answers: partition.read(queries) });
+  } catch (error) {
+    const { code, message } = storeError(data.path, error);
+    say({ kind: 'read-failed', call, code, message });
+  }
 }
 
 function read(call: number, look: () => readonly LedgerEntry[]): void {

@@ -4,7 +4,7 @@ export { readEntries, readWithEntries } from './entries.ts';
 export { readJournal } from './journal.ts';
 export { type EntryProof, proveEntry } from './proof.ts';
 export { sha256 } from '../crypto/sha256.ts';
-export { committedAt, lookAtStore, readFrom, readStore, type StoreLook, type StoreReading } from './reading.ts';
+export { committedAt, lookAtStore, queryStore, readFrom, readStore, type StoreLook, type StoreReading } from './reading.ts';
 export { storeError } from './database.ts';
 export { SqliteStore, type SqliteStoreOptions } from './sqlite-store.ts';
 export { type LedgerLine, type LedgerPage, readBurial, readLedger } from './ledger-page.ts';

@@ -1,5 +1,5 @@
 /** What the main thread and the commit thread of one store say to each other. */
-import type { LedgerEntry, StoreError, StoredWrite } from '../../../ports/index.ts';
+import type { LedgerEntry, StoreError, StoredWrite, StoreQuery, TableName } from '../../../ports/index.ts';
 import type { ProcessIdentity } from '../process-identity.ts';
 
 export interface CommitThreadData {
@@ -14,6 +14,8 @@ export interface CommitThreadData {
   readonly witness: WitnessPlace | null;
   /** Whether deleted bytes are overwritten. */
   readonly erases: boolean;
+  /** Tables that are not loaded at opening. */
+  readonly cold?: readonly TableName[];
 }
 
 /** Who countersigns the checkpoints of a store. */
@@ -33,6 +35,7 @@ export type ToCommitThread =
       readonly last: number;
     }
   | { readonly kind: 'read'; readonly call: number; readonly index: number; readonly max: number }
+  | { readonly kind: 'records'; readonly call: number; readonly queries: readonly StoreQuery[] }
   /** Answered as a read of nothing. */
   | { readonly kind: 'fold'; readonly call: number }
   | { readonly kind: 'close' };
@@ -46,6 +49,7 @@ export type FromCommitThread =
     }
   | { readonly kind: 'committed'; readonly buffer: ArrayBuffer }
   | { readonly kind: 'read'; readonly call: number; readonly entries: readonly LedgerEntry[] }
+  | { readonly kind: 'records'; readonly call: number; readonly answers: readonly (readonly StoredWrite[])[] }
   | { readonly kind: 'read-failed'; readonly call: number; readonly code: StoreError['code']; readonly message: string }
   | { readonly kind: 'failed'; readonly code: StoreError['code']; readonly message: string }
   | { readonly kind: 'closed' };

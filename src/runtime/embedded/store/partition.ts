@@ -6,19 +6,20 @@ import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { equalBytes } from '../../../kernel/index.ts';
-import type { LedgerEntry, StoredWrite } from '../../../ports/index.ts';
+import type { LedgerEntry, StoredWrite, StoreQuery } from '../../../ports/index.ts';
 import { StoreError } from '../../../ports/store.ts';
 import type { Checkpoint, LedgerPlace, KeyFact, NoteSigner } from '../../../protocol/index.ts';
 import { checkpointText, isSignedBy, noteKey, parseNote, signNote } from '../../../protocol/checkpoint.ts';
 import { erasedBy, LEDGER_HEADER_BYTES, LEDGER_KINDS, ledgerKindOf, ledgerNodes } from '../../../protocol/ledger.ts';
 import { consistencyPath, emptyMerkleRoot, merklePeaks, MerkleRange } from '../../../structures/merkle.ts';
 import { isAlive } from '../process-identity.ts';
-import { type HostRow, openForWriting, prepareTables, readRecords, storeError } from './database.ts';
+import { type HostRow, openForWriting, prepareTables, storeError } from './database.ts';
 import { signerBeside } from './host-key.ts';
 import { keepRecords, trimJournal, WINDOW_BYTES_MAX, windowBytes } from './journal.ts';
 import type { CommitThreadData } from './messages.ts';
 import { migrateLedger } from './migration.ts';
 import { ledgerWriter, unpack } from './packing.ts';
+import { RecordReader } from './record-reader.ts';
 import { bodyOf, type EntryBlock, Segments, SegmentWriter } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
 import { WitnessFile } from './witness.ts';
@@ -36,6 +37,7 @@ export class Partition {
   readonly #data: CommitThreadData;
   readonly #database: DatabaseSync;
   readonly #statements: ReturnType<typeof prepare>;
+  readonly #reader: RecordReader;
   readonly #segments: Segments;
   readonly #segment: SegmentWriter;
   readonly #signer: NoteSigner;
@@ -65,6 +67,7 @@ export class Partition {
       const reached = (range: MerkleRange): void => void unsigned.push({ size: range.size, root: range.root() });
       prepareTables(database, data.path, (older) => migrateLedger(older, data.path, { every: CHECKPOINT_EVERY, reached }));
       this.#statements = prepare(database);
+      this.#reader = new RecordReader(database, data);
       this.#segments = new Segments(database, data);
       const row = this.#own(database);
       this.incarnation = row.incarnation + 1;
@@ -174,7 +177,16 @@ export class Partition {
   }
 
   records(): readonly StoredWrite[] {
-    return readRecords(this.#database, this.#data.realm, this.#data.host);
+    return this.#reader.allExcept(this.#data.cold ?? []);
+  }
+
+  read(queries: readonly StoreQuery[]): readonly (readonly StoredWrite[])[] {
+    this.#database.exec('BEGIN'); // one lock for all lookups
+    try {
+      return queries.map((query) => this.#reader.read(query));
+    } finally {
+      this.#rollBack();
+    }
   }
 
   /** Calls back when every commit so far is on the disk. */

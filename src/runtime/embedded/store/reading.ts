@@ -7,10 +7,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import type { Millis } from '../../../kernel/index.ts';
-import type { StoredWrite } from '../../../ports/index.ts';
+import type { StoredWrite, StoreQuery } from '../../../ports/index.ts';
 import { StoreError } from '../../../ports/store.ts';
 import { isAlive } from '../process-identity.ts';
 import { type HostRow, layoutOf, readRecords, storeError, type Tables } from './database.ts';
+import { RecordReader } from './record-reader.ts';
 
 export interface StoreReading {
   readonly realm: string;
@@ -28,6 +29,14 @@ export interface StoreReading {
 /** Throws `StoreError`: `failed` when there is no file, `corrupt` when it cannot be read. */
 export function readStore(path: string, only: Tables | null = null): StoreReading {
   return withSnapshot(path, (database) => readingOf(database, path, only));
+}
+
+/** Reads records by key or key range from one snapshot, with one list for each query. Throws `StoreError`. */
+export function queryStore(path: string, queries: readonly StoreQuery[]): readonly (readonly StoredWrite[])[] {
+  return withSnapshot(path, (database) => {
+    const reader = new RecordReader(database, readingOf(database, path, []));
+    return queries.map((query) => reader.read(query));
+  });
 }
 
 export function readingOf(database: DatabaseSync, path: string, only: Tables | null = null): StoreReading {

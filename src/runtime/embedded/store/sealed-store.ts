@@ -23,7 +23,18 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { canonicalJson, concat, fromUtf8, utf8 } from '../../../kernel/index.ts';
-import type { Commit, LedgerDraft, LedgerEntry, Opened, Store, StoredWrite, Survives } from '../../../ports/index.ts';
+import type {
+  Commit,
+  LedgerDraft,
+  LedgerEntry,
+  Opened,
+  RecordsRead,
+  Store,
+  StoredWrite,
+  StoreQuery,
+  Survives,
+  TableName,
+} from '../../../ports/index.ts';
 import { StoreError } from '../../../ports/store.ts';
 import { decodeLedgerHeader } from '../../../protocol/ledger.ts';
 import { openAtRest, sealAtRest } from '../crypto/aes-gcm.ts';
@@ -214,14 +225,35 @@ export class SealedStore implements Store {
     return this.#store.survives;
   }
 
-  open(done: (error: StoreError | null, opened: Opened | null) => void): void {
+  open(done: (error: StoreError | null, opened: Opened | null) => void, cold?: readonly TableName[]): void {
     this.#store.open((error, opened) => {
       if (opened === null) return done(error, null);
       this.exposed = opened.records.some(
         ({ room, table, key, value }) => !isSealed(value) && this.#segmentOf(room, table, key) !== null,
       );
       done(null, { ...opened, records: unsealed(opened.records, this.#keys, this.#segmentOf) });
-    });
+    }, cold);
+  }
+
+  readRecords(queries: readonly StoreQuery[], done: RecordsRead): void {
+    const answers = queries.map((): StoredWrite[] => []);
+    const read = (parts: readonly { readonly query: StoreQuery; readonly answer: StoredWrite[] }[]): void => {
+      const asked = parts.map(({ query }) => query);
+      this.#store.readRecords(asked, (error, stored) => {
+        if (error !== null) return done(error, []);
+        // Records whose key was erased are left out, and a short page would read as the last one.
+        const short = parts.flatMap(({ query, answer }, i) => {
+          const rows = stored[i]!;
+          const readable = unsealed(rows, this.#keys, this.#segmentOf);
+          answer.push(...readable);
+          if ('keys' in query || rows.length < query.limit || readable.length === rows.length) return [];
+          return { query: { ...query, after: rows.at(-1)!.key, limit: query.limit - readable.length }, answer };
+        });
+        if (short.length === 0) done(null, answers);
+        else read(short);
+      });
+    };
+    read(queries.map((query, i) => ({ query, answer: answers[i]! })));
   }
 
   commit(commit: Commit, done: (error: StoreError | null, sequence: number) => void): void {

@@ -17,8 +17,11 @@ import type {
   Ledger,
   LedgerEntry,
   Opened,
+  RecordsRead,
   Store,
+  StoreQuery,
   Survives,
+  TableName,
 } from '../../../ports/index.ts';
 import { StoreError } from '../../../ports/store.ts';
 import { compileCache } from '../compile-cache.ts';
@@ -62,6 +65,17 @@ function isFull({ dones, packet }: Group): boolean {
   return dones.length >= GROUP_COMMITS_MAX || packet.length >= GROUP_BYTES_MAX;
 }
 
+function settle<T>(
+  calls: Map<number, (error: StoreError | null, result: T) => void>,
+  call: number,
+  error: StoreError | null,
+  result: T,
+): void {
+  const done = calls.get(call);
+  calls.delete(call);
+  done?.(error, result);
+}
+
 /** Files open in this process: the file itself only tells processes apart. */
 const filesOpen = new Set<string>();
 
@@ -80,6 +94,7 @@ export class SqliteStore implements Store, Ledger, Journal {
   #opened: ((error: StoreError | null, opened: Opened | null) => void) | null = null;
   #closed: (() => void) | null = null;
   readonly #reads = new Map<number, ReadDone>();
+  readonly #recordReads = new Map<number, RecordsRead>();
   #nextRead = 1;
   #inputs = new PendingInputs();
   /** Once it is open. */
@@ -90,8 +105,8 @@ export class SqliteStore implements Store, Ledger, Journal {
     this.#options = { ...options, path: resolve(options.path) };
   }
 
-  open(done: (error: StoreError | null, opened: Opened | null) => void): void {
-    if (this.#state === 'open') return this.close(() => this.open(done));
+  open(done: (error: StoreError | null, opened: Opened | null) => void, cold: readonly TableName[] = []): void {
+    if (this.#state === 'open') return this.close(() => this.open(done, cold));
     assert(this.#state === 'closed' || this.#state === 'failed', `the store ${this.#options.path} is already open`);
     const { path } = this.#options;
     if (filesOpen.has(path)) {
@@ -112,6 +127,7 @@ export class SqliteStore implements Store, Ledger, Journal {
       journal,
       witness,
       erases,
+      cold,
       owner: ownIdentity(),
       instance: randomUUID(),
     };
@@ -174,6 +190,16 @@ export class SqliteStore implements Store, Ledger, Journal {
     const call = this.#nextRead++;
     this.#reads.set(call, done);
     this.#say({ kind: 'read', call, index, max });
+  }
+
+  readRecords(queries: readonly StoreQuery[], done: RecordsRead): void {
+    if (this.#state !== 'open') {
+      const error = this.#failure ?? new StoreError('failed', `the store ${this.#options.path} is ${this.#state}: open it`);
+      return void setImmediate(done, error, []);
+    }
+    const call = this.#nextRead++;
+    this.#recordReads.set(call, done);
+    this.#say({ kind: 'records', call, queries });
   }
 
   /** Calls back when no file holds what was deleted before, where the store `erases`. */
@@ -242,9 +268,14 @@ export class SqliteStore implements Store, Ledger, Journal {
         return;
       }
       case 'read':
-        return this.#settleRead(message.call, null, message.entries);
-      case 'read-failed':
-        return this.#settleRead(message.call, new StoreError(message.code, message.message), []);
+        return settle(this.#reads, message.call, null, message.entries);
+      case 'records':
+        return settle(this.#recordReads, message.call, null, message.answers);
+      case 'read-failed': {
+        const error = new StoreError(message.code, message.message);
+        settle(this.#recordReads, message.call, error, []);
+        return settle(this.#reads, message.call, error, []);
+      }
       case 'failed':
         return this.#fail(new StoreError(message.code, message.message));
       case 'closed': {
@@ -258,12 +289,6 @@ export class SqliteStore implements Store, Ledger, Journal {
     }
   }
 
-  #settleRead(call: number, error: StoreError | null, entries: readonly LedgerEntry[]): void {
-    const done = this.#reads.get(call);
-    this.#reads.delete(call);
-    done?.(error, entries);
-  }
-
   #settleOpen(error: StoreError | null, opened: Opened | null): void {
     const done = this.#opened;
     this.#opened = null;
@@ -273,7 +298,7 @@ export class SqliteStore implements Store, Ledger, Journal {
   #fail(error: StoreError): void {
     const thread = this.#thread!;
     const groups = [...this.#inFlight, ...this.#waiting];
-    const reads = [...this.#reads.values()];
+    const reads = [...this.#reads.values(), ...this.#recordReads.values()];
     const closed = this.#closed;
     const whileOpening = this.#state === 'opening';
     this.#thread = null;
@@ -294,6 +319,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     this.#waitingBytes = 0;
     this.#spare = [];
     this.#reads.clear();
+    this.#recordReads.clear();
     this.#closed = null;
   }
 }

@@ -1,0 +1,151 @@
+/**
+ * Reads of cold records within one incarnation of a host. The store only has to show what was durable when it was asked. Newer
+ * writes stay in an overlay, which is applied when the answer is handled, so an answer is never stale.
+ */
+import { PassingMap } from '../kernel/index.ts';
+import { compareKeys, isInRange } from '../ports/cold-records.ts';
+import type { RecordWrite, Store, StoredWrite, StoreError, StoreQuery, TableName } from '../ports/index.ts';
+
+type Overlay = PassingMap<string, RecordWrite>;
+
+interface Read<T> {
+  readonly query: StoreQuery;
+  readonly reader: T;
+  /** What the store has returned so far. */
+  rows: readonly StoredWrite[];
+  /** The store has nothing beyond `rows`. */
+  isComplete: boolean;
+  isAnswered: boolean;
+}
+
+export interface ReadResult<T> {
+  readonly reader: T;
+  readonly records: readonly StoredWrite[];
+}
+
+/** `T` identifies who is waiting for a read. */
+export class ColdReads<T> {
+  readonly #store: Store;
+  readonly #answered: (error: StoreError | null) => void;
+  /** By room and table. */
+  readonly #overlays = new Map<string, Map<string, Overlay>>();
+  /** Reads by their number, from `#handled` to `#requested`. */
+  readonly #reads = new PassingMap<number, Read<T>>();
+  #requested = 0;
+  #handled = 0;
+  #unsent: Read<T>[] = [];
+  /** Durable writes that stay in the overlay until the reads that may have missed them are handled. */
+  readonly #retiring: { readonly writes: readonly RecordWrite[]; readonly afterReads: number }[] = [];
+
+  /** `answered` is called when `next` may have a result, or when the store has failed. */
+  constructor(store: Store, tables: readonly TableName[], answered: (error: StoreError | null) => void) {
+    this.#store = store;
+    this.#answered = answered;
+    for (const [room, table] of tables) {
+      const overlays = this.#overlays.get(room) ?? new Map<string, Overlay>();
+      this.#overlays.set(room, overlays.set(table, new PassingMap()));
+    }
+  }
+
+  isCold(room: string, table: string): boolean {
+    return this.#overlay(room, table) !== undefined;
+  }
+
+  /** Must see every write as it is made. */
+  wrote(write: RecordWrite): void {
+    this.#overlay(write.room, write.table)?.set(write.key, write);
+  }
+
+  durable(writes: readonly RecordWrite[]): void {
+    this.#retiring.push({ writes, afterReads: this.#requested });
+    this.#retire();
+  }
+
+  request(query: StoreQuery, reader: T): void {
+    const read: Read<T> = { query, reader, rows: [], isComplete: true, isAnswered: false };
+    this.#reads.set(this.#requested++, read);
+    this.#unsent.push(read);
+  }
+
+  /** Sends all new requests to the store in one call. */
+  flush(): void {
+    if (this.#unsent.length === 0) return;
+    const reads: Read<T>[] = [];
+    const queries: StoreQuery[] = [];
+    for (const read of this.#unsent) {
+      const query = this.#remainder(read);
+      read.isAnswered = query === null;
+      if (query === null) continue;
+      reads.push(read);
+      queries.push(query);
+    }
+    if (reads.length < this.#unsent.length) this.#answered(null);
+    this.#unsent = [];
+    if (reads.length === 0) return;
+    this.#store.readRecords(queries, (error, answers) => {
+      if (error !== null) return this.#answered(error);
+      for (const [i, read] of reads.entries()) {
+        const rows = answers[i]!;
+        read.rows = read.rows.length === 0 ? rows : [...read.rows, ...rows];
+        read.isComplete = 'keys' in read.query || rows.length < read.query.limit;
+        read.isAnswered = true;
+      }
+      this.#answered(null);
+    });
+  }
+
+  /** The result of the oldest request as of now, or null if the store has not answered it yet. */
+  next(): ReadResult<T> | null {
+    if (this.#handled === this.#requested) return null;
+    const read = this.#reads.get(this.#handled)!;
+    if (!read.isAnswered) return null;
+    const records = this.#current(read);
+    if (records === null) {
+      read.isAnswered = false;
+      this.#unsent.push(read);
+      return null;
+    }
+    this.#reads.delete(this.#handled++);
+    this.#retire();
+    return { reader: read.reader, records };
+  }
+
+  /** What the store still has to be asked; null if the overlay has it all. */
+  #remainder({ query, rows }: Read<T>): StoreQuery | null {
+    if (!('keys' in query)) return rows.length === 0 ? query : { ...query, after: rows.at(-1)!.key };
+    const overlay = this.#overlay(query.room, query.table)!;
+    const keys = query.keys.filter((key) => !overlay.has(key));
+    return keys.length === 0 ? null : { ...query, keys };
+  }
+
+  /** Null if newer deletions have left a page short although the store has more. */
+  #current({ query, rows, isComplete }: Read<T>): readonly StoredWrite[] | null {
+    const overlay = this.#overlay(query.room, query.table)!;
+    const found = new Map<string, RecordWrite>();
+    for (const row of rows) found.set(row.key, row);
+    if ('keys' in query) return query.keys.map((key) => overlay.get(key) ?? found.get(key)).filter(exists);
+    for (const write of overlay.values()) {
+      if (isInRange(write.key, query) && (isComplete || compareKeys(write.key, rows.at(-1)!.key) <= 0))
+        found.set(write.key, write);
+    }
+    const records = [...found.values()].filter(exists).toSorted((a, b) => compareKeys(a.key, b.key));
+    return isComplete || records.length >= query.limit ? records.slice(0, query.limit) : null;
+  }
+
+  #retire(): void {
+    while (this.#retiring.length > 0 && this.#retiring[0]!.afterReads <= this.#handled) {
+      for (const write of this.#retiring.shift()!.writes) {
+        const overlay = this.#overlay(write.room, write.table);
+        if (overlay?.get(write.key) === write) overlay.delete(write.key);
+      }
+    }
+  }
+
+  #overlay(room: string, table: string): Overlay | undefined {
+    return this.#overlays.get(room)?.get(table);
+  }
+}
+
+function exists(write: RecordWrite | undefined): write is StoredWrite {
+  return write !== undefined && write.value !== null;
+}

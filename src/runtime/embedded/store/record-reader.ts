@@ -1,0 +1,71 @@
+/** Reads records of one host through the primary key, so that the cost follows what is returned and not the size of the table. */
+import type { DatabaseSync, StatementSync } from 'node:sqlite';
+import type { StoredWrite, StoreQuery, TableName } from '../../../ports/index.ts';
+import { readRecords } from './database.ts';
+
+const OF_HOST = 'FROM record WHERE realm = ? AND host = ?';
+const OF_TABLE = `${OF_HOST} AND room = ? AND "table" = ?`;
+/** No UTF-8 text contains this byte, so a prefix followed by it sorts after every key with that prefix. */
+const ABOVE_TEXT = Buffer.of(0xff);
+
+interface Row {
+  readonly key: string;
+  readonly version: number;
+  readonly value: string;
+}
+
+export class RecordReader {
+  readonly #database: DatabaseSync;
+  readonly #realm: string;
+  readonly #host: string;
+  readonly #byKey: StatementSync;
+  readonly #byRange: StatementSync;
+
+  constructor(database: DatabaseSync, { realm, host }: { readonly realm: string; readonly host: string }) {
+    this.#database = database;
+    this.#realm = realm;
+    this.#host = host;
+    this.#byKey = database.prepare(`SELECT version, value ${OF_TABLE} AND key = ?`);
+    this.#byRange = database.prepare(
+      `SELECT key, version, value ${OF_TABLE} AND key >= CAST(? AS TEXT) AND key < CAST(? AS TEXT) ORDER BY key LIMIT ?`,
+    );
+  }
+
+  read(query: StoreQuery): readonly StoredWrite[] {
+    const { room, table } = query;
+    if ('keys' in query) {
+      return query.keys.flatMap((key) => {
+        const row = this.#byKey.get(this.#realm, this.#host, room, table, key) as unknown as Row | undefined;
+        return row === undefined ? [] : { room, table, key, version: row.version, value: row.value };
+      });
+    }
+    const prefix = Buffer.from(query.prefix);
+    const next = query.after === undefined ? prefix : Buffer.from(`${query.after}\0`);
+    const from = Buffer.compare(next, prefix) > 0 ? next : prefix;
+    const to = Buffer.concat([prefix, ABOVE_TEXT]);
+    // An empty buffer may be bound as NULL.
+    const rows = this.#byRange.all(this.#realm, this.#host, room, table, from.length === 0 ? '' : from, to, query.limit);
+    return (rows as unknown as readonly Row[]).map(({ key, version, value }) => ({ room, table, key, version, value }));
+  }
+
+  /** All records except those of the `cold` tables, which are not visited. Sorted by room, table and key. */
+  allExcept(cold: readonly TableName[]): readonly StoredWrite[] {
+    const isHot = ([room, table]: TableName): boolean => !cold.some((name) => name[0] === room && name[1] === table);
+    return readRecords(this.#database, this.#realm, this.#host, cold.length === 0 ? null : this.#tables().filter(isHot));
+  }
+
+  /** One index seek for each table. */
+  #tables(): readonly TableName[] {
+    const first = (where: string): StatementSync =>
+      this.#database.prepare(`SELECT room, "table" ${OF_HOST} ${where} ORDER BY room, "table" LIMIT 1`);
+    const nextTable = first('AND room = ? AND "table" > ?');
+    const nextRoom = first('AND room > ?');
+    const tables: TableName[] = [];
+    for (let row = first('').get(this.#realm, this.#host); row !== undefined; ) {
+      const [room, table] = [String(row['room']), String(row['table'])];
+      tables.push([room, table]);
+      row = nextTable.get(this.#realm, this.#host, room, table) ?? nextRoom.get(this.#realm, this.#host, room);
+    }
+    return tables;
+  }
+}
