@@ -1,0 +1,169 @@
+/**
+ * The approval requests of a flow: one record for each message that a policy holds, kept until every agent has finished with that
+ * message. It does not verify signatures. The host does that before a decision arrives, and the gate again before a handler starts.
+ */
+import { canonicalJson, type Json, type Millis, sha256Hex } from '../../../kernel/index.ts';
+import type { Effects } from '../../../ports/index.ts';
+import type { Refusal } from '../../../protocol/index.ts';
+import type { FlowMessage } from './speech.ts';
+
+export const APPROVAL_TABLE = 'approval';
+
+/** The system agent that holds an output of the flow while it waits for approval. */
+export const OUTPUT_AGENT = 'skein-output';
+
+/** Ends the id of a gate decision that let a gated message into its flow, where it then waits for approval. */
+export const HELD_SUFFIX = '/held';
+
+const ID_DIGITS = 16;
+
+/** An operator's signed decision about one message. */
+export interface ApprovalDecision {
+  /** The id of the message. */
+  readonly message: string;
+  /** The SHA-256 of the message, in hex. */
+  readonly hash: string;
+  readonly decision: 'approve' | 'reject';
+  /** Who decided. */
+  readonly by: string;
+  readonly comment: string;
+  /** When it was signed, in milliseconds since the epoch. */
+  readonly at: number;
+  /** The operator's Ed25519 public key, in hex. */
+  readonly publicKey: string;
+  /** The signature over all other fields, in hex. */
+  readonly signature: string;
+}
+
+/** The stored form of a request. Its key is the id of the message. */
+export interface ApprovalRecord {
+  readonly id: string;
+  readonly hash: string;
+  readonly message: FlowMessage;
+  /** The agents that the policy has held this message for. */
+  readonly agents: readonly string[];
+  /** The text of the `@approval` annotations. */
+  readonly reason: string;
+  readonly at: Millis;
+  readonly decision: ApprovalDecision | null;
+}
+
+/** What the gate needs to know about a message for which approval was requested. */
+export interface ApprovalState {
+  readonly decision: ApprovalDecision | null;
+}
+
+/** What becomes of a held message: it waits, it starts again, or it is a dead letter for this reason. */
+export type Held = 'wait' | 'start' | Refusal;
+
+/** The hash that a decision signs. `address` is the flow's host, so that a decision is valid in one flow only. */
+export function messageHash(address: string, { id, type, data, source, time }: FlowMessage): string {
+  return sha256Hex(canonicalJson({ address, id, type, data, source, time }));
+}
+
+/** `approval/` and the start of the hash: whoever names a request also names its content. */
+export function approvalId(hash: string): string {
+  return `approval/${hash.slice(0, ID_DIGITS)}`;
+}
+
+/** Whether the gate admitted this gated message on condition that it waits for approval. */
+export function isHeld({ approvals }: FlowMessage): boolean {
+  return approvals.some((text) => text.includes(`${HELD_SUFFIX}@`));
+}
+
+/** The ledger entry of a decision. */
+export function decisionEntry({ id, agents, message }: ApprovalRecord, decision: ApprovalDecision): Json {
+  return { approval_id: id, agents, took: message.type, ...decision };
+}
+
+export class Approvals {
+  readonly #address: string;
+  readonly #records = new Map<string, ApprovalRecord>();
+
+  constructor(address: string) {
+    this.#address = address;
+  }
+
+  load(messageId: string, value: Json): void {
+    this.#records.set(messageId, value as unknown as ApprovalRecord);
+  }
+
+  /** Whether the message waits for a decision before this agent. */
+  isWaiting(agent: string, messageId: string): boolean {
+    const record = this.#records.get(messageId);
+    return record?.decision === null && record.agents.includes(agent);
+  }
+
+  /** Goes into the payload of every attempt: once requested, approval is needed even if the policy has changed since. */
+  stateOf(messageId: string): { readonly approval?: ApprovalState } {
+    const record = this.#records.get(messageId);
+    return record === undefined ? {} : { approval: { decision: record.decision } };
+  }
+
+  /** The gate answered `ask` for this agent. Only the first call for a message creates a request. */
+  ask(agent: string, message: FlowMessage, reason: string, now: Millis, out: Effects): Held {
+    const record = this.#records.get(message.id);
+    if (record === undefined) {
+      const hash = messageHash(this.#address, message);
+      const id = approvalId(hash);
+      this.#put({ id, hash, message, agents: [agent], reason, at: now, decision: null }, out);
+      const body = { approval_id: id, requested: reason, agent, took: message.type, message: message.id, hash };
+      out.audit({ kind: 'decision', body });
+      return 'wait';
+    }
+    if (record.decision !== null) return outcomeOf(record.decision);
+    if (!record.agents.includes(agent)) this.#put({ ...record, agents: [...record.agents, agent] }, out);
+    return 'wait';
+  }
+
+  /** Records a verified decision and answers its sender. Returns the agents that were waiting, and what becomes of the message. */
+  decide(decision: ApprovalDecision, out: Effects): { readonly agents: readonly string[]; readonly held: Held } {
+    const record = this.#records.get(decision.message);
+    const problem = findUndecidable(record, decision);
+    if (record === undefined || problem !== null) {
+      out.answer({ refused: problem });
+      return { agents: [], held: 'wait' };
+    }
+    this.#put({ ...record, decision }, out);
+    out.audit({ kind: 'decision', body: decisionEntry(record, decision) });
+    out.answer({});
+    return { agents: record.agents, held: outcomeOf(decision) };
+  }
+
+  /** Call when an item is removed. `isOpen` says whether any agent still has the message; it is rarely called. */
+  release(messageId: string, isOpen: () => boolean, out: Effects): void {
+    if (!this.#records.has(messageId) || isOpen()) return;
+    this.#records.delete(messageId);
+    out.put(APPROVAL_TABLE, messageId, null);
+  }
+
+  /** The number of messages that wait for a decision, by agent. */
+  waiting(): ReadonlyMap<string, number> {
+    return countWaiting(this.#records.values());
+  }
+
+  #put(record: ApprovalRecord, out: Effects): void {
+    this.#records.set(record.message.id, record);
+    out.put(APPROVAL_TABLE, record.message.id, record as unknown as Json);
+  }
+}
+
+/** The number of messages that wait for a decision, by agent. */
+export function countWaiting(records: Iterable<ApprovalRecord>): ReadonlyMap<string, number> {
+  const counts = new Map<string, number>();
+  for (const { agents, decision } of records)
+    if (decision === null) for (const agent of agents) counts.set(agent, (counts.get(agent) ?? 0) + 1);
+  return counts;
+}
+
+/** Why a decision does not apply to a request, or null if it does. */
+export function findUndecidable(record: ApprovalRecord | undefined, { hash }: ApprovalDecision): string | null {
+  if (record?.hash !== hash) return `${approvalId(hash)} is not waiting: it was already decided, or its message was cancelled`;
+  if (record.decision === null) return null;
+  const { decision, by } = record.decision;
+  return `${record.id} was already ${decision === 'approve' ? 'approved' : 'rejected'} by ${by}`;
+}
+
+function outcomeOf({ decision, by, comment }: ApprovalDecision): Held {
+  return decision === 'approve' ? 'start' : { reason: 'denied', detail: `rejected by ${by}${comment === '' ? '' : `: ${comment}`}` };
+}

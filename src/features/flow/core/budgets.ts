@@ -1,0 +1,199 @@
+/**
+ * Token and cost accounts of a flow: one for each agent and one for the whole. An agent starts nothing while its own budget or the
+ * flow's is exhausted. Windows are fixed and aligned to the Unix epoch, so a window of one day starts at midnight UTC.
+ */
+import type { Json, Millis } from '../../../kernel/index.ts';
+import type { Effects } from '../../../ports/index.ts';
+import { WHOLE } from './plan.ts';
+
+export const BUDGET_TABLE = 'budget';
+
+/** No agent or item can have this name. */
+export const BUDGET_TIMER = '#budget';
+
+const NANO = 1e9; // amounts are summed as whole nanodollars, so that ten times 0.1 is exactly 1
+const SPEND_MAX = 1e15; // keeps every sum finite
+const WINDOW_MS_MIN = 10;
+
+/** Limits on what handlers report with `ctx.spend`. Set `tokens`, `usd` or both. */
+export interface Budget {
+  /** The maximum number of tokens. */
+  readonly tokens?: number;
+  /** The maximum cost in US dollars. */
+  readonly usd?: number;
+  /** The length of the window that the limits apply to, in milliseconds. Default: they apply to the total. */
+  readonly perMs?: number;
+}
+
+/** What a handler has used. */
+export interface Spend {
+  /** A whole number of tokens. Default: 0. */
+  readonly tokens?: number;
+  /** The cost in US dollars. Default: 0. */
+  readonly usd?: number;
+}
+
+/** The account of an agent or of a whole fleet. */
+export interface BudgetStatus {
+  /** The budget, or null if there is none. */
+  readonly limit: Budget | null;
+  /** What counts against the budget: the current window if it has one, otherwise the total. */
+  readonly used: Required<Spend>;
+  /** Everything that was ever reported. */
+  readonly total: Required<Spend>;
+  /** Whether a limit is reached, so that no handler starts. */
+  readonly exhausted: boolean;
+  /** When the next window lifts the pause, in milliseconds since the epoch. Null if not exhausted, or if only a higher limit does. */
+  readonly resumesAt: number | null;
+}
+
+interface Amount {
+  readonly tokens: number;
+  readonly nanoUsd: number;
+}
+
+interface Account {
+  readonly limit: Budget | null;
+  readonly total: Amount;
+  /** Spent in the window that contains `at`. */
+  readonly window: Amount;
+  /** The time of the last spending. */
+  readonly at: Millis;
+  readonly exhausted: boolean;
+  readonly resumesAt: Millis | null;
+}
+
+const ZERO: Amount = { tokens: 0, nanoUsd: 0 };
+const EMPTY: Account = { limit: null, total: ZERO, window: ZERO, at: 0, exhausted: false, resumesAt: null };
+
+export class Budgets {
+  readonly #limits = new Map<string, Budget | null>();
+  readonly #accounts = new Map<string, Account>();
+  /** The earliest end of a window in which something was spent. */
+  #rollsAt = Infinity;
+
+  /** `agents`: those that budgets apply to, so not the system agents. `whole`: the budget of the flow. */
+  constructor(agents: readonly { readonly name: string; readonly budget?: Budget | undefined }[], whole: Budget | null = null) {
+    for (const { name, budget = null } of agents) this.#limits.set(name, budget);
+    this.#limits.set(WHOLE, whole);
+  }
+
+  load(who: string, value: Json): void {
+    this.#accounts.set(who, value as unknown as Account);
+  }
+
+  /** Call at the end of loading: applies the limits of this program to the stored accounts. */
+  loaded(now: Millis, out: Effects): void {
+    for (const who of new Set([...this.#limits.keys(), ...this.#accounts.keys()])) {
+      const limit = this.#limits.get(who) ?? null;
+      const stored = this.#accounts.get(who);
+      if (stored !== undefined || limit !== null) this.#put(who, evaluate({ ...(stored ?? EMPTY), limit }, now), out);
+    }
+    this.#schedule(out);
+  }
+
+  /** Adds to the accounts of the agent and of the flow. `spend` has passed `findInvalidSpend`. */
+  spend(agent: string, { tokens = 0, usd = 0 }: Spend, now: Millis, out: Effects): void {
+    const amount = { tokens, nanoUsd: Math.round(usd * NANO) };
+    for (const who of [agent, WHOLE]) {
+      const before = evaluate(this.#accounts.get(who) ?? EMPTY, now);
+      const window = before.limit?.perMs === undefined ? ZERO : sum(before.window, amount);
+      const after = evaluate({ ...before, total: sum(before.total, amount), window, at: now }, now);
+      this.#put(who, after, out);
+      if (after.exhausted && !before.exhausted) {
+        const { limit, used, resumesAt } = budgetStatus(after as unknown as Json);
+        out.audit({ kind: 'decision', body: { budget_exhausted: who, limit, used, resumes_at: resumesAt } as unknown as Json });
+      }
+    }
+    this.#schedule(out);
+  }
+
+  /** Whether the agent must not start a handler now. A timer wakes the actor when a window ends. */
+  isPaused(agent: string, now: Millis, out: Effects): boolean {
+    if (this.#accounts.size === 0) return false;
+    if (now >= this.#rollsAt) {
+      for (const [who, account] of this.#accounts) if (windowEnd(account) <= now) this.#put(who, evaluate(account, now), out);
+      this.#schedule(out);
+    }
+    if (!this.#limits.has(agent)) return false;
+    return this.#accounts.get(agent)?.exhausted === true || this.#accounts.get(WHOLE)?.exhausted === true;
+  }
+
+  /** By agent, and under `WHOLE` for the flow. An account exists once it has a budget or something was spent. */
+  status(): ReadonlyMap<string, BudgetStatus> {
+    return new Map([...this.#accounts].map(([who, account]) => [who, budgetStatus(account as unknown as Json)]));
+  }
+
+  #put(who: string, account: Account, out: Effects): void {
+    this.#accounts.set(who, account);
+    out.put(BUDGET_TABLE, who, account as unknown as Json);
+  }
+
+  #schedule(out: Effects): void {
+    const at = Math.min(...[...this.#accounts.values()].map(windowEnd));
+    if (at !== this.#rollsAt) out.timer(BUDGET_TIMER, at === Infinity ? null : at);
+    this.#rollsAt = at;
+  }
+}
+
+/** Reads a record of `BUDGET_TABLE`. */
+export function budgetStatus(record: Json): BudgetStatus {
+  const account = record as unknown as Account;
+  const { limit, total, exhausted, resumesAt } = account;
+  return { limit, used: inDollars(usedOf(account)), total: inDollars(total), exhausted, resumesAt };
+}
+
+/** Why a value is not a `Budget`, or null if it is one. */
+export function findInvalidBudget(budget: unknown): string | null {
+  const problem = findInvalidAmounts(budget, 'budget', ['tokens', 'usd', 'perMs']);
+  if (problem !== null) return problem;
+  const { tokens, usd, perMs } = budget as Budget;
+  if (tokens === undefined && usd === undefined) return 'budget needs tokens, usd or both, such as { usd: 5 }';
+  return perMs !== undefined && perMs < WINDOW_MS_MIN ? `budget.perMs must be at least ${WINDOW_MS_MIN}, got ${perMs}` : null;
+}
+
+/** Why a value is not a `Spend`, or null if it is one. */
+export function findInvalidSpend(spend: unknown): string | null {
+  return findInvalidAmounts(spend, 'spend', ['tokens', 'usd']);
+}
+
+function findInvalidAmounts(value: unknown, what: string, fields: readonly string[]): string | null {
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    return `${what} must be an object such as { tokens: 1200, usd: 0.01 }`;
+  for (const [name, amount] of Object.entries(value) as [string, unknown][]) {
+    if (!fields.includes(name)) return `${what} has no field "${name}": use ${fields.join(', ')}`;
+    if (amount === undefined) continue;
+    if (typeof amount === 'number' && amount >= 0 && amount <= SPEND_MAX && (name === 'usd' || Number.isInteger(amount))) continue;
+    const got = typeof amount === 'number' ? amount : `a value of type ${amount === null ? 'null' : typeof amount}`;
+    return `${what}.${name} must be a ${name === 'usd' ? '' : 'whole '}number from 0 to 1e15, got ${got}`;
+  }
+  return null;
+}
+
+/** Starts a new window if the last one has ended, and compares what was used with the limits. */
+function evaluate(stored: Account, now: Millis): Account {
+  const account = windowEnd(stored) <= now ? { ...stored, window: ZERO } : stored;
+  const isReached = ({ tokens, nanoUsd }: Amount): boolean =>
+    tokens >= (account.limit?.tokens ?? Infinity) || nanoUsd >= Math.round((account.limit?.usd ?? Infinity) * NANO);
+  const exhausted = isReached(usedOf(account));
+  const end = windowEnd(account);
+  return { ...account, exhausted, resumesAt: exhausted && end !== Infinity && !isReached(ZERO) ? end : null };
+}
+
+/** Infinity if there is no window, or nothing in it to forget. */
+function windowEnd({ limit, window, at }: Account): Millis {
+  if (limit?.perMs === undefined || (window.tokens === 0 && window.nanoUsd === 0)) return Infinity;
+  return at - (at % limit.perMs) + limit.perMs;
+}
+
+function usedOf({ limit, total, window }: Account): Amount {
+  return limit?.perMs === undefined ? total : window;
+}
+
+function sum(a: Amount, b: Amount): Amount {
+  return { tokens: a.tokens + b.tokens, nanoUsd: a.nanoUsd + b.nanoUsd };
+}
+
+function inDollars({ tokens, nanoUsd }: Amount): Required<Spend> {
+  return { tokens, usd: nanoUsd / NANO };
+}
