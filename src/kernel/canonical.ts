@@ -1,15 +1,14 @@
 /**
- * One text for one value: JSON with sorted keys, so that equal values have equal bytes and equal hashes.
- * Floats are refused (two engines may print them differently from what was meant), as are undefined, functions, cycles
- * and anything that is not a plain object or array (a Map or a Date would silently become `{}`).
+ * Canonical JSON (RFC 8785): equal values have equal text, and so equal hashes. Unlike the RFC it also accepts unpaired surrogates,
+ * which it escapes. Callers' values pass `copyJson` first, so anything here that is not JSON is a broken invariant.
  */
 import { assert } from './assert.ts';
 
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [key: string]: Json };
 
-const DEPTH_MAX = 64; // the same bound as for a message on the wire
+const DEPTH_MAX = 512; // twice what `copyJson` accepts, which leaves room for the records around a caller's value
 
-/** Throws `InvariantError` on a float, an unsafe integer, undefined in an array, a class instance, or a depth above 64. Keys whose value is undefined are left out. */
+/** Throws `InvariantError` for what is not JSON. Keys whose value is undefined are left out. */
 export function canonicalJson(value: unknown, depth = 0): string {
   if (depth > DEPTH_MAX) assert(false, `canonical JSON is limited to a depth of ${DEPTH_MAX}`);
   switch (typeof value) {
@@ -18,7 +17,7 @@ export function canonicalJson(value: unknown, depth = 0): string {
     case 'boolean':
       return value ? 'true' : 'false';
     case 'number':
-      if (!Number.isSafeInteger(value)) assert(false, `canonical JSON allows only safe integers, got ${value}`);
+      if (!Number.isFinite(value)) assert(false, `canonical JSON allows only finite numbers, got ${value}`);
       return String(value);
     case 'object':
       if (value === null) return 'null';
@@ -81,7 +80,7 @@ function refuseInstance(object: object): void {
 
 /** Throws where `canonicalJson` would: for what has to be fit for it and is not written. */
 export function assertCanonical(value: unknown, depth = 0): void {
-  if ((typeof value === 'string' || Number.isSafeInteger(value)) && depth <= DEPTH_MAX) return;
+  if ((typeof value === 'string' || Number.isFinite(value)) && depth <= DEPTH_MAX) return;
   if (typeof value !== 'object' || value === null || depth > DEPTH_MAX) return void canonicalJson(value, depth);
   if (Array.isArray(value)) {
     for (let i = 0; i < value.length; i++) assertCanonical(value[i], depth + 1);
@@ -94,7 +93,7 @@ export function assertCanonical(value: unknown, depth = 0): void {
   }
 }
 
-/** One text for equal values that may hold fractions: to compare by, never to sign. */
+/** Like `canonicalJson`, but as lenient as `JSON.stringify`: to compare by, never to sign. */
 export function sortedJson(value: unknown): string {
   return JSON.stringify(value, (_, each: unknown) =>
     typeof each === 'object' && each !== null && !Array.isArray(each)

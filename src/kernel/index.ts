@@ -17,6 +17,31 @@ export {
 export { sha256, sha256Hex } from './hash.ts';
 export { naturalExp, naturalLog } from './math.ts';
 export { assertCanonical, canonicalJson, equalJson, sortedJson, type Json, sortedKeys } from './canonical.ts';
+export { copyJson, isPlainObject, JSON_DEPTH_MAX, PAYLOAD_BYTES_MAX, pointerOf, setField } from './copy.ts';
+export {
+  CancelledError,
+  ClosedError,
+  InvalidDataError,
+  InvalidOptionError,
+  MessageFailedError,
+  messageOf,
+  NonDeterminismError,
+  OverloadedError,
+  PayloadTooLargeError,
+  SkeinError,
+  StorageError,
+  TimeoutError,
+} from './errors.ts';
+export {
+  checkArgument,
+  checkOptions,
+  describeValue,
+  is,
+  nearest,
+  type OptionRule,
+  type OptionRules,
+  TIMER_MS_MAX,
+} from './options.ts';
 export { type Random, seededRandom } from './random.ts';
 export { type Id, type IdSource, idSource, isId } from './id.ts';
 export { Lanes, type Priority } from './lanes.ts';

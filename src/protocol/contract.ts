@@ -3,8 +3,9 @@
  * the compiled checker, the topic and the hash by which two hosts find out whether they mean the same thing.
  */
 import type { Static, TSchema } from 'typebox';
-import { assert, canonicalJson, sha256Hex, type Millis } from '../kernel/index.ts';
-import { type Checker, checking } from './schema.ts';
+import { assert, canonicalJson, is, type Millis, type OptionRule, sha256Hex } from '../kernel/index.ts';
+import type { StandardSchema } from './standard-schema.ts';
+import { type Validator, validatorOf } from './validator.ts';
 
 export type ContractKind = 'intent' | 'event' | 'state' | 'audit' | 'dlq';
 
@@ -34,22 +35,36 @@ export interface ContractTerms {
   readonly p95: Millis;
 }
 
-/** A message type: its name, JSON Schema and delivery options. Create one with `defineContract`. */
-export interface Contract<T = unknown> extends ContractTerms {
+/** The options of `defineContract`. */
+export interface ContractOptions<R = TSchema | StandardSchema> extends Partial<ContractTerms> {
+  /** The schema of the value that an agent which `offers` this contract returns. Default: any JSON. */
+  readonly result?: R;
+}
+
+/**
+ * A message type: its name, schema and delivery options. Create one with `defineContract`. `T` is the type of its data, `R` that of
+ * its result, and `I` that of its data before defaults are applied.
+ */
+export interface Contract<T = unknown, R = unknown, I = never> extends ContractTerms, Validator<T, I> {
   /** `domain.kind.name.vN`. */
   readonly type: string;
   readonly domain: string;
   readonly kind: ContractKind;
   readonly name: string;
   readonly version: number;
-  readonly schema: TSchema;
   /** SHA-256 of the schema and options, without annotations such as `description`, as 64 hexadecimal digits. */
   readonly hash: string;
-  /** Whether the value matches the schema. The validator is compiled on the first call. */
-  check(value: unknown): value is T;
-  /** Why `check` failed: at most ten findings, each `path: message`. */
-  explain(value: unknown): readonly string[];
+  /** Validates the result, or null if the contract declares none. */
+  readonly result: Validator<R> | null;
 }
+
+/** The type of a contract's data. */
+export type DataOf<C> = C extends Contract<infer T> ? T : never;
+/** The type of a contract's result. */
+export type ResultOf<C> = C extends Contract<unknown, infer R> ? R : never;
+
+type OutputOf<S> = S extends StandardSchema<unknown, infer O> ? O : S extends TSchema ? Static<S> : unknown;
+type InputOf<S> = S extends StandardSchema<infer I, unknown> ? I : never;
 
 const DEFAULTS: ContractTerms = {
   minor: 0,
@@ -71,8 +86,8 @@ const NAME = /^([a-z][a-z0-9-]*)\.(intent|event|state|audit|dlq)\.([a-z][a-z0-9-
  * Defines a message type. Call it once, when the module loads.
  *
  * @param type - `domain.kind.name.vN`, where kind is `intent`, `event`, `state`, `audit` or `dlq`.
- * @param schema - The JSON Schema of the payload, usually built with `Type`. Numbers in the schema must be integers.
- * @param terms - Delivery options. By default messages are durable and live for up to 24 hours.
+ * @param schema - The JSON Schema of the payload, usually built with `Type`.
+ * @param options - Delivery options. By default messages are durable and live for up to 24 hours.
  * @throws `InvariantError` if the name, the schema or an option is invalid.
  * @example
  * ```ts
@@ -80,11 +95,12 @@ const NAME = /^([a-z][a-z0-9-]*)\.(intent|event|state|audit|dlq)\.([a-z][a-z0-9-
  * const Ship = defineContract('shop.intent.ship.v1', Order, { idempotency: 'order_id' });
  * ```
  */
-export function defineContract<S extends TSchema>(
+export function defineContract<S extends TSchema | StandardSchema, R extends TSchema | StandardSchema | undefined = undefined>(
   type: string,
   schema: S,
-  terms: Partial<ContractTerms> = {},
-): Contract<Static<S>> {
+  options: ContractOptions<R> = {},
+): Contract<OutputOf<S>, OutputOf<R>, InputOf<S>> {
+  const { result: resultSchema, ...terms } = options;
   const match = NAME.exec(type);
   assert(
     match,
@@ -101,19 +117,28 @@ export function defineContract<S extends TSchema>(
     assert(known, `${type}: ${field} is not a field of its schema, so it cannot be the ordering or idempotency key`);
   }
   assert(Number.isSafeInteger(full.minor) && full.minor >= 0, `${type}: minor must be a non-negative integer, got ${full.minor}`);
-  refuseFractions(schema, type);
-  const named = { type, domain: domain!, kind: kind as ContractKind, name: name!, version: Number(version), schema };
-  return Object.freeze(Object.assign(new Meaning<Static<S>>(type, schema, full), full, named));
+  const data = validatorOf<OutputOf<S>, InputOf<S>>(type, schema);
+  const result = resultSchema === undefined ? null : validatorOf<OutputOf<R>>(`the result of ${type}`, resultSchema);
+  const named = { type, domain: domain!, kind: kind as ContractKind, name: name!, version: Number(version), result };
+  return Object.freeze(Object.assign(new Meaning(type, data.schema, full), data, full, named));
 }
+
+/** By shape, because a fleet's file may have loaded another copy of this package. */
+export function isContract(value: unknown): value is Contract {
+  const { type, check, explain } = (value ?? {}) as Partial<Contract>;
+  return typeof type === 'string' && NAME.test(type) && typeof check === 'function' && typeof explain === 'function';
+}
+
+/** The rule for an option or argument that is a contract. */
+export const aContract: OptionRule = is.rule('a contract from defineContract()', isContract);
 
 /** What is worked out when it is first asked for. Not in a literal: with a getter of its own an object is a table of names to an engine,
  *  and every message looks into its contract. */
-class Meaning<T> {
+class Meaning {
   readonly #type: string;
   readonly #schema: TSchema;
   readonly #terms: ContractTerms;
   #digest: string | null = null;
-  #compiled: Checker | null = null;
 
   constructor(type: string, schema: TSchema, terms: ContractTerms) {
     this.#type = type;
@@ -127,25 +152,6 @@ class Meaning<T> {
     const type = minor === 0 ? this.#type : `${this.#type}.${minor}`;
     return (this.#digest = sha256Hex(canonicalJson({ type, schema: meaningOf(this.#schema), terms })));
   }
-
-  readonly check = (value: unknown): value is T => this.#checker().Check(value);
-
-  readonly explain = (value: unknown): readonly string[] =>
-    this.#checker()
-      .Errors(value)[1]
-      .slice(0, 10)
-      .map((error) => `${error.instancePath || '/'}: ${error.message}`);
-
-  #checker(): Checker {
-    return (this.#compiled ??= checking().Compile(this.#schema));
-  }
-}
-
-/** A schema with fractions has no canonical text: said when it is defined, not when somebody first asks for its hash. */
-function refuseFractions(value: unknown, type: string): void {
-  if (typeof value === 'number')
-    assert(Number.isSafeInteger(value), `${type}: numbers in a schema must be safe integers, got ${value}`);
-  if (typeof value === 'object' && value !== null) for (const each of Object.values(value)) refuseFractions(each, type);
 }
 
 /** Words for people: they may be corrected without anybody noticing on the wire. */

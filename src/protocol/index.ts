@@ -15,7 +15,20 @@ export {
   type Trinary,
   type Verb,
 } from './envelope.ts';
-export { type Contract, type ContractKind, type ContractTerms, defineContract } from './contract.ts';
+export {
+  aContract,
+  type Contract,
+  type ContractKind,
+  type ContractOptions,
+  type ContractTerms,
+  type DataOf,
+  defineContract,
+  isContract,
+  type ResultOf,
+} from './contract.ts';
+export type { StandardSchema } from './standard-schema.ts';
+export { BLOB_FIELD, blobOf, carryingBlobs, type PayloadBlob } from './stored-payload.ts';
+export type { Validator } from './validator.ts';
 export {
   encodeLedgerHeader,
   type Hash,

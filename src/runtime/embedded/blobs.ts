@@ -1,13 +1,16 @@
 /** Blobs as files named by their SHA-256, written beside and renamed into place; the same bytes are stored once. */
 import { createHash, randomUUID } from 'node:crypto';
-import { mkdirSync, readFileSync, renameSync, statSync } from 'node:fs';
-import { readFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
+import { mkdir, open, readFile, rename, rm, utimes, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { messageOf, StorageError } from '../../kernel/errors.ts';
 import type { BlobRef } from '../../ports/index.ts';
 
+/** Content-addressed storage for values that are too large for a record. */
 export interface Blobs {
+  /** Resolves once the blob survives a power cut. Rejects with a `StorageError`, and then leaves nothing behind. */
   put(content: Uint8Array | string): Promise<BlobRef>;
-  /** Rejects when the blob is missing or its bytes no longer hash to its name. */
+  /** Rejects with a `StorageError` whose code is `blob-missing` or `blob-damaged`, or `storage` if reading failed. */
   get(ref: BlobRef): Promise<Buffer>;
 }
 
@@ -16,27 +19,67 @@ const SYNC_BYTES_MAX = 256 * 1024;
 
 export const blobPath = (directory: string, sha256: string): string => join(directory, sha256.slice(0, 2), sha256.slice(2));
 
-/** Blobs hold diffs and program output, so only their owner may read them. */
+/** Blobs hold payloads, diffs and program output, so only their owner may read them. */
 export function fileBlobs(directory: string): Blobs {
-  const path = (sha256: string): string => blobPath(directory, sha256);
   return {
     async put(content) {
       const bytes = typeof content === 'string' ? Buffer.from(content, 'utf8') : content;
-      const sha256 = createHash('sha256').update(bytes).digest('hex');
-      const target = path(sha256);
-      if (statSync(target, { throwIfNoEntry: false })?.size !== bytes.length) {
-        mkdirSync(join(directory, sha256.slice(0, 2)), { recursive: true, mode: 0o700 });
-        const beside = `${target}.${randomUUID()}`;
-        await writeFile(beside, bytes, { flush: true, mode: 0o600 });
-        renameSync(beside, target);
+      const sha256 = hashOf(bytes);
+      try {
+        await write(blobPath(directory, sha256), bytes);
+      } catch (error) {
+        throw new StorageError(`cannot store ${bytes.length} bytes in ${directory}: ${messageOf(error)}`, { cause: error });
       }
       return { sha256, bytes: bytes.length };
     },
     async get(ref) {
-      const bytes = ref.bytes <= SYNC_BYTES_MAX ? readFileSync(path(ref.sha256)) : await readFile(path(ref.sha256));
-      const found = createHash('sha256').update(bytes).digest('hex');
-      if (found !== ref.sha256) throw new Error(`blob ${ref.sha256} is corrupt: its bytes hash to ${found}`);
-      return bytes;
+      const path = blobPath(directory, ref.sha256);
+      let bytes: Buffer;
+      try {
+        bytes = ref.bytes <= SYNC_BYTES_MAX ? readFileSync(path) : await readFile(path);
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
+          throw new StorageError(`blob ${path} cannot be read: ${messageOf(error)}`, { cause: error });
+        throw new StorageError(`blob ${path} is missing: restore it from a backup`, { code: 'blob-missing', cause: error });
+      }
+      const found = hashOf(bytes);
+      if (found === ref.sha256) return bytes;
+      const message = `blob ${path} is corrupt: its bytes hash to ${found}; restore it from a backup`;
+      throw new StorageError(message, { code: 'blob-damaged' });
     },
   };
+}
+
+/** Replaces a damaged file. An intact one is touched, so that a sweep for unused blobs sees that it was just used. */
+async function write(target: string, bytes: Uint8Array): Promise<void> {
+  const folder = dirname(target);
+  const existing = await readFile(target).catch(() => null);
+  if (existing?.equals(bytes) === true) await utimes(target, new Date(), new Date());
+  else {
+    await mkdir(folder, { recursive: true, mode: 0o700 });
+    const beside = `${target}.${randomUUID()}`;
+    try {
+      await writeFile(beside, bytes, { flush: true, mode: 0o600 });
+      await rename(beside, target);
+    } catch (error) {
+      await rm(beside, { force: true });
+      throw error;
+    }
+  }
+  // Also for an existing file: whoever wrote it, or created its directories, may not have flushed their names yet.
+  await Promise.all([folder, dirname(folder), dirname(dirname(folder))].map(flushDirectory));
+}
+
+async function flushDirectory(path: string): Promise<void> {
+  if (process.platform === 'win32') return; // directories cannot be opened there
+  const handle = await open(path, 'r');
+  try {
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+}
+
+function hashOf(bytes: Uint8Array): string {
+  return createHash('sha256').update(bytes).digest('hex');
 }

@@ -1,0 +1,180 @@
+/**
+ * Moves the large parts of a value to a blob and back. The stored form of a small value is the value itself. That of a large one
+ * keeps its small fields in place, so that ordering keys, policies and operators can read them, and names one blob with the rest.
+ */
+import { canonicalJson, copyJson, type Json, messageOf, PAYLOAD_BYTES_MAX, setField } from '../../kernel/index.ts';
+import { InvalidDataError, PayloadTooLargeError, StorageError } from '../../kernel/index.ts';
+import type { Contract, Validator } from '../../protocol/index.ts';
+import { BLOB_FIELD, blobOf, type PayloadBlob } from '../../protocol/stored-payload.ts';
+import type { Blobs } from '../../runtime/embedded/index.ts';
+
+export { blobOf } from '../../protocol/stored-payload.ts';
+
+/** Above this, a blob's two flushes cost less than the copies in records, journal and memory. */
+const INLINE_CHARS_MAX = 64 * 1024;
+/** Policies can only read what is inline, so gated messages stay inline for as long as a record can hold them. */
+const GATED_CHARS_MAX = 200_000;
+/** The small fields that stay beside a blob. */
+const KEPT_CHARS_MAX = 2048;
+/** All values of one `storePayloads` call that stay inline. An activity's result is limited to 1 MiB. */
+const BATCH_CHARS_MAX = 200_000;
+/** Below the limits of a message, with room for the envelope around the value. */
+const INLINE_DEPTH_MAX = 56;
+const INLINE_KEYS_MAX = 1000;
+const MOVED_NAMES_MAX = 16;
+
+type Fields = Readonly<Record<string, Json>>;
+type KeyTerms = Pick<Contract, 'orderingKey' | 'idempotency' | 'risk'>;
+
+/** A value to store. With its contract, the fields that are its keys stay inline. */
+export interface Payload {
+  readonly value: Json;
+  readonly what: string;
+  readonly contract?: KeyTerms | undefined;
+}
+
+/**
+ * Copies a caller's value and checks its exact size. With a validator it also applies the schema, including its defaults.
+ *
+ * @throws InvalidDataError or PayloadTooLargeError.
+ */
+export function acceptPayload(value: unknown, what: string, validator?: Pick<Validator, 'parse'> | null): Json {
+  const copy = validator == null ? copyJson(value, what) : (validator.parse(value, what) as Json);
+  if (!fits(copy, INLINE_CHARS_MAX) && Buffer.byteLength(JSON.stringify(copy)) > PAYLOAD_BYTES_MAX)
+    throw new PayloadTooLargeError(what, PAYLOAD_BYTES_MAX);
+  return copy;
+}
+
+/** Whether `storePayload` would return the value itself. Lets a hot path skip the promise. */
+export function staysInline(value: Json, contract?: KeyTerms): boolean {
+  return !hasBlobField(value) && fits(value, contract?.risk === 'gated' ? GATED_CHARS_MAX : INLINE_CHARS_MAX);
+}
+
+/**
+ * The stored form of an accepted value. Resolves once its blob, if it needs one, is durable.
+ *
+ * @throws StorageError if the blob cannot be written.
+ */
+export async function storePayload(blobs: Blobs, value: Json, what: string, contract?: KeyTerms): Promise<Json> {
+  return staysInline(value, contract) ? value : moveToBlob(blobs, { value, what, contract });
+}
+
+/** The stored forms of values that are committed together. Also moves medium values once their sum is large. */
+export async function storePayloads(blobs: Blobs, payloads: readonly Payload[]): Promise<Json[]> {
+  const stored: Json[] = [];
+  let left = BATCH_CHARS_MAX;
+  for (const payload of payloads) {
+    const { value, contract } = payload;
+    const chars = !staysInline(value, contract) ? Infinity : payloads.length === 1 ? 0 : JSON.stringify(value).length;
+    const stays = chars <= Math.max(left, KEPT_CHARS_MAX);
+    if (stays) left -= chars;
+    // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
+    stored.push(stays ? value : await moveToBlob(blobs, payload));
+  }
+  return stored;
+}
+
+/**
+ * The value of a stored form, as a copy that the caller may change.
+ *
+ * @throws StorageError with the code `blob-missing` or `blob-damaged`.
+ */
+export async function loadPayload(blobs: Pick<Blobs, 'get'>, stored: Json, what: string): Promise<Json> {
+  const blob = blobOf(stored);
+  if (blob === null) return copyJson(stored, what);
+  let moved: Json;
+  try {
+    moved = JSON.parse((await blobs.get(blob)).toString('utf8')) as Json;
+  } catch (error) {
+    const code = error instanceof StorageError ? (error.code as 'storage') : 'storage';
+    throw new StorageError(`cannot read ${what}: ${messageOf(error)}`, { code, cause: error });
+  }
+  const { [BLOB_FIELD]: _, ...kept } = stored as Fields;
+  return isFields(moved) ? merge(moved, copyJson(kept, what) as Fields) : moved;
+}
+
+async function moveToBlob(blobs: Blobs, { value, what, contract }: Payload): Promise<Json> {
+  const keys = [contract?.orderingKey, contract?.idempotency].filter((key) => typeof key === 'string');
+  const names: string[] = [];
+  const { kept, moved } = isFields(value) ? split(value, keys, { left: KEPT_CHARS_MAX, names }, '') : { kept: {}, moved: value };
+  if (!fits(kept, INLINE_CHARS_MAX))
+    throw new InvalidDataError(`the ordering or idempotency key of ${what} exceeds ${INLINE_CHARS_MAX} characters`);
+  const ref = await blobs.put(canonicalJson(moved));
+  const isListed = isFields(value) && names.length <= MOVED_NAMES_MAX && names.every((name) => name.length <= 64);
+  const blob: PayloadBlob = { sha256: ref.sha256, bytes: ref.bytes, moved: isListed ? names : null };
+  return { ...kept, [BLOB_FIELD]: { ...blob } };
+}
+
+/** Keeps the smallest fields while there is room, and then the small fields of the objects among the others. */
+function split(
+  object: Fields,
+  keys: readonly string[],
+  room: { left: number; readonly names: string[] },
+  path: string,
+  depth = 0,
+): { kept: Fields; moved: Fields } {
+  const kept: Record<string, Json> = {};
+  const moved: Record<string, Json> = {};
+  const sized = Object.entries(object).map(([key, value]) => {
+    const chars = key !== BLOB_FIELD && fits(value, KEPT_CHARS_MAX, depth + 1) ? JSON.stringify([key, value]).length : Infinity;
+    return { key, value, chars };
+  });
+  // By name among equals, so that equal values are split alike and share their blob.
+  for (const { key, value, chars } of sized.toSorted((a, b) => a.chars - b.chars || (a.key < b.key ? -1 : 1))) {
+    const nameChars = JSON.stringify(key).length + 4;
+    if (keys.includes(key)) setField(kept, key, value);
+    else if (chars <= room.left) {
+      room.left -= chars;
+      setField(kept, key, value);
+    } else if (isFields(value) && key !== BLOB_FIELD && depth < 4 && nameChars <= room.left) {
+      room.left -= nameChars;
+      const parts = split(value, [], room, `${path}${key}.`, depth + 1);
+      setField(kept, key, parts.kept);
+      setField(moved, key, parts.moved);
+    } else {
+      room.names.push(path + key);
+      setField(moved, key, value);
+    }
+  }
+  return { kept, moved };
+}
+
+/** Inline fields win, because a policy may have lowered one. */
+function merge(moved: Fields, kept: Fields): Fields {
+  const whole = { ...moved };
+  for (const [key, value] of Object.entries(kept)) {
+    const other = Object.hasOwn(moved, key) ? moved[key]! : null;
+    setField(whole, key, isFields(value) && isFields(other) ? merge(other, value) : value);
+  }
+  return whole;
+}
+
+/** Whether a message can carry the value in at most `charsMax` characters. */
+function fits(value: Json, charsMax: number, depth = 0): boolean {
+  const least = charsAtLeast(value, charsMax, depth);
+  // An escape takes 6 characters for one, and a number at most 25.
+  return least <= charsMax && (least * 25 <= charsMax || JSON.stringify(value).length <= charsMax);
+}
+
+/** Stops counting above `limit`. Infinite for a value that is too deep or too wide for a message. */
+function charsAtLeast(value: Json, limit: number, depth: number): number {
+  if (typeof value === 'string') return value.length + 2;
+  if (typeof value !== 'object' || value === null) return 2;
+  if (depth >= INLINE_DEPTH_MAX) return Infinity;
+  let sum = 2;
+  if (isFields(value)) {
+    const keys = Object.keys(value);
+    if (keys.length > INLINE_KEYS_MAX) return Infinity;
+    for (const key of keys) if ((sum += key.length + 1 + charsAtLeast(value[key]!, limit - sum, depth + 1)) > limit) break;
+  } else for (const item of value) if ((sum += charsAtLeast(item, limit - sum, depth + 1)) > limit) break;
+  return sum;
+}
+
+function isFields(value: Json): value is Fields {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** A caller's field of this name is moved to the blob, so that it is never mistaken for a reference. */
+function hasBlobField(value: Json): boolean {
+  return isFields(value) && Object.hasOwn(value, BLOB_FIELD);
+}
