@@ -28,6 +28,7 @@ import {
 import type { Envelope, KeyFact, Refusal } from '../protocol/index.ts';
 import { queryProblem } from '../ports/cold-records.ts';
 import type {
+  AuditEntry,
   ColdRoomInput,
   Commit,
   HaltRecord,
@@ -165,6 +166,11 @@ export class Host {
   /** Around this host a key was admitted, succeeded or revoked, or an authority is trusted: its ledger says so, once. */
   learnKey(fact: KeyFact): void {
     if (!this.#keyFacts.has(factKey(fact))) this.#note({ kind: 'key', fact });
+  }
+
+  /** Appends an entry to the ledger with the next commit, also if the host reloads first. */
+  audit(entry: AuditEntry): void {
+    this.#note({ kind: 'audit', entry });
   }
 
   /** The bus did not bring it. What is wrong with the message itself ends it now; whatever else it was, it is sent again. */
@@ -357,6 +363,9 @@ export class Host {
       }
       case 'clock':
         return batch.audit({ kind: 'clock.stepped', body: { by: input.by } }, this.#nextId(), null, now);
+      case 'audit':
+        batch.after.push({ leave: () => this.#unwritten.delete(input) });
+        return batch.audit(input.entry, this.#nextId(), null, now);
       case 'key': {
         batch.after.push({ leave: () => this.#unwritten.delete(input) });
         const key = factKey(input.fact);

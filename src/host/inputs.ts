@@ -1,7 +1,7 @@
 /** What a host handles one at a time, and the name by which it knows the same one again after a reload. */
 import { canonicalJson, type Id } from '../kernel/index.ts';
 import type { Envelope, KeyFact, Refusal } from '../protocol/index.ts';
-import type { HaltRecord, Outcome, StoredWrite } from '../ports/index.ts';
+import type { AuditEntry, HaltRecord, Outcome, StoredWrite } from '../ports/index.ts';
 import type { ReadOrder } from './batch.ts';
 import { flightKey, type InFlight } from './in-flight.ts';
 import type { Acknowledge } from './options.ts';
@@ -42,6 +42,7 @@ export type Input =
   | { readonly kind: 'outcome'; readonly flight: InFlight; readonly outcome: Outcome }
   | { readonly kind: 'records'; readonly read: ReadOrder; readonly records: readonly StoredWrite[] }
   | { readonly kind: 'halt'; readonly record: HaltRecord }
+  | { readonly kind: 'audit'; readonly entry: AuditEntry }
   | { readonly kind: 'key'; readonly fact: KeyFact }
   /** A message to another host that no bus can carry. */
   | { readonly kind: 'unsendable'; readonly id: Id; readonly refusal: Refusal }
@@ -64,6 +65,8 @@ export function inputName(input: Input): string {
       return `unsendable ${input.id}`;
     case 'clock':
       return `clock.stepped ${input.by}`;
+    case 'audit':
+      return `audit ${input.entry.kind}`;
     case 'key':
       return `key ${canonicalJson(input.fact)}`;
     case 'halt':

@@ -8,10 +8,14 @@ import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import type { StoredWrite } from '../../../ports/index.ts';
 import { NewerStoreError, StoreError } from '../../../ports/store.ts';
+import { HISTORY_TABLES } from './history-tables.ts';
 import { SEGMENT_TABLE } from './segment.ts';
 
-/** Raised when the tables change; a file with a higher number was written by a later version. 1: the ledger was a hash chain, a row an entry. */
-export const LAYOUT: number = 3;
+/**
+ * Raised when the tables or their meaning change; a file with a higher number was written by a later version. 2 made the ledger a
+ * Merkle log, 3 added activity results, and 4 added the history archive and keeps idempotency keys as cold records.
+ */
+export const LAYOUT: number = 4;
 const APPLICATION_ID = 0x536b6569; // "Skei"
 const BUSY_MS = 5000; // longer than any checkpoint; only openers and the owner ever write
 
@@ -48,7 +52,7 @@ CREATE TABLE record (
   version INTEGER NOT NULL, value TEXT NOT NULL,
   PRIMARY KEY (realm, host, room, "table", key)
 ) STRICT, WITHOUT ROWID;
-${ADDED_IN_2}${ADDED_IN_3}
+${ADDED_IN_2}${ADDED_IN_3}${HISTORY_TABLES}
 PRAGMA application_id = ${APPLICATION_ID};
 PRAGMA user_version = ${LAYOUT};
 `;
@@ -74,6 +78,8 @@ const WAL_PAGES = 4096;
 /** Opens for writing: WAL, every commit synced to the disk (on macOS through its write cache too). */
 export function openForWriting(path: string): DatabaseSync {
   const database = new DatabaseSync(path, { timeout: BUSY_MS });
+  // Lets pruning shrink the file. It can only be chosen before the first page is written.
+  if (database.prepare('PRAGMA page_count').get()!['page_count'] === 0) database.exec('PRAGMA auto_vacuum = INCREMENTAL');
   database.exec(`
     PRAGMA journal_mode = WAL;
     PRAGMA synchronous = FULL;
@@ -90,7 +96,8 @@ export function prepareTables(database: DatabaseSync, path: string, migrate: Mig
   if (layout === 0) database.exec(TABLES);
   else if (layout < LAYOUT) {
     if (layout === 1) migrate(database, path);
-    database.exec(`${ADDED_IN_3} PRAGMA user_version = ${LAYOUT};`);
+    if (layout < 3) database.exec(ADDED_IN_3);
+    database.exec(`${HISTORY_TABLES} PRAGMA user_version = ${LAYOUT};`);
   }
 }
 
