@@ -45,6 +45,16 @@ export interface MemoryStats {
   readonly troubles: readonly Trouble[];
 }
 
+/** On whose behalf a request is made, when several agents use one open memory. */
+export interface MemoryCaller {
+  /** `agent:<realm>/<name>`: the author of what is learned, the policy principal, and the owner of the scope `agent`. */
+  readonly agent: string;
+  /** The id of the operation that the request belongs to: 32 hexadecimal digits. */
+  readonly correlation?: string;
+  /** A repeated request with this key gets the first answer. */
+  readonly idempotencyKey?: string;
+}
+
 /** An open memory, returned by `openMemory`. Writes resolve once they are durable. A rejected request throws `MemoryRefused`. */
 export class Memory {
   readonly identity: MemoryIdentity;
@@ -54,6 +64,7 @@ export class Memory {
   readonly #metrics: Metrics;
   readonly #records: ReadonlyMap<string, Json>;
   readonly #waiting: Map<string, (data: unknown) => void> = new Map();
+  readonly #listening = new Set<string>();
   readonly #config: Partial<MemoryConfig>;
   readonly #hooks: Pick<MemoryOptions, 'onResolved' | 'onAsked'>;
   readonly #settled: () => Promise<void>;
@@ -84,10 +95,7 @@ export class Memory {
     this.#records = opened.records;
     this.#config = opened.plan.config ?? {};
     this.#hooks = opened.plan;
-    this.#host.bus.attach(`${opened.host.address}/${agent}`, (envelope) => {
-      this.#receive(envelope);
-      return true;
-    });
+    this.#listenAs(agent);
   }
 
   /** Sends any memory intent as this agent and returns the raw answer, which may be a rejection. */
@@ -101,8 +109,15 @@ export class Memory {
   }
 
   /** Stores a memory and returns its id. `text` has at most 16,384 characters; `confidence` is 0 to 1000. */
-  async learn(said: memory.LearnRequest): Promise<string> {
-    return (await this.#request(memory.LearnIntent, said)).id!;
+  async learn(said: memory.LearnRequest, caller: MemoryCaller = { agent: this.agent }): Promise<string> {
+    const answer = (await this.#host.say(memory.LearnIntent, said, headersOf(caller))) as unknown as memory.MemoryAnswer;
+    if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
+    return answer.id!;
+  }
+
+  /** The memory with this id, or null if there is none or it was erased. */
+  get(id: string): memory.EngramRecord | null {
+    return structuredClone(this.#records.get(`${memory.ENGRAM_TABLE}/${id}`) ?? null) as memory.EngramRecord | null;
   }
 
   /** Records events as a new episode, or appends them to `episode`. Returns the episode's id. */
@@ -276,8 +291,8 @@ export class Memory {
   /**
    * Searches by keywords and filters. Returns up to `limit` memories (default: 20), and `gaps` that explain what was not found.
    */
-  recall(request: memory.RecallRequest): Promise<memory.Recalled> {
-    return this.#requestEvent(memory.RecallIntent, request);
+  recall(request: memory.RecallRequest, caller?: MemoryCaller): Promise<memory.Recalled> {
+    return this.#requestEvent(memory.RecallIntent, request, undefined, ANSWER_MS, caller);
   }
 
   /** Builds prompt text of at most `tokens` tokens, estimated at three bytes each, from the memories that best match `text`. */
@@ -457,17 +472,16 @@ export class Memory {
     data: unknown,
     about?: (answer: Extract<memory.MemoryAnswer, { ok: true }>) => string,
     within: number = ANSWER_MS,
+    caller: MemoryCaller = { agent: this.agent },
   ): Promise<T> {
+    this.#listenAs(caller.agent);
     const id = randomBytes(16).toString('hex') as Id;
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     const late = setTimeout(() => reject(new Error(`${contract.type} got no answer within ${within / 1000} s`)), within);
     let key = about?.({ ok: true }) ?? id;
     this.#waiting.set(key, resolve);
     try {
-      const answer = (await this.#host.say(contract, data, {
-        source: this.agent,
-        id,
-      })) as unknown as memory.MemoryAnswer;
+      const answer = (await this.#host.say(contract, data, { ...headersOf(caller), id })) as unknown as memory.MemoryAnswer;
       if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
       key = about?.(answer) ?? id;
       this.#waiting.set(key, resolve);
@@ -477,6 +491,15 @@ export class Memory {
       this.#waiting.delete(key);
       promise.catch(() => {});
     }
+  }
+
+  #listenAs(agent: string): void {
+    if (this.#listening.has(agent)) return;
+    this.#listening.add(agent);
+    this.#host.bus.attach(`${this.#host.address}/${agent}`, (envelope) => {
+      this.#receive(envelope);
+      return true;
+    });
   }
 
   #receive({ type, data, correlation }: Envelope): void {
@@ -495,6 +518,18 @@ export class Memory {
     const said = await this.#hooks.onAsked?.(from, text);
     if (said !== undefined) await this.say(memory.TellIntent, { to: from, text: said, question });
   }
+}
+
+function headersOf({ agent, correlation, idempotencyKey }: MemoryCaller): {
+  source: string;
+  correlation?: Id;
+  idempotencyKey?: string;
+} {
+  return {
+    source: agent,
+    ...(correlation === undefined ? {} : { correlation: correlation as Id }),
+    ...(idempotencyKey === undefined ? {} : { idempotencyKey }),
+  };
 }
 
 /** The payload type of a contract. */
