@@ -3,7 +3,7 @@ import type { host } from '../contracts/index.ts';
 import type { Alert } from '../governance/index.ts';
 import type { Acknowledge, Delivered } from '../host/index.ts';
 import type { Json } from '../kernel/index.ts';
-import type { Bus, Directory, Membership, QueryAnswer, QueryRequest, Register } from '../ports/index.ts';
+import type { Bus, Directory, Membership, QueryAnswer, QueryRequest, RecordQuery, Register, StoredRecord } from '../ports/index.ts';
 import type { Contract, Envelope, Spoken } from '../protocol/index.ts';
 import type { Member } from './membership.ts';
 
@@ -22,6 +22,8 @@ export interface OpenHost {
   ask(room: string, question: unknown): Promise<unknown>;
   /** Searches committed records. The first call builds the index. */
   find(request: QueryRequest): Promise<QueryAnswer>;
+  /** Reads durable records of one of an actor's tables, cold or not, by key or key range. Rejects if the query is invalid or the host is closed. */
+  read(room: string, query: RecordQuery): Promise<readonly StoredRecord[]>;
   /** The message bus that this host is attached to. */
   readonly bus: Bus & Membership;
   /** The coordination store of the realm, or `null` for a host without peers. */

@@ -30,7 +30,7 @@ export {
 } from './policy/policy.ts';
 export { acceptCapability, type CapabilityFile, grantCapability } from './policy/capabilities.ts';
 export { type PolicyCase, readCases } from './policy/cases.ts';
-export { meshPlace } from './home-location.ts';
+export { locateHome, meshPlace } from './home-location.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport } from './halt/types.ts';
 export type { Outcome, Problem, DeadLetterDone, RaisedLimit, Explanation, ExplanationLine, Allowances } from './types.ts';
 export { changedAllowances, NOTHING_SAID, raisedLimits, usualAllowances } from './default-limits.ts';

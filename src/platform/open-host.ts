@@ -125,6 +125,10 @@ export interface HostOptions {
   readonly rules?: readonly HostRule[];
   /** Replaces the policy gate; `own` applies `rules`. `null` applies only `rules`. Default: the active policy of the state directory. */
   readonly policy?: ((own: Gate) => Gate) | null;
+  /** @internal Wraps the gate that `policy` selects. */
+  readonly wrapGate?: (gate: Gate, home: string) => Gate;
+  /** @internal A further check of each incoming message, before it is journaled. */
+  readonly screen?: (envelope: Envelope) => Refusal | null;
   /** An open halt record to use instead of `<home>/halt.db`. The caller then acknowledges halts and closes the record. */
   readonly halts?: HaltRegister;
   /** Halt scopes that stop this host, in addition to `global` and `host/<id>`. */
@@ -300,6 +304,7 @@ export async function openHost(plan: HostOptions): Promise<OpenHost> {
     const halt = haltPort({ register: halts, clock });
     const places = member === null ? null : registerDirectory(member.register);
     halt.onRecord(() => void soon(() => rules.look()));
+    const gate = gateOf(plan, home, address, contracts, rules.observe);
     const host: Host = new Host({
       realm,
       host: id,
@@ -311,7 +316,7 @@ export async function openHost(plan: HostOptions): Promise<OpenHost> {
       ...(places === null ? {} : { directory: places }),
       activities: embeddedActivities({ table: {}, exec: direct, blobs: fileBlobs(join(directory, 'blobs')), ...plan.activities }),
       telemetry,
-      gate: gateOf(plan, home, address, contracts, rules.observe),
+      gate: plan.wrapGate?.(gate, home) ?? gate,
       halt,
       observe: rules.observe,
       // What is sealed nobody else can have changed, and its ledger says nothing that could be read here.
@@ -319,7 +324,9 @@ export async function openHost(plan: HostOptions): Promise<OpenHost> {
       ...(plan.scopes === undefined ? {} : { scopes: plan.scopes }),
       // What came over a line was read from a frame; what a program says here is held to the same limits, but for the size of the whole.
       verify: (envelope, again) =>
-        shared === undefined || said.has(envelope) ? findUnsayable(envelope) : shared.verify(envelope, again),
+        (shared === undefined || said.has(envelope) ? findUnsayable(envelope) : shared.verify(envelope, again)) ??
+        plan.screen?.(envelope) ??
+        null,
       permit,
       ...(plan.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: plan.idempotencyKeysMax }),
       flood: FLOOD,
@@ -383,6 +390,7 @@ export async function openHost(plan: HostOptions): Promise<OpenHost> {
       ...spoken,
       deliver: (envelope, acknowledge) => host.deliver(envelope, acknowledge),
       find: (request) => index.find(request),
+      read: (room, query) => new Promise((resolve, reject) => host.read(room, query, resolve, reject)),
       bus,
       register: member?.register ?? null,
       directory: places,
@@ -496,7 +504,10 @@ class LazyIndex {
   }
 
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
-    this.#index?.apply(writes, loaded);
+    if (!loaded) return this.#index?.apply(writes, false);
+    // A reload does not list cold records, so the next search rebuilds the index from the store.
+    this.#index?.close();
+    this.#index = null;
   }
 
   find(request: QueryRequest): Promise<QueryAnswer> {

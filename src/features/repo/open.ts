@@ -1,10 +1,13 @@
 /** `openFleet`: every operation on the runs, halts and ledgers of one repository. The operations are in the files beside this one. */
+import { existsSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
 import type { GitIo } from '../../runtime/embedded/index.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
 import { placesOf } from '../../runtime/embedded/places.ts';
 import { locateRepository } from '../../runtime/embedded/repository/open.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
 import { isRestoring } from '../backup/restoring.ts';
 import type { Fleet, OpenFleet } from './types.ts';
 import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport } from './run-records.ts';
@@ -17,6 +20,9 @@ export { schemaLibrary } from '../../runtime/embedded/checking.ts'; // loading t
 /**
  * Opens the git repository that contains the directory `cwd`, and finishes an interrupted `skein restore` there.
  *
+ * With `home`, opens that state directory instead. If it is not the `.skein` of a repository, it has halts, ledgers and dead letters, but
+ * no runs.
+ *
  * Expected failures, such as a directory outside any repository, resolve to `{ ok: false, problem }`. A rejected promise is a bug.
  *
  * @example
@@ -24,7 +30,20 @@ export { schemaLibrary } from '../../runtime/embedded/checking.ts'; // loading t
  * if (!opened.ok) throw new Error(opened.problem.what);
  * for (const { run, landed, tasks } of await opened.value.list()) console.log(`run ${run}: ${landed} of ${tasks} landed`);
  */
-export const openFleet: OpenFleet = async (cwd) => {
+export const openFleet: OpenFleet = async (cwd, { home } = {}) => {
+  if (home === undefined) return openRepository(cwd);
+  const path = resolve(cwd, home);
+  const parent = dirname(path);
+  if (basename(path) === '.skein' && existsSync(join(parent, '.git'))) {
+    const opened = await openRepository(parent);
+    // A halt must work even where git is missing or refuses the repository.
+    if (opened.ok || !existsSync(path) || isRestoring(parent)) return opened;
+  }
+  const places = placesOf(parent, process.env, path);
+  return { ok: true, value: fleetAt({ io: { exec: direct }, repository: parent, hasGit: false, places, halts: new Halts(places) }) };
+};
+
+async function openRepository(cwd: string): Promise<Outcome<Fleet>> {
   const io: GitIo = { exec: direct };
   const found = await locateRepository(io, cwd);
   if (!found.ok) return refuse('missing', found.message, [], found.todo);
@@ -34,8 +53,8 @@ export const openFleet: OpenFleet = async (cwd) => {
     if (!restored.ok) return restored;
   }
   const places = placesOf(top);
-  return { ok: true, value: fleetAt({ io, repository: top, places, halts: new Halts(places) }) };
-};
+  return { ok: true, value: fleetAt({ io, repository: top, hasGit: true, places, halts: new Halts(places) }) };
+}
 
 function fleetAt(site: Site): Fleet {
   const { repository, places, halts } = site;
@@ -44,6 +63,7 @@ function fleetAt(site: Site): Fleet {
   const retention = () => import('./retention.ts');
   return {
     repository,
+    home: places.home,
 
     prepare: async (request) => (await starting()).prepareRun(site, request),
     start: async (prepared, options) => (await starting()).startRun(site, prepared, options),

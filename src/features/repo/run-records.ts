@@ -24,6 +24,8 @@ export interface Site {
   readonly io: GitIo;
   /** Absolute path of the top of the working tree. */
   readonly repository: string;
+  /** False for a state directory outside git, where `repository` is only its parent. */
+  readonly hasGit: boolean;
   readonly places: Places;
   readonly halts: Halts;
 }
@@ -162,11 +164,13 @@ async function notStarted(site: Site, run: string): Promise<{ readonly ok: false
 }
 
 export async function otherWorkingTrees(site: Site): Promise<readonly string[]> {
+  if (!site.hasGit) return [];
   return (await workingTrees(site.io, site.repository)).filter((top) => top !== site.repository);
 }
 
 /** Run numbers that have a branch, except those that belong to another working tree. */
 async function claimedHere(site: Site): Promise<readonly string[]> {
+  if (!site.hasGit) return [];
   const others = await otherWorkingTrees(site);
   const claimed = await claimedRuns(site.io, site.repository);
   return claimed.filter((run) => others.every((top) => !existsSync(placesOf(top).runDirectory(run))));
@@ -185,7 +189,7 @@ export function agentsOf({ agents, reviewer }: Pick<work.RunSpec, 'agents' | 're
 }
 
 export function unknownRun(run: string): { readonly ok: false; readonly problem: Problem } {
-  if (run.startsWith('host/')) return refuse('usage', `there is no ledger ${run} in this repository`, [], 'skein verify --all');
+  if (run.startsWith('host/')) return refuse('usage', `there is no ledger ${run} in this state directory`, [], 'skein verify --all');
   return refuse('usage', `there is no run ${run} in this repository`, [], 'skein runs');
 }
 

@@ -45,8 +45,10 @@ export interface Fleet {
   setOperators(authority: HaltAuthority, key: string | null): Promise<Outcome<OperatorsReport>>;
   /** Starts a test run, halts it and resumes it, and reports the result. */
   drill(): Promise<Outcome<DrillReport>>;
-  /** Absolute path of the top of the repository. */
+  /** Absolute path of the top of the repository; without one, of the directory that contains `home`. */
   readonly repository: string;
+  /** Absolute path of the state directory. */
+  readonly home: string;
   /** Reads the tasks, resolves agents and checks, and plans a run without starting it. */
   prepare(request: RunRequest): Promise<Outcome<Prepared>>;
   /** Starts a prepared run in this process. `record` journals every input; `listen` serves metrics on a loopback port. */
@@ -100,5 +102,5 @@ export interface Fleet {
   prune(options: { readonly keep: number; readonly days: number; readonly dryRun: boolean }): Promise<readonly string[]>;
 }
 
-/** Finds the repository around a directory. */
-export type OpenFleet = (cwd: string) => Promise<Outcome<Fleet>>;
+/** Finds the repository around a directory, or opens the state directory `home`. */
+export type OpenFleet = (cwd: string, options?: { readonly home?: string }) => Promise<Outcome<Fleet>>;

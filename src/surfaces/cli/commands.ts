@@ -2,6 +2,7 @@
 import { AUDIT } from './help/audit.ts';
 import type { CommandGroup, Commands } from './help/command.ts';
 import { CONTROL } from './help/control.ts';
+import { FLEET } from './help/fleet.ts';
 import { MESH } from './help/mesh.ts';
 import { INSPECT, REVIEW, RUNNING, SETUP } from './help/runs.ts';
 import { INTEGRATIONS, MEMORY_AND_FLOWS } from './help/services.ts';
@@ -9,6 +10,7 @@ import { INTEGRATIONS, MEMORY_AND_FLOWS } from './help/services.ts';
 export const GROUPS: readonly CommandGroup[] = [
   { title: 'Run agents', commands: RUNNING },
   { title: 'Review and land changes', commands: REVIEW },
+  { title: 'Run a fleet', commands: FLEET },
   { title: 'Set up', commands: SETUP },
   { title: 'Inspect runs', commands: INSPECT },
   { title: 'Stop and restrict agents', commands: CONTROL },

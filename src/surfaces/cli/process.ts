@@ -33,7 +33,7 @@ export function processSurface(openFleet?: OpenFleet): Surface {
     cwd: process.cwd(),
     platform: process.platform,
     versions: { skein: version, node: process.versions.node, platform: `${process.platform}-${process.arch}` },
-    openFleet: openFleet ?? (async (cwd) => (await import('../../features/repo/open.ts')).openFleet(cwd)),
+    openFleet: openFleet ?? (async (cwd, options) => (await import('../../features/repo/open.ts')).openFleet(cwd, options)),
     packs: async () => (await import('./run/packs.ts')).loadPacks(),
     now: () => Date.now(),
     async ask(question) {

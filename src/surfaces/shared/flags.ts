@@ -70,8 +70,13 @@ export const FAIL_ON: Flags = {
 /** For every command that relaxes a restriction: see `cli/confirmation.ts`. */
 export const YES: Flags = { yes: { type: 'boolean', help: 'Skip the confirmation prompt' } };
 
+/** For every command that works on a state directory: see `home.ts`. */
+export const HOME = {
+  home: { type: 'string', value: 'DIR', help: 'State directory', default: 'SKEIN_HOME, or the nearest .skein' },
+} as const satisfies Flags;
+
 export const KEY = {
-  key: { type: 'string', value: 'FILE', help: 'Private key of an operator', default: "the repository's key" },
+  key: { type: 'string', value: 'FILE', help: 'Private key of an operator', default: 'the key of the state directory' },
 } as const satisfies Flags;
 
 const PRESETS = ['claude', 'codex', 'gemini', 'opencode', 'aider'];

@@ -25,6 +25,7 @@ export {
 } from './surface.ts';
 export { type Call, Calls, parsed, tasksOf, flagsOfRun } from './calls.ts';
 export {
+  HOME,
   KEY,
   REMOTE,
   FAIL_ON,
@@ -57,6 +58,7 @@ export {
   money,
 } from './terminal.ts';
 export { authorityOf, hasToken } from './token.ts';
+export { homeOf, openState } from './home.ts';
 export { hint } from './nearest.ts';
 export {
   iso,

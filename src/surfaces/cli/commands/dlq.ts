@@ -4,6 +4,7 @@ import type { host } from '../../../contracts/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
+import { openState } from '../../shared/home.ts';
 import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { type Cell, clean, plural, type Style, table } from '../../shared/terminal.ts';
 
@@ -25,7 +26,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       json,
       usage(`skein dlq ${action} requires the key of a dead letter, or a unique suffix of it`, 'skein dlq list').problem,
     );
-  const here = await surface.openFleet(surface.cwd);
+  const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
   const fleet = here.value;
   const of = flags.text('run') ?? undefined;

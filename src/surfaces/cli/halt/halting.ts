@@ -7,6 +7,7 @@ import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { participantName } from './participant-name.ts';
 import { endOf, haltWords, iso, wholeOf } from '../../shared/summary.ts';
+import { openState } from '../../shared/home.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
 
@@ -36,7 +37,7 @@ export async function order(level: Level, flags: Parsed, surface: Surface): Prom
   const json = wantsJson(surface, flags.on('json'));
   const scope = scopeOf(flags.words[0]);
   if (!scope.ok) return fail(surface, json, scope.problem);
-  const here = await surface.openFleet(surface.cwd);
+  const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
   const usual = surface.env['SKEIN_OPERATOR_KEY']; // whose halt it is: halting asks for nothing
   const key = keyOf(flags, surface) ?? (usual === undefined ? null : resolve(surface.cwd, usual));
@@ -51,7 +52,7 @@ export async function order(level: Level, flags: Parsed, surface: Surface): Prom
 
 export async function list(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const here = await surface.openFleet(surface.cwd);
+  const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
   const rows = await here.value.halts();
   if (!rows.ok) return fail(surface, json, rows.problem);

@@ -1,4 +1,5 @@
 /** The commands that verify, replay and recover recorded work. */
+import { HOME } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 
 export const AUDIT: Commands = {
@@ -24,6 +25,7 @@ export const AUDIT: Commands = {
       },
       checkpoint: { type: 'boolean', help: 'Print the newest signed checkpoint; with --all, one that covers every ledger' },
       proof: { type: 'string', value: 'N', help: 'Print an inclusion proof for entry N' },
+      ...HOME,
     },
     examples: [
       ['skein verify --all', 'Verify every ledger'],
@@ -72,6 +74,7 @@ export const AUDIT: Commands = {
     ],
     flags: {
       run: { type: 'string', value: 'N', help: 'A run, or a host as `host/REALM/NAME`', default: 'the newest run' },
+      ...HOME,
     },
     examples: [
       ['skein dlq list --run host/flow/orders', 'List the dead letters of a flow'],

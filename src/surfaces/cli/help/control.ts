@@ -1,5 +1,5 @@
 /** The commands that stop agents and that decide what agents and operators may do. */
-import { type Flags, KEY, YES } from '../../shared/flags.ts';
+import { type Flags, HOME, KEY, YES } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 
 const TARGET = '[run/N | agent/NAME | venue/X | ... | all]';
@@ -8,7 +8,8 @@ const TARGETS =
 
 const ORDER: Flags = {
   reason: { type: 'string', value: 'TEXT', help: 'Reason to record and sign with the order' },
-  key: { ...KEY.key, default: "SKEIN_OPERATOR_KEY, or the repository's key" },
+  key: { ...KEY.key, default: 'SKEIN_OPERATOR_KEY, or the key of the state directory' },
+  ...HOME,
 };
 
 export const CONTROL: Commands = {
@@ -63,7 +64,7 @@ export const CONTROL: Commands = {
     description: [
       'Ends the freeze of the target (default: `all`) after confirmation. A run that stopped during the freeze continues with `skein resume`.',
     ],
-    flags: { ...KEY, ...YES },
+    flags: { ...KEY, ...YES, ...HOME },
     examples: [['skein thaw all --yes', 'End a freeze from a script']],
     guide: 'guides/halt.md',
     load: () => import('../halt/commands/thaw.ts'),
@@ -75,7 +76,7 @@ export const CONTROL: Commands = {
     description: [
       'Starts test processes, halts them and reports how long each step took. Exits with 1 if a step failed or was too slow.',
     ],
-    flags: {},
+    flags: HOME,
     examples: [['skein drill', 'Run a halt drill']],
     guide: 'guides/halt.md',
     load: () => import('../halt/commands/drill.ts'),
@@ -93,6 +94,7 @@ export const CONTROL: Commands = {
     flags: {
       needs: { type: 'string', value: 'M', help: 'set: number of different roles needed to lift a halt', default: '1' },
       ...KEY,
+      ...HOME,
     },
     examples: [
       ['skein operators key ~/.skein-operator', 'Create your key'],
@@ -114,7 +116,7 @@ export const CONTROL: Commands = {
       ['end', 'Stop following, after confirmation'],
     ],
     flags: {
-      home: { type: 'string', value: 'DIR', help: 'State directory with the halt record', default: '.skein in the repository' },
+      ...HOME,
       'clock-bound': {
         type: 'string',
         value: 'MS',
@@ -158,6 +160,7 @@ export const CONTROL: Commands = {
       limit: { type: 'string', multiple: true, value: 'FIELD=N', help: 'grant: maximum value of an input field' },
       hours: { type: 'string', value: 'N', help: 'grant: hours until the capability expires', default: '8' },
       as: { type: 'string', value: 'WHO', help: 'accept: the principal, such as `agent:desk/trader`' },
+      ...HOME,
     },
     examples: [
       ['skein policy test --coverage', 'Test the policies'],

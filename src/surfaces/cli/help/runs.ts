@@ -1,6 +1,6 @@
 /** The commands that start, review, land and inspect runs. */
 import { REVIEW_KINDS } from '../../../protocol/review-kinds.ts';
-import { FAIL_ON, type Flags, KEY, LIMITS, LISTEN, REMOTE, RUN, YES } from '../../shared/flags.ts';
+import { FAIL_ON, type Flags, HOME, KEY, LIMITS, LISTEN, REMOTE, RUN, YES } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 
 const NEWEST = 'The default is the newest run.';
@@ -46,7 +46,7 @@ export const RUNNING: Commands = {
       `Shows the tasks, processes, memory, disk use and cost of a run, from any terminal. ${NEWEST}`,
       'With `mesh`, a sector, a cluster or an agent number, shows the health of that part of the running mesh.',
     ],
-    flags: {},
+    flags: HOME,
     examples: [
       ['skein status', 'Show the newest run'],
       ['skein status sector/7', 'Show one sector of the mesh'],
@@ -64,6 +64,7 @@ export const RUNNING: Commands = {
     flags: {
       follow: { type: 'boolean', short: 'f', help: 'Keep printing until the run ends (NDJSON when piped)' },
       full: { type: 'boolean', help: 'Show tool input and output in full' },
+      ...HOME,
     },
     examples: [
       ['skein logs --follow', 'Watch the newest run'],
@@ -88,6 +89,7 @@ export const RUNNING: Commands = {
       reason: { type: 'string', value: 'TEXT', help: 'Reason for lifting the halt; only with halt/N' },
       ...KEY,
       ...YES,
+      ...HOME,
     },
     examples: [
       ['skein resume', 'Resume the newest run'],
@@ -103,19 +105,21 @@ const DECISION: Flags = {
   change: { type: 'string', value: 'COMMIT', help: 'The change that you reviewed; fail if the task now holds another one' },
   all: { type: 'boolean', help: 'Decide on every held change of the run' },
   yes: { type: 'boolean', help: 'Has no effect: this command never asks for confirmation' },
+  key: { ...KEY.key, help: 'Sign the decision on a message with this operator key' },
+  ...HOME,
 };
 const WHICH_TASKS = `${NEWEST} If several changes are held, name the tasks or add \`--all\`.`;
 
 export const REVIEW: Commands = {
   review: {
-    usage: '[run] [task...]',
+    usage: '[run] [task...] | [approval/ID...]',
     argumentsMax: 1000,
-    summary: 'Show the changes that need review',
+    summary: 'List the changes and fleet messages that wait for approval',
     description: [
       `A change is held for review when its checks pass but it also alters how it is judged, for example by editing a test. This command shows each held change with its reasons, and the diff if you name the task or only one change is held. ${NEWEST}`,
       `Decide with \`skein approve\` or \`skein reject\`. To approve a kind of change in advance, use \`skein run --allow\`, or \`allow:\` in \`skein.yaml\` or on a task. The kinds are ${REVIEW_KINDS.join(', ')}.`,
     ],
-    flags: {},
+    flags: HOME,
     examples: [
       ['skein review', 'List the held changes'],
       ['skein review 12 parser', 'Show the diff of one task'],
@@ -124,21 +128,24 @@ export const REVIEW: Commands = {
     load: () => import('../run/commands/review.ts'),
   },
   approve: {
-    usage: '[run] [task...]',
+    usage: '[run] [task...] | approval/ID...',
     argumentsMax: 1000,
-    summary: 'Approve a held change',
+    summary: 'Approve a held change or a waiting message',
     description: [
       `Checks the change again on the run's branch and lands it there. Starts no agent, and exits with 1 if the change does not land. ${WHICH_TASKS}`,
     ],
     flags: { message: { type: 'string', short: 'm', value: 'TEXT', help: 'Comment to record in the ledger' }, ...DECISION },
-    examples: [["skein approve 12 parser -m 'The old test was wrong'", 'Approve one change']],
+    examples: [
+      ["skein approve 12 parser -m 'The old test was wrong'", 'Approve one change'],
+      ["skein approve approval/3f9a1c0e5b7d2a46 -m 'Checked with the customer'", 'Release a message that a policy holds'],
+    ],
     guide: 'guides/review.md',
     load: () => import('../run/commands/approve.ts'),
   },
   reject: {
-    usage: '[run] [task...]',
+    usage: '[run] [task...] | approval/ID...',
     argumentsMax: 1000,
-    summary: 'Reject a held change',
+    summary: 'Reject a held change or a waiting message',
     description: [`Rejects the change. The task's next attempt receives the diff and your reason. ${WHICH_TASKS}`],
     flags: {
       message: { type: 'string', short: 'm', value: 'REASON', help: 'What the agent should change (required)' },
@@ -192,7 +199,7 @@ export const SETUP: Commands = {
     description: [
       'Examines Node, git, the sandbox, agents and their logins, the checks, disk space, halts and earlier runs. Starts no agent and changes nothing in the repository. Exits with 4 if a problem would prevent a run.',
     ],
-    flags: {},
+    flags: HOME,
     examples: [['skein doctor', 'Check this machine and repository']],
     guide: 'troubleshooting.md',
     load: () => import('../commands/doctor.ts'),
@@ -200,14 +207,18 @@ export const SETUP: Commands = {
   init: {
     usage: '',
     argumentsMax: 0,
-    summary: 'Write a commented skein.yaml',
+    summary: 'Write a commented skein.yaml, or a starter fleet',
     description: [
       'Writes `skein.yaml` with the default limits, and the detected checks as comments. The file is optional. An existing file is never overwritten.',
     ],
-    flags: { print: { type: 'boolean', help: 'Print the file instead of writing it' } },
+    flags: {
+      print: { type: 'boolean', help: 'Print the file instead of writing it' },
+      fleet: { type: 'boolean', help: 'Write a starter `fleet.ts` instead' },
+    },
     examples: [
       ['skein init', 'Write the file'],
       ['skein init --print', 'Preview it'],
+      ['skein init --fleet', 'Write a fleet that needs no API key and no git'],
     ],
     guide: 'reference/skein-yaml.md',
     load: () => import('../run/commands/init.ts'),
@@ -264,6 +275,7 @@ export const INSPECT: Commands = {
     description: ['Lists every recorded step from the first input to the outcome, with its time and who decided it.'],
     flags: {
       run: { type: 'string', value: 'N', help: 'Run to search', default: 'the newest; for a message id, every host' },
+      ...HOME,
     },
     examples: [
       ['skein explain parser --run 12', 'Find out why a task did not land'],
@@ -289,7 +301,7 @@ export const INSPECT: Commands = {
     argumentsMax: 1,
     summary: "Print a run's metrics in Prometheus format",
     description: [`${NEWEST} The output is Prometheus text even when piped; \`--json\` wraps the metrics in a document.`],
-    flags: { rules: { type: 'boolean', help: 'Print the Prometheus alert rules instead' } },
+    flags: { rules: { type: 'boolean', help: 'Print the Prometheus alert rules instead' }, ...HOME },
     examples: [
       ['skein metrics 12', 'Print the metrics of run 12'],
       ['skein metrics --rules > skein-rules.yaml', 'Save the alert rules'],

@@ -1,6 +1,6 @@
 /** The commands for memory, flows, contracts and simulation, and those that serve other programs. */
 import type { FaultClass } from '../../../features/simulate/index.ts';
-import { RUN, YES } from '../../shared/flags.ts';
+import { HOME, RUN, YES } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 
 /** A record, so that the compiler checks the list against the simulator without help having to load it. */
@@ -87,7 +87,7 @@ export const MEMORY_AND_FLOWS: Commands = {
         help: 'encrypt: a replica that stores the scope but cannot read it',
       },
       all: { type: 'boolean', help: "forget: erase this replica's whole memory" },
-      home: { type: 'string', value: 'DIR', help: 'State directory', default: '.skein in the repository' },
+      ...HOME,
     },
     examples: [
       ["skein memory learn 'The build needs Node 24' --fact 'node version = 24'", 'Store a fact'],
@@ -113,12 +113,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['rollback <flow> <agent>', "Send all messages to the agent's previous version"],
     ],
     flags: {
-      home: {
-        type: 'string',
-        value: 'DIR',
-        help: 'State directory that the program passed to `openFlow`',
-        default: '.skein in the repository or the current directory',
-      },
+      ...HOME,
       agent: { type: 'string', value: 'NAME', help: 'replay, fuzz: only this agent of the module' },
       next: { type: 'boolean', help: "replay: use each agent's canary version" },
       seed: { type: 'string', value: 'TEXT', help: 'fuzz: random seed', default: '1' },
@@ -141,7 +136,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['list', 'List the built-in contracts (default)'],
       ['show <name>', 'Show a contract and its JSON Schema'],
       ['check <old> <new>', 'Compare two contracts or JSON Schema files; exit with 1 if the change needs a new version'],
-      ['asyncapi', 'Print all contracts as an AsyncAPI 3.1 document'],
+      ['asyncapi [fleet file]', "Print the built-in contracts, or a fleet's, as an AsyncAPI 3.1 document"],
     ],
     flags: {},
     examples: [['skein contracts check old.json new.json', 'Check whether a schema change is compatible']],

@@ -1,11 +1,12 @@
 /** `skein drill`: a rehearsed halt of programs of its own, each step with its time. Exit 1 when one was late or wrong. */
 import type { Parsed } from '../../../shared/flags.ts';
+import { openState } from '../../../shared/home.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { type Cell, table } from '../../../shared/terminal.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const here = await surface.openFleet(surface.cwd);
+  const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
   const drilled = await here.value.drill();
   if (!drilled.ok) return fail(surface, json, drilled.problem);

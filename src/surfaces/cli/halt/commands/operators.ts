@@ -5,6 +5,7 @@ import { HALTS_ONLY } from '../../../../protocol/index.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { keyOf } from '../halting.ts';
 import { iso } from '../../../shared/summary.ts';
+import { openState } from '../../../shared/home.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 import type { Style } from '../../../shared/terminal.ts';
 
@@ -26,7 +27,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     emit(surface, json, { schema: 'skein.operator-key.v1', publicKey: made.value }, () => [made.value]);
     return 0;
   }
-  const here = await surface.openFleet(surface.cwd);
+  const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
   const fleet = here.value;
   if (what === 'list') {

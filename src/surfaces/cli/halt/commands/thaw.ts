@@ -3,6 +3,7 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { endText, keyOf, runGoesOn, scopeOf, waitsFor } from '../halting.ts';
 import { refusalToLoosen } from '../../confirmation.ts';
 import { freezeMesh } from '../../mesh/client.ts';
+import { openState } from '../../../shared/home.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -11,7 +12,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const scope = scopeOf(flags.words[0]);
   if (!scope.ok) return fail(surface, json, scope.problem);
-  const here = await surface.openFleet(surface.cwd);
+  const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
   const rows = await here.value.halts();
   const frozen = rows.ok ? rows.value.filter((row) => row.level === 'FROZEN' && row.scope === scope.value) : [];

@@ -6,6 +6,7 @@ import { storedOutput } from '../../../../features/run/stored-output.ts';
 import { RunTranscripts, type Transcript, type TranscriptEvent } from '../../../../features/run/transcripts.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
+import { openState } from '../../../shared/home.ts';
 import { chosenRun, type ExitCode, fail, runNumber, styleOf, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { outcomeText } from '../../../shared/summary-text.ts';
 import { clean } from '../../../shared/terminal.ts';
@@ -36,7 +37,7 @@ interface Printer {
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const here = await surface.openFleet(surface.cwd);
+  const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
   const selected = await select(here.value, flags.words);
   if (!selected.ok) return fail(surface, json, selected.problem);

@@ -1,5 +1,6 @@
 /** `skein metrics`: what a run measures, as Prometheus reads it, and the alert rules over it. */
 import type { Parsed } from '../../../shared/flags.ts';
+import { openState } from '../../../shared/home.ts';
 import { chosenRun, type ExitCode, fail, type Surface } from '../../../shared/surface.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -9,7 +10,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     surface.stdout.write(prometheusRules());
     return 0;
   }
-  const here = await surface.openFleet(surface.cwd);
+  const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
   const run = await chosenRun(here.value, flags.words[0]);
   if (!run.ok) return fail(surface, json, run.problem);

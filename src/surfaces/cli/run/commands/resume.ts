@@ -7,11 +7,12 @@ import { endText, isOfMesh, keyOf, rowText, runGoesOn, waitsFor } from '../../ha
 import { raisedText, refusalToLoosen } from '../../confirmation.ts';
 import { endOf } from '../../../shared/summary.ts';
 import { superviseRun, watchOn } from '../supervise.ts';
+import { openState } from '../../../shared/home.ts';
 import { chosenRun, emit, type ExitCode, fail, skeinFile, type Surface, wantsJson } from '../../../shared/surface.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const here = await surface.openFleet(surface.cwd);
+  const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
   const fleet = here.value;
   const word = flags.words[0];

@@ -7,6 +7,7 @@ import { nextPart, title } from '../report.ts';
 import { readRun, type Read } from '../../../shared/reading.ts';
 import { costText, goesOn, outcomeText } from '../../../shared/summary-text.ts';
 import { costOf, endOf, haltWords, iso } from '../../../shared/summary.ts';
+import { openState } from '../../../shared/home.ts';
 import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { bytes, type Cell, clean, clock, money, plural, type Style, symbol, table } from '../../../shared/terminal.ts';
 import { formatDuration } from '../../../../kernel/duration.ts';
@@ -38,7 +39,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     return askMesh({ verb: 'status', target: targetWord(word) ?? 'mesh' }, flags, surface);
   }
   const json = wantsJson(surface, flags.on('json'));
-  const here = await surface.openFleet(surface.cwd);
+  const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
   const run = await chosenRun(here.value, flags.words[0]);
   if (!run.ok) {

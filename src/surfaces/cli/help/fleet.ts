@@ -1,0 +1,131 @@
+/** The commands that run a fleet of durable agents and talk to it. */
+import { type Flags, HOME } from '../../shared/flags.ts';
+import type { Commands } from './command.ts';
+
+const RUNNING_FLEET: Flags = {
+  fleet: { type: 'string', value: 'NAME', help: 'Fleet to address', default: 'the only one running' },
+  ...HOME,
+};
+
+export const FLEET: Commands = {
+  up: {
+    usage: '[file]',
+    argumentsMax: 1,
+    summary: 'Run a fleet of durable agents',
+    description: [
+      'Loads a TypeScript or JavaScript file (default: `fleet.ts`) whose default export is a `fleet()`, and runs it until it is stopped. SIGINT or SIGTERM lets running handlers finish; a second signal stops immediately. Unfinished messages resume at the next start.',
+      'Prints one line per event, as JSON lines when piped.',
+    ],
+    flags: {
+      watch: { type: 'boolean', help: 'Reload when the file or one that it imports changes' },
+      listen: {
+        type: 'string',
+        value: '[HOST:]PORT',
+        help: 'Serve /metrics, /healthz and /readyz, on 127.0.0.1 unless HOST is given; 0 picks a free port',
+      },
+      'drain-seconds': {
+        type: 'string',
+        value: 'N',
+        help: 'Time that running handlers get to finish on a stop or reload',
+        default: '25',
+      },
+      ...HOME,
+    },
+    examples: [
+      ['skein up fleet.ts --watch', 'Run a fleet and reload it on every save'],
+      ['skein up fleet.ts --listen 9090', 'Serve health endpoints and metrics'],
+    ],
+    guide: 'guides/fleets.md',
+    load: () => import('../fleet/commands/up.ts'),
+  },
+  send: {
+    usage: '<contract> [json]',
+    argumentsMax: 2,
+    summary: 'Send a message to a running fleet',
+    description: [
+      'Prints the id of the message once it is durable. The contract is its full type, or its name if that is unique. The data is JSON, or `-` for standard input; the default is `{}`.',
+    ],
+    flags: {
+      key: { type: 'string', value: 'KEY', help: 'Idempotency key: a repeat returns the first message' },
+      wait: { type: 'boolean', help: 'Wait for the result; exit with 1 if the message fails' },
+      ...RUNNING_FLEET,
+    },
+    examples: [[`skein send greet '{"name":"Ada"}' --wait`, 'Send a message and print its result']],
+    guide: 'guides/fleets.md',
+    load: () => import('../fleet/commands/send.ts'),
+  },
+  signal: {
+    usage: '<id> <name> [json]',
+    argumentsMax: 3,
+    summary: 'Deliver a signal to a message of a running fleet',
+    description: [
+      'Resolves `ctx.waitForSignal` in the handler of the message. The name is that of the signal, or the full type of its contract. A signal that arrives early is kept.',
+    ],
+    flags: RUNNING_FLEET,
+    examples: [[`skein signal 4f1c09d2a7b34e6f8a5d0c1b2e3f4a5b answer '"yes"'`, 'Answer a waiting handler']],
+    guide: 'guides/fleets.md',
+    load: () => import('../fleet/commands/signal.ts'),
+  },
+  cancel: {
+    usage: '<id>',
+    argumentsMax: 1,
+    summary: 'Cancel a message of a running fleet',
+    description: ['Aborts its handler, or removes it from the queue. Exits with 1 if the message has already ended or is unknown.'],
+    flags: RUNNING_FLEET,
+    examples: [['skein cancel 4f1c09d2a7b34e6f8a5d0c1b2e3f4a5b', 'Cancel a message by the id that skein send printed']],
+    guide: 'guides/fleets.md',
+    load: () => import('../fleet/commands/cancel.ts'),
+  },
+  subscribe: {
+    usage: '<name> [contract...]',
+    argumentsMax: 65,
+    summary: "Print a fleet's outputs as JSON lines, from a stored cursor",
+    description: [
+      'The fleet stores a cursor under the name, so the next call continues after the last line printed. Delivery is at-least-once. Without contracts, prints all outputs.',
+    ],
+    flags: {
+      from: {
+        type: 'string',
+        value: 'WHERE',
+        choices: ['earliest', 'latest'],
+        help: 'Move the cursor to the earliest stored output, or past the latest',
+      },
+      'no-follow': { type: 'boolean', help: 'Exit when no output is left, instead of waiting for more' },
+      ...RUNNING_FLEET,
+    },
+    examples: [['skein subscribe billing refunded', 'Follow one contract under the name billing']],
+    guide: 'guides/fleets.md',
+    load: () => import('../fleet/commands/subscribe.ts'),
+  },
+  fleet: {
+    usage: '[status | init | spawn | retire] [file] [shard...]',
+    argumentsMax: 200,
+    summary: 'Show, start and retire shards',
+    description: ['A shard is a long-lived process that offers capabilities to the other shards of its state directory.'],
+    subcommands: [
+      ['status', 'Show the shards and their health (default)'],
+      ['init', 'Write a starter file with the default shards'],
+      ['spawn <file> [shard...]', 'Start the shards that a file defines'],
+      ['retire <shard...>', 'Let shards finish their work and stop'],
+    ],
+    flags: {
+      fleet: { type: 'string', value: 'NAME', help: 'Only this group of shards' },
+      name: {
+        type: 'string',
+        value: 'NAME',
+        help: 'spawn: start one shard of the file under another name, as a replica or standby',
+      },
+      foreground: { type: 'boolean', help: 'spawn: run the shards in this process until it is interrupted' },
+      reason: { type: 'string', value: 'TEXT', help: 'retire: reason to record in the ledger' },
+      ...HOME,
+    },
+    examples: [
+      ['skein fleet init', 'Write the starter file'],
+      ['skein fleet spawn shards.mts', 'Start its shards'],
+      ['skein fleet status', 'See how they are doing'],
+      ['skein fleet retire preventive', 'Retire one'],
+    ],
+    guide: 'guides/shards.md',
+    load: () => import('../shards/command.ts'),
+  },
+};
