@@ -179,7 +179,8 @@ export class Admission {
 
   #decided(envelope: Envelope, check: (data: unknown) => boolean, action: Action): Gated {
     const decision = this.decide(action);
-    if (decision.verdict === 'deny') return { ok: false, refusal: denied(action, decision), decision };
+    if (decision.verdict === 'deny' || decision.verdict === 'ask')
+      return { ok: false, refusal: denied(action, decision), decision };
     if (decision.verdict === 'allow') return { ok: true, envelope, decision };
     if (check(decision.input)) return { ok: true, envelope: { ...envelope, data: decision.input }, decision };
     const detail = `${envelope.type} does not match its contract after the policy trimmed it (${decision.reason})`;
@@ -207,7 +208,8 @@ export function denied(
   const why = policies.length === 0 ? reason : `${reason} by ${policies.join(', ')}`;
   const decision = id === '' ? '' : `, decision ${approvalText({ id, policy })}`;
   const who = action.kind === 'effect' ? '' : ` by ${action.principal}`; // of an effect the decision's id names the room
-  return { reason: 'denied', detail: `${why}: ${action.name} on ${action.resource}${who}${decision}` };
+  const hint = reason === 'needs-approval' ? '; only messages of a fleet or flow can wait for approval' : '';
+  return { reason: 'denied', detail: `${why}: ${action.name} on ${action.resource}${who}${decision}${hint}` };
 }
 
 /** Whether a name speaks with a person's credential. */
@@ -233,6 +235,6 @@ export function outOfTime(envelope: Envelope, now: Millis): Refusal | null {
 }
 
 function messageAction(envelope: Envelope, at: Millis, retried: boolean): Action {
-  const { id, type, source, audience, data, approvals } = envelope;
-  return { kind: 'message', id, name: type, principal: source, resource: audience, input: data, approvals, at, retried };
+  const { id, type, source, audience, data, approvals, subject } = envelope;
+  return { kind: 'message', id, subject, name: type, principal: source, resource: audience, input: data, approvals, at, retried };
 }

@@ -168,7 +168,10 @@ export class EffectAdapter {
     if (this.#inFlight.get(flightKey(request.room, request.key)) !== flight) return; // replaced meanwhile
     if (flight.prevented !== null) return this.#settle(flight, flight.prevented);
     const asked = this.#ask(flight);
-    if ('reason' in asked) return this.#settle(flight, { status: 'refused', refusal: asked });
+    if ('reason' in asked) {
+      const { decision } = flight;
+      return this.#settle(flight, { status: 'refused', refusal: asked, ...(decision?.verdict === 'ask' ? { ask: decision.why } : {}) });
+    }
     flight.started = true;
     this.#options.activities.start(asked, (outcome) => this.#settle(flight, outcome));
   }
@@ -182,7 +185,7 @@ export class EffectAdapter {
       const action = this.#action(request);
       const decision = this.#admission.decide(action);
       if (decision.id !== '') flight.decision = decision;
-      if (decision.verdict === 'deny') return denied(action, decision);
+      if (decision.verdict === 'deny' || decision.verdict === 'ask') return denied(action, decision);
       // An approval counts for one decision under the policy in force: nothing starts on one that names no other or another.
       if (decision.id === '' || decision.policy !== gate.policy)
         return denied(action, { ...decision, reason: `its approval was not issued under the active policy ${gate.policy}` });

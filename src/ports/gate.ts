@@ -17,6 +17,8 @@ export interface Action {
   /** On what: the audience of the message, or the activity's key. */
   readonly resource: string;
   readonly input: unknown;
+  /** The subject of a message. */
+  readonly subject?: string;
   /** As `approvalText` writes them. */
   readonly approvals: readonly string[];
   readonly at: Millis;
@@ -43,6 +45,17 @@ export type Decision =
       readonly reason: string;
       /** Names of the policies that forbid it, for people. */
       readonly policies?: readonly string[];
+    }
+  /** Allowed once an operator approves it. Where nothing can wait, this denies. */
+  | {
+      readonly verdict: 'ask';
+      readonly id: string;
+      readonly policy: string;
+      readonly reason: string;
+      /** Names of the policies that require approval. */
+      readonly policies?: readonly string[];
+      /** Why approval is required, for the approver. */
+      readonly why: string;
     }
   /** Allowed with this input instead of the one asked for: less of it, never something else. */
   | {

@@ -48,7 +48,12 @@ export type Outcome<R = unknown> =
   | { readonly status: 'failed'; readonly retryable: boolean; readonly detail: string }
   | { readonly status: 'timed-out'; readonly detail: string }
   | { readonly status: 'cancelled'; readonly detail: string }
-  | { readonly status: 'refused'; readonly refusal: Refusal }
+  | {
+      readonly status: 'refused';
+      readonly refusal: Refusal;
+      /** Set if the policy gate requires approval: the reason for the approver. */
+      readonly ask?: string;
+    }
   | { readonly status: 'unknown'; readonly detail: string };
 
 /** What an actor handles: a message, a timer that fired, or the outcome of an activity. */
@@ -103,7 +108,7 @@ export interface Draft<T = unknown> {
 
 export interface AuditEntry {
   readonly kind: LedgerKind;
-  /** Canonical JSON: integers, no floats. */
+  /** Stored as canonical JSON. */
   readonly body: Json;
 }
 
@@ -113,7 +118,7 @@ export interface Tried extends Refusal {
 
 /** Everything an actor can do. Effects are collected while it handles one input, and none takes place before all are durable. */
 export interface Effects {
-  /** Stores a record of this actor, or deletes it if `value` is null. At most 256 KiB of JSON; numbers must be integers. */
+  /** Stores a record of this actor, or deletes it if `value` is null. At most 256 KiB of JSON. */
   put(table: string, key: string, value: Json | null): void;
   /** Sends a message. A durable one stays in the outbox until its receiver acknowledges it. */
   send<T>(draft: Draft<T>): void;

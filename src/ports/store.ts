@@ -2,6 +2,7 @@
  * Where a host keeps what must survive: records and ledger entries, one transaction per commit.
  * Results come by callback in commit order; nothing here returns a promise, so that rooms behave the same everywhere.
  */
+import { SkeinError } from '../kernel/errors.ts';
 import type { Id, Millis } from '../kernel/index.ts';
 import type { LedgerKind } from '../protocol/index.ts';
 import type { RecordQuery } from './cold-records.ts';
@@ -53,13 +54,13 @@ export interface Opened {
   readonly records: readonly StoredWrite[];
 }
 
-export class StoreError extends Error {
+/** A store could not be opened, read or written. `busy` and `full` are retryable. */
+export class StoreError extends SkeinError {
   override readonly name = 'StoreError';
-  readonly code: 'busy' | 'full' | 'corrupt' | 'failed';
+  declare readonly code: 'busy' | 'full' | 'corrupt' | 'failed';
 
   constructor(code: StoreError['code'], message: string, options?: { cause?: unknown }) {
-    super(message, options);
-    this.code = code;
+    super(code, message, { cause: options?.cause, retryable: code === 'busy' || code === 'full' });
   }
 }
 
