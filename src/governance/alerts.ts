@@ -59,6 +59,15 @@ export const ALERT_RULES: readonly AlertRule[] = [
     says: 'the canary version of {labels} performed worse than the current version and was rolled back',
   },
   {
+    name: 'budget-exhausted',
+    severity: 'ticket',
+    metric: 'skein_flow_budget_exhausted',
+    of: 'value',
+    above: 0,
+    intervals: 1,
+    says: 'the budget of {labels} is exhausted: its messages wait until the window ends or the budget is raised',
+  },
+  {
     name: 'dead-letters',
     severity: 'ticket',
     metric: 'skein_host_dead_letters_total',

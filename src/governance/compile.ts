@@ -22,6 +22,8 @@ export interface PolicySource {
 export interface CompiledPolicy {
   readonly id: string;
   readonly effect: 'permit' | 'forbid';
+  /** The text of `@approval` on a `forbid`, which an operator's approval overrides. Null for any other policy. */
+  readonly approval: string | null;
   /** Throws an EvaluationError. */
   readonly holds: (question: Question) => boolean;
 }
@@ -50,14 +52,14 @@ export function compilePolicies(policies: readonly PolicySource[], actions: read
     return { ok: false, problems: [{ policy: '*', problem: `${policies.length} policies, at most ${POLICIES_MAX}` }] };
   }
   const problems: CompileProblem[] = [];
-  const translated: { id: string; effect: 'permit' | 'forbid'; code: string; actions: ActionScope | null }[] = [];
+  const translated: { id: string; effect: 'permit' | 'forbid'; approval: string | null; code: string; actions: ActionScope | null }[] = [];
   const constants: unknown[] = [];
   const ids = new Set<string>();
   for (const { id, json } of policies) {
     try {
       if (ids.has(id)) throw new Refusal('duplicate policy id');
       ids.add(id);
-      translated.push({ id, ...new Translation(constants).policy(json) });
+      translated.push({ id, ...new Translation(constants).policy(json), approval: approvalOf(id, json) });
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
       problems.push({ policy: id, problem: error.problem });
@@ -79,7 +81,7 @@ export function compilePolicies(policies: readonly PolicySource[], actions: read
     constants: readonly unknown[],
   ) => CompiledPolicy['holds'][];
   const conditions = made(OPERATORS, constants);
-  const compiled = translated.map(({ id, effect }, i): CompiledPolicy => ({ id, effect, holds: conditions[i]! }));
+  const compiled = translated.map(({ id, effect, approval }, i): CompiledPolicy => ({ id, effect, approval, holds: conditions[i]! }));
   const store = new EntityStore(actions);
   const named = new Set([...actions.map(({ ref }) => ref.key), ...translated.flatMap((each) => each.actions?.keys ?? [])]);
   const applies = (i: number, key: string): boolean => {
@@ -90,6 +92,13 @@ export function compilePolicies(policies: readonly PolicySource[], actions: read
   const byAction = new Map([...named].map((key) => [key, compiled.filter((_, i) => applies(i, key))]));
   const otherwise = compiled.filter((_, i) => translated[i]!.actions === null);
   return { ok: true, source, index: { policies: compiled, byAction, otherwise, actions: store } };
+}
+
+function approvalOf(id: string, json: unknown): string | null {
+  const { effect, annotations } = json as { readonly effect: string; readonly annotations?: Node | null };
+  const text = annotations?.['approval'];
+  if (effect !== 'forbid' || text === undefined) return null;
+  return typeof text === 'string' && text !== '' ? text : `policy ${id} requires approval`;
 }
 
 /** The actions that a policy is about, and whether those below them count. The index answers it; compiled code does not ask. */

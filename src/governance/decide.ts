@@ -3,7 +3,7 @@
  * that fails is skipped, which would let through what it was written against. Cedar's own answer is kept beside ours, so that
  * the two can be compared.
  */
-import type { PolicyIndex } from './compile.ts';
+import type { CompiledPolicy, PolicyIndex } from './compile.ts';
 import { EntityStore } from './entities.ts';
 import type { Question } from './operators.ts';
 import { type EntityRef, EvaluationError, type RecordValue } from './values.ts';
@@ -34,7 +34,16 @@ export interface Answer {
 
 const NO_FAILURES: readonly PolicyFailure[] = [];
 
-export function decide(index: PolicyIndex, request: PolicyRequest): Answer {
+/** The policies whose scope includes the action. */
+export function policiesFor(index: PolicyIndex, action: EntityRef): readonly CompiledPolicy[] {
+  return index.byAction.get(action.key) ?? index.otherwise;
+}
+
+export function decide(
+  index: PolicyIndex,
+  request: PolicyRequest,
+  policies: readonly CompiledPolicy[] = policiesFor(index, request.action),
+): Answer {
   const { principal, action, resource, context, entities } = request;
   const question: Question = {
     principal,
@@ -47,7 +56,7 @@ export function decide(index: PolicyIndex, request: PolicyRequest): Answer {
   const permits: string[] = [];
   let forbids: string[] | null = null;
   let errors: PolicyFailure[] | null = null;
-  for (const { id, effect, holds } of index.byAction.get(action.key) ?? index.otherwise) {
+  for (const { id, effect, holds } of policies) {
     try {
       if (!holds(question)) continue;
       if (effect === 'permit') permits.push(id);

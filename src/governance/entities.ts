@@ -3,7 +3,7 @@
  * JSON form of values and entities, exactly: a float, a null, an unknown escape, a cycle or a doubled entity is refused.
  */
 import { EXTENSION_FUNCTIONS } from './extensions.ts';
-import { EntityRef, EvaluationError, fail, fitsLong, keyOf, long, type RecordValue, SetValue, type Value } from './values.ts';
+import { decimalOfNumber, EntityRef, EvaluationError, fail, fitsLong, keyOf, long, type RecordValue, SetValue, type Value } from './values.ts';
 
 const DEPTH_MAX = 64; // of nested values; Cedar's own JSON reader stops at 128
 const ENTITIES_MAX = 100_000; // three for each agent of a fleet of 30,000
@@ -96,8 +96,13 @@ export function readValue(json: unknown): Read<Value> {
 }
 
 /** A record of values: the context of a request, the attributes of an entity. Cedar has no null. */
-export function readRecord(json: unknown, nulls: 'refused' | 'left out' = 'refused'): Read<RecordValue> {
-  return attempt(() => recordOf(json, 0, nulls === 'left out'));
+export function readRecord(json: unknown): Read<RecordValue> {
+  return attempt(() => recordOf(json, 0));
+}
+
+/** A user's JSON: a null is left out, and a number that is not a safe integer is a decimal. */
+export function readPayload(json: unknown): Read<RecordValue> {
+  return attempt(() => recordOf(json, 0, true));
 }
 
 /** `{type, id}`, or the same in `__entity`. */
@@ -136,19 +141,19 @@ function refOf(json: unknown): EntityRef {
   return new EntityRef(type, id);
 }
 
-function recordOf(json: unknown, depth: number, withoutNull = false): RecordValue {
+function recordOf(json: unknown, depth: number, isPayload = false): RecordValue {
   const object = objectOf(json);
   const prototype: unknown = Object.getPrototypeOf(object);
   if (prototype !== Object.prototype && prototype !== null) fail('a record must be a plain object');
   const record = new Map<string, Value>();
   for (const [name, each] of Object.entries(object)) {
-    if (withoutNull && (each === null || each === undefined)) continue;
-    record.set(name, valueOf(each, depth + 1, withoutNull));
+    if (isPayload && (each === null || each === undefined)) continue;
+    record.set(name, valueOf(each, depth + 1, isPayload));
   }
   return record;
 }
 
-function valueOf(json: unknown, depth: number, withoutNull = false): Value {
+function valueOf(json: unknown, depth: number, isPayload = false): Value {
   if (depth > DEPTH_MAX) fail(`values are nested deeper than ${DEPTH_MAX}`);
   switch (typeof json) {
     case 'boolean':
@@ -156,21 +161,22 @@ function valueOf(json: unknown, depth: number, withoutNull = false): Value {
       return json;
     case 'number':
       if (Number.isSafeInteger(json)) return json === 0 ? 0 : json;
+      if (isPayload && Number.isFinite(json)) return decimalOfNumber(json);
       return fail(`${json} is not a 53-bit integer: write a decimal, or pass a bigint`);
     case 'bigint':
       return fitsLong(json) ? long(json, 'a value') : fail(`${json} is not a 64-bit integer`);
     default:
   }
   if (Array.isArray(json)) {
-    const members = withoutNull ? json.filter((each) => each !== null) : json;
-    return new SetValue(members.map((each: unknown) => valueOf(each, depth + 1, withoutNull)));
+    const members = isPayload ? json.filter((each) => each !== null) : json;
+    return new SetValue(members.map((each: unknown) => valueOf(each, depth + 1, isPayload)));
   }
   if (json === null || typeof json !== 'object')
     return fail('a value must be a boolean, an integer, a string, a list or an object');
   if (Object.hasOwn(json, '__entity')) return refOf(json);
   if (Object.hasOwn(json, '__extn')) return extensionOf((json as { __extn: unknown }).__extn, depth);
   if (Object.hasOwn(json, '__expr')) return fail('__expr is no longer a value in Cedar');
-  return recordOf(json, depth, withoutNull);
+  return recordOf(json, depth, isPayload);
 }
 
 function extensionOf(json: unknown, depth: number): Value {

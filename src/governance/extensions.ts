@@ -9,6 +9,7 @@ import {
   fail,
   fitsLong,
   IpAddress,
+  isLessDecimal,
   long,
   type Long,
   type Value,
@@ -150,10 +151,10 @@ const floorDay = (ms: bigint): bigint => ms - (((ms % DAY_MS) + DAY_MS) % DAY_MS
 /** Every function of the extensions, by the name it has in Cedar's JSON form. */
 export const EXTENSION_FUNCTIONS: ReadonlyMap<string, ExtensionFunction> = new Map<string, ExtensionFunction>([
   ['decimal', one((text) => decimal(asText(text)))],
-  ['lessThan', two((a, b) => asDecimal(a).value < asDecimal(b).value, 'bool')],
-  ['lessThanOrEqual', two((a, b) => asDecimal(a).value <= asDecimal(b).value, 'bool')],
-  ['greaterThan', two((a, b) => asDecimal(a).value > asDecimal(b).value, 'bool')],
-  ['greaterThanOrEqual', two((a, b) => asDecimal(a).value >= asDecimal(b).value, 'bool')],
+  ['lessThan', two((a, b) => isLessDecimal(asDecimal(a), asDecimal(b)), 'bool')],
+  ['lessThanOrEqual', two((a, b) => !isLessDecimal(asDecimal(b), asDecimal(a)), 'bool')],
+  ['greaterThan', two((a, b) => isLessDecimal(asDecimal(b), asDecimal(a)), 'bool')],
+  ['greaterThanOrEqual', two((a, b) => !isLessDecimal(asDecimal(a), asDecimal(b)), 'bool')],
   ['ip', one((text) => ip(asText(text)))],
   ['isIpv4', one((a) => asIp(a).bits === 32, 'bool')],
   ['isIpv6', one((a) => asIp(a).bits === 128, 'bool')],

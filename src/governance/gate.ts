@@ -2,12 +2,13 @@
  * The compiled policy set as the port `Gate`. Owns how a deed becomes a Cedar request and how a denial by limits becomes a trim;
  * never starts anything and never reads a clock. The action is `Action::"<contract type>"` for a message and
  * `Action::"do <activity>"` for an effect; the deed's input is `context.input`, read with the types that the schema
- * declares. A float anywhere denies.
+ * declares. A `forbid` annotated `@approval` gives `ask` where the request would otherwise be allowed.
  */
 import type { Action, Decision, Gate } from '../ports/index.ts';
 import { type Capability, covers } from './capability.ts';
-import { type Answer, decide, type PolicyFailure } from './decide.ts';
-import { EntityStore, readRecord } from './entities.ts';
+import type { CompiledPolicy } from './compile.ts';
+import { type Answer, decide, policiesFor, type PolicyFailure } from './decide.ts';
+import { EntityStore, readPayload } from './entities.ts';
 import { guardedBy, type PackLimit, reviewDue } from './guardrails.ts';
 import type { PolicySet } from './policy-set.ts';
 import { inputType } from './schema-types.ts';
@@ -42,6 +43,23 @@ export interface PolicyDecision {
   readonly halt: boolean;
 }
 
+/** An action with what a flow adds to it. */
+export interface PolicyAction extends Action {
+  /** What policies see in place of `principal` and `resource`. A host's own rules still see those. */
+  readonly names?: Pick<Action, 'principal' | 'resource'>;
+  /** It needs no `permit`. */
+  readonly granted?: true;
+  /** Only policies that require approval apply. */
+  readonly approvalsOnly?: true;
+}
+
+/** A gate that can tell beforehand whether a policy could read a request. */
+export interface SelectiveGate extends Gate {
+  decide(action: PolicyAction): Decision;
+  /** Whether the scope of any policy includes this action. */
+  appliesTo(action: Pick<PolicyAction, 'kind' | 'name' | 'approvalsOnly'>): boolean;
+}
+
 export interface PolicyGateOptions {
   readonly set: PolicySet;
   /** Verified capabilities of a principal, for its session. */
@@ -54,7 +72,7 @@ export interface PolicyGateOptions {
 }
 
 /** A gate that evaluates a compiled policy set. */
-export interface PolicyGate extends Gate {
+export interface PolicyGate extends SelectiveGate {
   /** Evaluates a request like `decide`, with the details and without recording it. */
   explain(action: Action): PolicyDecision;
 }
@@ -67,6 +85,7 @@ export function createGate(options: PolicyGateOptions): PolicyGate {
   return {
     policy: set.hash,
     explain,
+    appliesTo: (action) => applicable(set, action).length > 0,
     decide: (action) => {
       const full = explain(action);
       onDecision?.(action, full);
@@ -79,7 +98,12 @@ export function actionOf({ kind, name }: Pick<Action, 'kind' | 'name'>): EntityR
   return new EntityRef('Action', kind === 'message' ? name : `do ${name}`);
 }
 
-function judge(options: PolicyGateOptions, action: Action): PolicyDecision {
+function applicable(set: PolicySet, action: Pick<PolicyAction, 'kind' | 'name' | 'approvalsOnly'>): readonly CompiledPolicy[] {
+  const policies = policiesFor(set.index, actionOf(action));
+  return action.approvalsOnly === true ? policies.filter(({ approval }) => approval !== null) : policies;
+}
+
+function judge(options: PolicyGateOptions, action: PolicyAction): PolicyDecision {
   const { set } = options;
   const said = { id: `${action.kind}/${action.id}`, policy: set.hash };
   const input = inputOf(action.input);
@@ -88,7 +112,7 @@ function judge(options: PolicyGateOptions, action: Action): PolicyDecision {
       (pack) => pack.haltOnBreach && answer.reasons.some((each) => isBreach(each, pack.name, set.limits)),
     );
     const policies = answer.reasons;
-    const named = decision.verdict === 'deny' && policies.length > 0 ? { ...decision, policies } : decision;
+    const named = (decision.verdict === 'deny' || decision.verdict === 'ask') && policies.length > 0 ? { ...decision, policies } : decision;
     return { decision: named, policies, held: answer.held, errors: answer.errors, trims, halt };
   };
   const answer = ask(options, action, input);
@@ -96,15 +120,19 @@ function judge(options: PolicyGateOptions, action: Action): PolicyDecision {
     const decision: Decision = { verdict: 'deny', ...said, reason: 'bad-input' };
     return { decision, policies: [], held: [], errors: [], trims: [], halt: false };
   }
-  const overdue = set.packs.filter((pack) => action.at >= reviewDue(pack));
+  const overdue = action.approvalsOnly === true ? [] : set.packs.filter((pack) => action.at >= reviewDue(pack));
   const isGuarded = overdue.some((pack) => [...guardedBy(pack)].some((group) => isIn(set, group, actionOf(action))));
   if (isGuarded && (options.overdue ?? 'deny') === 'deny')
     return done({ verdict: 'deny', ...said, reason: 'review-overdue' }, answer);
   if (answer.decision === 'allow') return done({ verdict: 'allow', ...said, reason: 'permitted' }, answer);
   if (answer.errors.length > 0) return done({ verdict: 'deny', ...said, reason: 'policy-error' }, answer);
-  if (answer.reasons.length === 0) {
-    const granted = options.granted?.(action) === true;
-    return done({ verdict: granted ? 'allow' : 'deny', ...said, reason: granted ? 'own-work' : 'no-permit' }, answer);
+  const asking = applicable(set, action).filter(({ id, approval }) => approval !== null && answer.reasons.includes(id));
+  if (answer.reasons.length === asking.length) {
+    const isPermitted = answer.held.length > asking.length || action.granted === true || options.granted?.(action) === true;
+    if (!isPermitted) return done({ verdict: 'deny', ...said, reason: 'no-permit' }, { ...answer, reasons: [] });
+    if (asking.length === 0) return done({ verdict: 'allow', ...said, reason: 'own-work' }, answer);
+    const why = [...new Set(asking.map(({ approval }) => approval))].join('; ');
+    return done({ verdict: 'ask', ...said, reason: 'needs-approval', why }, answer);
   }
   const broken = set.limits.filter((each) => answer.reasons.includes(each.id));
   if (broken.length < answer.reasons.length) return done({ verdict: 'deny', ...said, reason: 'forbidden' }, answer);
@@ -132,28 +160,30 @@ function inputOf(input: unknown): Input {
   return typeof input === 'object' && !Array.isArray(input) ? (input as Input) : { value: input };
 }
 
-function ask({ set, capabilities }: PolicyGateOptions, action: Action, input: Input): Answer | null {
-  const read = readRecord(input, 'left out'); // a field that is null is a field that is not there
+function ask({ set, capabilities }: PolicyGateOptions, action: PolicyAction, input: Input): Answer | null {
+  const { principal, resource } = action.names ?? action;
+  const read = readPayload(input); // a field that is null is a field that is not there
   if (!read.ok) return null;
   const record = typedRecord(read.value, inputType(set.types, actionOf(action).key));
   const decimals = set.decimals.get(actionOf(action).key);
   const fields = new Map<string, bigint>();
   for (const [name, value] of record.entries())
-    if (value instanceof Decimal && decimals?.has(name) === true) fields.set(name, value.value);
-  const deed = { action: actionOf(action).id, resource: action.resource, at: action.at, fields };
+    if (value instanceof Decimal && decimals?.has(name) === true) fields.set(name, value.value + (value.precise === null ? 0n : 1n));
+  const deed = { action: actionOf(action).id, resource, at: action.at, fields };
   const context: RecordValue = new Map<string, Value>([
     ['input', record],
     ['retried', action.retried],
     ['at', new Datetime(BigInt(action.at))],
-    ['capable', (capabilities?.(action.principal) ?? []).some((each) => covers(each, deed))],
+    ['capable', (capabilities?.(principal) ?? []).some((each) => covers(each, deed))],
   ]);
-  return decide(set.index, {
-    principal: new EntityRef('Agent', action.principal),
+  const request = {
+    principal: new EntityRef('Agent', principal),
     action: actionOf(action),
-    resource: new EntityRef('Resource', action.resource),
+    resource: new EntityRef('Resource', resource),
     context,
     entities: set.entities,
-  });
+  };
+  return decide(set.index, request, applicable(set, action));
 }
 
 function isIn(set: PolicySet, group: PackLimit['group'], action: EntityRef): boolean {
@@ -197,8 +227,11 @@ function trim(set: PolicySet, action: Action, input: Input): { input: Input; tri
     after: decimalText(after),
     limit,
   }));
-  return { input: { ...input, ...Object.fromEntries(trims.map(({ field, after }) => [field, after])) }, trims };
+  const lowered = trims.map(({ field, after }) => [field, isFraction(input[field]) ? Number(after) : after] as const);
+  return { input: { ...input, ...Object.fromEntries(lowered) }, trims };
 }
+
+const isFraction = (value: unknown): boolean => typeof value === 'number' && !Number.isInteger(value);
 
 /** The store of a set, for those who ask it about entities of their own. */
 export function requestEntities(set: PolicySet, entities: ConstructorParameters<typeof EntityStore>[0]): EntityStore {

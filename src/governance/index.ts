@@ -63,10 +63,12 @@ export {
 export {
   actionOf,
   createGate,
+  type PolicyAction,
   type PolicyDecision,
   type PolicyGate,
   type PolicyGateOptions,
   requestEntities,
+  type SelectiveGate,
   type Trim,
 } from './gate.ts';
 export {

@@ -8,6 +8,7 @@ import { decimal, EXTENSION_FUNCTIONS } from './extensions.ts';
 import type { DeclaredType, RecordType, SchemaTypes } from './schema-types.ts';
 import {
   type Decimal,
+  decimalOfNumber,
   EntityRef,
   EvaluationError,
   fail,
@@ -115,6 +116,7 @@ function entityOf(value: Value): EntityRef | null {
 }
 
 function extensionOf(value: Value, kind: string): Value {
+  if (kind === 'decimal' && typeof value === 'number') return decimalOfNumber(value);
   const exact = kind === 'decimal' ? toDecimal(value) : null;
   if (exact !== null) return exact;
   if (typeof value === 'string') return EXTENSION_FUNCTIONS.get(kind === 'ipaddr' ? 'ip' : kind)!.call(value, false);

@@ -1,7 +1,7 @@
 /**
  * The values that policies compare: Cedar's, as plain JavaScript. A long is a number while it is a safe integer and a bigint
- * beyond, never both, so that `===` is equality. Floats have no value here: `readValue` refuses them. Nothing is ever converted
- * from one type to another. Source: docs.cedarpolicy.com, "Data types".
+ * beyond, never both, so that `===` is equality. A fraction in a payload is a decimal; `readValue` refuses one. Nothing is ever
+ * converted from one type to another. Source: docs.cedarpolicy.com, "Data types".
  */
 import { assert } from '../kernel/index.ts';
 
@@ -35,11 +35,28 @@ export class EntityRef {
 }
 
 export class Decimal {
-  /** Ten-thousandths. */
+  /** Ten-thousandths, rounded down. */
   readonly value: bigint;
-  constructor(value: bigint) {
+  /** A payload's number with more than four decimal places. It lies strictly between `value` and the next ten-thousandth. */
+  readonly precise: number | null;
+  constructor(value: bigint, precise: number | null = null) {
     this.value = value;
+    this.precise = precise;
   }
+}
+
+/** A finite JSON number as the decimal that it is written as. Nothing is rounded, so no comparison changes its result. */
+export function decimalOfNumber(number: number): Decimal {
+  const [, whole, fraction = '', exponent = '0'] = /^(-?\d+)(?:\.(\d+))?(?:e([+-]\d+))?$/.exec(String(number))!;
+  const digits = BigInt(whole! + fraction);
+  const shift = 4 + Number(exponent) - fraction.length;
+  if (shift >= 0) return new Decimal(digits * BigInt(`1${'0'.repeat(shift)}`));
+  const truncated = digits / BigInt(`1${'0'.repeat(-shift)}`);
+  return new Decimal(number < 0 ? truncated - 1n : truncated, number);
+}
+
+export function isLessDecimal(a: Decimal, b: Decimal): boolean {
+  return a.value === b.value ? (a.precise ?? -Infinity) < (b.precise ?? -Infinity) : a.value < b.value;
 }
 
 export class Datetime {
@@ -104,7 +121,7 @@ export function keyOf(value: Value): string {
     return `s[${Array.from(value, keyOf)
       .toSorted((a, b) => (a < b ? -1 : 1))
       .join()}]`;
-  if (value instanceof Decimal) return `d${value.value}`;
+  if (value instanceof Decimal) return value.precise === null ? `d${value.value}` : `f${value.precise}`;
   if (value instanceof Datetime) return `t${value.ms}`;
   if (value instanceof Duration) return `u${value.ms}`;
   if (value instanceof IpAddress) return `i${value.bits}/${value.address}/${value.prefix}`;
@@ -153,7 +170,7 @@ export function showValue(value: Value, max = 200): string {
     value instanceof EntityRef
       ? `${value.type}::${JSON.stringify(value.id)}`
       : value instanceof Decimal
-        ? decimalText(value.value)
+        ? (value.precise?.toString() ?? decimalText(value.value))
         : keyOf(value);
   return text.length > max ? `${text.slice(0, max)}...` : text;
 }

@@ -112,8 +112,8 @@ describe('the gate', () => {
     expect(gate.explain(order({ size: '9', notional: '1' }))).toMatchObject({ decision: { verdict: 'trim' }, halt: false });
   });
 
-  it('denies on a missing field, on a float and on text where a number belongs', () => {
-    const reasons = [{ daily_loss_pct: null }, { size: 2.5 }, { size: 'many' }, { leverage: true }].map(
+  it('denies on a missing field, on unreadable input and on text where a number belongs', () => {
+    const reasons = [{ daily_loss_pct: null }, { size: { __expr: '1' } }, { size: 'many' }, { leverage: true }].map(
       (over) => gate.decide(order(over)).reason,
     );
     expect(reasons).toEqual(['policy-error', 'bad-input', 'policy-error', 'policy-error']);

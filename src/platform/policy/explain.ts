@@ -1,4 +1,4 @@
-/** Explains why a policy set allows, trims or denies a request. */
+/** Explains why a policy set allows, trims, holds or denies a request. */
 import { createGate, type PolicyDecision } from '../../governance/index.ts';
 import { type CedarPolicy, PolicyFiles } from '../../runtime/embedded/index.ts';
 import { acceptedCapabilities } from './capabilities.ts';

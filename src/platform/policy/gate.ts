@@ -3,9 +3,11 @@ import { CATALOGUE, RELEASED_EDITIONS } from '../../contracts/index.ts';
 import {
   contractDocument,
   createGate,
+  type PolicyAction,
   type PolicyDecision,
   type PolicyGate,
   type PolicySet,
+  type SelectiveGate,
   unreviewedContracts,
 } from '../../governance/index.ts';
 import type { Action, Decision, Gate, Observed } from '../../ports/index.ts';
@@ -61,11 +63,11 @@ export function gateInForce(
 
 const LOOK_MS = 100; // the longest delay before a host sees a new active policy
 
-class GateInForce implements Gate {
+class GateInForce implements SelectiveGate {
   readonly #files: PolicyFiles;
   readonly #ownWork: Gate;
   readonly #breached: Breached | undefined;
-  #gate: Gate;
+  #gate: SelectiveGate;
   #version: string;
   #lookedAt = performance.now();
 
@@ -86,7 +88,11 @@ class GateInForce implements Gate {
     return this.#current(LOOK_MS).decide(action);
   }
 
-  #current(age: number): Gate {
+  appliesTo(action: Pick<PolicyAction, 'kind' | 'name' | 'approvalsOnly'>): boolean {
+    return this.#current(LOOK_MS).appliesTo(action);
+  }
+
+  #current(age: number): SelectiveGate {
     const now = performance.now();
     if (now - this.#lookedAt < age) return this.#gate;
     this.#lookedAt = now;
@@ -97,17 +103,19 @@ class GateInForce implements Gate {
     return (this.#gate = opened.ok ? this.#under(opened.value) : UNTRUSTED);
   }
 
-  #under(set: PolicySet | null): Gate {
+  #under(set: PolicySet | null): SelectiveGate {
     const granted = (action: Action): boolean => this.#ownWork.decide(action).verdict === 'allow';
     return set === null ? this.#unruled() : gateOf(this.#files, set, granted, this.#breached);
   }
 
   /** Effects are recorded even without a policy, so that the first set can be shadow-tested too. */
-  #unruled(): Gate {
+  #unruled(): SelectiveGate {
     const { policy } = this.#ownWork;
     return {
       policy,
+      appliesTo: () => false,
       decide: (action) => {
+        if (action.granted === true) return { verdict: 'allow', id: `${action.kind}/${action.id}`, policy, reason: 'own-work' };
         const decision = this.#ownWork.decide(action);
         const { verdict, reason } = decision;
         if (action.kind === 'effect')
@@ -119,8 +127,9 @@ class GateInForce implements Gate {
 }
 
 /** Denies everything while the policy ledger cannot be trusted. */
-const UNTRUSTED: Gate = {
+const UNTRUSTED: SelectiveGate = {
   policy: 'untrusted',
+  appliesTo: () => true,
   decide: ({ kind, id }) => ({ verdict: 'deny', id: `${kind}/${id}`, policy: 'untrusted', reason: 'policy-untrusted' }),
 };
 

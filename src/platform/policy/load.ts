@@ -67,6 +67,7 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
     problems.push(...schemaRead.problems.map(({ message, line }) => `${line === null ? 'schema' : types.at(line)}: ${message}`));
   if (!parsed.ok || !schemaRead.ok || !cases.ok) return broken(folder, problems);
   problems.push(...engine.validate(parsed.policies, types.text).map(({ policy, message }) => `${policy}: ${message}`));
+  problems.push(...misplacedApprovals(parsed.policies));
   const reviewerList = reviewers?.ok === true ? reviewers.reviewers : [];
   const { policies } = parsed;
   const made = makePolicySet({ policies, schema: schemaRead.json, packs, entities, reviewers: reviewerList, contracts });
@@ -87,6 +88,14 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   };
   const value = { set: made.set, cedar: parsed.policies, schema: schemaRead.json, entities, cases: cases.cases, notes, stored };
   return { ok: true, value };
+}
+
+/** On a `permit` the annotation would have no effect, and the request would pass without approval. */
+function misplacedApprovals(policies: readonly CedarPolicy[]): readonly string[] {
+  return policies.flatMap(({ id, json }) => {
+    const { effect, annotations = {} } = json as { readonly effect: string; readonly annotations?: object };
+    return effect === 'permit' && 'approval' in annotations ? [`${id}: @approval belongs on a forbid, not on a permit`] : [];
+  });
 }
 
 const DAY_MS = 86_400_000;

@@ -157,7 +157,7 @@ export function countWaiting(records: Iterable<ApprovalRecord>): ReadonlyMap<str
 }
 
 /** Why a decision does not apply to a request, or null if it does. */
-export function findUndecidable(record: ApprovalRecord | undefined, { hash }: ApprovalDecision): string | null {
+export function findUndecidable(record: ApprovalRecord | undefined, { hash }: Pick<ApprovalDecision, 'hash'>): string | null {
   if (record?.hash !== hash) return `${approvalId(hash)} is not waiting: it was already decided, or its message was cancelled`;
   if (record.decision === null) return null;
   const { decision, by } = record.decision;

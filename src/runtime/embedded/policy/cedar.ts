@@ -49,8 +49,8 @@ export type CedarAnswer =
 export interface CedarEngine {
   readonly version: string;
   parse(text: string): ParsedPolicies;
-  /** Strict validation; what it finds refuses the set, warnings included. */
-  validate(policies: readonly CedarPolicy[], schema: string): readonly CedarProblem[];
+  /** Strict validation against a schema as text or in JSON form; what it finds refuses the set, warnings included. */
+  validate(policies: readonly CedarPolicy[], schema: string | object): readonly CedarProblem[];
   /** Cedar's JSON form of a schema, or why there is none. */
   schemaJson(
     schema: string,
@@ -77,7 +77,7 @@ function create(cedar: typeof Cedar): CedarEngine {
     version: cedar.getCedarVersion(),
     parse: (text) => parse(cedar, text),
     validate: (policies, schema) => {
-      const answer = cedar.validate({ schema, policies: named(policies), validationSettings: { mode: 'strict' } });
+      const answer = cedar.validate({ schema: schema as Cedar.Schema, policies: named(policies), validationSettings: { mode: 'strict' } });
       if (answer.type === 'failure') return problemsOf(answer.errors);
       return [...answer.validationErrors, ...answer.validationWarnings].map(({ policyId, error }) => problem(error, policyId));
     },

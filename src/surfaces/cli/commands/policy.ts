@@ -12,7 +12,9 @@ import type {
   PolicyCase,
   Problem,
 } from '../../../platform/index.ts';
+import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import type { Parsed } from '../../shared/flags.ts';
+import { openState } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
@@ -21,7 +23,7 @@ import { clean, plural, type Style } from '../../shared/terminal.ts';
 const SUBVERBS = ['check', 'test', 'shadow', 'activate', 'rollback', 'explain', 'grant', 'accept'];
 
 interface Here {
-  readonly repository: string;
+  readonly files: PolicyFiles;
   readonly folder: string;
   readonly json: boolean;
   readonly flags: Parsed;
@@ -38,11 +40,11 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const what = `unknown policy command "${subverb}"${hint(subverb, SUBVERBS)}`;
     return fail(surface, json, { kind: 'usage', what, details: [], next: 'skein policy --help' });
   }
-  const opened = await surface.openFleet(surface.cwd);
+  const opened = await openState(flags, surface, { create: ['check', 'test', 'activate'].includes(subverb) });
   if (!opened.ok) return fail(surface, json, opened.problem);
-  const { repository } = opened.value;
+  const { repository, home } = opened.value;
   const folder = resolve(surface.cwd, subverb === 'explain' || word === undefined ? join(repository, 'policy') : word);
-  const here: Here = { repository, folder, json, flags, surface };
+  const here: Here = { files: new PolicyFiles(home), folder, json, flags, surface };
   if (subverb === 'check') return check(here);
   if (subverb === 'test') return test(here);
   if (subverb === 'shadow') return shadow(here);
@@ -111,13 +113,13 @@ async function test({ folder, json, flags, surface }: Here): Promise<ExitCode> {
   return report.failed.length === 0 && covered ? 0 : 1;
 }
 
-async function shadow({ repository, folder, json, flags, surface }: Here): Promise<ExitCode> {
-  const { loadPolicy, policyFiles, shadowPolicy } = await platform();
+async function shadow({ files, folder, json, flags, surface }: Here): Promise<ExitCode> {
+  const { loadPolicy, shadowPolicy } = await platform();
   const last = whole(flags, 'last');
   if (!last.ok) return fail(surface, json, last.problem);
   const loaded = await loadPolicy(folder, surface.now());
   if (!loaded.ok) return fail(surface, json, loaded.problem);
-  const report = shadowPolicy(loaded.value, policyFiles(repository), last.value ?? undefined);
+  const report = shadowPolicy(loaded.value, files, last.value ?? undefined);
   emit(surface, json, { schema: 'skein.policy-shadow.v1', policy: loaded.value.set.hash, ...report }, (style) => [
     ...(report.replayed === 0 ? ['there are no recorded decisions to replay yet: start a run first'] : []),
     `${style.paint('strong', `${report.changed} of ${plural(report.replayed, 'recorded decision', 'recorded decisions')}`)} would change`,
@@ -129,8 +131,8 @@ async function shadow({ repository, folder, json, flags, surface }: Here): Promi
   return 0;
 }
 
-async function change({ repository, folder, json, flags, surface }: Here, subverb: string): Promise<ExitCode> {
-  const { activatePolicy, loadPolicy, policyFiles, rollbackPolicy } = await platform();
+async function change({ files, folder, json, flags, surface }: Here, subverb: string): Promise<ExitCode> {
+  const { activatePolicy, loadPolicy, rollbackPolicy } = await platform();
   const key = flags.text('key');
   if (key === null) {
     const problem: Problem = {
@@ -141,7 +143,6 @@ async function change({ repository, folder, json, flags, surface }: Here, subver
     };
     return fail(surface, json, problem);
   }
-  const files = policyFiles(repository);
   const options = { key: resolve(surface.cwd, key), now: surface.now() };
   let report: Outcome<ActivationReport>;
   if (subverb === 'rollback') report = await rollbackPolicy(files, options);
@@ -172,8 +173,8 @@ async function change({ repository, folder, json, flags, surface }: Here, subver
 }
 
 async function capability(here: Here, subverb: 'grant' | 'accept', file: string | undefined): Promise<ExitCode> {
-  const { flags, json, repository, surface } = here;
-  const { acceptCapability, grantCapability, policyFiles, reviewersInForce } = await platform();
+  const { files, flags, json, surface } = here;
+  const { acceptCapability, grantCapability, reviewersInForce } = await platform();
   const wrong = (what: string): ExitCode =>
     fail(surface, json, { kind: 'usage', what, details: [], next: 'skein policy --help' });
   const [key, to, principal] = ['key', 'to', 'as'].map((name) => flags.text(name));
@@ -182,7 +183,6 @@ async function capability(here: Here, subverb: 'grant' | 'accept', file: string 
   const given = file === undefined ? null : await readCapability(resolve(surface.cwd, file));
   if (given === 'none' || (subverb === 'accept' && given === null))
     return wrong(`${file === undefined ? 'policy accept requires' : `${file} is not`} a capability file`);
-  const files = policyFiles(repository);
   const authorities = reviewersInForce(files);
   if (!authorities.ok) return fail(surface, json, authorities.problem);
   const common = { key: resolve(surface.cwd, key), authorities: authorities.value, now: surface.now() };
@@ -229,9 +229,8 @@ function limitsOf(texts: readonly string[]): Record<string, number> | null {
   return limits;
 }
 
-async function explain({ repository, folder, json, surface }: Here, word: string | undefined): Promise<ExitCode> {
-  const { decidedCase, explainCases, policyFiles, policyState } = await platform();
-  const files = policyFiles(repository);
+async function explain({ files, folder, json, surface }: Here, word: string | undefined): Promise<ExitCode> {
+  const { decidedCase, explainCases, policyState } = await platform();
   if (word === undefined) {
     const state = policyState(files);
     if (!state.ok) return fail(surface, json, state.problem);
@@ -288,7 +287,8 @@ async function casesIn(file: string, surface: Surface): Promise<Outcome<readonly
 const REASONS: Readonly<Record<string, string>> = {
   // A run asks the same, and may do what no policy speaks of.
   'no-permit': 'no policy matches: denied, unless it is one of the standard operations of a run',
-  'bad-input': 'the input contains a float or is not plain data: write amounts as strings, such as "1.5"',
+  'bad-input': 'the input is nested more than 64 levels deep, or has an invalid __entity, __extn or __expr field',
+  'needs-approval': 'a message of a fleet or flow waits for skein approve; anything else is denied',
   'review-overdue': 'a guardrail pack for this action is overdue for review: skein policy check names it',
 };
 

@@ -2,6 +2,9 @@
 import type { Fleet } from '../../../features/repo/index.ts';
 import type { ReviewDecision, RunView } from '../../../features/run/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
+import { decideMessages } from '../approvals/decision.ts';
+import { selectApprovals } from '../approvals/selection.ts';
+import { openState } from '../../shared/home.ts';
 import { heldTasks } from './held-tasks.ts';
 import { heldLines } from './report.ts';
 import { standingOf } from '../../shared/summary-text.ts';
@@ -14,10 +17,20 @@ import { clean, type Style, wrap } from '../../shared/terminal.ts';
 /** Exits 0 when every rejection was recorded, or every approved change has landed. */
 export async function decide(decision: ReviewDecision['decision'], flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const here = await surface.openFleet(surface.cwd);
+  const selected = selectApprovals(flags, surface);
+  if (!selected.ok) return fail(surface, json, selected.problem);
+  const messages = selected.value;
+  if (messages?.named === true) return decideMessages(decision, messages, flags, surface);
+  const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
   const fleet = here.value;
   const found = await heldTasks(fleet, flags.words);
+  // Without words, the changes of the newest run come first.
+  const hasChanges = found.ok ? found.value.tasks.length > 0 : (await fleet.list()).length > 0;
+  if (messages !== null && !hasChanges && (!found.ok || messages.flows.some(({ records }) => records.length > 0)))
+    return decideMessages(decision, messages, flags, surface);
+  if (flags.text('key') !== null)
+    return fail(surface, json, usage('--key signs a decision about a message, not about a change', 'skein review').problem);
   if (!found.ok) return fail(surface, json, found.problem);
   const { run, tasks, named } = found.value;
   const ids = tasks.map(({ spec }) => spec.id);

@@ -1,5 +1,8 @@
-/** `skein review`: the changes of a run that wait for a person, with their reasons; for named tasks, with their diffs. */
+/** `skein review`: the messages and changes that wait for a person, with their reasons; for named tasks, with their diffs. */
 import type { Parsed } from '../../../shared/flags.ts';
+import { listApprovals, spellOut } from '../../approvals/listing.ts';
+import { selectApprovals } from '../../approvals/selection.ts';
+import { openState } from '../../../shared/home.ts';
 import { heldTasks } from '../held-tasks.ts';
 import { shellWord } from '../../../../kernel/shell-quote.ts';
 import { heldLines, verdictRow } from '../report.ts';
@@ -9,8 +12,17 @@ import { plural, type Style, table } from '../../../shared/terminal.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const here = await surface.openFleet(surface.cwd);
+  const selected = selectApprovals(flags, surface);
+  if (!selected.ok) return fail(surface, json, selected.problem);
+  const listed = selected.value === null ? null : listApprovals(selected.value, flags);
+  if (listed?.ok === false) return fail(surface, json, listed.problem);
+  const messages = listed?.value;
+  const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
+  if (messages !== undefined && (flags.words.length > 0 || (await here.value.list()).length === 0)) {
+    emit(surface, json, { schema: 'skein.review.v1', run: null, held: [], ...messages.fields }, messages.lines);
+    return 0;
+  }
   const found = await heldTasks(here.value, flags.words);
   if (!found.ok) return fail(surface, json, found.problem);
   const { run, named } = found.value;
@@ -37,10 +49,12 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       ...commands,
     };
   });
-  emit(surface, json, { schema: 'skein.review.v1', run, held }, (style) => {
-    if (held.length === 0) return [`run ${run} has no change that needs review`];
+  emit(surface, json, { schema: 'skein.review.v1', run, held, ...messages?.fields }, (style) => {
+    const before = messages === undefined ? [] : [...messages.lines(style), ''];
+    if (held.length === 0) return [...before, `run ${run} has no change that needs review`];
     const withDiff = named || held.length === 1;
     return [
+      ...before,
       `${style.paint('strong', `run ${run}`)}  ${plural(held.length, 'change')} to review`,
       ...held.flatMap(({ task, change, verdicts, diff, approve, reject }, i) => [
         '',
@@ -61,13 +75,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return 0;
 }
 
-/** Control and invisible characters are spelled out, so that the terminal shows everything that would land. */
 function diffLines(diff: string, style: Style): string[] {
   return diff
     .trimEnd()
     .split('\n')
-    .map((line) => {
-      const text = line.replaceAll(/(?!\t)[\p{Cc}\p{Cf}\u2028\u2029]/gu, (char) => `\\u{${char.codePointAt(0)!.toString(16)}}`);
-      return style.paint(line.startsWith('+') ? 'strong' : line.startsWith('-') ? 'alarm' : 'dim', text);
-    });
+    .map((line) => style.paint(line.startsWith('+') ? 'strong' : line.startsWith('-') ? 'alarm' : 'dim', spellOut(line)));
 }

@@ -1,0 +1,186 @@
+/**
+ * The policy gate of a flow. Before a handler starts it evaluates two requests, the start itself and the delivery of the message,
+ * under the active policy and under the program's own. The strictest verdict wins, and a verified approval turns `ask` into `allow`.
+ */
+import type { PolicyAction, PolicyGate, SelectiveGate } from '../../governance/index.ts';
+import type { Json } from '../../kernel/index.ts';
+import type { Action, Decision, Gate } from '../../ports/index.ts';
+import { blobOf } from '../../protocol/stored-payload.ts';
+import { type ApprovalDecision, type ApprovalState, HELD_SUFFIX, isHeld, messageHash, OUTPUT_AGENT } from './core/approvals.ts';
+import { FLOW_ROOM } from './core/plan.ts';
+import type { FlowMessage } from './core/speech.ts';
+
+const ACTIVITY_PREFIX = 'flow.';
+const SYSTEM_PREFIX = 'skein-';
+
+/** How policies name the parts of one flow. */
+export class PolicyNames {
+  readonly address: string;
+  /** The name of the fleet; null for a flow that keeps its host's addresses. */
+  readonly fleet: string | null;
+  readonly #room: string;
+
+  constructor(address: string, fleet: string | null) {
+    this.address = address;
+    this.fleet = fleet;
+    this.#room = `${address}/${FLOW_ROOM}`;
+  }
+
+  /** The sender of inputs and the receiver of outputs. */
+  get outside(): string {
+    return this.fleet === null ? this.address : `fleet:${this.fleet}`;
+  }
+
+  agent(name: string): string {
+    if (name.startsWith(SYSTEM_PREFIX)) return this.outside;
+    return this.fleet === null ? `${this.#room}/${name}` : `agent:${this.fleet}/${name}`;
+  }
+
+  /** `subject` names the agent behind a gated message, whose source is the flow's actor. */
+  sender(source: string, subject = ''): string {
+    if (source === this.address) return this.outside;
+    if (source === this.#room && subject !== '') return this.agent(subject);
+    return source.startsWith(`${this.#room}/`) ? this.agent(source.slice(this.#room.length + 1)) : source;
+  }
+}
+
+export interface FlowGateOptions {
+  /** The gate of the host. */
+  readonly active: Gate;
+  /** The program's own policy. */
+  readonly restriction: PolicyGate | null;
+  readonly names: PolicyNames;
+  /** The contracts of the flow's messages. */
+  readonly types: ReadonlySet<string>;
+  readonly outputs: ReadonlySet<string>;
+  /** The whole value of a stored payload. */
+  readonly load: (stored: Json) => Json;
+  /** Why a decision does not count, or null. */
+  readonly findForgery: (decision: ApprovalDecision) => string | null;
+}
+
+interface Start {
+  readonly message: FlowMessage;
+  readonly approval?: ApprovalState;
+}
+
+const SEVERITY: Readonly<Record<Decision['verdict'], number>> = { allow: 0, trim: 1, ask: 2, deny: 3 };
+
+export class FlowGate implements Gate {
+  readonly #options: FlowGateOptions;
+  readonly #suffix: string;
+
+  constructor(options: FlowGateOptions) {
+    this.#options = options;
+    this.#suffix = options.restriction === null ? '' : `+${options.restriction.policy.slice(0, 16)}`;
+  }
+
+  get policy(): string {
+    return this.#options.active.policy + this.#suffix;
+  }
+
+  decide(action: Action): Decision {
+    const { active, names, types } = this.#options;
+    const isStart =
+      action.kind === 'effect' && action.name.startsWith(ACTIVITY_PREFIX) && action.principal === `${names.address}/${FLOW_ROOM}`;
+    const isGated = action.kind === 'message' && types.has(action.name) && action.resource.startsWith(names.address);
+    const decision = isStart ? this.#start(action) : isGated ? this.#gated(action) : active.decide(action);
+    return this.#suffix === '' ? decision : { ...decision, policy: decision.policy + this.#suffix };
+  }
+
+  /** Whether a policy objects to this output. If so it has to pass `OUTPUT_AGENT`, where the verdict takes effect. */
+  objectsTo(agent: string, type: string, data: Json): boolean {
+    const { names } = this.#options;
+    const request = { id: `${agent}/output`, approvals: [], at: Date.now(), retried: false };
+    try {
+      return this.#delivery(request, type, names.agent(agent), names.outside, () => data).some(({ verdict }) => verdict !== 'allow');
+    } catch {
+      return true;
+    }
+  }
+
+  #start(action: Action): Decision {
+    const { active, restriction, names, load } = this.#options;
+    const agent = action.name.slice(ACTIVITY_PREFIX.length);
+    const isSystem = agent.startsWith(SYSTEM_PREFIX);
+    if (isSystem && agent !== OUTPUT_AGENT) return active.decide(action);
+    const { message, approval } = action.input as Start;
+    let loaded: Json | undefined;
+    const data = (): Json => (loaded ??= blobOf(message.data) === null ? message.data : load(message.data));
+    const receiver = names.agent(agent);
+    const isRestricted = !isSystem && restriction?.appliesTo(action) === true;
+    const isLoaded = blobOf(message.data) !== null && (isRestricted || !isSelective(active) || active.appliesTo(action));
+    const start: PolicyAction = {
+      ...action,
+      ...(isLoaded ? { input: { ...(action.input as Start), message: { ...message, data: data() } } } : {}),
+      ...(names.fleet === null ? {} : { names: { principal: receiver, resource: receiver } }),
+    };
+    const first = active.decide(start);
+    const others = this.#delivery(action, message.type, names.sender(message.source), receiver, data);
+    if (isRestricted) others.push(restrict(restriction, start));
+    const decision = strictest(first, others);
+    if (decision.verdict === 'deny' || (approval === undefined && !isHeld(message))) return decision;
+    const { id, policy } = first;
+    if (approval?.decision?.decision !== 'approve') {
+      const why = decision.verdict === 'ask' ? decision.why : `a policy requires approval for ${message.type}`;
+      return { verdict: 'ask', id, policy, reason: 'needs-approval', why };
+    }
+    const isOther = approval.decision.hash !== messageHash(names.address, message);
+    const problem = isOther ? 'it was signed for another message' : this.#options.findForgery(approval.decision);
+    if (problem !== null) return { verdict: 'deny', id, policy, reason: `approval-invalid (${problem})` };
+    return first.verdict === 'trim' ? first : { verdict: 'allow', id, policy, reason: 'approved' };
+  }
+
+  /** A gated message that needs approval is admitted, and then waits before each of its receivers. */
+  #gated(action: Action): Decision {
+    const { active, names, outputs, load } = this.#options;
+    const isStored = blobOf(action.input) !== null;
+    const input = isStored ? load(action.input as Json) : (action.input as Json);
+    const sender = names.sender(action.principal, action.subject);
+    const first = active.decide({ ...action, input, ...(names.fleet === null ? {} : { names: { principal: sender, resource: names.outside } }) });
+    const data = (): Json => (first.verdict === 'trim' ? (first.input as Json) : input);
+    const decision = strictest(first, outputs.has(action.name) ? this.#delivery(action, action.name, sender, names.outside, data) : []);
+    const { id, policy, reason } = decision;
+    if (first.verdict === 'trim' && isStored) return { verdict: 'deny', id, policy, reason: first.reason };
+    if (decision.verdict !== 'ask') return decision;
+    return first.verdict === 'trim' ? { ...first, id: id + HELD_SUFFIX } : { verdict: 'allow', id: id + HELD_SUFFIX, policy, reason };
+  }
+
+  /** Outside a fleet only `@approval` policies see deliveries, so that no other policy changes its meaning. */
+  #delivery(
+    { id, approvals, at, retried }: Pick<Action, 'id' | 'approvals' | 'at' | 'retried'>,
+    type: string,
+    principal: string,
+    resource: string,
+    data: () => Json,
+  ): Decision[] {
+    const { active, restriction, names } = this.#options;
+    const scope = { kind: 'message', name: type, ...(names.fleet === null ? { approvalsOnly: true } : {}) } as const;
+    const request = (): PolicyAction => ({ ...scope, id, principal, resource, input: data(), approvals, at, retried, granted: true });
+    const decisions: Decision[] = [];
+    if (isSelective(active) && active.appliesTo(scope)) decisions.push(active.decide(request()));
+    if (restriction?.appliesTo(scope) === true) decisions.push(restrict(restriction, request()));
+    // Only a gated message can be trimmed, and that happened when it was sent.
+    return decisions.map((one) => (one.verdict === 'trim' ? { verdict: 'deny', id: one.id, policy: one.policy, reason: one.reason } : one));
+  }
+}
+
+function isSelective(gate: Gate): gate is SelectiveGate {
+  return 'appliesTo' in gate;
+}
+
+/** These decisions are not recorded for `skein policy explain`, so a denial itself says which rule failed and why. */
+function restrict(restriction: PolicyGate, action: PolicyAction): Decision {
+  const { decision, errors } = restriction.explain(action);
+  if (decision.verdict !== 'deny' || errors.length === 0) return decision;
+  return { ...decision, policies: errors.map(({ policy, message }) => `${policy} (${message})`) };
+}
+
+/** Under the hash of the first decision, which is that of the active policy. */
+function strictest(first: Decision, others: readonly Decision[]): Decision {
+  let chosen = first;
+  for (const other of others) if (SEVERITY[other.verdict] > SEVERITY[chosen.verdict]) chosen = other;
+  if (chosen.verdict !== 'ask') return chosen === first ? first : { ...chosen, policy: first.policy };
+  const reasons = [first, ...others].flatMap((one) => (one.verdict === 'ask' ? [one.why] : []));
+  return { ...chosen, policy: first.policy, why: [...new Set(reasons)].join('; ') };
+}

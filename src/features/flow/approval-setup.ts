@@ -1,0 +1,173 @@
+/** Connects approvals and budgets to the host of a flow: its gate, its command socket, its metrics and `onApproval`. */
+import { basename, dirname, join } from 'node:path';
+import { flow } from '../../contracts/index.ts';
+import type { PolicyGate } from '../../governance/index.ts';
+import { type Json, messageOf } from '../../kernel/index.ts';
+import type { HostCommands } from '../../platform/host-commands.ts';
+import { CannotStart, type OpenHost } from '../../platform/open-host.ts';
+import { loadRestriction, type Vocabulary } from '../../platform/policy/restriction.ts';
+import type { Gate, RecordWrite } from '../../ports/index.ts';
+import type { Contract, Envelope, Refusal } from '../../protocol/index.ts';
+import { HaltRecordError } from '../../runtime/embedded/index.ts';
+import { FlowGate, PolicyNames } from './approval-gate.ts';
+import { type Approvers, findForgery, readApprovers } from './approval-signature.ts';
+import { type ApprovalRequest, readFlowApprovals, requestOf, waitingIn } from './approval-store.ts';
+import { APPROVAL_TABLE, type ApprovalDecision, type ApprovalRecord } from './core/approvals.ts';
+import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from './core/budgets.ts';
+import { FLOW_ROOM } from './core/plan.ts';
+import type { FlowMessage } from './core/speech.ts';
+import { readPayloadSync } from './payloads.ts';
+
+export type { ApprovalRequest };
+
+interface AgentContracts {
+  readonly name: string;
+  readonly takes: readonly Contract[];
+  readonly says: readonly Contract[];
+  readonly offers?: readonly Contract[];
+}
+
+export interface ApprovalOptions {
+  readonly name: string;
+  readonly address: string;
+  readonly agents: readonly AgentContracts[];
+  readonly inputs: readonly Contract[];
+  readonly outputs: readonly Contract[];
+  /** Whether policies see `agent:<name>/<agent>` in place of the host's addresses. */
+  readonly fleet?: boolean | undefined;
+  /** Cedar text or a file that applies in addition to the active policy. */
+  readonly restriction?: string | URL | undefined;
+  readonly onApproval?: ((request: ApprovalRequest) => unknown) | undefined;
+}
+
+export interface ApprovalSetup {
+  readonly wrapGate: (gate: Gate, home: string) => Gate;
+  /** Refuses a decision that no operator has signed, before it is journaled. */
+  readonly screen: (envelope: Envelope) => Refusal | null;
+  readonly commands: (say: OpenHost['say']) => HostCommands;
+  readonly onCommitted: (writes: readonly RecordWrite[], loaded: boolean) => void;
+  readonly gauges: () => Iterable<readonly [name: string, value: number]>;
+  /** Whether a message that the agent emitted is an output that a policy objects to. */
+  readonly holds: (agent: string, type: string, data: Json) => boolean;
+  readonly pending: () => Promise<readonly ApprovalRequest[]>;
+}
+
+/** @throws CannotStart if the program's own policy is invalid. */
+export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
+  const { name, address, outputs, onApproval } = options;
+  const names = new PolicyNames(address, options.fleet === true ? name : null);
+  const vocabulary = vocabularyOf(options, names);
+  const restriction = restrictionOf(options, vocabulary);
+  const outputTypes = new Set(outputs.map(({ type }) => type));
+  /** The correlation id of each undecided request, by message id. */
+  const waiting = new Map<string, FlowMessage['correlation']>();
+  const accounts = new Map<string, BudgetStatus>();
+  let gate: FlowGate | null = null;
+  let home = '';
+  const store = (): string => join(home, 'hosts', basename(address), 'store.db');
+  const approvers = (): Approvers | null => {
+    try {
+      return readApprovers(home);
+    } catch (error) {
+      if (!(error instanceof HaltRecordError)) throw error;
+      return null;
+    }
+  };
+  const notify = async (record: ApprovalRecord): Promise<void> => {
+    await Promise.resolve(); // outside the host's turn
+    await onApproval?.(requestOf(name, store(), record));
+  };
+  const track = (messageId: string, record: ApprovalRecord | null, loaded: boolean): void => {
+    if (record?.decision !== null) return void waiting.delete(messageId);
+    if (!loaded && !waiting.has(messageId))
+      notify(record).catch((error: unknown) => process.emitWarning(`onApproval failed for ${record.id}: ${messageOf(error)}`));
+    waiting.set(messageId, record.message.correlation);
+  };
+  return {
+    wrapGate(active, directory) {
+      home = directory;
+      return (gate = new FlowGate({
+        active,
+        restriction,
+        names,
+        types: new Set(vocabulary.messages.map(({ contract }) => contract.type)),
+        outputs: outputTypes,
+        load: (stored) => readPayloadSync(join(dirname(store()), 'blobs'), stored),
+        // The key was checked on arrival. While the halt record is unreadable, the halt check pauses the message anyway.
+        findForgery: (decision) => findForgery(decision, approvers()),
+      }));
+    },
+    screen({ type, data }) {
+      if (type !== flow.ApproveIntent.type) return null;
+      const operators = approvers();
+      const problem = !flow.ApproveIntent.check(data)
+        ? 'it is malformed'
+        : operators === null
+          ? 'the list of operators cannot be read'
+          : findForgery(data, operators);
+      return problem === null ? null : { reason: 'bad-signature', detail: `the decision does not count: ${problem}` };
+    },
+    commands: (say) => ({
+      async approval({ decision }) {
+        if (!flow.ApproveIntent.check(decision)) return { ok: false, detail: flow.ApproveIntent.explain(decision).join('; ') };
+        const signed: ApprovalDecision = decision;
+        const correlation = waiting.get(signed.message);
+        const spoken = { priority: 0, ...(correlation === undefined ? {} : { correlation, causation: correlation }) } as const;
+        try {
+          const { refused } = (await say(flow.ApproveIntent, decision, spoken)) as { readonly refused?: string };
+          return refused === undefined ? { ok: true } : { ok: false, detail: refused };
+        } catch (error) {
+          return { ok: false, detail: messageOf(error) };
+        }
+      },
+    }),
+    onCommitted(writes, loaded) {
+      if (loaded) waiting.clear();
+      for (const { room, table, key, value } of writes) {
+        if (room !== FLOW_ROOM) continue;
+        if (table === APPROVAL_TABLE) track(key, value === null ? null : (JSON.parse(value) as ApprovalRecord), loaded);
+        else if (table === BUDGET_TABLE && value !== null) accounts.set(key, budgetStatus(JSON.parse(value) as Json));
+      }
+    },
+    *gauges() {
+      yield ['skein_flow_approvals_waiting', waiting.size];
+      for (const [who, { exhausted, total }] of accounts) {
+        yield [`skein_flow_budget_exhausted{class="${who}"}`, Number(exhausted)];
+        yield [`skein_flow_spent_tokens{class="${who}"}`, total.tokens];
+        yield [`skein_flow_spent_usd{class="${who}"}`, total.usd];
+      }
+    },
+    holds: (agent, type, data) => outputTypes.has(type) && gate?.objectsTo(agent, type, data) === true,
+    pending: async () => waitingIn([readFlowApprovals(store())]),
+  };
+}
+
+function restrictionOf({ name, restriction }: ApprovalOptions, vocabulary: Vocabulary): PolicyGate | null {
+  if (restriction === undefined) return null;
+  const loaded = loadRestriction(`fleet ${name}`, restriction, vocabulary);
+  if (!loaded.ok) throw new CannotStart(loaded.problem);
+  return loaded.value;
+}
+
+function vocabularyOf({ agents: all, inputs, outputs }: ApprovalOptions, names: PolicyNames): Vocabulary {
+  const agents = all
+    .filter(({ name }) => names.agent(name) !== names.outside)
+    .map(({ name, takes, says, offers = [] }) => ({ name, who: names.agent(name), takes: [...takes, ...offers], says, offers }));
+  const offered = agents.flatMap(({ offers }) => offers);
+  // Any agent, and the program itself, can call a contract that is offered.
+  const sides = [...agents, { who: names.outside, takes: outputs, says: inputs }].map(({ who, takes, says }) => ({
+    who,
+    takes,
+    says: [...says, ...offered],
+  }));
+  const contracts = new Map(sides.flatMap(({ takes, says }) => [...takes, ...says]).map((one) => [one.type, one]));
+  const having = (side: 'takes' | 'says', type: string): string[] =>
+    sides.filter((one) => one[side].some((contract) => contract.type === type)).map(({ who }) => who);
+  return {
+    messages: [...contracts].map(([type, contract]) => {
+      const senders = having('says', type);
+      return { contract, senders: senders.length > 0 ? senders : [names.outside], receivers: having('takes', type) };
+    }),
+    handlers: agents.map(({ name, who, takes }) => ({ activity: `flow.${name}`, agent: who, inputs: takes })),
+  };
+}

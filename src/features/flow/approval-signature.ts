@@ -1,0 +1,48 @@
+/** Signs and verifies decisions about waiting messages. Those who may lift a halt in a state directory may also approve there. */
+import { userInfo } from 'node:os';
+import { join } from 'node:path';
+import { canonicalJson, hex, utf8 } from '../../kernel/index.ts';
+import { type HaltAuthority, HALTS_ONLY } from '../../protocol/halt-order.ts';
+import { verifyIn } from '../../protocol/keys.ts';
+import type { Operator } from '../../runtime/embedded/halt/operator.ts';
+import { HaltRegister, primitives } from '../../runtime/embedded/halt/register.ts';
+import type { ApprovalDecision } from './core/approvals.ts';
+
+export type Approvers = HaltAuthority['signers'];
+
+/** The operators of a state directory. `own` becomes the only one if it has no halt record yet. Throws `HaltRecordError`. */
+export function readApprovers(home: string, own?: Operator): Approvers {
+  const register = new HaltRegister({ path: join(home, 'halt.db'), ...(own === undefined ? { readOnly: true } : { authority: own.alone }) });
+  try {
+    return register.read().authority.signers.filter(({ role }) => role !== HALTS_ONLY);
+  } finally {
+    register.close();
+  }
+}
+
+/** `by` is the operator's role, or the login name for the default role, followed by the name of the key. */
+export function signDecision(
+  terms: Omit<ApprovalDecision, 'by' | 'publicKey' | 'signature'>,
+  operator: Operator,
+  role: string,
+): ApprovalDecision {
+  const signed = { ...terms, by: `${role === 'operator' ? loginName() : role} (${operator.name})`, publicKey: operator.publicKey };
+  return { ...signed, signature: hex(operator.key.sign('approval', utf8(canonicalJson(signed)))) };
+}
+
+/** Why a well-formed decision does not count, or null if it does. Without `approvers` only the signature is checked. */
+export function findForgery({ signature, ...signed }: ApprovalDecision, approvers: Approvers | null): string | null {
+  const { publicKey } = signed;
+  if (!verifyIn('approval', utf8(canonicalJson(signed)), Buffer.from(signature, 'hex'), Buffer.from(publicKey, 'hex'), primitives))
+    return 'its signature is invalid';
+  const isOperator = approvers?.some((one) => one.publicKey === publicKey) ?? true;
+  return isOperator ? null : `its key ${publicKey.slice(0, 8)} does not belong to an operator`;
+}
+
+function loginName(): string {
+  try {
+    return userInfo().username.slice(0, 100);
+  } catch {
+    return 'operator'; // a container's user may have no name
+  }
+}

@@ -1,0 +1,216 @@
+/** Lists the messages that wait for approval in a state directory and decides them, whether their flow is running or not. */
+import { existsSync, readdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { canonicalJson, type Json } from '../../kernel/index.ts';
+import { askHost, changeStored } from '../../platform/host-commands.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
+import { KeysError } from '../../ports/keys.ts';
+import { StoreError } from '../../ports/store.ts';
+import { openOperator } from '../../runtime/embedded/halt/operator.ts';
+import { HaltRecordError } from '../../runtime/embedded/halt/register.ts';
+import { lookAtStore, readStore } from '../../runtime/embedded/store/reading.ts';
+import { readApprovers, signDecision } from './approval-signature.ts';
+import {
+  APPROVAL_TABLE,
+  type ApprovalDecision,
+  approvalId,
+  type ApprovalRecord,
+  decisionEntry,
+  findUndecidable,
+  messageHash,
+  OUTPUT_AGENT,
+} from './core/approvals.ts';
+import { FLOW_ROOM } from './core/plan.ts';
+import { FLOW_REALM } from './inspect.ts';
+import { readPayloadSync } from './payloads.ts';
+
+export const COMMENT_CHARS_MAX = 2000;
+const BUSY_ATTEMPTS = 20; // a flow that is opening or closing holds its store and does not answer
+const BUSY_MS = 250;
+const REVIEW = 'skein review';
+
+/** A message that waits for an operator's decision. */
+export interface ApprovalRequest {
+  /** What `skein approve` and `skein reject` take, such as `approval/3f9a1c0e5b7d2a46`. */
+  readonly id: string;
+  /** The name of the fleet or flow. */
+  readonly fleet: string;
+  /** The agents that will handle the message once it is approved. Empty if it only waits to become an output. */
+  readonly agents: readonly string[];
+  /** The text of the policy's `@approval` annotation. */
+  readonly reason: string;
+  /** The contract of the message. */
+  readonly type: string;
+  /** The data of the message. */
+  readonly data: Json;
+  /** The id of the message. */
+  readonly messageId: string;
+  /** The id of the input that led to it, for `skein explain`. */
+  readonly correlation: string;
+  /** The SHA-256 of the message, which a decision signs. */
+  readonly hash: string;
+  /** When approval was requested, in milliseconds since the epoch. */
+  readonly requestedAt: number;
+}
+
+/** The requests of one flow that are still on record, decided or not. */
+export interface FlowApprovals {
+  readonly name: string;
+  readonly address: string;
+  readonly store: string;
+  readonly records: readonly ApprovalRecord[];
+}
+
+/** What a running flow does with it at once, or what a stopped one finds when it next opens. */
+export interface Decided {
+  readonly by: string;
+  readonly applied: 'now' | 'on-next-start';
+}
+
+/** `store` is the path of the flow's database. Throws `StorageError` if the message's blob cannot be read. */
+export function requestOf(name: string, store: string, { id, hash, message, agents, reason, at }: ApprovalRecord): ApprovalRequest {
+  return {
+    id,
+    fleet: name,
+    agents: agents.filter((agent) => agent !== OUTPUT_AGENT),
+    reason,
+    type: message.type,
+    data: readPayloadSync(join(dirname(store), 'blobs'), message.data),
+    messageId: message.id,
+    correlation: message.correlation,
+    hash,
+    requestedAt: at,
+  };
+}
+
+/** The undecided requests, oldest first. */
+export function waitingIn(flows: readonly FlowApprovals[]): readonly ApprovalRequest[] {
+  return flows
+    .flatMap(({ name, store, records }) => records.filter(({ decision }) => decision === null).map((one) => requestOf(name, store, one)))
+    .toSorted((a, b) => a.requestedAt - b.requestedAt);
+}
+
+/** Throws `StoreError`. */
+export function readFlowApprovals(store: string): FlowApprovals {
+  const { realm, host, records: all } = readStore(store, [
+    [FLOW_ROOM, 'outline'],
+    [FLOW_ROOM, APPROVAL_TABLE],
+  ]);
+  const outline = all.find(({ table }) => table === 'outline');
+  const name = outline === undefined ? host : (JSON.parse(outline.value) as { readonly name: string }).name;
+  const records = all.filter(({ table }) => table === APPROVAL_TABLE).map(({ value }) => JSON.parse(value) as ApprovalRecord);
+  return { name, address: `host:${realm}/${host}`, store, records };
+}
+
+/** Every flow of the state directory, and why some stores cannot be read. */
+export function readApprovals(home: string): { readonly flows: readonly FlowApprovals[]; readonly unreadable: readonly string[] } {
+  const directory = join(home, 'hosts');
+  const flows: FlowApprovals[] = [];
+  const unreadable: string[] = [];
+  for (const host of existsSync(directory) ? readdirSync(directory) : []) {
+    const store = join(directory, host, 'store.db');
+    try {
+      if (existsSync(store) && lookAtStore(store)?.realm === FLOW_REALM) flows.push(readFlowApprovals(store));
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      unreadable.push(error.message);
+    }
+  }
+  return { flows, unreadable };
+}
+
+export interface DecisionOptions {
+  readonly comment?: string;
+  /** The file of an operator's key. Default: the key of the state directory. */
+  readonly key?: string | null;
+}
+
+export type Decider = (flow: FlowApprovals, record: ApprovalRecord) => Promise<Outcome<Decided>>;
+
+/** Signs and delivers one decision. */
+export async function decideApproval(
+  home: string,
+  id: string,
+  decision: ApprovalDecision['decision'],
+  options: DecisionOptions = {},
+): Promise<Outcome<Decided>> {
+  const { flows, unreadable } = readApprovals(home);
+  const found = findApproval(flows, id, unreadable);
+  if (!found.ok) return found;
+  const decider = openDecider(home, decision, options);
+  return decider.ok ? decider.value(found.value.flow, found.value.record) : decider;
+}
+
+/** The request with this id, if it is undecided. */
+export function findApproval(
+  flows: readonly FlowApprovals[],
+  id: string,
+  unreadable: readonly string[],
+): Outcome<{ readonly flow: FlowApprovals; readonly record: ApprovalRecord }> {
+  for (const flow of flows) {
+    const record = flow.records.find((one) => one.id === id);
+    if (record === undefined) continue;
+    const problem = findUndecidable(record, record);
+    return problem === null ? { ok: true, value: { flow, record } } : refuse('refused', problem, [], REVIEW);
+  }
+  return refuse('refused', `${id} is not waiting: it was already decided, or there is no such request`, unreadable, REVIEW);
+}
+
+/** Opens the key once, so that a passphrase is asked for once however many messages are decided. */
+export function openDecider(
+  home: string,
+  decision: ApprovalDecision['decision'],
+  { comment = '', key = null }: DecisionOptions,
+): Outcome<Decider> {
+  if (comment.length > COMMENT_CHARS_MAX)
+    return refuse('usage', `the comment has ${comment.length} characters; the limit is ${COMMENT_CHARS_MAX}`, [], 'shorten it');
+  if (key !== null && !existsSync(key)) return refuse('missing', `key file ${key} does not exist`, [], 'skein operators');
+  try {
+    const own = openOperator(join(home, 'operator.seed'));
+    const operator = key === null ? own : openOperator(key);
+    const approvers = readApprovers(home, own);
+    const role = approvers.find(({ publicKey }) => publicKey === operator.publicKey)?.role;
+    if (role === undefined) {
+      const roles = [...new Set(approvers.map((one) => one.role))].join(', ');
+      return refuse('policy', `this key cannot ${decision}: it requires the key of one of these roles: ${roles}`, [], `skein ${decision} ID --key FILE`);
+    }
+    const decider: Decider = async (flow, { id, message }) => {
+      // Computed again, so that the signature covers the data that was shown and not a stored claim about it.
+      const hash = messageHash(flow.address, message);
+      if (approvalId(hash) !== id) return refuse('refused', `the message of ${id} was changed in the store`, [], 'skein verify --all');
+      const terms = { message: message.id, hash, decision, comment, at: Date.now() };
+      return deliver(flow.store, signDecision(terms, operator, role), BUSY_ATTEMPTS);
+    };
+    return { ok: true, value: decider };
+  } catch (error) {
+    if (!(error instanceof KeysError || error instanceof HaltRecordError)) throw error;
+    return refuse('missing', error.message, [], 'skein operators');
+  }
+}
+
+async function deliver(store: string, decision: ApprovalDecision, attemptsLeft: number): Promise<Outcome<Decided>> {
+  const { by } = decision;
+  const answer = await askHost(store, { verb: 'approval', decision: { ...decision } });
+  if (typeof answer !== 'string') return answer.ok ? { ok: true, value: { by, applied: 'now' } } : refuse('refused', answer.detail, [], REVIEW);
+  let problem: string | null = null;
+  try {
+    await changeStored(store, (records) => {
+      const stored = records.find(({ room, table, key }) => room === FLOW_ROOM && table === APPROVAL_TABLE && key === decision.message);
+      const record = stored === undefined ? undefined : (JSON.parse(stored.value) as ApprovalRecord);
+      // The flow may have stored this very decision and died before it answered.
+      if (record?.decision?.signature === decision.signature) return null;
+      problem = findUndecidable(record, decision);
+      if (stored === undefined || record === undefined || problem !== null) return null;
+      const write = { ...stored, value: canonicalJson({ ...record, decision }) };
+      return { write, body: decisionEntry(record, decision), causation: record.message.correlation };
+    });
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    if (error.code !== 'busy' || attemptsLeft === 1) return refuse('refused', error.message, [], REVIEW);
+    await sleep(BUSY_MS);
+    return deliver(store, decision, attemptsLeft - 1);
+  }
+  return problem === null ? { ok: true, value: { by, applied: 'on-next-start' } } : refuse('refused', problem, [], REVIEW);
+}

@@ -1,0 +1,71 @@
+/** Turns the token usage that a model reports into the argument of `ctx.spend`. */
+import { checkArgument, is } from '../../kernel/index.ts';
+import type { Spend } from './core/budgets.ts';
+
+const MILLION = 1e6;
+
+/** The fields of the AI SDK's `LanguageModelUsage` that `aiUsage` reads. */
+export interface ModelUsage {
+  /** All input tokens, including those read from or written to a cache. */
+  readonly inputTokens?: number | undefined;
+  /** All output tokens, including reasoning. */
+  readonly outputTokens?: number | undefined;
+  /** The sum that the provider reports. */
+  readonly totalTokens?: number | undefined;
+  /** How many of the input tokens were read from and written to the provider's cache. */
+  readonly inputTokenDetails?: { readonly cacheReadTokens?: number | undefined; readonly cacheWriteTokens?: number | undefined };
+  /** The name of `inputTokenDetails.cacheReadTokens` in AI SDK 5. */
+  readonly cachedInputTokens?: number | undefined;
+}
+
+/** The prices of a model, in US dollars per million tokens. */
+export interface TokenPrice {
+  /** The price of input tokens. */
+  readonly inputPerMillion: number;
+  /** The price of output tokens. */
+  readonly outputPerMillion: number;
+  /** The price of input tokens read from the cache. Default: `inputPerMillion`. */
+  readonly cacheReadPerMillion?: number;
+  /** The price of input tokens written to the cache. Default: `inputPerMillion`. */
+  readonly cacheWritePerMillion?: number;
+}
+
+const A_USAGE = is.rule(
+  "the usage of an AI SDK result, with inputTokens and outputTokens (await a stream's usage first)",
+  (value) => typeof value === 'object' && value !== null && ('inputTokens' in value || 'outputTokens' in value),
+);
+const A_PRICE = is.shape<TokenPrice>({
+  inputPerMillion: is.required(is.number(0)),
+  outputPerMillion: is.required(is.number(0)),
+  cacheReadPerMillion: is.number(0),
+  cacheWritePerMillion: is.number(0),
+});
+
+/**
+ * The tokens and cost of an AI SDK call, for `ctx.spend`. A count that the provider does not report is 0, and so is the cost
+ * without a price.
+ *
+ * @throws InvalidOptionError if `usage` is not a usage object, or a count or price is not a number of at least 0.
+ * @example
+ * const { text, totalUsage } = await generateText({ model, prompt });
+ * ctx.spend(aiUsage(totalUsage, { inputPerMillion: 3, outputPerMillion: 15 }));
+ */
+export function aiUsage(usage: ModelUsage, price?: TokenPrice): Required<Spend> {
+  checkArgument('aiUsage', 'usage', usage, A_USAGE);
+  checkArgument('aiUsage', 'price', price, is.optional(A_PRICE));
+  const input = countOf('inputTokens', usage.inputTokens);
+  const output = countOf('outputTokens', usage.outputTokens);
+  const tokens = Math.max(input + output, countOf('totalTokens', usage.totalTokens));
+  if (price === undefined) return { tokens, usd: 0 };
+  const read = countOf('cacheReadTokens', usage.inputTokenDetails?.cacheReadTokens ?? usage.cachedInputTokens);
+  const written = countOf('cacheWriteTokens', usage.inputTokenDetails?.cacheWriteTokens);
+  const { inputPerMillion, outputPerMillion, cacheReadPerMillion = inputPerMillion, cacheWritePerMillion = inputPerMillion } = price;
+  const inputCost = Math.max(0, input - read - written) * inputPerMillion + read * cacheReadPerMillion + written * cacheWritePerMillion;
+  // Some providers count reasoning only in the total, and bill it as output.
+  return { tokens, usd: (inputCost + (tokens - input) * outputPerMillion) / MILLION };
+}
+
+function countOf(name: string, count: number | undefined): number {
+  checkArgument('aiUsage', `usage.${name}`, count ?? 0, is.integer(0));
+  return count ?? 0;
+}

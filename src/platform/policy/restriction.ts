@@ -1,0 +1,116 @@
+/**
+ * A policy that a program brings with it. It needs no reviewers because it can only forbid or require approval. It is validated
+ * against a schema made from the program's contracts, so that a rule that could never match is an error.
+ */
+import { readFileSync } from 'node:fs';
+import { createGate, makePolicySet, type PolicyGate } from '../../governance/index.ts';
+import { messageOf, nearest } from '../../kernel/index.ts';
+import type { Contract } from '../../protocol/index.ts';
+import { cedarEngine, type CedarPolicy, type CedarProblem } from '../../runtime/embedded/index.ts';
+import { refuse } from '../problem.ts';
+import type { Outcome } from '../types.ts';
+import { type CedarRecord, type CedarType, cedarTypeOf } from './contract-schema.ts';
+
+/** Everything that the policy can name. */
+export interface Vocabulary {
+  readonly messages: readonly {
+    readonly contract: Contract;
+    readonly senders: readonly string[];
+    readonly receivers: readonly string[];
+  }[];
+  /** The start of each agent's handler. */
+  readonly handlers: readonly { readonly activity: string; readonly agent: string; readonly inputs: readonly Contract[] }[];
+}
+
+interface PolicyJson {
+  readonly effect: string;
+  readonly annotations?: Readonly<Record<string, unknown>>;
+  readonly principal: Scope;
+  readonly action: Scope;
+  readonly resource: Scope;
+}
+
+interface Scope {
+  readonly entity?: { readonly id: string };
+}
+
+/** `source`: Cedar text, a path that ends in `.cedar`, or a file URL. `owner` names the program in errors. */
+export function loadRestriction(owner: string, source: string | URL, vocabulary: Vocabulary): Outcome<PolicyGate> {
+  const isFile = typeof source !== 'string' || /^[^\n;]*\.cedar$/.test(source);
+  let text: string;
+  try {
+    text = isFile ? readFileSync(source, 'utf8') : source;
+  } catch (error) {
+    const next = "pass Cedar text, or a file such as new URL('policy.cedar', import.meta.url)";
+    return refuse('missing', `cannot read the policy of ${owner}`, [messageOf(error)], next);
+  }
+  const invalid = (problems: readonly string[]): Outcome<never> =>
+    refuse('usage', `the policy of ${owner} is invalid`, [...new Set(problems)], 'see docs/guides/approvals.md for examples');
+  const engine = cedarEngine();
+  const parsed = engine.parse(text);
+  if (!parsed.ok) return invalid(parsed.problems.map(({ line, message }) => (line === null ? message : `line ${line}: ${message}`)));
+  const { policies } = parsed;
+  const mistakes = policies.flatMap((policy) => findMistakes(policy, vocabulary).map((mistake) => `${policy.id}: ${mistake}`));
+  if (mistakes.length > 0) return invalid(mistakes);
+  const schema = schemaOf(vocabulary);
+  const problems = engine.validate(policies, schema);
+  if (problems.length > 0) return invalid(problems.map(explainProblem));
+  const made = makePolicySet({ policies, schema, packs: [], entities: [], reviewers: [], contracts: [] });
+  if (!made.ok) return invalid(made.problems.map(({ policy, problem }) => `${policy}: ${problem}`));
+  return { ok: true, value: createGate({ set: made.set, granted: () => true }) };
+}
+
+function schemaOf({ messages, handlers }: Vocabulary): object {
+  const record = (attributes: CedarRecord['attributes']): CedarRecord => ({ type: 'Record', attributes });
+  const optional = (name: string, type: CedarType | null): CedarRecord['attributes'] => (type === null ? {} : { [name]: type });
+  const action = (input: CedarRecord): object => {
+    const attributes = { input, at: { type: 'Extension', name: 'datetime' }, retried: { type: 'Boolean' } };
+    return { appliesTo: { principalTypes: ['Agent'], resourceTypes: ['Resource'], context: { type: 'Record', attributes } } };
+  };
+  const actions = [
+    ...messages.map(({ contract }) => {
+      const type = cedarTypeOf([contract.schema]);
+      return [contract.type, action(type?.type === 'Record' ? type : record(optional('value', type)))] as const;
+    }),
+    ...handlers.map(({ activity, inputs }) => {
+      const data = optional('data', cedarTypeOf(inputs.map(({ schema }) => schema)));
+      return [`do ${activity}`, action(record({ message: record({ type: { type: 'String' }, ...data }) }))] as const;
+    }),
+  ];
+  return { '': { entityTypes: { Agent: {}, Resource: {} }, actions: Object.fromEntries(actions) } };
+}
+
+/** What the validator cannot see: a permit, a misspelled name or annotation, and a sender or receiver that the message never has. */
+function findMistakes({ json }: CedarPolicy, { messages, handlers }: Vocabulary): readonly string[] {
+  const { effect, annotations = {}, principal, action, resource } = json as PolicyJson;
+  if (effect !== 'forbid') return ['this policy can only restrict: write forbid, with @approval("why") to require approval'];
+  const misspelled = Object.keys(annotations).find((name) => name !== 'approval' && nearest(name, ['approval']) !== null);
+  if (misspelled !== undefined) return [`unknown annotation @${misspelled}; did you mean @approval?`];
+  const names = [...new Set(messages.flatMap(({ senders, receivers }) => [...senders, ...receivers]))];
+  const unknown = namesIn(json).filter((name) => !names.includes(name));
+  if (unknown.length > 0) return unknown.map((name) => `unknown name "${name}"; the names are ${names.join(', ')}`);
+  const type = action.entity?.id;
+  const message = messages.find(({ contract }) => contract.type === type);
+  const handler = handlers.find(({ activity }) => `do ${activity}` === type);
+  const [from, to] = [principal.entity?.id, resource.entity?.id];
+  if (message !== undefined && from !== undefined && !message.senders.includes(from))
+    return [`${from} never sends ${type}: the principal is the sender (${message.senders.join(', ')}) and the resource is the receiver`];
+  if (message !== undefined && to !== undefined && !message.receivers.includes(to))
+    return [`${to} never receives ${type}: the resource is the receiver (${message.receivers.join(', ')})`];
+  const other = handler === undefined ? undefined : [from, to].find((name) => name !== undefined && name !== handler.agent);
+  return other === undefined ? [] : [`the principal and resource of "${type}" are always ${handler!.agent}, not ${other}`];
+}
+
+/** The ids of all `Agent` and `Resource` literals. */
+function namesIn(json: unknown): readonly string[] {
+  if (typeof json !== 'object' || json === null) return [];
+  const { type, id } = json as { readonly type?: unknown; readonly id?: unknown };
+  return (type === 'Agent' || type === 'Resource') && typeof id === 'string' ? [id] : Object.values(json).flatMap(namesIn);
+}
+
+function explainProblem({ policy, message, help }: CedarProblem): string {
+  const text = `${policy}: ${message.replace(/^for policy `[^`]*`, /, '')}`;
+  if (/\bdecimal\b/.test(message) && /\bLong\b/.test(message))
+    return `${text} (compare a number as in amount.greaterThan(decimal("50.00")), and an integer as in count > 50)`;
+  return help === null ? text : `${text} (${help})`;
+}
