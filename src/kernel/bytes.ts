@@ -20,6 +20,11 @@ export function utf8Into(text: string, into: Uint8Array): number {
   return encoder.encodeInto(text, into).written;
 }
 
+/** Whether the text has a UTF-8 form, which is so unless it has an unpaired surrogate. */
+export function isWellFormed(text: string): boolean {
+  return (text as string & { isWellFormed(): boolean }).isWellFormed(); // in Node 20, but not in the ES2023 typings
+}
+
 /** Throws `TypeError` on bytes that are not UTF-8. */
 export function fromUtf8(bytes: Uint8Array): string {
   return decoder.decode(bytes);

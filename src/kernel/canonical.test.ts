@@ -8,6 +8,7 @@ const json = fc.letrec<{ value: unknown }>((tie) => ({
     { maxDepth: 4 },
     fc.constantFrom(null, true, false),
     fc.maxSafeInteger(),
+    fc.double({ noNaN: true, noDefaultInfinity: true }),
     fc.string({ unit: 'binary' }),
     fc.array(tie('value'), { maxLength: 4 }),
     fc.dictionary(fc.string({ unit: 'binary', maxLength: 4 }), tie('value'), { maxKeys: 4 }),
@@ -41,9 +42,21 @@ describe('canonical JSON', () => {
     expect(canonicalJson({ b: 1, a: [true, null], é: 'x', B: undefined, _: -0 })).toBe('{"_":0,"a":[true,null],"b":1,"é":"x"}');
   });
 
+  it('writes numbers as ECMAScript does, which RFC 8785 requires', () => {
+    const numbers = [-0, 19.99, 0.1 + 0.2, 2 ** 53, 1e20, 1e21, 1e-6, 1e-7, Number.MIN_VALUE, -Number.MAX_VALUE];
+    expect(canonicalJson(numbers)).toBe(
+      '[0,19.99,0.30000000000000004,9007199254740992,100000000000000000000,1e+21,0.000001,1e-7,5e-324,-1.7976931348623157e+308]',
+    );
+  });
+
+  it('sorts keys by UTF-16 code units, not by code points or as numbers, and escapes only what it must', () => {
+    expect(canonicalJson({ '\uff01': 1, '😀': 2, 10: 3, 9: 4, '': '\u001f\n"\\/\u007f€\ud800' })).toBe(
+      '{"":"\\u001f\\n\\"\\\\/\u007f€\\ud800","10":3,"9":4,"😀":2,"\uff01":1}',
+    );
+  });
+
   it.each([
-    ['a float', 0.5],
-    ['an integer that is not exact', 2 ** 53],
+    ['infinity', Infinity],
     ['not a number', Number.NaN],
     ['undefined', undefined],
     ['undefined in an array', [undefined]],
@@ -61,15 +74,15 @@ describe('canonical JSON', () => {
     expect(() => assertCanonical({ nested: [value] })).toThrow(InvariantError);
   });
 
-  it('refuses a cycle and a depth above 64', () => {
+  it('refuses a cycle and a depth above 512', () => {
     const cycle: Record<string, unknown> = {};
     cycle.self = cycle;
-    expect(() => canonicalJson(cycle)).toThrow('depth of 64');
+    expect(() => canonicalJson(cycle)).toThrow('depth of 512');
     const nested = (levels: number): unknown => (levels === 0 ? 1 : [nested(levels - 1)]);
-    expect(canonicalJson(nested(64))).toContain('[1]');
-    expect(() => canonicalJson(nested(65))).toThrow('depth of 64');
-    expect(() => assertCanonical(nested(64))).not.toThrow();
-    expect(() => assertCanonical(nested(65))).toThrow('depth of 64');
-    expect(() => assertCanonical(cycle)).toThrow('depth of 64');
+    expect(canonicalJson(nested(512))).toContain('[1]');
+    expect(() => canonicalJson(nested(513))).toThrow('depth of 512');
+    expect(() => assertCanonical(nested(512))).not.toThrow();
+    expect(() => assertCanonical(nested(513))).toThrow('depth of 512');
+    expect(() => assertCanonical(cycle)).toThrow('depth of 512');
   });
 });

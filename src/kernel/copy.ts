@@ -40,6 +40,12 @@ export function setField(object: Record<string, unknown>, key: string, value: un
   else object[key] = value;
 }
 
+/** An own property of any value, or undefined. */
+export function getField(value: unknown, key: string): unknown {
+  const isObject = typeof value === 'object' && value !== null;
+  return isObject && Object.hasOwn(value, key) ? (value as Readonly<Record<string, unknown>>)[key] : undefined;
+}
+
 /** Also true for object literals of another realm, such as a test runner's sandbox. */
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false;

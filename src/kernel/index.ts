@@ -9,15 +9,16 @@ export {
   fromUtf8,
   hex,
   hexInto,
+  isWellFormed,
   utf8,
   utf8Into,
   base64,
   fromBase64,
 } from './bytes.ts';
-export { sha256, sha256Hex } from './hash.ts';
+export { boundedKey, sha256, sha256Hex } from './hash.ts';
 export { naturalExp, naturalLog } from './math.ts';
 export { assertCanonical, canonicalJson, equalJson, sortedJson, type Json, sortedKeys } from './canonical.ts';
-export { copyJson, isPlainObject, JSON_DEPTH_MAX, PAYLOAD_BYTES_MAX, pointerOf, setField } from './copy.ts';
+export { copyJson, getField, isPlainObject, JSON_DEPTH_MAX, PAYLOAD_BYTES_MAX, pointerOf, setField } from './copy.ts';
 export {
   CancelledError,
   ClosedError,

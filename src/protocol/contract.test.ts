@@ -21,7 +21,7 @@ describe('a contract', () => {
   });
 
   it.each([
-    'order',
+    'Order',
     'order.intent.route',
     'order.wish.route.v1',
     'Order.intent.route.v1',
@@ -111,7 +111,7 @@ describe('the version of a contract', () => {
     const hashes = [0, 1, 2].map((minor) => defineContract('a.event.b.v1', S, { minor }).hash);
     expect(new Set(hashes).size).toBe(3);
     expect(defineContract('a.event.b.v1', S).hash).toBe(hashes[0]);
-    expect(() => defineContract('a.event.b.v1', S, { minor: -1 })).toThrow('minor must be a non-negative integer, got -1');
+    expect(() => defineContract('a.event.b.v1', S, { minor: -1 })).toThrow('"minor" must be a non-negative integer, got -1');
   });
 
   it('does not change with words for people, but with a property that is called like one', () => {

@@ -3,9 +3,21 @@
  * the compiled checker, the topic and the hash by which two hosts find out whether they mean the same thing.
  */
 import type { Static, TSchema } from 'typebox';
-import { assert, canonicalJson, is, type Millis, type OptionRule, sha256Hex } from '../kernel/index.ts';
+import {
+  canonicalJson,
+  checkArgument,
+  checkOptions,
+  InvalidOptionError,
+  is,
+  type Millis,
+  type OptionRule,
+  type OptionRules,
+  sha256Hex,
+} from '../kernel/index.ts';
+import { fieldsOf } from './json-schema.ts';
+import { WHOLE_MAX } from './limits.ts';
 import type { StandardSchema } from './standard-schema.ts';
-import { type Validator, validatorOf } from './validator.ts';
+import { jsonSchemaValidator, type Validator, validatorOf } from './validator.ts';
 
 export type ContractKind = 'intent' | 'event' | 'state' | 'audit' | 'dlq';
 
@@ -37,7 +49,7 @@ export interface ContractTerms {
 
 /** The options of `defineContract`. */
 export interface ContractOptions<R = TSchema | StandardSchema> extends Partial<ContractTerms> {
-  /** The schema of the value that an agent which `offers` this contract returns. Default: any JSON. */
+  /** The schema of the value that an agent which `offers` this contract returns. It is not part of the hash. Default: any JSON. */
   readonly result?: R;
 }
 
@@ -81,46 +93,86 @@ const DEFAULTS: ContractTerms = {
 };
 
 const NAME = /^([a-z][a-z0-9-]*)\.(intent|event|state|audit|dlq)\.([a-z][a-z0-9-]*)\.v([1-9][0-9]*)$/;
+const SHORT_NAME = /^([a-z][a-z0-9-]*)(?:\.(v[1-9][0-9]*))?$/;
+const NAME_CHARS_MAX = 200;
+
+const aName = is.rule(
+  'a short name such as "ticket" or "ticket.v2" (lower-case letters, digits and hyphens), or domain.kind.name.vN, where kind is intent, event, state, audit or dlq',
+  (name) => typeof name === 'string' && name.length <= NAME_CHARS_MAX && (NAME.test(name) || SHORT_NAME.test(name)),
+);
+
+const OPTIONS: OptionRules<ContractOptions> = {
+  minor: is.rule('a non-negative integer', (value) => Number.isSafeInteger(value) && (value as number) >= 0),
+  durability: is.oneOf('durable', 'ephemeral'),
+  journal: is.oneOf('full', 'window', 'none'),
+  signing: is.oneOf('each', 'frame', 'session'),
+  risk: is.oneOf('open', 'gated'),
+  orderingKey: is.nullable(is.string),
+  idempotency: is.string,
+  ttlMin: is.integer(1, WHOLE_MAX),
+  ttlMax: is.integer(1, WHOLE_MAX),
+  p50: is.number(0),
+  p95: is.number(0),
+  result: is.anything,
+};
 
 /**
  * Defines a message type. Call it once, when the module loads.
  *
- * @param type - `domain.kind.name.vN`, where kind is `intent`, `event`, `state`, `audit` or `dlq`.
- * @param schema - The JSON Schema of the payload, usually built with `Type`.
- * @param options - Delivery options. By default messages are durable and live for up to 24 hours.
- * @throws `InvariantError` if the name, the schema or an option is invalid.
+ * @param name - A short name such as `ticket`, which stands for `app.event.ticket.v1`, or `domain.kind.name.vN`, where kind is
+ *   `intent`, `event`, `state`, `audit` or `dlq`.
+ * @param schema - The schema of the data: Zod, Valibot, ArkType or another Standard Schema, or JSON Schema, such as from `Type`.
+ * @param options - The schema of the result, and delivery options. By default messages are durable and live for up to 24 hours.
+ * @throws InvalidOptionError if the name or an option is invalid, or the schema cannot be enforced.
  * @example
  * ```ts
- * const Order = Type.Object({ order_id: Type.String() }, { additionalProperties: false });
- * const Ship = defineContract('shop.intent.ship.v1', Order, { idempotency: 'order_id' });
+ * const Ticket = defineContract('ticket', z.object({ customer: z.string(), text: z.string() }), { orderingKey: 'customer' });
+ * const Quote = defineContract('shop.intent.quote.v1', z.object({ text: z.string() }), { result: z.number() });
  * ```
  */
 export function defineContract<S extends TSchema | StandardSchema, R extends TSchema | StandardSchema | undefined = undefined>(
-  type: string,
+  name: string,
   schema: S,
   options: ContractOptions<R> = {},
 ): Contract<OutputOf<S>, OutputOf<R>, InputOf<S>> {
-  const { result: resultSchema, ...terms } = options;
-  const match = NAME.exec(type);
-  assert(
-    match,
-    `invalid contract name "${type}": expected domain.kind.name.vN, where kind is intent, event, state, audit or dlq`,
-  );
-  const [, domain, kind, name, version] = match;
-  const full = { ...DEFAULTS, ...terms };
-  assert(
-    full.ttlMin >= 1 && full.ttlMin <= full.ttlMax,
-    `${type}: ttlMin (${full.ttlMin} ms) must be between 1 and ttlMax (${full.ttlMax} ms)`,
-  );
-  for (const field of [full.orderingKey, full.idempotency]) {
-    const known = field === null || field === 'id' || Object.hasOwn((schema as { properties?: object }).properties ?? {}, field);
-    assert(known, `${type}: ${field} is not a field of its schema, so it cannot be the ordering or idempotency key`);
-  }
-  assert(Number.isSafeInteger(full.minor) && full.minor >= 0, `${type}: minor must be a non-negative integer, got ${full.minor}`);
+  checkArgument('defineContract', 'name', name, aName);
+  checkOptions<ContractOptions>(name, options, OPTIONS);
+  const short = SHORT_NAME.exec(name);
+  const kind = options.risk === 'gated' ? 'intent' : 'event'; // only a gated intent needs its author's own signature
+  const type = short === null ? name : `app.${kind}.${short[1]}.${short[2] ?? 'v1'}`;
+  const { result, ...terms } = options;
   const data = validatorOf<OutputOf<S>, InputOf<S>>(type, schema);
-  const result = resultSchema === undefined ? null : validatorOf<OutputOf<R>>(`the result of ${type}`, resultSchema);
+  return assemble(type, data, result === undefined ? null : validatorOf<OutputOf<R>>(`the result of ${type}`, result), terms);
+}
+
+/** A contract from a stored document. Its schema is taken as it is, because it was accepted when the document was written. */
+export function restoreContract(type: string, schema: TSchema, terms: Partial<ContractTerms> = {}): Contract {
+  checkArgument('contract', 'type', type, is.matching(NAME, 'domain.kind.name.vN'));
+  checkOptions<ContractOptions>(type, terms, OPTIONS);
+  return assemble(type, jsonSchemaValidator(type, schema), null, terms);
+}
+
+function assemble<T, R, I>(
+  type: string,
+  data: Validator<T, I>,
+  result: Validator<R> | null,
+  given: Partial<ContractTerms>,
+): Contract<T, R, I> {
+  const terms = { ...DEFAULTS, ...Object.fromEntries(Object.entries<unknown>(given).filter(([, value]) => value !== undefined)) };
+  if (terms.ttlMin > terms.ttlMax)
+    throw new InvalidOptionError(`${type}: ttlMin (${terms.ttlMin} ms) must be between 1 and ttlMax (${terms.ttlMax} ms)`);
+  for (const field of [terms.orderingKey, terms.idempotency]) {
+    if (field === null || field === 'id') continue;
+    const fields = fieldsOf(data.schema);
+    if (fields.includes(field)) continue;
+    const known = fields.length === 0 ? 'it declares no fields' : `its fields are ${[...new Set(fields)].join(', ')}`;
+    throw new InvalidOptionError(
+      `${type}: ${field} is not a field of its schema, so it cannot be the ordering or idempotency key; ${known}`,
+    );
+  }
+  const [, domain, kind, name, version] = NAME.exec(type)!;
   const named = { type, domain: domain!, kind: kind as ContractKind, name: name!, version: Number(version), result };
-  return Object.freeze(Object.assign(new Meaning(type, data.schema, full), data, full, named));
+  return Object.freeze(Object.assign(new Meaning(type, data.schema, terms), data, terms, named));
 }
 
 /** By shape, because a fleet's file may have loaded another copy of this package. */

@@ -69,11 +69,11 @@ describe('JSON of foreigners', () => {
     expect(parse('["a","a",{"a":"a"}]'), 'what is no key may be repeated').toEqual({ value: ['a', 'a', { a: 'a' }] });
   });
 
-  it('has no key that would change what an object is, by whatever spelling', () => {
-    for (const key of ['__proto__', 'constructor', 'prototype', '\\u005f_proto__', 'con\\u0073tructor']) {
-      expect(parse(`[{"a":{"${key}":1}}]`)).toMatch(/the key (__proto__|constructor|prototype) is not allowed/);
-    }
-    expect(parse('["__proto__",{"a":"constructor"}]')).toMatchObject({ value: ['__proto__', { a: 'constructor' }] });
+  it('keeps a key named __proto__ as a field, and finds it twice by whatever spelling', () => {
+    const { value } = parse('{"__proto__":{"admin":true},"constructor":1}') as { value: object };
+    expect(Object.keys(value)).toEqual(['__proto__', 'constructor']);
+    expect(Object.getPrototypeOf(value)).toBe(Object.prototype);
+    expect(parse('{"__proto__":1,"\\u005f_proto__":2}')).toMatch('twice');
   });
 
   it('is refused when it is no JSON or no UTF-8, and brackets inside strings count for nothing', () => {

@@ -1,10 +1,10 @@
 /**
- * JSON from foreigners. One pass over the bytes finds what is too deep, too wide, too long, said twice or named so that it
- * would change what an object is, before `JSON.parse` builds anything of it. Time is linear in the bytes, memory in the depth
+ * JSON from foreigners. One pass over the bytes finds what is too deep, too wide, too long or said twice,
+ * before `JSON.parse` builds anything of it. Time is linear in the bytes, memory in the depth
  * and the keys of the objects that are open. Answers are values; nothing here throws, whatever the bytes.
  */
 import { fromUtf8, type Json } from '../kernel/index.ts';
-import { DEPTH_MAX, FRAME_BYTES_MAX, isForbiddenKey, KEYS_MAX, STRING_BYTES_MAX } from './limits.ts';
+import { DEPTH_MAX, FRAME_BYTES_MAX, KEYS_MAX, STRING_BYTES_MAX } from './limits.ts';
 import type { Result } from './wire-table.ts';
 
 const QUOTE = 0x22;
@@ -106,12 +106,11 @@ function hex4(bytes: Uint8Array, at: number): number {
 function keyProblem(literal: Uint8Array, keys: Set<string>): string | null {
   let key: unknown;
   try {
-    key = JSON.parse(fromUtf8(literal)); // also takes back escapes: "\u005f_proto__" is that key too
+    key = JSON.parse(fromUtf8(literal)); // also takes back escapes: "\u0061" is the key "a"
   } catch {
     return 'a key is not a valid string';
   }
   if (typeof key !== 'string') return 'a key is not a valid string';
-  if (isForbiddenKey(key)) return `the key ${key} is not allowed`;
   if (keys.has(key)) return `it has the key "${key.slice(0, 100)}" twice in one object`;
   if (keys.size === KEYS_MAX) return `an object has more than ${KEYS_MAX} keys`;
   keys.add(key);

@@ -2,7 +2,7 @@
  * The message as hosts and rooms see it: a CloudEvent 1.0.2 with the attributes a fleet needs.
  * Frozen and decoded; bytes, signatures and frames belong to the codec.
  */
-import { type Id, type Millis, type Priority, sha256Hex, sortedJson } from '../kernel/index.ts';
+import { getField, type Id, type Millis, type Priority, sha256Hex, sortedJson } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
 import { foreignOf } from './foreign-event.ts';
 
@@ -115,7 +115,7 @@ export const DEED_CHARS_MAX = 1024;
 export function deedOf({ idempotency }: Pick<Contract, 'idempotency'>, envelope: Envelope): string {
   const { id, type, source, audience, idempotencyKey, data, routing, correlation } = envelope;
   const by = routing === 'pipeline' && correlation !== id ? correlation : source;
-  const field = idempotency === 'id' || hasKey(envelope) ? undefined : (data as Record<string, unknown>)[idempotency];
+  const field = idempotency === 'id' || hasKey(envelope) ? undefined : getField(data, idempotency);
   const named = [type, by, audience, field ?? idempotencyKey];
   const deed = typeof field === 'object' ? sortedJson(named) : JSON.stringify(named);
   return deed.length <= DEED_CHARS_MAX ? deed : `["${sha256Hex(deed)}"]`;

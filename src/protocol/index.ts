@@ -24,10 +24,11 @@ export {
   type DataOf,
   defineContract,
   isContract,
+  restoreContract,
   type ResultOf,
 } from './contract.ts';
 export type { StandardSchema } from './standard-schema.ts';
-export { BLOB_FIELD, blobOf, carryingBlobs, type PayloadBlob } from './stored-payload.ts';
+export { BLOB_FIELD, blobOf, carryingBlobs } from './stored-payload.ts';
 export type { Validator } from './validator.ts';
 export {
   encodeLedgerHeader,

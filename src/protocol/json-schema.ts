@@ -22,7 +22,7 @@ export interface Bundle {
 const DEPTH_MAX = 200;
 
 /** Keywords whose value is one schema, an array of schemas, and a record of schemas. */
-const ONE = [
+export const ONE: readonly string[] = [
   'items',
   'additionalProperties',
   'propertyNames',
@@ -35,15 +35,31 @@ const ONE = [
   'unevaluatedProperties',
   'additionalItems',
 ];
-const MANY = ['allOf', 'anyOf', 'oneOf', 'prefixItems'];
-const NAMED = ['properties', 'patternProperties', 'dependentSchemas'];
-const HOLDERS = ['$defs', 'definitions'];
+export const MANY: readonly string[] = ['allOf', 'anyOf', 'oneOf', 'prefixItems'];
+export const NAMED: readonly string[] = ['properties', 'patternProperties', 'dependentSchemas'];
+export const HOLDERS: readonly string[] = ['$defs', 'definitions'];
 
 export function isSchemaObject(value: unknown): value is SchemaObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 const isSchema = (value: unknown): value is JsonSchema => typeof value === 'boolean' || isSchemaObject(value);
+
+/** The names of the top-level fields, including those in the branches of a union or an intersection. */
+export function fieldsOf(schema: unknown): readonly string[] {
+  const visit = (part: unknown, refsLeft: number): readonly string[] => {
+    if (!isSchemaObject(part)) return [];
+    const { properties, $ref, allOf, anyOf, oneOf } = part;
+    const defs = (schema as SchemaObject).$defs;
+    const target = typeof $ref === 'string' && isSchemaObject(defs) && refsLeft > 0 ? defs[$ref.replace('#/$defs/', '')] : null;
+    return [
+      ...(isSchemaObject(properties) ? Object.keys(properties) : []),
+      ...[allOf, anyOf, oneOf].flat().flatMap((branch) => visit(branch, refsLeft)),
+      ...visit(target, refsLeft - 1),
+    ];
+  };
+  return visit(schema, 3);
+}
 
 /** A copy of `schema` with each schema directly below it replaced. Older forms (`items: [..]`, `dependencies`) come out in the new words. */
 export function mapSchemas(schema: SchemaObject, map: (part: JsonSchema, keyword: string) => JsonSchema): SchemaObject {
@@ -149,7 +165,7 @@ function withoutNeighbours(schema: SchemaObject): SchemaObject {
 }
 
 /** A keyword whose value has the wrong form, in words; null = none. Only what decides how documents are read. */
-function shapeFault(part: SchemaObject): string | null {
+export function shapeFault(part: SchemaObject): string | null {
   for (const [keyword, value] of Object.entries(part)) {
     const [list, record] = [Array.isArray(value), isSchemaObject(value)];
     let fits = true;
@@ -169,8 +185,8 @@ function shapeFault(part: SchemaObject): string | null {
   return null;
 }
 
-const COUNTS = ['minLength', 'maxLength', 'minItems', 'maxItems', 'minProperties', 'maxProperties', 'minContains', 'maxContains'];
-const NUMBERS = ['minimum', 'maximum', 'exclusiveMinimum', 'exclusiveMaximum'];
+export const COUNTS: readonly string[] = ['minLength', 'maxLength', 'minItems', 'maxItems', 'minProperties', 'maxProperties', 'minContains', 'maxContains'];
+export const NUMBERS: readonly string[] = ['minimum', 'maximum', 'exclusiveMinimum', 'exclusiveMaximum'];
 const WORDS = ['pattern', 'format', '$ref', '$anchor', '$id'];
 const TYPES = ['null', 'boolean', 'integer', 'number', 'string', 'array', 'object'];
 

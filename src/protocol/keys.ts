@@ -42,6 +42,7 @@ export type SigningContext =
   | 'possession'
   | 'handshake-reply'
   | 'handshake-finish'
+  | 'approval'
   | 'halt-order'
   | 'halt-lease';
 

@@ -24,11 +24,6 @@ export const NAMES_BYTES_MAX = 0xffff;
 /** Times, spans and counters of an envelope: 48 bits, which as milliseconds end in the year 10889. */
 export const WHOLE_MAX: number = 2 ** 48 - 1;
 
-/** Keys that change what an object is, in the language or in careless code: never in a message. */
-export function isForbiddenKey(key: string): boolean {
-  return key === '__proto__' || key === 'constructor' || key === 'prototype';
-}
-
 /** Bytes of the text as UTF-8; half a surrogate pair counts as what replaces it. */
 export function utf8Length(text: string): number {
   let bytes = 0;

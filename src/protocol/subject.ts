@@ -10,7 +10,7 @@
  *
  * A topic without its bucket stands for all 64. Nothing here sends.
  */
-import { assert, canonicalJson, type Id, utf8 } from '../kernel/index.ts';
+import { assert, canonicalJson, getField, type Id, utf8 } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
 
 export const TOPIC_BUCKETS = 64;
@@ -71,7 +71,7 @@ export function controlSubject(realm: string): string {
  */
 export function topicSubject(realm: string, contract: Contract, message: { readonly id: Id; readonly data: unknown }): string {
   const field = contract.orderingKey;
-  const value = field === null ? message.id : (message.data as Readonly<Record<string, unknown>>)[field];
+  const value = field === null ? message.id : getField(message.data, field);
   return `sk.${realm}.t.${contract.type}.${bucketOf(typeof value === 'string' ? value : canonicalJson(value ?? null))}`;
 }
 

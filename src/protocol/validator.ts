@@ -1,39 +1,132 @@
-/** Turns a schema into the validator that a contract uses for its payload or its result. */
+/** Turns a schema into the validator that a contract uses for its data or its result. */
 import type { TSchema } from 'typebox';
-import { copyJson, InvalidDataError } from '../kernel/index.ts';
+import { copyJson, InvalidDataError, InvalidOptionError, isPlainObject, messageOf, pointerOf } from '../kernel/index.ts';
 import { type Checker, checking } from './schema.ts';
+import { findSchemaMistake } from './schema-mistakes.ts';
+import {
+  describeStandard,
+  type Finding,
+  FINDINGS_MAX,
+  isStandardSchema,
+  type StandardSchema,
+  validateStandard,
+} from './standard-schema.ts';
 
-/** Validates values of type `T`. `I` is what `parse` accepts besides: `T` before defaults are applied. */
+/** Validates values of type `T`. `I` is what callers may pass besides: `T` before defaults are applied. */
 export interface Validator<T = unknown, I = never> {
-  /** The JSON Schema of a valid value. */
+  /** The JSON Schema of a valid value. It leaves out refinements, which are enforced all the same. */
   readonly schema: TSchema;
-  /** Whether the value is valid as it is. */
+  /** Whether the value is valid as it is, without applying defaults. Never throws. */
   check(this: void, value: unknown): value is T;
   /** Why `check` failed: at most ten findings, each `path: message`. */
   explain(this: void, value: unknown): readonly string[];
   /**
-   * Returns a validated copy of the value. `what` names the value in errors.
+   * Returns a validated copy of the value, as the schema's library outputs it. `what` names the value in errors.
    *
    * @throws InvalidDataError if the value is not JSON or not valid.
+   * @throws PayloadTooLargeError if it is larger than 16 MiB.
    */
   parse(this: void, value: unknown, what?: string): T;
   /** Carries the type `I`. It does not exist at run time. */
   readonly '~input'?: (value: I) => void;
 }
 
-export function validatorOf<T, I = never>(owner: string, schema: TSchema): Validator<T, I> {
+const MESSAGE_CHARS_MAX = 300; // of one finding: libraries quote the value, which may have megabytes
+
+/** @throws InvalidOptionError if the schema cannot be enforced. */
+export function validatorOf<T, I = never>(owner: string, schema: unknown): Validator<T, I> {
+  let mistake: string | null;
+  try {
+    if (isStandardSchema(schema)) return standardValidator(owner, schema);
+    mistake = findSchemaMistake(schema);
+    if (mistake === null) JSON.stringify(schema); // the hash needs it
+  } catch (error) {
+    if (error instanceof InvalidOptionError) throw error;
+    mistake = messageOf(error);
+  }
+  if (mistake !== null) throw new InvalidOptionError(`${owner}: invalid schema: ${mistake}`);
+  return jsonSchemaValidator(owner, schema as TSchema);
+}
+
+/** Compiled on first use. Takes the schema as it is. */
+export function jsonSchemaValidator<T, I = never>(owner: string, schema: TSchema): Validator<T, I> {
   let compiled: Checker | null = null;
   const checker = (): Checker => (compiled ??= checking().Compile(schema));
-  const check = (value: unknown): value is T => checker().Check(value);
-  const explain = (value: unknown): readonly string[] =>
-    checker()
-      .Errors(value)[1]
-      .slice(0, 10)
-      .map((error) => `${error.instancePath || '/'}: ${error.message}`);
+  const check = (value: unknown): value is T => {
+    const ready = checker();
+    try {
+      return ready.Check(value);
+    } catch {
+      return false;
+    }
+  };
+  const findings = (value: unknown): readonly Finding[] => {
+    try {
+      const errors = checker().Errors(value)[1].slice(0, FINDINGS_MAX);
+      return errors.map(({ instancePath, message }) => ({ path: instancePath || '/', message }));
+    } catch (error) {
+      return [{ path: '/', message: `validation threw: ${messageOf(error)}` }];
+    }
+  };
   const parse = (value: unknown, what = owner): T => {
     const copy = copyJson(value, what);
     if (check(copy)) return copy;
-    throw new InvalidDataError(`${what} violates its contract: ${explain(copy).join('; ')}`);
+    throw violation(what, findings(copy));
   };
-  return { schema, check, explain, parse };
+  return { schema, check, explain: (value) => findings(value).map(textOf), parse };
+}
+
+/**
+ * Hosts validate a message again wherever it arrives, and only have what was stored: the schema's output. So an output is valid only
+ * if the schema accepts it and leaves it as it is.
+ */
+function standardValidator<T, I>(owner: string, standard: StandardSchema): Validator<T, I> {
+  const schema = describeStandard(owner, standard);
+  const findings = (value: unknown): readonly Finding[] => {
+    try {
+      const copy = copyJson(value, 'the value'); // some libraries change their input
+      const result = validateStandard(standard, copy);
+      if (result.findings !== undefined) return result.findings;
+      const changed = findChange(value, result.value);
+      return changed === null ? [] : [{ path: pointerOf(changed), message: 'the schema would fill in or change this value' }];
+    } catch (error) {
+      return [{ path: error instanceof InvalidDataError ? error.path : '/', message: messageOf(error) }];
+    }
+  };
+  const parse = (value: unknown, what = owner): T => {
+    const result = validateStandard(standard, copyJson(value, what));
+    if (result.findings !== undefined) throw violation(what, result.findings);
+    const output = copyJson(result.value, `what the schema makes of ${what}`);
+    const [again] = findings(output);
+    if (again === undefined) return output as T;
+    const problem = `the schema transforms ${what} into a value that it does not accept unchanged (${textOf(again)})`;
+    throw new InvalidDataError(`${problem}; move the transform to the handler`, { path: again.path });
+  };
+  const check = (value: unknown): value is T => findings(value).length === 0;
+  return { schema, check, explain: (value) => findings(value).map(textOf), parse };
+}
+
+/** The path of the first value that `output` adds or changes. Fields that it only drops do not count. */
+function findChange(input: unknown, output: unknown): string[] | null {
+  if (input === output) return null;
+  const isAlike = Array.isArray(output)
+    ? Array.isArray(input) && input.length === output.length
+    : isPlainObject(output) && isPlainObject(input);
+  if (!isAlike) return [];
+  const given = input as Readonly<Record<string, unknown>>;
+  for (const [key, field] of Object.entries(output as object)) {
+    const inner = findChange(Object.hasOwn(given, key) ? given[key] : undefined, field);
+    if (inner !== null) return [key, ...inner];
+  }
+  return null;
+}
+
+function violation(what: string, findings: readonly Finding[]): InvalidDataError {
+  const message = `${what} violates its contract: ${findings.map(textOf).join('; ')}`;
+  return new InvalidDataError(message, { path: findings[0]?.path ?? '/' });
+}
+
+function textOf({ path, message }: Finding): string {
+  const text = `${path}: ${message}`;
+  return text.length > MESSAGE_CHARS_MAX ? `${text.slice(0, MESSAGE_CHARS_MAX)}…` : text;
 }

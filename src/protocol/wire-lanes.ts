@@ -5,10 +5,12 @@
  *
  * Whole numbers have one form only: seven bits a byte, low end first, no superfluous last byte.
  */
-import { fromUtf8, utf8Into } from '../kernel/index.ts';
+import { fromUtf8, isWellFormed, utf8Into } from '../kernel/index.ts';
 import { FRAME_BYTES_MAX, isShort, utf8Length } from './limits.ts';
 
 const BYTES_START = 64 * 1024;
+/** In place of a string's length: the string has no UTF-8 form, and follows as a JSON literal. No real length is this large. */
+const ESCAPED = 2 ** 21;
 const NAME_SHOWN_MAX = 100;
 const BYTES_KEPT: number = 256 * 1024; // a writer stands ready for each peer: one large frame must not keep a megabyte for ever
 
@@ -114,7 +116,11 @@ export class Writer {
   string(value: string): boolean {
     if (value === '') return this.byte(0);
     if (!isShort(value)) return this.refuse('a string is longer than 256 KiB');
-    if (endsInHalf(value)) return this.refuse('a string contains an unpaired surrogate');
+    if (!isWellFormed(value)) {
+      const literal = JSON.stringify(value);
+      this.text += literal;
+      return this.whole(ESCAPED) && this.whole(literal.length);
+    }
     this.text += value;
     return this.whole(value.length);
   }
@@ -128,7 +134,7 @@ export class Writer {
     if (this.at + text.length * 3 > this.bytes.length && !this.reserve(utf8Length(text))) return -1;
     const written = utf8Into(text, this.bytes.subarray(this.at));
     if (written !== text.length && /\p{Surrogate}/u.test(text)) {
-      this.refuse('a string contains an unpaired surrogate');
+      this.refuse('a name contains an unpaired surrogate');
       return -1;
     }
     this.at += written;
@@ -236,6 +242,23 @@ export class Reader {
 
   string(): string {
     const length = this.whole();
+    const value = length === ESCAPED ? this.#unescape(this.#take(this.whole())) : this.#take(length);
+    if (!isShort(value)) this.refuse('a string is longer than 256 KiB');
+    return value;
+  }
+
+  #unescape(literal: string): string {
+    try {
+      const value: unknown = literal.startsWith('"') ? JSON.parse(literal) : null;
+      if (typeof value === 'string' && !isWellFormed(value) && JSON.stringify(value) === literal) return value;
+    } catch {
+      // refused below
+    }
+    this.refuse('an escaped string is not canonically encoded');
+    return '';
+  }
+
+  #take(length: number): string {
     const start = this.#textAt;
     if (length > this.#text.length - start) {
       this.refuse('a string is longer than the text');
@@ -244,7 +267,6 @@ export class Reader {
     if (length === 0) return '';
     this.#textAt = start + length;
     const value = this.#text.substring(start, this.#textAt);
-    if (!isShort(value)) this.refuse('a string is longer than 256 KiB');
     if (this.#wide && endsInHalf(value)) this.refuse('a string ends inside a character');
     return value;
   }

@@ -78,11 +78,6 @@ describe('a payload on the wire', () => {
       [Type.Any(), Number.POSITIVE_INFINITY, /not a finite number/],
       [Type.Any(), [undefined], /undefined, which JSON does not support/],
       [Type.Any(), { a: new Map() }, /not a plain object/],
-      [Type.Any(), JSON.parse('{"__proto__":1}'), /the field name __proto__ is not allowed/],
-      [Type.Record(Type.String(), Type.Integer()), { constructor: 1 }, /the field name constructor is not allowed/],
-      [Type.String(), 'half \ud800', /an unpaired surrogate/],
-      [Type.Array(Type.String()), ['\ud83d', '\ude00'], /an unpaired surrogate/],
-      [Type.String(), 'in \ud800 the middle', /an unpaired surrogate/],
       [Type.Union([Type.Literal('a'), Type.Literal('b')]), 'c', /not one of those/],
       [Type.Object({ toString: Type.String() }, { additionalProperties: false }), {}, /the field toString is missing/],
     ];
@@ -90,6 +85,22 @@ describe('a payload on the wire', () => {
     expect(thereAndBack(shapeOf(Point), { x: 1, y: undefined }), 'undefined is a field that is not there').toEqual({
       value: { x: 1 },
     });
+  });
+
+  it.each([
+    [Type.Any(), '{"__proto__":{"admin":true},"constructor":1,"prototype":2,"":3}'],
+    [Type.Record(Type.String(), Type.Integer()), '{"__proto__":1,"\\ud800":2}'],
+    [Type.Array(Type.String()), '["\\ud83d","\\ude00","in \\ud800 the middle","\\u0000","😀"]'],
+    [Type.Any(), '[19.99,1e+21,5e-324,-9007199254740992]'],
+  ])('carries unusual keys, strings and numbers: %#', (schema, text) => {
+    const { value } = thereAndBack(shapeOf(schema), JSON.parse(text)) as { value: unknown };
+    expect(JSON.stringify(value)).toBe(text);
+  });
+
+  it('has one form for a string with an unpaired surrogate', () => {
+    const escaped = (literal: string) => read(shapeOf(Type.String()), [0x80, 0x80, 0x80, 1, literal.length], literal);
+    expect(escaped('"\\ud800"')).toEqual({ value: '\ud800' });
+    for (const literal of ['"\\uD800"', '"a"', '"', '[]']) expect(escaped(literal)).toMatch('not canonically encoded');
   });
 
   it('is at most 64 levels deep, the envelope counted', () => {
@@ -126,7 +137,7 @@ describe('a payload on the wire', () => {
     }
     expect(read(shapeOf(Type.Record(Type.String(), Type.Null())), [0x81, 0x08, 0], '')).toMatch('1025 fields');
     expect(read(ANY_SHAPE, [7, 2, 1, 0, 1, 0], 'aa')).toMatch('the same field twice');
-    expect(read(ANY_SHAPE, [7, 1, 9, 0], '__proto__')).toMatch('the field name __proto__ is not allowed');
+    expect(read(ANY_SHAPE, [7, 2, 9, 0, 9, 0], '__proto____proto__')).toMatch('the same field twice');
   });
 });
 

@@ -10,11 +10,12 @@
  *   array      count, items       record   count, then key and value
  *   object     a bit for each optional field that is present, then the fields by name
  *
- * A value comes back as an equal value; what would not (undefined in an array, NaN, half a surrogate pair, an unknown field of
+ * A value comes back as an equal value; what would not (undefined in an array, NaN, an unknown field of
  * a closed object) is refused when it is written. Whether a value keeps the contract's other promises is for `check`.
  */
+import { setField } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
-import { DEPTH_MAX, isForbiddenKey, KEYS_MAX } from './limits.ts';
+import { DEPTH_MAX, KEYS_MAX } from './limits.ts';
 import type { Reader, Writer } from './wire-lanes.ts';
 
 /** How one schema is written and read. */
@@ -123,14 +124,14 @@ const WHOLE: Shape = {
   write: (value, to) =>
     Number.isSafeInteger(value) && (value as number) >= 0
       ? to.whole(value as number)
-      : to.refuse('a number is not a non-negative integer, as its contract requires'),
+      : to.refuse('a number is not a non-negative integer below 2^53, as its contract requires'),
   read: (from) => from.whole(),
 };
 
 const INTEGER: Shape = {
   bytesMin: 1,
   write: (value, to) =>
-    Number.isSafeInteger(value) ? to.signed(value as number) : to.refuse('a number is not an integer, as its contract requires'),
+    Number.isSafeInteger(value) ? to.signed(value as number) : to.refuse('a number is not an integer within ±(2^53 - 1), as its contract requires'),
   read: (from) => from.signed(),
 };
 
@@ -196,11 +197,14 @@ function arrayOf(schema: Schema, depth: number): Shape {
   };
 }
 
+/** An object that declares one of these has the generic form, which reads them back as own properties. */
+const GENERIC_NAMES: ReadonlySet<string> = new Set(['__proto__', 'constructor', 'prototype']);
+
 function objectOf(schema: Schema, depth: number): Shape {
   const { properties = {}, patternProperties = {}, additionalProperties } = schema;
   const names = Object.keys(properties).toSorted();
   const patterns = Object.keys(patternProperties);
-  if (depth > DEPTH_MAX || names.length > KEYS_MAX || names.some(isForbiddenKey)) return generic(depth);
+  if (depth > DEPTH_MAX || names.length > KEYS_MAX || names.some((name) => GENERIC_NAMES.has(name))) return generic(depth);
   if (names.length === 0 && patterns.length === 1) return recordOf(patternProperties[patterns[0]!], depth);
   if (names.length === 0 && patterns.length === 0 && typeof additionalProperties === 'object') {
     return recordOf(additionalProperties, depth);
@@ -311,7 +315,6 @@ function writeFields(value: unknown, to: Writer, write: (field: unknown) => bool
   for (const name of Object.keys(object)) {
     const field = object[name];
     if (field === undefined) continue;
-    if (isForbiddenKey(name)) return to.refuse(`the field name ${name} is not allowed`);
     if (!to.string(name) || !write(field)) return to.within(name);
   }
   return true;
@@ -323,9 +326,8 @@ function readFields(from: Reader, read: () => unknown): Record<string, unknown> 
   if (count > KEYS_MAX) from.refuse(`an object has ${count} fields, the limit is ${KEYS_MAX}`);
   for (let left = count; left > 0 && from.problem === ''; left--) {
     const name = from.string();
-    if (isForbiddenKey(name)) from.refuse(`the field name ${name} is not allowed`);
-    else if (Object.hasOwn(out, name)) from.refuse('an object has the same field twice');
-    else out[name] = read();
+    if (Object.hasOwn(out, name)) from.refuse('an object has the same field twice');
+    else setField(out, name, read());
   }
   return out;
 }

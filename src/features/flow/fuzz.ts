@@ -3,7 +3,7 @@
  * makes it fail, or come to something else the second time, as the fewest messages that show it. The same seed is the same messages.
  * Nothing is said, kept or sent; an agent that asks outside would ask again and again.
  */
-import { canonicalJson, idSource, type Json, type Random, seededRandom } from '../../kernel/index.ts';
+import { canonicalJson, checkArgument, checkOptions, idSource, InvalidOptionError, is, type Json, messageOf, type Random, seededRandom, TIMER_MS_MAX } from '../../kernel/index.ts';
 import type { FlowMessage } from './core/index.ts';
 import { type Contract, sampleDocuments } from '../../protocol/index.ts';
 import type { Agent } from './agent.ts';
@@ -27,28 +27,39 @@ export interface FuzzFinding {
   readonly times: number;
 }
 
+const anAgent = is.rule('an agent from agent()', (value) => Array.isArray((value as Partial<Agent> | null)?.plan?.takes));
+const aSeed = is.rule('a string', (value) => typeof value === 'string' || typeof value === 'number');
+
 type Row = readonly FlowMessage[];
 
 /**
  * Calls an agent's handler with `messages` generated inputs and reports errors and non-determinism, each with the shortest input
  * sequence that shows it. The same `seed` gives the same inputs. The handler really runs, including its side effects.
  *
+ * @throws InvalidOptionError if no valid input can be generated, as for a schema library that provides no JSON Schema.
  * @example
  * const { findings } = await fuzzAgent(bill, { seed: '1', messages: 2000 });
  */
 export async function fuzzAgent(
   agent: Agent,
-  { seed, messages }: { readonly seed: string; readonly messages: number },
+  options: { readonly seed: string; readonly messages: number },
 ): Promise<Fuzzed> {
+  checkArgument('fuzzAgent', 'agent', agent, anAgent);
+  checkOptions('fuzzAgent', options, { seed: aSeed, messages: is.required(is.integer(0)) });
+  const { seed, messages } = options;
   const random = seededRandom(`${seed}/${agent.plan.name}`);
   const samples = agent.plan.takes.map(
-    (contract) => [contract, sampleDocuments(contract.schema, SAMPLES) as readonly Json[]] as const,
+    (contract) => [contract, sampleDocuments(contract.schema, SAMPLES).filter(contract.check) as readonly Json[]] as const,
   );
   const known = samples.filter(([, documents]) => documents.length > 0);
+  if (known.length === 0)
+    throw new InvalidOptionError(
+      `fuzzAgent: no valid input for agent ${agent.plan.name} can be generated from the JSON Schema of its contracts`,
+    );
   const found = new Map<string, FuzzFinding>();
   const ids = idSource('f022f022f022', 1);
   let done = 0;
-  while (known.length > 0 && done < messages && found.size < FINDINGS_MAX) {
+  while (done < messages && found.size < FINDINGS_MAX) {
     const row = Array.from({ length: Math.min(1 + random.below(ROW_MAX), messages - done) }, (_, n): FlowMessage => {
       const [contract, documents] = known[random.below(known.length)]!;
       const id = ids.next();
@@ -97,14 +108,15 @@ async function through(agent: Agent, row: Row): Promise<{ readonly said: string;
   let memory: Json = null;
   const said: Json[] = [];
   for (const message of row) {
-    const io = { idempotencyKey: message.id, signal: AbortSignal.timeout(agent.plan.timeoutMs) };
+    const signal = AbortSignal.timeout(Math.ceil(Math.min(agent.plan.timeoutMs, TIMER_MS_MAX)));
+    const io = { idempotencyKey: message.id, signal, dry: true };
     try {
       // oxlint-disable-next-line no-await-in-loop -- it remembers
       const result = await agent.run({ message, memory, now: message.time, attempt: 1 }, io);
       memory = result.memory === undefined ? memory : result.memory;
       said.push(result as unknown as Json);
     } catch (error) {
-      const { message: what, retryable } = error as Error & { readonly retryable?: boolean };
+      const [what, { retryable }] = [messageOf(error), error as { readonly retryable?: boolean }];
       if (retryable !== false) return { said: '', threw: what.split('\n')[0]! };
       said.push(what);
     }

@@ -2,17 +2,25 @@
  * Moves the large parts of a value to a blob and back. The stored form of a small value is the value itself. That of a large one
  * keeps its small fields in place, so that ordering keys, policies and operators can read them, and names one blob with the rest.
  */
-import { canonicalJson, copyJson, type Json, messageOf, PAYLOAD_BYTES_MAX, setField } from '../../kernel/index.ts';
-import { InvalidDataError, PayloadTooLargeError, StorageError } from '../../kernel/index.ts';
-import type { Contract, Validator } from '../../protocol/index.ts';
-import { BLOB_FIELD, blobOf, type PayloadBlob } from '../../protocol/stored-payload.ts';
-import type { Blobs } from '../../runtime/embedded/index.ts';
+import {
+  canonicalJson,
+  copyJson,
+  InvalidDataError,
+  type Json,
+  messageOf,
+  PAYLOAD_BYTES_MAX,
+  PayloadTooLargeError,
+  setField,
+  StorageError,
+} from '../../kernel/index.ts';
+import { BLOB_FIELD, blobOf, type Contract, type Validator } from '../../protocol/index.ts';
+import { type Blobs, readBlobSync } from '../../runtime/embedded/blobs.ts';
 
-export { blobOf } from '../../protocol/stored-payload.ts';
+export { blobOf } from '../../protocol/index.ts';
 
 /** Above this, a blob's two flushes cost less than the copies in records, journal and memory. */
 const INLINE_CHARS_MAX = 64 * 1024;
-/** Policies can only read what is inline, so gated messages stay inline for as long as a record can hold them. */
+/** The policy gate has to block while it reads a blob, so gated messages stay inline for as long as a record can hold them. */
 const GATED_CHARS_MAX = 200_000;
 /** The small fields that stay beside a blob. */
 const KEPT_CHARS_MAX = 2048;
@@ -21,7 +29,6 @@ const BATCH_CHARS_MAX = 200_000;
 /** Below the limits of a message, with room for the envelope around the value. */
 const INLINE_DEPTH_MAX = 56;
 const INLINE_KEYS_MAX = 1000;
-const MOVED_NAMES_MAX = 16;
 
 type Fields = Readonly<Record<string, Json>>;
 type KeyTerms = Pick<Contract, 'orderingKey' | 'idempotency' | 'risk'>;
@@ -82,35 +89,50 @@ export async function storePayloads(blobs: Blobs, payloads: readonly Payload[]):
 export async function loadPayload(blobs: Pick<Blobs, 'get'>, stored: Json, what: string): Promise<Json> {
   const blob = blobOf(stored);
   if (blob === null) return copyJson(stored, what);
-  let moved: Json;
   try {
-    moved = JSON.parse((await blobs.get(blob)).toString('utf8')) as Json;
+    return restore(stored, await blobs.get(blob));
   } catch (error) {
-    const code = error instanceof StorageError ? (error.code as 'storage') : 'storage';
-    throw new StorageError(`cannot read ${what}: ${messageOf(error)}`, { code, cause: error });
+    throw unreadable(what, error);
   }
+}
+
+/** Like `loadPayload`, for the policy gate, which cannot wait. A small value is returned as it is. */
+export function readPayloadSync(blobDirectory: string, stored: Json, what = 'the message'): Json {
+  const blob = blobOf(stored);
+  try {
+    return blob === null ? stored : restore(stored, readBlobSync(blobDirectory, blob));
+  } catch (error) {
+    throw unreadable(what, error);
+  }
+}
+
+function restore(stored: Json, blob: Buffer): Json {
+  const moved = JSON.parse(blob.toString('utf8')) as Json;
   const { [BLOB_FIELD]: _, ...kept } = stored as Fields;
-  return isFields(moved) ? merge(moved, copyJson(kept, what) as Fields) : moved;
+  return isFields(moved) ? merge(moved, copyJson(kept, 'a stored payload') as Fields) : moved;
+}
+
+function unreadable(what: string, error: unknown): StorageError {
+  const code = error instanceof StorageError ? (error.code as 'storage') : 'storage';
+  return new StorageError(`cannot read ${what}: ${messageOf(error)}`, { code, cause: error });
 }
 
 async function moveToBlob(blobs: Blobs, { value, what, contract }: Payload): Promise<Json> {
   const keys = [contract?.orderingKey, contract?.idempotency].filter((key) => typeof key === 'string');
-  const names: string[] = [];
-  const { kept, moved } = isFields(value) ? split(value, keys, { left: KEPT_CHARS_MAX, names }, '') : { kept: {}, moved: value };
+  // `id` is also the default of `idempotency`, where it means the message id.
+  const fields = keys.filter((key) => key !== 'id' || contract?.orderingKey === 'id');
+  const { kept, moved } = isFields(value) ? split(value, fields, { left: KEPT_CHARS_MAX }) : { kept: {}, moved: value };
   if (!fits(kept, INLINE_CHARS_MAX))
-    throw new InvalidDataError(`the ordering or idempotency key of ${what} exceeds ${INLINE_CHARS_MAX} characters`);
-  const ref = await blobs.put(canonicalJson(moved));
-  const isListed = isFields(value) && names.length <= MOVED_NAMES_MAX && names.every((name) => name.length <= 64);
-  const blob: PayloadBlob = { sha256: ref.sha256, bytes: ref.bytes, moved: isListed ? names : null };
-  return { ...kept, [BLOB_FIELD]: { ...blob } };
+    throw new InvalidDataError(`the ordering or idempotency key of ${what} exceeds the limit of ${INLINE_CHARS_MAX} characters`);
+  const { sha256, bytes } = await blobs.put(canonicalJson(moved));
+  return { ...kept, [BLOB_FIELD]: { sha256, bytes } };
 }
 
 /** Keeps the smallest fields while there is room, and then the small fields of the objects among the others. */
 function split(
   object: Fields,
   keys: readonly string[],
-  room: { left: number; readonly names: string[] },
-  path: string,
+  room: { left: number },
   depth = 0,
 ): { kept: Fields; moved: Fields } {
   const kept: Record<string, Json> = {};
@@ -128,13 +150,10 @@ function split(
       setField(kept, key, value);
     } else if (isFields(value) && key !== BLOB_FIELD && depth < 4 && nameChars <= room.left) {
       room.left -= nameChars;
-      const parts = split(value, [], room, `${path}${key}.`, depth + 1);
+      const parts = split(value, [], room, depth + 1);
       setField(kept, key, parts.kept);
       setField(moved, key, parts.moved);
-    } else {
-      room.names.push(path + key);
-      setField(moved, key, value);
-    }
+    } else setField(moved, key, value);
   }
   return { kept, moved };
 }

@@ -27,7 +27,36 @@ function request(name: string, key = 'key', more: Partial<ActivityRequest> = {})
 const run = (activities: Activities, one: ActivityRequest): Promise<Outcome> =>
   new Promise((resolve) => activities.start(one, resolve));
 
+describe('an activity that is started again after it was cancelled', () => {
+  it('waits until the first attempt has stopped, and can be cancelled meanwhile', async () => {
+    const first = Promise.withResolvers<string>();
+    let calls = 0;
+    const activities = make({ deaf: async () => ((calls += 1) === 1 ? first.promise : 'again') });
+    const outcomes = [run(activities, request('deaf'))];
+    await turns(3);
+    for (let n = 0; n < 2; n++) {
+      activities.cancel('work', 'key', 1);
+      outcomes.push(run(activities, request('deaf')));
+    }
+    await turns(3);
+    expect(calls).toBe(1);
+    first.resolve('late');
+    expect(await Promise.all(outcomes)).toMatchObject([{ status: 'cancelled' }, { status: 'cancelled' }, { value: 'again' }]);
+    expect(calls).toBe(2);
+  });
+});
+
 describe('an outcome', () => {
+  it('is a failure whatever is thrown', async () => {
+    const { proxy, revoke } = Proxy.revocable({}, {});
+    revoke();
+    for (const thrown of [proxy, Object.create(null), Symbol('s'), undefined, { message: 7n }]) {
+      // oxlint-disable-next-line no-await-in-loop -- one at a time
+      const outcome = await run(make({ odd: () => Promise.reject(thrown as Error) }), request('odd'));
+      expect(outcome).toMatchObject({ status: 'failed', retryable: false });
+    }
+  });
+
   it('fails in words when it is over 1 MiB of JSON', async () => {
     const activities = make({ much: async () => 'x'.repeat(1024 * 1024), enough: async () => 'x'.repeat(1024 * 1024 - 2) });
     expect(await run(activities, request('enough'))).toMatchObject({ status: 'done' });
@@ -39,10 +68,10 @@ describe('an outcome', () => {
   });
 
   it('fails in words when a record cannot hold it', async () => {
-    const activities = make({ float: async () => ({ ms: 0.5 }), map: async () => () => 1 });
-    expect(await run(activities, request('float'))).toMatchObject({
+    const activities = make({ nan: async () => ({ ms: NaN }), map: async () => () => 1 });
+    expect(await run(activities, request('nan'))).toMatchObject({
       status: 'failed',
-      detail: expect.stringContaining('0.5') as unknown,
+      detail: expect.stringContaining('/ms is NaN') as unknown,
     });
     expect(await run(activities, request('map'))).toMatchObject({
       status: 'failed',

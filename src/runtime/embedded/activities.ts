@@ -3,7 +3,7 @@
  * The first of result, cancel and deadline decides; a function told to stop keeps its place until it has stopped, so that its
  * workspace and its slot are free when the outcome says so, but only for `graceMs`. Knows nothing of rooms or policy.
  */
-import { assert, canonicalJson, InvariantError, type Millis } from '../../kernel/index.ts';
+import { assert, copyJson, messageOf, type Millis } from '../../kernel/index.ts';
 import type { Activities, ActivityRequest, Outcome } from '../../ports/index.ts';
 import { Bulkhead } from '../../structures/index.ts';
 import { ActivityError, type ActivityFunction, type ActivityIo, blameless, InterruptedError } from './activity.ts';
@@ -40,6 +40,8 @@ interface Attempt {
   disarm: () => void;
   /** What cancel or deadline decided while the function has not stopped yet. */
   decided: Outcome | null;
+  /** The same activity, started again by a host that reloaded. It waits until this attempt has stopped. */
+  successor: Attempt | null;
 }
 
 export function embeddedActivities(options: ActivitiesOptions): Activities {
@@ -59,8 +61,17 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
 
   const finish = (attempt: Attempt, outcome: Outcome): void => {
     attempt.disarm();
-    live.delete(keyOf(attempt.request));
+    if (attempt.successor === null) live.delete(keyOf(attempt.request));
+    else admit(attempt.successor);
     attempt.done(outcome);
+  };
+
+  const admit = (attempt: Attempt): void => {
+    const { name, kind } = attempt.request;
+    const known = Object.hasOwn(options.table, name) || (kind === 'pure' && options.pure !== undefined);
+    attempt.decided ??= known ? (bulkheadOf(name).wait(attempt) ? null : crowded(name)) : unknown(options.table, name);
+    if (attempt.decided === null) next(name);
+    else setImmediate(finish, attempt, attempt.decided);
   };
 
   /** Decides the outcome of an attempt that has none yet. */
@@ -115,33 +126,22 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
   return {
     start(request, done) {
       const key = keyOf(request);
-      assert(
-        !live.has(key),
-        `activity ${request.name} of ${request.room}/${request.key} is already running with fence ${request.fence}`,
-      );
-      const attempt: Attempt = { request, done, abort: new AbortController(), disarm: () => {}, decided: null };
+      const earlier = live.get(key);
+      if (earlier?.decided === null)
+        assert(false, `activity ${request.name} of ${request.room}/${request.key} is already running with fence ${request.fence}`);
+      const attempt: Attempt = { request, done, abort: new AbortController(), disarm: () => {}, decided: null, successor: null };
       live.set(key, attempt);
-      const known = Object.hasOwn(options.table, request.name) || (request.kind === 'pure' && options.pure !== undefined);
-      const refusal = known
-        ? bulkheadOf(request.name).wait(attempt)
-          ? null
-          : crowded(request.name)
-        : unknown(options.table, request.name);
-      if (refusal !== null) {
-        attempt.decided = refusal;
-        setImmediate(finish, attempt, refusal);
-        return;
-      }
-      if (request.deadline !== null) {
+      if (earlier === undefined) admit(attempt);
+      else earlier.successor = attempt;
+      if (request.deadline !== null && attempt.decided === null) {
         const { deadline } = request;
         attempt.disarm = callAt(now, deadline, () =>
           stop(attempt, {
             status: 'timed-out',
-            detail: `${request.name} of ${request.key} did not finish by its deadline ${new Date(deadline).toISOString()}`,
+            detail: `${request.name} of ${request.key} did not finish by its deadline ${new Date(deadline).toJSON()}`,
           }),
         );
       }
-      next(request.name);
     },
     cancel(room, key, fence) {
       const attempt = live.get(keyOf({ room, key, fence }));
@@ -166,19 +166,22 @@ function crowded(name: string): Outcome {
 
 function outcomeOf(name: string, value: unknown): Outcome {
   try {
-    const bytes = Buffer.byteLength(canonicalJson(value ?? null));
-    if (bytes <= OUTCOME_BYTES_MAX) return { status: 'done', value: value ?? null };
+    const copy = copyJson(value ?? null, `the result of ${name}`);
+    const bytes = Buffer.byteLength(JSON.stringify(copy));
+    if (bytes <= OUTCOME_BYTES_MAX) return { status: 'done', value: copy };
     const detail = `${name} returned ${bytes} bytes of JSON, the limit is ${OUTCOME_BYTES_MAX}: store large data in a blob`;
     return { status: 'failed', retryable: false, detail };
   } catch (error) {
-    if (!(error instanceof InvariantError)) return failureOf(error);
-    return { status: 'failed', retryable: false, detail: `${name} returned a value that cannot be stored: ${error.message}` };
+    return failureOf(error);
   }
 }
 
 function failureOf(error: unknown): Outcome {
-  const retryable = error instanceof ActivityError && error.retryable;
-  const detail = (error instanceof Error ? error.message : String(error)).slice(0, DETAIL_CHARS_MAX);
-  if (error instanceof InterruptedError) return { status: 'cancelled', detail };
-  return { status: 'failed', retryable, detail };
+  const detail = messageOf(error).slice(0, DETAIL_CHARS_MAX);
+  try {
+    if (error instanceof InterruptedError) return { status: 'cancelled', detail };
+    return { status: 'failed', retryable: error instanceof ActivityError && error.retryable, detail };
+  } catch {
+    return { status: 'failed', retryable: false, detail }; // `instanceof` throws for a revoked proxy
+  }
 }

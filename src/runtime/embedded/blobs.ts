@@ -33,29 +33,44 @@ export function fileBlobs(directory: string): Blobs {
       return { sha256, bytes: bytes.length };
     },
     async get(ref) {
+      if (ref.bytes <= SYNC_BYTES_MAX) return readBlobSync(directory, ref);
       const path = blobPath(directory, ref.sha256);
-      let bytes: Buffer;
-      try {
-        bytes = ref.bytes <= SYNC_BYTES_MAX ? readFileSync(path) : await readFile(path);
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
-          throw new StorageError(`blob ${path} cannot be read: ${messageOf(error)}`, { cause: error });
-        throw new StorageError(`blob ${path} is missing: restore it from a backup`, { code: 'blob-missing', cause: error });
-      }
-      const found = hashOf(bytes);
-      if (found === ref.sha256) return bytes;
-      const message = `blob ${path} is corrupt: its bytes hash to ${found}; restore it from a backup`;
-      throw new StorageError(message, { code: 'blob-damaged' });
+      return verified(path, ref, await readFile(path).catch((error: unknown) => unreadable(path, error)));
     },
   };
+}
+
+/** Like `Blobs.get`, for callers that cannot wait. */
+export function readBlobSync(directory: string, ref: BlobRef): Buffer {
+  const path = blobPath(directory, ref.sha256);
+  let bytes: Buffer;
+  try {
+    bytes = readFileSync(path);
+  } catch (error) {
+    unreadable(path, error);
+  }
+  return verified(path, ref, bytes);
+}
+
+function verified(path: string, ref: BlobRef, bytes: Buffer): Buffer {
+  const found = hashOf(bytes);
+  if (found === ref.sha256) return bytes;
+  throw new StorageError(`blob ${path} is corrupt: its bytes hash to ${found}; restore it from a backup`, { code: 'blob-damaged' });
+}
+
+function unreadable(path: string, cause: unknown): never {
+  if ((cause as NodeJS.ErrnoException).code === 'ENOENT')
+    throw new StorageError(`blob ${path} is missing: restore it from a backup`, { code: 'blob-missing', cause });
+  throw new StorageError(`blob ${path} cannot be read: ${messageOf(cause)}`, { cause });
 }
 
 /** Replaces a damaged file. An intact one is touched, so that a sweep for unused blobs sees that it was just used. */
 async function write(target: string, bytes: Uint8Array): Promise<void> {
   const folder = dirname(target);
-  const existing = await readFile(target).catch(() => null);
-  if (existing?.equals(bytes) === true) await utimes(target, new Date(), new Date());
-  else {
+  const existing = await utimes(target, new Date(), new Date())
+    .then(() => readFile(target))
+    .catch(() => null);
+  if (existing?.equals(bytes) !== true) {
     await mkdir(folder, { recursive: true, mode: 0o700 });
     const beside = `${target}.${randomUUID()}`;
     try {

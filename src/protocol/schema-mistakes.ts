@@ -1,0 +1,78 @@
+/** Finds what a JSON Schema validator would ignore without a word, and so accept everything: most often an object that is no schema. */
+import { describeValue, isPlainObject, nearest, pointerOf } from '../kernel/index.ts';
+import { COUNTS, HOLDERS, MANY, NAMED, NUMBERS, ONE, shapeFault } from './json-schema.ts';
+import { isStandardSchema } from './standard-schema.ts';
+
+const ASSERTIONS: readonly string[] = [
+  ...[ONE, MANY, NAMED, COUNTS, NUMBERS].flat(),
+  ...'type const enum required multipleOf pattern format uniqueItems dependentRequired dependencies'.split(' '),
+  ...'$ref $dynamicRef $recursiveRef'.split(' '),
+];
+const TEXTS: ReadonlySet<string> = new Set(['title', 'description', 'contentEncoding', 'contentMediaType']);
+const KNOWN: ReadonlySet<string> = new Set([
+  ...ASSERTIONS,
+  ...HOLDERS,
+  ...TEXTS,
+  ...'default examples deprecated readOnly writeOnly contentSchema'.split(' '),
+]);
+const DEPTH_MAX = 200;
+const WRAP_FIELDS = 'to describe an object, wrap its fields in Type.Object() or z.object()';
+
+/** What is wrong with the schema, or null. Unknown keywords beside known ones are annotations, unless they look like a typo. */
+export function findSchemaMistake(schema: unknown, path: readonly string[] = []): string | null {
+  if (typeof schema === 'boolean') return null;
+  const at = (problem: string): string => (path.length === 0 ? problem : `${pointerOf(path)}: ${problem}`);
+  if (path.length > DEPTH_MAX) return `it is circular or nested more than ${DEPTH_MAX} levels deep`;
+  if (isStandardSchema(schema)) return at(`a ${schema['~standard'].vendor} schema cannot be part of a JSON Schema`);
+  if (!isPlainObject(schema))
+    return at(`expected JSON Schema or a Standard Schema (Zod 3.24 or later, Valibot, ArkType), got ${describeValue(schema)}`);
+  for (const [keyword, value] of Object.entries(schema)) {
+    if (value === undefined) continue;
+    const problem = KNOWN.has(keyword) ? invalidValue(keyword, value) : unknownKeyword(schema, keyword, value);
+    if (problem !== null) return at(problem);
+    for (const [names, part] of partsOf(keyword, value)) {
+      const inner = findSchemaMistake(part, [...path, ...names]);
+      if (inner !== null) return inner;
+    }
+  }
+  return null;
+}
+
+function partsOf(keyword: string, value: unknown): readonly (readonly [readonly string[], unknown])[] {
+  const isOne = ONE.includes(keyword);
+  if (isOne && !Array.isArray(value)) return [[[keyword], value]];
+  if (!isOne && !MANY.includes(keyword) && !NAMED.includes(keyword) && !HOLDERS.includes(keyword)) return [];
+  return Object.entries(value as object).map(([name, part]) => [[keyword, name], part]);
+}
+
+function invalidValue(keyword: string, value: unknown): string | null {
+  // TypeBox's extensions that hold for JSON values.
+  if ((keyword === 'pattern' && value instanceof RegExp) || (keyword === 'type' && value === 'undefined')) return null;
+  if (typeof value === 'number' && !Number.isFinite(value)) return `${keyword} must be a finite number, got ${value}`;
+  if ((TEXTS.has(keyword) || keyword === 'type') && isBuiltSchema(value)) return `"${keyword}" is not a field; ${WRAP_FIELDS}`;
+  const fault = shapeFault({ [keyword]: value });
+  if (fault !== null) return fault;
+  const patterns = keyword === 'pattern' ? [value as string] : keyword === 'patternProperties' ? Object.keys(value as object) : [];
+  const broken = patterns.find((pattern) => !isPattern(pattern));
+  return broken === undefined ? null : `${describeValue(broken)} is not a regular expression (with the u flag)`;
+}
+
+function unknownKeyword(schema: object, keyword: string, value: unknown): string | null {
+  if (/^(x-|\$|~)/.test(keyword)) return null;
+  const isSchema = '~kind' in schema || ASSERTIONS.some((known) => Object.hasOwn(schema, known));
+  if (!isSchema || isBuiltSchema(value)) return `${describeValue(keyword)} is not a JSON Schema keyword; ${WRAP_FIELDS}`;
+  const near = nearest(keyword, ASSERTIONS);
+  return near === null ? null : `unknown keyword "${keyword}"; did you mean "${near}"? Start your own keywords with "x-"`;
+}
+
+function isBuiltSchema(value: unknown): boolean {
+  return isStandardSchema(value) || (isPlainObject(value) && '~kind' in value);
+}
+
+function isPattern(pattern: string): boolean {
+  try {
+    return new RegExp(pattern, 'u').unicode;
+  } catch {
+    return false;
+  }
+}
