@@ -1,5 +1,5 @@
 /** The stored form of a large payload: its small fields, and one reserved field that names the blob with the rest. */
-import { getField } from '../kernel/index.ts';
+import { copyJson, getField } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
 
 export const BLOB_FIELD = '$skein.blob.v1';
@@ -18,5 +18,7 @@ export function blobOf(stored: unknown): { readonly sha256: string; readonly byt
  */
 export function carryingBlobs<C extends Contract>(contract: C): C {
   const check = (value: unknown): boolean => blobOf(value) !== null || contract.check(value);
-  return Object.freeze({ ...contract, hash: contract.hash, check });
+  const parse = (value: unknown, what = contract.type): unknown =>
+    blobOf(value) === null ? contract.parse(value, what) : copyJson(value, what);
+  return Object.freeze({ ...contract, hash: contract.hash, check, parse });
 }

@@ -20,13 +20,6 @@ const NARROWER: Readonly<Record<string, readonly [cases: number, why: string]>> 
   'refRemote.json': [16, 'nothing is fetched'],
   'vocabulary.json': [1, 'there is one vocabulary'],
 };
-/** Groups of cases whose schema is refused when the contract is defined, because it holds floats or unsafe integers. */
-const REFUSED: Readonly<Record<string, number>> = {
-  'const.json': 1,
-  'exclusiveMinimum.json': 1,
-  'minimum.json': 1,
-  'multipleOf.json': 4,
-};
 
 interface Group {
   readonly description: string;
@@ -35,20 +28,12 @@ interface Group {
 }
 
 describe('contract checking', () => {
-  it.skipIf(!present)('agrees with SKEIN_VECTORS/json-schema (1,299 cases) but for what it refuses on purpose', () => {
+  it.skipIf(!present)('agrees with SKEIN_VECTORS/json-schema (1,299 cases) but where it is narrower on purpose', () => {
     const differing: Record<string, number> = {};
-    const refused: Record<string, number> = {};
     let agreeing = 0;
     for (const file of readdirSync(directory).filter((name) => name.endsWith('.json'))) {
       for (const group of JSON.parse(readFileSync(join(directory, file), 'utf8')) as Group[]) {
-        let contract;
-        try {
-          contract = defineContract('suite.event.case.v1', group.schema as Parameters<typeof defineContract>[1]);
-        } catch (error) {
-          expect(String(error)).toContain('must be safe integers');
-          refused[file] = (refused[file] ?? 0) + 1;
-          continue;
-        }
+        const contract = defineContract('suite.event.case.v1', group.schema as Parameters<typeof defineContract>[1]);
         for (const test of group.tests) {
           if (contract.check(test.data) === test.valid) agreeing += 1;
           else differing[file] = (differing[file] ?? 0) + 1;
@@ -56,7 +41,6 @@ describe('contract checking', () => {
       }
     }
     expect(differing).toEqual(Object.fromEntries(Object.entries(NARROWER).map(([file, [cases]]) => [file, cases])));
-    expect(refused).toEqual(REFUSED);
-    expect(agreeing).toBe(1236);
+    expect(agreeing).toBe(1256);
   });
 });

@@ -76,7 +76,6 @@ describe('a Standard Schema', () => {
   it.each([
     ['a Zod transform', z.object({ a: z.string().transform((text) => text.length) })],
     ['a Zod date', z.object({ a: z.date() })],
-    ['an ArkType bigint', type({ a: 'bigint' })],
     ['an asynchronous Valibot schema', v.objectAsync({ a: v.string() })],
   ])('is refused when it is %s', (_, schema) => {
     expect(() => defineContract('a', schema)).toThrow(InvalidOptionError);

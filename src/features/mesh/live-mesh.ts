@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { mesh } from '../../contracts/index.ts';
-import type { Json } from '../../kernel/index.ts';
+import { checkArgument, is, type Json, messageOf, StorageError } from '../../kernel/index.ts';
 import {
   type Accuracy,
   type AgentStatus,
@@ -37,6 +37,7 @@ import { Broadcaster } from './live/broadcaster.ts';
 import { Jobs } from './live/jobs.ts';
 import { measureAgents, untilAllReported, untilRoutable } from './live/warm-up.ts';
 import { readinessOf, readOperations } from './live/monitoring.ts';
+import { anAgentList, checkMeshOptions, checkOperation } from './live/options.ts';
 import { Halts } from './live/halts.ts';
 
 export type { AskOptions, Begun, Cascade, MeshFigures, MeshOptions, Told, Where, WorkOptions } from './live/types.ts';
@@ -45,10 +46,12 @@ const LAG_SAMPLE_MS = 5;
 const MOMENTS_MAX = 6;
 /** After this many rounds an agent's own measurements outweigh the defaults of its class. */
 const MEASURED = 5;
+const ROUNDS_MAX = 1_000_000;
 
 /**
  * Starts a mesh in this process. Its agents are table rows in worker threads. Resolves once they are running and
  * measured.
+ * @throws InvalidOptionError if an option is unknown or invalid.
  * @throws If a worker thread, the `work` module or the state directory cannot be opened.
  * @example
  * const mesh = await openMesh({ agents: 600 });
@@ -57,6 +60,7 @@ const MEASURED = 5;
  * await mesh.close();
  */
 export async function openMesh(options: MeshOptions = {}): Promise<LiveMesh> {
+  checkMeshOptions(options);
   let live: LiveMesh | null = null;
   const parts = await startMesh(options, (detail) => void live?.alarm(detail).catch(() => {})); // fails only during shutdown
   const { home, hosts, picture, counters } = parts;
@@ -78,7 +82,7 @@ export async function openMesh(options: MeshOptions = {}): Promise<LiveMesh> {
     }
     return live;
   } catch (error) {
-    await hosts.close();
+    await (live ?? hosts).close().catch(() => {}); // the first error is the cause
     throw error;
   }
 }
@@ -111,7 +115,8 @@ export class LiveMesh {
    * before that time. Agents that miss it get it later, unless `options.where` was set.
    * @throws If the mesh is closed, or reports no result within a minute after the target time.
    */
-  broadcast(text: string, options: AskOptions = {}): Promise<Told> {
+  async broadcast(text: string, options: AskOptions = {}): Promise<Told> {
+    checkOperation('broadcast', text, options);
     return this.#broadcaster.broadcast(text, options);
   }
 
@@ -119,7 +124,9 @@ export class LiveMesh {
    * Asks a question without side effects and groups identical answers. Asks a sample (default: 100 agents), or all
    * selected agents if a strategy is set. Answers are cut to 200 characters.
    */
-  ask(text: string, { sample, ...options }: AskOptions & { readonly sample?: number } = {}): Promise<Told> {
+  async ask(text: string, given: AskOptions & { readonly sample?: number } = {}): Promise<Told> {
+    checkOperation('ask', text, given);
+    const { sample, ...options } = given;
     const size = sample ?? (options.strategy === undefined ? 100 : undefined);
     const where = size === undefined ? options.where : { sample: size, ...options.where };
     return this.#operations.run('observe', 'gather', { text }, { ...options, ...(where === undefined ? {} : { where }) });
@@ -129,17 +136,20 @@ export class LiveMesh {
    * Gives a task to the best capable agent, at most once. A module's answer is in the result; an external program runs as
    * a job (see `finished`). `stages` names one capability per pipeline stage; each stage receives the previous answer.
    */
-  delegate(text: string, options: WorkOptions & { readonly stages?: readonly string[] } = {}): Promise<Begun> {
+  async delegate(text: string, options: WorkOptions & { readonly stages?: readonly string[] } = {}): Promise<Begun> {
+    checkOperation('delegate', text, options);
     return this.#jobs.delegate(text, options);
   }
 
   /** Gives the same task to all selected agents. */
-  everybody(text: string, options: AskOptions = {}): Promise<Told> {
+  async everybody(text: string, options: AskOptions = {}): Promise<Told> {
+    checkOperation('everybody', text, options);
     return this.#operations.run('act', 'parallel', { text }, options);
   }
 
   /** Gives the same task to `sample` agents (default: 1), each of which runs its own program. */
-  consult(text: string, options: WorkOptions & { readonly sample?: number }): Promise<Begun> {
+  async consult(text: string, options: WorkOptions & { readonly sample?: number }): Promise<Begun> {
+    checkOperation('consult', text, options);
     return this.#jobs.consult(text, options);
   }
 
@@ -152,7 +162,9 @@ export class LiveMesh {
    * Asks a person on call for the capability, with a time limit in minutes (default: 60). Returns the job, or why it was
    * rejected.
    */
-  askPerson(text: string, capability: string, minutes?: number): Promise<Job | string> {
+  async askPerson(text: string, capability: string, minutes?: number): Promise<Job | string> {
+    checkArgument('mesh.askPerson', 'text', text, is.string);
+    checkArgument('mesh.askPerson', 'minutes', minutes, is.optional(is.number(0)));
     return this.#jobs.askPerson(text, capability, minutes);
   }
 
@@ -351,6 +363,7 @@ export class LiveMesh {
 
   /** Measures every agent's latency with this many rounds of the question `measure`. */
   async measure(rounds: number): Promise<number> {
+    checkArgument('mesh.measure', 'rounds', rounds, is.integer(0, ROUNDS_MAX));
     await measureAgents(this.#operations, this.#parts.places, rounds);
     // Being late before the first measurement is not a failure, so reset the breakers.
     await this.operate({ action: 'reset', target: 'mesh' });
@@ -384,23 +397,28 @@ export class LiveMesh {
 
   /** Fault injection: makes a host thread exit or hang. */
   fail(host: number, how: 'exit' | 'hang' = 'exit'): void {
+    checkArgument('mesh.fail', 'how', how, is.oneOf('exit', 'hang'));
     this.#parts.hosts.fail(host, how);
   }
 
   /** Fault injection: these agents stop answering and lose their state. */
   kill(agents: Uint32Array): void {
+    checkArgument('mesh.kill', 'agents', agents, anAgentList);
     this.#parts.hosts.kill(agents);
     const killed = new Set(agents);
-    void this.jobs(true, Infinity).then((open) => {
-      for (const { job, agent } of open) if (agent !== null && killed.has(agent)) void this.cancel(job);
-    });
+    this.jobs(true, Infinity)
+      .then((open) => Promise.all(open.flatMap(({ job, agent }) => (agent !== null && killed.has(agent) ? this.cancel(job) : []))))
+      .catch(() => {}); // the mesh was closed or its store failed, which ends the jobs too
   }
 
   /**
    * For benchmarks: sends `count` individual agent messages, at `perSecond` or as fast as possible (0). The mix `answers`
    * is only validated; other mixes are also delivered to the coordinator.
    */
-  traffic(mix: Mix, count: number, perSecond = 0): Promise<Traffic> {
+  async traffic(mix: Mix, count: number, perSecond = 0): Promise<Traffic> {
+    checkArgument('mesh.traffic', 'mix', mix, is.oneOf('answers', 'steady', 'burst'));
+    checkArgument('mesh.traffic', 'count', count, is.integer(0));
+    checkArgument('mesh.traffic', 'perSecond', perSecond, is.number(0));
     const { root, hosts } = this.#parts;
     const room: TrafficRoom = (envelope, done) => {
       const delivered = root.deliver(envelope, done);
@@ -453,6 +471,7 @@ export class LiveMesh {
 
   /** Work in progress, longest-running first. */
   async inHand(max: number): Promise<readonly InHand[]> {
+    checkArgument('mesh.inHand', 'max', max, is.rule('a number', (value) => typeof value === 'number'));
     const [rows, jobs] = [await this.#parts.hosts.inHand(max), await this.jobs(true, max)];
     const now = Date.now();
     const running = jobs.flatMap(({ job, agent, text, at }): InHand[] =>
@@ -463,6 +482,7 @@ export class LiveMesh {
 
   /** Serves metrics and health endpoints on 127.0.0.1 (port 0 picks a free one) until `close`. Returns the address. */
   async listen(port: number): Promise<string> {
+    checkArgument('mesh.listen', 'port', port, is.integer(0, 65_535));
     const { counters } = this.#parts;
     this.#health = await serveHealth(
       port,
@@ -502,18 +522,27 @@ export class LiveMesh {
     return agentsIn(this.#parts.places, target);
   }
 
-  /** Saves the agents' state, then stops all threads and programs. Pending operations reject. */
+  /**
+   * Saves the agents' state, then stops all threads and programs. Pending operations reject.
+   * @throws StorageError if the state cannot be saved. The mesh is stopped all the same.
+   */
   async close(): Promise<void> {
     const { root, hosts, clean, running } = this.#parts;
     this.#lag.disable();
     await this.#health?.close();
     await this.#halts.close();
     this.#operations.close();
-    await this.#broadcaster.close();
-    await root.close();
-    await running.close();
-    await hosts.close();
-    clean();
+    try {
+      await this.#broadcaster.close();
+    } catch (error) {
+      throw new StorageError(`cannot save the state of the mesh's agents: ${messageOf(error)}`, { cause: error });
+    } finally {
+      await root.close().finally(async () => {
+        await running.close();
+        await hosts.close();
+        clean();
+      });
+    }
   }
 
   #ask<A>(question: MeshQuestion): Promise<A> {

@@ -1,5 +1,6 @@
 /** Several model servers behind one address: the room that decides, and the connections. */
 import type { inference } from '../../contracts/index.ts';
+import { checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../kernel/index.ts';
 import { blocksOf, Router } from './core/index.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
 import { type ModelCall, type ModelTally, serveModels } from './io/index.ts';
@@ -45,8 +46,22 @@ const CACHE_BLOCKS = 32_768;
 const LOOK_MS = 5_000; // three such silences, and a server is given up
 const WAITING_MAX = 1_024; // more than all agents of one machine
 
+const aServer = is.rule('an http or https URL', (value) => {
+  const text = value instanceof URL ? value.href : value;
+  return typeof text === 'string' && /^https?:\/\//i.test(text) && URL.canParse(text);
+});
+
+const OPTIONS: OptionRules<ModelsOptions> = {
+  servers: is.required(is.listOf(aServer, 1)),
+  port: is.required(is.integer(0, 65_535)),
+  host: is.required(is.text),
+  atOnce: is.required(is.integer(1)),
+  lookMs: is.integer(1, TIMER_MS_MAX),
+};
+
 /**
  * Starts an HTTP proxy that sends each request to the model server with the lowest predicted time to first token.
+ * @throws InvalidOptionError if an option is missing, unknown or invalid.
  * @throws If it cannot listen on the address.
  * @example
  * const proxy = await openModels({ servers: [new URL('http://gpu1:8000')], host: '127.0.0.1', port: 0, atOnce: 32 });
@@ -54,6 +69,7 @@ const WAITING_MAX = 1_024; // more than all agents of one machine
  * await proxy.close();
  */
 export async function openModels(options: ModelsOptions): Promise<ModelServers> {
+  checkOptions<ModelsOptions>('openModels', options, OPTIONS);
   const { atOnce, port, host, lookMs = LOOK_MS } = options;
   const servers = options.servers.map(withoutVersion);
   const routing = new Router<ModelCall>({ servers: servers.length, atOnce, cacheBlocks: CACHE_BLOCKS, waitingMax: WAITING_MAX });

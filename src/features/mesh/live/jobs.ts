@@ -1,6 +1,6 @@
 /** Delegated work: tasks, pipelines, jobs of external programs, and questions to people on call. */
 import { mesh } from '../../../contracts/index.ts';
-import type { Json } from '../../../kernel/index.ts';
+import { InvalidOptionError, type Json } from '../../../kernel/index.ts';
 import { JOB_ROOM, type Job, type JobQuestion, type OnCallPerson } from '../core/index.ts';
 import type { AskOptions, WorkOptions, Told, Begun } from './types.ts';
 import { agentsIn } from './targets.ts';
@@ -150,7 +150,7 @@ export class Jobs {
   async #ended(job: number): Promise<Job> {
     const end = this.#parts.jobs.of(job);
     const now = await this.job(job);
-    if (now === null) throw new Error(`job ${job} does not exist`);
+    if (now === null) throw new InvalidOptionError(`job ${job} does not exist`);
     return now.ended_at === null ? end : now;
   }
 

@@ -1,7 +1,7 @@
 /** Submits operations to the mesh actor and waits for their results. */
 import { randomBytes } from 'node:crypto';
 import { mesh } from '../../../contracts/index.ts';
-import type { Json } from '../../../kernel/index.ts';
+import { ClosedError, type Json, TIMER_MS_MAX, TimeoutError } from '../../../kernel/index.ts';
 import { HORIZON_MS } from '../core/index.ts';
 import type { AskOptions, Told } from './types.ts';
 import type { MeshParts } from './start.ts';
@@ -38,13 +38,14 @@ export class Operations {
     const { promise, resolve } = Promise.withResolvers<mesh.Result>();
     waiting.set(operation, resolve);
     const timer = Promise.withResolvers<never>();
+    timer.promise.catch(() => {}); // it can fire while `say` still waits for the disk
     const within = RESULT_MS_MAX + untilT(at) + (stages?.length ?? 1) * (windowMs ?? 0);
     const timeout = setTimeout(
       () =>
         timer.reject(
-          new Error(`operation ${operation} reported no result within ${Math.round(within / 1000)} s; check: skein status mesh`),
+          new TimeoutError(`operation ${operation} reported no result within ${Math.round(within / 1000)} s; check: skein status mesh`),
         ),
-      within,
+      Math.min(within, TIMER_MS_MAX),
     );
     try {
       await root.say(mesh.BeginIntent, {
@@ -72,7 +73,7 @@ export class Operations {
 
   /** Rejects all pending operations. */
   close(): void {
-    this.#closed.reject(new Error('the mesh was closed'));
+    this.#closed.reject(new ClosedError('the mesh was closed'));
   }
 }
 

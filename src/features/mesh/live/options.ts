@@ -1,0 +1,53 @@
+/** The rules for the options of `openMesh` and of its operations. Their contracts check the finer points of an operation. */
+import { checkArgument, checkOptions, is, type OptionRule, type OptionRules } from '../../../kernel/index.ts';
+import { AGENTS_MAX } from '../core/index.ts';
+import type { ProgramLimits } from '../spending.ts';
+import type { AskOptions, MeshOptions } from './types.ts';
+
+const THREADS_MAX = 64;
+
+const aProgram = is.rule('a program with an argv', (value) => Array.isArray((value as { argv?: unknown } | null)?.argv));
+
+const MESH: OptionRules<MeshOptions> = {
+  agents: is.integer(1, AGENTS_MAX),
+  hosts: is.integer(1, THREADS_MAX),
+  work: is.path,
+  programs: is.recordOf(aProgram),
+  limits: is.shape<ProgramLimits>({
+    agentsMax: is.nullable(is.integer(1)),
+    costMax: is.nullable(is.number(0)),
+    allowances: is.shape({ all: is.required(is.object), each: is.required(is.object), agents: is.required(is.listOf(is.object)) }),
+  }),
+  tell: is.nullable(is.string),
+  place: is.path,
+  measured: is.boolean,
+  home: is.path,
+};
+
+const ASK: OptionRules<AskOptions> = {
+  strategy: is.string,
+  where: is.object,
+  capability: is.string,
+  priority: is.oneOf(0, 1, 2, 3),
+  at: is.number(0),
+  windowMs: is.number(0),
+  lateCost: is.number(0),
+  approvedBy: is.string,
+};
+
+/** One list for all operations, because callers pass the same options to several. */
+const OPERATION: OptionRules = { ...ASK, sample: is.integer(0), minutes: is.number(0), stages: is.listOf(is.string) };
+
+export const anAgentList: OptionRule = is.rule(
+  'a list of agent numbers',
+  (value) => value instanceof Uint32Array || (Array.isArray(value) && value.length <= AGENTS_MAX && value.every(Number.isInteger)),
+);
+
+export function checkMeshOptions(options: MeshOptions): void {
+  checkOptions<MeshOptions>('openMesh', options, MESH);
+}
+
+export function checkOperation(method: string, text: unknown, options: unknown): void {
+  checkArgument(`mesh.${method}`, 'text', text, is.string);
+  checkOptions(`mesh.${method}`, options, OPERATION);
+}
