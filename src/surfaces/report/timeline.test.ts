@@ -44,6 +44,13 @@ describe('the timeline of a run', () => {
     expect(drawn.sentence).toBe('3 attempts by 1 agent in 5 min, peak concurrency 2; 3 changes landed');
   });
 
+  test('the peak concurrency counts attempts that are short compared with the run', () => {
+    const short = { tries: [{ agent: 'ada', from: 0, to: 0.01 }] };
+    expect(timeline(run({ a: short, b: short, c: { tries: [{ agent: 'ada', from: 1, to: 100 }] } }), 0)!.sentence).toContain(
+      'peak concurrency 2',
+    );
+  });
+
   test('the critical path goes back from what ended last along the need that ended last', () => {
     const { critical } = timeline(
       run({

@@ -104,7 +104,7 @@ export function timeline(view: RunView, now: number): Timeline | null {
     const own = shown.filter((each) => each.task === id);
     return own.toSorted((a, b) => a.end - b.end).slice(-1);
   });
-  const sentence = `${plural(bars.length, 'attempt')} by ${plural(new Set(bars.map((bar) => bar.agent)).size, 'agent')} in ${formatDuration(end - begin)}, peak concurrency ${most}; ${plural(landed.length, 'change')} landed`;
+  const sentence = `${plural(bars.length, 'attempt')} by ${plural(new Set(bars.map((bar) => bar.agent)).size, 'agent')} in ${formatDuration(end - begin)}, peak concurrency ${peakOf(bars)}; ${plural(landed.length, 'change')} landed`;
   const ticks = scale.ticks(view.run.startedAt);
 
   const picture = markup`<figure class="gantt">
@@ -192,6 +192,17 @@ function barOf(bar: Bar, all: readonly Bar[], place: Place): Markup {
           ? name(`check ${look}`, bar.worked, clear)
           : null;
   return markup`<g><title>${words}</title>${rect(look, bar.start, body, y, 22)}${gated && clear > bar.worked && rect(`check ${look}`, bar.worked, clear, y, 22)}${bar.end > clear && rect(`check ${look}`, clear, bar.end, y + 19, 3)}${label}</g>`;
+}
+
+/** The most agents that ran at the same time. The chart's samples would miss short attempts. */
+function peakOf(bars: readonly Bar[]): number {
+  const steps = bars.flatMap((bar) => [
+    { time: bar.start, change: 1 },
+    { time: bar.worked, change: -1 },
+  ]);
+  let [running, peak] = [0, 1];
+  for (const { change } of steps.toSorted((a, b) => a.time - b.time || a.change - b.change)) peak = Math.max(peak, (running += change));
+  return peak;
 }
 
 function barsOf(view: RunView, now: number): Bar[] {
