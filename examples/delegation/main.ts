@@ -18,7 +18,9 @@ interface Summary {
 
 const top = makeDemonstration('tasks.md');
 const surface = { ...processSurface(), cwd: top };
-const silent: Terminal = { write: () => {}, isTTY: false, columns: 80, rows: 24, colors: 1 };
+const piped: Terminal = { write: () => {}, isTTY: false, columns: 80, rows: 24, colors: 1 };
+/** A piped stderr gets progress as JSON lines. The demo drops those and keeps the errors. */
+const errorsOnly: Terminal = { ...piped, write: (text) => void (text.startsWith('{') || surface.stderr.write(text)) };
 
 /** Prints a command and runs it. When piped, Skein prints JSON; the demo shows the text for people either way. */
 async function skein(...args: string[]): Promise<number> {
@@ -26,14 +28,14 @@ async function skein(...args: string[]): Promise<number> {
   return main(args, {
     ...surface,
     stdout: { ...surface.stdout, isTTY: true },
-    stderr: surface.stderr.isTTY ? surface.stderr : silent,
+    stderr: surface.stderr.isTTY ? surface.stderr : errorsOnly,
   });
 }
 
 /** For each task, the outcomes of its attempts as the run recorded them. */
 async function outcomes(): Promise<Record<string, string>> {
   let json = '';
-  await main(['runs', 'show', '1', '--json'], { ...surface, stdout: { ...silent, write: (text) => void (json += text) } });
+  await main(['runs', 'show', '1', '--json'], { ...surface, stdout: { ...piped, write: (text) => void (json += text) } });
   const { tasks }: Summary = JSON.parse(json);
   assert.ok(tasks !== undefined, `the demo's run did not start: ${json}`);
   return Object.fromEntries(

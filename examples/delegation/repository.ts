@@ -30,7 +30,10 @@ export function makeDemonstration(tasks: string): string {
     Object.entries(manifest.devDependencies).filter(([name]) => TEST_PACKAGES.includes(name)),
   );
   writeFileSync(join(top, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
-  writeFileSync(join(top, 'skein.yaml'), `checks:\n  - node --test\nagents:\n${agents.join('')}`);
+  // One process for all test files is about three times faster. Node 22 lacks the flag.
+  const oneProcess = process.allowedNodeEnvironmentFlags.has('--test-isolation') ? ' --test-isolation=none' : '';
+  const check = JSON.stringify({ name: 'node --test', command: `${quoted(process.execPath)} --test${oneProcess}`, kind: 'tests' });
+  writeFileSync(join(top, 'skein.yaml'), `checks:\n  - ${check}\nagents:\n${agents.join('')}`);
   cpSync(join(here, tasks), join(top, 'tasks.md'));
   writeFileSync(join(top, '.gitignore'), 'node_modules/\n');
   const git = (...args: string[]): void => void execFileSync('git', args, { cwd: top, stdio: 'ignore' });
