@@ -32,7 +32,11 @@ export function makeDemonstration(tasks: string): string {
   writeFileSync(join(top, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
   // One process for all test files is about three times faster. Node 22 lacks the flag.
   const oneProcess = process.allowedNodeEnvironmentFlags.has('--test-isolation') ? ' --test-isolation=none' : '';
-  const check = JSON.stringify({ name: 'node --test', command: `${quoted(process.execPath)} --test${oneProcess}`, kind: 'tests' });
+  const check = JSON.stringify({
+    name: 'node --test',
+    command: `${quoted(process.execPath)} --test${oneProcess}`,
+    kind: 'tests',
+  });
   writeFileSync(join(top, 'skein.yaml'), `checks:\n  - ${check}\nagents:\n${agents.join('')}`);
   cpSync(join(here, tasks), join(top, 'tasks.md'));
   writeFileSync(join(top, '.gitignore'), 'node_modules/\n');

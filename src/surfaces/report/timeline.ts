@@ -201,7 +201,8 @@ function peakOf(bars: readonly Bar[]): number {
     { time: bar.worked, change: -1 },
   ]);
   let [running, peak] = [0, 1];
-  for (const { change } of steps.toSorted((a, b) => a.time - b.time || a.change - b.change)) peak = Math.max(peak, (running += change));
+  for (const { change } of steps.toSorted((a, b) => a.time - b.time || a.change - b.change))
+    peak = Math.max(peak, (running += change));
   return peak;
 }
 
