@@ -57,7 +57,7 @@ export {
 export { openMemory, MemoryRefused, type Memory, type MemoryStats, type Placing } from './features/memory/open.ts';
 export {
   syncOverStream,
-  /** The options of `syncOverStream`. */
+  /** The result of `syncOverStream`: the peer, the outcome for each scope and the bytes transferred. */
   type StreamSync,
 } from './features/memory/stream-sync.ts';
 export { sharing, type Sharing } from './features/memory/open.ts';

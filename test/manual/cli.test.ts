@@ -52,7 +52,8 @@ test('mcp.md: the configuration starts a server with the documented tools and ar
   const { directory, env } = repository();
   const client = new Client({ name: 'test', version: '1' });
   await client.connect(new StdioClientTransport({ command, args: withRuns, cwd: directory, env })); // listing tools starts no agent
-  const { tools } = await client.listTools().finally(() => client.close());
+  const { tools } = await client.listTools();
+  await client.close();
   expect(tools.at(-1).name).toBe('run');
   for (const { name, inputSchema } of tools) {
     const names = Object.keys(inputSchema.properties).map((argument) => ` \`${argument}\``);
