@@ -48,7 +48,7 @@ export class Fleet {
   readonly covered: Float64Array = new Float64Array(6 * TAUS.length);
   readonly predicted: Float64Array = new Float64Array(6);
   changed: Uint8Array | null = null;
-  readonly #jitterMs: Float32Array; // of the forward delay, as the first design measures it: standard deviation
+  readonly #jitterMs: Float32Array; // of the forward delay, as the naive formula measures it: standard deviation
   #rounds = 0;
 
   constructor(shape: Shape, seed: string) {
@@ -126,7 +126,7 @@ export class Fleet {
         const central = estimator.centralMs(agent, estimator.depthBucket(agent, now), units[c]!);
         if (!isSubstituted) {
           const jitter = this.#jitterMs[agent]!;
-          // The first design: half a round trip, base times weight times queue, and the deviation; sent so that it ends at T.
+          // The naive formula: half a round trip, base times weight times queue, and the deviation; sent so that it ends at T.
           const weight = c === 3 ? units[c]! / 1_000 : units[c]!;
           const seed =
             (truth.forwardMs[agent]! + truth.reverseMs[agent]!) / 2 +

@@ -6,7 +6,7 @@ export type Amount = bigint;
 
 export function amount(said: string): Amount {
   const match = /^(-?)([0-9]+)(?:\.([0-9]{1,12}))?$/.exec(said);
-  if (match === null) throw new Error(`"${said}" is no amount with at most ${DIGITS} digits after the point`);
+  if (match === null) throw new Error(`"${said}" is not an amount with at most ${DIGITS} digits after the point`);
   const [, sign, whole, part = ''] = match;
   const value = BigInt(whole! + part.padEnd(DIGITS, '0'));
   return sign === '-' ? -value : value;

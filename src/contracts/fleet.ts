@@ -15,7 +15,7 @@ export const START_ACTIVITY = 'fleet.start';
 /** Pieces of work that one shard holds at a time: its heartbeat renews the lease of each. */
 export const HELD_MAX = 64;
 
-/** `self_healing`, `capacity_planner`; written as the seed writes them. */
+/** Such as `self_healing` or `capacity_planner`. */
 export const CAPABILITY = /^[a-z][a-z0-9_]{0,63}$/;
 export const Capability = Type.String({ pattern: CAPABILITY.source });
 

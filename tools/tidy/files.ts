@@ -75,8 +75,8 @@ export function readRepository(root: string): readonly RepositoryFile[] {
       if (SKIPPED.has(entry.name)) continue;
       const path = directory === '' ? entry.name : `${directory}/${entry.name}`;
       if (entry.isDirectory()) walk(path);
-      else if (entry.isFile() && !BINARY.test(entry.name) && !entry.name.endsWith('.tsbuildinfo')) {
-        files.push(new RepositoryFile(path, readFileSync(join(root, path), 'utf8')));
+      else if (entry.isFile() && !entry.name.endsWith('.tsbuildinfo')) {
+        files.push(new RepositoryFile(path, BINARY.test(path) ? '' : readFileSync(join(root, path), 'utf8')));
       }
     }
   };

@@ -6,7 +6,7 @@
  *
  * Durable: operations (`log`), the engrams they fold to (`engram`) and what of them is still to be derived (`unshown`), who holds which
  * scope (`scope`) and how much of it (`held`), open conflicts, shares and questions. Soft: who waits for a recall, and all indexes. The index of words is outside: it reads the table `engram`.
- * Source: seed 2, with the corrections that causality decides before clocks and that trust is applied at reading.
+ * Causality decides before clocks, and trust is applied when a memory is read.
  */
 import { memory } from '../../../contracts/index.ts';
 import { assert, type Millis, utf8 } from '../../../kernel/index.ts';

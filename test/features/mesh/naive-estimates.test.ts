@@ -1,4 +1,4 @@
-/** Where the first design's definitions err, and what ours say instead: one test for each, on small numbers. */
+/** Where the naive latency formulas go wrong, and what the estimator gives instead: one test for each, on small numbers. */
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../src/kernel/index.ts';
 import {
@@ -23,7 +23,7 @@ import { CircuitBreaker } from '../../../src/structures/index.ts';
 import { Fleet, TAU } from '../../../bench/arrival/fleet.ts';
 import { Truth, TRUTH } from '../../../src/features/mesh/simulation/truth.ts';
 
-/** As the first design's text has it. */
+/** The naive formulas. */
 const seed = {
   service: (agentClass: number, weight: number, depth: number) =>
     SEED_SERVICE_MS[agentClass]! * (1 + 0.5 * weight) * (1 + 0.1 * depth),
