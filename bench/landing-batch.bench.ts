@@ -40,15 +40,14 @@ function ours(seed: number, bad: readonly boolean[]): number {
     checkSlowness: 20,
   };
   let world: WorkWorld | null = null;
-  const result = simulate({ seed: String(seed), trace: true, faults: NO_FAULTS, crashAtStep: 0 }, (simulation) => {
+  const result = simulate({ seed: String(seed), faults: NO_FAULTS, crashAtStep: 0 }, (simulation) => {
     world = new WorkWorld(simulation, plan);
     return world;
   });
   const landed = world!.tasks.filter(({ state }) => state === 'landed').length;
   const good = bad.filter((breaks) => !breaks).length;
   if (result.violations.length > 0 || landed !== good) throw new Error(`seed ${seed}: ${landed} of ${good} good changes landed`);
-  const started = result.trace.filter((event) => event.includes('start work.check ')).length;
-  return started / CHANGES;
+  return world!.checkRuns / CHANGES;
 }
 
 /** A batch is checked; a red one of several is split, and both halves are checked the same way. */

@@ -343,6 +343,8 @@ export class WorkWorld implements Scenario {
   #rewound: string | null = null;
   /** Trees whose verdicts are cached. */
   readonly #checked = new Set<string>();
+  /** Checks that really ran, as opposed to verdicts from the cache. */
+  checkRuns = 0;
   /** Composed commit -> the attempt it comes from. */
   readonly #origin = new Map<string, { readonly task: string; readonly fence: number }>();
   readonly #touched = new Set<string>();
@@ -1025,6 +1027,7 @@ export class WorkWorld implements Scenario {
 
   *#check(payload: work.CheckPayload, { random }: ActivityScene): Steps<work.CheckResult> {
     const cached = this.#checked.has(payload.tree);
+    if (!cached) this.checkRuns += 1;
     yield { at: 'cloned', wait: cached ? 10 : 100 + random.below(10_000 * this.plan.checkSlowness) };
     this.#checked.add(payload.tree);
     const tree = this.repository.trees.get(payload.tree)!;

@@ -131,10 +131,14 @@ export class Landing {
     this.#recompose(0);
   }
 
-  /** They are judged again against the new baseline. The verdicts of their trees are cached, so no check runs twice. */
+  /**
+   * They are judged again against the new baseline. The verdicts of their trees are cached, so no check runs twice. A failure is kept
+   * until its change reaches the head of the queue: it decides nothing before that, and it bounds the search for the bad change.
+   */
   #dropStaleVerdicts(): void {
-    for (const task of this.#state.queued())
-      if (task.landing!.stage === 'checked' && isStale(this.#state.active, task.landing!))
+    const run = this.#state.active;
+    for (const [position, task] of this.#state.queued().entries())
+      if (task.landing!.stage === 'checked' && isStale(run, task.landing!) && (position === 0 || !isRed(run, task)))
         this.#state.putTask({ ...task, landing: { ...task.landing!, stage: 'composed' } });
   }
 
