@@ -14,7 +14,7 @@ const closed = { additionalProperties: false } as const;
 const MessageId = Type.String({ pattern: '^[0-9a-f]{32}$' });
 const Reason = Type.Unsafe<RefusalReason>(Type.Enum(Object.keys(REFUSALS)));
 
-export const RESULT_CHARS_MAX = 4096; // of canonical JSON: an answer, not a document; a day of them stays in memory
+export const RESULT_CHARS_MAX = 4096; // of canonical JSON: an answer, not a document
 export const ACKS_MAX = 256; // one frame of messages is answered by one
 
 export const Acknowledgement = Type.Object(
@@ -123,7 +123,7 @@ export interface DeadLetter {
   /** The last 16. */
   readonly history: readonly DeadTry[];
   readonly triesTotal: number;
-  /** The envelope as JSON, as it came; null for a timer. */
+  /** The envelope as JSON, as it came; null for a timer, and for a message of more than 20 MiB. */
   readonly bytes: string | null;
   /** Its order among the messages to one peer; null: none was asked for. */
   readonly order: string | null;

@@ -92,10 +92,6 @@ it('a batch keeps the last write of each record, at the place of its first', () 
       for (const [room, table, key, value] of all) {
         writes.set(room, 1, table, key, value);
         last.set(`${room}/${table}/${key}`, { room, table, key, version: 1, value });
-        const next = String(last.size); // of those that are numbered
-        if (last.has(`host/log/${next}`)) continue;
-        writes.add('host', 1, 'log', next, 'new');
-        last.set(`host/log/${next}`, { room: 'host', table: 'log', key: next, version: 1, value: 'new' });
       }
       expect(writes.list).toEqual([...last.values()]);
     }),

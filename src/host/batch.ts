@@ -2,13 +2,14 @@
 import { host } from '../contracts/index.ts';
 import { assert, assertCanonical, canonicalJson, type Id, type Json, type Millis, sortedKeys } from '../kernel/index.ts';
 import type { Envelope, Refusal } from '../protocol/index.ts';
+import type { InFlight } from './in-flight.ts';
 import type { Message } from './inputs.ts';
 import type { Pending } from './pending.ts';
 import { queryProblem } from '../ports/cold-records.ts';
 import type { Activity, AuditEntry, ColdEffects, Draft, LedgerDraft, RecordWrite, StoreQuery, Tried } from '../ports/index.ts';
 
 export const RECORD_BYTES_MAX: number = 256 * 1024; // a quarter of a frame: four records still travel together
-const OWN_RECORD_CHARS_MAX = 4 * 1024 * 1024; // a message of one frame, written as text inside a dead letter
+const OWN_RECORD_CHARS_MAX = 48 * 1024 * 1024; // the largest message, written as text inside a dead letter
 export const HOST_RECORD_VERSION = 1;
 const SCOPES_MAX = 16;
 const FEW = 8; // writes that are looked through; most turns have fewer and need no table
@@ -117,11 +118,6 @@ export class Writes {
     this.#observer?.wrote(write);
   }
 
-  /** A new record that is written once: there is nothing to look for. */
-  add(room: string, version: number, table: string, key: string, value: string): void {
-    this.list.push(new Write(room, table, key, version, value));
-  }
-
   #search(room: string, table: string, key: string): number {
     for (let at = 0; at < this.list.length; at++) {
       const write = this.list[at]!;
@@ -167,6 +163,8 @@ export class Batch {
   readonly orders: ActivityOrder[] = [];
   /** The highest fence that this batch asks for, by activity. */
   fences: Map<string, number> | null = null;
+  /** Activities whose outcome this batch handles. */
+  readonly finished: InFlight[] = [];
   readonly buried: Buried[] = [];
   readonly measures: { readonly name: string; readonly value: number }[] = [];
   readonly after: Leaving[] = [];
@@ -191,12 +189,6 @@ export class Batch {
   putText(room: string, version: number, table: string, key: string, value: string): void {
     checkOwn(room, table, key, value);
     this.writes.set(room, version, table, key, value);
-  }
-
-  /** The same for a record that is new and written only once. */
-  addText(room: string, version: number, table: string, key: string, value: string): void {
-    checkOwn(room, table, key, value);
-    this.writes.add(room, version, table, key, value);
   }
 
   audit(entry: AuditEntry, id: Id, causation: Id | null, time: Millis): void {

@@ -111,9 +111,12 @@ export class ColdReads<T> {
   }
 
   /** What the store still has to be asked; null if the overlay has it all. */
-  #remainder({ query, rows }: Read<T>): StoreQuery | null {
+  #remainder(read: Read<T>): StoreQuery | null {
+    const { query, rows } = read;
     if (!('keys' in query)) return rows.length === 0 ? query : { ...query, after: rows.at(-1)!.key };
     const overlay = this.#overlay(query.room, query.table)!;
+    // Copied, because a write that is durable already may leave the overlay before this read is handled.
+    read.rows = query.keys.map((key) => overlay.get(key)).filter(exists);
     const keys = query.keys.filter((key) => !overlay.has(key));
     return keys.length === 0 ? null : { ...query, keys };
   }

@@ -10,6 +10,7 @@ import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
 
 const LETTERS_MAX = 4096; // a person reads tens; a program that fills this needs another cure
 const CHARS_MAX = 64 * 1024 * 1024; // the same again for the memory they take
+const MESSAGE_CHARS_MAX = 20 * 1024 * 1024; // above the largest payload; escaped, it still fits in a record of the host
 const HISTORY_MAX = 16;
 const PAGE_MAX = 100;
 const PAGE_CHARS_MAX = 256 * 1024; // what one answer may hold
@@ -54,9 +55,14 @@ export class DeadLetters {
   /** Lays one down, or another try of it on top. `history`: what was tried before it came here. */
   add(dying: Dying, refusal: Refusal, history: readonly host.DeadTry[], now: Millis, batch: Batch, id: () => Id): void {
     const known = this.get(dying.key);
-    const last: host.DeadTry = { at: now, reason: refusal.reason, detail: refusal.detail.slice(0, DETAIL_MAX) };
+    const chars = dying.bytes?.length ?? 0;
+    const bytes = chars > MESSAGE_CHARS_MAX ? null : dying.bytes;
+    const omitted =
+      chars > MESSAGE_CHARS_MAX ? `the message was not kept (${chars} characters, the limit is ${MESSAGE_CHARS_MAX}): ` : '';
+    const last: host.DeadTry = { at: now, reason: refusal.reason, detail: (omitted + refusal.detail).slice(0, DETAIL_MAX) };
     const all = [...(known?.history ?? []), ...history, last];
-    const { key, kind, room, type, source, audience, bytes, order, gated } = dying;
+    const { kind, room, type, source, audience, order, gated } = dying;
+    const key = dying.key.replaceAll(/\p{Surrogate}/gu, '\ufffd'); // a timer's key need not be storable
     const letter: host.DeadLetter = {
       key,
       kind,
@@ -72,7 +78,7 @@ export class DeadLetters {
       triesTotal: (known?.triesTotal ?? 0) + history.length + 1,
     };
     const text = canonicalJson(letter);
-    this.remove(dying.key, batch);
+    this.remove(key, batch);
     batch.putText(host.HOST_ROOM, HOST_RECORD_VERSION, host.DEAD_TABLE, letter.key, text);
     this.#keep(letter, text.length);
     const body = { letter: key, ...namesOf(letter), reason: last.reason, detail: last.detail };
@@ -109,7 +115,9 @@ export class DeadLetters {
   revoked(room: string, idempotencyKey: string): readonly string[] {
     const named = `"idempotencyKey":${JSON.stringify(idempotencyKey)}`; // inside a string its quotes would be escaped
     const all = [...this.#letters.values()].map(({ letter }) => letter);
-    return all.filter((each) => each.kind === 'out' && each.room === room && each.bytes!.includes(named)).map(({ key }) => key);
+    return all
+      .filter((each) => each.kind === 'out' && each.room === room && each.bytes?.includes(named) === true)
+      .map(({ key }) => key);
   }
 
   page(after: string | null): host.HostAnswer {

@@ -1,203 +1,307 @@
 /**
- * Idempotency keys of durable messages that were handled, with what their rooms answered: the names of deeds, as `deedOf` makes them.
- * Key and result are part of the transaction of the deed and stay max(ttl + skew, 24 h): in a table of fixed size, by a keyed hash,
- * and as records, numbered in the order they were taken, so that old ones go without anybody remembering their names. Full means:
- * new messages wait.
- * Answers take most of the room: where there are many, those go first that nobody waits for any more. Their keys stay.
+ * Idempotency keys of durable messages that were handled, with their answers. A key is written in the transaction of its message and
+ * counts for max(ttl + skew, 24 h). Keys are cold records under a keyed hash, so their number is limited only by the disk: a message
+ * waits for the lookup of its key unless a bounded cache can answer.
+ *
+ *   seen/<hash>                 { until, result }         one for each key
+ *   seen/@<agent hash><hash>    { key, until, result }    a copy if the message was for an agent, which takes its keys when it moves
+ *   seen-state/state            the secret of the hash, and how far the sweep for expired keys has come
  */
 import { host } from '../contracts/index.ts';
-import { assert, type Json, type Millis, PassingMap, type Random } from '../kernel/index.ts';
-import type { Envelope } from '../protocol/index.ts';
-import { hashKey, type KeySecret, KeyTable } from '../structures/index.ts';
+import { canonicalJson, type Json, type Millis, PassingMap, sha256Hex } from '../kernel/index.ts';
+import { READ_RECORDS_MAX } from '../ports/cold-records.ts';
+import type { StoredWrite, StoreQuery } from '../ports/index.ts';
+import { hashKey, type KeySecret } from '../structures/index.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
+import { type Kept, KeyCache } from './key-cache.ts';
 
 export const SKEW: Millis = 2000;
+export const KEYS_TABLE = 'seen';
+export const KEYS_STATE_TABLE = 'seen-state';
+/** Until store layout 4, keys were numbered records that were all loaded. */
+export const LEGACY_KEYS_TABLE = 'dedupe';
 const KEEP_MIN: Millis = 24 * 60 * 60 * 1000;
-/** A day of three durable messages a second: 12 MB, touched as they fill, and 17 us of the next start for each key that is there. */
-export const KEYS_MAX = 393_216;
-/** Beyond it new work from outside waits: the rest is for what controls this host and for what its rooms say to each other. */
-export const KEYS_SHARE_MAX = 0.75;
-const RESULT_CHARS_TOTAL_MAX = 64 * 1024 * 1024; // 16,384 answers of full size, or 170 characters for each of so many keys
-/** Beyond half of that an answer is forgotten after this: whoever did not get it has sent its message again five times by then. */
-const ANSWERED_MS: Millis = 10 * 60_000;
-const FORGET_PER_CALL_MAX = 64; // deletions that one batch carries along
-const TABLE = 'dedupe';
+const SWEEP_EVERY: Millis = KEEP_MIN / 4; // each key is read about four times, and stays on disk a quarter longer than it counts
+const SWEEP_PAGE = 512;
+const CONVERT_PER_TURN = 1024;
 
-interface Kept {
-  readonly until: Millis;
-  /** Canonical JSON. */
-  readonly result: string | null;
-  /** Whom the message was for, when that was an agent of this host: the key goes with it when it moves. */
-  readonly agent: string | null;
+/** Handles the records of a read in a later turn. */
+export type OnRecords = (records: readonly StoredWrite[], now: Millis, batch: Batch) => void;
+
+export interface DedupeOptions {
+  readonly read: (query: StoreQuery, onRecords: OnRecords) => void;
+  /** Called once, if the store has no secret yet. */
+  readonly secret: () => string;
+  readonly cacheMax: number | undefined;
 }
 
-/** As in a record: what is null is left out. */
-type Stored = Partial<Kept> & { readonly key: string; readonly until: Millis };
+interface State {
+  /** 32 hexadecimal digits. */
+  readonly secret: string;
+  /** When the next sweep is due, and the last key that the current one has passed. */
+  readonly sweepAt: Millis;
+  readonly sweptTo: string;
+  /** Until when there are keys of an early version, which stored the sender's key without sender and audience. */
+  readonly bareUntil: Millis;
+}
+
+/** One key while messages depend on it. All of them share it, so each sees what an earlier one did. */
+class Slot {
+  readonly name: string;
+  /** Undefined while it is being looked up. */
+  kept: Kept | null | undefined;
+  /** Handled and not yet durable: a sender must not forget its copy. */
+  isPending = false;
+  users = 0;
+
+  constructor(name: string, kept: Kept | null | undefined) {
+    this.name = name;
+    this.kept = kept;
+  }
+}
+
+/** The key of one message, from `lookUp` until `release`. */
+export class Lookup {
+  readonly deed: string;
+  readonly slot: Slot;
+  readonly bare: Slot | null;
+
+  constructor(deed: string, slot: Slot, bare: Slot | null) {
+    this.deed = deed;
+    this.slot = slot;
+    this.bare = bare;
+  }
+
+  get isReady(): boolean {
+    return this.slot.kept !== undefined && (this.bare === null || this.bare.kept !== undefined);
+  }
+
+  /** The earlier message with this key, as far as it is known. */
+  earlier(now: Millis): { readonly result: Json; readonly isDurable: boolean } | null {
+    const slot = this.bare === null || counts(this.slot.kept, now) ? this.slot : this.bare;
+    if (!counts(slot.kept, now)) return null;
+    const { result } = slot.kept!;
+    return { result: result === null ? null : (JSON.parse(result) as Json), isDurable: !slot.isPending };
+  }
+}
 
 export class Dedupe {
-  readonly #keys: KeyTable;
-  readonly #secret: KeySecret;
+  readonly #options: DedupeOptions;
+  readonly #cache: KeyCache;
+  readonly #slots = new PassingMap<string, Slot>();
+  #unasked: Slot[] = [];
+  /** Null until the first key is stored. */
+  #state: State | null = null;
+  #secret: { readonly text: string; readonly first: KeySecret; readonly second: KeySecret } | null = null;
   readonly #hash = new Int32Array(2);
-  /** Of which key; one is asked for several times in a row. */
-  #hashed: string | null = null;
-  /** Handled and not yet durable: a duplicate is no reason for its sender to forget it. */
-  readonly #pending = new PassingMap<string, true>();
-  /** Those with an answer, and those of agents. */
-  readonly #named = new Map<string, Kept>();
-  #namedChars = 0;
-  /** By key, the oldest first: in which record the answer is, and since when it is here. */
-  readonly #answers = new Map<string, { readonly number: number; readonly at: Millis }>();
-  /** Until when there are keys of an earlier version, which wrote down the sender's own word and not who had said it to whom. */
-  #bareUntil: Millis = 0;
-  /** `until` of the records numbered `first` to `next`, at their number modulo its length. */
-  readonly #untils: Float64Array;
-  #first = 0;
-  #next = 0;
+  /** The store had keys when it was opened, so the cache does not know them all. */
+  #hasOlderKeys = false;
+  #isSweeping = false;
+  /** Legacy records that still have to be converted. Their slots answer for them until then. */
+  readonly #legacy: { readonly record: string; readonly slot: Slot }[] = [];
 
-  constructor(random: Random, keysMax: number = KEYS_MAX) {
-    this.#keys = new KeyTable(keysMax);
-    this.#secret = [random.uint32(), random.uint32()];
-    this.#untils = new Float64Array(keysMax);
+  constructor(options: DedupeOptions) {
+    this.#options = options;
+    this.#cache = new KeyCache(options.cacheMax);
   }
 
-  /** Share of its places that is taken, by keys or by their answers; from 1 on there is none. */
-  get share(): number {
-    return Math.max((this.#next - this.#first) / this.#untils.length, this.#namedChars / RESULT_CHARS_TOTAL_MAX);
+  /** Comes before `loadLegacy`. */
+  loadState(value: Json): void {
+    this.#state = value as unknown as State;
+    this.#hasOlderKeys = true;
   }
 
-  has(key: string, now: Millis): boolean {
-    this.#hashOf(key);
-    return this.#keys.has(this.#hash[0]!, this.#hash[1]!, now);
-  }
-
-  /** The key under which a deed was handled before; null: it was not. */
-  find(deed: string, { idempotencyKey }: Envelope, now: Millis): string | null {
-    if (this.has(deed, now)) return deed;
-    return now < this.#bareUntil && isBare(idempotencyKey) && this.has(idempotencyKey, now) ? idempotencyKey : null;
-  }
-
-  /** Handled, and not yet durable. */
-  isPending(key: string): boolean {
-    return this.#pending.has(key);
-  }
-
-  /** What the first message with this key was answered; null = nothing, or nobody knows any more. */
-  resultOf(key: string): Json {
-    const result = this.#named.get(key)?.result ?? null;
-    return result === null ? null : (JSON.parse(result) as Json);
-  }
-
-  /** Without a place left, which only a room's message to another can find, the message's own record has to do: it goes with the deed. */
-  take(key: string, ttl: Millis, result: string | null, agent: string | null, now: Millis, batch: Batch): void {
-    if (this.#store({ key, until: now + Math.max(ttl + SKEW, KEEP_MIN), result }, agent, now, batch))
-      this.#pending.set(key, true);
-  }
-
-  /** What another host handled for an agent that comes here. False: there is no place for it. */
-  inherit(handled: host.Handled, agent: string, now: Millis, batch: Batch): boolean {
-    return this.has(handled.key, now) || handled.until <= now || this.#store(handled, agent, now, batch);
-  }
-
-  /** What was handled for an agent, after that key; from the first on where it is forgotten by now. */
-  handledFor(agent: string, after: string | null, most: number): readonly host.Handled[] {
-    const all = [...this.#named].filter(([, kept]) => kept.agent === agent);
-    const from = all.findIndex(([key]) => key === after) + 1;
-    return all.slice(from, from + most).map(([key, { until, result }]) => ({ key, until, result }));
-  }
-
-  /** The batch of what was taken is durable. */
-  durable(key: string): void {
-    this.#pending.delete(key);
-  }
-
-  /** Lets go of what is over, with the records. Bounded: a full table empties over several turns. */
-  forget(now: Millis, batch: Batch): void {
-    const most = this.#first + FORGET_PER_CALL_MAX;
-    while (this.#first < this.#next && this.#first < most && this.#untils[this.#first % this.#untils.length]! <= now) {
-      batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, TABLE, this.#name(this.#first), null);
-      this.#first += 1;
+  loadLegacy(record: string, value: Json, now: Millis, batch: Batch): void {
+    const { key, until, result = null, agent = null } = value as { key: string; until: Millis; result?: string; agent?: string };
+    this.#hasOlderKeys = true;
+    const state = this.#stored(until, batch);
+    if (!key.startsWith('["') && until > state.bareUntil) this.#save({ ...state, bareUntil: until }, batch);
+    // An agent may move at any time, and its keys are then read from the store.
+    if (agent !== null) {
+      this.inherit({ key, until, result }, agent, now, batch);
+      return remove(LEGACY_KEYS_TABLE, record, batch);
     }
-    this.#forgetAnswers(now, batch);
-    if (this.#named.size === 0) return;
-    for (const [key, kept] of this.#named) {
-      if (kept.until > now) break;
-      this.#named.delete(key);
-      this.#answers.delete(key);
-      this.#namedChars -= charsOf(key, kept);
-    }
+    const name = this.#nameOf(key);
+    const slot = this.#slots.get(name) ?? new Slot(name, null);
+    if (!counts(slot.kept, until)) slot.kept = { until, result };
+    slot.users += 1;
+    this.#slots.set(name, slot);
+    this.#legacy.push({ record, slot });
   }
 
-  #forgetAnswers(now: Millis, batch: Batch): void {
-    let left = FORGET_PER_CALL_MAX;
-    for (const [key, { number, at }] of this.#answers) {
-      if (this.#namedChars <= RESULT_CHARS_TOTAL_MAX / 2 || at + ANSWERED_MS > now || left === 0) return;
-      left -= 1;
-      const { result, until, agent } = this.#named.get(key)!;
-      const kept = { until, result: null, agent };
-      this.#answers.delete(key);
-      this.#namedChars -= result!.length;
-      if (agent === null) this.#named.delete(key);
-      else this.#named.set(key, kept);
-      if (number < this.#first) continue; // its record is gone
-      batch.putText(host.HOST_ROOM, HOST_RECORD_VERSION, TABLE, this.#name(number), textOf(key, kept));
+  /** Starts to find out whether a message was handled before. `deed` is its name as `deedOf` makes it. */
+  lookUp(deed: string, idempotencyKey: string, now: Millis): Lookup {
+    const mayBeBare = this.#state !== null && now < this.#state.bareUntil && !idempotencyKey.startsWith('["');
+    return new Lookup(deed, this.#use(deed), mayBeBare ? this.#use(idempotencyKey) : null);
+  }
+
+  /** Records that the message was handled. Release the lookup once the batch is durable. */
+  take({ deed, slot }: Lookup, ttl: Millis, result: string | null, agent: string | null, now: Millis, batch: Batch): void {
+    slot.kept = { until: now + Math.max(ttl + SKEW, KEEP_MIN), result };
+    slot.isPending = true;
+    this.#write(slot.name, slot.kept, batch);
+    if (agent !== null) this.#writeForAgent(agent, slot.name, deed, slot.kept, batch);
+  }
+
+  /** `wasTaken`: `take` was called with it, and that is durable now. */
+  release({ slot, bare }: Lookup, wasTaken: boolean): void {
+    if (wasTaken) slot.isPending = false;
+    this.#drop(slot);
+    if (bare !== null) this.#drop(bare);
+  }
+
+  /** Stores a key that another host handled for an agent that moves here. */
+  inherit({ key, until, result }: host.Handled, agent: string, now: Millis, batch: Batch): void {
+    if (until <= now) return;
+    const name = this.#nameOf(key);
+    const slot = this.#slots.get(name);
+    const known = slot?.kept ?? this.#cache.get(name);
+    const kept = counts(known, until) ? known! : { until, result };
+    if (slot !== undefined) slot.kept = kept;
+    this.#cache.set(name, kept);
+    this.#write(name, kept, batch);
+    this.#writeForAgent(agent, name, key, kept, batch);
+  }
+
+  /** Selects one page of the keys that were handled for an agent. `handledIn` decodes it. */
+  handledQuery(agent: string, after: string | null): StoreQuery {
+    const prefix = `@${this.#nameOf(agent)}`;
+    const from = after === null ? {} : { after: prefix + this.#nameOf(after) };
+    return { room: host.HOST_ROOM, table: KEYS_TABLE, prefix, ...from, limit: host.HANDLED_MAX };
+  }
+
+  /** Requests the lookups that were started since the last call, in batches. */
+  flush(): void {
+    if (this.#unasked.length === 0) return;
+    // One that nobody uses any more belongs to a message that was refused.
+    const unasked = this.#unasked.filter(({ users }) => users > 0);
+    this.#unasked = [];
+    for (let at = 0; at < unasked.length; at += READ_RECORDS_MAX) {
+      const slots = unasked.slice(at, at + READ_RECORDS_MAX);
+      this.#options.read({ room: host.HOST_ROOM, table: KEYS_TABLE, keys: slots.map(({ name }) => name) }, (records) => {
+        const found = new Map(records.map(({ key, value }) => [key, keptIn(value)]));
+        for (const slot of slots) if (slot.kept === undefined) slot.kept = found.get(slot.name) ?? null;
+      });
     }
   }
 
-  /** Records come in the order of their numbers. Those that have gone between them count as over. */
-  load(name: string, value: Json, now: Millis, batch: Batch): void {
-    const { key, until, result = null, agent = null } = value as unknown as Stored;
-    const number = Number(name);
-    if (this.#next === 0) this.#first = this.#next = number;
-    while (this.#next < number) this.#untils[this.#next++ % this.#untils.length] = 0;
-    if (until <= now) return batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, TABLE, name, null);
-    assert(
-      this.#keep(key, { until, result, agent }, now),
-      `the store has more idempotency keys than this host's limit of ${this.#untils.length}: raise idempotencyKeysMax`,
+  /** One bounded step of converting legacy keys and deleting expired ones. True if it needs another turn. */
+  maintain(now: Millis, batch: Batch): boolean {
+    if (this.#legacy.length > 0) {
+      for (const { record, slot } of this.#legacy.splice(-CONVERT_PER_TURN)) {
+        remove(LEGACY_KEYS_TABLE, record, batch);
+        if (counts(slot.kept, now)) this.#write(slot.name, slot.kept!, batch);
+        this.#drop(slot);
+      }
+      return true;
+    }
+    if (!this.#isSweeping && this.#state !== null && now >= this.#state.sweepAt) this.#sweep(this.#state.sweptTo);
+    return false;
+  }
+
+  #sweep(after: string): void {
+    this.#isSweeping = true;
+    this.#options.read(
+      { room: host.HOST_ROOM, table: KEYS_TABLE, prefix: '', after, limit: SWEEP_PAGE },
+      (records, now, batch) => {
+        const expired = records.filter(({ value }) => !counts(keptIn(value), now));
+        for (const { key } of expired) remove(KEYS_TABLE, key, batch);
+        if (records.length < SWEEP_PAGE) {
+          this.#isSweeping = false;
+          return this.#save({ ...this.#state!, sweepAt: now + SWEEP_EVERY, sweptTo: '' }, batch);
+        }
+        const sweptTo = records.at(-1)!.key;
+        if (expired.length > 0) this.#save({ ...this.#state!, sweptTo }, batch);
+        this.#sweep(sweptTo);
+      },
     );
   }
 
-  #hashOf(key: string): void {
-    if (key === this.#hashed) return;
-    hashKey(this.#secret, key, this.#hash);
-    this.#hashed = key;
+  #use(key: string): Slot {
+    const name = this.#nameOf(key);
+    let slot = this.#slots.get(name);
+    if (slot === undefined) {
+      const isAbsentIfUncached = !this.#hasOlderKeys && !this.#cache.hasEvicted;
+      slot = new Slot(name, this.#cache.get(name) ?? (isAbsentIfUncached ? null : undefined));
+      this.#slots.set(name, slot);
+      if (slot.kept === undefined) this.#unasked.push(slot);
+    }
+    slot.users += 1;
+    return slot;
   }
 
-  #store({ key, until, result }: host.Handled, agent: string | null, now: Millis, batch: Batch): boolean {
-    const kept = { until, result, agent };
-    if (!this.#keep(key, kept, now)) return false;
-    batch.addText(host.HOST_ROOM, HOST_RECORD_VERSION, TABLE, this.#name(this.#next - 1), textOf(key, kept));
-    return true;
+  #drop(slot: Slot): void {
+    slot.users -= 1;
+    if (slot.users > 0) return;
+    this.#slots.delete(slot.name);
+    if (slot.kept !== null && slot.kept !== undefined) this.#cache.set(slot.name, slot.kept);
   }
 
-  #keep(key: string, kept: Kept, now: Millis): boolean {
-    const { until } = kept;
-    this.#hashOf(key);
-    if (this.#next - this.#first >= this.#untils.length) return false;
-    if (this.#keys.add(this.#hash[0]!, this.#hash[1]!, until, now) === 'full') return false;
-    if (isBare(key)) this.#bareUntil = Math.max(this.#bareUntil, until);
-    this.#untils[this.#next % this.#untils.length] = until;
-    this.#next += 1;
-    if (kept.result === null && kept.agent === null) return true;
-    this.#named.set(key, kept);
-    this.#namedChars += charsOf(key, kept);
-    if (kept.result !== null) this.#answers.set(key, { number: this.#next - 1, at: now });
-    return true;
+  #write(name: string, { until, result }: Kept, batch: Batch): void {
+    this.#stored(until, batch);
+    const text = result === null ? `{"until":${until}}` : canonicalJson({ result, until });
+    batch.putText(host.HOST_ROOM, HOST_RECORD_VERSION, KEYS_TABLE, name, text);
   }
 
-  #name(number: number): string {
-    return String(number).padStart(16, '0');
+  #writeForAgent(agent: string, name: string, key: string, { until, result }: Kept, batch: Batch): void {
+    batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, KEYS_TABLE, `@${this.#nameOf(agent)}${name}`, { key, result, until });
+  }
+
+  /** The state is first written with the first key, which expires at `until`. */
+  #stored(until: Millis, batch: Batch): State {
+    if (this.#state === null) this.#save({ secret: this.#secrets().text, sweepAt: until, sweptTo: '', bareUntil: 0 }, batch);
+    return this.#state!;
+  }
+
+  #save(state: State, batch: Batch): void {
+    this.#state = state;
+    batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, KEYS_STATE_TABLE, 'state', { ...state });
+  }
+
+  /** 128 bits of a keyed hash. Record keys are not encrypted, so they must not reveal the sender's key. */
+  #nameOf(key: string): string {
+    const { first, second } = this.#secrets();
+    const hash = this.#hash;
+    hashKey(first, key, hash);
+    const [a, b] = [hash[0]!, hash[1]!];
+    hashKey(second, key, hash);
+    return digits([a, b, hash[0]!, hash[1]!]);
+  }
+
+  #secrets(): { readonly text: string; readonly first: KeySecret; readonly second: KeySecret } {
+    if (this.#secret !== null) return this.#secret;
+    const text = this.#state?.secret ?? sha256Hex(this.#options.secret()).slice(0, 32);
+    const word = (n: number): number => Number.parseInt(text.slice(n * 8, n * 8 + 8), 16);
+    return (this.#secret = { text, first: [word(0), word(1)], second: [word(2), word(3)] });
   }
 }
 
-/** Canonical, its fields being in order; faster than for any value. */
-function textOf(key: string, { agent, result, until }: Kept): string {
-  return JSON.stringify({ agent: agent ?? undefined, key, result: result ?? undefined, until });
+/** Decodes the records that `handledQuery` selected. */
+export function handledIn(records: readonly StoredWrite[]): readonly host.Handled[] {
+  return records.map(({ value }) => JSON.parse(value) as host.Handled);
 }
 
-function isBare(key: string): boolean {
-  return !key.startsWith('["');
+/** Base 32, with the digits `0`-`9` and `a`-`v`. */
+function digits(words: readonly number[]): string {
+  const codes: number[] = [];
+  for (const word of words) {
+    for (let shift = 0; shift < 32; shift += 5) {
+      const digit = (word >>> shift) & 31;
+      codes.push(digit + (digit < 10 ? 0x30 : 0x57));
+    }
+  }
+  return String.fromCharCode(...codes);
 }
 
-function charsOf(key: string, { result, agent }: Kept): number {
-  return (result?.length ?? 0) + (agent === null ? 0 : key.length);
+function counts(kept: Kept | null | undefined, now: Millis): boolean {
+  return kept !== null && kept !== undefined && kept.until > now;
+}
+
+function keptIn(text: string): Kept {
+  const { until, result = null } = JSON.parse(text) as { until: Millis; result?: string | null };
+  return { until, result };
+}
+
+function remove(table: string, key: string, batch: Batch): void {
+  batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, table, key, null);
 }

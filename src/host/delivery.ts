@@ -3,7 +3,7 @@
  * dead letters. It writes what has to be durable and says what to send then; it sends nothing itself.
  */
 import { host } from '../contracts/index.ts';
-import { canonicalJson, type Id, type Millis } from '../kernel/index.ts';
+import { canonicalJson, getField, type Id, type Millis } from '../kernel/index.ts';
 import type { Envelope, Refusal } from '../protocol/index.ts';
 import { type Admission, decisionText, type Gated } from './admission.ts';
 import { type Batch, canonicalMessage, HOST_RECORD_VERSION, type Send } from './batch.ts';
@@ -185,6 +185,6 @@ export class Delivery {
 /** Messages with the same one reach a peer in the order they were said. */
 function orderOf({ draft: { contract, data } }: Send): string | null {
   const field = contract.orderingKey;
-  const value = field === null || field === 'id' ? undefined : (data as Record<string, unknown>)[field];
+  const value = field === null || field === 'id' ? undefined : getField(data, field);
   return value === undefined ? null : `${contract.type}/${canonicalJson(value)}`;
 }

@@ -31,14 +31,40 @@ const ONE_TOO_MANY: Outcome = {
 
 export class EffectAdapter {
   readonly #options: HostOptions;
-  readonly #admission: Admission;
+  readonly #admission: () => Admission;
   readonly #settled: (flight: InFlight, outcome: Outcome) => void;
   readonly #inFlight = new PassingMap<string, InFlight>();
+  /** What the runtime still owes an outcome for, by key and fence. It includes attempts that nobody waits for any more. */
+  readonly #running = new PassingMap<string, InFlight>();
+  /** What was in flight before a reload, until the records say which of it goes on. */
+  readonly #inherited = new Map<string, InFlight>();
 
-  constructor(options: HostOptions, admission: Admission, settled: (flight: InFlight, outcome: Outcome) => void) {
+  constructor(options: HostOptions, admission: () => Admission, settled: (flight: InFlight, outcome: Outcome) => void) {
     this.#options = options;
     this.#admission = admission;
     this.#settled = settled;
+  }
+
+  /** Before a reload. `recover` adopts what is in flight, and the `finished` activities whose outcomes were not committed. */
+  suspend(finished: readonly InFlight[]): void {
+    for (const flight of [...finished, ...this.#inFlight.values()]) this.#inherited.set(attemptKey(flight.request), flight);
+    this.#inFlight.clear();
+  }
+
+  /** After a reload: stops what the records did not name, and what was halted meanwhile. */
+  resume(): void {
+    this.#inherited.clear();
+    for (const flight of this.#running.values()) {
+      if (this.#inFlight.get(flightKey(flight.request.room, flight.request.key)) !== flight) this.cancel(flight);
+    }
+    if (this.#options.halt !== undefined) this.cancelHalted();
+  }
+
+  /** Before a reload that may take long: everything stops, and recovery is the same as after a crash. */
+  abandon(): void {
+    this.cancelAll();
+    this.#inherited.clear();
+    this.#inFlight.clear();
   }
 
   /** A room may ask only for what can be taken: an activity under the same key needs a higher fence. */
@@ -86,6 +112,7 @@ export class EffectAdapter {
     const at = flightKey(request.room, request.key);
     if (this.#inFlight.get(at) !== flight) return false;
     this.#inFlight.delete(at);
+    batch.finished.push(flight);
     batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, TABLE, at, null);
     if (request.kind === 'pure') return true;
     const approved = flight.decision === null ? {} : approvalBody(flight.decision);
@@ -100,6 +127,13 @@ export class EffectAdapter {
   /** An intent without an outcome: run it again where that is harmless, else tell the room that nobody knows. */
   recover({ cancelled, ...stored }: Stored, givenUp: (flight: InFlight) => Refusal | null, batch: Batch): void {
     const at = flightKey(stored.room, stored.key);
+    const inherited = this.#inherited.get(attemptKey(stored));
+    if (inherited?.request.attempt === stored.attempt && givenUp(inherited) === null) {
+      this.#inFlight.set(at, inherited);
+      if (inherited.outcome !== null) return this.#settled(inherited, inherited.outcome);
+      if (cancelled === true) this.cancel(inherited);
+      return void batch.after.push({ leave: () => this.#start(inherited) });
+    }
     const rerun = stored.kind !== 'once';
     const flight = inFlight(rerun ? { ...stored, attempt: stored.attempt + 1 } : stored);
     this.#take(at, flight);
@@ -123,7 +157,7 @@ export class EffectAdapter {
   /** What was done at a venue and has no outcome may have left a position there that nobody here knows of. */
   #reportPosition(request: ActivityRequest): void {
     const { room, key } = request;
-    const scopes = this.#admission.scopes(effectScopes(request));
+    const scopes = this.#admission().scopes(effectScopes(request));
     const scope = scopes.find((each) => each.startsWith('symbol/')) ?? scopes.find((each) => each.startsWith('venue/'));
     if (scope === undefined) return;
     const { host: name, observe } = this.#options;
@@ -138,22 +172,22 @@ export class EffectAdapter {
   }
 
   cancelAll(): void {
-    for (const flight of this.#inFlight.values()) this.cancel(flight);
+    for (const flight of [...this.#inherited.values(), ...this.#inFlight.values()]) this.cancel(flight);
   }
 
   /** Names of what runs in this scope; null = of all that runs. */
   running(scope: string | null): string[] {
-    const started = [...this.#inFlight].filter(([, { started: runs, settled }]) => runs && !settled);
+    const started = [...this.#inFlight].filter(([, { started: runs, outcome }]) => runs && outcome === null);
     const within = ({ request }: InFlight): boolean =>
-      scope === null || this.#admission.scopes(effectScopes(request)).includes(scope);
+      scope === null || this.#admission().scopes(effectScopes(request)).includes(scope);
     return started.flatMap(([name, flight]) => (within(flight) ? [name] : []));
   }
 
   /** A halt ends what it would not let start. */
   cancelHalted(): void {
     for (const flight of this.#inFlight.values()) {
-      if (!flight.started || flight.settled) continue;
-      const { state: present } = this.#admission.halts.state(this.#admission.scopes(effectScopes(flight.request)));
+      if (!flight.started || flight.outcome !== null) continue;
+      const { state: present } = this.#admission().halts.state(this.#admission().scopes(effectScopes(flight.request)));
       if (present === 'HALTED' || present === 'KILLED') this.cancel(flight);
     }
   }
@@ -166,14 +200,28 @@ export class EffectAdapter {
   #start(flight: InFlight): void {
     const { request } = flight;
     if (this.#inFlight.get(flightKey(request.room, request.key)) !== flight) return; // replaced meanwhile
+    if (flight.started || flight.outcome !== null) return;
     if (flight.prevented !== null) return this.#settle(flight, flight.prevented);
+    const attempt = attemptKey(request);
+    // A cancelled function may take a while to stop, and must never run twice at once.
+    const predecessor = this.#running.get(attempt);
+    if (predecessor !== undefined) return void (predecessor.successor = flight);
     const asked = this.#ask(flight);
     if ('reason' in asked) {
       const { decision } = flight;
-      return this.#settle(flight, { status: 'refused', refusal: asked, ...(decision?.verdict === 'ask' ? { ask: decision.why } : {}) });
+      return this.#settle(flight, {
+        status: 'refused',
+        refusal: asked,
+        ...(decision?.verdict === 'ask' ? { ask: decision.why } : {}),
+      });
     }
     flight.started = true;
-    this.#options.activities.start(asked, (outcome) => this.#settle(flight, outcome));
+    this.#running.set(attempt, flight);
+    this.#options.activities.start(asked, (outcome) => {
+      if (this.#running.get(attempt) === flight) this.#running.delete(attempt);
+      this.#settle(flight, outcome);
+      if (flight.successor !== null) this.#start(flight.successor);
+    });
   }
 
   /** Everything that may say no, and the request as the gate left it. Nothing happens between the last answer and the start. */
@@ -183,7 +231,7 @@ export class EffectAdapter {
     const { gate } = this.#options;
     if (gate !== undefined) {
       const action = this.#action(request);
-      const decision = this.#admission.decide(action);
+      const decision = this.#admission().decide(action);
       if (decision.id !== '') flight.decision = decision;
       if (decision.verdict === 'deny' || decision.verdict === 'ask') return denied(action, decision);
       // An approval counts for one decision under the policy in force: nothing starts on one that names no other or another.
@@ -191,7 +239,7 @@ export class EffectAdapter {
         return denied(action, { ...decision, reason: `its approval was not issued under the active policy ${gate.policy}` });
       if (decision.verdict === 'trim') asked = { ...request, payload: decision.input };
     }
-    return this.#admission.haltRefusal(effectScopes(request), request.reduces === true) ?? this.#options.permit(asked) ?? asked;
+    return this.#admission().haltRefusal(effectScopes(request), request.reduces === true) ?? this.#options.permit(asked) ?? asked;
   }
 
   #action(request: ActivityRequest): Action {
@@ -210,8 +258,8 @@ export class EffectAdapter {
   }
 
   #settle(flight: InFlight, outcome: Outcome): void {
-    if (flight.settled) return;
-    flight.settled = true;
+    if (flight.outcome !== null) return;
+    flight.outcome = outcome;
     this.#settled(flight, outcome);
   }
 }
@@ -221,7 +269,11 @@ function effectScopes({ room, scopes }: ActivityRequest): string[] {
 }
 
 function inFlight(request: ActivityRequest): InFlight {
-  return { request, settled: false, started: false, prevented: null, decision: null };
+  return { request, outcome: null, started: false, prevented: null, decision: null, successor: null };
+}
+
+function attemptKey({ room, key, fence }: ActivityRequest): string {
+  return `${fence}/${room}/${key}`;
 }
 
 function put(batch: Batch, at: string, text: string): void {

@@ -98,6 +98,12 @@ class Bench {
           if (this.opening === null) done(null, opened);
           else this.opening.push((error) => done(error, error === null ? opened : null));
         },
+        readRecords: (queries, done) => {
+          const found = queries.map((query) =>
+            ('keys' in query ? query.keys : []).flatMap((key) => this.records.get(`${query.room}/${query.table}/${key}`) ?? []),
+          );
+          this.turns.push(() => done(null, found));
+        },
         commit: (commit, done) => this.pending.push({ commit, done }),
         close: (done) => done(),
       },
@@ -264,9 +270,10 @@ describe('a host', () => {
     bench.host = bench.makeHost();
     bench.host.open(() => {});
     bench.settle();
-    expect(bench.host.deliver(bench.order('pay', { idempotencyKey: 'invoice-7' }))).toMatchObject({
-      refusal: { reason: 'duplicate' },
-    });
+    const heard: (Refusal | null)[] = [];
+    bench.host.deliver(bench.order('pay', { idempotencyKey: 'invoice-7' }), (refusal) => heard.push(refusal));
+    bench.settle();
+    expect(heard).toEqual([null]);
     expect(bench.heard).toEqual(['pay']);
   });
 
@@ -315,6 +322,8 @@ describe('a host', () => {
     bench.turn();
     bench.fail();
     bench.settle();
+    expect([bench.cancelled, bench.started.length]).toEqual([expect.arrayContaining(['job', 'again']), 2]); // never twice at once
+    bench.started[1]!.done({ status: 'cancelled', detail: '' });
     expect(bench.started.slice(2).map(({ request }) => `${request.key} ${request.attempt}`)).toEqual(['again 2']);
     expect(bench.started[2]!.request.idempotencyKey).toBe(bench.started[1]!.request.idempotencyKey);
     late.done({ status: 'done', value: null });
@@ -376,7 +385,7 @@ describe('a host', () => {
   it('gives up an input whose effects can never be committed, and goes on', () => {
     bench.react = (input, out) => {
       if (input.kind !== 'message' || (input.envelope.data as { what: string }).what !== 'poison') return;
-      out.perform('job', { name: 'work', kind: 'once', payload: { share: 0.5 }, fence: 1, attempt: 1, deadline: null });
+      out.perform('job', { name: 'work', kind: 'once', payload: { share: Number.NaN }, fence: 1, attempt: 1, deadline: null });
     };
     const poison = bench.order('poison');
     for (const expected of ['unavailable', 'unavailable', 'corrupt']) {
@@ -391,6 +400,41 @@ describe('a host', () => {
     expect(bench.started).toEqual([]);
   });
 
+  it('keeps an unrelated activity running when a message makes its room fail', () => {
+    bench.react = (input, out) => {
+      if (input.kind !== 'message') return;
+      if ((input.envelope.data as { what: string }).what === 'poison') throw new Error('cannot');
+      start(out, 'once');
+    };
+    bench.host.deliver(bench.order('go'));
+    bench.settle();
+    bench.host.deliver(bench.order('poison'));
+    bench.settle();
+    // Its outcome is handled in the turn that the second failure discards.
+    bench.started[0]!.done({ status: 'done', value: null });
+    bench.host.deliver(bench.order('poison'));
+    bench.settle();
+    expect([bench.heard.at(-1), bench.cancelled, bench.started.length]).toEqual(['job done', [], 1]);
+  });
+
+  it('finds the input whose effects fail only at the commit, among others of the same turn', () => {
+    bench.react = (input, out) => {
+      if (input.kind !== 'message' || (input.envelope.data as { what: string }).what !== 'poison') return;
+      out.perform('job', { name: 'work', kind: 'once', payload: {}, fence: 1, attempt: 1, deadline: Number.NaN });
+    };
+    const open = new Set(['before', 'poison', 'after'].map((what) => bench.order(what)));
+    const refusals: Refusal[] = [];
+    for (let round = 0; round < 6; round++) {
+      for (const envelope of open) {
+        const delivered = bench.host.deliver(envelope, (refusal) => refusal === null && open.delete(envelope));
+        if (!delivered.ok && open.delete(envelope) && delivered.refusal.reason !== 'duplicate') refusals.push(delivered.refusal);
+      }
+      bench.settle();
+    }
+    expect(refusals).toEqual([{ reason: 'corrupt', detail: expect.stringContaining('NaN') }]);
+    expect([open.size, bench.failed, bench.started]).toEqual([0, [], []]);
+  });
+
   it('turns an outcome that makes its room fail twice into a refusal as corrupt', () => {
     bench.react = (input, out) => {
       if (input.kind === 'message') start(out, 'idempotent');
@@ -400,9 +444,7 @@ describe('a host', () => {
     bench.settle();
     bench.started[0]!.done({ status: 'done', value: null });
     bench.settle();
-    bench.started[1]!.done({ status: 'done', value: null });
-    bench.settle();
-    expect(bench.heard.at(-1)).toBe('job refused');
+    expect([bench.heard.at(-1), bench.started.length]).toEqual(['job refused', 1]);
     expect(bench.failed).toEqual([]);
   });
 

@@ -7,18 +7,21 @@
  *                                                                            └─ fails, or a room throws: reload from records
  *
  * Durable: room records, and under the name `host`: `activity` (intents without an outcome), `outbox` (messages between its
- * rooms, not yet handled), `peer-outbox` and `peer-tries` (messages to other hosts, not yet acknowledged), `dedupe` (idempotency
+ * rooms, not yet handled), `peer-outbox` and `peer-tries` (messages to other hosts, not yet acknowledged), `seen` (idempotency
  * keys with results), `dead` (what was given up on), `key` (what the ledger says about keys), `agent` (who lives here). Soft: the inbox, armed timers, strikes, what is in flight.
  */
 import { host as own } from '../contracts/index.ts';
 import {
   assert,
   canonicalJson,
+  ClosedError,
   hex,
   type Id,
   type IdSource,
   idSource,
+  InvalidOptionError,
   type Json,
+  messageOf,
   type Millis,
   type Random,
   seededRandom,
@@ -37,15 +40,16 @@ import type {
   RoomInput,
   StoredRecord,
   StoredWrite,
-  StoreError,
   StoreQuery,
   TableName,
 } from '../ports/index.ts';
+import { NewerStoreError, StoreError } from '../ports/store.ts';
 import { Admission } from './admission.ts';
 import { Batch, HOST_RECORD_VERSION, type ReadOrder } from './batch.ts';
 import { ClockSteps } from './clock-steps.ts';
 import { ColdReads } from './cold-reads.ts';
 import { DeadLetters } from './dead-letters.ts';
+import { Dedupe, handledIn, KEYS_STATE_TABLE, KEYS_TABLE, LEGACY_KEYS_TABLE, type OnRecords } from './dedupe.ts';
 import { Delivery } from './delivery.ts';
 import { EffectAdapter } from './effects.ts';
 import type { InFlight } from './in-flight.ts';
@@ -65,6 +69,9 @@ const INPUTS_PER_TURN = 64;
 const TURN_MS = 1; // then whoever else has this loop comes first: at 2 ms a piece 64 inputs would hold it for 128
 const COMMITS_PENDING_MAX = 512; // one group of the store; beyond it inputs wait
 const CROWDED_TURNS_MAX = 16; // in a row that end before the inbox; from then on every other one begins with a control message
+const CAUTIOUS_MS = 60_000; // long enough for senders to offer their messages again
+const SPACE_WAIT_MS = 250; // doubles while the disk stays full
+const SPACE_WAIT_MS_MAX = 4000;
 const HOST = own.HOST_ROOM;
 
 interface Question {
@@ -72,6 +79,8 @@ interface Question {
   readonly asked: unknown;
   /** Set if the store answers it instead of the room. */
   readonly read: StoreQuery | null;
+  /** It waits for the store, which does not answer after it is closed. */
+  isReading?: true;
   readonly done: (answer: unknown) => void;
   readonly failed: (error: unknown) => void;
 }
@@ -85,7 +94,7 @@ export class Host {
   readonly #questions = new Set<Question>();
   readonly #halts = new HaltRecords();
   readonly #steps = new ClockSteps();
-  #phase: 'closed' | 'opening' | 'open' | 'failed' = 'closed';
+  #phase: 'closed' | 'opening' | 'open' | 'waiting' | 'failed' = 'closed';
   /** Grows with every (re)load; callbacks of an older life are ignored. */
   #life = 0;
   /** Its rooms know what is durable or will be; also after it was closed in order. */
@@ -101,8 +110,9 @@ export class Host {
   /** What its ledger says about keys already, by hash. */
   #keyFacts = new Set<string>();
   #timers = new Timers();
-  #effects!: EffectAdapter;
-  #cold!: ColdReads<ReadOrder>;
+  readonly #effects: EffectAdapter;
+  #cold!: ColdReads<ReadOrder | OnRecords>;
+  #dedupe!: Dedupe;
   #letters!: DeadLetters;
   #peers!: Peers;
   #sequence = 0;
@@ -118,9 +128,24 @@ export class Host {
   #own!: OwnRoom;
   #readingHalts = false;
   #closed: (() => void) | null = null;
+  /** Until then each turn handles one input, to find the one whose effects could not be committed. */
+  #cautiousUntil: Millis = 0;
+  /** Set from a commit that found the disk full until the store is open again. */
+  #diskFull: StoreError | null = null;
+  /** The last wait for space. */
+  #spaceWait = { ms: 0, until: 0 };
 
   constructor(options: HostOptions) {
     this.#options = options;
+    this.#effects = new EffectAdapter(
+      options,
+      () => this.#admission,
+      (flight, outcome) => {
+        if (this.#phase !== 'open') return;
+        this.#urgent.push({ kind: 'outcome', flight, outcome });
+        this.#scheduleTurn();
+      },
+    );
     options.clock.onWake(() => this.#wake());
     options.halt?.onRecord((record) => this.#hearHalt(record));
   }
@@ -129,9 +154,9 @@ export class Host {
     return this.#incarnation;
   }
 
-  /** Of a thousand places for idempotency keys those that are taken: from 750 on new durable messages from outside wait. */
+  /** Always 0: the number of idempotency keys has no limit. */
   get keysPermille(): number {
-    return this.#life === 0 ? 0 : Math.round(this.#intake.dedupe.share * 1000);
+    return 0;
   }
 
   /** Reads the halt record, then its own, rebuilds the rooms and goes on. `done` is called once. */
@@ -140,7 +165,9 @@ export class Host {
     this.#phase = 'opening';
     const opened = (error: Error | null): void => {
       if (error !== null) this.#endQuestions();
-      done(error);
+      // The store may be open although its records could not be loaded.
+      if (this.#phase === 'failed') this.close(() => done(error));
+      else done(error);
     };
     if (this.#options.halt === undefined) return this.#reload(opened);
     this.#readHalts((error) => {
@@ -156,10 +183,11 @@ export class Host {
    * and offers it again under the same id and idempotency key until then. Other hosts hear by `host.event.ack.v1`.
    */
   deliver(envelope: Envelope, acknowledge: Acknowledge | null = null): Delivered {
+    if (this.#diskFull !== null) return refused('unavailable', this.#diskFull.message);
     if (this.#phase !== 'open')
       return refused('unavailable', `host ${this.#options.host} is ${this.#phase}: try again when it is open`);
     const delivered = this.#intake.take(envelope, acknowledge, this.#options.clock.now());
-    this.#scheduleTurn(); // also after a refusal: a host that waits is told of it, and a full table is looked through
+    this.#scheduleTurn(); // also after a refusal: a host that waits is told of it
     return delivered;
   }
 
@@ -191,19 +219,19 @@ export class Host {
   /** Reads durable records of any table of an actor. Exactly one of the callbacks is called. */
   read(room: string, query: RecordQuery, done: (records: readonly StoredRecord[]) => void, failed: Question['failed']): void {
     const problem = typeof room === 'string' ? queryProblem(query) : 'the name of the actor must be a string';
-    if (problem !== null) return failed(new RangeError(`cannot read records: ${problem}`));
+    if (problem !== null) return failed(new InvalidOptionError(`cannot read records: ${problem}`));
     const { table } = query;
     const read: StoreQuery =
       'keys' in query
         ? { room, table, keys: [...query.keys] }
         : { room, table, prefix: query.prefix, limit: query.limit, ...(query.after === undefined ? {} : { after: query.after }) };
-    this.#ask({ room, asked: null, read, done: (rows) => done((rows as readonly StoredWrite[]).map(parsed)), failed });
+    this.#ask({ room, asked: null, read, done: (records) => done(records as readonly StoredRecord[]), failed });
   }
 
   #ask(question: Question): void {
     this.#questions.add(question);
     if (this.#isLoaded) this.#answer(question);
-    else if (this.#phase === 'closed' || this.#phase === 'failed') this.#endQuestions();
+    else if (this.#phase === 'closed' || this.#phase === 'failed' || this.#diskFull !== null) this.#endQuestions();
   }
 
   #answer(question: Question): void {
@@ -212,8 +240,14 @@ export class Host {
     let answer: unknown;
     try {
       assert(slot !== undefined || room === HOST, `host ${this.#options.host} has no actor named ${room}`);
-      if (question.read !== null) return this.#answerFromStore(question, question.read);
-      answer = slot === undefined ? this.#own.answer(asked as own.HostQuestion) : slot.room.query(asked);
+      if (question.read !== null) return this.#answerFromStore(question, question.read, (records) => records.map(parsed));
+      const ownQuestion = asked as own.HostQuestion;
+      if (slot !== undefined) answer = slot.room.query(asked);
+      else if (ownQuestion.kind !== 'handled') answer = this.#own.answer(ownQuestion);
+      else {
+        const query = this.#dedupe.handledQuery(ownQuestion.agent, ownQuestion.after);
+        return this.#answerFromStore(question, query, (records) => ({ kind: 'handled', handled: handledIn(records) }));
+      }
     } catch (error) {
       this.#questions.delete(question);
       return failed(error);
@@ -221,13 +255,15 @@ export class Host {
     this.#leave(this.#sequence, () => this.#questions.delete(question) && done(answer));
   }
 
-  #answerFromStore(question: Question, query: StoreQuery): void {
-    if (this.#phase !== 'open') throw new Error(`host ${this.#options.host} is ${this.#phase}: reopen it to read ${query.room}`);
+  #answerFromStore(question: Question, query: StoreQuery, decode: (records: readonly StoredWrite[]) => unknown): void {
+    if (this.#phase !== 'open')
+      throw new ClosedError(`host ${this.#options.host} is ${this.#phase}: reopen it to read ${query.room}`);
     const life = this.#life;
+    question.isReading = true;
     this.#options.store.readRecords([query], (error, [records]) => {
       if (life !== this.#life) return; // it is asked again after a reload
       if (error !== null) return void (this.#questions.delete(question) && question.failed(error));
-      this.#leave(this.#sequence, () => this.#questions.delete(question) && question.done(records));
+      this.#leave(this.#sequence, () => this.#questions.delete(question) && question.done(decode(records!)));
     });
   }
 
@@ -235,7 +271,9 @@ export class Host {
     this.#isLoaded = false;
     for (const question of this.#questions) {
       this.#questions.delete(question);
-      question.failed(new Error(`host ${this.#options.host} is ${this.#phase}: reopen it to query ${question.room}`));
+      question.failed(
+        this.#diskFull ?? new ClosedError(`host ${this.#options.host} is ${this.#phase}: reopen it to query ${question.room}`),
+      );
     }
   }
 
@@ -260,10 +298,11 @@ export class Host {
   close(done: () => void): void {
     const was = this.#phase;
     this.#phase = 'closed';
+    this.#diskFull = null;
     if (!this.#isLoaded) this.#endQuestions();
     if (was === 'closed' || this.#life === 0) return done(); // nothing was opened yet
     this.#options.clock.wakeAt(null);
-    this.#effects.cancelAll();
+    this.#effects.abandon();
     this.#closed = () => this.#options.store.close(done);
     this.#leave(this.#sequence, () => this.#finishClosing());
   }
@@ -274,9 +313,9 @@ export class Host {
     this.#life += 1;
     if (this.#durable < this.#sequence) this.#endQuestions();
     for (const question of this.#questions) {
-      if (question.read === null) continue;
+      if (question.isReading !== true) continue;
       this.#questions.delete(question);
-      question.failed(new Error(`host ${this.#options.host} was closed before it read ${question.room}`));
+      question.failed(new ClosedError(`host ${this.#options.host} was closed before ${question.room} answered`));
     }
     this.#intake.disown({ reason: 'unavailable', detail: `host ${this.#options.host} was closed` });
     closed?.();
@@ -294,7 +333,7 @@ export class Host {
     const now = this.#options.clock.now();
     const by = this.#steps.look(now, this.#options.clock.monotonic());
     if (by !== 0) this.#urgent.push({ kind: 'clock', by });
-    this.#intake.dedupe.forget(now, batch);
+    const isMaintaining = this.#dedupe.maintain(now, batch);
     const { outbox } = this.#peers;
     const pressed = outbox.roomsOf((audience) => this.#peers.pressured(audience));
     const held = (room: string): boolean => pressed.has(room) || outbox.holds(room);
@@ -303,21 +342,34 @@ export class Host {
     let isMore = true;
     this.#crowded += 1;
     if (this.#crowded >= CROWDED_TURNS_MAX && this.#crowded % 2 === 0) this.#letControlIn();
-    for (let handled = 0; handled < INPUTS_PER_TURN && (handled === 0 || clock.monotonic() < until); handled++) {
+    const most = now < this.#cautiousUntil ? 1 : INPUTS_PER_TURN;
+    let last: Input | null = null;
+    let handled = 0;
+    for (; handled < most && (handled === 0 || clock.monotonic() < until); handled++) {
       const input = this.#nextInput(now, held);
       if (input === null) {
         isMore = false;
         break;
       }
+      last = input;
       try {
         this.#handle(input, now, batch);
       } catch (error) {
-        this.#strike(input, error instanceof Error ? error : new Error(String(error)));
-        return;
+        return this.#strike(input, asError(error), batch);
       }
     }
-    this.#commit(batch);
-    if (this.#urgent.length > 0 || isMore) this.#scheduleTurn();
+    let release: () => void;
+    try {
+      release = this.#issue(batch);
+    } catch (error) {
+      if (last === null) return this.#fail(asError(error));
+      if (handled === 1) return this.#strike(last, asError(error), batch);
+      this.#cautiousUntil = now + CAUTIOUS_MS;
+      this.#effects.suspend(batch.finished);
+      return this.#reload((failed) => failed !== null && this.#reloadFailed(failed));
+    }
+    this.#leave(this.#sequence, release);
+    if (this.#urgent.length > 0 || isMore || isMaintaining) this.#scheduleTurn();
     this.#armWake();
   }
 
@@ -329,14 +381,20 @@ export class Host {
 
   #nextInput(now: Millis, held: (room: string) => boolean): Input | null {
     const answered = this.#cold.next();
-    if (answered !== null) return { kind: 'records', read: answered.reader, records: answered.records };
+    if (answered !== null) {
+      const { reader, records } = answered;
+      if (typeof reader === 'function') return { kind: 'host-records', onRecords: reader, records };
+      return { kind: 'records', read: reader, records };
+    }
+    const unparked = this.#intake.unpark();
+    if (unparked !== null) return unparked;
     if (this.#urgent.length > 0) return this.#urgent.shift()!;
     for (let key = this.#timers.due(now); key !== null; key = this.#timers.due(now)) {
       const timer: Input = { kind: 'timer', key };
       if (this.#strikes.isEmpty || !this.#strikes.isOut(inputName(timer))) return timer; // else it is among the dead letters
     }
     this.#crowded = 0;
-    return this.#intake.inbox.shift(held) ?? null;
+    return this.#intake.next(held);
   }
 
   #handle(input: Input, now: Millis, batch: Batch): void {
@@ -352,8 +410,11 @@ export class Host {
         this.#feed(room, { kind: 'timer', key }, null, now, batch);
         return this.#strikes.isEmpty ? undefined : this.#strikes.wentWell(inputName(input), now);
       }
+      case 'host-records':
+        return input.onRecords(input.records, now, batch);
       case 'records': {
         const { key, query, causation } = input.read;
+        for (const record of input.records) checkVersion(record, this.#slots.get(query.room)!.room.recordVersion);
         this.#feed(query.room, { kind: 'records', key, records: input.records.map(parsed) }, causation, now, batch);
         return this.#strikes.isEmpty ? undefined : this.#strikes.wentWell(inputName(input), now);
       }
@@ -426,6 +487,12 @@ export class Host {
 
   /** Everything of a batch becomes durable in one transaction; then, and only then, does it leave. */
   #commit(batch: Batch): void {
+    const release = this.#issue(batch);
+    this.#leave(this.#sequence, release);
+  }
+
+  /** Hands a batch to the store, or throws. Returns what to do once it is durable. */
+  #issue(batch: Batch): () => void {
     const now = this.#options.clock.now();
     const writesSomething =
       batch.writes.list.length > 0 ||
@@ -441,6 +508,7 @@ export class Host {
     this.#armTimers(batch);
     for (const { name, value } of batch.measures) this.#options.telemetry.measure(name, value);
 
+    this.#dedupe.flush();
     this.#cold.flush();
     if (batch.writes.list.length > 0 || batch.entries.length > 0) {
       this.#sequence = sequence;
@@ -452,16 +520,16 @@ export class Host {
     }
     // Local delivery right after the batch, in send order: the receiver's own effects wait for a later sequence anyway.
     for (const { local } of batch.sends) if (local !== null) this.#urgent.push(local);
-    this.#leave(this.#sequence, () => {
+    return () => {
       for (const send of batch.sends) this.#delivery.leave(send);
       for (const act of actions) act();
       for (const leaving of batch.after) leaving.leave();
       this.#peers.flush(this.#nextId);
-    });
+    };
   }
 
   #committed(error: StoreError | null, commit: Commit): void {
-    if (error !== null) return this.#storeFailed();
+    if (error !== null) return this.#storeFailed(error);
     this.#durable = commit.sequence;
     this.#cold.durable(commit.writes);
     this.#options.onCommitted(commit.writes, false);
@@ -469,9 +537,38 @@ export class Host {
     if (this.#stalled || this.#urgent.length > 0 || this.#intake.inbox.size > 0) this.#scheduleTurn();
   }
 
-  #storeFailed(): void {
+  #storeFailed(error: StoreError): void {
     if (this.#phase === 'closed') return this.#finishClosing();
-    this.#reload((failed) => failed !== null && this.#fail(failed));
+    if (this.#waitsFor(error)) return this.#waitForSpace(error);
+    this.#effects.abandon();
+    this.#reload((failed) => failed !== null && this.#reloadFailed(failed));
+  }
+
+  #reloadFailed(error: Error): void {
+    if (this.#waitsFor(error)) this.#waitForSpace(error);
+    else this.#fail(error);
+  }
+
+  #waitsFor(error: Error): error is StoreError {
+    return this.#options.waitsForSpace === true && error instanceof StoreError && error.code === 'full';
+  }
+
+  /** Rejects everything with the store's error until `#wake` has reopened the store. */
+  #waitForSpace(error: StoreError): void {
+    const now = this.#options.clock.now();
+    const isStillFull = now < this.#spaceWait.until + SPACE_WAIT_MS_MAX;
+    const ms = isStillFull ? Math.min(Math.max(2 * this.#spaceWait.ms, SPACE_WAIT_MS), SPACE_WAIT_MS_MAX) : SPACE_WAIT_MS;
+    this.#spaceWait = { ms, until: now + ms };
+    this.#diskFull = error;
+    this.#phase = 'waiting';
+    this.#life += 1;
+    this.#waiting = [];
+    this.#sequence = this.#durable = 0;
+    this.#options.clock.wakeAt(now + ms);
+    this.#options.telemetry.measure('skein_host_disk_full_total', 1);
+    this.#effects.abandon();
+    this.#endQuestions();
+    this.#intake.disown({ reason: 'unavailable', detail: error.message });
   }
 
   #leave(sequence: number, leave: () => void): void {
@@ -497,10 +594,10 @@ export class Host {
     const admission = new Admission(options, this.#halts, () => this.#missedHalt());
     const outbox = new Outbox(() => this.#jitter!.unit());
     this.#admission = admission;
-    this.#effects = new EffectAdapter(options, admission, (flight, outcome) => {
-      if (life !== this.#life || this.#phase !== 'open') return;
-      this.#urgent.push({ kind: 'outcome', flight, outcome });
-      this.#scheduleTurn();
+    this.#dedupe = new Dedupe({
+      read: (query, onRecords) => this.#cold.request(query, onRecords),
+      secret: () => options.secret ?? options.seed,
+      cacheMax: options.idempotencyKeysMax,
     });
     this.#peers = new Peers(options, admission, outbox, (timer, at) => {
       this.#timers.arm(timer, at);
@@ -512,7 +609,7 @@ export class Host {
       letters: this.#letters,
       peers: this.#peers,
       delivery: this.#delivery,
-      dedupe: () => this.#intake.dedupe,
+      dedupe: this.#dedupe,
       nextId: this.#nextId,
       observe: options.observe,
       witnessed: options.witnessed,
@@ -523,19 +620,16 @@ export class Host {
       readmit: (key, now) => this.#strikes.lastChance(`timer ${key}`, now),
       fire: (key, now) => this.#timers.arm(key.replace('/', '\u0000'), now),
     });
-    this.#intake = new Intake(
-      options,
-      {
-        admission,
-        letters: this.#letters,
-        peers: this.#peers,
-        own: this.#own,
-        struckOut: (envelope) => !this.#strikes.isEmpty && this.#strikes.isOut(messageName(envelope)),
-        feed: (room, envelope, now, batch) => this.#feed(room, { kind: 'message', envelope }, envelope.id, now, batch),
-        nextId: this.#nextId,
-      },
-      seededRandom(`${options.seed}/${options.host}/keys/${life}`),
-    );
+    this.#intake = new Intake(options, {
+      admission,
+      letters: this.#letters,
+      peers: this.#peers,
+      own: this.#own,
+      dedupe: this.#dedupe,
+      struckOut: (envelope) => (this.#strikes.isEmpty ? null : this.#strikes.whyOut(messageName(envelope))),
+      feed: (room, envelope, now, batch) => this.#feed(room, { kind: 'message', envelope }, envelope.id, now, batch),
+      nextId: this.#nextId,
+    });
     this.#waiting = [];
     this.#sequence = 0;
     this.#durable = 0;
@@ -550,7 +644,6 @@ export class Host {
     this.#life += 1;
     if (this.#life > 1) {
       const { host } = this.#options;
-      this.#effects.cancelAll();
       this.#intake.disown({
         reason: 'unavailable',
         detail: `host ${host} is reloading its state: send the message again`,
@@ -560,20 +653,21 @@ export class Host {
     const life = this.#life;
     const failed = (failure: unknown): void => {
       this.#phase = 'failed';
-      done(failure instanceof Error ? failure : new Error(String(failure)));
+      done(asError(failure));
     };
     let rooms: readonly Room[];
     let cold: readonly TableName[];
     try {
       rooms = this.#options.rooms.map((make) => make());
-      cold = rooms.flatMap(({ name, coldTables = [] }) => coldTables.map((table) => [name, table] as const));
+      const ofRooms = rooms.flatMap(({ name, coldTables = [] }) => coldTables.map((table) => [name, table] as const));
+      cold = [[HOST, KEYS_TABLE], ...ofRooms];
     } catch (failure) {
       return failed(failure);
     }
     this.#cold = new ColdReads(this.#options.store, cold, (error) => {
       if (life !== this.#life || this.#phase !== 'open') return;
       if (error === null) this.#scheduleTurn();
-      else this.#storeFailed();
+      else this.#storeFailed(error);
     });
     this.#options.store.open((error, opened) => {
       if (life !== this.#life) return;
@@ -605,14 +699,22 @@ export class Host {
       const slot = new RoomSlot(room, { random, host, incarnation }, this.#nextId, this.#options.journal !== undefined);
       this.#slots.set(room.name, slot);
       for (const contract of room.contracts) this.#admission.register(contract, room.name);
-      slot.load(recordsOf(records, room.name), now, batch);
+      const stored = records.filter((record) => record.room === room.name && !this.#cold.isCold(room.name, record.table));
+      for (const record of stored) checkVersion(record, room.recordVersion);
+      slot.load(parsedAll(stored), now, batch);
       this.#requestReads(batch);
       this.#options.journal?.record({ room: room.name, input: { kind: 'load' }, at: now, causation: null, ids: [] }, 'full');
     }
+    const ownRecords = records.filter((record) => record.room === HOST);
+    for (const record of ownRecords) checkVersion(record, HOST_RECORD_VERSION);
     this.#phase = 'open';
+    this.#diskFull = null;
     this.#urgent = [...this.#unwritten];
     this.#options.onCommitted(records, true);
-    for (const record of records) if (record.room === HOST) this.#loadOwn(record, now, batch);
+    const keysState = ownRecords.find(({ table }) => table === KEYS_STATE_TABLE);
+    if (keysState !== undefined) this.#dedupe.loadState(parsed(keysState).value);
+    for (const record of ownRecords) this.#loadOwn(record, now, batch);
+    this.#effects.resume();
     for (const pending of this.#peers.outbox.heads()) batch.after.push({ leave: () => this.#peers.transmit(pending) });
     for (const letter of this.#letters.asked()) this.#own.retry(letter, now, batch);
     this.#commit(batch);
@@ -629,8 +731,8 @@ export class Host {
         return void this.#keyFacts.add(key);
       case 'agent':
         return this.#admission.agents.set(key, value as number);
-      case 'dedupe':
-        return this.#intake.dedupe.load(key, value, now, batch);
+      case LEGACY_KEYS_TABLE:
+        return this.#dedupe.loadLegacy(key, value, now, batch);
       case 'outbox':
         return void this.#urgent.push(this.#delivery.load(key, value as unknown as Envelope));
       case own.DEAD_TABLE:
@@ -654,19 +756,25 @@ export class Host {
   }
 
   /** A room threw: keep the evidence, start over without this batch, and give the input up when it throws again. */
-  #strike(input: Input, error: Error): void {
+  #strike(input: Input, error: Error, discarded: Batch): void {
     const name = inputName(input);
-    const strikes = this.#strikes.add(name, this.#options.clock.now());
+    const strikes = this.#strikes.add(name, this.#options.clock.now(), error.message);
     this.#options.telemetry.measure('skein_host_room_failures_total', 1);
-    if (strikes > STRIKES_MAX) return this.#fail(error); // even the refusal of an outcome makes the room fail
+    // Even the refusal of an outcome makes the room fail, or no retry can help.
+    if (strikes > STRIKES_MAX || error instanceof NewerStoreError) return this.#fail(error);
+    this.#effects.suspend(discarded.finished);
     this.#reload((failed) => {
-      if (failed !== null) return this.#fail(failed);
+      if (failed !== null) return this.#reloadFailed(failed);
       const batch = new Batch(this.#cold);
       const now = this.#options.clock.now();
-      const evidence = { input: name, error: error.message.slice(0, 4000), strikes };
-      batch.audit({ kind: 'input.refused', body: evidence }, this.#nextId(), causeOf(input), now);
-      if (strikes === STRIKES_MAX) this.#giveUp(input, { reason: 'corrupt', detail: error.message }, now, batch);
-      this.#commit(batch);
+      const evidence = { input: name.slice(0, 4000), error: error.message.slice(0, 4000), strikes };
+      try {
+        batch.audit({ kind: 'input.refused', body: evidence }, this.#nextId(), causeOf(input), now);
+        if (strikes === STRIKES_MAX) this.#giveUp(input, { reason: 'corrupt', detail: error.message }, now, batch);
+        this.#commit(batch);
+      } catch (failure) {
+        this.#fail(asError(failure));
+      }
     });
   }
 
@@ -687,10 +795,14 @@ export class Host {
 
   #fail(error: Error): void {
     this.#phase = 'failed';
+    this.#diskFull = null;
     this.#options.clock.wakeAt(null);
-    this.#effects.cancelAll();
+    this.#effects.abandon();
     this.#life += 1;
+    this.#waiting = [];
+    this.#sequence = this.#durable = 0; // no commit will be reported, so closing must not wait for one
     this.#endQuestions();
+    this.#intake.disown({ reason: 'unavailable', detail: `host ${this.#options.host} has stopped: ${error.message}` });
     this.#options.onFailed(error);
   }
 
@@ -720,6 +832,7 @@ export class Host {
 
   #wake(): void {
     if (this.#phase === 'open') this.#scheduleTurn();
+    else if (this.#phase === 'waiting') this.#reload((failed) => failed !== null && this.#reloadFailed(failed));
   }
 
   #armTimers(batch: Batch): void {
@@ -739,8 +852,19 @@ export class Host {
   }
 }
 
-function* recordsOf(records: readonly StoredWrite[], room: string): Iterable<StoredRecord> {
-  for (const record of records) if (record.room === room) yield parsed(record);
+function* parsedAll(records: readonly StoredWrite[]): Iterable<StoredRecord> {
+  for (const record of records) yield parsed(record);
+}
+
+function checkVersion({ room, table, key, version }: StoredWrite, known: number): void {
+  if (version <= known) return;
+  throw new NewerStoreError(
+    `record ${room}/${table}/${key} has version ${version}, but this program reads up to version ${known}: open it with the newer version that wrote it`,
+  );
+}
+
+function asError(thrown: unknown): Error {
+  return thrown instanceof Error ? thrown : new Error(messageOf(thrown));
 }
 
 function parsed({ table, key, version, value }: StoredWrite): StoredRecord {

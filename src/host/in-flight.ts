@@ -3,14 +3,16 @@ import type { ActivityRequest, Decision, Outcome } from '../ports/index.ts';
 
 export interface InFlight {
   readonly request: ActivityRequest;
-  /** The outcome is in the inbox; nothing of it may be accepted twice. */
-  settled: boolean;
+  /** Set once: nothing of it may be accepted twice. */
+  outcome: Outcome | null;
   /** Given to the runtime, which owes an outcome for it. */
   started: boolean;
   /** How it ends in place of its start. */
   prevented: Outcome | null;
   /** What the gate said right before the start; the ledger has it with the outcome. */
   decision: Decision | null;
+  /** An attempt with the same key and fence that starts when this one has stopped. */
+  successor: InFlight | null;
 }
 
 export function flightKey(room: string, key: string): string {

@@ -3,6 +3,7 @@ import { canonicalJson, type Id } from '../kernel/index.ts';
 import type { Envelope, KeyFact, Refusal } from '../protocol/index.ts';
 import type { AuditEntry, HaltRecord, Outcome, StoredWrite } from '../ports/index.ts';
 import type { ReadOrder } from './batch.ts';
+import type { Lookup, OnRecords } from './dedupe.ts';
 import { flightKey, type InFlight } from './in-flight.ts';
 import type { Acknowledge } from './options.ts';
 
@@ -16,8 +17,8 @@ export class Message {
   readonly letter: string | null;
   /** As it came, with what another version of its contract adds: a dead letter keeps that until this host knows it. */
   readonly received: Envelope;
-  /** The name of what it asks for, where it was looked up already. */
-  readonly deed: string | null;
+  /** Its idempotency key, once the lookup has started. */
+  lookup: Lookup | null;
 
   constructor(
     envelope: Envelope,
@@ -25,14 +26,14 @@ export class Message {
     acknowledge: Acknowledge | null,
     letter: string | null,
     received: Envelope = envelope,
-    deed: string | null = null,
+    lookup: Lookup | null = null,
   ) {
     this.envelope = envelope;
     this.received = received;
     this.outbox = outbox;
     this.acknowledge = acknowledge;
     this.letter = letter;
-    this.deed = deed;
+    this.lookup = lookup;
   }
 }
 
@@ -41,6 +42,7 @@ export type Input =
   | { readonly kind: 'timer'; readonly key: string }
   | { readonly kind: 'outcome'; readonly flight: InFlight; readonly outcome: Outcome }
   | { readonly kind: 'records'; readonly read: ReadOrder; readonly records: readonly StoredWrite[] }
+  | { readonly kind: 'host-records'; readonly onRecords: OnRecords; readonly records: readonly StoredWrite[] }
   | { readonly kind: 'halt'; readonly record: HaltRecord }
   | { readonly kind: 'audit'; readonly entry: AuditEntry }
   | { readonly kind: 'key'; readonly fact: KeyFact }
@@ -61,6 +63,8 @@ export function inputName(input: Input): string {
     }
     case 'records':
       return `records ${input.read.query.room}/${input.read.key}`;
+    case 'host-records':
+      return 'records host';
     case 'unsendable':
       return `unsendable ${input.id}`;
     case 'clock':

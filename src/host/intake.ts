@@ -3,13 +3,13 @@
  * come, and word to whoever keeps it once the batch is durable. The only way in: what is handed in again takes it too.
  */
 import { host } from '../contracts/index.ts';
-import { assert, type Id, type Json, type Millis, PassingMap, type Random } from '../kernel/index.ts';
+import { assert, type Id, type Json, type Millis, PassingMap } from '../kernel/index.ts';
 import type { Tried } from '../ports/index.ts';
 import { deedOf, type Envelope, type Refusal } from '../protocol/index.ts';
 import { type Admission, decisionText, isPerson, outOfTime } from './admission.ts';
 import { type Batch, type Buried, HOST_RECORD_VERSION, type Leaving } from './batch.ts';
 import type { DeadLetters } from './dead-letters.ts';
-import { Dedupe, KEYS_SHARE_MAX } from './dedupe.ts';
+import type { Dedupe, Lookup } from './dedupe.ts';
 import { FloodGuard } from './flood.ts';
 import { Inbox } from './inbox.ts';
 import { Message } from './inputs.ts';
@@ -24,23 +24,24 @@ export interface Behind {
   readonly letters: DeadLetters;
   readonly peers: Peers;
   readonly own: OwnRoom;
-  /** It made its room fail so often that it is not offered again. */
-  struckOut(envelope: Envelope): boolean;
+  readonly dedupe: Dedupe;
+  /** The last error, if it made its room fail so often that it is not offered again. */
+  struckOut(envelope: Envelope): string | null;
   feed(room: string, envelope: Envelope, now: Millis, batch: Batch): void;
   readonly nextId: () => Id;
 }
 
 export class Intake {
   readonly inbox: Inbox<Message> = new Inbox();
-  readonly dedupe: Dedupe;
+  /** Messages whose turn has come, in order, behind one whose key is still being looked up. */
+  readonly #parked: Message[] = [];
   readonly #options: HostOptions;
   readonly #behind: Behind;
   readonly #flood: FloodGuard | null;
   /** Messages whose senders still wait; a sender may hand in the same function for all of them. */
   readonly #unacknowledged = new PassingMap<Message, Acknowledge>();
 
-  constructor(options: HostOptions, behind: Behind, random: Random) {
-    this.dedupe = new Dedupe(random, options.idempotencyKeysMax);
+  constructor(options: HostOptions, behind: Behind) {
     this.#options = options;
     this.#behind = behind;
     this.#flood = options.flood === undefined ? null : new FloodGuard(options.flood);
@@ -71,20 +72,51 @@ export class Intake {
     for (const acknowledge of waiting) acknowledge(refusal);
   }
 
+  /** The oldest parked message, if it can be handled now. Pass it to `handle` at once. */
+  unpark(): Message | null {
+    const first = this.#parked[0];
+    return first === undefined || first.lookup?.isReady === false ? null : first;
+  }
+
+  /** The next message of the inbox, unless messages are parked. */
+  next(held: (room: string) => boolean): Message | null {
+    return this.#parked.length === 0 ? (this.inbox.shift(held) ?? null) : null;
+  }
+
+  /** Holds a message back if it, or one before it, waits for its key. */
+  #park(input: Message, now: Millis): boolean {
+    if (this.#parked[0] === input) {
+      this.#parked.shift();
+      return false;
+    }
+    input.lookup ??= this.#lookUp(input.envelope, input.outbox !== null, now);
+    if (this.#parked.length === 0 && input.lookup?.isReady !== false) return false;
+    this.#parked.push(input);
+    return true;
+  }
+
+  /** Null if the message needs no key. */
+  #lookUp(envelope: Envelope, isLocal: boolean, now: Millis): Lookup | null {
+    const contract = this.#behind.admission.target(envelope.type)?.contract;
+    if (contract?.durability !== 'durable') return null;
+    // Its outbox record is deleted in the transaction that handles it, and no other message has its id.
+    if (isLocal && contract.idempotency === 'id' && envelope.idempotencyKey === envelope.id) return null;
+    return this.#behind.dedupe.lookUp(deedOf(contract, envelope), envelope.idempotencyKey, now);
+  }
+
   handle(input: Message, now: Millis, batch: Batch): void {
+    if (this.#park(input, now)) return;
     const { admission, letters, own, nextId } = this.#behind;
-    const { envelope, outbox, letter } = input;
+    const { envelope, outbox, letter, lookup } = input;
     const target = admission.target(envelope.type);
     if (target === undefined) assert(false, `no actor handles ${envelope.type}`);
     const { contract, room } = target;
-    const durable = contract.durability === 'durable'; // the key of an ephemeral message is in no table
     if (outbox !== null) batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, 'outbox', outbox, null);
-    const deed = durable ? (input.deed ?? deedOf(contract, envelope)) : null;
-    const known = deed === null ? null : this.dedupe.find(deed, envelope, now);
-    if (known !== null) {
+    const earlier = lookup?.earlier(now) ?? null;
+    if (earlier !== null) {
       this.#options.telemetry.measure('skein_host_duplicate_messages_total', 1);
       if (letter !== null) letters.remove(letter, batch);
-      return this.#settle(input, null, this.dedupe.resultOf(known), null, batch);
+      return this.#settle(input, null, earlier.result, false, batch);
     }
     const moved = admission.agents.moved(envelope);
     if (moved !== null) return this.#refuse(input, moved, now, batch);
@@ -115,12 +147,12 @@ export class Intake {
       if (refusal !== null) return this.#refuse(input, refusal, now, batch);
     } else this.#behind.feed(room, passed, now, batch);
     const result = batch.answer as string | null;
-    if (deed !== null) {
+    if (lookup !== null) {
       const agent = admission.agents.has(envelope.audience) ? envelope.audience : null;
-      this.dedupe.take(deed, envelope.ttl, result, agent, now, batch);
+      this.#behind.dedupe.take(lookup, envelope.ttl, result, agent, now, batch);
     }
     if (letter !== null) letters.remove(letter, batch);
-    this.#settle(input, null, result === null ? null : (JSON.parse(result) as Json), deed, batch);
+    this.#settle(input, null, result === null ? null : (JSON.parse(result) as Json), lookup !== null, batch);
   }
 
   #breach(breach: string, source: string, detail: string): void {
@@ -158,21 +190,20 @@ export class Intake {
   }
 
   #place(envelope: Envelope, room: string, acknowledge: Acknowledge | null, received: Envelope, now: Millis): Delivered {
-    const { id, type, priority } = envelope;
-    if (this.#behind.struckOut(envelope)) return refused('corrupt', `message ${id} made its actor fail and is now a dead letter`);
-    const contract = this.#behind.admission.target(type)?.contract;
-    const durable = contract?.durability === 'durable';
-    const deed = durable ? deedOf(contract, envelope) : null;
-    const known = deed === null ? null : this.dedupe.find(deed, envelope, now);
-    if (known !== null && !this.dedupe.isPending(known)) {
-      const detail = `${envelope.source} already sent this message: ${known}`;
-      return { ok: false, refusal: { reason: 'duplicate', detail }, result: this.dedupe.resultOf(known) };
+    const { id, priority } = envelope;
+    const { dedupe } = this.#behind;
+    const failure = this.#behind.struckOut(envelope);
+    if (failure !== null) return refused('corrupt', `message ${id} made its actor fail and is now a dead letter: ${failure}`);
+    const lookup = this.#lookUp(envelope, false, now);
+    const earlier = lookup?.earlier(now) ?? null;
+    if (lookup !== null && earlier?.isDurable === true) {
+      dedupe.release(lookup, false);
+      const detail = `${envelope.source} already sent this message: ${lookup.deed}`;
+      return { ok: false, refusal: { reason: 'duplicate', detail }, result: earlier.result };
     }
-    // What is for the host itself may be done twice and must never wait; what is urgent has the reserve as well.
-    if (durable && room !== host.HOST_ROOM && this.dedupe.share >= (priority === 0 ? 1 : KEYS_SHARE_MAX))
-      return refused('overloaded', "this host's idempotency key table is full: try again later, or raise idempotencyKeysMax");
-    const message = new Message(envelope, null, acknowledge, null, received, deed);
+    const message = new Message(envelope, null, acknowledge, null, received, lookup);
     if (!this.inbox.push(room, message, priority)) {
+      if (lookup !== null) dedupe.release(lookup, false);
       const full = `the inbox of host ${this.#options.host} is full (${this.inbox.size} messages): try again later`;
       return refused('overloaded', full);
     }
@@ -180,15 +211,17 @@ export class Intake {
     return TAKEN;
   }
 
-  /** Tells whoever keeps the message, once the batch is durable. `taken`: the name of its deed, when the batch has it. */
-  #settle(input: Message, refusal: Refusal | null, result: Json, taken: string | null, batch: Batch): void {
-    if (taken === null && input.acknowledge === null && this.#keeper(input.envelope, refusal) === null) return;
+  /** Tells whoever keeps the message, once the batch is durable. `taken`: the batch has its idempotency key. */
+  #settle(input: Message, refusal: Refusal | null, result: Json, taken: boolean, batch: Batch): void {
+    if (!taken && input.lookup !== null) this.#behind.dedupe.release(input.lookup, false);
+    const isLocal = input.outbox !== null; // its latency is measured too
+    if (!taken && !isLocal && input.acknowledge === null && this.#keeper(input.envelope, refusal) === null) return;
     batch.after.push(new Settled(this, input, refusal, result, taken));
   }
 
   /** Of `Settled` alone. */
-  settled(input: Message, refusal: Refusal | null, result: Json, taken: string | null): void {
-    if (taken !== null) this.dedupe.durable(taken);
+  settled(input: Message, refusal: Refusal | null, result: Json, taken: boolean): void {
+    if (taken) this.#behind.dedupe.release(input.lookup!, true);
     const { envelope, acknowledge } = input;
     const target = refusal === null ? this.#behind.admission.target(envelope.type) : undefined;
     if (target !== undefined) this.#options.telemetry.measure(target.durableMs, this.#options.clock.now() - envelope.time);
@@ -200,7 +233,7 @@ export class Intake {
   #refuse(input: Message, refusal: Refusal, now: Millis, batch: Batch): void {
     batch.measures.push({ name: 'skein_host_refused_messages_total', value: 1 });
     if (input.outbox !== null || input.letter !== null) this.bury(input, refusal, now, batch);
-    this.#settle(input, refusal, null, null, batch);
+    this.#settle(input, refusal, null, false, batch);
   }
 
   /** A host that has it in its outbox hears by a message of ours. */
@@ -222,9 +255,9 @@ class Settled implements Leaving {
   readonly #input: Message;
   readonly #refusal: Refusal | null;
   readonly #result: Json;
-  readonly #taken: string | null;
+  readonly #taken: boolean;
 
-  constructor(intake: Intake, input: Message, refusal: Refusal | null, result: Json, taken: string | null) {
+  constructor(intake: Intake, input: Message, refusal: Refusal | null, result: Json, taken: boolean) {
     this.#intake = intake;
     this.#input = input;
     this.#refusal = refusal;

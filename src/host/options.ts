@@ -51,11 +51,12 @@ export interface HostOptions {
   readonly verify?: (envelope: Envelope, again: boolean) => Refusal | null;
   /** Whether a name is answered for here. Default: this host's own name, and every name that is no host's. */
   readonly hears?: (audience: string) => boolean;
-  /**
-   * Idempotency keys held at once, 30 bytes each, and 240 where a room answered; default 393,216, at most 50 million. They count for
-   * a day; when three quarters are taken, new durable messages from outside wait.
-   */
+  /** Idempotency keys that are cached in memory; the default and the most is 16,384. The others are looked up in the store. */
   readonly idempotencyKeysMax?: number;
+  /** Unpredictable text from which a new store derives the secret that hides its idempotency keys. Default: `seed`. */
+  readonly secret?: string;
+  /** On a full disk the host rejects messages and keeps trying to reopen its store, instead of stopping. */
+  readonly waitsForSpace?: boolean;
   /**
    * What the ledger said when a dead letter was laid down, the last time; null: nothing. Asked before a letter that was read from the
    * store is handed in again: who can write to the store could change what its author said. Without it letters are believed.
@@ -78,5 +79,5 @@ export interface HostOptions {
  */
 export type Acknowledge = (refusal: Refusal | null, result?: Json) => void;
 
-/** Whether `deliver` took a message. A duplicate of what is durable is refused with the result of the first. */
+/** Whether `deliver` took a message. A duplicate is refused with the first result if its key is cached, and otherwise acknowledged with it. */
 export type Delivered = { readonly ok: true } | { readonly ok: false; readonly refusal: Refusal; readonly result?: Json };

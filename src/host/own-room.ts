@@ -32,7 +32,7 @@ export interface Desk {
   readonly letters: DeadLetters;
   readonly peers: Peers;
   readonly delivery: Delivery;
-  readonly dedupe: () => Dedupe;
+  readonly dedupe: Dedupe;
   readonly nextId: () => Id;
   readonly observe: ((seen: Observed) => void) | undefined;
   readonly witnessed: HostOptions['witnessed'];
@@ -101,12 +101,7 @@ export class OwnRoom {
 
   #adopt(envelope: Envelope, now: Millis, batch: Batch): Refusal | null {
     const { agent, since, handled } = envelope.data as host.Adopt;
-    const dedupe = this.#desk.dedupe();
-    if (!handled.every((one) => dedupe.inherit(one, agent, now, batch)))
-      return {
-        reason: 'overloaded',
-        detail: `this host's idempotency key table is full: move ${agent} to another host, or raise idempotencyKeysMax`,
-      };
+    for (const one of handled) this.#desk.dedupe.inherit(one, agent, now, batch);
     if (since !== null) this.#place(agent, since, envelope, now, batch);
     return null;
   }
@@ -144,7 +139,7 @@ export class OwnRoom {
     letters.add(dying, refusal, history, now, batch, nextId);
   }
 
-  answer(question: host.HostQuestion): host.HostAnswer {
+  answer(question: Exclude<host.HostQuestion, { kind: 'handled' }>): host.HostAnswer {
     const { letters, peers } = this.#desk;
     switch (question.kind) {
       case 'dead-letters':
@@ -155,10 +150,6 @@ export class OwnRoom {
         return { kind: 'outbox', peers: peers.outbox.peers() };
       case 'agents':
         return { kind: 'agents', agents: this.#desk.admission.agents.names() };
-      case 'handled': {
-        const { agent, after } = question;
-        return { kind: 'handled', handled: this.#desk.dedupe().handledFor(agent, after, host.HANDLED_MAX) };
-      }
     }
   }
 
@@ -166,6 +157,8 @@ export class OwnRoom {
     const { admission, letters, delivery } = this.#desk;
     const halted = admission.frozen() ?? admission.haltRefusal([`room/${letter.room}`], false);
     if (halted !== null) return halted;
+    if (letter.kind !== 'timer' && letter.bytes === null)
+      return { reason: 'invalid', detail: `dead letter ${letter.key} was too large to keep: drop it and send a smaller message` };
     switch (letter.kind) {
       case 'timer':
         letters.remove(letter.key, batch);

@@ -74,10 +74,9 @@ function run(seed: number, lost: number, crash: number, forgets: boolean): numbe
     again(offer, then);
   };
   const handled = (host: SmallHost): own.Handled[] => {
-    const rows = [...host.records.values()]
-      .filter(({ table }) => table === 'dedupe')
-      .map(({ value }) => JSON.parse(value) as { key: string; until: number; result?: string; agent?: string });
-    return rows.filter(({ agent }) => agent === AGENT).map(({ key, until, result = null }) => ({ key, until, result }));
+    return [...host.records.values()]
+      .filter(({ room, table, key }) => room === 'host' && table === 'seen' && key.startsWith('@'))
+      .map(({ value }) => JSON.parse(value) as own.Handled);
   };
   const move = (from: SmallHost | null, to: SmallHost, then: () => void): void => {
     const adopt = (): void => {

@@ -10,7 +10,6 @@ import { address, Go, Loose, Numbered, Order, type SmallHost, SmallWorld } from 
 
 const A = 'aaaaaaaaaaaa';
 const B = 'bbbbbbbbbbbb';
-const DAY = 24 * 60 * 60 * 1000;
 const sentTo = (world: SmallWorld, host: string, type: string): Envelope[] =>
   world.sent.filter((envelope) => envelope.audience === address(host) && envelope.type === type);
 
@@ -267,7 +266,7 @@ describe('idempotency keys', () => {
     expect(pay(world, a, 7)).toMatchObject({ refusal: { reason: 'duplicate' }, result: { took: 7 } });
     a.crash(1);
     world.pass(20);
-    expect(pay(world, a, 7)).toMatchObject({ refusal: { reason: 'duplicate' }, result: { took: 7 } });
+    expect(pay(world, a, 7)).toEqual({ refusal: null, result: { took: 7 } });
     expect(a.handled).toHaveLength(1);
   });
 
@@ -308,63 +307,6 @@ describe('idempotency keys', () => {
       ['taken', { took: 2 }],
       ['taken', { took: 1 }],
     ]);
-  });
-
-  it('that an earlier version wrote down, without a sender, count for the day that they are kept', () => {
-    const world = new SmallWorld();
-    const a = world.host(A);
-    world.pass(10);
-    expect(pay(world, a, 7).refusal).toBe(null);
-    for (const [at, record] of a.records) {
-      if (record.table !== 'dedupe') continue;
-      const kept = JSON.parse(record.value) as Record<string, unknown>;
-      a.records.set(at, { ...record, value: JSON.stringify({ ...kept, key: 'invoice-7' }) });
-    }
-    a.crash(1);
-    world.pass(20);
-    expect(pay(world, a, 7)).toMatchObject({ refusal: { reason: 'duplicate' }, result: { took: 7 } });
-    world.pass(DAY + 10_000);
-    expect([pay(world, a, 7).refusal, a.handled.length]).toEqual([null, 2]);
-  });
-
-  it('push back when there is no place for more, and go with their records after a day', () => {
-    const world = new SmallWorld();
-    const a = world.host(A, { idempotencyKeysMax: 16 });
-    world.pass(10);
-    const taken = Array.from({ length: 20 }, (_, n) => pay(world, a, n).refusal?.reason ?? 'taken');
-    expect(taken).toEqual([...Array.from({ length: 12 }, () => 'taken'), ...Array.from({ length: 8 }, () => 'overloaded')]);
-    a.crash(1);
-    world.pass(DAY - 10_000);
-    expect(pay(world, a, 3).refusal).toMatchObject({ reason: 'duplicate' });
-    expect(pay(world, a, 30).refusal).toMatchObject({ reason: 'overloaded' });
-    world.pass(20_000);
-    pay(world, a, 31);
-    expect(pay(world, a, 32).refusal).toBe(null);
-    expect(a.table('dedupe')).toBeLessThanOrEqual(2);
-  });
-
-  it('hold back nothing that needs none, what is for the host itself, or what is urgent', () => {
-    const world = new SmallWorld();
-    const [a, b] = [world.host(A, { idempotencyKeysMax: 16 }), world.host(B)];
-    world.pass(10);
-    a.host!.deliver(world.say(a, Go, { to: B, account: 'order/1', n: 1 }));
-    world.pass(1); // said, and not yet acknowledged
-    for (let n = 0; n < 12; n++) a.tell(world.say(a, Order, { to: A, account: 'x', n }));
-    world.pass(1000);
-    const say = (over: Partial<Envelope>): unknown => {
-      const told = a.tell(world.say(a, Order, { to: A, account: 'x', n: 99 }, over));
-      world.pass(20);
-      return told.refusal?.reason ?? 'taken';
-    };
-    expect([say({}), say({ priority: 0 })]).toEqual(['overloaded', 'taken']);
-    // What b acknowledged is no dead letter here.
-    world.pass(700_000);
-    expect([b.handled.length, a.table('peer-outbox'), a.letters()]).toEqual([1, 0, []]);
-    // The reserve ends too: a deed that nobody could tell from its repetition is not begun.
-    while (say({ priority: 0 }) === 'taken');
-    const drop = a.tell(world.say(a, own.DropDead as never, { key: 'in/0' } as never));
-    world.pass(20);
-    expect([say({ priority: 0 }), drop.refusal?.reason]).toEqual(['overloaded', 'not-found']);
   });
 
   it('are no longer than a result may be: a room that answers more fails there', () => {

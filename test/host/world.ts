@@ -17,7 +17,9 @@ import type {
   StoredRecord,
   StoredWrite,
   StoreError,
+  StoreQuery,
 } from '../../src/ports/index.ts';
+import { compareKeys, isInRange } from '../../src/ports/cold-records.ts';
 import { addressOf, defineContract, type Envelope, makeEnvelope, type Refusal } from '../../src/protocol/index.ts';
 
 const Data = Type.Object({ to: Type.String(), account: Type.String(), n: Type.Integer() }, { additionalProperties: false });
@@ -80,6 +82,15 @@ class Desk implements Room {
   query(): null {
     return null;
   }
+}
+
+export function select(records: Iterable<StoredWrite>, query: StoreQuery): StoredWrite[] {
+  const table = [...records].filter((record) => record.room === query.room && record.table === query.table);
+  if ('keys' in query) return query.keys.flatMap((key) => table.filter((record) => record.key === key));
+  return table
+    .filter(({ key }) => isInRange(key, query))
+    .toSorted((a, b) => compareKeys(a.key, b.key))
+    .slice(0, query.limit);
 }
 
 export interface Loss {
@@ -162,6 +173,8 @@ export class SmallWorld {
 }
 
 export class SmallHost {
+  /** The calls of `readRecords`. */
+  readonly reads: (readonly StoreQuery[])[] = [];
   readonly name: string;
   readonly world: SmallWorld;
   readonly records = new Map<string, StoredWrite>();
@@ -203,13 +216,20 @@ export class SmallHost {
       seed: 'seed',
       store: {
         survives: 'process-kill',
-        open: (done) => {
+        open: (done, cold = []) => {
           pending = [];
           cut = false;
           this.#incarnation += 1;
           const at = ({ room, table, key }: StoredWrite): string => `${room}\0${table}\0${key}`;
-          const records = [...this.records.values()].toSorted((a, b) => (at(a) < at(b) ? -1 : 1));
+          const records = [...this.records.values()]
+            .filter(({ room, table }) => !cold.some((name) => name[0] === room && name[1] === table))
+            .toSorted((a, b) => (at(a) < at(b) ? -1 : 1));
           done(null, { incarnation: this.#incarnation, records });
+        },
+        readRecords: (queries, done) => {
+          this.reads.push(queries);
+          const answers = queries.map((query) => select(this.records.values(), query));
+          world.after(2, () => lives(() => done(null, answers)));
         },
         commit: (commit, done) => {
           const land = (): void => {

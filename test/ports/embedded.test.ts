@@ -27,6 +27,8 @@ import {
   openKeys,
   openOperator,
   readJournal,
+  SealedStore,
+  SegmentKeys,
   SqliteStore,
 } from '../../src/runtime/embedded/index.ts';
 import { activitiesConformance } from './activities.ts';
@@ -38,12 +40,13 @@ import { gateConformance } from './gate.ts';
 import { haltConformance } from './halt.ts';
 import { busOfEnds } from './ends-bench.ts';
 import { socketEnds } from './socket-bench.ts';
-import { storeConformance } from './store.ts';
+import { recordsConformance } from './records.ts';
+import { type StoreBench, storeConformance } from './store.ts';
 import { ruleGate } from '../../src/host/index.ts';
 
 const wait = <T>(promise: Promise<T>): Promise<T> => promise;
 
-storeConformance('SQLite', () => {
+const sqliteBench = (): StoreBench => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-store-'));
   const path = join(directory, 'store.db');
   const stores: SqliteStore[] = [];
@@ -64,6 +67,21 @@ storeConformance('SQLite', () => {
     wait,
     async dispose() {
       for (const store of stores) await store.abandon();
+      rmSync(directory, { recursive: true });
+    },
+  };
+};
+storeConformance('SQLite', sqliteBench);
+recordsConformance('SQLite', sqliteBench);
+recordsConformance('encrypted SQLite', () => {
+  const bench = sqliteBench();
+  const directory = mkdtempSync(join(tmpdir(), 'skein-keys-'));
+  const keys = new SegmentKeys({ path: join(directory, 'store.keys'), master: new Uint8Array(32) });
+  return {
+    ...bench,
+    store: () => new SealedStore(bench.store(), keys, (room) => room),
+    async dispose() {
+      await bench.dispose();
       rmSync(directory, { recursive: true });
     },
   };

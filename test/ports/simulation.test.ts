@@ -23,6 +23,7 @@ import { clockConformance } from './clock.ts';
 import { keysConformance } from './keys.ts';
 import { journalConformance } from './journal.ts';
 import { haltConformance } from './halt.ts';
+import { recordsConformance } from './records.ts';
 import { storeConformance } from './store.ts';
 
 const STEPS_MAX = 100_000; // what has not come by then never comes
@@ -190,5 +191,16 @@ haltConformance('the simulated register', () => {
     idle: () => pass(timeline, 1000),
     cut: (halt) => (halt as SimHalt).cut(),
     pass: (ms) => pass(timeline, ms),
+  };
+});
+
+recordsConformance('the simulated store', () => {
+  const timeline = new Timeline();
+  const disk = new SimDisk();
+  const random = seededRandom('records');
+  return {
+    store: () => new SimStore({ timeline, disk, random, realm: 'test', host: '0123456789ab', commitDelayMax: () => 20 }),
+    wait: waiting(timeline),
+    dispose() {},
   };
 });

@@ -158,7 +158,7 @@ export function storeError(path: string, cause: unknown): StoreError {
   if (code === FULL || (code === IO_ERROR && diskIsFull(path))) {
     return new StoreError(
       'full',
-      `the disk of ${path} is full (${text}): nothing acknowledged is lost; free some space and start again`,
+      `the disk of ${path} is full (${text}): nothing acknowledged is lost; free some space and try again`,
       { cause },
     );
   }

@@ -26,6 +26,13 @@ function disk() {
       }
       done(null, sequence);
     },
+    readRecords: (queries, done) =>
+      done(
+        null,
+        queries.map((query) =>
+          'keys' in query ? [] : [...records.values()].filter(({ key }) => key > (query.after ?? '')).slice(0, query.limit),
+        ),
+      ),
     close: (done) => done(),
   };
   return { store, text: () => JSON.stringify([...records.values()]) };
@@ -43,6 +50,18 @@ function read(store: Store): readonly string[] {
 }
 
 describe('a sealed store', () => {
+  it('fills a page from beyond the records whose key was erased', () => {
+    const keys = new SegmentKeys({ path: join(directory, 'pages.keys'), master: new Uint8Array(32) });
+    const sealed = new SealedStore(disk().store, keys, byScope);
+    for (const key of ['a/1', 'b/1', 'b/2', 'b/3', 'c/1', 'c/2']) write(sealed, key, key);
+    keys.erase('b');
+    let page: readonly string[] = [];
+    sealed.readRecords([{ room: 'memory', table: 'log', prefix: '', limit: 2 }], (_, [records]) => {
+      page = records!.map(({ value }) => JSON.parse(value) as string);
+    });
+    expect(page).toEqual(['a/1', 'c/1']);
+  });
+
   it('gives back what was written, and its disk shows no word of it', () => {
     const { store, text } = disk();
     const path = join(directory, 'a.keys');

@@ -6,7 +6,8 @@
  *     commit 2, 3, 4 ──▶ gathered ────▶ in flight (one transaction) ──fsync──▶ done(2) done(3) done(4)
  */
 import { hash, randomUUID } from 'node:crypto';
-import { extname, resolve } from 'node:path';
+import { statfs } from 'node:fs';
+import { dirname, extname, resolve } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { assert } from '../../../kernel/index.ts';
 import type {
@@ -37,6 +38,7 @@ const WAITING_BYTES_MAX = 256 * 1024 * 1024; // a disk this far behind does not 
 const READS_MAX = 1024; // ledger reads waiting at once
 const SPARE_BUFFERS_MAX = 4; // those in flight, and one gathering
 const SPARE_BYTES_MAX = 4 * 1024 * 1024; // a buffer that one huge commit grew is not kept
+const FREE_BYTES_MIN = 1024 * 1024; // to reopen after the disk was full
 const NO_WARNINGS = ['--disable-warning=ExperimentalWarning']; // Node 22 calls node:sqlite experimental, on the user's terminal
 
 export interface SqliteStoreOptions {
@@ -93,6 +95,8 @@ export class SqliteStore implements Store, Ledger, Journal {
   #spare: ArrayBuffer[] = [];
   #opened: ((error: StoreError | null, opened: Opened | null) => void) | null = null;
   #closed: (() => void) | null = null;
+  #isOpening = false;
+  #closeWhenOpen: (() => void) | null = null;
   readonly #reads = new Map<number, ReadDone>();
   readonly #recordReads = new Map<number, RecordsRead>();
   #nextRead = 1;
@@ -106,7 +110,29 @@ export class SqliteStore implements Store, Ledger, Journal {
   }
 
   open(done: (error: StoreError | null, opened: Opened | null) => void, cold: readonly TableName[] = []): void {
-    if (this.#state === 'open') return this.close(() => this.open(done, cold));
+    assert(!this.#isOpening, `the store ${this.#options.path} is already being opened`);
+    this.#isOpening = true;
+    const opened: typeof done = (error, result) => {
+      const closed = this.#closeWhenOpen;
+      this.#isOpening = false;
+      this.#closeWhenOpen = null;
+      if (closed === null) return done(error, result);
+      done(error ?? new StoreError('failed', `the store ${this.#options.path} was closed while it was being opened`), null);
+      this.close(closed);
+    };
+    const failure = this.#failure;
+    if (this.#state === 'open') this.#close(() => this.#open(opened, cold));
+    else if (failure?.code !== 'full') this.#open(opened, cold);
+    else {
+      // A few free pages would be enough to open it, but work would then run again only to fail at its commit.
+      statfs(dirname(this.#options.path), (error, disk) => {
+        if (error === null && disk.bavail * disk.bsize < FREE_BYTES_MIN) opened(failure, null);
+        else this.#open(opened, cold);
+      });
+    }
+  }
+
+  #open(done: (error: StoreError | null, opened: Opened | null) => void, cold: readonly TableName[]): void {
     assert(this.#state === 'closed' || this.#state === 'failed', `the store ${this.#options.path} is already open`);
     const { path } = this.#options;
     if (filesOpen.has(path)) {
@@ -211,6 +237,11 @@ export class SqliteStore implements Store, Ledger, Journal {
   }
 
   close(done: () => void): void {
+    if (this.#isOpening) this.#closeWhenOpen = done;
+    else this.#close(done);
+  }
+
+  #close(done: () => void): void {
     if (this.#state === 'closed' || this.#state === 'failed') {
       this.#state = 'closed';
       return void setImmediate(done);
@@ -226,6 +257,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     const thread = this.#thread;
     this.#thread = null;
     this.#state = 'closed';
+    this.#isOpening = false;
     this.#forget();
     if (thread === null) return;
     await thread.terminate();

@@ -58,11 +58,13 @@ function forgetsDedupe(ports: SimPorts): SimPorts {
     ...ports,
     store: {
       ...ports.store,
-      open: (done) =>
-        ports.store.open((error, opened) => {
-          const records = opened?.records.filter(({ room, table }) => room !== 'host' || table !== 'dedupe') ?? [];
-          done(error, opened === null ? null : { ...opened, records });
-        }),
+      readRecords: (queries, done) =>
+        ports.store.readRecords(queries, (error, answers) =>
+          done(
+            error,
+            answers.map(() => []),
+          ),
+        ),
     },
   };
 }
