@@ -15,6 +15,9 @@ export const START_ACTIVITY = 'fleet.start';
 /** Pieces of work that one shard holds at a time: its heartbeat renews the lease of each. */
 export const HELD_MAX = 64;
 
+/** Capabilities that one shard announces. */
+export const CAPABILITIES_MAX = 32;
+
 /** Such as `self_healing` or `capacity_planner`. */
 export const CAPABILITY = /^[a-z][a-z0-9_]{0,63}$/;
 export const Capability = Type.String({ pattern: CAPABILITY.source });
@@ -22,6 +25,8 @@ export const Capability = Type.String({ pattern: CAPABILITY.source });
 export const SHARD_KINDS = ['domain', 'geographic', 'workload', 'swat', 'replica'] as const;
 export type ShardKind = (typeof SHARD_KINDS)[number];
 export type ShardStatus = 'starting' | 'active' | 'overloaded' | 'retiring' | 'ended';
+export type Pause = 'halted' | 'standby';
+export type Mode = 'active' | Pause;
 export type Urgency = 'low' | 'medium' | 'high' | 'critical';
 const Urgency = Type.Unsafe<Urgency>(Type.Enum(['low', 'medium', 'high', 'critical']));
 
@@ -35,6 +40,16 @@ const Value = Type.String({ maxLength: VALUE_CHARS_MAX });
 
 /** The shard that speaks, as the envelope's source or as its path: see `NAMES_SENDER`. */
 const sender = Who;
+
+/** Where a request comes from. */
+const provenance = {
+  /** Links the request to the work that caused it. */
+  correlation: Type.Optional(Key),
+  /** The agent or person for whom the requester asks, as the requester states it. */
+  caller: Type.Optional(Who),
+  /** Retired shards that handed the request over. Each of them must pass the receiver's access check too. */
+  via: Type.Optional(Type.Array(Who)),
+};
 
 const Offer = Type.Object(
   {
@@ -73,6 +88,7 @@ const Request = Type.Object(
     work: Document,
     /** Of the lease under which the work is given; an answer with another one is stale. */
     fence: Count,
+    ...provenance,
   },
   closed,
 );
@@ -109,7 +125,7 @@ const Shard = Type.Object(
     name: Key,
     kind: Type.Unsafe<ShardKind>(Type.Enum([...SHARD_KINDS])),
     scope: Scope,
-    capabilities: Type.Array(Capability, { maxItems: 32 }),
+    capabilities: Type.Array(Capability, { maxItems: CAPABILITIES_MAX }),
     status: Type.Unsafe<ShardStatus>(Type.Enum(['starting', 'active', 'overloaded', 'retiring', 'ended'])),
     /** In thousandths of what it does at once; above 1000 work waits. */
     load: Count,
@@ -122,6 +138,14 @@ const Shard = Type.Object(
     words: Count,
     missed: Type.Optional(Type.Literal(true)),
     since: Time,
+    /** Why it takes no work at present. Requests that no other shard can serve wait for it. */
+    paused: Type.Optional(Type.Unsafe<Pause>(Type.Enum(['halted', 'standby']))),
+    /** Of the shards with one role, only the holder of its lease works. */
+    role: Type.Optional(Key),
+    /** How much later than usual its next heartbeat may come. Absent: it expects every peer to send at the usual rate. */
+    quiet_ms: Type.Optional(Span),
+    /** Asks for a heartbeat in reply. */
+    ping: Type.Optional(Type.Literal(true)),
   },
   closed,
 );
@@ -135,6 +159,8 @@ const Outcome = Type.Object(
     status: Type.Unsafe<'done' | 'failed' | 'refused'>(Type.Enum(['done', 'failed', 'refused'])),
     result: Type.Optional(Value),
     detail: Type.Optional(Type.String({ maxLength: 4096 })),
+    /** Repeating the request is pointless: the handler rejected it (`failed`), or this shard denies access (`refused`). */
+    final: Type.Optional(Type.Literal(true)),
   },
   closed,
 );
@@ -172,6 +198,7 @@ const Ask = Type.Object(
     /** Shards of this scope come first. */
     scope: Type.Optional(Scope),
     within_ms: Span,
+    ...provenance,
   },
   closed,
 );
@@ -182,6 +209,11 @@ const Share = Type.Object(
 );
 /** A program wants its shard to end: what it holds goes back, what it asked for goes to another one. */
 const Retire = Type.Object({ reason: Word }, closed);
+
+/** From a shard's own program: whether a halt covers it, and whether it holds its role. */
+const SetMode = Type.Object({ mode: Type.Unsafe<Mode>(Type.Enum(['active', 'halted', 'standby'])) }, closed);
+/** Without `fence`: from a program to its own shard. With it: from that shard to the one that holds the request. */
+const Cancel = Type.Object({ request_id: Key, fence: Type.Optional(Count) }, closed);
 
 export const OfferEvent: Contract<Static<typeof Offer>> = defineContract('fleet.event.offer.v1', Offer, {
   durability: 'ephemeral',
@@ -194,6 +226,7 @@ export const NeedIntent: Contract<Static<typeof Need>> = defineContract('fleet.i
   ttlMax: 600_000,
 });
 export const RequestIntent: Contract<Static<typeof Request>> = defineContract('fleet.intent.request.v1', Request, {
+  minor: 1,
   idempotency: 'request_id',
   signing: 'each',
 });
@@ -207,6 +240,7 @@ export const HandoffIntent: Contract<Static<typeof Handoff>> = defineContract('f
 
 export type ShardView = Static<typeof Shard>;
 export const ShardState: Contract<ShardView> = defineContract('fleet.state.shard.v1', Shard, {
+  minor: 1,
   durability: 'ephemeral',
   journal: 'none',
   ttlMax: 60_000,
@@ -218,10 +252,11 @@ export type Requested = Static<typeof Request>;
 export type Handed = Static<typeof Handoff>;
 export type WorkOutcome = Static<typeof Outcome>;
 export const OutcomeEvent: Contract<WorkOutcome> = defineContract('fleet.event.outcome.v1', Outcome, {
+  minor: 1,
   orderingKey: 'request_id',
 });
 export type Asked = Static<typeof Ask>;
-export const AskIntent: Contract<Asked> = defineContract('fleet.intent.ask.v1', Ask);
+export const AskIntent: Contract<Asked> = defineContract('fleet.intent.ask.v1', Ask, { minor: 1 });
 export type Shared = Static<typeof Share>;
 export const ShareIntent: Contract<Shared> = defineContract('fleet.intent.share.v1', Share);
 export const RetireIntent: Contract<Static<typeof Retire>> = defineContract('fleet.intent.retire.v1', Retire);
@@ -235,6 +270,13 @@ export const SteerIntent: Contract<Steered> = defineContract('fleet.intent.steer
 export type Led = Static<typeof Lead>;
 export const LeadIntent: Contract<Led> = defineContract('fleet.intent.lead.v1', Lead, { durability: 'ephemeral' });
 
+export type ModeSet = Static<typeof SetMode>;
+export const ModeIntent: Contract<ModeSet> = defineContract('fleet.intent.mode.v1', SetMode, { durability: 'ephemeral' });
+export type Cancelled = Static<typeof Cancel>;
+export const CancelIntent: Contract<Cancelled> = defineContract('fleet.intent.cancel.v1', Cancel, {
+  durability: 'ephemeral', // repeated while the holder's heartbeat names the request
+});
+
 /** What `WORK_ACTIVITY` is given. */
 export interface WorkCall {
   readonly capability: string;
@@ -242,15 +284,31 @@ export interface WorkCall {
   readonly entity: string | null;
   /** Grows each time the work is given to somebody. */
   readonly fence: number;
+  /** The id of the request. */
+  readonly request: string;
+  /** The address of the requester. */
+  readonly from: string;
+  readonly correlation: string | null;
+  readonly caller: string | null;
 }
+
+/** Why a request ended without a result. */
+export type FailureCode = 'failed' | 'rejected' | 'denied' | 'timeout' | 'halted' | 'cancelled';
 
 export type NeedEnd =
   | { readonly status: 'done'; readonly by: string; readonly result: string }
   /** Nobody did it: why, and who was asked. */
-  | { readonly status: 'failed'; readonly detail: string };
+  | { readonly status: 'failed'; readonly detail: string; readonly code?: FailureCode };
 
 /** Table of what this shard needs or needed, for whoever waits for it. */
 export const NEED_TABLE = 'need';
+
+/** Table with one `ShardRecord`, by which commands list shards that are not running. */
+export const SHARD_TABLE = 'shard';
+export type ShardRecord = Pick<ShardView, 'name' | 'kind' | 'scope' | 'capabilities' | 'role' | 'origin'>;
+
+/** Table of the requests that this shard holds for others. */
+export const DUTY_TABLE = 'duty';
 
 /** Table with one record once the shard has ended in order. */
 export const ENDED_TABLE = 'ended';

@@ -1,12 +1,24 @@
 /** Shards: long-lived processes that find each other by capability and negotiate work. */
-export {
-  type Entity,
-  type NeedAnswer,
-  type NeedOptions,
-  openShard,
-  Shard,
-  type ShardOptions,
-  type ShardPlan,
-  type ShardWork,
-  type WorkHandler,
-} from './open.ts';
+export type { AccessRequirement, HealthNode, HealthStatus, PeerGrant } from './core/index.ts';
+export { readShards, retireShard, type ShardReading, type ShardsReading } from './inspect.ts';
+export { capabilityOf, offer } from './offer.ts';
+export { openShard } from './open.ts';
+export { settingsOf as checkShardOptions } from './options.ts';
+export { Shard } from './shard.ts';
+export { SharedStateLimitError } from './shared-state.ts';
+export type {
+  Entity,
+  EntityFilter,
+  HealthOptions,
+  NeedAnswer,
+  NeedFailureCode,
+  NeedOptions,
+  Offer,
+  ShardActivation,
+  ShardDefinition,
+  ShardOptions,
+  ShardPlan,
+  ShardWork,
+  ShareOptions,
+  WorkHandler,
+} from './types.ts';

@@ -5,6 +5,7 @@ import type { FleetPlant } from './world.ts';
 
 export const PLANTED: readonly (readonly [bug: string, checker: string, near: number, plant: FleetPlant])[] = [
   ['a shard that takes outcomes of older fences', 'fence', 6, { room: withoutFence }],
+  ['a standby that works without the lease of its role', 'one-active', 0, { unleased: true }],
   ['shards that act without a claim', 'one-at-a-time', 0, { unclaimed: true }],
   [
     'a shard that hears only every third word',

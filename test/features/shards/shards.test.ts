@@ -82,7 +82,7 @@ describe('shards of one home', () => {
     await begun.promise;
     const retired = old.retire();
     const ask = (whom: Shard): Promise<unknown> => whom.need('self_healing', null, { key: 'incident 7' });
-    for (let n = 0; n < 2; n++) expect(await ask(old)).toEqual({ ok: false, detail: 'app is retiring' });
+    for (let n = 0; n < 2; n++) expect(await ask(old)).toEqual({ ok: false, code: 'closed', detail: 'app is retiring' });
     done.resolve();
     await retired;
     let calls = 0;
@@ -114,7 +114,11 @@ describe('shards of one home', () => {
     expect([await first, await waits]).toEqual([1, 2].map((n) => ({ ok: true, result: `next did ${n}`, by: next.address })));
     // A need that waits long enough also brings a helper.
     expect((await next.status()).shards.map(({ name }) => name).filter((name) => !name.startsWith('helper-'))).toEqual(['next']);
-    expect(await old.need('self_healing')).toEqual({ ok: false, detail: 'old is closed: reopen it, or use another shard' });
+    expect(await old.need('self_healing')).toEqual({
+      ok: false,
+      code: 'closed',
+      detail: 'old is closed: reopen it, or use another shard',
+    });
   });
 
   it('go on with what one of them still needs when it retires', async ({ annotate }) => {
@@ -123,7 +127,7 @@ describe('shards of one home', () => {
     await shard('heir');
     const asked = old.need('capacity_planner', 7);
     await old.retire();
-    expect(await asked).toEqual({ ok: false, detail: 'this shard retired: heir took over the request' });
+    expect(await asked).toEqual({ ok: false, code: 'failed', detail: 'this shard retired: heir took over the request' });
     const { promise: done, resolve } = Promise.withResolvers<unknown>();
     await shard('planner', { capacity_planner: ({ input }) => resolve(input) });
     expect(await done).toBe(7);

@@ -8,16 +8,18 @@ const SEEDS = Number(process.env['SKEIN_SEEDS'] ?? 2);
 
 describe('a fleet of shards in a storm', () => {
   it(
-    'brings each piece of work to one outcome, acts on nothing twice at once, comes to know the same, and settles',
+    'brings each piece of work to one outcome, acts on nothing and in no role twice at once, comes to know the same, and settles',
     { timeout: 600_000 },
     () => {
-      let done = 0;
+      let [done, takeovers] = [0, 0];
       for (let seed = 0; seed < SEEDS; seed++) {
         const { result, world } = runFleet(String(seed));
         expect(result.violations, describeRun(result)).toEqual([]);
         for (const { status } of world.ended.values()) if (status === 'done') done += 1;
+        if (world.roleHolders.size > 1) takeovers += 1;
       }
       expect(done).toBeGreaterThan(20 * SEEDS);
+      expect(takeovers).toBeGreaterThan(0);
     },
   );
 

@@ -31,12 +31,14 @@ export const TIMING: FleetTiming = { beatMs: 500, leaseMs: 4000, offerMs: 250, d
 /** Which shard can do what. The last two do not come back when they died. */
 const SHARDS = [
   ['capacity_planner', 'self_healing'],
-  ['self_healing'],
+  ['self_healing', 'billing'],
   ['capacity_planner'],
   [],
   ['capacity_planner', 'self_healing'],
-  ['self_healing'],
+  ['self_healing', 'billing'],
 ] as const;
+/** These two share a role, and nobody else can do `billing`. */
+const ROLE = [1, 5];
 const MORTAL = 4;
 const HELPERS_MAX = 3;
 const ENTITIES = ['api-service', 'database', 'cache'] as const;
@@ -44,6 +46,8 @@ const ENTITIES = ['api-service', 'database', 'cache'] as const;
 export interface FleetPlant {
   /** Nobody asks for a claim before he acts. */
   readonly unclaimed?: true;
+  /** The shards of the role act as soon as they run, without its lease. */
+  readonly unleased?: true;
   room?(room: FleetRoom, me: string): Room;
 }
 
@@ -66,6 +70,12 @@ export class FleetWorld implements Scenario {
   readonly hosts: SimHost[] = [];
   readonly network: SimNetwork;
   readonly ended: Map<string, fleet.NeedEnd> = new Map();
+  /** The shards that have worked under the role. */
+  readonly roleHolders: Set<string> = new Set();
+  /** By shard: the role's lease of its present life. */
+  readonly #roles = new Map<string, HeldLease>();
+  /** By shard: its handlers that act under the role now. */
+  readonly #inRole = new Map<string, number>();
   /** Those of helpers come behind, as they are started. */
   readonly #addresses: string[] = SHARDS.map((_, n) => addressOf(n));
   /** By name. */
@@ -107,6 +117,7 @@ export class FleetWorld implements Scenario {
       this.hosts.push(
         this.#host(this.#addresses[n]!, { name: `shard-${n}`, kind: 'domain', capabilities: [...capabilities] }, n < MORTAL),
       );
+    for (let at = 3000; at < STORM - 20_000; at += 4000) timeline.at(at, () => this.#ask(3, { need_type: 'billing' }));
     // More than all can do at once, and something critical among it.
     const flood = 30_000 + random.below(30_000);
     for (let n = 0; n < 40; n++)
@@ -214,6 +225,20 @@ export class FleetWorld implements Scenario {
     const { simulation } = this;
     const port = this.network.port(me);
     let lead: HeldLease | null = null;
+    const hasRole = ROLE.some((n) => addressOf(n) === me);
+    const abandon = (): void => {
+      lead?.abandon();
+      this.#roles.get(me)?.abandon();
+      this.#roles.delete(me);
+    };
+    const sayMode = (): void => this.#say(host, me, fleet.ModeIntent, { mode: this.#mayWork(me) ? 'active' : 'standby' });
+    // A simulated caller's messages can overtake each other, so the latest mode is repeated.
+    const repeatMode = (): void => {
+      if (this.#done) return;
+      if (host.alive) sayMode();
+      simulation.timeline.after(3000, repeatMode);
+    };
+    if (hasRole) simulation.timeline.after(3000, repeatMode);
     const host: SimHost = new SimHost({
       simulation,
       realm: REALM,
@@ -227,12 +252,13 @@ export class FleetWorld implements Scenario {
             group: GROUP,
             timing: TIMING,
             growth: { helpersMax: HELPERS_MAX },
+            ...(hasRole ? { role: 'billing' } : {}),
           });
           return this.#plant.room?.(room, me) ?? room;
         },
       ],
       table: new Map<string, SimActivity>([
-        [fleet.WORK_ACTIVITY, { orphan: false, run: (call: fleet.WorkCall, scene) => this.#act(me, call, scene, host) }],
+        [fleet.WORK_ACTIVITY, { orphan: false, run: (call: fleet.WorkCall, scene) => this.#work(me, call, scene, host) }],
         [fleet.START_ACTIVITY, { orphan: false, run: (call: fleet.StartCall) => this.#start(call, me) }],
       ]),
       bus: {
@@ -243,11 +269,13 @@ export class FleetWorld implements Scenario {
         },
       },
       restarts,
-      onCrash: () => lead?.abandon(),
+      onCrash: abandon,
       onCommitted: (writes, loaded) => {
         if (loaded) {
-          lead?.abandon();
+          abandon();
           lead = this.#lead(me, host);
+          if (hasRole) this.#roles.set(me, this.#lease('role/billing', `${me} ${simulation.now}`, sayMode, sayMode));
+          sayMode();
         }
         this.#look(me, writes);
         // What it handed over has to arrive before it is closed.
@@ -317,6 +345,35 @@ export class FleetWorld implements Scenario {
           'fence',
           `${key} counts what ${end.result} did, though ${given.get(fence)} has it under ${fence}`,
         );
+    }
+  }
+
+  #mayWork(me: string): boolean {
+    if (this.#plant.unleased === true || !ROLE.some((n) => addressOf(n) === me)) return true;
+    return (this.#roles.get(me)?.token ?? null) !== null;
+  }
+
+  /** A handler of a shard with the role stops as soon as the lease is lost. */
+  *#work(me: string, call: fleet.WorkCall, scene: ActivityScene, host: SimHost): Generator<ActivityStep, Outcome<string>, void> {
+    const act = this.#act(me, call, scene, host);
+    if (!ROLE.some((n) => addressOf(n) === me)) return yield* act;
+    const lost = { status: 'cancelled', detail: 'the role was lost' } as const;
+    if (!this.#mayWork(me)) return lost;
+    const others = [...this.#inRole].filter(([shard, handlers]) => shard !== me && handlers > 0);
+    if (others.length > 0) this.simulation.violation('one-active', `${me} and ${others[0]![0]} act under one role`);
+    this.roleHolders.add(me);
+    this.#inRole.set(me, (this.#inRole.get(me) ?? 0) + 1);
+    try {
+      for (let step = act.next(); ; step = act.next()) {
+        if (step.done) return step.value;
+        for (let left = step.value.wait; left > 0; left -= 100) {
+          yield { ...step.value, wait: Math.min(left, 100) };
+          if (!this.#mayWork(me)) return lost;
+        }
+      }
+    } finally {
+      act.return(lost);
+      this.#inRole.set(me, this.#inRole.get(me)! - 1);
     }
   }
 

@@ -3,13 +3,14 @@
  * that it was given and never decides who else may; a handler of the program does the work, as an activity that is never run twice
  * by itself: after a crash it is this that decides.
  *
- *   REQUEST ──▶ waits ──▶ runs ──▶ OUTCOME        crash ──▶ runs again, at most three times        this shard ends ──▶ HANDOFF
+ *   REQUEST ──▶ waits ──▶ runs ──▶ OUTCOME        crash ──▶ runs again, at most three times        this shard ends or pauses ──▶ HANDOFF
  *
  * Durable: each piece until its outcome is on its way.
  */
 import { fleet } from '../../../contracts/index.ts';
 import type { Id, Json, Millis } from '../../../kernel/index.ts';
 import type { Outcome, StoredRecord } from '../../../ports/index.ts';
+import { accessDenial, type AccessRules } from './access.ts';
 import type { Turn } from './turn.ts';
 
 const CRASHES_MAX = 3; // work that was there each time the host died may be why it died
@@ -27,6 +28,12 @@ interface Duty {
   readonly runs: number;
   readonly crashes: number;
   readonly running: boolean;
+  readonly correlation?: string;
+  readonly caller?: string;
+  /** When it arrived. */
+  readonly at?: Millis;
+  /** The requester no longer wants it; it keeps its place until the handler has stopped. */
+  readonly cancelled?: true;
 }
 
 export interface DutiesOptions {
@@ -35,9 +42,25 @@ export interface DutiesOptions {
   readonly capabilities: () => readonly string[];
   /** Handlers that run at the same time. */
   readonly atOnce: number;
+  /** Null until the program has said it. */
+  readonly mode: () => fleet.Mode | null;
+  readonly access: AccessRules | null;
+  /** The shard that this one helps. Like its own requests, those of its origin need no permission. */
+  readonly origin: string | undefined;
+  readonly nameOf: (address: string) => string;
 }
 
-const TABLE = 'duty';
+/** Counted since the shard was opened. */
+export interface WorkTotals {
+  /** Handler runs that returned a result. */
+  readonly completed: number;
+  /** Handler runs that threw or timed out. */
+  readonly failed: number;
+  /** The mean time in milliseconds from the arrival of a request to its result, or null before the first. */
+  readonly averageLatencyMs: number | null;
+}
+
+const TABLE = fleet.DUTY_TABLE;
 const URGENT: readonly fleet.Urgency[] = ['critical', 'high', 'medium', 'low'];
 const WITHIN_MS = 600_000; // for a request that does not say how long somebody waits
 
@@ -45,6 +68,9 @@ export class Duties {
   readonly #options: DutiesOptions;
   readonly #held = new Map<string, Duty>();
   #ending = false;
+  #completed = 0;
+  #failed = 0;
+  #latencyMs = 0;
 
   constructor(options: DutiesOptions) {
     this.#options = options;
@@ -60,9 +86,9 @@ export class Duties {
 
   /** How many pieces by capability. */
   get busy(): Readonly<Record<string, number>> {
-    const busy: Record<string, number> = {};
-    for (const { capability } of this.#held.values()) busy[capability] = (busy[capability] ?? 0) + 1;
-    return busy;
+    const busy = new Map<string, number>();
+    for (const { capability } of this.#held.values()) busy.set(capability, (busy.get(capability) ?? 0) + 1);
+    return Object.fromEntries(busy);
   }
 
   /** In thousandths of what runs at the same time. */
@@ -70,14 +96,25 @@ export class Duties {
     return Math.round((1000 * this.#held.size) / this.#options.atOnce);
   }
 
+  get totals(): WorkTotals {
+    const completed = this.#completed;
+    return {
+      completed,
+      failed: this.#failed,
+      averageLatencyMs: completed === 0 ? null : Math.round(this.#latencyMs / completed),
+    };
+  }
+
   offer(capability: string): number | null {
-    return this.#refusal(capability) === null ? this.loadPermille : null;
+    return this.#options.mode() === 'active' && this.#refusal(capability) === null ? this.loadPermille : null;
   }
 
   request(data: fleet.Requested, from: string, turn: Turn): void {
     const { request_id: id, fence, need_type: capability = '', entity_id: entity = null, within_ms = WITHIN_MS, work } = data;
     const { urgency = 'medium' } = data;
     const held = this.#held.get(id);
+    const denial = this.#checkAccess(data, held?.capability ?? capability, from, turn);
+    if (denial !== null) return this.#answer(id, { from, fence }, { status: 'refused', detail: denial, final: true }, turn);
     if (held !== undefined) {
       // It was given up and came back: what runs here already counts under the new fence.
       if (fence > held.fence) this.#put(id, { ...held, from, fence, until: turn.now + within_ms }, turn);
@@ -86,23 +123,38 @@ export class Duties {
     const refusal = this.#refusal(capability);
     if (refusal !== null) return this.#answer(id, { from, fence }, { status: 'refused', detail: refusal }, turn);
     const input = typeof work.input === 'string' ? work.input : JSON.stringify(work);
-    const until = turn.now + within_ms;
-    this.#put(id, { from, fence, capability, urgency, entity, input, until, runs: 0, crashes: 0, running: false }, turn);
+    const fresh = { at: turn.now, until: turn.now + within_ms, runs: 0, crashes: 0, running: false };
+    this.#put(id, { from, fence, capability, urgency, entity, input, ...fresh, ...traceOf(data) }, turn);
     this.startNext(turn);
+  }
+
+  cancel(id: string, fence: number, from: string, turn: Turn): void {
+    const duty = this.#held.get(id);
+    if (duty === undefined || duty.from !== from || duty.fence > fence || duty.cancelled === true) return;
+    if (!duty.running) return this.#remove(id, turn);
+    this.#put(id, { ...duty, cancelled: true }, turn);
+    turn.out.cancel(keyOf(id));
   }
 
   outcome(id: string, fence: number, outcome: Outcome, turn: Turn): void {
     const duty = this.#held.get(id);
     if (duty === undefined || duty.runs !== fence) return;
-    if (outcome.status === 'unknown' && duty.crashes + 1 < CRASHES_MAX)
+    if (duty.cancelled === true) this.#remove(id, turn);
+    else if (isInterruption(outcome)) this.#handBack(id, duty, turn);
+    else if (outcome.status === 'unknown' && duty.crashes + 1 < CRASHES_MAX)
       this.#put(id, { ...duty, running: false, crashes: duty.crashes + 1 }, turn);
     else this.#end(id, duty, wordsOf(outcome), turn);
     this.startNext(turn);
   }
 
-  /** Starts what waits, as far as there are places. */
+  /** Starts what waits, as far as there are places. A shard that is paused or retiring hands it back instead. */
   startNext(turn: Turn): void {
-    if (this.#ending) return;
+    const mode = this.#options.mode();
+    if (mode === null) return;
+    if (this.#ending || mode !== 'active') {
+      for (const [id, duty] of this.#held) if (!duty.running) this.#handBack(id, duty, turn);
+      return;
+    }
     let free = this.#options.atOnce;
     for (const { running } of this.#held.values()) if (running) free -= 1;
     if (free <= 0) return;
@@ -112,8 +164,8 @@ export class Duties {
       free -= 1;
       const runs = duty.runs + 1;
       this.#put(id, { ...duty, runs, running: true }, turn);
-      const { capability, input, entity, fence, until } = duty;
-      const payload: fleet.WorkCall = { capability, input, entity, fence };
+      const { capability, input, entity, fence, until, from, correlation = null, caller = null } = duty;
+      const payload: fleet.WorkCall = { capability, input, entity, fence, request: id, from, correlation, caller };
       turn.out.perform(keyOf(id), { name: fleet.WORK_ACTIVITY, kind: 'once', payload, fence: runs, attempt: 1, deadline: until });
     }
   }
@@ -128,7 +180,7 @@ export class Duties {
   /** Takes nothing more, and hands back what has not begun. */
   retire(turn: Turn): void {
     this.#ending = true;
-    for (const [id, duty] of this.#held) if (!duty.running) this.#handBack(id, duty, turn);
+    this.startNext(turn);
   }
 
   /** Time is over: the rest goes back too. */
@@ -143,22 +195,46 @@ export class Duties {
     return this.#held.size;
   }
 
+  /** Why the request is denied, or null. The decision on a guarded capability goes to the ledger either way. */
+  #checkAccess(data: fleet.Requested, capability: string, from: string, { out }: Turn): string | null {
+    const { me, origin, access, nameOf } = this.#options;
+    const required = access?.requirements.get(capability);
+    const requesters = [...(data.via ?? []), from].filter((address) => address !== me && address !== origin);
+    if (access === null || required === undefined || requesters.length === 0) return null;
+    const [denial = null] = requesters.flatMap((address) => {
+      const why = accessDenial(access, required, address);
+      return why === null ? [] : [`access to ${capability} is denied: ${nameOf(address)} ${why}`];
+    });
+    const verdict = denial === null ? { verdict: 'allow' } : { verdict: 'deny', reason: denial };
+    const body = { access: capability, need: data.request_id, requesters, required: { ...required }, ...verdict };
+    out.audit({ kind: 'decision', body: { ...body, ...traceOf(data) } });
+    return denial;
+  }
+
   #refusal(capability: string): string | null {
     if (this.#ending) return 'it is retiring and accepts no new work';
     if (!this.#options.capabilities().includes(capability)) return `it has no handler for ${capability || 'work without a type'}`;
     return this.#held.size >= fleet.HELD_MAX ? `it already has ${fleet.HELD_MAX} requests` : null;
   }
 
-  #handBack(id: string, { from, fence, capability }: Duty, { out }: Turn): void {
+  #handBack(id: string, { from, fence, capability }: Duty, turn: Turn): void {
     const data = { sender: senderOf(this.#options.me), recipient: from, task_id: id, task: { need_type: capability }, fence };
-    out.send({ contract: fleet.HandoffIntent, data, audience: from, subject: id });
-    out.put(TABLE, id, null);
-    this.#held.delete(id);
+    turn.out.send({ contract: fleet.HandoffIntent, data, audience: from, subject: id });
+    this.#remove(id, turn);
   }
 
   #end(id: string, duty: Duty, said: Said, turn: Turn): void {
+    if (said.status === 'failed') this.#failed += 1;
+    if (said.status === 'done') {
+      this.#completed += 1;
+      this.#latencyMs += turn.now - (duty.at ?? turn.now);
+    }
     this.#answer(id, duty, said, turn);
-    turn.out.put(TABLE, id, null);
+    this.#remove(id, turn);
+  }
+
+  #remove(id: string, { out }: Turn): void {
+    out.put(TABLE, id, null);
     this.#held.delete(id);
   }
 
@@ -177,7 +253,19 @@ export function senderOf(address: string): string {
   return `${address}/${fleet.FLEET_ROOM}`;
 }
 
-type Said = Pick<fleet.WorkOutcome, 'status' | 'result' | 'detail'>;
+type Trace = Pick<fleet.Asked, 'correlation' | 'caller'>;
+
+/** The fields that link a request to its cause, as far as it has them. */
+export function traceOf({ correlation, caller }: Trace): Trace {
+  return { ...(correlation === undefined ? {} : { correlation }), ...(caller === undefined ? {} : { caller }) };
+}
+
+/** A halt or the loss of the role stopped the handler, which says nothing about the request. */
+function isInterruption(outcome: Outcome): boolean {
+  return outcome.status === 'cancelled' || (outcome.status === 'refused' && outcome.refusal.reason === 'halted');
+}
+
+type Said = Pick<fleet.WorkOutcome, 'status' | 'result' | 'detail' | 'final'>;
 
 function wordsOf(outcome: Outcome): Said {
   if (outcome.status === 'done') return { status: 'done', result: outcome.value as string };
@@ -187,7 +275,8 @@ function wordsOf(outcome: Outcome): Said {
   }
   const detail =
     outcome.status === 'unknown' ? `its host crashed ${CRASHES_MAX} times while running the handler` : outcome.detail;
-  return { status: 'failed', detail: detail.slice(0, DETAIL_CHARS_MAX) };
+  const isFinal = outcome.status === 'failed' && !outcome.retryable;
+  return { status: 'failed', detail: detail.slice(0, DETAIL_CHARS_MAX), ...(isFinal ? { final: true } : {}) };
 }
 
 function keyOf(id: string): string {

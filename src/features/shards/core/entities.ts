@@ -9,13 +9,13 @@
  * Durable. Idea: dotted version vectors, Preguica et al. 2012.
  */
 import { fleet } from '../../../contracts/index.ts';
-import { canonicalJson, type Json, sha256Hex } from '../../../kernel/index.ts';
+import { canonicalJson, type Json, setField, sha256Hex } from '../../../kernel/index.ts';
 import type { StoredRecord } from '../../../ports/index.ts';
 import type { Turn } from './turn.ts';
 
 const ENTITIES_MAX = 1024; // things that one fleet looks after; their parts are fields
 const FIELDS_MAX = 64;
-const ENTITY_CHARS_MAX = 131_072; // half of what a record holds; who had heard whom is the larger part of it
+export const ENTITY_CHARS_MAX = 131_072; // half of what a record holds; who had heard whom is the larger part of it
 
 export class Entities {
   readonly #me: string;
@@ -100,7 +100,7 @@ export class Entities {
         const { seen, version, value } = mine;
         const said = byVersion.get(version) ?? { seen, changes: {} };
         byVersion.set(version, said);
-        said.changes[name] = value;
+        setField(said.changes, name, value);
       }
       for (const [version, { seen, changes }] of [...byVersion].toSorted(([a], [b]) => a - b)) {
         const said = { entity_type: type, entity_id: id, operation: 'update', changes, version, seen } as const;
@@ -125,7 +125,7 @@ function heard(
     const isNew = (past[from] ?? 0) < version;
     const said = isNew ? [...left, { by: from, version, seen, value: value as Json }] : left;
     said.sort((a, b) => (a.by < b.by ? -1 : 1));
-    fields[name] = { said, past: latest(latest(past, seen), { [from]: version }) };
+    setField(fields, name, { said, past: latest(latest(past, seen), { [from]: version }) });
   }
   return { type, fields, versions: latest(before.versions, { [from]: version }) };
 }

@@ -16,6 +16,8 @@ function shard(options: Partial<FleetRoomOptions>, records: readonly StoredRecor
   const out = { send, put: nothing, timer: nothing, audit: nothing } as unknown as Effects;
   const handle = (input: RoomInput, now: number): void => room.handle(input, { now, random: seededRandom('a') } as Context, out);
   room.load(records, 0, out);
+  handle({ kind: 'message', envelope: { type: fleet.ModeIntent.type, data: { mode: 'active' }, source: ME } as Envelope }, 0);
+  sent.length = 0;
   return {
     room,
     sent,

@@ -3,14 +3,18 @@
  * (what it wants done), `duties` (what it does), `roster` (who else is there). There is no head: each shard runs the same room.
  *
  *   starting ──first heartbeat──▶ active ⇄ overloaded ──retire──▶ retiring ──all handed back──▶ ended
+ *
+ * After every load it stays silent until its program has stated the mode: active, halted or standby.
  */
 import { fleet } from '../../../contracts/index.ts';
 import type { Millis } from '../../../kernel/index.ts';
 import type { Context, Draft, Effects, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
 import type { Contract, Envelope } from '../../../protocol/index.ts';
 import { Fence } from '../../../structures/index.ts';
-import { Duties, senderOf } from './duties.ts';
+import type { AccessRules } from './access.ts';
+import { Duties, senderOf, type WorkTotals } from './duties.ts';
 import { Entities } from './entities.ts';
+import { HeartbeatPace } from './heartbeat-pace.ts';
 import { GROWTH, type GrowthRules, MetaLoop } from './meta-loop.ts';
 import { Needs } from './needs.ts';
 import { canDo, Roster } from './roster.ts';
@@ -23,7 +27,7 @@ const START_MS = 60_000;
 
 /** Nobody but the shard's own program, or a person, says these. */
 const OWN_PROGRAM: ReadonlySet<string> = new Set(
-  [fleet.AskIntent, fleet.ShareIntent, fleet.RetireIntent, fleet.LeadIntent].map(({ type }) => type),
+  [fleet.AskIntent, fleet.ShareIntent, fleet.RetireIntent, fleet.LeadIntent, fleet.ModeIntent].map(({ type }) => type),
 );
 
 export interface FleetRoomOptions {
@@ -40,12 +44,24 @@ export interface FleetRoomOptions {
   /** The shard that it was started to help. */
   readonly origin?: string;
   readonly growth?: Partial<GrowthRules>;
+  readonly role?: string;
+  readonly access?: AccessRules;
 }
 
-export interface FleetView {
+/** The result of `Shard.status`. */
+export interface FleetView extends WorkTotals {
+  /** The state of this shard. */
   readonly status: fleet.ShardStatus;
+  /** Why this shard takes no work, or null. */
+  readonly paused: fleet.Pause | null;
+  /** The last heartbeat of every known shard, including this one. */
   readonly shards: readonly fleet.ShardView[];
+  /** The number of this shard's own requests that have no outcome yet. */
   readonly open: number;
+  /** The number of requests that run or wait on this shard. */
+  readonly activeTasks: number;
+  /** `activeTasks` divided by `concurrency`. Above 1, requests wait. */
+  readonly load: number;
 }
 
 export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
@@ -64,6 +80,8 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     fleet.RetireIntent,
     fleet.SteerIntent,
     fleet.LeadIntent,
+    fleet.ModeIntent,
+    fleet.CancelIntent,
   ];
   readonly #options: FleetRoomOptions;
   readonly #timing: FleetTiming;
@@ -80,6 +98,10 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
   readonly #leaders = new Fence();
   /** Names of shards that this one is starting. */
   readonly #starting = new Set<string>();
+  readonly #pace: HeartbeatPace;
+  #mode: fleet.Mode | null = null;
+  /** The timer `beat` is set for the next stretched heartbeat, not for `beatMs`. */
+  #isAsleep = false;
   #since: Millis = 0;
   #retiresAt: Millis | null = null;
   #ended = false;
@@ -91,27 +113,55 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     this.#roster = new Roster(me, this.#timing.leaseMs);
     this.#entities = new Entities(me);
     this.#metaLoop = new MetaLoop(me, this.#roster, { ...GROWTH, ...options.growth });
-    this.#duties = new Duties({ me, capabilities: () => this.#capabilities(), atOnce });
+    this.#pace = new HeartbeatPace(this.#timing.beatMs);
+    const mode = (): fleet.Mode | null => this.#mode;
+    const nameOf = (address: string): string => this.#roster.nameOf(address);
+    const access = options.access ?? null;
+    this.#duties = new Duties({
+      me,
+      origin: options.origin,
+      capabilities: () => this.#capabilities(),
+      atOnce,
+      mode,
+      access,
+      nameOf,
+    });
     const ownOffer = (capability: string): number | null => this.#duties.offer(capability);
-    this.#needs = new Needs({ me, group, timing: this.#timing, roster: this.#roster, ownOffer });
+    this.#needs = new Needs({ me, group, timing: this.#timing, roster: this.#roster, ownOffer, mode });
   }
 
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
     const all = [...records];
     this.#since = now;
-    this.#duties.load(all.filter(({ table }) => table === 'duty'));
+    this.#duties.load(all.filter(({ table }) => table === fleet.DUTY_TABLE));
     this.#entities.load(all.filter(({ table }) => table === fleet.ENTITY_TABLE));
     this.#needs.load(
       all.filter(({ table }) => table === fleet.NEED_TABLE),
       { now, out },
     );
     for (const { table, key } of all) if (table === fleet.ENDED_TABLE) out.put(table, key, null); // it is opened again
-    out.timer('beat', now);
+    out.put(fleet.SHARD_TABLE, 'self', this.#description(this.#options.capabilities));
   }
 
   handle(input: RoomInput, ctx: Context, out: Effects): void {
     const turn: Turn = { now: ctx.now, ctx, out };
-    if (input.kind === 'message') return this.#message(input.envelope, turn);
+    if (input.kind === 'message') this.#message(input.envelope, turn);
+    else this.#timerOrOutcome(input, turn);
+    // Anything but an idle peer's heartbeat may have changed what the next beat has to do.
+    const isHeartbeat = input.kind === 'message' && input.envelope.type === fleet.ShardState.type;
+    const isBeat = input.kind === 'timer' && input.key === 'beat';
+    if (!this.#isAsleep || isBeat || (isHeartbeat && !this.#isWatchful)) return;
+    this.#isAsleep = false;
+    out.timer('beat', Math.min(ctx.now + this.#timing.beatMs, this.#pace.nextAt));
+  }
+
+  query(): FleetView {
+    const shards = this.#roster.all().map(({ view }) => view);
+    const work = { activeTasks: this.#duties.size, load: this.#duties.loadPermille / 1000, ...this.#duties.totals };
+    return { status: this.#status, paused: this.#pause, shards, open: this.#needs.size, ...work };
+  }
+
+  #timerOrOutcome(input: Exclude<RoomInput, { kind: 'message' }>, turn: Turn): void {
     const [part = '', id = ''] = input.key.split('/');
     if (input.kind === 'activity' && part === 'start') this.#starting.delete(id);
     else if (input.kind === 'activity') this.#duties.outcome(id, input.fence, input.outcome, turn);
@@ -120,8 +170,14 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     this.#endWhenDone(turn);
   }
 
-  query(): FleetView {
-    return { status: this.#status, shards: this.#roster.all().map(({ view }) => view), open: this.#needs.size };
+  get #pause(): fleet.Pause | null {
+    return this.#mode === 'active' ? null : this.#mode;
+  }
+
+  /** Whether something needs a look every `beatMs`. */
+  get #isWatchful(): boolean {
+    if (this.#behind.size > 0 || this.#roster.expected.length > 0 || this.#metaLoop.isPending) return true;
+    return this.#roster.some(({ quiet_ms = 0 }) => quiet_ms === 0);
   }
 
   get #status(): fleet.ShardStatus {
@@ -148,6 +204,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     const own = from === this.#options.me;
     if (!own && OWN_PROGRAM.has(type) && source.startsWith('host:'))
       return turn.out.measure('skein_fleet_foreign_orders_total', 1);
+    this.#roster.confirm(from);
     switch (type) {
       case fleet.ShardState.type:
         return own ? undefined : this.#heard(from, data as fleet.ShardView, turn);
@@ -156,6 +213,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
         return own ? undefined : this.#offer(from, data as fleet.Needed, turn);
       case fleet.OfferEvent.type: {
         const { need_id, load_factor } = data as fleet.Offered;
+        if (this.#roster.get(from) === undefined) this.#beatTo(from, { ping: true }, turn);
         return need_id === undefined ? undefined : this.#needs.offer(need_id, from, permilleOf(load_factor), turn);
       }
       case fleet.RequestIntent.type:
@@ -177,25 +235,44 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
         return this.#steered(data as fleet.Steered, turn);
       case fleet.LeadIntent.type:
         return this.#metaLoop.lead(data as fleet.Led);
+      case fleet.ModeIntent.type:
+        return this.#setMode((data as fleet.ModeSet).mode, turn);
+      case fleet.CancelIntent.type: {
+        const { request_id, fence } = data as fleet.Cancelled;
+        if (fence !== undefined) return this.#duties.cancel(request_id, fence, from, turn);
+        return own || !source.startsWith('host:') ? this.#needs.cancel(request_id, turn) : undefined;
+      }
       case fleet.AskIntent.type: {
         const answer =
           this.#retiresAt === null
             ? this.#needs.ask(data as fleet.Asked, turn)
-            : { refused: `${this.#options.name} is retiring` };
-        return turn.out.answer('id' in answer ? answer : { ...answer, message: id });
+            : { refused: `${this.#options.name} is retiring`, code: 'closed' };
+        return turn.out.answer({ ...answer, message: id });
       }
       default:
-        return this.#retire(turn);
+        return this.#retire((data as { readonly reason: string }).reason, turn);
     }
   }
 
+  #setMode(mode: fleet.Mode, turn: Turn): void {
+    if (mode === this.#mode) return;
+    const { role } = this.#options;
+    if (this.#mode !== null || mode !== 'active' || role !== undefined)
+      turn.out.audit({ kind: 'decision', body: { fleet: 'mode', mode, ...(role === undefined ? {} : { role }) } });
+    this.#mode = mode;
+    this.#beat(turn);
+    this.#needs.wake(turn);
+  }
+
   #heard(from: string, view: fleet.ShardView, turn: Turn): void {
-    const isNew = this.#roster.get(from) === undefined;
+    const before = this.#roster.get(from)?.view;
     if (!this.#roster.hear(from, view, turn.now)) return turn.out.measure('skein_fleet_unheard_shards_total', 1);
     this.#needs.renew(from, view.holds, turn);
     this.#compare(from, view, turn);
     if (view.missed === true) for (const delta of this.#entities.own()) this.#tell(delta, from, turn);
-    if (isNew && view.status !== 'ended') this.#beat(turn); // so that it knows us before it needs somebody
+    const isNew = before?.since !== view.since;
+    if ((isNew || view.ping === true) && view.status !== 'ended') this.#beatTo(from, {}, turn);
+    if (before === undefined || availabilityOf(before) !== availabilityOf(view)) this.#needs.wake(turn);
   }
 
   /** Asks for the words of a shard again when some were missing for a lease: it was not there, or they were lost for good. */
@@ -204,8 +281,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     const since = this.#behind.get(from);
     if (since !== undefined && turn.now - since < this.#timing.leaseMs) return;
     this.#behind.set(from, turn.now);
-    if (since !== undefined || this.#entities.digest(from) === 0)
-      turn.out.send({ ...this.#heartbeat({ missed: true }), audience: from });
+    if (since !== undefined || this.#entities.digest(from) === 0) this.#beatTo(from, { missed: true }, turn);
   }
 
   #share(said: fleet.Shared, turn: Turn): void {
@@ -216,7 +292,8 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     turn.out.answer({});
   }
 
-  #tell(delta: fleet.Delta, audience: string, { out }: Turn): void {
+  #tell(delta: fleet.Delta, audience: string, { now, out }: Turn): void {
+    this.#roster.expect(audience, now);
     const idempotencyKey = `${audience} ${delta.entity_id} ${delta.version}`;
     out.send({ contract: fleet.StateDelta, data: delta, audience, subject: delta.entity_id, idempotencyKey });
     this.#told.set(audience, [...(this.#told.get(audience) ?? []), idempotencyKey].slice(-TOLD_MAX));
@@ -224,8 +301,8 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
 
   #steered({ token, start, reason }: fleet.Steered, turn: Turn): void {
     if (!this.#leaders.admit(token)) return turn.out.measure('skein_fleet_stale_orders_total', 1);
-    if (start === undefined) return this.#retire(turn);
-    if (this.#retiresAt !== null || this.#starting.has(start.name)) return;
+    if (start === undefined) return this.#retire(reason, turn);
+    if (this.#retiresAt !== null || this.#options.role !== undefined || this.#starting.has(start.name)) return;
     this.#starting.add(start.name);
     const deadline = turn.now + START_MS;
     const payload = { ...start, reason };
@@ -246,53 +323,83 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     out.send({ contract: fleet.OfferEvent, data, audience: from, subject: need_id, ttl: this.#timing.leaseMs, priority: 0 });
   }
 
-  #heartbeat(
-    more: { readonly missed?: true } = {},
-  ): Pick<Draft<fleet.ShardView>, 'contract' | 'data' | 'subject' | 'ttl' | 'priority'> {
-    const { me, name, kind, scope, origin } = this.#options;
+  #description(capabilities: readonly string[]): fleet.ShardRecord {
+    const { name, kind, scope, origin, role } = this.#options;
+    const optional = { ...(origin === undefined ? {} : { origin }), ...(role === undefined ? {} : { role }) };
+    return { name, kind, scope, capabilities: [...capabilities], ...optional };
+  }
+
+  #heartbeat(more: HeartbeatFlags = {}): Pick<Draft<fleet.ShardView>, 'contract' | 'data' | 'subject' | 'ttl' | 'priority'> {
+    const { me, name } = this.#options;
+    const paused = this.#pause;
     const data: fleet.ShardView = {
       sender: senderOf(me),
-      name,
-      kind,
-      scope,
-      capabilities: [...this.#capabilities()],
+      ...this.#description(this.#capabilities()),
       status: this.#status,
       load: this.#duties.loadPermille,
       holds: this.#duties.holds,
       busy: this.#duties.busy,
       words: this.#entities.digest(me),
       since: this.#since,
-      ...(origin === undefined ? {} : { origin }),
+      quiet_ms: this.#pace.quietMs,
+      ...(paused === null ? {} : { paused }),
       ...more,
     };
     return { contract: fleet.ShardState, data, subject: name, ttl: this.#timing.leaseMs, priority: 0 };
   }
 
+  #beatTo(audience: string, flags: HeartbeatFlags, { out }: Turn): void {
+    if (this.#mode !== null) out.send({ ...this.#heartbeat(flags), audience });
+  }
+
+  #isHeartbeatDue(now: Millis): boolean {
+    const { me, origin } = this.#options;
+    const isBusy = this.#duties.size > 0 || this.#retiresAt !== null;
+    // The leader times a helper's idleness, and a shard of the first release takes any silence for death.
+    const isWatched = origin !== undefined || this.#roster.some(({ quiet_ms }) => quiet_ms === undefined);
+    const state = `${this.#mode} ${isBusy} ${this.#entities.digest(me)} ${this.#capabilities().join()}`;
+    return this.#pace.take(state, isBusy || isWatched ? 0 : this.#roster.size, now);
+  }
+
   #beat(turn: Turn): void {
     const { me, group } = this.#options;
     const { now, out } = turn;
+    if (this.#mode === null) return;
     this.#duties.startNext(turn); // what waited when the host died
     const hasPlace = (capability: string): boolean =>
       this.#roster.all().some(({ address, view }) => address !== me && canDo(view, capability) && view.load <= SPARE_BELOW);
     this.#duties.relieve(hasPlace, turn);
+    if (this.#roster.get(me) === undefined) this.#roster.hear(me, this.#heartbeat().data, now); // no longer `starting`
+    const isDue = this.#isHeartbeatDue(now);
     const beat = this.#heartbeat();
-    out.send({ ...beat, audience: group });
+    if (isDue) out.send({ ...beat, audience: group });
+    this.#isAsleep = false;
     if (this.#ended) return out.timer('beat', null);
     this.#roster.hear(me, beat.data, now);
     this.#needs.renew(me, beat.data.holds, turn);
     const gone = this.#roster.expire(now);
-    if (gone.length > 0) this.#needs.lost(new Set(gone.map(({ address }) => address)), turn);
+    if (gone.length > 0) {
+      this.#needs.wake(turn);
+      this.#needs.lost(new Set(gone.map(({ address }) => address)), turn);
+    }
     for (const { address } of gone) {
       for (const revokes of this.#told.get(address) ?? []) out.send({ ...beat, audience: me, revokes });
       this.#told.delete(address);
       this.#behind.delete(address);
     }
+    // It needs fresh heartbeats from shards whose updates it lacks, and from possible heirs.
+    const seeksHeir = this.#retiresAt !== null && this.#needs.size > 0;
+    for (const address of seeksHeir ? this.#roster.all().map((peer) => peer.address) : this.#behind.keys())
+      this.#roster.expect(address, now);
+    for (const address of this.#roster.expected) this.#beatTo(address, { ping: true }, turn);
     this.#metaLoop.beat(turn);
-    out.timer('beat', now + this.#timing.beatMs);
+    this.#isAsleep = !this.#isWatchful;
+    out.timer('beat', this.#isAsleep ? this.#pace.nextAt : now + this.#timing.beatMs);
   }
 
-  #retire(turn: Turn): void {
+  #retire(reason: string, turn: Turn): void {
     if (this.#retiresAt !== null) return;
+    turn.out.audit({ kind: 'decision', body: { fleet: 'retiring', shard: this.#options.name, why: reason } });
     this.#retiresAt = turn.now + this.#timing.drainMs;
     this.#duties.retire(turn);
     this.#beat(turn);
@@ -306,13 +413,24 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     if (this.#duties.size > 0) return;
     if (this.#needs.size > 0) {
       if (turn.now < this.#retiresAt + this.#timing.drainMs) return;
-      const heir = this.#roster.all().find(({ address, view }) => address !== this.#options.me && view.status === 'active');
-      if (heir !== undefined) this.#needs.handOver(heir.address, senderOf(this.#options.me), turn);
+      const [heir] = this.#roster
+        .all()
+        .filter(({ address, view }) => address !== this.#options.me && view.status === 'active' && view.paused !== 'halted')
+        .toSorted((a, b) => b.heardAt - a.heardAt);
+      // A halted shard keeps its requests: an heir would commission them.
+      if (heir !== undefined && this.#mode !== 'halted') this.#needs.handOver(heir.address, senderOf(this.#options.me), turn);
     }
     this.#ended = true;
     turn.out.put(fleet.ENDED_TABLE, this.#options.name, turn.now);
     this.#beat(turn);
   }
+}
+
+type HeartbeatFlags = Pick<fleet.ShardView, 'missed' | 'ping'>;
+
+/** Changes when a request that waits for this shard, or for any other, should be looked at again. */
+function availabilityOf({ paused, status, capabilities }: fleet.ShardView): string {
+  return `${paused} ${status === 'retiring' || status === 'ended'} ${capabilities.join()}`;
 }
 
 /** `0.25` for 250; more than everything is everything. */

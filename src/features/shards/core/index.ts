@@ -1,4 +1,7 @@
 /** The room `fleet`: one shard of a fleet, as a state machine. */
+export { type AccessRequirement, type AccessRules, type PeerGrant, TRUST_MAX, TRUST_MIN } from './access.ts';
+export { ENTITY_CHARS_MAX } from './entities.ts';
 export { type FleetRoomOptions, FleetRoom, type FleetView } from './fleet-room.ts';
+export { HEALTH_NODE, type HealthNode, type HealthStatus, rollUpHealth } from './health.ts';
 export { GROWTH, type GrowthRules } from './meta-loop.ts';
 export { FLEET_TIMING, type FleetTiming, type Turn } from './turn.ts';

@@ -61,6 +61,11 @@ export class MetaLoop {
     if (this.#leads && urgency === 'critical') this.#critical.set(need_type, now);
   }
 
+  /** Whether it has something to decide that no heartbeat would remind it of. */
+  get isPending(): boolean {
+    return this.#critical.size > 0;
+  }
+
   beat(turn: Turn): void {
     if (!this.#leads) return;
     const { now } = turn;
@@ -104,7 +109,8 @@ export class MetaLoop {
   }
 
   #start(peer: Peer, kind: 'swat' | 'replica', capabilities: readonly string[], reason: string, turn: Turn): void {
-    if (this.#awaitsHelp(peer)) return;
+    // A helper would work beside the holder of a role, which has to be the only one.
+    if (peer.view.role !== undefined || this.#awaitsHelp(peer)) return;
     const { address, view } = peer;
     const taken = new Set([...this.#roster.all().map((each) => each.view.name), ...this.#sentFor.keys()]);
     const origin = view.origin ?? address; // a full helper is helped by another one of its origin

@@ -6,14 +6,17 @@
  *    ▲                     ▲  refused, failed, silent, handed back: the next best, under n + 1 ──┘  nobody left │
  *    └── backoff ──────────┴──────────────────────────────────────────────────────────────── tries or time over ▶ dead end
  *
+ * While this shard is halted, or every capable shard is paused, a piece is parked: it spends no rounds, and only its deadline runs.
+ *
  * Durable: each piece with its fence and holder, and how it ended, the last thousand. Soft: offers and the end of the lease, which a
  * restart begins anew: it is never shorter for that.
  */
 import { fleet } from '../../../contracts/index.ts';
 import { type Id, type Json, type Millis, sha256Hex } from '../../../kernel/index.ts';
-import type { StoredRecord } from '../../../ports/index.ts';
+import type { Draft, StoredRecord } from '../../../ports/index.ts';
 import { acquireLease, CapabilityMatcher, type LeaseRecord, nextRetry, NO_LEASE, renewLease } from '../../../structures/index.ts';
-import { canDo, type Roster } from './roster.ts';
+import { traceOf } from './duties.ts';
+import { canDo, hasHandler, type Roster } from './roster.ts';
 import type { FleetTiming, Turn } from './turn.ts';
 
 const OPEN_MAX = 1024; // a program that needs more at once waits for some; each may cost a message to every shard
@@ -43,6 +46,8 @@ interface Open {
   offers: Map<string, number> | null;
   /** Asked in this round already. */
   readonly spent: Set<string>;
+  /** Shards that denied access. They are not asked again. */
+  readonly denied: Set<string>;
 }
 
 export interface NeedsOptions {
@@ -53,11 +58,16 @@ export interface NeedsOptions {
   readonly roster: Roster;
   /** What this shard itself would offer, in thousandths of its load; null: nothing. */
   readonly ownOffer: (capability: string) => number | null;
+  /** Null until the program has said it. */
+  readonly mode: () => fleet.Mode | null;
 }
 
 export class Needs {
   readonly #options: NeedsOptions;
   readonly #open = new Map<string, Open>();
+  readonly #parked = new Set<string>();
+  /** Of the ended ones: a shard that still holds one is told again. */
+  readonly #cancelled = new Set<string>();
   /** The oldest first. */
   #ended: string[] = [];
 
@@ -69,11 +79,12 @@ export class Needs {
     const ended: { readonly key: string; readonly at: Millis }[] = [];
     for (const { key, value } of records) {
       const record = value as unknown as NeedRecord;
+      if (record.end?.status === 'failed' && record.end.code === 'cancelled') this.#cancelled.add(key);
       if (record.end !== null) ended.push({ key, at: record.at });
       else {
         const { fence, holder } = record;
         const lease = { holder, token: fence, expiresAt: holder === null ? 0 : now + this.#firstLease };
-        this.#open.set(key, { record, lease, offers: null, spent: new Set() });
+        this.#open.set(key, { record, lease, offers: null, spent: new Set(), denied: new Set() });
         out.timer(timerOf(key), holder === null ? now : lease.expiresAt);
       }
     }
@@ -84,9 +95,12 @@ export class Needs {
     return this.#open.size;
   }
 
-  ask(asked: fleet.Asked, turn: Turn): { readonly id: Id } | { readonly refused: string } {
+  ask(asked: fleet.Asked, turn: Turn): { readonly id: Id } | { readonly refused: string; readonly code: 'overloaded' } {
     if (this.#open.size >= OPEN_MAX)
-      return { refused: `${OPEN_MAX} requests are already open at ${this.#options.me}: retry when some have finished` };
+      return {
+        refused: `${OPEN_MAX} requests are already open at ${this.#options.me}: retry when some have finished`,
+        code: 'overloaded',
+      };
     const id = turn.ctx.nextId();
     const { now } = turn;
     this.#begin(
@@ -103,11 +117,23 @@ export class Needs {
     this.#ended = this.#ended.filter((each) => each !== id); // this shard may have handed it over itself, in an earlier life
     const tried = [{ shard: this.#options.roster.nameOf(from), why: 'retired and handed over its open requests' }];
     const { now } = turn;
-    this.#begin(
-      id,
-      { asked: task, at: now, until: now + task.within_ms, rounds: 0, fence, holder: null, tried, end: null },
-      turn,
-    );
+    const asked = { ...task, via: [...new Set([...(task.via ?? []), from])] };
+    this.#begin(id, { asked, at: now, until: now + task.within_ms, rounds: 0, fence, holder: null, tried, end: null }, turn);
+  }
+
+  /** The program no longer wants it. */
+  cancel(id: string, turn: Turn): void {
+    const open = this.#open.get(id);
+    if (open === undefined) return;
+    const { holder, fence } = open.record;
+    this.#cancelled.add(id);
+    this.#end(id, open, { status: 'failed', code: 'cancelled', detail: 'the request was cancelled' }, turn);
+    if (holder !== null) turn.out.send({ ...cancellation(id, fence, holder), revokes: `${id}/${fence}` });
+  }
+
+  /** This shard's mode or the set of available shards has changed: parked pieces are looked at again. */
+  wake(turn: Turn): void {
+    for (const id of this.#parked) turn.out.timer(timerOf(id), turn.now);
   }
 
   /** One that comes late is taken all the same while nobody has the work: on a slow line all of them are late. */
@@ -126,6 +152,7 @@ export class Needs {
   renew(from: string, holds: fleet.ShardView['holds'], { now, out }: Turn): void {
     for (const { id, fence } of holds) {
       const open = this.#open.get(id);
+      if (this.#cancelled.has(id)) out.send(cancellation(id, fence, from));
       if (open === undefined) continue;
       const renewed = renewLease(open.lease, from, fence, now, this.#options.timing.leaseMs);
       if (!renewed.ok) continue;
@@ -154,10 +181,12 @@ export class Needs {
     else this.#choose(id, open, turn);
   }
 
-  outcome({ request_id, fence, status, result = 'null', detail = '' }: fleet.WorkOutcome, from: string, turn: Turn): void {
+  outcome({ request_id, fence, status, result = 'null', detail = '', final }: fleet.WorkOutcome, from: string, turn: Turn): void {
     const open = this.#open.get(request_id);
     if (open === undefined || open.record.fence !== fence || open.lease.holder !== from)
       return turn.out.measure('skein_fleet_stale_outcomes_total', 1);
+    if (final === true && status === 'failed') return this.#end(request_id, open, { status, code: 'rejected', detail }, turn);
+    if (final === true) open.denied.add(from);
     if (status !== 'refused') this.#options.roster.judge(`${request_id}/${fence}`, from, status === 'done', turn.now);
     if (status === 'done') this.#end(request_id, open, { status, by: from, result }, turn);
     else if (open.record.holder !== null) this.#another(request_id, open, `${status}: ${detail}`, turn);
@@ -175,8 +204,11 @@ export class Needs {
 
   /** Gives all that is open to another shard, which asks in its own name from then on. */
   handOver(to: string, sender: string, turn: Turn): void {
+    // A shard of the first release would drop a task with fields that it does not know.
+    const isOld = this.#options.roster.get(to)?.view.quiet_ms === undefined;
     for (const [id, { record }] of this.#open) {
-      const task = { ...record.asked, within_ms: Math.max(1, record.until - turn.now) };
+      const { correlation: _correlation, caller: _caller, via: _via, ...plain } = record.asked;
+      const task = { ...(isOld ? plain : record.asked), within_ms: Math.max(1, record.until - turn.now) };
       const data = { sender, recipient: to, task_id: id, task, fence: record.fence };
       turn.out.send({ contract: fleet.HandoffIntent, data, audience: to, subject: id });
       const end = {
@@ -188,6 +220,7 @@ export class Needs {
       this.#ended.push(id);
     }
     this.#open.clear();
+    this.#parked.clear();
   }
 
   get #firstLease(): Millis {
@@ -195,7 +228,7 @@ export class Needs {
   }
 
   #begin(id: string, record: NeedRecord, turn: Turn): void {
-    const open: Open = { record, lease: { ...NO_LEASE, token: record.fence }, offers: null, spent: new Set() };
+    const open: Open = { record, lease: { ...NO_LEASE, token: record.fence }, offers: null, spent: new Set(), denied: new Set() };
     this.#open.set(id, open);
     this.#put(id, open, {}, turn);
     this.#call(id, open, turn);
@@ -208,9 +241,12 @@ export class Needs {
   }
 
   #call(id: string, open: Open, turn: Turn, except: string | null = null): void {
-    const { group, timing, me, ownOffer } = this.#options;
+    const { group, timing, me, ownOffer, roster } = this.#options;
     const { now, out } = turn;
     const { asked } = open.record;
+    if (this.#isStopped || this.#awaitsPaused(open)) return this.#park(id, open, turn);
+    this.#parked.delete(id);
+    for (const { address, view } of roster.all()) if (canDo(view, asked.need_type)) roster.expect(address, now);
     open.offers = new Map();
     open.spent.clear();
     if (except !== null) open.spent.add(except);
@@ -229,9 +265,46 @@ export class Needs {
     this.#chooseEarly(id, open, turn);
   }
 
+  /** This shard may commission no work. */
+  get #isStopped(): boolean {
+    const mode = this.#options.mode();
+    return mode === null || mode === 'halted';
+  }
+
+  /** The shards that could take the piece, now or after a pause. */
+  #candidates({ record, denied }: Open): readonly fleet.ShardView[] {
+    const all = this.#options.roster.all();
+    return all.flatMap(({ address, view }) => (hasHandler(view, record.asked.need_type) && !denied.has(address) ? [view] : []));
+  }
+
+  #awaitsPaused(open: Open): boolean {
+    const candidates = this.#candidates(open);
+    return candidates.length > 0 && candidates.every(({ paused }) => paused !== undefined);
+  }
+
+  #park(id: string, open: Open, turn: Turn): void {
+    const { me, mode, roster } = this.#options;
+    const { until, asked } = open.record;
+    open.offers = null;
+    this.#parked.add(id);
+    if (mode() === null) return;
+    if (turn.now < until) return turn.out.timer(timerOf(id), until);
+    const halted = this.#candidates(open).flatMap(({ name, paused }) => (paused === 'halted' ? [name] : []));
+    const who = this.#isStopped ? roster.nameOf(me) : halted.join(', ');
+    const late = `the deadline of ${asked.need_type} passed while`;
+    const end =
+      who === ''
+        ? ({ code: 'timeout', detail: `${late} only standbys had a handler for it` } as const)
+        : ({ code: 'halted', detail: `${late} a halt covered ${who}: repeat the request after skein resume` } as const);
+    this.#end(id, open, { status: 'failed', ...end }, turn);
+  }
+
   #choose(id: string, open: Open, turn: Turn): void {
+    if (this.#isStopped) return this.#park(id, open, turn);
     const best = turn.now < open.record.until ? this.#best(id, open, turn.now) : null;
     if (best !== null) return this.#give(id, open, best, turn);
+    if (this.#awaitsPaused(open)) return this.#park(id, open, turn);
+    this.#parked.delete(id);
     const { record } = open;
     const rounds = record.rounds + 1;
     const retry = nextRetry(
@@ -239,17 +312,25 @@ export class Needs {
       { failures: rounds, now: turn.now, deadline: record.until, retryAfterMs: null },
       turn.ctx.random,
     );
-    if (!retry.ok) return this.#end(id, open, { status: 'failed', detail: this.#whyNobody(record) }, turn);
+    // Not after the first round: a shard that has just opened may not know all its peers yet.
+    if ((rounds > 1 || !retry.ok) && open.denied.size > 0 && this.#candidates(open).length === 0)
+      return this.#end(id, open, { status: 'failed', code: 'denied', detail: triesOf(record) }, turn);
+    if (!retry.ok) {
+      const code = retry.reason === 'deadline' ? 'timeout' : 'failed';
+      return this.#end(id, open, { status: 'failed', code, detail: this.#whyNobody(record) }, turn);
+    }
     open.offers = null;
     this.#put(id, open, { rounds, holder: null }, turn);
     turn.out.timer(timerOf(id), retry.at);
   }
 
   /** By scope, then by load and record, then by a draw that is the same for everybody and another one for each piece. */
-  #best(id: string, { offers, spent, record }: Open, now: Millis): string | null {
+  #best(id: string, { offers, spent, denied, record }: Open, now: Millis): string | null {
     const { roster } = this.#options;
     const { need_type, scope = {} } = record.asked;
-    const offering = [...offers!.keys()].filter((address) => !spent.has(address) && roster.get(address) !== undefined);
+    const offering = [...offers!.keys()].filter(
+      (address) => !spent.has(address) && !denied.has(address) && roster.get(address) !== undefined,
+    );
     const drawn = offering
       .map((address) => ({ address, lot: sha256Hex(`${id} ${address}`) }))
       .toSorted((a, b) => (a.lot < b.lot ? -1 : 1));
@@ -278,8 +359,10 @@ export class Needs {
     if (!given.ok) return;
     open.lease = given.record;
     open.spent.add(to);
+    this.#parked.delete(id);
+    this.#options.roster.expect(to, turn.now);
     const fence = given.record.token;
-    const { need_type, entity_id, input, urgency } = record.asked;
+    const { need_type, entity_id, input, urgency, via } = record.asked;
     turn.out.send({
       contract: fleet.RequestIntent,
       data: {
@@ -292,6 +375,8 @@ export class Needs {
         within_ms: Math.max(1, record.until - turn.now),
         work: { input },
         fence,
+        ...traceOf(record.asked),
+        ...(via === undefined ? {} : { via }),
       },
       audience: to,
       subject: id,
@@ -316,23 +401,29 @@ export class Needs {
   }
 
   #end(id: string, open: Open, end: fleet.NeedEnd, turn: Turn): void {
-    this.#put(id, open, { end, holder: null }, turn);
+    // Without the input: together with the result it could exceed the size of a record.
+    this.#put(id, open, { end, holder: null, asked: { ...open.record.asked, input: '' } }, turn);
     this.#open.delete(id);
+    this.#parked.delete(id);
     turn.out.timer(timerOf(id), null);
     turn.out.measure('skein_fleet_ended_works_total', 1);
-    turn.out.audit({
-      kind: 'decision',
-      body: { need: id, type: open.record.asked.need_type, status: end.status, fence: open.record.fence },
-    });
+    const { asked, fence } = open.record;
+    const how = end.status === 'done' ? { by: end.by } : { code: end.code ?? 'failed' };
+    const body = { need: id, type: asked.need_type, status: end.status, fence, ...how, ...traceOf(asked) };
+    turn.out.audit({ kind: 'decision', body });
     this.#ended.push(id);
-    while (this.#ended.length > ENDED_MAX) turn.out.put(fleet.NEED_TABLE, this.#ended.shift()!, null);
+    for (const oldest of this.#ended.splice(0, this.#ended.length - ENDED_MAX)) {
+      this.#cancelled.delete(oldest);
+      turn.out.put(fleet.NEED_TABLE, oldest, null);
+    }
   }
 
-  #whyNobody({ asked, tried, rounds }: NeedRecord): string {
+  #whyNobody(record: NeedRecord): string {
+    const { asked, rounds } = record;
     const all = this.#options.roster.all();
     const able = all.filter(({ view }) => canDo(view, asked.need_type)).map(({ view }) => view.name);
     const who = `shards with a handler: ${able.join(', ') || 'none'} (${all.length} running)`;
-    const why = tried.map(({ shard, why: each }) => `${shard} ${each}`).join('; ');
+    const why = triesOf(record);
     const next =
       able.length === 0
         ? `open a shard with a handler for ${asked.need_type}`
@@ -344,6 +435,14 @@ export class Needs {
     open.record = { ...open.record, ...change };
     out.put(fleet.NEED_TABLE, id, open.record as unknown as Json);
   }
+}
+
+function triesOf({ tried }: NeedRecord): string {
+  return tried.map(({ shard, why }) => `${shard} ${why}`).join('; ');
+}
+
+function cancellation(id: string, fence: number, holder: string): Draft<fleet.Cancelled> {
+  return { contract: fleet.CancelIntent, data: { request_id: id, fence }, audience: holder, subject: id, priority: 0 };
 }
 
 function timerOf(id: string): string {

@@ -7,6 +7,7 @@ import type { Millis } from '../../../kernel/index.ts';
 import { Reputation } from '../../../trust/index.ts';
 
 export const SHARDS_MAX = 128; // each hears each: beyond it heartbeats alone are 32,000 messages a second
+const QUIET_BEATS = 3; // stretched heartbeats that an idle shard may miss
 const NAMES_MAX = 8 * SHARDS_MAX;
 
 export interface Peer {
@@ -30,6 +31,8 @@ export class Roster {
   readonly #peers = new Map<string, Peer>();
   /** Also of those who are gone, for what is said of them. */
   readonly #names = new Map<string, string>();
+  /** Idle shards that owe a sign of life, and since when. Their heartbeats are too rare to tell in time that they died. */
+  readonly #expected = new Map<string, Millis>();
   readonly #record = new Reputation();
   readonly #me: string;
   readonly #leaseMs: Millis;
@@ -42,6 +45,7 @@ export class Roster {
   /** False: the fleet is full, and this one is not in it. */
   hear(address: string, view: fleet.ShardView, now: Millis): boolean {
     if (!this.#peers.has(address) && this.#peers.size >= SHARDS_MAX) return false;
+    this.confirm(address);
     this.#names.set(address, view.name);
     if (this.#names.size > NAMES_MAX) this.#names.delete(this.#names.keys().next().value!);
     if (view.status === 'ended') this.#peers.delete(address);
@@ -49,10 +53,40 @@ export class Roster {
     return true;
   }
 
+  /** From now on this shard is gone unless it is heard within a lease. */
+  expect(address: string, now: Millis): void {
+    const isQuiet = address !== this.#me && (this.#peers.get(address)?.view.quiet_ms ?? 0) > 0;
+    if (isQuiet && !this.#expected.has(address)) this.#expected.set(address, now);
+  }
+
+  /** A message came from this shard. */
+  confirm(address: string): void {
+    this.#expected.delete(address);
+  }
+
+  get expected(): readonly string[] {
+    return [...this.#expected.keys()];
+  }
+
+  get size(): number {
+    return this.#peers.size;
+  }
+
+  some(test: (view: fleet.ShardView) => boolean): boolean {
+    for (const { view } of this.#peers.values()) if (test(view)) return true;
+    return false;
+  }
+
   /** Takes out who was silent for a lease, and names them. */
   expire(now: Millis): readonly Peer[] {
-    const gone = [...this.#peers.values()].filter(({ heardAt }) => now - heardAt >= this.#leaseMs);
-    for (const { address } of gone) this.#peers.delete(address);
+    const gone = [...this.#peers.values()].filter(({ address, view, heardAt }) => {
+      const dueAt = Math.min(heardAt + QUIET_BEATS * (view.quiet_ms ?? 0), this.#expected.get(address) ?? Infinity);
+      return now - dueAt >= this.#leaseMs;
+    });
+    for (const { address } of gone) {
+      this.#peers.delete(address);
+      this.#expected.delete(address);
+    }
     return gone;
   }
 
@@ -80,6 +114,11 @@ export class Roster {
 }
 
 /** Whether it would offer. */
-export function canDo({ capabilities, status }: fleet.ShardView, capability: string): boolean {
+export function canDo(view: fleet.ShardView, capability: string): boolean {
+  return view.paused === undefined && hasHandler(view, capability);
+}
+
+/** Whether it would offer, now or after its pause. */
+export function hasHandler({ capabilities, status }: fleet.ShardView, capability: string): boolean {
   return capabilities.includes(capability) && status !== 'retiring' && status !== 'ended';
 }

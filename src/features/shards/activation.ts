@@ -1,0 +1,147 @@
+/**
+ * Whether a shard may act: no halt covers it, and it holds the lease of its role if it has one. Tells the room the resulting mode,
+ * runs `onActive` while the mode is `active`, and confines handlers to the term of the lease.
+ */
+import { setMaxListeners } from 'node:events';
+import { setTimeout as after } from 'node:timers/promises';
+import { fleet } from '../../contracts/index.ts';
+import { HeldLease } from '../../host/index.ts';
+import type { OpenHost } from '../../platform/open-host.ts';
+import type { Registered } from '../../ports/index.ts';
+import { InterruptedError } from '../../runtime/embedded/index.ts';
+import type { SharedLease } from '../../structures/index.ts';
+import { type HaltState, watchHaltState } from './halt-state.ts';
+import { leaseOf } from './leases.ts';
+
+const STOPPING_MS = 200; // at closing: handlers that take longer to stop keep the role until its lease expires
+const LOOK_MS = 10;
+const RETRY_MS = 1000;
+
+export interface ActivationOptions {
+  readonly host: OpenHost;
+  readonly home: string;
+  readonly haltScopes: readonly string[];
+  readonly role: string | undefined;
+  readonly leaseMs: number;
+  /** Must not reject. */
+  readonly onActive: (signal: AbortSignal, roleFence: number | null) => Promise<void>;
+}
+
+export class Activation {
+  readonly #options: ActivationOptions;
+  readonly #halts: HaltState;
+  #lease: HeldLease | null = null;
+  /** Aborted when the role is lost; null while it is not held. */
+  #term: AbortController | null = null;
+  /** Aborted when the mode stops being `active`. */
+  #active: AbortController | null = null;
+  #mode: fleet.Mode | null = null;
+  /** Handlers and `onActive` calls that have not returned. */
+  #running = 0;
+  #isStarted = false;
+  #isClosed = false;
+
+  constructor(options: ActivationOptions) {
+    this.#options = options;
+    this.#halts = watchHaltState(options.home, options.haltScopes, () => this.refresh());
+  }
+
+  get isActive(): boolean {
+    return this.#mode === 'active' && !this.#isClosed && this.#lease?.token !== null;
+  }
+
+  /** Resolves when it is known who holds the role, so that the shard that opens first is the active one. */
+  async start(): Promise<void> {
+    const { host, role, leaseMs } = this.#options;
+    if (role !== undefined) {
+      const key = `role/${role}`;
+      this.#lease = new HeldLease({
+        ...leaseOf(host.register!, key, host.address),
+        ttlMs: leaseMs,
+        graceMs: Math.ceil(leaseMs / 2),
+        onHeld: () => this.#setTerm(new AbortController()),
+        onLost: () => this.#setTerm(null),
+      });
+      const until = performance.now() + leaseMs;
+      while (this.#term === null && performance.now() < until && !(await isHeld(host, key))) await after(LOOK_MS);
+    }
+    this.#isStarted = true;
+    this.refresh();
+  }
+
+  /** Looks at the halt record now. What is said to the room after this call arrives after the mode. */
+  refresh(): void {
+    if (!this.#isStarted || this.#isClosed) return;
+    const isStandby = this.#lease !== null && this.#term === null;
+    const mode = this.#halts.isHalted() ? 'halted' : isStandby ? 'standby' : 'active';
+    if (mode === this.#mode) return;
+    this.#mode = mode;
+    this.announce();
+    this.#active?.abort();
+    this.#active = mode === 'active' ? new AbortController() : null;
+    const signal = this.#active?.signal;
+    if (signal !== undefined) void this.#counted(() => this.#options.onActive(signal, this.#lease?.token ?? null));
+  }
+
+  /** Also for a room that was reloaded, and has forgotten it. */
+  announce(): void {
+    const mode = this.#mode;
+    if (mode === null || this.#isClosed) return;
+    this.#options.host.say(fleet.ModeIntent, { mode }).then(
+      () => mode !== this.#mode && this.announce(), // a retry may have overtaken a later mode
+      () => setTimeout(() => this.announce(), RETRY_MS).unref(),
+    );
+  }
+
+  /** Runs a handler under the role. Rejects with `InterruptedError` unless the lease was held from its start to its end. */
+  async underRole<T>(signal: AbortSignal, act: (signal: AbortSignal, roleFence: number | null) => Promise<T>): Promise<T> {
+    const [lease, term] = [this.#lease, this.#term];
+    if (lease === null) return act(signal, null);
+    const { token } = lease;
+    const lost = new InterruptedError(`this shard does not hold the role ${this.#options.role}`);
+    if (term === null || token === null) throw lost;
+    return this.#counted(() => act(AbortSignal.any([signal, term.signal]), token)).finally(() => {
+      if (term.signal.aborted || lease.token !== token) throw lost;
+    });
+  }
+
+  /** Gives the role back once nothing acts under it any more. */
+  async close(): Promise<void> {
+    const lease = this.#lease;
+    if (lease !== null) this.#setTerm(null);
+    this.#isClosed = true;
+    this.#halts.close();
+    this.#active?.abort();
+    if (lease === null) return;
+    const until = performance.now() + STOPPING_MS;
+    while (!this.#isIdle && performance.now() < until) await after(LOOK_MS);
+    if (this.#isIdle) await new Promise<void>((resolve) => lease.release(resolve));
+    else lease.abandon();
+  }
+
+  get #isIdle(): boolean {
+    return this.#running === 0;
+  }
+
+  #setTerm(term: AbortController | null): void {
+    if (this.#isClosed) return;
+    this.#term?.abort();
+    this.#term = term;
+    if (term !== null) setMaxListeners(0, term.signal);
+    this.refresh();
+  }
+
+  async #counted<T>(act: () => Promise<T>): Promise<T> {
+    this.#running += 1;
+    try {
+      return await act();
+    } finally {
+      this.#running -= 1;
+    }
+  }
+}
+
+async function isHeld({ register }: OpenHost, key: string): Promise<boolean> {
+  const entry = await new Promise<Registered | null>((resolve) => register!.read(key, (_error, found) => resolve(found)));
+  return entry !== null && (JSON.parse(entry.value) as SharedLease).holder !== null;
+}

@@ -1,0 +1,93 @@
+/** The helper shards that autoscaling starts for one shard. */
+import type { fleet } from '../../contracts/index.ts';
+import { HeldLease } from '../../host/index.ts';
+import type { Register } from '../../ports/index.ts';
+import { isHaltScope } from '../../protocol/index.ts';
+import { ActivityError } from '../../runtime/embedded/index.ts';
+import { leaseOf } from './leases.ts';
+import type { ShardSettings } from './options.ts';
+import type { Shard } from './shard.ts';
+import type { ShardOptions } from './types.ts';
+
+const PLACE_WAIT_MS = 5000; // for the previous helper of the same name to close
+
+export class Helpers {
+  readonly #options: ShardOptions;
+  readonly #settings: ShardSettings;
+  readonly #openShard: (options: ShardOptions) => Promise<Shard>;
+  readonly #open = new Set<Shard>();
+  readonly #starting = new Set<Promise<void>>();
+
+  constructor(options: ShardOptions, settings: ShardSettings, openShard: (options: ShardOptions) => Promise<Shard>) {
+    const { onChange: _onChange, onActive: _onActive, offers: _offers, ...inherited } = options;
+    this.#options = inherited;
+    this.#settings = settings;
+    this.#openShard = openShard;
+  }
+
+  /** A helper has the access rules of its origin, and every halt of the origin covers it. */
+  async start({ name, kind, capabilities }: fleet.StartCall, register: Register, closed: AbortSignal): Promise<null> {
+    const { handlers, room, haltScopes } = this.#settings;
+    const only = <T>(all: Iterable<readonly [string, T]>): Record<string, T> =>
+      Object.fromEntries([...all].filter(([capability]) => capabilities.includes(capability)));
+    const helper: ShardOptions = {
+      ...this.#options,
+      name,
+      kind,
+      work: only(handlers),
+      requires: only(room.access?.requirements ?? []),
+      haltScopes: haltScopes.filter(isHaltScope),
+      origin: room.me,
+    };
+    if (this.#options.start !== undefined) await this.#options.start(helper);
+    else {
+      const started = this.#startHere(helper, register, closed);
+      this.#starting.add(started);
+      await started.finally(() => this.#starting.delete(started));
+    }
+    return null;
+  }
+
+  async retire(reason: string): Promise<void> {
+    for (const helper of this.#open) await helper.retire(reason);
+  }
+
+  async close(): Promise<void> {
+    await Promise.allSettled(this.#starting);
+    for (const helper of this.#open) await helper.close();
+  }
+
+  /** The helper runs while it holds its place among the few that the whole fleet has. */
+  async #startHere(options: ShardOptions, register: Register, closed: AbortSignal): Promise<void> {
+    closed.throwIfAborted();
+    const { name, origin = '' } = options;
+    const held = Promise.withResolvers<void>();
+    let helper: Shard | null = null;
+    const place = new HeldLease({
+      ...leaseOf(register, `place/${name}`, origin),
+      onHeld: () => held.resolve(),
+      onLost: () => void helper?.close(),
+    });
+    const late = setTimeout(
+      () => held.reject(new ActivityError(`helper ${name} is already running`, { retryable: true })),
+      PLACE_WAIT_MS,
+    );
+    const giveUp = (): void => held.reject(closed.reason);
+    closed.addEventListener('abort', giveUp);
+    try {
+      await held.promise;
+      const opened = (helper = await this.#openShard(options));
+      this.#open.add(opened);
+      void opened.closed.then(() => {
+        this.#open.delete(opened);
+        place.release();
+      });
+    } catch (error) {
+      place.release();
+      throw error;
+    } finally {
+      clearTimeout(late);
+      closed.removeEventListener('abort', giveUp);
+    }
+  }
+}

@@ -1,0 +1,43 @@
+/**
+ * When a shard broadcasts its heartbeat. A busy shard does so every `beatMs`. Every shard hears every heartbeat, so an idle one
+ * stretches its interval with the square of the fleet's size, which keeps the fleet's idle traffic constant (compare RFC 3550, 6.2).
+ */
+import type { Millis } from '../../../kernel/index.ts';
+
+const FULL_RATE_SHARDS = 3; // up to this size nobody slows down
+const INTERVAL_MS_MAX = 60_000;
+const REPEATS = 3; // a change is announced this often, because a heartbeat can be lost
+
+export class HeartbeatPace {
+  readonly #beatMs: Millis;
+  #state = '';
+  #repeats = 0;
+  #sentAt: Millis = 0;
+  #quietMs: Millis = 0;
+
+  constructor(beatMs: Millis) {
+    this.#beatMs = beatMs;
+  }
+
+  /** The delay beyond `beatMs` that the last broadcast announced. */
+  get quietMs(): Millis {
+    return this.#quietMs;
+  }
+
+  get nextAt(): Millis {
+    return this.#sentAt + this.#beatMs + (this.#repeats > 0 ? 0 : this.#quietMs);
+  }
+
+  /** Whether to broadcast now. `state` sums up what peers must learn at once; `idleAmong` is the fleet's size, or 0 if not idle. */
+  take(state: string, idleAmong: number, now: Millis): boolean {
+    const stretched = Math.floor((this.#beatMs * idleAmong * idleAmong) / (FULL_RATE_SHARDS * FULL_RATE_SHARDS));
+    const quietMs = Math.max(0, Math.min(INTERVAL_MS_MAX, stretched) - this.#beatMs);
+    if (state !== this.#state) this.#repeats = REPEATS;
+    if (this.#repeats === 0 && quietMs > 0 && now < this.nextAt) return false;
+    this.#state = state;
+    this.#repeats = Math.max(0, this.#repeats - 1);
+    this.#sentAt = now;
+    this.#quietMs = quietMs;
+    return true;
+  }
+}

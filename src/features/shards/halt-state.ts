@@ -1,0 +1,73 @@
+/**
+ * Whether a halt covers a shard. The host enforces halts on handlers by itself; this lets the shard also stop offering and
+ * commissioning work. All shards of a process share one connection and one timer for each halt record.
+ */
+import { join } from 'node:path';
+import { type HaltLog, LEASE_LIFE } from '../../protocol/index.ts';
+import { HaltRecordError, HaltRegister } from '../../runtime/embedded/index.ts';
+
+const LOOK_MS = 25; // as often as a host looks, so that a shard has stopped about when its host acknowledges the halt
+const UNREADABLE = -1;
+
+export interface HaltState {
+  /** Reads the record now. A record that cannot be read counts as a halt. */
+  isHalted(): boolean;
+  close(): void;
+}
+
+interface Watched {
+  readonly register: HaltRegister;
+  readonly listeners: Set<() => void>;
+  readonly timer: NodeJS.Timeout;
+}
+
+const watched = new Map<string, Watched>();
+
+/** The record must exist. `onChange` is called after every new order, whatever its scope. Throws `HaltRecordError`. */
+export function watchHaltState(home: string, scopes: readonly string[], onChange: () => void): HaltState {
+  const path = join(home, 'halt.db');
+  const known = watched.get(path);
+  const record = known?.register.isInPlace === true ? known : watch(path);
+  const { register, listeners, timer } = record;
+  const listener = (): void => onChange();
+  listeners.add(listener);
+  return {
+    isHalted: () => logOf(register)?.inForce(['global', ...scopes]).length !== 0,
+    close() {
+      if (!listeners.delete(listener) || listeners.size > 0) return;
+      clearInterval(timer);
+      register.close();
+      if (watched.get(path) === record) watched.delete(path);
+    },
+  };
+}
+
+function watch(path: string): Watched {
+  const register = new HaltRegister({ path });
+  const listeners = new Set<() => void>();
+  let seen: number | null = null;
+  const look = (): void => {
+    const epoch = epochOf(register);
+    if (epoch === seen) return;
+    seen = epoch;
+    for (const listener of listeners) listener();
+  };
+  const record = { register, listeners, timer: setInterval(look, LOOK_MS).unref() };
+  watched.set(path, record);
+  return record;
+}
+
+function epochOf(register: HaltRegister): number {
+  return logOf(register)?.epoch ?? UNREADABLE;
+}
+
+/** Null if it cannot be read, or follows another machine's record and has no lease from there. */
+function logOf(register: HaltRegister): HaltLog | null {
+  try {
+    const log = register.read();
+    return register.heardAgo < LEASE_LIFE ? log : null;
+  } catch (error) {
+    if (error instanceof HaltRecordError) return null;
+    throw error;
+  }
+}

@@ -1,0 +1,143 @@
+/** The shards of a state directory as commands see them: running ones over their command sockets, the others by their stores. */
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as after } from 'node:timers/promises';
+import { fleet } from '../../contracts/index.ts';
+import { messageOf } from '../../kernel/errors.ts';
+import { askHost } from '../../platform/host-commands.ts';
+import { refuse } from '../../platform/problem.ts';
+import type { Outcome } from '../../platform/types.ts';
+import { lookAtStore, readStore, type StoreReading } from '../../runtime/embedded/store/reading.ts';
+import type { FleetView, HealthNode } from './core/index.ts';
+import { SharedState } from './shared-state.ts';
+
+const RETIRED_MS_MAX = 60_000; // twice what the default drain times add up to
+const LOOK_MS = 50;
+
+export interface ShardReading {
+  /** The host id, for a shard that has not been opened since shards store their names. */
+  readonly name: string;
+  readonly fleet: string;
+  readonly address: string;
+  /** Its name for `skein verify`, `skein dlq` and `skein halt`. */
+  readonly ledger: string;
+  readonly state: Exclude<fleet.ShardStatus, 'ended'> | fleet.Pause | 'retired' | 'stopped' | 'unresponsive';
+  readonly pid: number | null;
+  readonly kind: fleet.ShardKind;
+  readonly scope: fleet.Scope;
+  readonly role: string | null;
+  readonly capabilities: readonly string[];
+  readonly activeTasks: number;
+  readonly openRequests: number;
+  /** This and the totals are null unless the shard answered. */
+  readonly load: number | null;
+  readonly completed: number | null;
+  readonly failed: number | null;
+  readonly averageLatencyMs: number | null;
+}
+
+export interface ShardsReading {
+  /** Sorted by fleet and name, without helpers that have stopped. */
+  readonly shards: readonly ShardReading[];
+  /** The health graph of each fleet, by its most complete copy. */
+  readonly health: readonly (HealthNode & { readonly fleet: string })[];
+  readonly unreadable: readonly { readonly path: string; readonly detail: string }[];
+}
+
+/** `group`: only the shards that were opened with this `fleet` option. */
+export async function readShards(home: string, group: string | null = null): Promise<ShardsReading> {
+  const hosts = join(home, 'hosts');
+  const tables = [fleet.SHARD_TABLE, fleet.NEED_TABLE, fleet.DUTY_TABLE, fleet.ENTITY_TABLE, fleet.ENDED_TABLE];
+  const only = tables.map((table) => [fleet.FLEET_ROOM, table] as const);
+  const stores: StoreReading[] = [];
+  const unreadable: { path: string; detail: string }[] = [];
+  for (const id of existsSync(hosts) ? readdirSync(hosts) : []) {
+    const path = join(hosts, id, 'store.db');
+    try {
+      if (!existsSync(path) || lookAtStore(path) === null) continue;
+      const store = readStore(path, only);
+      if (store.records.length > 0 && (group === null || store.realm === group)) stores.push(store);
+    } catch (error) {
+      unreadable.push({ path, detail: messageOf(error) });
+    }
+  }
+  const shards = (await Promise.all(stores.map((store) => readingOf(home, store)))).filter((shard) => shard !== null);
+  const newest = new Map(stores.toSorted(byFreshness).map((store) => [store.realm, store]));
+  const health = [...newest].flatMap(([realm, { records }]) => {
+    const state = new SharedState();
+    state.apply(records, true);
+    return state.health().map((node) => ({ fleet: realm, ...node }));
+  });
+  return { shards: shards.toSorted((a, b) => (a.ledger < b.ledger ? -1 : 1)), health, unreadable };
+}
+
+/** Asks a running shard to retire, and waits until it has. */
+export async function retireShard(home: string, { name, address }: ShardReading, reason: string): Promise<Outcome<null>> {
+  const path = storeOf(home, address.slice(address.indexOf('/') + 1));
+  const answer = await askHost(path, { verb: 'shard-retire', reason });
+  if (typeof answer === 'string' || !answer.ok) {
+    const why = typeof answer === 'string' ? answer : answer.detail;
+    return refuse('refused', `${name} did not accept the command to retire`, [why], 'skein fleet status');
+  }
+  for (const until = Date.now() + RETIRED_MS_MAX; Date.now() < until; await after(LOOK_MS)) {
+    const { owner, records } = readStore(path, [[fleet.FLEET_ROOM, fleet.ENDED_TABLE]]);
+    if (owner !== null) continue;
+    if (records.length > 0) return { ok: true, value: null };
+    return refuse('refused', `${name} stopped before it had handed over its work`, [], 'reopen it to resume its requests');
+  }
+  return refuse('refused', `${name} is still retiring after ${RETIRED_MS_MAX / 1000} s`, [], 'skein fleet status');
+}
+
+function storeOf(home: string, host: string): string {
+  return join(home, 'hosts', host, 'store.db');
+}
+
+/** Running shards last, and among equals the one with the most updates. */
+function byFreshness(a: StoreReading, b: StoreReading): number {
+  return Number(a.owner !== null) - Number(b.owner !== null) || updatesOf(a) - updatesOf(b);
+}
+
+function updatesOf({ records }: StoreReading): number {
+  const entities = records.filter(({ table }) => table === fleet.ENTITY_TABLE);
+  const versions = entities.flatMap(({ value }) => Object.values((JSON.parse(value) as fleet.EntityRecord).versions));
+  return versions.reduce((sum, version) => sum + version, 0);
+}
+
+async function readingOf(home: string, { realm, host, owner, records }: StoreReading): Promise<ShardReading | null> {
+  const rows = (name: string): unknown[] => records.flatMap(({ table, value }) => (table === name ? [JSON.parse(value)] : []));
+  const [stored] = rows(fleet.SHARD_TABLE) as fleet.ShardRecord[];
+  const {
+    name = host,
+    kind = 'domain',
+    scope = {},
+    capabilities = [],
+    role,
+    origin,
+  }: Partial<fleet.ShardRecord> = stored ?? {};
+  if (origin !== undefined && owner === null) return null;
+  const answer = owner === null ? null : await askHost(storeOf(home, host), { verb: 'shard-status' });
+  const live = typeof answer === 'object' && answer?.ok === true ? (answer['status'] as Omit<FleetView, 'shards'>) : null;
+  const stopped = rows(fleet.ENDED_TABLE).length > 0 ? 'retired' : 'stopped';
+  return {
+    name,
+    fleet: realm,
+    address: `host:${realm}/${host}`,
+    ledger: stored === undefined ? `host/${host}` : `host/${realm}/${name}${origin === undefined ? '' : `-${origin.slice(-12)}`}`,
+    state: live === null ? (owner === null ? stopped : 'unresponsive') : stateOf(live),
+    pid: owner,
+    kind,
+    scope,
+    role: role ?? null,
+    capabilities,
+    activeTasks: live?.activeTasks ?? rows(fleet.DUTY_TABLE).length,
+    openRequests: live?.open ?? rows(fleet.NEED_TABLE).filter((need) => (need as { readonly end: unknown }).end === null).length,
+    load: live?.load ?? null,
+    completed: live?.completed ?? null,
+    failed: live?.failed ?? null,
+    averageLatencyMs: live?.averageLatencyMs ?? null,
+  };
+}
+
+function stateOf({ status, paused }: Pick<FleetView, 'status' | 'paused'>): ShardReading['state'] {
+  return status === 'ended' || status === 'retiring' ? 'retiring' : (paused ?? status);
+}

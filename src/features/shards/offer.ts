@@ -1,0 +1,52 @@
+/** Typed handlers, and the capability name under which shards negotiate a contract. */
+import { checkArgument, is, MessageFailedError, messageOf, sha256Hex } from '../../kernel/index.ts';
+import { aContract, type Contract, type Validator } from '../../protocol/index.ts';
+import type { Offer, ShardWork } from './types.ts';
+
+const NAME_CHARS_MAX = 64;
+const DIGEST_CHARS = 12;
+
+/**
+ * Declares a typed handler for the `offers` of a shard. A request or result that violates the contract ends the request with the
+ * code `rejected`.
+ *
+ * @example
+ * const quote = offer(Quote, ({ text }) => ({ amount: text.length * 0.5 }));
+ * await openShard({ home: '.skein', name: 'billing', offers: [quote] });
+ */
+export function offer<T, R>(
+  contract: Contract<T, R>,
+  handler: (request: T, work: ShardWork) => NoInfer<R> | Promise<NoInfer<R>>,
+): Offer {
+  checkArgument('offer', 'contract', contract, aContract);
+  checkArgument('offer', 'handler', handler, is.function);
+  return {
+    contract,
+    async handler(work) {
+      const request = orReject(() => received(contract, work.input, `the request for ${contract.type}`));
+      const result = (await handler(request, work)) ?? null;
+      return orReject(() => (contract.result === null ? result : contract.result.parse(result)));
+    },
+  };
+}
+
+/** The capability name of a contract, as `status` shows it: `shop_intent_quote_v1` for `shop.intent.quote.v1`. */
+export function capabilityOf({ type }: Pick<Contract, 'type'>): string {
+  const name = type.replaceAll('-', '__').replaceAll('.', '_');
+  if (name.length <= NAME_CHARS_MAX) return name;
+  return `${name.slice(0, NAME_CHARS_MAX - DIGEST_CHARS - 1)}_${sha256Hex(type).slice(0, DIGEST_CHARS)}`;
+}
+
+/** A typed sender has applied the defaults already; an untyped one has not. Throws `InvalidDataError`. */
+export function received<T>(validator: Validator<T>, value: unknown, what: string): T {
+  return validator.check(value) ? value : validator.parse(value, what);
+}
+
+/** Makes an error final: no other shard is tried. */
+export function orReject<T>(compute: () => T): T {
+  try {
+    return compute();
+  } catch (cause) {
+    throw new MessageFailedError(messageOf(cause), { cause, reason: 'invalid' });
+  }
+}

@@ -1,0 +1,153 @@
+/** Validates the options of a shard and of its methods, and copies what the shard keeps. */
+import { fleet } from '../../contracts/index.ts';
+import {
+  checkOptions,
+  InvalidOptionError,
+  is,
+  nearest,
+  type OptionRule,
+  type OptionRules,
+  TIMER_MS_MAX,
+} from '../../kernel/index.ts';
+import { hostAddress, hostId } from '../../platform/host-address.ts';
+import { aContract, isHaltScope, isToken, subjectOf, withAncestors } from '../../protocol/index.ts';
+import { type AccessRequirement, type FleetRoomOptions, TRUST_MAX, TRUST_MIN } from './core/index.ts';
+import { capabilityOf } from './offer.ts';
+import type { EntityFilter, HealthOptions, NeedOptions, ShardOptions, ShareOptions, WorkHandler } from './types.ts';
+
+const LEASE_MS_MAX = 60_000; // a lease is also the time to live of a heartbeat
+
+/** A string that fits a message: no control characters, and at most `max` long. */
+function label(max: number): OptionRule {
+  const test = (value: unknown): boolean =>
+    typeof value === 'string' && value !== '' && value.length <= max && value.isWellFormed() && !/\p{Cc}/u.test(value);
+  return is.rule(`1 to ${max} characters, without control characters`, test);
+}
+
+export const anId: OptionRule = label(128);
+export const anEntityType: OptionRule = label(200);
+export const aCapability: OptionRule = is.matching(fleet.CAPABILITY, 'a contract, or a name of lower-case letters, digits and _');
+const aScope = is.recordOf(label(128));
+const aTrustLevel = is.integer(TRUST_MIN, TRUST_MAX);
+const aConcurrency = is.rule('an integer of at least 1', (n) => n === Infinity || (Number.isInteger(n) && Number(n) >= 1));
+const aSpan = is.integer(0);
+
+const SHARD: OptionRules<ShardOptions> = {
+  home: is.required(is.path),
+  nats: is.anything,
+  name: is.required(anId),
+  fleet: is.rule('1 to 64 letters, digits, _ or -', (value) => typeof value === 'string' && isToken(value)),
+  kind: is.oneOf(...fleet.SHARD_KINDS),
+  scope: aScope,
+  work: is.recordOf(is.function),
+  offers: is.listOf(is.shape({ contract: is.required(aContract), handler: is.required(is.function) })),
+  concurrency: aConcurrency,
+  atOnce: aConcurrency,
+  timing: is.shape({ beatMs: is.integer(1, TIMER_MS_MAX), leaseMs: is.integer(3, LEASE_MS_MAX), offerMs: aSpan, drainMs: aSpan }),
+  growth: is.shape({ fullMs: is.number(0), idleMs: is.number(0), coolMs: is.number(0), helpersMax: is.integer(0, 1024) }),
+  start: is.function,
+  origin: label(256),
+  role: anId,
+  peers: is.recordOf(is.shape({ trust: aTrustLevel, authorities: is.listOf(anId) })),
+  requires: is.recordOf(is.shape({ trust: aTrustLevel, authority: anId })),
+  haltScopes: is.listOf(is.rule('a halt scope, such as client/acme', (one) => typeof one === 'string' && isHaltScope(one))),
+  onActive: is.function,
+  onChange: is.function,
+  onAlert: is.function,
+  onError: is.function,
+};
+
+export const NEED_RULES: OptionRules<NeedOptions> = {
+  urgency: is.oneOf('low', 'medium', 'high', 'critical'),
+  entity: anId,
+  scope: aScope,
+  withinMs: is.integer(0, 2 ** 47),
+  key: is.text,
+  signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
+  correlation: anId,
+  caller: label(256),
+};
+export const SHARE_RULES: OptionRules<ShareOptions> = { type: anEntityType, scope: aScope };
+export const FILTER_RULES: OptionRules<EntityFilter> = SHARE_RULES;
+export const HEALTH_RULES: OptionRules<HealthOptions> = { dependsOn: is.listOf(anId, 0, 256), scope: aScope };
+
+export interface ShardSettings {
+  readonly realm: string;
+  /** The name of its host. */
+  readonly hostName: string;
+  readonly room: FleetRoomOptions;
+  readonly handlers: ReadonlyMap<string, WorkHandler>;
+  /** Besides `global`. The first is the one that automatic halts use. */
+  readonly haltScopes: readonly string[];
+}
+
+/** Throws `InvalidOptionError`. */
+export function settingsOf(options: ShardOptions): ShardSettings {
+  checkOptions<ShardOptions>('openShard', options, SHARD);
+  const { name, kind = 'domain', origin, role, fleet: realm = 'fleet' } = options;
+  const atOnce = options.concurrency ?? options.atOnce;
+  if (options.atOnce !== undefined && options.atOnce !== atOnce)
+    throw new InvalidOptionError(
+      `shard ${name}: "concurrency" and its deprecated alias "atOnce" have different values; remove "atOnce"`,
+    );
+  const handlers = handlersOf(options);
+  // Helpers of one name follow each other on several machines, each with keys of its own.
+  const hostName = origin === undefined ? name : `${name}-${origin.slice(-12)}`;
+  const grants = Object.entries(options.peers ?? {}).map(([peer, grant]) => [hostAddress(realm, peer), defined(grant)] as const);
+  const room: FleetRoomOptions = {
+    me: hostAddress(realm, hostName),
+    name,
+    kind,
+    scope: { ...options.scope },
+    capabilities: [...handlers.keys()],
+    group: subjectOf(realm, 'group', 'shards'),
+    timing: defined(options.timing ?? {}),
+    growth: defined(options.growth ?? {}),
+    access: { grants: new Map(grants), requirements: requirementsOf(options, handlers) },
+    ...(atOnce === undefined ? {} : { atOnce }),
+    ...(origin === undefined ? {} : { origin }),
+    ...(role === undefined ? {} : { role }),
+  };
+  const named = [`host/${realm}/${hostName}`, `agent/${name}`, ...(role === undefined ? [] : [`agent/${role}`])];
+  const scopes = withAncestors([`host/${hostId(realm, hostName)}`, ...named, ...(options.haltScopes ?? [])]);
+  return { realm, hostName, room, handlers, haltScopes: [...new Set(scopes)] };
+}
+
+function handlersOf({ name, work = {}, offers = [] }: ShardOptions): ReadonlyMap<string, WorkHandler> {
+  const handlers = new Map(Object.entries(work));
+  for (const capability of handlers.keys())
+    if (!fleet.CAPABILITY.test(capability))
+      throw new InvalidOptionError(`"${capability}" is not a valid capability name: use lower-case letters, digits and _`);
+  for (const { contract, handler } of offers) {
+    if (handlers.has(capabilityOf(contract))) throw new InvalidOptionError(`shard ${name} has two handlers for ${contract.type}`);
+    handlers.set(capabilityOf(contract), handler);
+  }
+  if (handlers.size <= fleet.CAPABILITIES_MAX) return handlers;
+  throw new InvalidOptionError(
+    `shard ${name} has ${handlers.size} handlers, and the limit is ${fleet.CAPABILITIES_MAX}: divide them among several shards`,
+  );
+}
+
+/** A requirement that matches no handler is refused: its typo would leave the capability unguarded. */
+function requirementsOf(
+  { name, offers = [], requires = {} }: ShardOptions,
+  handlers: ShardSettings['handlers'],
+): ReadonlyMap<string, AccessRequirement> {
+  const requirements = new Map<string, AccessRequirement>();
+  const types = offers.map(({ contract }) => contract.type);
+  for (const [key, required] of Object.entries(requires)) {
+    const capability = types.includes(key) ? capabilityOf({ type: key }) : key;
+    if (!handlers.has(capability)) {
+      const near = nearest(key, [...handlers.keys(), ...types]);
+      const advice = near === null ? '' : `; did you mean "${near}"?`;
+      throw new InvalidOptionError(`shard ${name}: "requires" names "${key}", for which it has no handler${advice}`);
+    }
+    requirements.set(capability, defined(required));
+  }
+  return requirements;
+}
+
+/** A deep copy without the properties that are `undefined`, which would override defaults. */
+function defined<T extends object>(value: T): T {
+  return JSON.parse(JSON.stringify(value)) as T;
+}

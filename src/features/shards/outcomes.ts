@@ -1,0 +1,70 @@
+/** The durable outcomes of a shard's own requests, for the callers that wait for them. */
+import { fleet } from '../../contracts/index.ts';
+import type { RecordWrite } from '../../ports/index.ts';
+import type { NeedFailureCode } from './types.ts';
+
+export type RequestEnd =
+  | Extract<fleet.NeedEnd, { status: 'done' }>
+  | { readonly status: 'failed'; readonly detail: string; readonly code?: NeedFailureCode };
+
+/** A host knows a key for longer than its room keeps the request. */
+const FORGOTTEN: RequestEnd = {
+  status: 'failed',
+  code: 'expired',
+  detail:
+    'the request with this key has ended and its result is no longer kept: it may have succeeded; use a new key to run it again',
+};
+
+export class Outcomes {
+  /** Of each request that is kept; null: it is open. */
+  readonly #ends = new Map<string, RequestEnd | null>();
+  readonly #waiting = new Map<string, Set<(end: RequestEnd) => void>>();
+
+  apply(writes: readonly RecordWrite[], loaded: boolean): void {
+    if (loaded) this.#ends.clear();
+    for (const { room, table, key, value } of writes) {
+      if (room !== fleet.FLEET_ROOM || table !== fleet.NEED_TABLE) continue;
+      if (value === null) this.#ends.delete(key);
+      else this.#set(key, (JSON.parse(value) as { readonly end: fleet.NeedEnd | null }).end);
+    }
+  }
+
+  /** Whether the request ended in a way that leaves its key free for another. */
+  isReleased(id: string): boolean {
+    const end = this.#ends.get(id);
+    return end?.status === 'failed' && (end.code === 'halted' || end.code === 'cancelled');
+  }
+
+  isAwaited(id: string): boolean {
+    return this.#waiting.has(id);
+  }
+
+  /** Null: the signal aborted first. */
+  endOf(id: string, signal: AbortSignal | undefined): Promise<RequestEnd | null> {
+    const known = this.#ends.get(id);
+    if (known !== null) return Promise.resolve(known ?? FORGOTTEN);
+    if (signal?.aborted === true) return Promise.resolve(null);
+    return new Promise((resolve) => {
+      const waiting = this.#waiting.get(id) ?? new Set();
+      const onAbort = (): void => settle(null);
+      const settle = (end: RequestEnd | null): void => {
+        signal?.removeEventListener('abort', onAbort);
+        waiting.delete(settle);
+        if (waiting.size === 0) this.#waiting.delete(id);
+        resolve(end);
+      };
+      signal?.addEventListener('abort', onAbort);
+      this.#waiting.set(id, waiting.add(settle));
+    });
+  }
+
+  /** Ends every wait, present and future, for a request that is still open. */
+  close(detail: string): void {
+    for (const [id, end] of this.#ends) if (end === null) this.#set(id, { status: 'failed', code: 'closed', detail });
+  }
+
+  #set(id: string, end: RequestEnd | null): void {
+    this.#ends.set(id, end);
+    if (end !== null) for (const settle of this.#waiting.get(id) ?? []) settle(end);
+  }
+}

@@ -1,0 +1,299 @@
+/** The handle of an open shard: requests, shared entities, status, and stopping. */
+import { randomBytes } from 'node:crypto';
+import { setTimeout as after } from 'node:timers/promises';
+import { fleet, host as own } from '../../contracts/index.ts';
+import {
+  CancelledError,
+  checkArgument,
+  checkOptions,
+  ClosedError,
+  copyJson,
+  type Id,
+  InvalidDataError,
+  is,
+  isId,
+  type Json,
+  messageOf,
+  sha256Hex,
+} from '../../kernel/index.ts';
+import type { OpenHost } from '../../platform/open-host.ts';
+import { type Contract, isContract } from '../../protocol/index.ts';
+import type { Activation } from './activation.ts';
+import type { Callbacks } from './callbacks.ts';
+import { ENTITY_CHARS_MAX, type FleetView, HEALTH_NODE, type HealthNode, type HealthStatus } from './core/index.ts';
+import type { Helpers } from './autoscaling.ts';
+import { capabilityOf, received } from './offer.ts';
+import { aCapability, anEntityType, anId, FILTER_RULES, HEALTH_RULES, NEED_RULES, SHARE_RULES } from './options.ts';
+import type { Outcomes } from './outcomes.ts';
+import { SCOPE_FIELD, type SharedState, SharedStateLimitError } from './shared-state.ts';
+import type { Entity, EntityFilter, HealthOptions, NeedAnswer, NeedFailureCode, NeedOptions, ShareOptions } from './types.ts';
+import { jsonOf, type Values } from './values.ts';
+
+const WITHIN_MS = 10 * 60_000;
+const SETTLING_MS = 20;
+const DELIVERED_MS = 10_000; // what a shard that ends hands over: two redeliveries
+const KEY_CHARS_MAX = 1024; // of an envelope
+const REASON_CHARS_MAX = 200;
+const SHARED_DEPTH_MAX = 48; // leaves room for the message and the record around a value
+
+export interface ShardParts {
+  readonly host: OpenHost;
+  readonly outcomes: Outcomes;
+  readonly state: SharedState;
+  readonly values: Values;
+  readonly activation: Activation;
+  readonly helpers: Helpers;
+  readonly callbacks: Callbacks;
+  readonly closing: AbortController;
+  /** Resolves when the room has retired. */
+  readonly retired: Promise<void>;
+  /** Gives up the leader lease. */
+  readonly resign: () => Promise<void>;
+}
+
+/** The request, or why there is none; and the message that got this answer first. */
+interface AskAnswer {
+  readonly id?: string;
+  readonly refused?: string;
+  readonly code?: NeedFailureCode;
+  readonly message?: string;
+}
+
+/** An open shard, returned by `openShard`. */
+export class Shard {
+  /** The name that it was opened with. */
+  readonly name: string;
+  /** The address of its host, as `by` and `from` report it. */
+  readonly address: string;
+  /** Resolves when the shard has stopped, whether the program, a command or autoscaling stopped it. */
+  readonly closed: Promise<void>;
+  readonly #parts: ShardParts;
+  readonly #closed = Promise.withResolvers<void>();
+
+  constructor(name: string, parts: ShardParts) {
+    this.name = name;
+    this.address = parts.host.address;
+    this.closed = this.#closed.promise;
+    this.#parts = parts;
+    void parts.retired.then(() => this.#leave());
+  }
+
+  /** False while the shard is halted, a standby, or closed. */
+  get active(): boolean {
+    return this.#parts.activation.isActive;
+  }
+
+  /**
+   * Requests a contract or a named capability from the best available shard, possibly this one. While this shard or all capable
+   * ones are halted, the request waits until its deadline. Input and result are JSON of at most 16 MiB, and are copied.
+   *
+   * @throws InvalidOptionError, InvalidDataError or PayloadTooLargeError for bad arguments, and CancelledError if `signal` aborts.
+   * @example
+   * const answer = await shard.need(Quote, { text: 'two chairs' }, { key: 'ticket-7' });
+   * if (answer.ok) console.log(answer.result.amount);
+   */
+  need<T, R, I = never>(contract: Contract<T, R, I>, input: NoInfer<T | I>, options?: NeedOptions): Promise<NeedAnswer<R>>;
+  need(capability: string, input?: unknown, options?: NeedOptions): Promise<NeedAnswer>;
+  async need(what: Contract | string, input: unknown = null, options: NeedOptions = {}): Promise<NeedAnswer> {
+    const contract = isContract(what) ? what : null;
+    const capability = contract === null ? (what as string) : capabilityOf(contract);
+    checkArgument('need', 'capability', capability, aCapability);
+    checkOptions<NeedOptions>('need', options, NEED_RULES);
+    const { urgency = 'medium', entity, scope, withinMs = WITHIN_MS, key, signal, correlation, caller } = options;
+    const named = contract?.type ?? capability;
+    const label = `the input of ${named}`;
+    const json = jsonOf(contract === null ? input : contract.parse(input, label), label);
+    const optional = copyJson({ entity_id: entity, scope, correlation, caller }, 'the options') as Partial<fleet.Asked>;
+    const cancelled = (): Error => new CancelledError(`the request for ${named} was cancelled`, { cause: signal?.reason });
+    if (signal?.aborted === true) throw cancelled();
+    if (this.#isClosing) return { ok: false, code: 'closed', detail: `${this.name} is closed: reopen it, or use another shard` };
+
+    const { values, outcomes } = this.#parts;
+    const stored = await values.store(json, label, withinMs);
+    const answer = await this.#ask({ need_type: capability, input: stored, urgency, within_ms: withinMs, ...optional }, key);
+    const { id } = answer;
+    if (id === undefined) return { ok: false, code: answer.code ?? 'closed', detail: answer.refused! };
+    const end = await outcomes.endOf(id, signal);
+    if (end === null) {
+      // Another caller with the same key may still want the result.
+      if (!outcomes.isAwaited(id)) await this.#say(fleet.CancelIntent, { request_id: id }).catch(ignoreClosed);
+      throw cancelled();
+    }
+    if (end.status === 'failed') return { ok: false, code: end.code ?? 'failed', detail: end.detail };
+    const result = await values.load(end.result);
+    const expected = contract?.result ?? null;
+    try {
+      return { ok: true, result: expected === null ? result : received(expected, result, `the result of ${named}`), by: end.by };
+    } catch (error) {
+      return { ok: false, code: 'rejected', detail: messageOf(error) };
+    }
+  }
+
+  /**
+   * Updates fields of a shared entity, and resolves when the update is durable. Null deletes a field or the entity.
+   *
+   * @param options - The entity's type and scope, or only its type.
+   * @throws InvalidDataError if a value is not JSON, SharedStateLimitError over the limits, and ClosedError.
+   */
+  async share(
+    entity: string,
+    changes: Readonly<Record<string, Json>> | null,
+    options: string | ShareOptions = {},
+  ): Promise<void> {
+    checkArgument('share', 'entity', entity, anId);
+    checkArgument('share', 'changes', changes, is.nullable(is.object));
+    if (typeof options === 'string') checkArgument('share', 'type', options, anEntityType);
+    else checkOptions<ShareOptions>('share', options, SHARE_RULES);
+    const { type = 'entity', scope }: ShareOptions = typeof options === 'string' ? { type: options } : options;
+    const what = `the update of ${entity}`;
+    const fields = copyJson(changes, what) as Record<string, Json> | null;
+    if (depthOf(fields) > SHARED_DEPTH_MAX)
+      throw new InvalidDataError(`${what} is nested more than ${SHARED_DEPTH_MAX} levels deep`);
+    if (JSON.stringify(fields).length > ENTITY_CHARS_MAX)
+      throw new SharedStateLimitError(`${what} is longer than ${ENTITY_CHARS_MAX} characters, the limit of an entity`);
+    if (fields !== null && scope !== undefined) fields[SCOPE_FIELD] = { ...scope };
+    const update: fleet.Shared = { entity_type: type, entity_id: entity, ...(fields === null ? {} : { changes: fields }) };
+    const { refused } = (await this.#say(fleet.ShareIntent, update)) as { readonly refused?: string };
+    if (refused !== undefined) throw new SharedStateLimitError(refused);
+  }
+
+  /** This shard's copy of an entity, or null. */
+  entity(id: string): Entity | null {
+    return this.#parts.state.entity(id);
+  }
+
+  /** This shard's copies of the entities that match, sorted by id. */
+  entities(filter: EntityFilter = {}): Entity[] {
+    checkOptions<EntityFilter>('entities', filter, FILTER_RULES);
+    return this.#parts.state.entities(filter);
+  }
+
+  /**
+   * Calls the listener after each durable update of an entity that matches the filter, or matched it before the update. Returns a
+   * function that ends the subscription. What the listener throws goes to `onError`.
+   *
+   * @example
+   * shard.subscribe({ scope: { domain: 'application' } }, ({ id, values }) => console.log(id, values));
+   */
+  subscribe(filter: EntityFilter, listener: (entity: Entity) => unknown): () => void {
+    checkOptions<EntityFilter>('subscribe', filter, FILTER_RULES);
+    checkArgument('subscribe', 'listener', listener, is.function);
+    const { state, callbacks } = this.#parts;
+    return state.subscribe(filter, (entity) => void callbacks.call('a subscriber', () => listener(entity)));
+  }
+
+  /** Shares the status of a component as an entity of type `health_node`. Throws as `share` does. */
+  async reportHealth(id: string, status: HealthStatus, options: HealthOptions = {}): Promise<void> {
+    checkArgument('reportHealth', 'status', status, is.oneOf('healthy', 'degraded', 'down', 'unknown'));
+    checkOptions<HealthOptions>('reportHealth', options, HEALTH_RULES);
+    const { type = HEALTH_NODE } = this.entity(id) ?? {};
+    if (type !== HEALTH_NODE)
+      throw new InvalidDataError(`${id} is an entity of type ${type}, not ${HEALTH_NODE}: use another id`);
+    const { dependsOn, scope } = options;
+    const changes = { status, ...(dependsOn === undefined ? {} : { depends_on: dependsOn }) };
+    await this.share(id, changes, { type, ...(scope === undefined ? {} : { scope }) });
+  }
+
+  /** The health graph as this shard knows it: every component, with the status of its dependencies rolled up. */
+  health(): readonly HealthNode[] {
+    return this.#parts.state.health();
+  }
+
+  /** This shard's state and totals, and the shards that it can see. */
+  async status(): Promise<FleetView> {
+    return structuredClone((await this.#parts.host.ask(fleet.FLEET_ROOM, null)) as FleetView);
+  }
+
+  /** Stops gracefully: retires its helpers, lets running handlers finish, and hands its other work to other shards. */
+  async retire(reason = 'retired by the program'): Promise<void> {
+    checkArgument('retire', 'reason', reason, is.matching(/^.{1,200}$/s, `1 to ${REASON_CHARS_MAX} characters`));
+    if (!this.#isClosing) {
+      await this.#parts.helpers.retire(reason);
+      await this.#say(fleet.RetireIntent, { reason }).catch(ignoreClosed);
+    }
+    await this.closed;
+  }
+
+  /** Stops immediately. Its work is reassigned when its lease expires; its own requests resume when it is reopened. */
+  close(): Promise<void> {
+    if (!this.#isClosing) void this.#close();
+    return this.closed;
+  }
+
+  get #isClosing(): boolean {
+    return this.#parts.closing.signal.aborted;
+  }
+
+  get #pendingDetail(): string {
+    return `${this.name} was closed while the request was pending: reopen it and call need() with the same key`;
+  }
+
+  async #close(): Promise<void> {
+    const { closing, helpers, activation, resign, host, outcomes, callbacks } = this.#parts;
+    closing.abort();
+    for (const step of [() => activation.close(), () => helpers.close(), resign, () => host.close()])
+      await callbacks.call('the shutdown', step);
+    outcomes.close(this.#pendingDetail);
+    this.#closed.resolve();
+  }
+
+  /** Rejects with `ClosedError` as soon as the shard closes. */
+  #say<T>(contract: Contract<T>, data: T, spoken?: Parameters<OpenHost['say']>[2]): Promise<Json> {
+    const { host, closing } = this.#parts;
+    return new Promise((resolve, reject) => {
+      const onClose = (): void => reject(new ClosedError(`${this.name} is closed: reopen it, or use another shard`));
+      if (this.#isClosing) return onClose();
+      closing.signal.addEventListener('abort', onClose);
+      void host
+        .say<unknown>(contract, data, spoken)
+        .then(resolve, reject)
+        .finally(() => closing.signal.removeEventListener('abort', onClose));
+    });
+  }
+
+  /**
+   * A host repeats its first answer to a key. If that was a refusal, or a request that released its key, the key that follows it
+   * is tried; every caller walks the same chain, so they still meet at one request.
+   */
+  async #ask(asked: fleet.Asked, key: string | undefined): Promise<AskAnswer> {
+    const id = randomBytes(16).toString('hex') as Id;
+    const { correlation } = asked;
+    const spoken = {
+      id,
+      idempotencyKey: sayable(key ?? id),
+      ...(correlation !== undefined && isId(correlation) ? { correlation } : {}),
+    };
+    this.#parts.activation.refresh();
+    const answer = (await this.#say(fleet.AskIntent, asked, spoken).catch(ignoreClosed)) as AskAnswer | undefined;
+    if (answer === undefined) return { refused: this.#pendingDetail };
+    if (answer.message === id) return answer;
+    if (answer.id === undefined) return this.#ask(asked, `after ${answer.message}`);
+    return this.#parts.outcomes.isReleased(answer.id) ? this.#ask(asked, `after ${answer.id}`) : answer;
+  }
+
+  async #leave(): Promise<void> {
+    for (const until = Date.now() + DELIVERED_MS; Date.now() < until && (await this.#owes());) await after(SETTLING_MS);
+    await this.close();
+  }
+
+  async #owes(): Promise<boolean> {
+    const outbox = await this.#parts.host.ask(own.HOST_ROOM, { kind: 'outbox' }).catch(() => ({ peers: [] })); // it has closed
+    const { peers } = outbox as { readonly peers: readonly { readonly pending: number }[] };
+    return !this.#isClosing && peers.some(({ pending }) => pending > 0);
+  }
+}
+
+function ignoreClosed(error: unknown): void {
+  if (!(error instanceof ClosedError)) throw error;
+}
+
+/** A key that no envelope can carry is replaced by its hash. */
+function sayable(key: string): string {
+  const fits = key.length <= KEY_CHARS_MAX && key.isWellFormed() && !/\p{Cc}/u.test(key);
+  return fits ? key : `sha256 ${sha256Hex(JSON.stringify(key))}`;
+}
+
+function depthOf(value: Json): number {
+  if (typeof value !== 'object' || value === null) return 0;
+  return 1 + Object.values(value).reduce<number>((most, each) => Math.max(most, depthOf(each as Json)), 0);
+}

@@ -1,0 +1,124 @@
+/** A shard's committed copy of the shared entities: lookups, subscriptions and the health graph. Callers get copies. */
+import { fleet } from '../../contracts/index.ts';
+import { isPlainObject, type Json, setField } from '../../kernel/index.ts';
+import type { RecordWrite } from '../../ports/index.ts';
+import { HEALTH_NODE, type HealthNode, rollUpHealth } from './core/index.ts';
+import type { Entity, EntityFilter } from './types.ts';
+
+/** An entity's scope is one of its fields, so it replicates and converges like any other. */
+export const SCOPE_FIELD = 'skein:scope';
+
+export type Versions = fleet.EntityRecord['versions'];
+
+/** An update would exceed the number or size of shared entities. Nothing was changed. */
+export class SharedStateLimitError extends RangeError {
+  /** Always `shared-state-limit`. */
+  readonly code: string = 'shared-state-limit';
+  /** Always false. */
+  readonly retryable: boolean = false;
+}
+
+interface Subscription {
+  readonly filter: EntityFilter;
+  readonly notify: (entity: Entity) => void;
+}
+
+export class SharedState {
+  readonly #entities = new Map<string, Entity>();
+  readonly #versions = new Map<string, Versions>();
+  readonly #subscriptions = new Set<Subscription>();
+  /** By entity: who waits for updates of it. */
+  readonly #awaiting = new Map<string, Set<() => void>>();
+
+  apply(writes: readonly RecordWrite[], loaded: boolean): void {
+    for (const { room, table, key, value } of writes) {
+      if (room !== fleet.FLEET_ROOM || table !== fleet.ENTITY_TABLE || value === null) continue;
+      const record = JSON.parse(value) as fleet.EntityRecord;
+      const [before, entity] = [this.#entities.get(key), entityOf(key, record)];
+      this.#entities.set(key, entity);
+      this.#versions.set(key, record.versions);
+      for (const look of this.#awaiting.get(key) ?? []) look();
+      if (loaded) continue;
+      // The previous scope counts too: a subscriber learns that an entity was deleted or has left its scope.
+      const concerned = [...this.#subscriptions].filter(
+        ({ filter }) => matches(entity, filter) || (before !== undefined && matches(before, filter)),
+      );
+      for (const each of concerned) if (this.#subscriptions.has(each)) each.notify(structuredClone(entity));
+    }
+  }
+
+  /** `notify` must not throw. Returns the function that unsubscribes. */
+  subscribe(filter: EntityFilter, notify: Subscription['notify']): () => void {
+    const subscription = { filter: { ...filter, scope: { ...filter.scope } }, notify };
+    this.#subscriptions.add(subscription);
+    return () => void this.#subscriptions.delete(subscription);
+  }
+
+  entity(id: string): Entity | null {
+    return structuredClone(this.#entities.get(id) ?? null);
+  }
+
+  /** Without deleted ones, sorted by id. */
+  entities(filter: EntityFilter): Entity[] {
+    const found = [...this.#entities.values()].filter((entity) => exists(entity) && matches(entity, filter));
+    return structuredClone(found.toSorted((a, b) => (a.id < b.id ? -1 : 1)));
+  }
+
+  health(): readonly HealthNode[] {
+    const reports = this.entities({ type: HEALTH_NODE }).map((entity) => ({
+      id: entity.id,
+      statuses: valuesOf(entity, 'status'),
+      dependencies: valuesOf(entity, 'depends_on'),
+    }));
+    return rollUpHealth(reports);
+  }
+
+  /** How many updates of each shard to an entity are known here. */
+  versionsOf(id: string): Versions {
+    return this.#versions.get(id) ?? {};
+  }
+
+  /** Resolves when these updates have arrived. */
+  reaches(id: string, versions: Versions): Promise<void> {
+    return new Promise((resolve) => {
+      const waiting = this.#awaiting.get(id) ?? new Set();
+      const look = (): void => {
+        if (!covers(this.versionsOf(id), versions)) return;
+        waiting.delete(look);
+        if (waiting.size === 0) this.#awaiting.delete(id);
+        resolve();
+      };
+      this.#awaiting.set(id, waiting.add(look));
+      look();
+    });
+  }
+}
+
+export function covers(known: Versions, other: Versions): boolean {
+  return Object.entries(other).every(([by, version]) => (known[by] ?? 0) >= version);
+}
+
+function exists({ values, scope }: Entity): boolean {
+  return scope !== undefined || Object.keys(values).length > 0;
+}
+
+function matches(entity: Entity, { type = entity.type, scope = {} }: EntityFilter): boolean {
+  return type === entity.type && Object.entries(scope).every(([label, value]) => entity.scope?.[label] === value);
+}
+
+function valuesOf({ values, conflicts }: Entity, field: string): readonly Json[] {
+  return conflicts[field]?.map(({ value }) => value) ?? [values[field] ?? null];
+}
+
+function entityOf(id: string, { type, fields }: fleet.EntityRecord): Entity {
+  const values: Record<string, Json> = {};
+  const conflicts: Record<string, Entity['conflicts'][string]> = {};
+  for (const [name, { said }] of Object.entries(fields)) {
+    const first = said[0]?.value ?? null;
+    if (first !== null) setField(values, name, first);
+    const all = said.map(({ by, value }) => ({ by, value }));
+    if (new Set(said.map(({ value }) => JSON.stringify(value))).size > 1) setField(conflicts, name, all);
+  }
+  const { [SCOPE_FIELD]: scope, ...others } = values;
+  return { id, type, ...(isPlainObject(scope) ? { scope: scope as fleet.Scope } : {}), values: others, conflicts };
+}

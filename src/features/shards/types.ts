@@ -1,0 +1,178 @@
+/** The public options and results of shards. */
+import type { fleet } from '../../contracts/index.ts';
+import type { Json } from '../../kernel/index.ts';
+import type { HostOptions } from '../../platform/open-host.ts';
+import type { Contract } from '../../protocol/index.ts';
+import type { AccessRequirement, FleetTiming, GrowthRules, PeerGrant } from './core/index.ts';
+import type { Shard } from './shard.ts';
+
+/** The argument of a shard's handler. */
+export interface ShardWork {
+  /** The name under which the handler was requested. */
+  readonly capability: string;
+  /** The JSON value that was passed to `need`. Validate it before use, or declare the handler with `offer`. */
+  readonly input: unknown;
+  /** The entity named by the caller, or null. This shard holds an exclusive lease on it until the handler returns. */
+  readonly entity: string | null;
+  /** A fencing token. It grows with each reassignment of the request, or each lease on its entity. */
+  readonly fence: number;
+  /** The fencing token of this shard's `role`, which grows with each takeover, or null without a role. */
+  readonly roleFence: number | null;
+  /** Aborted by a halt, the deadline, the loss of a lease, or a cancellation (with a `CancelledError`). The handler must then stop. */
+  readonly signal: AbortSignal;
+  /** The same for every run of this request, on any shard. Pass it to external systems. */
+  readonly idempotencyKey: string;
+  /** The authenticated address of the requesting shard. */
+  readonly from: string;
+  /** The `correlation` that was passed to `need`, or null. */
+  readonly correlation: string | null;
+  /** The `caller` that was passed to `need`, or null. It is not authenticated. */
+  readonly caller: string | null;
+  /** The shard that runs the handler. */
+  readonly shard: Shard;
+}
+
+/** The function behind one capability of a shard. It returns the result of the work. */
+export type WorkHandler = (work: ShardWork) => unknown;
+
+/** A typed handler, created by `offer`. */
+export interface Offer {
+  /** The contract that it serves. */
+  readonly contract: Contract;
+  /** Validates the request, calls the typed handler and validates its result. */
+  readonly handler: WorkHandler;
+}
+
+/** The argument of `onActive`. */
+export interface ShardActivation {
+  /** The shard that became active. */
+  readonly shard: Shard;
+  /** Aborted when the shard is halted, loses its role or closes. */
+  readonly signal: AbortSignal;
+  /** The fencing token of the shard's `role`, or null without a role. */
+  readonly roleFence: number | null;
+}
+
+/** The options of `openShard`. */
+export interface ShardOptions {
+  /** The state directory. Shards that use the same one find each other. */
+  readonly home: string;
+  /** The NATS server that connects shards on several machines, as for `openHost`. */
+  readonly nats?: HostOptions['nats'];
+  /** Unique within the fleet. Reopening under the same name resumes the shard's open requests. */
+  readonly name: string;
+  /** The name of the group of shards; several can share a state directory. Default: `fleet`. */
+  readonly fleet?: string;
+  /** A label shown by `status`; it does not affect behaviour. Default: `domain`. */
+  readonly kind?: fleet.ShardKind;
+  /** Labels of your own, such as `{ region: 'eu' }`. Requests can prefer them. */
+  readonly scope?: fleet.Scope;
+  /** A handler for each capability. Capability names have lower-case letters, digits and `_`. */
+  readonly work?: Readonly<Record<string, WorkHandler>>;
+  /** Typed handlers, each created by `offer`. With `work`, at most 32. */
+  readonly offers?: readonly Offer[];
+  /** The maximum number of handlers that run at the same time. Default: 4. */
+  readonly concurrency?: number;
+  /** @deprecated Use `concurrency`. */
+  readonly atOnce?: number;
+  /** Heartbeat, lease, offer and drain times in milliseconds. */
+  readonly timing?: Partial<FleetTiming>;
+  /** Autoscaling rules; the current leader's apply. `helpersMax: 0` turns autoscaling off. */
+  readonly growth?: Partial<GrowthRules>;
+  /** Starts a helper shard elsewhere. Default: `openShard(helper)` in this process. */
+  readonly start?: (helper: ShardOptions) => unknown;
+  /** Set for helpers: the address of the shard that they help. */
+  readonly origin?: string;
+  /** Of all shards with the same role, one is active and the others are hot standbys. Such shards start no helpers. */
+  readonly role?: string;
+  /** The trust level and authorities that this shard grants to other shards, by their names. Others have level 1 and no authority. */
+  readonly peers?: Readonly<Record<string, PeerGrant>>;
+  /** What another shard needs in order to use a capability, by capability name or contract type. Default: nothing. */
+  readonly requires?: Readonly<Record<string, AccessRequirement>>;
+  /** Further halt scopes that stop this shard, such as `client/acme`. */
+  readonly haltScopes?: readonly string[];
+  /** Called whenever the shard may start to act: after it opens, takes over its role, or is resumed. Run sensors and timers here. */
+  readonly onActive?: (activation: ShardActivation) => unknown;
+  /** Called when any shard, including this one, updates an entity. */
+  readonly onChange?: (entity: Entity) => void;
+  /** Called when an alert of the shard's host fires or resolves. */
+  readonly onAlert?: HostOptions['onAlert'];
+  /** Receives what a callback throws, and the storage failure that closes the shard. Default: a process warning. */
+  readonly onError?: (error: Error) => void;
+}
+
+/** @deprecated Use `ShardOptions`. */
+export type ShardPlan = ShardOptions;
+
+/** One shard in a module for `skein fleet spawn`, which supplies the state directory. */
+export type ShardDefinition = Omit<ShardOptions, 'home'>;
+
+/** The options of `Shard.need`. */
+export interface NeedOptions {
+  /** Default: `medium`. A `critical` request starts a helper if every capable shard is busy. */
+  readonly urgency?: fleet.Urgency;
+  /** An entity id. Only one handler in the fleet works on an entity at a time. */
+  readonly entity?: string;
+  /** Prefer shards with this scope. */
+  readonly scope?: fleet.Scope;
+  /** The deadline in milliseconds. Default: 600,000. */
+  readonly withinMs?: number;
+  /** An idempotency key: repeating it within a day, even after a restart, refers to the same request. */
+  readonly key?: string;
+  /** Cancels the request and aborts its handler. `need` then rejects with `CancelledError`, and the key can be used again. */
+  readonly signal?: AbortSignal;
+  /** An id of at most 128 characters that links the request to its cause. The handler receives it and the ledger records it. */
+  readonly correlation?: string;
+  /** The agent or person for whom this shard asks. The handler receives it and the ledger records it. */
+  readonly caller?: string;
+}
+
+/**
+ * Why a request has no result. After `halted`, `cancelled`, `closed` and `overloaded` the same key can be used to ask again; the other
+ * outcomes are stored under the key.
+ */
+export type NeedFailureCode = fleet.FailureCode | 'closed' | 'overloaded' | 'expired';
+
+/** The outcome of `Shard.need`. */
+export type NeedAnswer<R = unknown> =
+  | { readonly ok: true; readonly result: R; /** The address of the shard that ran it. */ readonly by: string }
+  /** No shard completed it. `detail` lists the shards that were tried and why they failed. */
+  | { readonly ok: false; readonly code: NeedFailureCode; readonly detail: string };
+
+/** The shared state of one entity. */
+export interface Entity {
+  /** Unique within the fleet. */
+  readonly id: string;
+  /** The type that its first update named. */
+  readonly type: string;
+  /** The labels that `share` gave it, if any. */
+  readonly scope?: fleet.Scope;
+  /** Its fields. Empty once it is deleted. */
+  readonly values: Readonly<Record<string, Json>>;
+  /** Fields that were written concurrently with different values. `values` has the first; a later write resolves it. */
+  readonly conflicts: Readonly<Record<string, readonly { readonly by: string; readonly value: Json }[]>>;
+}
+
+/** The options of `Shard.share`. */
+export interface ShareOptions {
+  /** The type of a new entity. Default: `entity`. */
+  readonly type?: string;
+  /** Labels by which shards subscribe to the entity. Default: it keeps its labels. */
+  readonly scope?: fleet.Scope;
+}
+
+/** Selects entities. An empty filter selects all. */
+export interface EntityFilter {
+  /** Labels that the entity must all have. */
+  readonly scope?: fleet.Scope;
+  /** The type that it must have. */
+  readonly type?: string;
+}
+
+/** The options of `Shard.reportHealth`. */
+export interface HealthOptions {
+  /** The ids of the components that it needs. Default: it keeps its dependencies. */
+  readonly dependsOn?: readonly string[];
+  /** Labels by which shards subscribe to it. Default: it keeps its labels. */
+  readonly scope?: fleet.Scope;
+}

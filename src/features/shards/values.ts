@@ -1,0 +1,104 @@
+/**
+ * Inputs and results as the text that messages carry: their JSON, or for a large value the name of a file in the state directory.
+ * The name holds the file's SHA-256, and the time after which any shard may delete it.
+ */
+import { hash, randomBytes } from 'node:crypto';
+import { mkdir, open, readdir, readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fleet } from '../../contracts/index.ts';
+import {
+  copyJson,
+  InvalidDataError,
+  messageOf,
+  PAYLOAD_BYTES_MAX,
+  PayloadTooLargeError,
+  StorageError,
+} from '../../kernel/index.ts';
+
+const FILE = /^file:(\d+-[0-9a-f]{8}-([0-9a-f]{64})\.json)$/; // no JSON text starts like this
+const KEPT_MS = 25 * 60 * 60_000; // beyond the deadline: longer than an idempotency key lives
+const SWEEP_MS = 60_000;
+
+/**
+ * The JSON of a value. `toJSON` methods apply, but a value that `JSON.stringify` would silently lose is refused.
+ *
+ * @throws InvalidDataError
+ */
+export function jsonOf(value: unknown, what: string): string {
+  try {
+    const text = JSON.stringify(value, (_key, part: unknown) => {
+      const isLost = typeof part === 'number' ? !Number.isFinite(part) : [Map, Set, Promise].some((kind) => part instanceof kind);
+      if (isLost) throw new TypeError('it has a part that JSON cannot hold');
+      return part;
+    }) as string | undefined;
+    if (text === undefined) throw new TypeError('JSON cannot hold it');
+    return text;
+  } catch (cause) {
+    copyJson(value, what); // throws with the path
+    throw new InvalidDataError(`${what} is not JSON: ${messageOf(cause)}`, { cause });
+  }
+}
+
+export class Values {
+  readonly #directory: string;
+  readonly #isShared: boolean;
+  #sweptAt = 0;
+
+  /** `isShared`: every peer reads the same state directory. */
+  constructor(home: string, isShared: boolean) {
+    this.#directory = join(home, 'shard-payloads');
+    this.#isShared = isShared;
+  }
+
+  /** Rejects with `PayloadTooLargeError` or `StorageError`. A file is durable before its name is returned. */
+  async store(json: string, what: string, withinMs: number): Promise<string> {
+    if (json.length <= fleet.VALUE_CHARS_MAX) return json;
+    if (!this.#isShared) throw new PayloadTooLargeError(`${what}, which may travel over NATS,`, fleet.VALUE_CHARS_MAX);
+    if (Buffer.byteLength(json) > PAYLOAD_BYTES_MAX) throw new PayloadTooLargeError(what, PAYLOAD_BYTES_MAX);
+    const name = `${Date.now() + withinMs + KEPT_MS}-${randomBytes(4).toString('hex')}-${hash('sha256', json)}.json`;
+    const path = join(this.#directory, name);
+    try {
+      await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+      await this.#sweep();
+      await sync(path, json);
+      await sync(this.#directory, null);
+    } catch (cause) {
+      await rm(path, { force: true }).catch(() => {});
+      throw new StorageError(`${what} could not be written to ${this.#directory}: ${messageOf(cause)}`, { cause });
+    }
+    return `file:${name}`;
+  }
+
+  /** Rejects with `StorageError`. */
+  async load(text: string): Promise<unknown> {
+    const [, name, digest] = FILE.exec(text) ?? [];
+    if (name === undefined) return JSON.parse(text);
+    const path = join(this.#directory, name);
+    const json = await readFile(path, 'utf8').catch((cause: unknown) => {
+      throw new StorageError(`a large value cannot be read: ${messageOf(cause)}`, { cause, code: 'blob-missing' });
+    });
+    if (hash('sha256', json) !== digest) throw new StorageError(`${path} does not match its hash`, { code: 'blob-damaged' });
+    return JSON.parse(json);
+  }
+
+  async #sweep(): Promise<void> {
+    const now = Date.now();
+    if (now - this.#sweptAt < SWEEP_MS) return;
+    this.#sweptAt = now;
+    const expired = (await readdir(this.#directory)).filter(
+      (name) => FILE.test(`file:${name}`) && Number.parseInt(name, 10) < now,
+    );
+    await Promise.all(expired.map((name) => rm(join(this.#directory, name), { force: true })));
+  }
+}
+
+/** Creates a file with this text, or with null opens a directory, and flushes it to the disk. */
+async function sync(path: string, text: string | null): Promise<void> {
+  const handle = await open(path, text === null ? 'r' : 'wx', 0o600);
+  try {
+    if (text !== null) await handle.writeFile(text);
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+}

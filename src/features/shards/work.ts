@@ -1,0 +1,114 @@
+/** The activity that runs a program's handler for one request: under the shard's role, and under the claim on its entity. */
+import { randomUUID } from 'node:crypto';
+import { setTimeout as after } from 'node:timers/promises';
+import { fleet } from '../../contracts/index.ts';
+import { CancelledError, MessageFailedError, messageOf, PayloadTooLargeError } from '../../kernel/index.ts';
+import type { RecordWrite, Register, Registered } from '../../ports/index.ts';
+import { ActivityError, InterruptedError } from '../../runtime/embedded/index.ts';
+import type { Activation } from './activation.ts';
+import { underClaim } from './claims.ts';
+import { orReject } from './offer.ts';
+import type { Shard } from './shard.ts';
+import { covers, type SharedState, type Versions } from './shared-state.ts';
+import type { WorkHandler } from './types.ts';
+import { jsonOf, type Values } from './values.ts';
+
+const HEARD_MS = 3000; // for an update whose author has died since: it comes when the author is back, and may conflict
+
+export interface WorkContext {
+  readonly shard: Shard;
+  readonly handlers: ReadonlyMap<string, WorkHandler>;
+  readonly activation: Activation;
+  readonly state: SharedState;
+  readonly values: Values;
+  readonly register: Register;
+  readonly leaseMs: number;
+  readonly closed: AbortSignal;
+  /** By request: aborts its running handler. */
+  readonly running: Map<string, AbortController>;
+}
+
+/** Aborts the handlers of cancelled requests with a `CancelledError`, before the host aborts them without a reason. */
+export function abortCancelled(writes: readonly RecordWrite[], running: WorkContext['running']): void {
+  for (const { table, key, value } of writes) {
+    const handler = table === fleet.DUTY_TABLE ? running.get(key) : undefined;
+    if (handler === undefined || value === null || !('cancelled' in (JSON.parse(value) as object))) continue;
+    handler.abort(new CancelledError('the requester cancelled the request'));
+  }
+}
+
+/** Resolves with the text of the result. An `ActivityError` that is not retryable ends the request; any other tries the next shard. */
+export async function runWork(call: fleet.WorkCall, aborted: AbortSignal, context: WorkContext): Promise<string> {
+  const cancel = new AbortController();
+  const signal = AbortSignal.any([cancel.signal, aborted]);
+  context.running.set(call.request, cancel);
+  const what = `the result of ${call.capability}`;
+  try {
+    const result = await context.activation.underRole(signal, (stop, roleFence) => callHandler(call, stop, roleFence, context));
+    const json = orReject(() => jsonOf(result ?? null, what));
+    return await context.values.store(json, what, 0).catch((cause: unknown) => {
+      throw cause instanceof PayloadTooLargeError ? new MessageFailedError(cause.message, { cause }) : cause;
+    });
+  } catch (cause) {
+    if (cause instanceof InterruptedError) throw cause;
+    throw new ActivityError(messageOf(cause).toWellFormed(), { retryable: !isFinal(cause), cause });
+  } finally {
+    if (context.running.get(call.request) === cancel) context.running.delete(call.request);
+  }
+}
+
+/** By name: `NonRetryableError` belongs to flows, and a shard's module may have loaded another copy of this package. */
+function isFinal(error: unknown): boolean {
+  return error instanceof Error && ['GiveUp', 'NonRetryableError', 'MessageFailedError'].includes(error.name);
+}
+
+async function callHandler(
+  call: fleet.WorkCall,
+  signal: AbortSignal,
+  roleFence: number | null,
+  context: WorkContext,
+): Promise<unknown> {
+  const { capability, entity, fence, request: idempotencyKey, from, correlation, caller } = call;
+  const { shard, handlers, state, values, register, leaseMs, closed } = context;
+  const handler = handlers.get(capability);
+  if (handler === undefined) throw new Error(`${capability} no longer has a handler on this shard`);
+  const input = await values.load(call.input);
+  const run = (token: number, stop: AbortSignal): unknown => {
+    stop.throwIfAborted();
+    return handler({
+      capability,
+      input,
+      entity,
+      fence: token,
+      roleFence,
+      signal: stop,
+      idempotencyKey,
+      from,
+      correlation,
+      caller,
+      shard,
+    });
+  };
+  if (entity === null) return run(fence, signal);
+  signal.throwIfAborted();
+  const claim = { register, entity, who: `${shard.address} ${randomUUID()}`, leaseMs, signal, closed };
+  return underClaim(claim, (token, stop) => afterOthers(entity, register, state, () => run(token, stop)));
+}
+
+/** Whoever acts on a thing knows what those said of it who acted before: words travel more slowly than claims. */
+async function afterOthers<T>(entity: string, register: Register, state: SharedState, act: () => T | Promise<T>): Promise<T> {
+  const key = `said/${entity}`;
+  const before = await new Promise<Registered | null>((resolve, reject) =>
+    register.read(key, (error, entry) => (error === null ? resolve(entry) : reject(error))),
+  );
+  const said = before === null ? {} : (JSON.parse(before.value) as Versions);
+  await Promise.race([state.reaches(entity, said), after(HEARD_MS, undefined, { ref: false })]);
+  try {
+    return await act();
+  } finally {
+    const now = state.versionsOf(entity);
+    // Who has lost his claim meanwhile is not believed: the revision is another one.
+    if (!covers(said, now))
+      await new Promise<void>((resolve) => register.swap(key, before?.revision ?? 0, JSON.stringify(now), () => resolve()));
+  }
+}
