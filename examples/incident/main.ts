@@ -2,6 +2,9 @@
  * An API slows down and a fleet of shards repairs it. One shard measures latency and another requests capacity. The planner that
  * adds workers is killed, and a second planner takes over. The service and the load are real and run on loopback. Prints JSON
  * when piped.
+ *
+ * The outcome is recorded in memory, in the state directory given as the argument (default: `.skein`). The next run recalls it and
+ * starts with the capacity that worked.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -9,19 +12,21 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
-import { openShard } from 'skein';
+import { openMemory, openShard } from 'skein';
 import type { Told } from './planner.ts';
+import { recallWorkers, recordOutcome } from './playbook.ts';
 import { Screen } from './screen.ts';
 import { TIMING } from './timing.ts';
 import { Traffic } from './traffic.ts';
 
 const SERVICE = 'api-service';
+const APPLICATION = { domain: 'application' };
 const WORKERS = 2;
 const [QUIET, SURGE] = [40, 220]; // requests a second; each worker does some 48
 const WANTED_MS = 100;
 const LOOK_MS = 500;
 const KILLED_AFTER = 2; // workers that the first planner has started
-const WELL_LOOKS = 5; // in a row: two until it is called normal, three that it stays so
+const WELL_LOOKS = 5; // in a row: two until it is called healthy, three that it stays so
 const DRAINED_MS = 5500; // for those who wait already, and for these looks
 const GIVEN_UP_MS = 30_000;
 
@@ -50,21 +55,18 @@ const incident = Promise.withResolvers<void>();
 const common = { home, kind: 'domain', timing: TIMING, growth: { helpersMax: 0 } } as const;
 const [infrastructure, application] = await Promise.all([
   openShard({ ...common, name: 'infrastructure', scope: { domain: 'infrastructure' } }),
-  openShard({
-    ...common,
-    name: 'application',
-    scope: { domain: 'application' },
-    onChange: ({ id, values }) => void (id === SERVICE && values['status'] === 'degraded' && incident.resolve()),
-  }),
+  openShard({ ...common, name: 'application', scope: APPLICATION }),
   ...planners.map(({ child }) => once(child, 'message')),
 ]);
+application.subscribe({ scope: APPLICATION }, ({ values }) => values['status'] === 'degraded' && incident.resolve());
+const memory = await openMemory({ home: process.argv[2] ?? '.skein' });
 
 let killed: string | null = null;
 function hear(name: string, child: ChildProcess, told: Told): void {
   if (told.is === 'plan') {
     const { perSecond, requestMs, workers } = told.state;
-    const why = `${perSecond} requests a second at ${requestMs.toFixed(0)} ms each`;
-    screen.say(name, `plans ${told.workers} workers for ${why}; there are ${workers} (fence ${told.fence})`);
+    const why = told.isRecalled ? 'as last time' : `for ${perSecond} requests a second at ${requestMs.toFixed(0)} ms each`;
+    screen.say(name, `plans ${told.workers} workers ${why}; there are ${workers} (fence ${told.fence})`);
   }
   if (told.is !== 'started') return;
   screen.workers = told.workers;
@@ -92,14 +94,14 @@ const measuring = setInterval(() => {
   const p95 = traffic.p95(LOOK_MS);
   if (p95 === null) return;
   screen.measured(p95);
-  const now = p95 > WANTED_MS ? 'degraded' : 'normal';
+  const now = p95 > WANTED_MS ? 'degraded' : 'healthy';
   const isSure = now === health.last;
   health.last = now;
-  health.wellLooks = now === 'normal' ? health.wellLooks + 1 : 0;
+  health.wellLooks = now === 'healthy' ? health.wellLooks + 1 : 0;
   if (!isSure || now === health.status) return;
   health.status = now;
-  screen.say('infrastructure', `measures ${p95.toFixed(0)} ms at p95: ${SERVICE} is ${now}`, now === 'normal' ? 'good' : 'alarm');
-  void infrastructure.share(SERVICE, { status: now, p95_ms: Math.round(p95) }, 'health_node');
+  screen.say('infrastructure', `measures ${p95.toFixed(0)} ms at p95: ${SERVICE} is ${now}`, now === 'healthy' ? 'good' : 'alarm');
+  void infrastructure.share(SERVICE, { status: now, p95_ms: Math.round(p95) }, { type: 'health_node', scope: APPLICATION });
 }, LOOK_MS);
 
 await after(4 * LOOK_MS);
@@ -108,10 +110,13 @@ traffic.perSecond = SURGE;
 
 await incident.promise;
 screen.say('application', `owns ${SERVICE} and requests capacity_planner`);
+const recalled = await recallWorkers(memory, SERVICE);
+if (recalled !== null) screen.say('application', `recalls that ${recalled} workers repaired the last incident`);
 const isRepaired = (): boolean => health.wellLooks >= WELL_LOOKS;
 /** Done is what the other shard measures, not what was answered: until then it is asked again. */
 for (let n = 1; !isRepaired(); n++) {
-  const answer = await application.need('capacity_planner', null, { entity: SERVICE, urgency: 'high', key: `incident ${n}` });
+  const wanted = n === 1 ? recalled : null; // if that was not enough, the planner measures
+  const answer = await application.need('capacity_planner', wanted, { entity: SERVICE, urgency: 'high', key: `incident ${n}` });
   if (!answer.ok) {
     screen.end({ ok: false, why: answer.detail });
     process.exit(1);
@@ -129,12 +134,16 @@ const by = planners.find(({ name }) => name !== killed)!;
 clearTimeout(late);
 const known = application.entity(SERVICE)!;
 traffic.end();
+await recordOutcome(memory, SERVICE, SURGE, Number(known.values['workers']));
+await memory.close();
+screen.say('application', 'records the outcome in memory');
 screen.end({
   ok: true,
   killed: killed!,
   finishedBy: by.name,
   shards: shards.map(({ name }) => name),
   known: known.values,
+  recalled,
   refused: traffic.refused,
 });
 by.child.send('retire');

@@ -9,7 +9,7 @@ import { TIMING } from './timing.ts';
 /** What it tells whoever started it, to be shown. */
 export type Told =
   | { readonly is: 'open' }
-  | { readonly is: 'plan'; readonly state: ServiceState; readonly workers: number; readonly fence: number }
+  | { readonly is: 'plan'; readonly state: ServiceState; readonly workers: number; readonly fence: number; readonly isRecalled: boolean }
   | { readonly is: 'started'; readonly workers: number };
 
 const BUSY_SHARE = 0.7; // of a worker's time: above it requests begin to wait for each other
@@ -30,10 +30,11 @@ const shard = await openShard({
   timing: TIMING,
   growth: { helpersMax: 0 },
   work: {
-    capacity_planner: async ({ entity, fence, signal }) => {
+    capacity_planner: async ({ input, entity, fence, signal }) => {
       let state = await call('/state');
-      const workers = Math.ceil((state.perSecond * state.requestMs) / 1000 / BUSY_SHARE);
-      tell({ is: 'plan', state, workers, fence });
+      const isRecalled = typeof input === 'number';
+      const workers = isRecalled ? input : Math.ceil((state.perSecond * state.requestMs) / 1000 / BUSY_SHARE);
+      tell({ is: 'plan', state, workers, fence, isRecalled });
       while (state.workers < workers && !signal.aborted) {
         state = await call(`/workers?fence=${fence}`, 'POST');
         await shard.share(entity!, { workers: state.workers });

@@ -18,6 +18,8 @@ export type Ending =
       readonly shards: readonly string[];
       /** What the fleet knows of the service. */
       readonly known: Readonly<Record<string, unknown>>;
+      /** The number of workers that memory suggested. */
+      readonly recalled: number | null;
       readonly refused: number;
     };
 

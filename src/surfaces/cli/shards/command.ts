@@ -1,0 +1,103 @@
+/** `skein fleet`: shows the shards of a state directory, writes the starter file, and starts and retires shards. */
+import { writeFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { readShards, retireShard, type ShardReading } from '../../../features/shards/inspect.ts';
+import { messageOf } from '../../../kernel/errors.ts';
+import { shellWord } from '../../../kernel/shell-quote.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { homeOf } from '../../shared/home.ts';
+import { hint } from '../../shared/nearest.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { clean } from '../../shared/terminal.ts';
+import { STARTER, STARTER_FILE } from './starter.ts';
+import { shardLines } from './text.ts';
+
+/** With the flags that only they take. */
+const ACTIONS: Readonly<Record<string, readonly string[]>> = {
+  status: [],
+  init: [],
+  spawn: ['name', 'foreground'],
+  retire: ['reason'],
+};
+const REASON_CHARS_MAX = 200;
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const [action = 'status', ...words] = flags.words;
+  const wrong = (what: string): ExitCode => fail(surface, json, usage(what, 'skein help fleet').problem);
+  if (!Object.hasOwn(ACTIONS, action)) return wrong(`unknown fleet command "${action}"${hint(action, Object.keys(ACTIONS))}`);
+  for (const [other, names] of Object.entries(ACTIONS)) {
+    const stray = names.find((name) => other !== action && (flags.on(name) || flags.text(name) !== null));
+    if (stray !== undefined) return wrong(`--${stray} applies only to skein fleet ${other}`);
+  }
+  const extra = action === 'status' ? words[0] : action === 'init' ? words[1] : undefined;
+  if (extra !== undefined) return wrong(`unexpected argument "${extra}" for skein fleet ${action}`);
+  if (action === 'init') return init(words[0] ?? STARTER_FILE, surface, json);
+  if (action !== 'status' && words.length === 0)
+    return wrong(`skein fleet ${action} requires ${action === 'spawn' ? 'a file that defines shards' : 'the name of a shard'}`);
+  const home = homeOf(flags, surface, { create: action === 'spawn' });
+  if (!home.ok) return fail(surface, json, home.problem);
+  if (action === 'spawn') return (await import('./spawn.ts')).spawnShards(home.value, flags, surface, json);
+  const reading = await readShards(home.value, flags.text('fleet'));
+  if (action === 'retire') return retire(home.value, reading.shards, flags, surface, json);
+  const none = [`no shards in ${clean(home.value)}; skein fleet init writes a starter`];
+  emit(surface, json, { schema: 'skein.shards.v1', home: home.value, ...reading }, (style) => {
+    const lines = shardLines(reading, style);
+    return lines.length === 0 ? none : lines;
+  });
+  return 0;
+}
+
+function init(file: string, surface: Surface, json: boolean): ExitCode {
+  const path = resolve(surface.cwd, file);
+  const next = `skein fleet spawn ${shellWord(file)}`;
+  try {
+    writeFileSync(path, STARTER, { flag: 'wx' });
+  } catch (error) {
+    const exists = (error as NodeJS.ErrnoException).code === 'EEXIST';
+    const what = exists ? `${file} exists already and was left as it is` : `cannot write ${file}: ${messageOf(error)}`;
+    return fail(surface, json, { kind: 'refused', what, details: [], next: 'skein fleet init OTHER-FILE' });
+  }
+  emit(surface, json, { schema: 'skein.shards-init.v1', file: path, next }, (style) => [
+    `wrote ${clean(file)}`,
+    `${style.paint('dim', 'next:')}  ${clean(next)}`,
+  ]);
+  return 0;
+}
+
+async function retire(
+  home: string,
+  all: readonly ShardReading[],
+  flags: Parsed,
+  surface: Surface,
+  json: boolean,
+): Promise<ExitCode> {
+  const reason = flags.text('reason') ?? `skein fleet retire, by ${surface.env['USER'] ?? 'an operator'}`;
+  const wrong = (what: string, next = 'skein fleet status'): ExitCode => fail(surface, json, usage(what, next).problem);
+  if (reason.length > REASON_CHARS_MAX) return wrong(`--reason is longer than ${REASON_CHARS_MAX} characters`, 'shorten it');
+  const chosen: ShardReading[] = [];
+  for (const name of new Set(flags.words.slice(1))) {
+    const [shard, other] = all.filter((each) => each.name === name);
+    const names = all.map((each) => each.name);
+    if (shard === undefined) return wrong(`there is no shard "${name}" in ${home}${hint(name, names)}`);
+    if (other !== undefined)
+      return wrong(`the fleets ${shard.fleet} and ${other.fleet} both have a shard "${name}"`, 'add --fleet NAME');
+    if (shard.state === 'stopped') {
+      const what = `${name} is not running, so it cannot hand over its work`;
+      return fail(surface, json, { kind: 'refused', what, details: [], next: 'start it, then retire it' });
+    }
+    chosen.push(shard);
+  }
+  const running = chosen.filter(({ state }) => state !== 'retired');
+  const outcomes = await Promise.all(running.map((shard) => retireShard(home, shard, reason)));
+  const [problem, ...others] = outcomes.flatMap((outcome) => (outcome.ok ? [] : [outcome.problem]));
+  if (problem !== undefined) {
+    const done = running.filter((_, n) => outcomes[n]!.ok).map(({ name }) => `${name} has retired`);
+    return fail(surface, json, { ...problem, details: [...problem.details, ...others.map(({ what }) => what), ...done] });
+  }
+  const retired = chosen.map(({ name }) => name);
+  emit(surface, json, { schema: 'skein.shards-retired.v1', home, retired }, () =>
+    retired.map((name) => `${clean(name)} has retired`),
+  );
+  return 0;
+}

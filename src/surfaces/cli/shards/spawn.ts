@@ -1,0 +1,157 @@
+/** `skein fleet spawn`: runs the shards that a module defines, each in a background process or all in this one. */
+import { spawn } from 'node:child_process';
+import { closeSync, existsSync, mkdirSync, openSync } from 'node:fs';
+import { extname, join, resolve } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { checkShardOptions, openShard, type Shard, type ShardOptions } from '../../../features/shards/index.ts';
+import { isPlainObject, messageOf } from '../../../kernel/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { hint } from '../../shared/nearest.ts';
+import { emit, type ExitCode, fail, type Surface } from '../../shared/surface.ts';
+import { clean } from '../../shared/terminal.ts';
+
+const BIN = fileURLToPath(new URL(`../bin${extname(import.meta.url)}`, import.meta.url));
+const START_MS_MAX = 120_000;
+const LOG_NAME_CHARS_MAX = 200;
+
+interface Spawned {
+  readonly name: string;
+  readonly pid: number;
+  /** Where its output goes; null in the foreground. */
+  readonly log: string | null;
+}
+
+/** What a background process tells the command that started it. */
+interface StartReport {
+  readonly error: string | null;
+}
+
+export async function spawnShards(home: string, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
+  const [, file = '', ...names] = flags.words;
+  const path = resolve(surface.cwd, file);
+  const loaded = await definitionsOf(path, names, home, flags);
+  if (!loaded.ok) {
+    await reportStart(loaded.problem.what);
+    return fail(surface, json, loaded.problem);
+  }
+  const announce = (shards: readonly Spawned[]): void =>
+    emit(surface, json, { schema: 'skein.shards-spawned.v1', home, shards }, () => shards.map(startedLine));
+  const refuse = (details: readonly string[]): ExitCode =>
+    fail(surface, json, { kind: 'refused', what: `not every shard of ${file} started`, details, next: 'skein fleet status' });
+  if (flags.on('foreground')) {
+    const error = await runHere([...loaded.value.values()], surface, announce);
+    return error === null ? 0 : refuse([error]);
+  }
+  const passed = ['fleet', 'name'].flatMap((flag) => (flags.text(flag) === null ? [] : [`--${flag}=${flags.text(flag)}`]));
+  const command = ['fleet', 'spawn', '--foreground', `--home=${home}`, ...passed, '--', path];
+  const results: (Spawned | string)[] = [];
+  // In the order of the file, so that the first shard of a role becomes the active one.
+  for (const [defined, options] of loaded.value) results.push(await startInBackground([...command, defined], options, surface));
+  if (results.some((result) => typeof result === 'string'))
+    return refuse(results.map((result) => (typeof result === 'string' ? result : startedLine(result))));
+  announce(results as Spawned[]);
+  return 0;
+}
+
+function startedLine({ name, pid, log }: Spawned): string {
+  return clean(`${name} is running as process ${pid}${log === null ? '' : `; output goes to ${log}`}`);
+}
+
+/** The validated options of the chosen shards, by their names in the file. */
+async function definitionsOf(
+  path: string,
+  names: readonly string[],
+  home: string,
+  flags: Parsed,
+): Promise<Outcome<ReadonlyMap<string, ShardOptions>>> {
+  if (!existsSync(path))
+    return { ok: false, problem: { kind: 'missing', what: `${path} does not exist`, details: [], next: 'skein fleet init' } };
+  const [fleet, alias] = [flags.text('fleet'), flags.text('name')];
+  const all = new Map<string, ShardOptions>();
+  try {
+    const module = (await import(pathToFileURL(path).href)) as { readonly default?: unknown };
+    const definitions = [module.default].flat();
+    if (definitions.length === 0 || !definitions.every(isPlainObject))
+      return usage(`the default export of ${path} must be the options of a shard, or an array of them`, 'skein fleet init');
+    for (const definition of definitions) {
+      if (definition['home'] !== undefined) return usage(`a shard in ${path} sets "home"`, 'remove it, and use --home');
+      const options = { ...definition, home, ...(fleet === null ? {} : { fleet }) } as ShardOptions;
+      checkShardOptions(options);
+      if (all.has(options.name)) return usage(`${path} defines two shards named "${options.name}"`, 'rename one of them');
+      all.set(options.name, options);
+    }
+  } catch (error) {
+    return usage(`cannot load ${path}: ${messageOf(error)}`, 'correct the file');
+  }
+  const known = [...all.keys()];
+  const unknown = names.find((name) => !all.has(name));
+  if (unknown !== undefined)
+    return usage(`${path} defines no shard "${unknown}"${hint(unknown, known)}`, `name one of ${known.join(', ')}`);
+  const chosen = [...all].filter(([name]) => names.length === 0 || names.includes(name));
+  if (alias !== null && chosen.length > 1) return usage('--name applies to one shard', `name one of ${known.join(', ')}`);
+  return { ok: true, value: new Map(chosen.map(([name, options]) => [name, { ...options, name: alias ?? name }])) };
+}
+
+/** Until all have stopped. The first signal retires them, and a second closes them. Resolves with what went wrong, or null. */
+async function runHere(
+  definitions: readonly ShardOptions[],
+  surface: Surface,
+  announce: (shards: readonly Spawned[]) => void,
+): Promise<string | null> {
+  const shards: Shard[] = [];
+  for (const options of definitions) {
+    try {
+      shards.push(await openShard(options));
+    } catch (error) {
+      await Promise.all(shards.map((shard) => shard.close()));
+      await reportStart(messageOf(error));
+      return `${options.name}: ${messageOf(error)}`;
+    }
+  }
+  let signals = 0;
+  const stopListening = surface.onSignal((signal) => {
+    signals += 1;
+    for (const shard of shards) void (signals === 1 ? shard.retire(signal).catch(() => shard.close()) : shard.close());
+  });
+  await reportStart(null);
+  announce(shards.map(({ name }) => ({ name, pid: process.pid, log: null })));
+  await Promise.all(shards.map(({ closed }) => closed));
+  stopListening();
+  return null;
+}
+
+async function reportStart(error: string | null): Promise<void> {
+  if (process.send === undefined || !process.connected) return;
+  await new Promise((done) => process.send!({ error } satisfies StartReport, done));
+}
+
+/** Resolves when the shard is open, or with why it is not. */
+function startInBackground(args: readonly string[], options: ShardOptions, surface: Surface): Promise<Spawned | string> {
+  const { home, name, fleet = 'fleet' } = options;
+  const log = join(home, 'logs', `${encodeURIComponent(`${fleet}-${name}`).slice(0, LOG_NAME_CHARS_MAX)}.log`);
+  mkdirSync(join(home, 'logs'), { recursive: true, mode: 0o700 });
+  const output = openSync(log, 'a', 0o600);
+  const child = spawn(process.execPath, [...process.execArgv, BIN, ...args], {
+    cwd: surface.cwd,
+    env: surface.env,
+    detached: true,
+    stdio: ['ignore', output, output, 'ipc'],
+  });
+  closeSync(output);
+  return new Promise((done) => {
+    const end = (error: string | null): void => {
+      clearTimeout(late);
+      if (child.connected) child.disconnect();
+      child.unref();
+      done(error === null ? { name, pid: child.pid!, log } : `${name}: ${error}`);
+    };
+    const late = setTimeout(() => {
+      child.kill('SIGKILL');
+      end(`it did not open within ${START_MS_MAX / 1000} s; see ${log}`);
+    }, START_MS_MAX);
+    child.once('message', ({ error }: StartReport) => end(error));
+    child.once('error', (error) => end(error.message));
+    child.once('exit', (code, signal) => end(`its process ended with ${signal ?? `code ${code}`}; see ${log}`));
+  });
+}

@@ -1,0 +1,53 @@
+/** The table of shards and their health graph, for `skein fleet status` and `skein status`. */
+import type { ShardReading, ShardsReading } from '../../../features/shards/inspect.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
+import { type Cell, clean, type Style, table } from '../../shared/terminal.ts';
+
+const HEAD = ['shard', 'state', 'pid', 'load', 'tasks', 'done', 'failed', 'latency', 'role', 'capabilities'];
+const ALARMING: ReadonlySet<string> = new Set(['halted', 'stopped', 'unresponsive', 'overloaded', 'degraded', 'down']);
+
+/** Empty if there is nothing to show. */
+export function shardLines({ shards, health, unreadable }: ShardsReading, style: Style): string[] {
+  const isOneFleet = new Set(shards.map(({ fleet }) => fleet)).size <= 1;
+  const qualified = (fleet: string, name: string): string => clean(isOneFleet ? name : `${fleet}/${name}`);
+  const hasRoles = shards.some(({ role }) => role !== null);
+  const head = HEAD.map((text): Cell => ({ text: text === 'role' && !hasRoles ? '' : text, tone: 'dim' }));
+  const rows = shards.map((shard) => [{ text: qualified(shard.fleet, shard.name) }, ...cellsOf(shard)]);
+  const nodes = health.map(({ fleet, id, status, causes, dependsOn }): Cell[] => {
+    const others = causes.filter((cause) => cause !== id);
+    const why =
+      others.length > 0 ? `because of ${others.join(', ')}` : dependsOn.length > 0 ? `needs ${dependsOn.join(', ')}` : '';
+    return [{ text: qualified(fleet, id) }, stateCell(status), { text: clean(why), tone: 'dim' }];
+  });
+  const healthHead = ['component', 'health'].map((text): Cell => ({ text, tone: 'dim' }));
+  return [
+    ...(rows.length === 0 ? [] : table(style, [head, ...rows], [HEAD.length - 1])),
+    ...(nodes.length === 0 ? [] : ['', ...table(style, [healthHead, ...nodes], [2])]),
+    ...unreadable.map(({ detail }) => `  ${style.paint('alarm', 'unreadable:')} ${clean(detail)}`),
+  ];
+}
+
+function cellsOf({
+  state,
+  pid,
+  load,
+  activeTasks,
+  completed,
+  failed,
+  averageLatencyMs,
+  role,
+  capabilities,
+}: ShardReading): Cell[] {
+  const percent = load === null ? null : `${Math.round(load * 100)}%`;
+  const latency = averageLatencyMs === null ? null : formatDuration(averageLatencyMs);
+  return [
+    stateCell(state),
+    ...[pid, percent, activeTasks, completed, failed, latency].map((value) => ({ text: String(value ?? '-') })),
+    { text: clean(role ?? '') },
+    { text: capabilities.join(', '), tone: 'dim' },
+  ];
+}
+
+function stateCell(text: string): Cell {
+  return { text, tone: ALARMING.has(text) ? 'alarm' : 'plain' };
+}
