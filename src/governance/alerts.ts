@@ -95,15 +95,6 @@ export const ALERT_RULES: readonly AlertRule[] = [
     says: '{value} low-priority messages were shed: the incoming rate is more than ten times the normal rate',
   },
   {
-    name: 'idempotency-keys',
-    severity: 'ticket',
-    metric: 'skein_host_idempotency_keys_permille',
-    of: 'value',
-    above: 600, // a fifth of the way is left until the host pushes back at 750
-    intervals: 1,
-    says: 'the idempotency key table is {value}/1000 full: at 750, new external durable messages wait until older keys expire after a day',
-  },
-  {
     name: 'agents-ended-by-limits',
     severity: 'ticket',
     metric: 'skein_run_agents_over_limit_total',

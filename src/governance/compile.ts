@@ -52,7 +52,13 @@ export function compilePolicies(policies: readonly PolicySource[], actions: read
     return { ok: false, problems: [{ policy: '*', problem: `${policies.length} policies, at most ${POLICIES_MAX}` }] };
   }
   const problems: CompileProblem[] = [];
-  const translated: { id: string; effect: 'permit' | 'forbid'; approval: string | null; code: string; actions: ActionScope | null }[] = [];
+  const translated: {
+    id: string;
+    effect: 'permit' | 'forbid';
+    approval: string | null;
+    code: string;
+    actions: ActionScope | null;
+  }[] = [];
   const constants: unknown[] = [];
   const ids = new Set<string>();
   for (const { id, json } of policies) {
@@ -81,7 +87,12 @@ export function compilePolicies(policies: readonly PolicySource[], actions: read
     constants: readonly unknown[],
   ) => CompiledPolicy['holds'][];
   const conditions = made(OPERATORS, constants);
-  const compiled = translated.map(({ id, effect, approval }, i): CompiledPolicy => ({ id, effect, approval, holds: conditions[i]! }));
+  const compiled = translated.map(({ id, effect, approval }, i): CompiledPolicy => ({
+    id,
+    effect,
+    approval,
+    holds: conditions[i]!,
+  }));
   const store = new EntityStore(actions);
   const named = new Set([...actions.map(({ ref }) => ref.key), ...translated.flatMap((each) => each.actions?.keys ?? [])]);
   const applies = (i: number, key: string): boolean => {

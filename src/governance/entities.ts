@@ -3,7 +3,18 @@
  * JSON form of values and entities, exactly: a float, a null, an unknown escape, a cycle or a doubled entity is refused.
  */
 import { EXTENSION_FUNCTIONS } from './extensions.ts';
-import { decimalOfNumber, EntityRef, EvaluationError, fail, fitsLong, keyOf, long, type RecordValue, SetValue, type Value } from './values.ts';
+import {
+  decimalOfNumber,
+  EntityRef,
+  EvaluationError,
+  fail,
+  fitsLong,
+  keyOf,
+  long,
+  type RecordValue,
+  SetValue,
+  type Value,
+} from './values.ts';
 
 const DEPTH_MAX = 64; // of nested values; Cedar's own JSON reader stops at 128
 const ENTITIES_MAX = 100_000; // three for each agent of a fleet of 30,000

@@ -112,7 +112,8 @@ function judge(options: PolicyGateOptions, action: PolicyAction): PolicyDecision
       (pack) => pack.haltOnBreach && answer.reasons.some((each) => isBreach(each, pack.name, set.limits)),
     );
     const policies = answer.reasons;
-    const named = (decision.verdict === 'deny' || decision.verdict === 'ask') && policies.length > 0 ? { ...decision, policies } : decision;
+    const named =
+      (decision.verdict === 'deny' || decision.verdict === 'ask') && policies.length > 0 ? { ...decision, policies } : decision;
     return { decision: named, policies, held: answer.held, errors: answer.errors, trims, halt };
   };
   const answer = ask(options, action, input);
@@ -168,7 +169,8 @@ function ask({ set, capabilities }: PolicyGateOptions, action: PolicyAction, inp
   const decimals = set.decimals.get(actionOf(action).key);
   const fields = new Map<string, bigint>();
   for (const [name, value] of record.entries())
-    if (value instanceof Decimal && decimals?.has(name) === true) fields.set(name, value.value + (value.precise === null ? 0n : 1n));
+    if (value instanceof Decimal && decimals?.has(name) === true)
+      fields.set(name, value.value + (value.precise === null ? 0n : 1n));
   const deed = { action: actionOf(action).id, resource, at: action.at, fields };
   const context: RecordValue = new Map<string, Value>([
     ['input', record],

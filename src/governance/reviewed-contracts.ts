@@ -3,8 +3,8 @@
  * in the code what was gated. Says what a change does to those who speak the edition before, and which contracts of a host nobody
  * reviewed. Pure; who refuses to start is the runtime's business.
  */
-import { InvariantError } from '../kernel/index.ts';
-import { type Bump, compareEditions, type Contract, type ContractTerms, defineContract } from '../protocol/index.ts';
+import { InvalidOptionError } from '../kernel/index.ts';
+import { type Bump, compareEditions, type Contract, type ContractTerms, restoreContract } from '../protocol/index.ts';
 
 /** A contract as plain data, as `skein contracts show` writes it. */
 export interface ContractDocument extends ContractTerms {
@@ -29,12 +29,12 @@ export function readContract(json: unknown): ReadContract {
     const { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 } = terms;
     const said = { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 };
     const known = Object.fromEntries(Object.entries(said).filter(([, value]) => value !== undefined));
-    const contract = defineContract(type, jsonSchema as Parameters<typeof defineContract>[1], known);
+    const contract = restoreContract(type, jsonSchema as Parameters<typeof restoreContract>[1], known);
     contract.check(null); // compiles it
     return { ok: true, contract };
   } catch (error) {
     if (!(error instanceof Error)) throw error;
-    return { ok: false, problem: error instanceof InvariantError ? error.message : `${type}: ${error.message}` };
+    return { ok: false, problem: error instanceof InvalidOptionError ? error.message : `${type}: ${error.message}` };
   }
 }
 

@@ -37,7 +37,7 @@ beforeEach(() => {
     metrics,
     contracts: [Order],
     silent: () => 0,
-    keysPermille: () => host.host!.keysPermille,
+    keysPermille: () => 0,
     isAway: () => world.isAway,
     say: (alert) => void told.push(alert),
   });
@@ -56,19 +56,6 @@ const interval = (): string[] => {
 const orders = (count: number, over = {}): void => {
   for (let n = 0; n < count; n++) host.host!.deliver(world.say(host, Order, data, over));
 };
-
-it('says that the idempotency keys run out before the host refuses anything', () => {
-  host = world.host('cccccccccccc', { telemetry: metrics, idempotencyKeysMax: 1000 });
-  world.pass(20);
-  const said = [500, 101, 100, 49].map((count) => {
-    orders(count);
-    return interval();
-  });
-  expect(said).toEqual([[], ['idempotency-keys firing'], [], []]);
-  orders(1);
-  world.pass(100);
-  expect(host.host!.deliver(world.say(host, Order, data))).toMatchObject({ refusal: { reason: 'overloaded' } });
-});
 
 it('says that a promise is missed when the loop of a host is late for three intervals, and that it is kept again', () => {
   const said = [30, 30, 30, 30, 0].map((late) => {

@@ -174,8 +174,11 @@ function desk(
   cpSync(DESK, join(top, 'policy'), { recursive: true });
   writeFileSync(join(top, 'policy/reviewers.json'), JSON.stringify(reviewers.map(({ name: who, key }) => ({ name: who, key }))));
   const run = async (...args: string[]): Promise<{ code: number; document: Record<string, unknown>; text: string }> => {
-    const { code, out, err } = await skein(['policy', ...args], { tty: 'stderr', world: fleetOf({ repository: top }), now: NOON })
-      .done;
+    const { code, out, err } = await skein(['policy', ...args], {
+      tty: 'stderr',
+      world: fleetOf({ repository: top, home: join(top, '.skein') }),
+      now: NOON,
+    }).done;
     return { code, document: JSON.parse(out) as Record<string, unknown>, text: err };
   };
   return { top, policy: join(top, 'policy'), run };
@@ -335,8 +338,8 @@ describe('skein policy', () => {
       }),
     );
     const why = await run('explain', asked);
-    writeFileSync(asked, JSON.stringify({ type: 'any', principal: 'a', resource: 'b', input: { size: 1.5 } }));
-    expect((await run('explain', asked)).text).toContain('write amounts as strings');
+    writeFileSync(asked, JSON.stringify({ type: 'any', principal: 'a', resource: 'b', input: { a: { __expr: '1' } } }));
+    expect((await run('explain', asked)).text).toContain('invalid __entity, __extn or __expr');
     expect(why.text).toContain('size 6.0 -> 5.0, because of trading_risk.v1/per_symbol.XAUUSD.max_position');
 
     expect(await run('rollback', '--key', boris.path)).toMatchObject({ code: 0, document: { policy: first.policy } });

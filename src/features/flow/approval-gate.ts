@@ -93,7 +93,9 @@ export class FlowGate implements Gate {
     const { names } = this.#options;
     const request = { id: `${agent}/output`, approvals: [], at: Date.now(), retried: false };
     try {
-      return this.#delivery(request, type, names.agent(agent), names.outside, () => data).some(({ verdict }) => verdict !== 'allow');
+      return this.#delivery(request, type, names.agent(agent), names.outside, () => data).some(
+        ({ verdict }) => verdict !== 'allow',
+      );
     } catch {
       return true;
     }
@@ -137,13 +139,22 @@ export class FlowGate implements Gate {
     const isStored = blobOf(action.input) !== null;
     const input = isStored ? load(action.input as Json) : (action.input as Json);
     const sender = names.sender(action.principal, action.subject);
-    const first = active.decide({ ...action, input, ...(names.fleet === null ? {} : { names: { principal: sender, resource: names.outside } }) });
+    const first = active.decide({
+      ...action,
+      input,
+      ...(names.fleet === null ? {} : { names: { principal: sender, resource: names.outside } }),
+    });
     const data = (): Json => (first.verdict === 'trim' ? (first.input as Json) : input);
-    const decision = strictest(first, outputs.has(action.name) ? this.#delivery(action, action.name, sender, names.outside, data) : []);
+    const decision = strictest(
+      first,
+      outputs.has(action.name) ? this.#delivery(action, action.name, sender, names.outside, data) : [],
+    );
     const { id, policy, reason } = decision;
     if (first.verdict === 'trim' && isStored) return { verdict: 'deny', id, policy, reason: first.reason };
     if (decision.verdict !== 'ask') return decision;
-    return first.verdict === 'trim' ? { ...first, id: id + HELD_SUFFIX } : { verdict: 'allow', id: id + HELD_SUFFIX, policy, reason };
+    return first.verdict === 'trim'
+      ? { ...first, id: id + HELD_SUFFIX }
+      : { verdict: 'allow', id: id + HELD_SUFFIX, policy, reason };
   }
 
   /** Outside a fleet only `@approval` policies see deliveries, so that no other policy changes its meaning. */
@@ -156,12 +167,24 @@ export class FlowGate implements Gate {
   ): Decision[] {
     const { active, restriction, names } = this.#options;
     const scope = { kind: 'message', name: type, ...(names.fleet === null ? { approvalsOnly: true } : {}) } as const;
-    const request = (): PolicyAction => ({ ...scope, id, principal, resource, input: data(), approvals, at, retried, granted: true });
+    const request = (): PolicyAction => ({
+      ...scope,
+      id,
+      principal,
+      resource,
+      input: data(),
+      approvals,
+      at,
+      retried,
+      granted: true,
+    });
     const decisions: Decision[] = [];
     if (isSelective(active) && active.appliesTo(scope)) decisions.push(active.decide(request()));
     if (restriction?.appliesTo(scope) === true) decisions.push(restrict(restriction, request()));
     // Only a gated message can be trimmed, and that happened when it was sent.
-    return decisions.map((one) => (one.verdict === 'trim' ? { verdict: 'deny', id: one.id, policy: one.policy, reason: one.reason } : one));
+    return decisions.map((one) =>
+      one.verdict === 'trim' ? { verdict: 'deny', id: one.id, policy: one.policy, reason: one.reason } : one,
+    );
   }
 }
 

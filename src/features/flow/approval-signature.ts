@@ -12,7 +12,10 @@ export type Approvers = HaltAuthority['signers'];
 
 /** The operators of a state directory. `own` becomes the only one if it has no halt record yet. Throws `HaltRecordError`. */
 export function readApprovers(home: string, own?: Operator): Approvers {
-  const register = new HaltRegister({ path: join(home, 'halt.db'), ...(own === undefined ? { readOnly: true } : { authority: own.alone }) });
+  const register = new HaltRegister({
+    path: join(home, 'halt.db'),
+    ...(own === undefined ? { readOnly: true } : { authority: own.alone }),
+  });
   try {
     return register.read().authority.signers.filter(({ role }) => role !== HALTS_ONLY);
   } finally {
@@ -26,14 +29,20 @@ export function signDecision(
   operator: Operator,
   role: string,
 ): ApprovalDecision {
-  const signed = { ...terms, by: `${role === 'operator' ? loginName() : role} (${operator.name})`, publicKey: operator.publicKey };
+  const signed = {
+    ...terms,
+    by: `${role === 'operator' ? loginName() : role} (${operator.name})`,
+    publicKey: operator.publicKey,
+  };
   return { ...signed, signature: hex(operator.key.sign('approval', utf8(canonicalJson(signed)))) };
 }
 
 /** Why a well-formed decision does not count, or null if it does. Without `approvers` only the signature is checked. */
 export function findForgery({ signature, ...signed }: ApprovalDecision, approvers: Approvers | null): string | null {
   const { publicKey } = signed;
-  if (!verifyIn('approval', utf8(canonicalJson(signed)), Buffer.from(signature, 'hex'), Buffer.from(publicKey, 'hex'), primitives))
+  if (
+    !verifyIn('approval', utf8(canonicalJson(signed)), Buffer.from(signature, 'hex'), Buffer.from(publicKey, 'hex'), primitives)
+  )
     return 'its signature is invalid';
   const isOperator = approvers?.some((one) => one.publicKey === publicKey) ?? true;
   return isOperator ? null : `its key ${publicKey.slice(0, 8)} does not belong to an operator`;

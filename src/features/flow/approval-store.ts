@@ -70,7 +70,11 @@ export interface Decided {
 }
 
 /** `store` is the path of the flow's database. Throws `StorageError` if the message's blob cannot be read. */
-export function requestOf(name: string, store: string, { id, hash, message, agents, reason, at }: ApprovalRecord): ApprovalRequest {
+export function requestOf(
+  name: string,
+  store: string,
+  { id, hash, message, agents, reason, at }: ApprovalRecord,
+): ApprovalRequest {
   return {
     id,
     fleet: name,
@@ -88,13 +92,19 @@ export function requestOf(name: string, store: string, { id, hash, message, agen
 /** The undecided requests, oldest first. */
 export function waitingIn(flows: readonly FlowApprovals[]): readonly ApprovalRequest[] {
   return flows
-    .flatMap(({ name, store, records }) => records.filter(({ decision }) => decision === null).map((one) => requestOf(name, store, one)))
+    .flatMap(({ name, store, records }) =>
+      records.filter(({ decision }) => decision === null).map((one) => requestOf(name, store, one)),
+    )
     .toSorted((a, b) => a.requestedAt - b.requestedAt);
 }
 
 /** Throws `StoreError`. */
 export function readFlowApprovals(store: string): FlowApprovals {
-  const { realm, host, records: all } = readStore(store, [
+  const {
+    realm,
+    host,
+    records: all,
+  } = readStore(store, [
     [FLOW_ROOM, 'outline'],
     [FLOW_ROOM, APPROVAL_TABLE],
   ]);
@@ -105,7 +115,10 @@ export function readFlowApprovals(store: string): FlowApprovals {
 }
 
 /** Every flow of the state directory, and why some stores cannot be read. */
-export function readApprovals(home: string): { readonly flows: readonly FlowApprovals[]; readonly unreadable: readonly string[] } {
+export function readApprovals(home: string): {
+  readonly flows: readonly FlowApprovals[];
+  readonly unreadable: readonly string[];
+} {
   const directory = join(home, 'hosts');
   const flows: FlowApprovals[] = [];
   const unreadable: string[] = [];
@@ -174,12 +187,18 @@ export function openDecider(
     const role = approvers.find(({ publicKey }) => publicKey === operator.publicKey)?.role;
     if (role === undefined) {
       const roles = [...new Set(approvers.map((one) => one.role))].join(', ');
-      return refuse('policy', `this key cannot ${decision}: it requires the key of one of these roles: ${roles}`, [], `skein ${decision} ID --key FILE`);
+      return refuse(
+        'policy',
+        `this key cannot ${decision}: it requires the key of one of these roles: ${roles}`,
+        [],
+        `skein ${decision} ID --key FILE`,
+      );
     }
     const decider: Decider = async (flow, { id, message }) => {
       // Computed again, so that the signature covers the data that was shown and not a stored claim about it.
       const hash = messageHash(flow.address, message);
-      if (approvalId(hash) !== id) return refuse('refused', `the message of ${id} was changed in the store`, [], 'skein verify --all');
+      if (approvalId(hash) !== id)
+        return refuse('refused', `the message of ${id} was changed in the store`, [], 'skein verify --all');
       const terms = { message: message.id, hash, decision, comment, at: Date.now() };
       return deliver(flow.store, signDecision(terms, operator, role), BUSY_ATTEMPTS);
     };
@@ -193,11 +212,14 @@ export function openDecider(
 async function deliver(store: string, decision: ApprovalDecision, attemptsLeft: number): Promise<Outcome<Decided>> {
   const { by } = decision;
   const answer = await askHost(store, { verb: 'approval', decision: { ...decision } });
-  if (typeof answer !== 'string') return answer.ok ? { ok: true, value: { by, applied: 'now' } } : refuse('refused', answer.detail, [], REVIEW);
+  if (typeof answer !== 'string')
+    return answer.ok ? { ok: true, value: { by, applied: 'now' } } : refuse('refused', answer.detail, [], REVIEW);
   let problem: string | null = null;
   try {
     await changeStored(store, (records) => {
-      const stored = records.find(({ room, table, key }) => room === FLOW_ROOM && table === APPROVAL_TABLE && key === decision.message);
+      const stored = records.find(
+        ({ room, table, key }) => room === FLOW_ROOM && table === APPROVAL_TABLE && key === decision.message,
+      );
       const record = stored === undefined ? undefined : (JSON.parse(stored.value) as ApprovalRecord);
       // The flow may have stored this very decision and died before it answered.
       if (record?.decision?.signature === decision.signature) return null;

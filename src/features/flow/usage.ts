@@ -59,8 +59,14 @@ export function aiUsage(usage: ModelUsage, price?: TokenPrice): Required<Spend> 
   if (price === undefined) return { tokens, usd: 0 };
   const read = countOf('cacheReadTokens', usage.inputTokenDetails?.cacheReadTokens ?? usage.cachedInputTokens);
   const written = countOf('cacheWriteTokens', usage.inputTokenDetails?.cacheWriteTokens);
-  const { inputPerMillion, outputPerMillion, cacheReadPerMillion = inputPerMillion, cacheWritePerMillion = inputPerMillion } = price;
-  const inputCost = Math.max(0, input - read - written) * inputPerMillion + read * cacheReadPerMillion + written * cacheWritePerMillion;
+  const {
+    inputPerMillion,
+    outputPerMillion,
+    cacheReadPerMillion = inputPerMillion,
+    cacheWritePerMillion = inputPerMillion,
+  } = price;
+  const inputCost =
+    Math.max(0, input - read - written) * inputPerMillion + read * cacheReadPerMillion + written * cacheWritePerMillion;
   // Some providers count reasoning only in the total, and bill it as output.
   return { tokens, usd: (inputCost + (tokens - input) * outputPerMillion) / MILLION };
 }

@@ -103,7 +103,8 @@ function recordOf(objects: readonly Alternative[], depth: number): CedarRecord {
     );
     const type = commonType(field, depth + 1);
     const required =
-      objects.every(({ schema }) => schema.required?.includes(name) === true) && field.every(({ schema }) => schema.type !== 'null');
+      objects.every(({ schema }) => schema.required?.includes(name) === true) &&
+      field.every(({ schema }) => schema.type !== 'null');
     return type === null ? [] : [[name, { ...type, required }] as const];
   });
   return { type: 'Record', attributes: Object.fromEntries(attributes) };

@@ -48,7 +48,8 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
     refuse('usage', `the policy of ${owner} is invalid`, [...new Set(problems)], 'see docs/guides/approvals.md for examples');
   const engine = cedarEngine();
   const parsed = engine.parse(text);
-  if (!parsed.ok) return invalid(parsed.problems.map(({ line, message }) => (line === null ? message : `line ${line}: ${message}`)));
+  if (!parsed.ok)
+    return invalid(parsed.problems.map(({ line, message }) => (line === null ? message : `line ${line}: ${message}`)));
   const { policies } = parsed;
   const mistakes = policies.flatMap((policy) => findMistakes(policy, vocabulary).map((mistake) => `${policy.id}: ${mistake}`));
   if (mistakes.length > 0) return invalid(mistakes);
@@ -94,7 +95,9 @@ function findMistakes({ json }: CedarPolicy, { messages, handlers }: Vocabulary)
   const handler = handlers.find(({ activity }) => `do ${activity}` === type);
   const [from, to] = [principal.entity?.id, resource.entity?.id];
   if (message !== undefined && from !== undefined && !message.senders.includes(from))
-    return [`${from} never sends ${type}: the principal is the sender (${message.senders.join(', ')}) and the resource is the receiver`];
+    return [
+      `${from} never sends ${type}: the principal is the sender (${message.senders.join(', ')}) and the resource is the receiver`,
+    ];
   if (message !== undefined && to !== undefined && !message.receivers.includes(to))
     return [`${to} never receives ${type}: the resource is the receiver (${message.receivers.join(', ')})`];
   const other = handler === undefined ? undefined : [from, to].find((name) => name !== undefined && name !== handler.agent);

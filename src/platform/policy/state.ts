@@ -13,6 +13,7 @@ import {
   type Reviewer,
 } from '../../governance/index.ts';
 import { PolicyFiles, verifyReview } from '../../runtime/embedded/index.ts';
+import { NewerPolicyFormatError } from '../../runtime/embedded/policy/files.ts';
 import { type PolicyEntry, readPolicyLedger } from './ledger.ts';
 import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';
@@ -43,6 +44,7 @@ export function policyState(files: PolicyFiles): Outcome<PolicyState> {
     const { active, previous, signed } = history;
     return { ok: true, value: { active, previous, changes: changes.map((each, i) => ({ ...each, by: signed[i]! })) } };
   } catch (error) {
+    if (error instanceof NewerPolicyFormatError) return refuse('policy', error.message, [], 'upgrade Skein');
     return untrusted((error as Error).message); // a tampered ledger or a malformed set
   }
 }

@@ -165,5 +165,7 @@ export function findUndecidable(record: ApprovalRecord | undefined, { hash }: Pi
 }
 
 function outcomeOf({ decision, by, comment }: ApprovalDecision): Held {
-  return decision === 'approve' ? 'start' : { reason: 'denied', detail: `rejected by ${by}${comment === '' ? '' : `: ${comment}`}` };
+  return decision === 'approve'
+    ? 'start'
+    : { reason: 'denied', detail: `rejected by ${by}${comment === '' ? '' : `: ${comment}`}` };
 }

@@ -163,7 +163,8 @@ function findInvalidAmounts(value: unknown, what: string, fields: readonly strin
   for (const [name, amount] of Object.entries(value) as [string, unknown][]) {
     if (!fields.includes(name)) return `${what} has no field "${name}": use ${fields.join(', ')}`;
     if (amount === undefined) continue;
-    if (typeof amount === 'number' && amount >= 0 && amount <= SPEND_MAX && (name === 'usd' || Number.isInteger(amount))) continue;
+    if (typeof amount === 'number' && amount >= 0 && amount <= SPEND_MAX && (name === 'usd' || Number.isInteger(amount)))
+      continue;
     const got = typeof amount === 'number' ? amount : `a value of type ${amount === null ? 'null' : typeof amount}`;
     return `${what}.${name} must be a ${name === 'usd' ? '' : 'whole '}number from 0 to 1e15, got ${got}`;
   }

@@ -77,7 +77,11 @@ function create(cedar: typeof Cedar): CedarEngine {
     version: cedar.getCedarVersion(),
     parse: (text) => parse(cedar, text),
     validate: (policies, schema) => {
-      const answer = cedar.validate({ schema: schema as Cedar.Schema, policies: named(policies), validationSettings: { mode: 'strict' } });
+      const answer = cedar.validate({
+        schema: schema as Cedar.Schema,
+        policies: named(policies),
+        validationSettings: { mode: 'strict' },
+      });
       if (answer.type === 'failure') return problemsOf(answer.errors);
       return [...answer.validationErrors, ...answer.validationWarnings].map(({ policyId, error }) => problem(error, policyId));
     },

@@ -18,11 +18,13 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { hex } from '../../../kernel/index.ts';
+import { hex, SkeinError } from '../../../kernel/index.ts';
 import { KeysError } from '../../../ports/index.ts';
 import { makeHome } from '../home.ts';
 import { openPersonalKey } from '../personal-key.ts';
 
+/** Of every stored set, proposal, capability and decision. One without a `format` has version 1. */
+const FORMAT = 1;
 const FILE_BYTES_MAX = 4 << 20; // a policy file of 4 MB is a mistake, or an attack
 const FILES_MAX = 1_000;
 const CAPABILITIES_MAX = 10_000; // each is checked when a gate opens, some 50 us for a link
@@ -121,6 +123,21 @@ async function toml(file: string, text: string, problems: string[]): Promise<unk
   }
 }
 
+/** A stored policy file has a format that this version cannot read. */
+export class NewerPolicyFormatError extends SkeinError {
+  constructor(path: string, format: number) {
+    super('newer-format', `${path} was written by a newer Skein (format ${format}; this one reads ${FORMAT}): upgrade Skein`);
+  }
+}
+
+const versioned = (value: unknown): string => JSON.stringify({ format: FORMAT, ...(value as object) });
+
+function readVersioned(text: string, path: string): unknown {
+  const { format = 1, ...value } = JSON.parse(text) as { readonly format?: number };
+  if (format > FORMAT) throw new NewerPolicyFormatError(path, format);
+  return value;
+}
+
 /** The files of `policy` in a home. Sets and proposals are JSON that the caller gives meaning to; what is in force its ledger says. */
 export class PolicyFiles {
   readonly home: string;
@@ -136,12 +153,12 @@ export class PolicyFiles {
 
   set(hash: string): unknown {
     const path = join(this.#folder, 'sets', `${hash}.json`);
-    return /^[0-9a-f]{64}$/.test(hash) && existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as unknown) : null;
+    return /^[0-9a-f]{64}$/.test(hash) && existsSync(path) ? readVersioned(readFileSync(path, 'utf8'), path) : null;
   }
 
   /** Never changes a set that is there. */
   putSet(hash: string, set: unknown): void {
-    this.#write(join('sets', `${hash}.json`), JSON.stringify(set));
+    this.#write(join('sets', `${hash}.json`), versioned(set));
   }
 
   /** What a host would say and nobody reviewed, for those who do; answers where. */
@@ -153,11 +170,11 @@ export class PolicyFiles {
 
   proposal(hash: string): unknown {
     const path = join(this.#folder, 'proposals', `${hash}.json`);
-    return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as unknown) : null;
+    return existsSync(path) ? readVersioned(readFileSync(path, 'utf8'), path) : null;
   }
 
   putProposal(hash: string, proposal: unknown): void {
-    this.#write(join('proposals', `${hash}.json`), JSON.stringify(proposal));
+    this.#write(join('proposals', `${hash}.json`), versioned(proposal));
   }
 
   /** What cannot be read is left out: a capability that is not there permits nothing. */
@@ -169,15 +186,16 @@ export class PolicyFiles {
       .slice(0, CAPABILITIES_MAX)
       .flatMap((name) => {
         try {
-          return [JSON.parse(readFileSync(join(folder, name), 'utf8')) as unknown];
-        } catch {
+          return [readVersioned(readFileSync(join(folder, name), 'utf8'), join(folder, name))];
+        } catch (error) {
+          if (error instanceof NewerPolicyFormatError) process.emitWarning(`a capability is ignored: ${error.message}`);
           return [];
         }
       });
   }
 
   putCapability(id: string, capability: unknown): void {
-    this.#write(join('capabilities', `${id}.json`), JSON.stringify(capability));
+    this.#write(join('capabilities', `${id}.json`), versioned(capability));
   }
 
   /** How many are kept. */
@@ -192,8 +210,9 @@ export class PolicyFiles {
       .slice(-max)
       .flatMap((line) => {
         try {
-          return [JSON.parse(line) as unknown];
-        } catch {
+          return [readVersioned(line, this.#decisions)];
+        } catch (error) {
+          if (error instanceof NewerPolicyFormatError) throw error;
           return [];
         }
       });
@@ -207,7 +226,7 @@ export class PolicyFiles {
   recordDecision(decision: unknown, isUsual = false): void {
     const lines = waiting.get(this.#decisions);
     if (!this.#keeps || (isUsual && (lines?.length ?? 0) >= USUAL_MAX)) return;
-    const line = JSON.stringify(decision);
+    const line = versioned(decision);
     if (line.length > DECISION_CHARS_MAX) return;
     if (lines !== undefined) return void lines.push(line);
     mkdirSync(this.#folder, { recursive: true });

@@ -20,12 +20,15 @@ export async function decideMessages(
   const review = ['skein review', ...homeWords(flags).map(shellWord)].join(' ');
   const refuse = (kind: Problem['kind'], what: string, details: readonly string[] = []): ExitCode =>
     fail(surface, json, { kind, what, details, next: review });
-  const requests = flows.flatMap((flow) => flow.records.map((record) => ({ flow, record }))).toSorted((a, b) => a.record.at - b.record.at);
+  const requests = flows
+    .flatMap((flow) => flow.records.map((record) => ({ flow, record })))
+    .toSorted((a, b) => a.record.at - b.record.at);
   const comment = flags.text('message') ?? '';
   const key = flags.text('key');
   if (requests.length === 0) return refuse('refused', 'no message waits for approval', unreadable);
   // Even a single one is named: it may have arrived after the operator last looked.
-  if (!named && !flags.on('all')) return refuse('usage', `${plural(requests.length, 'message')} to review: name the ids, or add --all`);
+  if (!named && !flags.on('all'))
+    return refuse('usage', `${plural(requests.length, 'message')} to review: name the ids, or add --all`);
   if (flags.text('change') !== null) return refuse('usage', '--change applies to the task of a run, not to a message');
   if (decision === 'reject' && comment.trim() === '') return refuse('usage', 'a rejection needs a reason: add -m REASON');
   const decider = openDecider(home, decision, { comment, key: key === null ? null : resolve(surface.cwd, key) });

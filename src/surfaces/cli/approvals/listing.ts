@@ -37,7 +37,8 @@ export function listApprovals({ flows, unreadable, named }: Selection, flags: Pa
     ...approvals.flatMap(({ id, fleet, agents, reason, type, data, requestedAt, approve, reject }) => {
       const text = JSON.stringify(data, null, 2);
       const isCut = !named && text.length > PREVIEW_CHARS_MAX;
-      const receivers = agents.length === 0 ? `an output of ${fleet}` : `for ${agents.map((agent) => `${fleet}/${agent}`).join(', ')}`;
+      const receivers =
+        agents.length === 0 ? `an output of ${fleet}` : `for ${agents.map((agent) => `${fleet}/${agent}`).join(', ')}`;
       return [
         '',
         `${style.paint('strong', id)}  ${clean(`${type} ${receivers}`)}  ${style.paint('dim', requestedAt)}`,

@@ -21,7 +21,8 @@ export function selectApprovals(flags: Parsed, surface: Surface): Outcome<Select
   const named = ids.length > 0;
   if (named && !ids.some(isApprovalId)) return { ok: true, value: null };
   const other = ids.find((word) => !isApprovalId(word));
-  if (other !== undefined) return usage(`"${other}" is not an approval id: name either messages or the tasks of a run`, 'skein review');
+  if (other !== undefined)
+    return usage(`"${other}" is not an approval id: name either messages or the tasks of a run`, 'skein review');
   const home = homeOf(flags, surface);
   if (!home.ok) return named ? home : { ok: true, value: null };
   const { flows: all, unreadable } = readApprovals(home.value);

@@ -12,7 +12,7 @@ import type {
   PolicyCase,
   Problem,
 } from '../../../platform/index.ts';
-import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
+import { NewerPolicyFormatError, PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { openState } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
@@ -45,6 +45,15 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const { repository, home } = opened.value;
   const folder = resolve(surface.cwd, subverb === 'explain' || word === undefined ? join(repository, 'policy') : word);
   const here: Here = { files: new PolicyFiles(home), folder, json, flags, surface };
+  try {
+    return await run(here, subverb, word);
+  } catch (error) {
+    if (!(error instanceof NewerPolicyFormatError)) throw error;
+    return fail(surface, json, { kind: 'policy', what: error.message, details: [], next: 'upgrade Skein' });
+  }
+}
+
+function run(here: Here, subverb: string, word: string | undefined): Promise<ExitCode> {
   if (subverb === 'check') return check(here);
   if (subverb === 'test') return test(here);
   if (subverb === 'shadow') return shadow(here);
