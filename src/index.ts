@@ -15,6 +15,8 @@ export {
   /** The contracts, requests and results of shared memory. */
   memory,
 } from './contracts/index.ts';
+export type { ContractOptions, ContractTerms, DataOf, ResultOf, Validator, StandardSchema } from './protocol/index.ts';
+export type { Json } from './kernel/index.ts';
 
 // # Flows
 export {
@@ -52,6 +54,21 @@ export {
   /** A sequence of messages on which an agent failed or was not deterministic. */
   type FuzzFinding,
 } from './features/flow/fuzz.ts';
+
+// # Errors
+export {
+  SkeinError,
+  InvalidOptionError,
+  InvalidDataError,
+  PayloadTooLargeError,
+  OverloadedError,
+  ClosedError,
+  StorageError,
+  CancelledError,
+  MessageFailedError,
+  TimeoutError,
+  NonDeterminismError,
+} from './kernel/index.ts';
 
 // # Memory
 export { openMemory, MemoryRefused, type Memory, type MemoryStats, type Placing } from './features/memory/open.ts';

@@ -53,6 +53,11 @@ export const SECTIONS: readonly Section[] = [
     title: 'Directories and sandbox',
     variables: [
       [
+        'SKEIN_HOME',
+        'State directory of the operating commands and of `skein up`; `--home` takes precedence. Runs always use `.skein` in their repository',
+        'the nearest `.skein`',
+      ],
+      [
         'SKEIN_CACHE',
         'Directory for clones and cached check results. If it is unset and the cache is below a hidden directory, clones go to `/var/tmp/skein-UID`',
         '`$XDG_CACHE_HOME/skein`, else `~/.cache/skein` (macOS: `~/Library/Caches/skein`)',

@@ -7,6 +7,8 @@ const FOUNDATION = ['kernel', 'structures', 'protocol', 'ports', 'contracts', 't
 const SERVICES = ['budget', 'governance', 'host'];
 /** A feature in this list may import the ones after it. Any other feature imports none. */
 const FEATURE_CHAIN = ['repo', 'backup', 'ledger', 'run', 'memory'];
+/** `features/fleet` is the one place that composes these. */
+const FLEET_PARTS = ['flow', 'shards', 'memory'];
 const FEATURE_PARTS = ['core', 'io', 'goals'];
 const SURFACE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   cli: ['shared', 'console', 'report', 'mcp', 'a2a'],
@@ -47,6 +49,7 @@ export function mayImport(from: string, to: string): boolean {
   if (part === 'io') return to === 'host' || toLayer === 'runtime';
   if (toLayer !== 'features') return isBelowPlatform || to === 'platform';
   if (toName === name) return toPart !== 'goals';
+  if (name === 'fleet') return FLEET_PARTS.includes(toName) && toPart !== 'io';
   return toPart === undefined && FEATURE_CHAIN.includes(name) && FEATURE_CHAIN.indexOf(toName) > FEATURE_CHAIN.indexOf(name);
 }
 
