@@ -200,7 +200,7 @@ describe('a replay of one life', () => {
 
   it.each([
     ['{"name', 'JSON'],
-    ['{"fence":0.5}', '0.5'],
+    ['{"fence":1e999}', 'Infinity'],
     ['null', 'null'],
   ])('names the commit of which the journal has no record any more: %s', (value, why) => {
     const { commits } = written().life;

@@ -12,6 +12,7 @@ import type {
   LedgerEntry,
   RecordWrite,
   Room,
+  RoomInput,
   StoredRecord,
 } from '../ports/index.ts';
 import { decodeLedgerHeader, type Envelope, type LedgerHeader } from '../protocol/index.ts';
@@ -128,13 +129,13 @@ function feed(
   const nextId = (): Id => ids[drawn++] ?? NOT_DRAWN;
   const collector = new Collector(room.name, room.recordVersion, nextId);
   const effects = collector.begin(batch, causation, at, input.kind === 'load');
-  if (input.kind === 'load') room.load(storedOf(records, room.name), at, effects);
-  else room.handle(input, { now: at, random, nextId, host, incarnation, causation }, effects);
+  if (input.kind === 'load') room.load(storedOf(records, room), at, effects);
+  else room.handle(input as RoomInput, { now: at, random, nextId, host, incarnation, causation }, effects);
 }
 
-function* storedOf(records: NonNullable<JournaledLife['records']>, name: string): Iterable<StoredRecord> {
+function* storedOf(records: NonNullable<JournaledLife['records']>, { name, coldTables }: Room): Iterable<StoredRecord> {
   for (const { room, table, key, version, value } of records)
-    if (room === name) yield { table, key, version, value: JSON.parse(value) as Json };
+    if (room === name && coldTables?.includes(table) !== true) yield { table, key, version, value: JSON.parse(value) as Json };
 }
 
 /** The journal is no part of any proof: what was changed in it may be no record at all, and that is a difference too. */
@@ -257,6 +258,7 @@ function writtenIn(entries: readonly LedgerEntry[], incarnation: number): readon
 function nameOf({ input, room }: JournalInput): string {
   if (input.kind === 'message') return `message ${input.envelope.type} ${input.envelope.id} to ${room}`;
   if (input.kind === 'activity') return `outcome of ${input.key} for ${room}`;
+  if (input.kind === 'records') return `records ${input.key} for ${room}`;
   return input.kind === 'timer' ? `timer ${input.key} of ${room}` : `load of ${room}`;
 }
 

@@ -3,7 +3,7 @@
  * transaction of what they caused: what was journaled happened, and what was lost in a crash is in neither log.
  */
 import type { Id, Millis } from '../kernel/index.ts';
-import type { RoomInput } from './room.ts';
+import type { ColdRoomInput } from './cold-records.ts';
 import type { RecordWrite, StoredWrite } from './store.ts';
 
 /** full: kept as long as the ledger; window: the newest only; none: counted, so that a replay knows what it lacks. */
@@ -12,7 +12,7 @@ export type JournalClass = 'full' | 'window' | 'none';
 export interface JournalInput {
   readonly room: string;
   /** `load`: the room was rebuilt from the records of the opening. */
-  readonly input: RoomInput | { readonly kind: 'load' };
+  readonly input: ColdRoomInput | { readonly kind: 'load' };
   /** Host time at which it was handled. */
   readonly at: Millis;
   readonly causation: Id | null;
@@ -37,7 +37,7 @@ export interface JournaledCommit {
 /** A host from one opening to its end. */
 export interface JournaledLife {
   readonly incarnation: number;
-  /** What it was opened with; null where that was not kept. */
+  /** What it was opened with; null where the journal does not tell. */
   readonly records: readonly StoredWrite[] | null;
   readonly commits: readonly JournaledCommit[];
   /** What is missing, in words for a person; empty where everything is there. */

@@ -27,6 +27,7 @@ import { refuse } from '../../platform/problem.ts';
 import { viewOf } from '../run/projection.ts';
 import type { FleetLedgers } from '../ledger/types.ts';
 import type { Outcome } from '../../platform/types.ts';
+import { type BackupSite, siteOf } from './site.ts';
 import { judged, storesOf } from '../ledger/verify-all.ts';
 
 export const BUNDLE = 'skein.bundle';
@@ -58,6 +59,8 @@ export interface BackupReport extends BackupSays {
 
 export interface BackupOptions {
   readonly file: string;
+  /** The state directory. Default: `.skein` in the repository. */
+  readonly home?: string;
   /** Seals the private keys, which are left out without it. */
   readonly passphrase: string | null;
   readonly version: string;
@@ -66,7 +69,8 @@ export interface BackupOptions {
 
 export async function backUp(repository: string, options: BackupOptions): Promise<Outcome<BackupReport>> {
   const { file } = options;
-  const places = placesOf(repository);
+  const site = await siteOf(repository, options.home);
+  const places = placesOf(site.top, process.env, site.home);
   if (!existsSync(places.home))
     return refuse('missing', 'there is nothing to back up: this repository has no .skein directory', [], 'skein run');
   if (existsSync(file))
@@ -79,7 +83,7 @@ export async function backUp(repository: string, options: BackupOptions): Promis
     for (let tries = 1; ; tries++) {
       rmSync(staging, { recursive: true, force: true });
       // oxlint-disable-next-line no-await-in-loop -- again only when its parts did not fit
-      const report = await new Backup(places, repository, staging, options).write();
+      const report = await new Backup(places, site, staging, options).write();
       if (report !== null) return { ok: true, value: report };
       if (tries === TRIES_MAX)
         return refuse('refused', 'no consistent backup could be taken: runs or keys kept changing', [], 'run skein backup again');
@@ -114,6 +118,7 @@ class Backup {
   /** One part after the other lies here as it will lie after a restore, beside the witness. */
   readonly #staged: Places;
   readonly #repository: string;
+  readonly #hasGit: boolean;
   readonly #options: BackupOptions;
   readonly #ledgers: BackupSays['ledgers'][number][] = [];
   readonly #left: BackupSays['left'][number][] = [];
@@ -128,9 +133,10 @@ class Backup {
   #isTorn = false;
   #refs: Map<string, string> = new Map();
 
-  constructor(places: Places, repository: string, staging: string, options: BackupOptions) {
+  constructor(places: Places, { top: repository, hasGit }: BackupSite, staging: string, options: BackupOptions) {
     this.#places = places;
     this.#repository = repository;
+    this.#hasGit = hasGit;
     this.#staged = placesOf(repository, process.env, staging);
     this.#options = options;
   }
@@ -279,6 +285,10 @@ class Backup {
   }
 
   async #bundle(): Promise<string | null> {
+    if (!this.#hasGit) {
+      const hasRuns = this.#ledgers.some(({ name }) => name.startsWith('run/'));
+      return hasRuns ? this.#leave(BUNDLE, 'the branches of the runs are in a git repository that was not found') : null;
+    }
     const to = join(this.#staged.home, BUNDLE);
     mkdirSync(this.#staged.home, { recursive: true, mode: 0o700 });
     const io = { exec: direct };

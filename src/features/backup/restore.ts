@@ -1,13 +1,14 @@
 /**
  * A backup back in its place, all of it or nothing. Everything is unpacked beside `.skein` and verified there; one ref that is written
- * then decides that it counts, and whoever opens the repository next finishes what was cut short after it. What is restored goes on
+ * (outside git, one file) then decides that it counts, and whoever opens the repository next finishes what was cut short after it. What is restored goes on
  * under incarnations that the original never reaches, and with keys of its own unless it takes the place of the original
  * (docs/decisions/130-restored-homes.md).
  */
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fromUtf8, utf8 } from '../../kernel/index.ts';
 import { KeysError, StoreError } from '../../ports/index.ts';
+import { NewerStoreError } from '../../ports/store.ts';
 import { HALTS_ONLY } from '../../protocol/index.ts';
 import {
   ActivityError,
@@ -45,16 +46,21 @@ import { BUNDLE, type BackupSays, KEYS } from './backup.ts';
 import { Halts, openHome } from '../../platform/halt/halts.ts';
 import { AUTHOR } from '../memory/keys.ts';
 import { refuse } from '../../platform/problem.ts';
-import { BESIDE, isRestoring, MARK } from './restoring.ts';
+import { besideOf, isRestoring, MARK } from './restoring.ts';
+import { type BackupSite, siteOf } from './site.ts';
 import type { HaltRow } from '../../platform/halt/types.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { GONE, verifyFleet } from '../ledger/verify-all.ts';
 
 const LOCK = 'restoring.db';
+const PLAN = 'restoring.plan';
+const NEWER = 'use a newer Skein';
 const FINISHED_MS = 10_000; // a few calls of git, on a slow disk
 
 export interface RestoreOptions {
   readonly file: string;
+  /** The state directory. Default: `.skein` in the repository. */
+  readonly home?: string;
   /** Takes the place of what is here, which is kept beside it. */
   readonly replace: boolean;
   /** Opens the keys in the backup: this place is the original from now on. */
@@ -91,26 +97,28 @@ class Refused extends Error {
   }
 }
 
-export async function restore(top: string, options: RestoreOptions): Promise<Outcome<RestoreReport>> {
-  const beside = join(top, BESIDE);
+export async function restore(directory: string, options: RestoreOptions): Promise<Outcome<RestoreReport>> {
+  const site = await siteOf(directory, options.home);
+  const { top, home } = site;
+  const beside = besideOf(home);
   let archive: Archive | null = null;
   let lock: Lock | null = null;
   let counts = false;
   try {
-    await finishRestore(top);
+    await finishRestore(top, home);
     if (statSync(options.file, { throwIfNoEntry: false })?.isFile() !== true)
       throw new Refused('missing', `file ${options.file} does not exist`, [], 'pass a file that skein backup wrote');
     archive = await Archive.open(options.file);
     const says = readSays(archive);
-    const refs = await refsFor(top, says, options.replace);
-    checkPlace(top, options.replace);
+    const refs = await refsFor(site, says, options.replace);
+    checkPlace(site, options.replace);
     lock = begin(beside, archive);
-    const id = await new Restore(top, beside, archive, says, options).prepare().catch(doubted);
-    checkPlace(top, options.replace); // that may have taken minutes
-    const before = keptAt(top);
-    await noteUnder(io, top, RESTORING, JSON.stringify({ top, id, refs, before } satisfies Plan));
+    const id = await new Restore(site, beside, archive, says, options).prepare().catch(doubted);
+    checkPlace(site, options.replace); // that may have taken minutes
+    const before = keptAt(site);
+    await notePlan(site, { top, id, refs, before });
     counts = true;
-    await finishLocked(top);
+    await finishLocked(site);
     const { at, repository, ledgers, left } = says;
     const keys = options.passphrase === null ? 'new' : 'taken over';
     return { ok: true, value: { at, repository, ledgers, left, keys, before } };
@@ -119,6 +127,8 @@ export async function restore(top: string, options: RestoreOptions): Promise<Out
     if (error instanceof ArchiveError)
       return refuse('missing', `${options.file} cannot be restored: ${error.message}`, [], 'use another copy of the backup');
     if (!isExpected(error)) throw error;
+    if (error instanceof NewerStoreError && !counts)
+      return refuse('refused', `nothing was restored: ${error.message}`, [], NEWER);
     return counts
       ? unfinished(error)
       : refuse('missing', `nothing was restored: ${error.message}`, [], 'fix the error, then run skein restore again');
@@ -150,13 +160,13 @@ function unfinished({ message }: Error): ReturnType<typeof refuse> {
 }
 
 /** What counts is put in its place, by whoever comes after a process that was killed there. */
-export async function finishRestore(top: string): Promise<Outcome<null>> {
-  if (!isRestoring(top)) return { ok: true, value: null };
-  const lock = lockFile(join(top, BESIDE, LOCK), FINISHED_MS);
+export async function finishRestore(top: string, home: string = join(top, '.skein')): Promise<Outcome<null>> {
+  if (!isRestoring(top, home)) return { ok: true, value: null };
+  const lock = lockFile(join(besideOf(home), LOCK), FINISHED_MS);
   try {
-    if (lock === null && existsSync(join(top, BESIDE)))
+    if (lock === null && existsSync(besideOf(home)))
       throw new ActivityError('another process is completing it', { retryable: true });
-    await finishLocked(top);
+    await finishLocked(await siteOf(top, home));
     return { ok: true, value: null };
   } catch (error) {
     if (!isExpected(error)) throw error;
@@ -166,30 +176,44 @@ export async function finishRestore(top: string): Promise<Outcome<null>> {
   }
 }
 
+/** The commit point. */
+async function notePlan({ top, home, hasGit }: BackupSite, plan: Plan): Promise<void> {
+  if (hasGit) return noteUnder(io, top, RESTORING, JSON.stringify(plan));
+  const file = join(besideOf(home), PLAN);
+  writeFileSync(`${file}.new`, JSON.stringify(plan), { flush: true });
+  renameSync(`${file}.new`, file);
+  await synced(besideOf(home));
+}
+
 /** Every step can be done twice. */
-async function finishLocked(top: string): Promise<void> {
-  const [home, beside] = [join(top, '.skein'), join(top, BESIDE)];
+async function finishLocked(site: BackupSite): Promise<void> {
+  const { top, home } = site;
+  const beside = besideOf(home);
   const at = [beside, home].find((directory) => existsSync(join(directory, MARK)));
   if (at === undefined) return; // somebody else was first
-  const noted = await notedUnder(io, top, RESTORING);
+  const hasGit = site.hasGit && !existsSync(join(at, PLAN));
+  const inFile = existsSync(join(at, PLAN)) ? readFileSync(join(at, PLAN), 'utf8') : null;
+  const noted = hasGit ? await notedUnder(io, top, RESTORING) : inFile;
   const plan = noted === null ? null : (JSON.parse(noted) as Plan);
   const counts = plan?.top === top && plan.id === readFileSync(join(at, MARK), 'utf8');
   if (at === beside) {
     if (!counts) return; // it was cut short before
-    await setOwnRefs(io, top, new Map(Object.entries(plan.refs)));
-    const before = plan.before ?? keptAt(top); // a program that opens a host finishes no restore first
+    if (hasGit) await setOwnRefs(io, top, new Map(Object.entries(plan.refs)));
+    const before = plan.before ?? keptAt(site); // a program that opens a host finishes no restore first
     if (before === null) rmSync(home, { recursive: true, force: true });
     // Somebody may have begun another one between two tries.
     else if (existsSync(home)) renameSync(home, existsSync(before) ? `${before}-${process.pid}` : before);
     renameSync(beside, home);
     await synced(top);
   }
-  if (counts) await setOwnRefs(io, top, new Map([[RESTORING, null]]));
-  for (const name of [LOCK, MARK]) rmSync(join(home, name), { force: true });
+  if (counts && hasGit) await setOwnRefs(io, top, new Map([[RESTORING, null]]));
+  for (const name of [LOCK, MARK, PLAN]) rmSync(join(home, name), { force: true });
 }
 
 function readSays({ says, parts }: Archive): BackupSays {
   const read = says as unknown as BackupSays;
+  const format = Number(/^skein\.backup\.v(\d+)$/.exec(String(read.schema))?.[1]);
+  if (format > 1) throw new Refused('refused', `the backup has format ${format}, this version reads 1`, [], NEWER);
   if (read.schema !== 'skein.backup.v1') throw new ArchiveError(`unsupported backup format: ${String(read.schema)}`);
   if (!isWhole(read)) throw new ArchiveError('its manifest is invalid');
   const stranger = parts.find(
@@ -217,7 +241,12 @@ function isWhole({ at, repository, ledgers, refs, keys, left }: BackupSays): boo
 }
 
 /** Those of the backup, and where those that are others now are kept. */
-async function refsFor(top: string, { refs }: BackupSays, replace: boolean): Promise<Plan['refs']> {
+async function refsFor({ top, home, hasGit }: BackupSite, { refs }: BackupSays, replace: boolean): Promise<Plan['refs']> {
+  if (!hasGit) {
+    if (Object.keys(refs).length === 0) return {};
+    const what = `the backup has the branches of runs, and ${home} is not the .skein of a git repository`;
+    throw new Refused('missing', what, [], 'run skein restore in a clone of the repository, or after git init');
+  }
   const now = await ownRefs(io, top);
   const others = Object.entries(refs).filter(([ref, to]) => now.has(ref) && now.get(ref) !== to);
   if (others.length > 0 && !replace) {
@@ -241,15 +270,15 @@ async function refsFor(top: string, { refs }: BackupSays, replace: boolean): Pro
 }
 
 /** Where to keep what is here; null: there is no work, no halt and no key that would be lost with it. */
-function keptAt(top: string): string | null {
-  const places = placesOf(top);
+function keptAt({ top, home }: BackupSite): string | null {
+  const places = placesOf(top, process.env, home);
   if (!existsSync(places.home)) return null;
   const isLost = ({ path, kind }: Found): boolean => {
-    const next = join(top, BESIDE, path);
+    const next = join(besideOf(home), path);
     return kind === 'secret' && !(existsSync(next) && readFileSync(next).equals(readFileSync(join(places.home, path))));
   };
   if (!partsIn(places.home).some((part) => isWork(part) || isLost(part)) && holdsNothing(new Halts(places))) return null;
-  return join(top, `.skein.before-${new Date().toISOString().slice(0, 19).replaceAll(/\D/g, '')}`);
+  return `${home}.before-${new Date().toISOString().slice(0, 19).replaceAll(/\D/g, '')}`;
 }
 
 const isWork = ({ path, kind }: Found): boolean => kind !== 'soft' && kind !== 'secret' && path !== 'halt.db';
@@ -260,9 +289,18 @@ function holdsNothing(halts: Halts): boolean {
 }
 
 /** Refuses where somebody is at work, or was and is not to be replaced. */
-function checkPlace(top: string, replace: boolean): void {
-  const places = placesOf(top);
-  if (!existsSync(places.home)) return;
+function checkPlace({ top, home, hasGit }: BackupSite, replace: boolean): void {
+  const places = placesOf(top, process.env, home);
+  if (!existsSync(top))
+    throw new Refused('missing', `directory ${top} does not exist`, [], 'create it, or choose another --home');
+  if (!existsSync(home)) return;
+  if (lstatSync(home).dev !== statSync(top).dev)
+    throw new Refused(
+      'refused',
+      `${home} is a mount point, and a restore has to rename it`,
+      [],
+      `skein restore FILE --home ${join(home, '.skein')}`,
+    );
   const halts = new Halts(places);
   const work = partsIn(places.home).filter(isWork);
   const stores = work.filter(({ kind }) => kind === 'store');
@@ -278,7 +316,7 @@ function checkPlace(top: string, replace: boolean): void {
   if (!isEmpty && !replace)
     throw new Refused(
       'refused',
-      `this repository already has Skein state (ledgers: ${stores.length}, files: ${work.length})`,
+      `${hasGit ? 'this repository' : home} already has Skein state (ledgers: ${stores.length}, files: ${work.length})`,
       [],
       'skein restore FILE --replace moves the current state aside',
     );
@@ -313,12 +351,15 @@ function begin(beside: string, { parts }: Archive): Lock {
 class Restore {
   readonly #home: string;
   readonly #top: string;
+  /** What it takes the place of. */
+  readonly #target: string;
   readonly #archive: Archive;
   readonly #says: BackupSays;
   readonly #options: RestoreOptions;
 
-  constructor(top: string, home: string, archive: Archive, says: BackupSays, options: RestoreOptions) {
+  constructor({ top, home: target }: BackupSite, home: string, archive: Archive, says: BackupSays, options: RestoreOptions) {
     this.#top = top;
+    this.#target = target;
     this.#home = home;
     this.#archive = archive;
     this.#says = says;
@@ -355,6 +396,9 @@ class Restore {
     const verified = verifyFleet(places, runs, null);
     if (!verified.ok) throw new ArchiveError(verified.problem.what);
     const { ledgers, findings } = verified.value;
+    const newer = ledgers.find(({ finding }) => finding?.endsWith(NEWER) === true);
+    if (newer !== undefined)
+      throw new Refused('refused', `a later version of Skein wrote ${newer.name} in this backup`, [], NEWER);
     const now = new Map(ledgers.map((one) => [one.name, one]));
     for (const { name, sound, entries } of before) {
       const one = now.get(name);
@@ -379,7 +423,7 @@ class Restore {
   /** The keys of the original, or none: then each owner draws a new one when it is first opened. */
   async #keys(): Promise<void> {
     const { passphrase } = this.#options;
-    const own = placesOf(this.#top).operatorSeed;
+    const own = placesOf(this.#top, process.env, this.#target).operatorSeed;
     if (passphrase === null) {
       for (const { path } of partsIn(this.#home)) if (/^memory\/.*\.keys$/.test(path)) dropAuthor(join(this.#home, path));
       // Who could halt and resume here goes on to.

@@ -2,10 +2,12 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 
-export const BESIDE = '.skein.restore';
 /** Holds the id of a restore until nothing of it is left to do. */
 export const MARK = 'restoring';
 
-export function isRestoring(top: string): boolean {
-  return [BESIDE, '.skein'].some((directory) => existsSync(join(top, directory, MARK)));
+/** Where a restore is prepared. */
+export const besideOf = (home: string): string => `${home}.restore`;
+
+export function isRestoring(top: string, home: string = join(top, '.skein')): boolean {
+  return [besideOf(home), home].some((directory) => existsSync(join(directory, MARK)));
 }

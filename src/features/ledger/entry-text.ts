@@ -1,4 +1,5 @@
 /** Formats the body of a ledger entry as one line of text for `skein explain`. */
+import { formatFlowDecision } from './flow-text.ts';
 
 type Body = Readonly<Record<string, unknown>>;
 
@@ -10,6 +11,8 @@ export function formatEntry(kind: string, body: Body | null): string {
   if (body === null) return 'the body of this entry was erased';
   if (kind === 'activity.intent') return `${String(body.key)} scheduled${body.attempt === 1 ? '' : ' again'}`;
   if (kind === 'activity.outcome') return String(body.status);
+  const ofFlow = kind === 'decision' ? formatFlowDecision(body) : null;
+  if (ofFlow !== null) return ofFlow;
   const isAttempt = typeof body.fence === 'number';
   const known = isAttempt ? formatAttempt(kind, body) : null;
   if (known !== null) return `attempt ${String(body.fence)} ${known}`;

@@ -1,5 +1,7 @@
 /** Verifying, explaining and forking what the ledgers record. */
 export type { FleetLedgers, EntryProofReport, ForkReport } from './types.ts';
 export { judged, storesOf, GONE, verifyFleet, hostStore } from './verify-all.ts';
-export { explainRun, explainMessage } from './explain.ts';
+export { explainRun } from './explain.ts';
+export { explainMessage } from './explain-message.ts';
+export { type PrunedHost, pruneHosts } from './prune.ts';
 export { stateAt, writeFork } from './fork.ts';

@@ -12,6 +12,7 @@ import type { Places, VerifyOptions } from '../../runtime/embedded/index.ts';
 import { sha256 } from '../../runtime/embedded/crypto/sha256.ts';
 import { keysBeside, verifySignature } from '../../runtime/embedded/store/host-key.ts';
 import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
+import { readLedgerName } from '../../runtime/embedded/store/ledger-name.ts';
 import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
 import { readWitness, WITNESS_NAME } from '../../runtime/embedded/store/witness.ts';
 import { hostAddress } from '../../platform/host-address.ts';
@@ -78,7 +79,7 @@ export function judged(places: Places, name: string, store: string, kept: Verify
 
 /**
  * Files of ledgers by name: `run/12`, `mesh/30000`, those that the witness has seen, and those of hosts that it never saw, or whose witness is gone:
- * `host/<realm>/<id>`. `gone`: it has seen them, and they are not there.
+ * by the name in their store, or `host/<realm>/<id>`. `gone`: it has seen them, and they are not there.
  */
 export function storesOf(
   places: Places,
@@ -97,17 +98,22 @@ export function storesOf(
   const known = new Set(stores.values());
   for (const id of existsSync(hostsIn(places)) ? readdirSync(hostsIn(places)) : []) {
     const store = storeOf(places, id);
-    if (!known.has(store) && existsSync(store)) for (const name of nameOf(places, store, id)) stores.set(name, store);
+    if (!known.has(store) && existsSync(store)) {
+      const name = namesOf(places, store, id).find((one) => !stores.has(one) && !gone.includes(one));
+      if (name !== undefined) stores.set(name, store);
+    }
   }
   return { stores, gone };
 }
 
-/** Nothing where its host never finished opening it: there is no ledger yet. */
-function nameOf(places: Places, store: string, id: string): readonly string[] {
+/** The better name first. Nothing where its host never finished opening it: there is no ledger yet. */
+function namesOf(places: Places, store: string, id: string): readonly string[] {
   if (store === policyStore(places.home)) return [POLICY_LEDGER];
   try {
     const owner = lookAtStore(store);
-    return owner === null ? [] : [`host/${owner.realm}/${owner.host}`];
+    if (owner === null) return [];
+    const own = readLedgerName(store);
+    return [...(own === null || /^(?:run|mesh)\//.test(own) ? [] : [own]), `host/${owner.realm}/${owner.host}`];
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     return [`host/?/${id}`]; // whoever reads it says what is wrong

@@ -15,6 +15,7 @@ import type {
   StoredWrite,
   StoreError,
   Survives,
+  TableName,
 } from '../../ports/index.ts';
 import type { SimDisk } from './store.ts';
 
@@ -83,7 +84,7 @@ class Journaled implements Store, Ledger, Journal {
     this.#pending.skipped.set(name, (this.#pending.skipped.get(name) ?? 0) + 1);
   }
 
-  open(done: (error: StoreError | null, opened: Opened | null) => void): void {
+  open(done: (error: StoreError | null, opened: Opened | null) => void, cold?: readonly TableName[]): void {
     this.#pending = { inputs: [], skipped: new Map() };
     this.#store.open((error, opened) => {
       if (opened !== null) {
@@ -91,7 +92,7 @@ class Journaled implements Store, Ledger, Journal {
         this.#heard.opened(opened);
       }
       done(error, opened);
-    });
+    }, cold);
   }
 
   commit(commit: Commit, done: (error: StoreError | null, sequence: number) => void): void {
@@ -102,6 +103,10 @@ class Journaled implements Store, Ledger, Journal {
 
   close(done: () => void): void {
     this.#store.close(done);
+  }
+
+  readRecords(...question: Parameters<Store['readRecords']>): void {
+    this.#store.readRecords(...question);
   }
 
   read(...question: Parameters<Ledger['read']>): void {

@@ -96,7 +96,7 @@ describe('a receipt that lies', () => {
     [run(`replace(value, '"startedAt":1', '"startedAt":')`), 'the record of run 1 was changed'],
     [tasks(`replace(value, '"durationMs":', '"durationMs":9')`), 'do not match their hash in the ledger'],
     [`UPDATE journal SET inputs = replace(inputs, '"exitCode":0', '"exitCode":0.5')`, 'the journaled outcome of agent/'],
-    [tasks(`replace(value, '"filesTotal":1', '"filesTotal":0.5')`), 'contain an invalid value'],
+    [tasks(`replace(value, '"filesTotal":1', '"filesTotal":0.5')`), 'do not match their hash in the ledger'],
     [tasks(`substr(value, 1, 100)`), 'is damaged'],
     [tasks(`'{}'`), 'is damaged'],
     [`DELETE FROM record WHERE "table" = 'task'`, 'the ledger starts with 1 tasks, but the records have 0'],
@@ -242,11 +242,11 @@ describe('a fork', () => {
   });
 
   it.each([
-    [`replace(inputs, '"spent\\":0', '"spent\\":99000000')`, 'micro-units spent: 99000000, but the ledger has 0'],
-    [`replace(inputs, 'Correct the typo', 'Delete everything')`, 'differ from the request in the ledger'],
-    [`replace(inputs, '"filesTotal\\":', '"filesTotal\\":9')`, 'do not match their hash in the ledger'],
+    [`replace(CAST(writes AS TEXT), '"spent":0', '"spent":9')`, 'micro-units spent: 9, but the ledger has 0'],
+    [`replace(CAST(writes AS TEXT), 'Correct the typo', 'Delete all files')`, 'differ from the request in the ledger'],
+    [`replace(CAST(writes AS TEXT), '"filesTotal":0', '"filesTotal":9')`, 'do not match their hash in the ledger'],
   ])('is not made of a state that the ledger does not bear out: %s', async (change, words) => {
-    const sql = `UPDATE journal SET inputs = ${change} WHERE incarnation = 2 AND sequence = 0`;
+    const sql = `UPDATE journal SET writes = CAST(${change} AS BLOB) WHERE incarnation = 1`;
     const forked = await withChanged(sql, () => fleet.fork('2', 4), join(top, '.skein/runs/2/store.db'));
     expect(forked).toMatchObject({ ok: false, problem: { kind: 'refused' } });
     expect(forked.ok ? '' : forked.problem.details.join('\n')).toContain(words);
@@ -468,7 +468,7 @@ describe('what a host that is no run gave up on', () => {
     const all = value(await fleet.verifyAll(null));
     renameSync(away, witness);
     expect(without).toMatchObject([{ ok: true }, [{ problem: 'dropped' }]]);
-    expect(all.ledgers.map(({ name }) => name)).toContain(`host/post/${cow.address.slice(-12)}`);
+    expect(all.ledgers.map(({ name }) => name)).toContain('host/post/cow');
     expect(all.sound).toBe(false);
   });
 

@@ -1,15 +1,27 @@
-/** The entries of a stored ledger, whole, for those who read it as a story: replay, fork, explain. Proves nothing itself. */
+/** The entries of a stored ledger, whole, for those who read it as a story: the replay and fork of a run. Proves nothing itself. */
 import type { DatabaseSync } from 'node:sqlite';
 import type { LedgerEntry } from '../../../ports/index.ts';
-import { layoutOf } from './database.ts';
+import { type HostRow, layoutOf } from './database.ts';
 import { readingOf, type StoreReading, withSnapshot } from './reading.ts';
-import { storedEntries } from './segment.ts';
+import { Segments, storedEntries } from './segment.ts';
 
-const ENTRIES_MAX = 1_000_000; // of some 500 bytes: what a reading program has memory for
-
-/** All entries in order. Throws `StoreError` when the file cannot be read; a RangeError above a million. */
+/** All entries that are not pruned, in order and in memory: for runs, meshes and policies. Throws `StoreError`. */
 export function readEntries(path: string): readonly LedgerEntry[] {
   return withSnapshot(path, (database) => entriesIn(database, path));
+}
+
+/** The entries from `from` up to `from + count` that are not pruned, and the length of the ledger. Throws `StoreError`. */
+export function readEntryRange(
+  path: string,
+  from: number,
+  count: number,
+): { readonly length: number; readonly entries: readonly LedgerEntry[] } {
+  return withSnapshot(path, (database) => {
+    const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
+    if (owner === undefined) return { length: 0, entries: [] };
+    const read = layoutOf(database, path) < 2 ? entriesIn(database, path) : new Segments(database, owner).entries(from, count);
+    return { length: owner.ledger_length, entries: read.filter(({ index }) => index >= from && index < from + count) };
+  });
 }
 
 /** Both as of one commit, also beside a host that is at work. Throws like `readEntries`. */
@@ -20,8 +32,6 @@ export function readWithEntries(path: string): StoreReading & { readonly entries
 function entriesIn(database: DatabaseSync, path: string): readonly LedgerEntry[] {
   const entries: LedgerEntry[] = [];
   for (const { index, header, bodyHash, body, leaf, nodes } of storedEntries(database, layoutOf(database, path))) {
-    if (entries.length === ENTRIES_MAX)
-      throw new RangeError(`${path} has more than ${ENTRIES_MAX} ledger entries, the most that can be read at once`);
     entries.push({ index, header, bodyHash, body, leaf, nodes });
   }
   return entries;

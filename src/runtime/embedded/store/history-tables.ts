@@ -2,9 +2,12 @@
 
 /**
  * `archive`: `kind` is 0 for the ledger, 1 for the journal and 2 for its window. A ledger block holds `count` entries from `first`,
- * of which `live` are not pruned. `bytes` is the size before compression. `data` comes last, so that the rest is read without it.
+ * of which `live` are not pruned. The journal and window blocks of the same commits share `first`.
+ * `bytes` is the size before compression. `data` comes last, so that the rest is read without it.
  * `archive_index`: pairs of a key's hash and a block id. `last` is the highest id in `pairs`.
- * `pruning`: the body of the newest ledger entry that records a pruning, and the last block that it was applied to.
+ * `pruning`: the body of the newest ledger entry that records a pruning, the last block that it was applied to, and the
+ * latest cutoff of any pruning.
+ * `ledger_name`: what the witness will call this ledger.
  */
 export const HISTORY_TABLES: string = `
 CREATE TABLE archive (
@@ -15,6 +18,8 @@ CREATE INDEX archive_order ON archive (kind, first, id, live, first_at, last_at,
 CREATE TABLE archive_index (bucket INTEGER NOT NULL, last INTEGER NOT NULL, pairs BLOB NOT NULL) STRICT;
 CREATE INDEX archive_bucket ON archive_index (bucket, last);
 CREATE TABLE pruning (
-  one INTEGER PRIMARY KEY CHECK (one = 1), entry INTEGER NOT NULL, body TEXT NOT NULL, block INTEGER NOT NULL, done INTEGER NOT NULL
+  one INTEGER PRIMARY KEY CHECK (one = 1), entry INTEGER NOT NULL, body TEXT NOT NULL, cutoff INTEGER NOT NULL,
+  block INTEGER NOT NULL, done INTEGER NOT NULL
 ) STRICT;
+CREATE TABLE ledger_name (one INTEGER PRIMARY KEY CHECK (one = 1), name TEXT NOT NULL) STRICT;
 `;

@@ -22,6 +22,7 @@ import { type HostRow, layoutOf } from './database.ts';
 import { nodeCrypto } from '../crypto/node-crypto.ts';
 import { keyFile, keysBeside, readKeys, verifySignature } from './host-key.ts';
 import { CHECKPOINT_EVERY, ledgerOrigin } from './partition.ts';
+import { parsePruneRecord, Ranges } from './prune-record.ts';
 import { withSnapshot } from './reading.ts';
 import { type StoredEntry, storedEntries } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
@@ -43,6 +44,8 @@ export interface LedgerVerdict {
   readonly erased: number;
   /** The first erased ones, and the entry that erased each. */
   readonly erasures: readonly string[];
+  /** Entries of which only the hash is kept, because another entry records that they were pruned. */
+  readonly pruned: number;
   /** Merkle root of all entries, 64 hexadecimal digits. */
   readonly root: string;
   /** The newest checkpoint that verifies, as a signed note; null where there is none. */
@@ -92,14 +95,17 @@ export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerV
     const tree = new Tree(find);
     const erasures = new Erasures();
     const members = new KeyHistory(primitives);
-    for (const row of storedEntries(database, layoutOf(database, path))) {
+    const prunings = new Prunings();
+    const onDamage = ({ message }: Error): void => find(order.length, 'changed', message);
+    for (const row of storedEntries(database, layoutOf(database, path), { onDamage })) {
       if (row.realm !== owner?.realm || row.host !== owner.host) {
         find(row.index, 'foreign', `is filed under host ${row.host} of realm ${row.realm}, which does not own this file`);
         continue;
       }
       order.next(row);
-      erasures.next(row);
-      const wrong = wrongBytes(row);
+      prunings.next(row);
+      if (!row.pruned) erasures.next(row);
+      const wrong = row.pruned ? null : wrongBytes(row);
       if (wrong !== null) find(row.index, 'changed', wrong);
       tree.next(row, wrong === null);
       if (row.header[1] === LEDGER_KINDS.membership && row.body !== null) {
@@ -119,11 +125,13 @@ export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerV
     }
     notes.finish(tree.range.size, owner);
     const erased = erasures.finish(find);
+    const pruned = prunings.finish(find);
     findings.sort((a, b) => a.index - b.index);
     return {
       sound: findings.length === 0,
       entries: order.length,
       ...erased,
+      pruned,
       root: hex(root),
       checkpoint: notes.newest,
       signed: notes.signed,
@@ -135,7 +143,7 @@ export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerV
 }
 
 /** What the bytes of one entry contradict among themselves, or null. */
-function wrongBytes({ realm, host, header, body, bodyHash, leaf, misfit }: StoredEntry): string | null {
+export function wrongBytes({ realm, host, header, body, bodyHash, leaf, misfit }: Omit<StoredEntry, 'chain'>): string | null {
   if (header.length !== LEDGER_HEADER_BYTES || header[0] !== 1) return 'its header is not in layout 1';
   if (!equalBytes(ledgerLeafOfHash(header, bodyHash, sha256), leaf)) return 'its header, body hash and leaf do not match';
   if (body !== null && !equalBytes(sha256(body), bodyHash)) return 'its body does not match its hash';
@@ -316,6 +324,29 @@ class Erasures {
       if (!this.#by.has(index)) find(index, 'dropped', 'its body is missing, and no entry records an erasure');
     const erasures = erased.slice(0, FINDINGS_MAX).map((index) => `entry ${index}: body erased by entry ${this.#by.get(index)}`);
     return { erased: erased.length, erasures };
+  }
+}
+
+/** Entries that are reduced to their leaves. Each must be in a range that a later entry records. */
+class Prunings {
+  readonly #gone: [from: number, to: number][] = [];
+  readonly #recorded: (readonly [from: number, to: number])[] = [];
+
+  next({ index, header, body, pruned }: StoredEntry): void {
+    const last = this.#gone.at(-1);
+    if (pruned && last?.[1] === index) last[1] += 1;
+    else if (pruned) this.#gone.push([index, index + 1]);
+    else if (header[1] === LEDGER_KINDS.erasure && body !== null)
+      this.#recorded.push(...(parsePruneRecord(body, index)?.pruned ?? []));
+  }
+
+  finish(find: Find): number {
+    const recorded = new Ranges(this.#recorded);
+    for (const [from, to] of this.#gone) {
+      const index = recorded.firstOutside(from);
+      if (index < to) find(index, 'dropped', 'only its hash is left, and no entry records that it was pruned');
+    }
+    return this.#gone.reduce((sum, [from, to]) => sum + to - from, 0);
   }
 }
 

@@ -1,11 +1,13 @@
 /** A ledger as people read it: how many entries of each kind, and those that say something about the work. Proves nothing itself. */
-import { canonicalJson, fromUtf8, hex, utf8 } from '../../../kernel/index.ts';
+import { fromUtf8, hex } from '../../../kernel/index.ts';
 import type { LedgerKind } from '../../../protocol/index.ts';
 import { LEDGER_KINDS } from '../../../protocol/ledger.ts';
 import type { LedgerEntry } from '../../../ports/index.ts';
 import { layoutOf } from './database.ts';
+import { letterKey } from './history-index.ts';
+import { entriesMentioning } from './history-mentions.ts';
 import { withSnapshot } from './reading.ts';
-import { ownBytes, rowsHolding, storedEntries } from './segment.ts';
+import { ownBytes, storedEntries } from './segment.ts';
 
 export interface LedgerLine {
   readonly index: number;
@@ -44,11 +46,8 @@ export function readLedger(path: string, linesMax: number): LedgerPage {
 /** What a host's ledger said when it laid down this dead letter, the last time; null: nothing. Throws `StoreError`. */
 export function readBurial(path: string, letter: string): LedgerLine['body'] {
   return withSnapshot(path, (database) => {
-    for (const entries of rowsHolding(database, utf8(`"letter":${canonicalJson(letter)}`))) {
-      const said = entries.flatMap(lineOf).findLast(({ body }) => body?.['letter'] === letter && body['sha256'] !== undefined);
-      if (said !== undefined) return said.body;
-    }
-    return null;
+    const lines = entriesMentioning(database, letterKey(letter)).flatMap(lineOf);
+    return lines.findLast(({ body }) => body?.['letter'] === letter && body['sha256'] !== undefined)?.body ?? null;
   });
 }
 

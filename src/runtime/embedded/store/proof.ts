@@ -31,6 +31,12 @@ export interface EntryProof {
   readonly checkpoint: string | null;
 }
 
+export class PrunedEntryError extends StoreError {
+  constructor(index: number) {
+    super('failed', `entry ${index} was pruned, and only its hash is kept: prove it from an earlier backup`);
+  }
+}
+
 /** Null where there is no such entry. At most 2 log2(n) reads. Throws `StoreError` when the file cannot be read, or is of a layout without proofs. */
 export function proveEntry(path: string, index: number): EntryProof | null {
   return withSnapshot(path, (database) => {
@@ -39,7 +45,10 @@ export function proveEntry(path: string, index: number): EntryProof | null {
     const { realm, host } = owner;
     const segments = new Segments(database, owner);
     const [entry] = segments.entries(index, 1);
-    if (entry?.index !== index) return null;
+    if (entry?.index !== index) {
+      if (segments.place(index) !== null) throw new PrunedEntryError(index);
+      return null;
+    }
     const note = signedBeyond(database, owner, index);
     const size = note?.size ?? owner.ledger_length;
     const nodes = ledgerNodes((at) => {
@@ -63,7 +72,7 @@ export function proveEntry(path: string, index: number): EntryProof | null {
 }
 
 /** The newest checkpoint that covers the entry and reads as one. */
-function signedBeyond(
+export function signedBeyond(
   database: DatabaseSync,
   { realm, host, ledger_length: length }: HostRow,
   index: number,

@@ -64,7 +64,7 @@ export async function renewStore(
 /** Entries whose words were written before anything was sealed. */
 async function* openWords(file: SqliteStore): AsyncGenerator<readonly number[]> {
   for (let at = 0, entries = await read(file, 0); entries.length > 0; entries = await read(file, at)) {
-    at += entries.length;
+    at = entries.at(-1)!.index + 1;
     const open = entries.filter(liesOpen).map(({ index }) => index);
     if (open.length > 0) yield open;
   }

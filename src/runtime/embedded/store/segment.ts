@@ -1,7 +1,7 @@
 /**
  * Ledger entries as the store keeps them: those of one transaction in one row, each field of all of them after the other, so that
  * an entry costs a copy and not an insert, and the hashes of a row are made at once. Owns the row's bytes, written and read, and
- * lets the log grow with them; proves nothing.
+ * lets the log grow with them; proves nothing. Older rows are in compressed blocks, and are read from there.
  *
  *   headers, body_hashes, leaves   96, 32, 32 bytes an entry
  *   nodes                          32 bytes for each inner node an entry completes: how many is known from its index alone
@@ -14,12 +14,15 @@ import type { LedgerPlace } from '../../../protocol/index.ts';
 import { LEDGER_HASH_BYTES, LEDGER_HEADER_BYTES, LEDGER_LEAF_BYTES, ledgerLeafInputs } from '../../../protocol/ledger.ts';
 import { merkleNodesIn, type MerkleRange } from '../../../structures/merkle.ts';
 import { sha256Each, sha256Pieces } from '../crypto/sha256-many.ts';
+import { DamagedBlockError, hasArchive } from './history-blocks.ts';
+import { blockAt, ledgerBlocks, packSegments, readSegments, type SegmentRow } from './segment-blocks.ts';
 
 /** Bounds what a proof or an erasure has to read. 128, 512 and 1,024 took 8 to 15 % more CPU an entry: rows, then large allocations. */
 export const SEGMENT_ENTRIES_MAX = 256;
 const SEGMENT_BODIES_MAX = 1024 * 1024; // bytes; one body may be as long
 const ERASED = 0x8000_0000;
 const END_BYTES = 4;
+const BLOCKS_CACHED = 16; // the proofs of neighbouring entries read the same few blocks
 
 export const SEGMENT_TABLE: string = `
 CREATE TABLE segment (
@@ -33,17 +36,6 @@ CREATE TABLE segment (
 interface Owner {
   readonly realm: string;
   readonly host: string;
-}
-
-interface SegmentRow extends Owner {
-  readonly first: number;
-  readonly count: number;
-  readonly leaves: Uint8Array;
-  readonly nodes: Uint8Array;
-  readonly headers: Uint8Array;
-  readonly body_hashes: Uint8Array;
-  readonly ends: Uint8Array;
-  readonly bodies: Uint8Array;
 }
 
 /** Entries that follow each other, each field of all of them after the other. */
@@ -175,10 +167,19 @@ export interface StoredEntry extends LedgerEntry, Owner {
   readonly misfit: string | null;
   /** In layout 1, in place of nodes. */
   readonly chain: Uint8Array | null;
+  /** Only its leaf and nodes are left. */
+  readonly pruned?: true;
 }
 
-/** Every entry as it lies in the file, in order of index; damaged ones too. Views into a row. */
-export function* storedEntries(database: DatabaseSync, layout: number): Generator<StoredEntry> {
+/**
+ * Every entry as it lies in the file, in order of index; damaged ones too. Views into a row. Pruned entries are left out, and a block
+ * that cannot be decoded throws, unless `forVerifier` is given.
+ */
+export function* storedEntries(
+  database: DatabaseSync,
+  layout: number,
+  forVerifier?: { readonly onDamage: (error: DamagedBlockError) => void },
+): Generator<StoredEntry> {
   if (layout === 1) {
     const rows = database
       .prepare(
@@ -189,20 +190,40 @@ export function* storedEntries(database: DatabaseSync, layout: number): Generato
     for (const row of rows as unknown as Iterable<Omit<StoredEntry, 'nodes'>>) yield { ...row, nodes: NOTHING };
     return;
   }
+  const owner = hasArchive(database)
+    ? (database.prepare('SELECT realm, host FROM host').get() as unknown as Owner | undefined)
+    : undefined;
+  for (const block of owner !== undefined ? ledgerBlocks(database, 0, forVerifier === undefined) : []) {
+    try {
+      for (const row of readSegments(database, block))
+        if (!row.pruned || forVerifier !== undefined) yield* entriesOf(row, owner!);
+    } catch (error) {
+      if (forVerifier === undefined || !(error instanceof DamagedBlockError)) throw error;
+      forVerifier.onDamage(error);
+    }
+  }
   const rows = database.prepare('SELECT * FROM segment ORDER BY realm, host, first').iterate();
-  for (const row of rows as unknown as Iterable<SegmentRow>) yield* entriesOf(row);
-}
-
-/** Rows with entries whose bodies hold these bytes, the latest row first. */
-export function* rowsHolding(database: DatabaseSync, words: Uint8Array): Generator<readonly StoredEntry[]> {
-  const rows = database.prepare('SELECT * FROM segment WHERE instr(bodies, ?) > 0 ORDER BY first DESC').iterate(words);
-  for (const row of rows as unknown as Iterable<SegmentRow>) yield [...entriesOf(row)];
+  for (const row of rows as unknown as Iterable<SegmentRow & Owner>) yield* entriesOf(row, row);
 }
 
 const NOTHING = new Uint8Array(0);
 
-function* entriesOf(row: SegmentRow): Generator<StoredEntry> {
-  const { realm, host, first } = row;
+export function* entriesOf(row: SegmentRow, { realm, host }: Owner): Generator<StoredEntry> {
+  if (row.pruned) {
+    const gone = {
+      realm,
+      host,
+      header: NOTHING,
+      bodyHash: NOTHING,
+      body: null,
+      chain: null,
+      misfit: null,
+      pruned: true,
+    } as const;
+    for (let index = row.first; index < row.first + row.count; index++) yield { ...gone, index, ...placeIn(row, index) };
+    return;
+  }
+  const { first } = row;
   const count = Math.min(Math.max(row.count, 1), SEGMENT_ENTRIES_MAX);
   const misfit = misfitOf(row);
   const hash = (of: Uint8Array, at: number): Uint8Array => of.subarray(at * LEDGER_HASH_BYTES, (at + 1) * LEDGER_HASH_BYTES);
@@ -249,18 +270,64 @@ function endOf(ends: Uint8Array, i: number): readonly [end: number, erased: bool
   return written >= ERASED ? [written - ERASED, true] : [written, false];
 }
 
+/** A row of consecutive entries that are not pruned. */
+export function rowOf(entries: readonly LedgerEntry[]): SegmentRow {
+  const ends = Buffer.alloc(entries.length * END_BYTES);
+  let end = 0;
+  for (const [i, { body }] of entries.entries()) {
+    end += body?.length ?? 0;
+    ends.writeUInt32LE(body === null ? end + ERASED : end, i * END_BYTES);
+  }
+  const joined = (field: Exclude<keyof LedgerEntry, 'index'>): Uint8Array =>
+    Buffer.concat(entries.map((one) => one[field] ?? NOTHING));
+  return {
+    first: entries[0]!.index,
+    count: entries.length,
+    leaves: joined('leaf'),
+    nodes: joined('nodes'),
+    headers: joined('header'),
+    body_hashes: joined('bodyHash'),
+    ends,
+    bodies: joined('body'),
+  };
+}
+
+type PlaceRow = Pick<SegmentRow, 'first' | 'count' | 'leaves' | 'nodes'>;
+
+function holds({ first, count }: Pick<SegmentRow, 'first' | 'count'>, index: number): boolean {
+  return index >= first && index < first + count;
+}
+
+function placeIn(row: PlaceRow, index: number): LedgerPlace {
+  const at = (index - row.first) * LEDGER_HASH_BYTES;
+  const before = merkleNodesIn(row.first);
+  return {
+    leaf: row.leaves.subarray(at, at + LEDGER_HASH_BYTES),
+    nodes: row.nodes.subarray(
+      (merkleNodesIn(index) - before) * LEDGER_HASH_BYTES,
+      (merkleNodesIn(index + 1) - before) * LEDGER_HASH_BYTES,
+    ),
+  };
+}
+
 /** The rows of one host, by the index of an entry in them. */
 export class Segments {
+  readonly #database: DatabaseSync;
   readonly #owner: Owner;
+  readonly #hasArchive: boolean;
   readonly #one: StatementSync;
   readonly #places: StatementSync;
   readonly #from: StatementSync;
   readonly #change: StatementSync;
-  #last: Pick<SegmentRow, 'first' | 'count' | 'leaves' | 'nodes'> | null = null;
+  /** Only for leaves and nodes, which neither erasing nor pruning changes. */
+  readonly #blocks = new Map<number, readonly PlaceRow[]>();
+  #last: PlaceRow | null = null;
 
   constructor(database: DatabaseSync, owner: Owner) {
     const where = 'WHERE realm = ? AND host = ? AND first <= ? ORDER BY first DESC LIMIT 1';
+    this.#database = database;
     this.#owner = owner;
+    this.#hasArchive = hasArchive(database);
     this.#one = database.prepare(`SELECT * FROM segment ${where}`);
     this.#places = database.prepare(`SELECT first, count, leaves, nodes FROM segment ${where}`);
     this.#from = database.prepare('SELECT * FROM segment WHERE realm = ? AND host = ? AND first > ? ORDER BY first');
@@ -269,64 +336,80 @@ export class Segments {
 
   /** Where the log ends. */
   length(): number {
-    const last = this.#places.get(this.#owner.realm, this.#owner.host, Number.MAX_SAFE_INTEGER);
-    return last === undefined ? 0 : Number(last['first']) + Number(last['count']);
+    const last = this.#find(this.#places, Number.MAX_SAFE_INTEGER) ?? this.#blockRows(Number.MAX_SAFE_INTEGER).at(-1);
+    return last === undefined ? 0 : last.first + last.count;
   }
 
-  /** For proofs of a file that does not change meanwhile: the row read last is kept. */
+  /** For proofs, also of pruned entries. */
   place(index: number): LedgerPlace | null {
-    let row = this.#last;
-    if (row === null || index < row.first || index >= row.first + row.count) {
-      row = this.#find(this.#places, index) as typeof row;
-      if (row === null || index >= row.first + row.count) return null;
+    if (this.#last === null || !holds(this.#last, index)) {
+      const row = this.#find(this.#places, index) ?? this.#blockRows(index).find((one) => holds(one, index));
+      if (row === undefined || !holds(row, index)) return null;
       this.#last = row;
     }
-    const at = (index - row.first) * LEDGER_HASH_BYTES;
-    const before = merkleNodesIn(row.first);
-    return {
-      leaf: row.leaves.subarray(at, at + LEDGER_HASH_BYTES),
-      nodes: row.nodes.subarray(
-        (merkleNodesIn(index) - before) * LEDGER_HASH_BYTES,
-        (merkleNodesIn(index + 1) - before) * LEDGER_HASH_BYTES,
-      ),
-    };
+    return placeIn(this.#last, index);
   }
 
-  /** At most `max` entries from `index` on, with bytes of their own. */
+  /** At most `max` entries from `index` on, with bytes of their own. Pruned entries are skipped. */
   entries(index: number, max: number): readonly LedgerEntry[] {
     const found: LedgerEntry[] = [];
-    const rows = this.#from.iterate(this.#owner.realm, this.#owner.host, index - SEGMENT_ENTRIES_MAX);
-    for (const row of rows as unknown as Iterable<SegmentRow>) {
-      for (const one of entriesOf(row)) {
+    for (const row of this.rows(index)) {
+      if (row.pruned || row.first + row.count <= index) continue;
+      for (const one of entriesOf(row, this.#owner)) {
         if (one.index < index) continue;
+        if (found.length < max) found.push(ownBytes(one));
         if (found.length === max) return found;
-        found.push(ownBytes(one));
       }
     }
     return found;
   }
 
+  /** In order, starting at or shortly before an entry. Blocks that are wholly pruned are skipped. */
+  *rows(index: number): Generator<SegmentRow> {
+    for (const block of this.#hasArchive ? ledgerBlocks(this.#database, index, true) : [])
+      yield* readSegments(this.#database, block);
+    yield* this.#from.iterate(
+      this.#owner.realm,
+      this.#owner.host,
+      index - SEGMENT_ENTRIES_MAX,
+    ) as unknown as Iterable<SegmentRow>;
+  }
+
   /** Inside a transaction: rewrites the rows of these entries without their bodies. */
   erase(indexes: readonly number[]): void {
     const left = new Set(indexes);
+    const erased = (row: SegmentRow): SegmentRow => {
+      if (row.pruned) return row;
+      const entries = Array.from(entriesOf(row, this.#owner), (one) => (left.delete(one.index) ? { ...one, body: null } : one));
+      const { ends, bodies } = rowOf(entries);
+      return { ...row, ends, bodies };
+    };
     for (const index of left) {
-      const row = this.#find(this.#one, index) as SegmentRow | null;
-      if (row === null) continue;
-      const ends = Buffer.alloc(row.ends.length);
-      const bodies: Uint8Array[] = [];
-      let end = 0;
-      for (const [i, one] of [...entriesOf(row)].entries()) {
-        const body = left.delete(one.index) ? null : one.body;
-        if (body !== null) bodies.push(body);
-        end += body?.length ?? 0;
-        ends.writeUInt32LE(body === null ? end + ERASED : end, i * END_BYTES);
+      const row = this.#find(this.#one, index) as SegmentRow | undefined;
+      if (row !== undefined) {
+        const { ends, bodies } = erased(row);
+        this.#change.run(ends, bodies, this.#owner.realm, this.#owner.host, row.first);
+        continue;
       }
-      this.#change.run(ends, Buffer.concat(bodies), this.#owner.realm, this.#owner.host, row.first);
+      const block = this.#hasArchive ? blockAt(this.#database, index) : null;
+      if (block === null) continue;
+      const { data, bytes } = packSegments(readSegments(this.#database, block).map(erased));
+      this.#database.prepare('UPDATE archive SET bytes = ?, data = ? WHERE id = ?').run(bytes, data, block);
     }
   }
 
-  #find(by: StatementSync, index: number): unknown {
-    return by.get(this.#owner.realm, this.#owner.host, index) ?? null;
+  #find(by: StatementSync, index: number): PlaceRow | undefined {
+    return by.get(this.#owner.realm, this.#owner.host, index) as unknown as PlaceRow | undefined;
+  }
+
+  #blockRows(index: number): readonly PlaceRow[] {
+    const block = this.#hasArchive ? blockAt(this.#database, index) : null;
+    if (block === null) return [];
+    const rows = this.#blocks.get(block) ?? readSegments(this.#database, block);
+    this.#blocks.delete(block);
+    this.#blocks.set(block, rows);
+    if (this.#blocks.size > BLOCKS_CACHED) this.#blocks.delete(this.#blocks.keys().next().value!);
+    return rows;
   }
 }
 

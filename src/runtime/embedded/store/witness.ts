@@ -8,6 +8,7 @@ import { mkdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import type { Millis } from '../../../kernel/index.ts';
+import { NewerStoreError } from '../../../ports/store.ts';
 import type { Checkpoint, Continuation, NoteSigner } from '../../../protocol/index.ts';
 import { checkpointText, countersign, parseNote, signNote } from '../../../protocol/checkpoint.ts';
 import { fleetRoot, judgeCheckpoint } from '../../../protocol/witness.ts';
@@ -18,6 +19,7 @@ import { readFrom } from './reading.ts';
 import { sha256 } from '../crypto/sha256.ts';
 
 const APPLICATION_ID = 0x536b5769; // "SkWi"
+const FORMAT = 1;
 const LOCK_WAIT_MS = 2000; // others hold it for a sync of the disk; who waits longer comes again with its next checkpoint
 export const WITNESS_NAME = 'skein/witness';
 
@@ -28,7 +30,7 @@ CREATE TABLE split (
 ) STRICT, WITHOUT ROWID;
 CREATE TABLE fleet (one INTEGER PRIMARY KEY CHECK (one = 1), note TEXT NOT NULL) STRICT;
 PRAGMA application_id = ${APPLICATION_ID};
-PRAGMA user_version = 1;
+PRAGMA user_version = ${FORMAT};
 `;
 
 /** What a log says to its witness. */
@@ -55,9 +57,11 @@ export class WitnessFile {
   /** Makes file and key where there are none. Throws `StoreError`. */
   constructor(path: string) {
     this.#path = path;
+    let database: DatabaseSync | undefined;
     try {
       mkdirSync(dirname(path), { recursive: true });
-      this.#database = new DatabaseSync(path, { timeout: LOCK_WAIT_MS });
+      this.#database = database = new DatabaseSync(path, { timeout: LOCK_WAIT_MS });
+      checkFormat(database, path);
       shareDurably(this.#database, LOCK_WAIT_MS);
       [this.#signer, this.#cosigner] = transaction(this.#database, () => {
         const tables = Number(this.#database.prepare('SELECT count(*) AS n FROM sqlite_schema').get()!['n']);
@@ -65,6 +69,7 @@ export class WitnessFile {
         return [signerBeside(path, WITNESS_NAME), signerBeside(path, WITNESS_NAME, true)] as const;
       });
     } catch (error) {
+      database?.close();
       throw storeError(path, error);
     }
   }
@@ -73,6 +78,7 @@ export class WitnessFile {
   look({ name, checkpoint, note, prove }: WitnessOffer, now: Millis): Witnessed {
     try {
       return transaction(this.#database, () => {
+        checkFormat(this.#database, this.#path);
         const row = this.#database.prepare('SELECT note FROM log WHERE origin = ?').get(checkpoint.origin);
         const text = row === undefined ? null : String(row['note']);
         const before = text === null ? null : parseNote(text);
@@ -129,6 +135,7 @@ export interface WitnessReading {
 export function readWitness(path: string): WitnessReading | null {
   if (statSync(path, { throwIfNoEntry: false }) === undefined) return null;
   return readFrom(path, (database) => {
+    checkFormat(database, path);
     const fleet = database.prepare('SELECT note FROM fleet').get();
     return {
       logs: database.prepare('SELECT origin, name, note FROM log ORDER BY name').all() as unknown as WitnessReading['logs'],
@@ -136,4 +143,20 @@ export function readWitness(path: string): WitnessReading | null {
       fleet: fleet === undefined ? null : String(fleet['note']),
     };
   });
+}
+
+/** Throws `NewerStoreError` if a later version wrote the witness. Any other trouble with it must not keep a host from opening. */
+export function refuseNewerWitness(path: string): void {
+  if (statSync(path, { throwIfNoEntry: false }) === undefined) return;
+  try {
+    readFrom(path, (database) => checkFormat(database, path));
+  } catch (error) {
+    if (error instanceof NewerStoreError) throw error;
+  }
+}
+
+function checkFormat(database: DatabaseSync, path: string): void {
+  const format = Number(database.prepare('PRAGMA user_version').get()!['user_version']);
+  if (format > FORMAT)
+    throw new NewerStoreError(`${path} has witness format ${format}, this version reads ${FORMAT}: use a newer Skein`);
 }

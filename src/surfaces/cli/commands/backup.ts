@@ -1,6 +1,7 @@
 /** `skein backup`: everything that is somebody's work or proof here in one file. */
 import { resolve } from 'node:path';
 import { type Parsed, usage } from '../../shared/flags.ts';
+import { openState } from '../../shared/home.ts';
 import { backupKey, stepsOn } from '../steps.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { bytes, clean, plural } from '../../shared/terminal.ts';
@@ -19,12 +20,12 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
         'set SKEIN_BACKUP_KEY to a long passphrase',
       ).problem,
     );
-  const opened = await surface.openFleet(surface.cwd);
+  const opened = await openState(flags, surface);
   if (!opened.ok) return fail(surface, json, opened.problem);
   const { backUp } = await import('../../../features/backup/backup.ts');
   const steps = stepsOn(surface, 'backup');
   const options = { file: resolve(surface.cwd, name), passphrase, version: surface.versions.skein, onStep: steps.onStep };
-  const written = await backUp(opened.value.repository, options);
+  const written = await backUp(opened.value.repository, { ...options, home: opened.value.home });
   steps.end();
   if (!written.ok) return fail(surface, json, written.problem);
   const { file, bytes: size, sha256, ledgers, refs, keys, left } = written.value;
@@ -41,7 +42,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
         style.paint('alarm', `  included, but fails verification: ${ledger}: ${clean(finding ?? '')}`),
       ),
       style.paint('dim', `  manifest sha256  ${sha256}`),
-      style.paint('dim', `  restore it in any clone with: skein restore ${clean(name)}`),
+      style.paint('dim', `  restore it with: skein restore ${clean(name)}`),
     ],
   );
   return left.length === 0 ? 0 : 1;

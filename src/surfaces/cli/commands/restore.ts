@@ -1,6 +1,8 @@
 /** `skein restore`: a backup back in its place, all of it or nothing. */
-import { resolve } from 'node:path';
+import { existsSync, readdirSync, statSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { type Parsed, usage } from '../../shared/flags.ts';
+import { homeOf } from '../../shared/home.ts';
 import { backupKey, stepsOn } from '../steps.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
@@ -19,12 +21,17 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
         'set SKEIN_BACKUP_KEY to the passphrase of the backup',
       ).problem,
     );
-  const opened = await surface.openFleet(surface.cwd);
-  if (!opened.ok) return fail(surface, json, opened.problem);
+  const home = homeOf(flags, surface, { create: true });
+  if (!home.ok) return fail(surface, json, home.problem);
+  // A restore replaces the directory, so it must not be one of the user's own.
+  const isUsed = existsSync(home.value) && statSync(home.value).isDirectory() && readdirSync(home.value).length > 0;
+  const existing = isUsed ? homeOf(flags, surface) : home;
+  if (!existing.ok)
+    return fail(surface, json, { ...existing.problem, next: 'name a directory that is empty or does not exist yet' });
   const { restore } = await import('../../../features/backup/restore.ts');
   const steps = stepsOn(surface, 'restore');
   const options = { file: resolve(surface.cwd, name), replace: flags.on('replace'), passphrase, onStep: steps.onStep };
-  const restored = await restore(opened.value.repository, options);
+  const restored = await restore(dirname(home.value), { ...options, home: home.value });
   steps.end();
   if (!restored.ok) return fail(surface, json, restored.problem);
   const { at, repository, ledgers, left, keys, before } = restored.value;
@@ -35,7 +42,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     keys === 'new'
       ? style.paint('dim', '  this copy uses new keys, so the original can keep running')
       : '  this copy uses the keys of the original, which must never run again',
-    style.paint('dim', '  next: skein runs; skein verify --all'),
+    style.paint('dim', '  next: skein verify --all; skein status'),
   ]);
   return 0;
 }

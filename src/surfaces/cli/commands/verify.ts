@@ -1,18 +1,22 @@
 /** `skein verify`: recomputes a run's ledger from its file alone and says where it was changed; or proves one entry to others. */
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import type { Fleet } from '../../../features/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
+import { openState } from '../../shared/home.ts';
 import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const here = await surface.openFleet(surface.cwd);
+  const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
-  if (flags.on('all')) return verifyAll(here.value, flags, json, surface);
   const [word] = flags.words;
+  const hasNoRun = word === undefined && flags.text('proof') === null && (await here.value.list()).length === 0;
+  if (flags.on('all') || (hasNoRun && existsSync(join(here.value.home, 'hosts'))))
+    return verifyAll(here.value, flags, json, surface);
   // Not every ledger is that of a run; `--all` names those of other hosts.
   const isRun = word === undefined || !/^(?:policy$|host\/|mesh\/)/.test(word);
   const run = isRun ? await chosenRun(here.value, word) : ({ ok: true, value: word } as const);
@@ -25,7 +29,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!keys.ok) return fail(surface, json, keys.problem);
   const verified = await here.value.verify(run.value, { ...named('against', against.value), ...named('keys', keys.value) });
   if (!verified.ok) return fail(surface, json, verified.problem);
-  const { sound, entries, erased, erasures, root, signed, witnessed, checkpoint, findings } = verified.value;
+  const { sound, entries, erased, erasures, pruned = 0, root, signed, witnessed, checkpoint, findings } = verified.value;
   const proven = findings.every(({ problem }) => problem === 'record' || problem === 'blob'); // the ledger itself is sound
   const wrong = findings.some(({ problem }) => problem === 'record')
     ? 'the stored records do not match the ledger'
@@ -38,6 +42,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     entries,
     erased,
     erasures,
+    pruned,
     root,
     signed,
     witnessed,
@@ -64,6 +69,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     ...(erased > 0
       ? [`${plural(erased, 'body', 'bodies')} erased; their hashes are kept`, ...erasures.map((one) => `  ${one}`)]
       : []),
+    ...(pruned > 0 ? [`${plural(pruned, 'entry', 'entries')} pruned, as the ledger records; their hashes are kept`] : []),
     style.paint(
       'dim',
       'Verification detects changes made after an entry was written; it does not prove that the entry was true.',

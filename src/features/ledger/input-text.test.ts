@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { resultWords } from './explain.ts';
+import { resultWords } from './input-text.ts';
 
 describe('what an activity of a run came to', () => {
   it.each([

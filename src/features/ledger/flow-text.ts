@@ -1,0 +1,83 @@
+/** Formats what a flow records about a message for `skein explain`: its waits, steps, approvals, usage and outputs. */
+import type { Outcome } from '../../ports/index.ts';
+
+type Body = Readonly<Record<string, unknown>>;
+
+const VALUE_CHARS_MAX = 200;
+const EMITTED_MAX = 5;
+
+/** Null for a decision of another shape. */
+export function formatFlowDecision(body: Body): string | null {
+  const { agent, took, message, approval_id: approval, decision, by, comment } = body;
+  if (typeof approval === 'string' && typeof decision === 'string') {
+    const remark = typeof comment === 'string' && comment !== '' ? `: ${comment}` : '';
+    return `${String(by)} ${decision === 'approve' ? 'approved' : 'rejected'} ${String(took)} (approval ${approval})${remark}`;
+  }
+  if (typeof approval === 'string' && typeof body['requested'] === 'string')
+    return `${String(took)} for agent ${String(agent)} waits for approval ${approval}: ${body['requested']}`;
+  if (typeof body['budget_exhausted'] === 'string') return `the budget of ${body['budget_exhausted']} is exhausted`;
+  if (typeof message !== 'string') return null;
+  if (typeof body['signal'] === 'string') return `message ${message} received the signal ${body['signal']}`;
+  if (typeof body['cancelled'] === 'number') return `message ${message} was cancelled`;
+  if (typeof agent !== 'string') return null;
+  if (Array.isArray(body['on'])) return `agent ${agent} waits for ${body['on'].join(', ')} (message ${message})`;
+  const subject = `${String(took)} (message ${message})`;
+  if (typeof body['gave_up'] === 'string')
+    return [
+      `agent ${agent} gave up on ${subject}: ${String(body['detail'])} (${body['gave_up']})`,
+      ...formatUsage(body['usage']),
+    ].join('; ');
+  return Array.isArray(body['said'])
+    ? [`agent ${agent} completed ${subject}`, ...formatCompletion(body, body['said'])].join('; ')
+    : null;
+}
+
+/** Null for an outcome that needs no wording of its own. */
+export function formatFlowOutcome(outcome: Outcome): string | null {
+  if (outcome.status === 'refused' && 'ask' in outcome) return 'held for approval';
+  if (outcome.status !== 'done' || typeof outcome.value !== 'object' || outcome.value === null) return null;
+  const { said, waiting, interrupted, result } = outcome.value as Body;
+  if (waiting !== undefined) return 'suspended';
+  if (interrupted !== undefined) return 'interrupted';
+  if (!Array.isArray(said)) return null;
+  const parts = said.slice(0, EMITTED_MAX).map(({ type, data }: Body) => `emitted ${String(type)} ${preview(data)}`);
+  if (said.length > EMITTED_MAX) parts.push(`and ${said.length - EMITTED_MAX} more`);
+  if (result !== undefined && result !== null) parts.push(`returned ${preview(result)}`);
+  return parts.length === 0 ? 'done' : `done: ${parts.join(', ')}`;
+}
+
+function formatCompletion(
+  { tries, edition, steps, results, usage, said_count: count }: Body,
+  said: readonly unknown[],
+): readonly string[] {
+  const more = typeof count === 'number' ? ` and ${count - said.length} more` : '';
+  return [
+    ...(typeof tries === 'number' && tries > 1 ? [`attempt ${tries}`] : []),
+    ...(typeof edition === 'string' ? [`version ${edition}`] : []),
+    ...(Array.isArray(steps) && steps.length > 0 ? [`steps ${steps.join(', ')}`] : []),
+    ...formatResults(results),
+    ...formatUsage(usage),
+    ...(said.length > 0 ? [`emitted ${said.join(', ')}${more}`] : []),
+  ];
+}
+
+/** The results of steps that asked to be in the ledger, such as the ids of recalled memories. */
+function formatResults(results: unknown): readonly string[] {
+  if (typeof results !== 'object' || results === null) return [];
+  return Object.entries(results).map(([name, value]) => `${name} returned ${preview(value)}`);
+}
+
+function formatUsage(usage: unknown): readonly string[] {
+  const { tokens, usd } = (usage ?? {}) as Body;
+  const parts = [
+    ...(typeof tokens === 'number' && tokens > 0 ? [`${tokens} tokens`] : []),
+    ...(typeof usd === 'number' && usd > 0 ? [`$${Number(usd.toFixed(6))}`] : []),
+  ];
+  return parts.length === 0 ? [] : [`used ${parts.join(' and ')}`];
+}
+
+function preview(value: unknown): string {
+  const text = JSON.stringify(value) ?? 'null';
+  // Slicing alone would keep the whole payload in memory.
+  return text.length <= VALUE_CHARS_MAX ? text : `${Buffer.from(text.slice(0, VALUE_CHARS_MAX)).toString()}… (${text.length} characters)`;
+}

@@ -1,0 +1,64 @@
+/**
+ * Reads a host's ledger and journal from outside the host, by key or in pages, so that no caller needs memory for all of it.
+ * Pruning is planned here and carried out by the store when the plan is committed as a ledger entry of kind `erasure`.
+ */
+import type { Millis } from '../kernel/index.ts';
+import type { JournaledCommit, JournalInput } from './journal.ts';
+import type { LedgerEntry, StoreError } from './store.ts';
+
+export type HistoryDone<T> = (error: StoreError | null, value: T | null) => void;
+
+/** A journaled input, and the commit that it led to. */
+export interface PlacedInput extends JournalInput {
+  readonly incarnation: number;
+  readonly commit: number;
+}
+
+/** `cursor` is opaque, and null on the last page. A page may be empty. */
+export interface MentionsPage {
+  readonly inputs: readonly PlacedInput[];
+  readonly entries: readonly LedgerEntry[];
+  readonly cursor: string | null;
+}
+
+export interface CommitsPage {
+  readonly commits: readonly (JournaledCommit & { readonly incarnation: number })[];
+  readonly cursor: string | null;
+}
+
+/** The body of the ledger entry that records a pruning. */
+export interface PruneRecord {
+  /** Journaled inputs from before this time are removed, except those of open messages. */
+  readonly before: Millis;
+  /** The ledger entries that are reduced to their leaf hashes, as ascending ranges that exclude their end. */
+  readonly pruned: readonly (readonly [from: number, to: number])[];
+}
+
+export interface PrunePlan {
+  readonly record: PruneRecord;
+  /** The numbers of ledger entries and journaled commits that it removes. */
+  readonly entries: number;
+  readonly commits: number;
+  /** Entries that are old enough, but belong to an open message or a dead letter. */
+  readonly keptOpen: number;
+  /** Entries that are old enough, but fail verification and stay as evidence. */
+  readonly keptDamaged: number;
+  /** An estimate of the disk space that it frees. */
+  readonly bytes: number;
+}
+
+export interface History {
+  /**
+   * Finds inputs by their causation, the ids in their activity or timer key, and their message's id, correlation, causation or
+   * idempotency key; and entries by their causation and the ids in their body. The cost depends on the result, not on the history.
+   */
+  mentions(keys: readonly string[], cursor: string | null, done: HistoryDone<MentionsPage>): void;
+  /** Commits in order. They include all that have an input from `from` to `to`, and may include others. */
+  commits(range: { readonly from: Millis; readonly to: Millis }, cursor: string | null, done: HistoryDone<CommitsPage>): void;
+  /** Checks these entries against the newest signed checkpoint. Returns one sentence for each problem. */
+  check(indexes: readonly number[], done: HistoryDone<readonly string[]>): void;
+  /** The time before which history was pruned, or 0. */
+  prunedBefore(done: HistoryDone<Millis>): void;
+  /** Changes nothing. */
+  planPrune(before: Millis, done: HistoryDone<PrunePlan>): void;
+}

@@ -1,0 +1,163 @@
+/** Moves the oldest rows of `segment` and `journal` into indexed blocks, and bounds the journal's window. All inside a transaction. */
+import type { DatabaseSync } from 'node:sqlite';
+import { LEDGER_HEADER_BYTES } from '../../../protocol/ledger.ts';
+import { bufferOf, JOURNAL_BLOCK, LEDGER_BLOCK, type PackedBlock, WINDOW_BLOCK } from './history-blocks.ts';
+import { addEntryKeys, addInputKeys, indexBlock } from './history-index.ts';
+import {
+  comparePositions,
+  type JournalRow,
+  packJournalBlock,
+  parseInputs,
+  readJournalBlock,
+  recentRows,
+  START,
+} from './journal-rows.ts';
+import { packSegments, type SegmentRow } from './segment-blocks.ts';
+
+/** A block ends with the first row beyond these sizes. A lookup decompresses whole blocks, and a proof about twenty of the ledger's. */
+export const JOURNAL_BYTES_MAX: number = 2 * 1024 * 1024;
+const LEDGER_BYTES_MAX = 1024 * 1024;
+
+export interface Owner {
+  readonly realm: string;
+  readonly host: string;
+}
+
+export interface Archived {
+  /** The bytes that left the two tables. */
+  readonly bytes: number;
+  readonly windowBytes: number;
+  /** Whether rows may be left. */
+  readonly more: boolean;
+}
+
+/** Does nothing while the rows have fewer than `bytesMin` together. */
+export function archiveRows(database: DatabaseSync, { realm, host }: Owner, bytesMin: number): Archived {
+  const journal: JournalRow[] = [];
+  let journalBytes = 0;
+  for (const row of recentRows(database, START)) {
+    if (journalBytes >= JOURNAL_BYTES_MAX && comparePositions(row, journal.at(-1)!) > 0) break;
+    journal.push(row);
+    journalBytes += row.inputs.length + row.writes.length;
+  }
+  const segments: SegmentRow[] = [];
+  let ledgerBytes = 0;
+  const rows = database.prepare('SELECT * FROM segment WHERE realm = ? AND host = ? ORDER BY first').iterate(realm, host);
+  for (const row of rows as unknown as Iterable<SegmentRow>) {
+    segments.push(row);
+    ledgerBytes += row.headers.length + row.bodies.length + row.leaves.length * 3;
+    if (ledgerBytes >= LEDGER_BYTES_MAX) break;
+  }
+  const bytes = journalBytes + ledgerBytes;
+  if (bytes < bytesMin) return { bytes: 0, windowBytes: 0, more: false };
+  const more = journalBytes >= JOURNAL_BYTES_MAX || ledgerBytes >= LEDGER_BYTES_MAX;
+  if (segments.length > 0) {
+    addLedgerBlock(database, segments);
+    database.prepare('DELETE FROM segment WHERE realm = ? AND host = ? AND first <= ?').run(realm, host, segments.at(-1)!.first);
+  }
+  const last = journal.at(-1);
+  if (last === undefined) return { bytes, windowBytes: 0, more };
+  const group = Number(database.prepare('SELECT coalesce(max(id), 0) + 1 AS id FROM archive').get()!['id']);
+  addJournalBlock(
+    database,
+    JOURNAL_BLOCK,
+    group,
+    journal.filter((row) => row.class === 0),
+  );
+  const windowBytes = addJournalBlock(
+    database,
+    WINDOW_BLOCK,
+    group,
+    journal.filter((row) => row.class !== 0),
+  );
+  database
+    .prepare('DELETE FROM journal WHERE realm = ? AND host = ? AND (incarnation, sequence) <= (?, ?)')
+    .run(realm, host, last.incarnation, last.sequence);
+  return { bytes, windowBytes, more };
+}
+
+export function archivedWindowBytes(database: DatabaseSync): number {
+  const sql = 'SELECT coalesce(sum(bytes), 0) AS bytes FROM archive WHERE kind = ? AND live > 0';
+  return Number(database.prepare(sql).get(WINDOW_BLOCK)!['bytes']);
+}
+
+/** Replaces the oldest block of the window with a note of what it held. Returns the bytes that it had, or 0 if there is none. */
+export function dropOldestWindow(database: DatabaseSync): number {
+  const oldest = database
+    .prepare('SELECT id, bytes FROM archive WHERE kind = ? AND live > 0 ORDER BY first LIMIT 1')
+    .get(WINDOW_BLOCK);
+  if (oldest === undefined) return 0;
+  const notes = new Map<number, JournalRow>();
+  for (const row of readJournalBlock(database, Number(oldest['id']))) {
+    const note = {
+      ...row,
+      sequence: 0,
+      class: 1,
+      inputs: Buffer.from(JSON.stringify({ droppedTo: row.sequence })),
+      writes: Buffer.alloc(0),
+    };
+    const isNote = row.sequence === 0 && row.class === 1;
+    if (row.sequence > 0 || !notes.has(row.incarnation)) notes.set(row.incarnation, isNote ? row : note);
+  }
+  const { data, bytes } = packJournalBlock([...notes.values()]);
+  database.prepare('UPDATE archive SET live = 0, bytes = ?, data = ? WHERE id = ?').run(bytes, data, oldest['id']!);
+  return Number(oldest['bytes']);
+}
+
+function addLedgerBlock(database: DatabaseSync, rows: readonly SegmentRow[]): void {
+  const keys = new Set<string>();
+  const times = new Times();
+  for (const { headers, bodies } of rows) {
+    addEntryKeys(headers, bodies, keys);
+    const bytes = bufferOf(headers);
+    for (let at = 0; at + LEDGER_HEADER_BYTES <= bytes.length; at += LEDGER_HEADER_BYTES) times.add(bytes.readUIntBE(at + 18, 6));
+  }
+  const count = rows.reduce((sum, row) => sum + row.count, 0);
+  addBlock(database, { kind: LEDGER_BLOCK, first: rows[0]!.first, count, times, keys }, packSegments(rows));
+}
+
+/** Returns its size before compression. */
+function addJournalBlock(database: DatabaseSync, kind: number, first: number, rows: readonly JournalRow[]): number {
+  if (rows.length === 0) return 0;
+  const keys = new Set<string>();
+  const times = new Times();
+  for (const row of rows) {
+    try {
+      for (const input of parseInputs(row).inputs) {
+        addInputKeys(input, keys);
+        times.add(input.at);
+      }
+    } catch {
+      // A damaged row is archived as it is, without keys; whoever reads it reports it.
+    }
+  }
+  const packed = packJournalBlock(rows);
+  addBlock(database, { kind, first, count: rows.length, times, keys }, packed);
+  return packed.bytes;
+}
+
+interface BlockFacts {
+  readonly kind: number;
+  readonly first: number;
+  readonly count: number;
+  readonly times: Times;
+  readonly keys: ReadonlySet<string>;
+}
+
+function addBlock(database: DatabaseSync, { kind, first, count, times, keys }: BlockFacts, { data, bytes }: PackedBlock): void {
+  const [from, to] = times.first <= times.last ? [times.first, times.last] : [Date.now(), Date.now()];
+  const { lastInsertRowid } = database
+    .prepare('INSERT INTO archive VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?)')
+    .run(kind, first, count, count, from, to, bytes, data);
+  indexBlock(database, Number(lastInsertRowid), keys);
+}
+
+class Times {
+  first = Infinity;
+  last = -Infinity;
+
+  add(time: number): void {
+    if (time < this.first) this.first = Math.floor(time);
+    if (time > this.last) this.last = Math.ceil(time);
+  }
+}

@@ -1,0 +1,121 @@
+/**
+ * The index from keys (message ids, correlation ids, idempotency keys, dead letters) to the blocks that mention them. A B-tree row
+ * for each random key would dirty a page for each key. Instead a block adds one row of hashes, and every 64 such rows are
+ * redistributed over 256 buckets. A lookup reads one bucket and the recent rows. Hashes collide, so callers check what they find.
+ */
+import type { DatabaseSync } from 'node:sqlite';
+import { canonicalJson } from '../../../kernel/index.ts';
+import type { JournalInput } from '../../../ports/index.ts';
+import { LEDGER_HEADER_BYTES } from '../../../protocol/ledger.ts';
+import { bufferOf } from './history-blocks.ts';
+
+const RECENT = -1;
+const RECENT_ROWS_MAX = 64;
+const BUCKETS = 256;
+const PAIR_BYTES = 8;
+const ID_CHARS = 32;
+const NO_ID = '0'.repeat(ID_CHARS);
+
+/** Adds every run of exactly 32 hexadecimal digits. */
+export function addIds(text: string, keys: Set<string>): void {
+  for (const run of text.match(/[0-9a-f]{32,}/g) ?? []) if (run.length === ID_CHARS) keys.add(run);
+}
+
+export function addInputKeys({ input, causation }: JournalInput, keys: Set<string>): void {
+  if (causation !== null) keys.add(causation);
+  if (input.kind === 'message') {
+    const { id, correlation, causation: cause, idempotencyKey } = input.envelope;
+    for (const key of [id, correlation, cause, idempotencyKey]) if (typeof key === 'string') keys.add(key);
+  } else if ('key' in input) addIds(input.key, keys);
+}
+
+/** Takes the header and body of one entry, or those of many, concatenated. */
+export function addEntryKeys(headers: Uint8Array, bodies: Uint8Array | null, keys: Set<string>): void {
+  const bytes = bufferOf(headers);
+  for (let at = 0; at + LEDGER_HEADER_BYTES <= bytes.length; at += LEDGER_HEADER_BYTES) {
+    const causation = bytes.toString('hex', at + 56, at + 72);
+    if (causation !== NO_ID) keys.add(causation);
+  }
+  if (bodies === null) return;
+  const text = bufferOf(bodies).toString();
+  addIds(text, keys);
+  for (const letter of text.match(/"letter":"[^"\\]*(?:\\.[^"\\]*)*"/g) ?? []) keys.add(letter);
+}
+
+/** The key of the entries about a dead letter. It is also how they spell it. */
+export function letterKey(letter: string): string {
+  return `"letter":${canonicalJson(letter)}`;
+}
+
+/** Inside a transaction. */
+export function indexBlock(database: DatabaseSync, block: number, keys: ReadonlySet<string>): void {
+  if (keys.size === 0) return;
+  const pairs = Buffer.allocUnsafe(keys.size * PAIR_BYTES);
+  let at = 0;
+  for (const key of keys) at = pairs.writeUInt32LE(block, pairs.writeUInt32LE(hashOf(key), at));
+  const insert = database.prepare('INSERT INTO archive_index VALUES (?, ?, ?)');
+  insert.run(RECENT, block, pairs);
+  const recent = database.prepare('SELECT count(*) AS n FROM archive_index WHERE bucket = ?').get(RECENT)!;
+  if (Number(recent['n']) < RECENT_ROWS_MAX) return;
+  const buckets = Array.from({ length: BUCKETS }, (): number[] => []);
+  eachPair(database, RECENT, (hash, id) => buckets[hash % BUCKETS]!.push(hash, id));
+  database.prepare('DELETE FROM archive_index WHERE bucket = ?').run(RECENT);
+  for (const [bucket, numbers] of buckets.entries()) if (numbers.length > 0) insert.run(bucket, block, encode(numbers));
+}
+
+/** The ids of the blocks that may mention one of the keys, in ascending order. */
+export function blocksWith(database: DatabaseSync, keys: Iterable<string>): readonly number[] {
+  const hashes = new Set(Array.from(keys, hashOf));
+  const blocks = new Set<number>();
+  for (const bucket of new Set([RECENT, ...Array.from(hashes, (hash) => hash % BUCKETS)]))
+    eachPair(database, bucket, (hash, id) => hashes.has(hash) && blocks.add(id));
+  return [...blocks].toSorted((a, b) => a - b);
+}
+
+/** Inside a transaction: removes the blocks that hold nothing any more from a batch of rows. Returns where to go on, or null. */
+export function dropDeadPairs(database: DatabaseSync, after: number): number | null {
+  const rows = database
+    .prepare('SELECT rowid AS row, pairs FROM archive_index WHERE rowid > ? ORDER BY rowid LIMIT 512')
+    .all(after);
+  const lookUp = database.prepare('SELECT 1 FROM archive WHERE id = ? AND live > 0');
+  const [update, remove] = ['UPDATE archive_index SET pairs = ?', 'DELETE FROM archive_index'].map((change) =>
+    database.prepare(`${change} WHERE rowid = ?`),
+  );
+  const live = new Map<number, boolean>();
+  for (const { row, pairs } of rows as unknown as readonly { row: number; pairs: Uint8Array }[]) {
+    const kept: number[] = [];
+    decode(pairs, (hash, id) => {
+      if (!live.has(id)) live.set(id, lookUp.get(id) !== undefined);
+      if (live.get(id) === true) kept.push(hash, id);
+    });
+    if (kept.length === 0) remove!.run(row);
+    else if (kept.length * 4 < pairs.length) update!.run(encode(kept), row);
+  }
+  return rows.length === 0 ? null : Number(rows.at(-1)!['row']);
+}
+
+type OnPair = (hash: number, block: number) => unknown;
+
+function eachPair(database: DatabaseSync, bucket: number, onPair: OnPair): void {
+  for (const { pairs } of database.prepare('SELECT pairs FROM archive_index WHERE bucket = ?').all(bucket))
+    decode(pairs as Uint8Array, onPair);
+}
+
+function decode(pairs: Uint8Array, onPair: OnPair): void {
+  const view = new DataView(pairs.buffer, pairs.byteOffset, pairs.byteLength);
+  for (let at = 0; at + PAIR_BYTES <= pairs.length; at += PAIR_BYTES)
+    onPair(view.getUint32(at, true), view.getUint32(at + 4, true));
+}
+
+function encode(numbers: readonly number[]): Uint8Array {
+  const bytes = Buffer.allocUnsafe(numbers.length * 4);
+  for (let i = 0; i < numbers.length; i++) bytes.writeUInt32LE(numbers[i]!, i * 4);
+  return bytes;
+}
+
+/** FNV-1a over UTF-16 code units, with the high half folded into the bits that choose a bucket. It is part of the stored format. */
+function hashOf(key: string): number {
+  let hash = 0x811c_9dc5;
+  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x0100_0193);
+  return (hash ^ (hash >>> 16)) >>> 0;
+}

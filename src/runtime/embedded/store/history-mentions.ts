@@ -1,0 +1,76 @@
+/** Finds the inputs and ledger entries that mention a key: in the blocks that the index names, and in the rows that are in no block yet. */
+import type { DatabaseSync } from 'node:sqlite';
+import type { MentionsPage, PlacedInput } from '../../../ports/history.ts';
+import type { LedgerEntry } from '../../../ports/index.ts';
+import { hasArchive, LEDGER_BLOCK } from './history-blocks.ts';
+import { addEntryKeys, addInputKeys, blocksWith } from './history-index.ts';
+import { type JournalRow, parseInputs, readJournalBlock, recentRows, START } from './journal-rows.ts';
+import { readSegments, type SegmentRow } from './segment-blocks.ts';
+import { entriesOf, ownBytes, storedEntries } from './segment.ts';
+
+const BLOCKS_PER_PAGE = 8;
+const NO_OWNER = { realm: '', host: '' };
+
+/** `after` is the id of the last block that was searched. The last page includes the recent rows, from the same snapshot. */
+export function findMentions(database: DatabaseSync, layout: number, keys: ReadonlySet<string>, after: number): MentionsPage {
+  if (layout === 1) return { inputs: [], entries: matchingEntries(storedEntries(database, layout), keys), cursor: null };
+  const blocks = hasArchive(database) ? blocksWith(database, keys).filter((id) => id > after) : [];
+  const inputs: PlacedInput[][] = [];
+  const entries: LedgerEntry[][] = [];
+  for (const id of blocks.slice(0, BLOCKS_PER_PAGE)) {
+    if (isLedgerBlock(database, id)) entries.push(entriesIn(readSegments(database, id), keys));
+    else inputs.push(inputsIn(readJournalBlock(database, id), keys));
+  }
+  const isLast = blocks.length <= BLOCKS_PER_PAGE;
+  if (isLast) {
+    inputs.push(inputsIn(recentRows(database, START), keys));
+    entries.push(entriesIn(recentSegments(database), keys));
+  }
+  return { inputs: inputs.flat(), entries: entries.flat(), cursor: isLast ? null : String(blocks[BLOCKS_PER_PAGE - 1]) };
+}
+
+/** Oldest first. */
+export function entriesMentioning(database: DatabaseSync, key: string): readonly LedgerEntry[] {
+  const keys = new Set([key]);
+  const blocks = hasArchive(database) ? blocksWith(database, keys).filter((id) => isLedgerBlock(database, id)) : [];
+  return [...blocks.flatMap((id) => entriesIn(readSegments(database, id), keys)), ...entriesIn(recentSegments(database), keys)];
+}
+
+function isLedgerBlock(database: DatabaseSync, id: number): boolean {
+  return database.prepare('SELECT kind FROM archive WHERE id = ?').get(id)?.['kind'] === LEDGER_BLOCK;
+}
+
+function recentSegments(database: DatabaseSync): Iterable<SegmentRow> {
+  return database.prepare('SELECT * FROM segment ORDER BY realm, host, first').iterate() as unknown as Iterable<SegmentRow>;
+}
+
+function inputsIn(rows: Iterable<JournalRow>, keys: ReadonlySet<string>): PlacedInput[] {
+  const found: PlacedInput[] = [];
+  for (const row of rows)
+    for (const { n: _n, ...input } of parseInputs(row).inputs)
+      if (hasAny(keys, (own) => addInputKeys(input, own)))
+        found.push({ ...input, incarnation: row.incarnation, commit: row.sequence });
+  return found;
+}
+
+function entriesIn(rows: Iterable<SegmentRow>, keys: ReadonlySet<string>): LedgerEntry[] {
+  const found: LedgerEntry[] = [];
+  for (const row of rows)
+    if (!row.pruned && hasAny(keys, (own) => addEntryKeys(row.headers, row.bodies, own)))
+      found.push(...matchingEntries(entriesOf(row, NO_OWNER), keys));
+  return found;
+}
+
+function matchingEntries(entries: Iterable<LedgerEntry>, keys: ReadonlySet<string>): LedgerEntry[] {
+  const found: LedgerEntry[] = [];
+  for (const entry of entries)
+    if (hasAny(keys, (own) => addEntryKeys(entry.header, entry.body, own))) found.push(ownBytes(entry));
+  return found;
+}
+
+function hasAny(keys: ReadonlySet<string>, collect: (own: Set<string>) => void): boolean {
+  const own = new Set<string>();
+  collect(own);
+  for (const key of own) if (keys.has(key)) return true;
+  return false;
+}

@@ -1,0 +1,136 @@
+/** The `History` port for a store file. Each call reads one snapshot, also beside a live host, and holds nothing between calls. */
+import { extname } from 'node:path';
+import type { DatabaseSync } from 'node:sqlite';
+import { Worker } from 'node:worker_threads';
+import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from '../../../ports/history.ts';
+import { StoreError } from '../../../ports/store.ts';
+import { layoutOf, storeError } from './database.ts';
+import { hasArchive, prunedBefore } from './history-blocks.ts';
+import { findMentions } from './history-mentions.ts';
+import { comparePositions, groupRows, type JournalRow, parseInputs, type Position, recentRows, START } from './journal-rows.ts';
+import { checkEntries } from './ledger-spot-check.ts';
+import { unpackWrites } from './packing.ts';
+import type { PruneAnswer, PruneRequest } from './prune-thread.ts';
+import { withSnapshot } from './reading.ts';
+
+const PAGE_BYTES = 2 * 1024 * 1024;
+
+/** `group` is the last pair of journal blocks that was read. */
+type Cursor = Position & { readonly group: number };
+
+export class SqliteHistory implements History {
+  readonly #path: string;
+
+  constructor(path: string) {
+    this.#path = path;
+  }
+
+  mentions(keys: readonly string[], cursor: string | null, done: HistoryDone<MentionsPage>): void {
+    this.#read(done, (database) => findMentions(database, layoutOf(database, this.#path), new Set(keys), Number(cursor ?? 0)));
+  }
+
+  commits(range: { readonly from: number; readonly to: number }, cursor: string | null, done: HistoryDone<CommitsPage>): void {
+    this.#read(done, (database) => {
+      if (layoutOf(database, this.#path) < 2) return { commits: [], cursor: null };
+      return commitsAfter(database, range, cursor === null ? { ...START, group: 0 } : (JSON.parse(cursor) as Cursor));
+    });
+  }
+
+  check(indexes: readonly number[], done: HistoryDone<readonly string[]>): void {
+    this.#read(done, (database) => checkEntries(database, this.#path, indexes));
+  }
+
+  prunedBefore(done: HistoryDone<number>): void {
+    this.#read(done, prunedBefore);
+  }
+
+  planPrune(before: number, done: HistoryDone<PrunePlan>): void {
+    onPruneThread<PrunePlan>({ kind: 'plan', path: this.#path, before }).then(
+      (plan) => done(null, plan),
+      (error: unknown) => done(storeError(this.#path, error), null),
+    );
+  }
+
+  #read<T>(done: HistoryDone<T>, look: (database: DatabaseSync) => T): void {
+    setImmediate(() => {
+      let value: T;
+      try {
+        value = withSnapshot(this.#path, look);
+      } catch (error) {
+        return done(storeError(this.#path, error), null);
+      }
+      done(null, value);
+    });
+  }
+}
+
+/** Calls a method of `History` as a promise. */
+export function fromHistory<T>(call: (done: HistoryDone<T>) => void): Promise<T> {
+  return new Promise((resolve, reject) => call((error, value) => (error === null ? resolve(value as T) : reject(error))));
+}
+
+/** Work that reads much of a store runs on a thread of its own, so that a live host is not held up. Rejects with `StoreError`. */
+export function onPruneThread<T>(request: PruneRequest, signal?: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    signal?.throwIfAborted();
+    const thread = new Worker(new URL(`./prune-thread${extname(import.meta.url)}`, import.meta.url), {
+      workerData: request,
+      execArgv: ['--disable-warning=ExperimentalWarning'],
+    });
+    const stop = (): void => void thread.terminate();
+    signal?.addEventListener('abort', stop);
+    let answer: PruneAnswer = { ok: false, code: 'failed', message: `pruning ${request.path} was interrupted` };
+    thread.on('message', (message: PruneAnswer) => void (answer = message));
+    thread.on(
+      'error',
+      (error) => void (answer = { ok: false, code: 'failed', message: storeError(request.path, error).message }),
+    );
+    thread.on('exit', () => {
+      signal?.removeEventListener('abort', stop);
+      if (answer.ok) resolve(answer.value as T);
+      else reject(new StoreError(answer.code, answer.message));
+    });
+  });
+}
+
+/** Rows move into blocks between two pages, so a page always goes on after the position of the last one. */
+function commitsAfter(
+  database: DatabaseSync,
+  { from, to }: { readonly from: number; readonly to: number },
+  cursor: Cursor,
+): CommitsPage {
+  const next = `
+    SELECT min(first) AS first FROM (
+      SELECT * FROM (SELECT first FROM archive WHERE kind = 1 AND first > :group AND last_at >= :from AND first_at <= :to ORDER BY first LIMIT 1)
+      UNION ALL
+      SELECT * FROM (SELECT first FROM archive WHERE kind = 2 AND first > :group AND last_at >= :from AND first_at <= :to ORDER BY first LIMIT 1)
+    )`;
+  const group = hasArchive(database) ? database.prepare(next).get({ group: cursor.group, from, to })!['first'] : null;
+  const rows: JournalRow[] =
+    group === null ? [] : groupRows(database, Number(group)).filter((row) => comparePositions(row, cursor) > 0);
+  let bytes = 0;
+  for (const row of group === null ? recentRows(database, cursor) : []) {
+    if (bytes >= PAGE_BYTES && comparePositions(row, rows.at(-1)!) > 0) break;
+    rows.push(row);
+    bytes += row.inputs.length + row.writes.length;
+  }
+  const { incarnation, sequence } = rows.at(-1) ?? cursor;
+  const after: Cursor = { incarnation, sequence, group: Number(group ?? cursor.group) };
+  return { commits: commitsOf(rows), cursor: group === null && bytes < PAGE_BYTES ? null : JSON.stringify(after) };
+}
+
+function commitsOf(rows: readonly JournalRow[]): CommitsPage['commits'] {
+  const commits: JournalRow[][] = [];
+  for (const row of rows) {
+    if (row.sequence === 0) continue;
+    const last = commits.at(-1);
+    if (last !== undefined && comparePositions(last[0]!, row) === 0) last.push(row);
+    else commits.push([row]);
+  }
+  return commits.map((parts) => ({
+    incarnation: parts[0]!.incarnation,
+    sequence: parts[0]!.sequence,
+    inputs: parts.flatMap((row) => parseInputs(row).inputs).toSorted((a, b) => a.n - b.n),
+    writes: parts.flatMap((row) => unpackWrites(row.writes)),
+  }));
+}

@@ -1,0 +1,95 @@
+/** The rows of a journal in order: first those in blocks, then the recent ones in the table `journal`. */
+import { hash } from 'node:crypto';
+import type { DatabaseSync } from 'node:sqlite';
+import type { JournalInput } from '../../../ports/index.ts';
+import { bufferOf, hasArchive, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
+
+/** Sequence 0 is the opening. Class 0 is kept; 1 and 2 belong to the window. */
+export interface JournalRow {
+  readonly incarnation: number;
+  readonly sequence: number;
+  readonly class: number;
+  /** JSON. */
+  readonly inputs: Uint8Array;
+  readonly writes: Uint8Array;
+}
+
+/** What the row of a commit holds. `n` orders the inputs across its two rows. */
+export interface Inputs {
+  readonly inputs: readonly (JournalInput & { readonly n: number })[];
+  /** How many inputs of a kind were not kept since the commit before. */
+  readonly skipped?: Readonly<Record<string, number>>;
+}
+
+export type Position = Pick<JournalRow, 'incarnation' | 'sequence'>;
+
+export const START: Position = { incarnation: 0, sequence: 0 };
+
+export function comparePositions(a: Position, b: Position): number {
+  return a.incarnation - b.incarnation || a.sequence - b.sequence;
+}
+
+export function parseInputs({ sequence, inputs }: JournalRow): Inputs {
+  return sequence === 0 ? { inputs: [] } : (JSON.parse(bufferOf(inputs).toString()) as Inputs);
+}
+
+export function* journalRows(database: DatabaseSync): Generator<JournalRow> {
+  const groups = hasArchive(database)
+    ? database.prepare('SELECT DISTINCT first FROM archive WHERE kind > 0 ORDER BY first').all()
+    : [];
+  for (const { first } of groups) yield* groupRows(database, Number(first));
+  yield* recentRows(database, START);
+}
+
+/** The rows of the journal block and the window block that were made together. */
+export function groupRows(database: DatabaseSync, group: number): readonly JournalRow[] {
+  return database
+    .prepare('SELECT id FROM archive WHERE kind IN (1, 2) AND first = ? ORDER BY kind')
+    .all(group)
+    .flatMap(({ id }) => readJournalBlock(database, Number(id)))
+    .toSorted(comparePositions);
+}
+
+/** The rows after a position that are not in a block yet. */
+export function* recentRows(database: DatabaseSync, after: Position): Generator<JournalRow> {
+  const owner = database.prepare('SELECT realm, host FROM host').get();
+  if (owner === undefined) return;
+  const results = hasResults(database) ? database.prepare('SELECT value FROM result WHERE hash = ?') : null;
+  const rows = database
+    .prepare(
+      'SELECT incarnation, sequence, class, CAST(inputs AS BLOB) AS inputs, writes FROM journal ' +
+        'WHERE realm = ? AND host = ? AND (incarnation, sequence) > (?, ?) ORDER BY incarnation, sequence, class',
+    )
+    .iterate(owner['realm']!, owner['host']!, after.incarnation, after.sequence) as unknown as Iterable<JournalRow>;
+  if (results === null) return yield* rows;
+  const inline = (reference: string, digest: string): string => {
+    const value = results.get(Buffer.from(digest, 'hex'))?.['value'];
+    return typeof value === 'string' && hash('sha256', value) === digest
+      ? `"outcome":{"status":"done","value":${value}}`
+      : reference;
+  };
+  for (const row of rows)
+    yield { ...row, inputs: Buffer.from(bufferOf(row.inputs).toString().replaceAll(RESULT_REFERENCE, inline)) };
+}
+
+/** Layout 3 kept long results in a table of their own. */
+const RESULT_REFERENCE = /"outcome":\{"status":"done","value":null,"result":"([0-9a-f]{64})"\}/g;
+
+export function hasResults(database: DatabaseSync): boolean {
+  const hasTable = database.prepare(`SELECT 1 FROM sqlite_schema WHERE name = 'result'`).get() !== undefined;
+  return hasTable && database.prepare('SELECT 1 FROM result LIMIT 1').get() !== undefined;
+}
+
+export function packJournalBlock(rows: readonly JournalRow[]): PackedBlock {
+  return packBlock(rows.map((row) => ({ numbers: [row.incarnation, row.sequence, row.class], cells: [row.inputs, row.writes] })));
+}
+
+export function readJournalBlock(database: DatabaseSync, block: number): readonly JournalRow[] {
+  return readBlock(database, block).map(({ numbers: [incarnation, sequence, kind], cells: [inputs, writes] }) => ({
+    incarnation,
+    sequence,
+    class: kind,
+    inputs: inputs!,
+    writes: writes!,
+  }));
+}

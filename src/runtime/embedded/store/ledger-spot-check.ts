@@ -1,0 +1,47 @@
+/** Checks single ledger entries by their inclusion proofs, in O(log n) reads each. It cannot find entries that were removed. */
+import type { DatabaseSync } from 'node:sqlite';
+import { InvariantError } from '../../../kernel/index.ts';
+import type { LedgerEntry } from '../../../ports/index.ts';
+import { openNote } from '../../../protocol/checkpoint.ts';
+import { ledgerNodes } from '../../../protocol/ledger.ts';
+import { checkInclusion, inclusionPath } from '../../../structures/merkle.ts';
+import { sha256 } from '../crypto/sha256.ts';
+import { type HostRow, layoutOf } from './database.ts';
+import { keyFile, readKeys, verifySignature } from './host-key.ts';
+import { verifyLedger, wrongBytes } from './ledger-check.ts';
+import { signedBeyond } from './proof.ts';
+import { SEGMENT_ENTRIES_MAX, Segments } from './segment.ts';
+
+/** Entries that no checkpoint covers yet are checked against the root of the last commit. */
+export function checkEntries(database: DatabaseSync, path: string, indexes: readonly number[]): readonly string[] {
+  if (layoutOf(database, path) < 2) return verifyLedger(path).findings.map(({ detail }) => detail);
+  const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow;
+  const newest = signedBeyond(database, owner, 0);
+  const opened = newest === null ? null : openNote(newest.note, readKeys(keyFile(path)), verifySignature, sha256);
+  if (opened?.ok === false) return [`the checkpoint at ${newest!.size}: ${opened.detail}`];
+  const segments = new Segments(database, owner);
+  const nodes = ledgerNodes((index) => segments.place(index) ?? { leaf: new Uint8Array(32), nodes: new Uint8Array(0) });
+  let read: readonly LedgerEntry[] = [];
+  const problemOf = (index: number): string | null => {
+    if (!read.some((one) => one.index === index)) read = segments.entries(index, SEGMENT_ENTRIES_MAX);
+    const entry = read.find((one) => one.index === index);
+    if (entry === undefined) return segments.place(index) === null ? 'is missing' : null; // pruned meanwhile
+    const wrong = wrongBytes({ ...entry, realm: owner.realm, host: owner.host, misfit: null });
+    if (wrong !== null) return wrong;
+    const isSigned = opened !== null && index < opened.checkpoint.size;
+    const { size, root } = isSigned ? opened.checkpoint : { size: owner.ledger_length, root: owner.ledger_root };
+    try {
+      if (checkInclusion({ index, size, root, leaf: entry.leaf, path: inclusionPath(index, size, nodes, sha256) }, sha256).ok)
+        return null;
+    } catch (error) {
+      if (!(error instanceof InvariantError)) throw error;
+    }
+    return `its proof does not lead to the root that was ${isSigned ? 'signed' : 'committed'} last`;
+  };
+  return indexes
+    .toSorted((a, b) => a - b)
+    .flatMap((index) => {
+      const problem = problemOf(index);
+      return problem === null ? [] : [`entry ${index}: ${problem}`];
+    });
+}

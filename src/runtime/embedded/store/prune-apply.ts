@@ -1,0 +1,123 @@
+/**
+ * Carries out a pruning that the ledger has recorded, one block in each transaction, and then returns the free pages to the file
+ * system. Its progress is stored, so after a kill the next opening finishes it.
+ */
+import type { DatabaseSync } from 'node:sqlite';
+import type { PruneRecord } from '../../../ports/history.ts';
+import type { Owner } from './history-archive.ts';
+import { DamagedBlockError, LEDGER_BLOCK, type PackedBlock } from './history-blocks.ts';
+import { dropDeadPairs } from './history-index.ts';
+import { packJournalBlock, readJournalBlock } from './journal-rows.ts';
+import { keptRows, openKeys, parsePruneRecord, Ranges } from './prune-record.ts';
+import { packSegments, prunedRow, readSegments, type SegmentRow } from './segment-blocks.ts';
+import { entriesOf, rowOf } from './segment.ts';
+
+const VACUUM_PAGES = 512;
+const STEP_BYTES = VACUUM_PAGES * 4096;
+
+interface BlockFacts {
+  readonly id: number;
+  readonly kind: number;
+  readonly first_at: number;
+  readonly live: number;
+}
+
+export class Pruning {
+  readonly #database: DatabaseSync;
+  readonly #owner: Owner;
+  readonly #before: number;
+  readonly #ranges: Ranges;
+  #open: ReadonlySet<string> | null = null;
+  /** The last row of the index that was cleaned; null after all of them. */
+  #indexRow: number | null = 0;
+
+  static unfinished(database: DatabaseSync, owner: Owner): Pruning | null {
+    const row = database.prepare('SELECT entry, body FROM pruning WHERE done = 0').get();
+    const record = row === undefined ? null : parsePruneRecord(Buffer.from(String(row['body'])), Number(row['entry']));
+    return record === null ? null : new Pruning(database, owner, record);
+  }
+
+  private constructor(database: DatabaseSync, owner: Owner, { before, pruned }: PruneRecord) {
+    this.#database = database;
+    this.#owner = owner;
+    this.#before = before;
+    this.#ranges = new Ranges(pruned);
+  }
+
+  get isDone(): boolean {
+    return this.#database.prepare('SELECT 1 FROM pruning WHERE done = 0').get() === undefined;
+  }
+
+  /** Inside a transaction. Returns about how many bytes it wrote. */
+  step(): number {
+    const database = this.#database;
+    const block = database
+      .prepare(
+        'SELECT id, kind, first_at, live FROM archive WHERE id > (SELECT block FROM pruning) AND first_at < ? ' +
+          'AND (live > 0 OR kind > 0) ORDER BY id LIMIT 1',
+      )
+      .get(this.#before) as unknown as BlockFacts | undefined;
+    if (block !== undefined) {
+      database.prepare('UPDATE pruning SET block = ?').run(block.id);
+      try {
+        return block.kind === LEDGER_BLOCK ? this.#pruneLedger(block) : this.#pruneJournal(block);
+      } catch (error) {
+        if (!(error instanceof DamagedBlockError)) throw error;
+        return 0; // it stays as evidence
+      }
+    }
+    database.exec('UPDATE pruning SET block = 9007199254740991');
+    if (this.#indexRow !== null) this.#indexRow = dropDeadPairs(database, this.#indexRow);
+    else if (!this.#shrink()) database.exec('UPDATE pruning SET done = 1');
+    return STEP_BYTES;
+  }
+
+  /** False if no more pages can be returned. A file from before layout 4 cannot shrink this way, and reuses them. */
+  #shrink(): boolean {
+    const free = (): number => Number(this.#database.prepare('PRAGMA freelist_count').get()!['freelist_count']);
+    const before = free();
+    this.#database.exec(`PRAGMA incremental_vacuum(${VACUUM_PAGES})`);
+    return before - free() >= VACUUM_PAGES;
+  }
+
+  #pruneJournal({ id, first_at: since, live }: BlockFacts): number {
+    this.#open ??= openKeys(this.#database, this.#owner);
+    const { kept, removed } = keptRows(readJournalBlock(this.#database, id), since, this.#before, this.#open);
+    if (kept.length === 0) this.#database.prepare('DELETE FROM archive WHERE id = ?').run(id);
+    else if (removed > 0) return this.#replace(id, Math.min(live, kept.length), packJournalBlock(kept));
+    return 0;
+  }
+
+  #pruneLedger({ id, live: before }: BlockFacts): number {
+    const rows: SegmentRow[] = [];
+    let gone: SegmentRow[] = [];
+    const endRun = (): void => {
+      if (gone.length > 0) rows.push(prunedRow(gone));
+      gone = [];
+    };
+    for (const row of readSegments(this.#database, id).flatMap((whole) => this.#split(whole))) {
+      const isGone = row.pruned === true || this.#ranges.has(row.first);
+      const last = gone.at(-1);
+      if (!isGone || (last !== undefined && last.first + last.count !== row.first)) endRun();
+      (isGone ? gone : rows).push(row);
+    }
+    endRun();
+    const live = rows.reduce((sum, row) => sum + (row.pruned ? 0 : row.count), 0);
+    return live === before ? 0 : this.#replace(id, live, packSegments(rows));
+  }
+
+  /** Into rows that are wholly inside the pruned ranges or wholly outside. */
+  #split(row: SegmentRow): readonly SegmentRow[] {
+    if (row.pruned || this.#ranges.firstOutside(row.first) >= row.first + row.count) return [row];
+    const entries = [...entriesOf(row, this.#owner)];
+    const starts = entries.flatMap(({ index }, i) =>
+      i === 0 || this.#ranges.has(index) !== this.#ranges.has(index - 1) ? [i] : [],
+    );
+    return starts.length === 1 ? [row] : starts.map((start, i) => rowOf(entries.slice(start, starts[i + 1])));
+  }
+
+  #replace(id: number, live: number, { data, bytes }: PackedBlock): number {
+    this.#database.prepare('UPDATE archive SET live = ?, bytes = ?, data = ? WHERE id = ?').run(live, bytes, data, id);
+    return data.length;
+  }
+}

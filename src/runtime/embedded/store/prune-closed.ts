@@ -1,0 +1,54 @@
+/** Prunes a store that no host has open, by opening it as its host would. */
+import { DatabaseSync } from 'node:sqlite';
+import { canonicalJson, idSource } from '../../../kernel/index.ts';
+import type { PruneRecord } from '../../../ports/history.ts';
+import type { Opened, TableName } from '../../../ports/index.ts';
+import type { HostRow } from './database.ts';
+import { hasArchive } from './history-blocks.ts';
+import type { WitnessPlace } from './messages.ts';
+import { withSnapshot } from './reading.ts';
+import { awaitPruning } from './retention.ts';
+import { SqliteStore } from './sqlite-store.ts';
+
+/** Rejects with `StoreError`, `busy` if a process has the store open. */
+export async function pruneClosed(path: string, witness: WitnessPlace, record: PruneRecord): Promise<void> {
+  const { row, tables, isJournaled } = withSnapshot(path, (database) => ({
+    row: database.prepare('SELECT * FROM host').get() as unknown as HostRow,
+    tables: database.prepare('SELECT DISTINCT room, "table" FROM record').all(),
+    isJournaled:
+      database
+        .prepare(`SELECT 1 FROM journal ${hasArchive(database) ? 'UNION ALL SELECT 1 FROM archive WHERE kind > 0' : ''} LIMIT 1`)
+        .get() !== undefined,
+  }));
+  const { realm, host } = row;
+  const store = new SqliteStore({ path, realm, host, witness, ...(isJournaled ? { journal: 'contracts' } : { erases: true }) });
+  const unread = tables.map(({ room, table }): TableName => [String(room), String(table)]);
+  const { incarnation } = await new Promise<Opened>((resolve, reject) =>
+    store.open((error, opened) => (opened === null ? reject(error!) : resolve(opened)), unread),
+  );
+  try {
+    const [id, time] = [idSource(host, incarnation).next(), Math.max(Date.now(), row.committed_at)];
+    const entries = [{ kind: 'erasure', id, causation: null, time, body: canonicalJson(record) }] as const;
+    await new Promise<void>((resolve, reject) =>
+      store.commit({ sequence: 1, writes: [], entries }, (error) => (error === null ? resolve() : reject(error))),
+    );
+    await awaitPruning(path, row.ledger_length);
+  } finally {
+    await new Promise<void>((resolve) => store.close(resolve));
+  }
+}
+
+/** Whether the file can return free pages while its host runs. One that was created before layout 4 cannot, until it is rebuilt. */
+export function canShrink(path: string): boolean {
+  return withSnapshot(path, (database) => database.prepare('PRAGMA auto_vacuum').get()!['auto_vacuum'] !== 0);
+}
+
+/** Rewrites the file so that it can shrink. It needs free disk space for a copy of what is left; a failure changes nothing. */
+export function rebuildStore(path: string): void {
+  const database = new DatabaseSync(path, { timeout: 5000 });
+  try {
+    database.exec('PRAGMA synchronous = FULL; PRAGMA auto_vacuum = INCREMENTAL; VACUUM');
+  } finally {
+    database.close();
+  }
+}

@@ -1,0 +1,117 @@
+/** The ledger entry that records a pruning, and the rules for what a pruning keeps. */
+import type { DatabaseSync } from 'node:sqlite';
+import type { PruneRecord } from '../../../ports/history.ts';
+import { bufferOf } from './history-blocks.ts';
+import { addIds, letterKey } from './history-index.ts';
+import { type JournalRow, parseInputs } from './journal-rows.ts';
+
+type Range = PruneRecord['pruned'][number];
+
+/** The records that stand for unfinished work. */
+const OPEN_TABLES = [
+  ['flow', 'item'],
+  ['host', 'activity'],
+  ['host', 'outbox'],
+  ['host', 'peer-outbox'],
+  ['host', 'dead'],
+] as const;
+/** A dead letter holds its message as text, so the quotes may be escaped. */
+const ID_FIELD = /"(?:id|correlation|causation)\\?":\\?"([0-9a-f]{32})/g;
+
+export function isPruneRecord(value: unknown): value is PruneRecord {
+  const { before, pruned } = (value ?? {}) as { readonly before?: unknown; readonly pruned?: unknown };
+  const isCount = (one: unknown): one is number => Number.isSafeInteger(one) && (one as number) >= 0;
+  const isRange = (one: unknown): boolean => Array.isArray(one) && one.length === 2 && one.every(isCount) && one[0]! < one[1]!;
+  return isCount(before) && Array.isArray(pruned) && pruned.every(isRange);
+}
+
+/** Null for any other body, and for ranges that reach the entry's own index. */
+export function parsePruneRecord(body: Uint8Array, own: number): PruneRecord | null {
+  try {
+    const value: unknown = JSON.parse(bufferOf(body).toString());
+    return isPruneRecord(value) && value.pruned.every(([, to]) => to <= own) ? value : null;
+  } catch {
+    return null;
+  }
+}
+
+/** A set of entry indexes. */
+export class Ranges {
+  readonly #ranges: [from: number, to: number][] = [];
+
+  constructor(ranges: readonly Range[]) {
+    for (const [from, to] of ranges.toSorted((a, b) => a[0] - b[0])) {
+      const last = this.#ranges.at(-1);
+      if (last !== undefined && from <= last[1]) last[1] = Math.max(last[1], to);
+      else this.#ranges.push([from, to]);
+    }
+  }
+
+  /** The lowest index from `index` on that is not in the set. */
+  firstOutside(index: number): number {
+    let [low, high] = [0, this.#ranges.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (this.#ranges[middle]![0] <= index) low = middle + 1;
+      else high = middle;
+    }
+    return Math.max(index, this.#ranges[low - 1]?.[1] ?? 0);
+  }
+
+  has(index: number): boolean {
+    return this.firstOutside(index) > index;
+  }
+}
+
+/** The index keys of open messages and dead letters. Their history is not pruned. */
+export function openKeys(
+  database: DatabaseSync,
+  { realm, host }: { readonly realm: string; readonly host: string },
+): ReadonlySet<string> {
+  const keys = new Set<string>();
+  const select = database.prepare('SELECT key, value FROM record WHERE realm = ? AND host = ? AND room = ? AND "table" = ?');
+  for (const [room, table] of OPEN_TABLES)
+    for (const { key, value } of select.iterate(realm, host, room, table) as unknown as Iterable<{
+      key: string;
+      value: string;
+    }>) {
+      addIds(key, keys);
+      for (const [, id] of value.matchAll(ID_FIELD)) keys.add(id!);
+      if (table === 'dead') keys.add(letterKey(key));
+    }
+  return keys;
+}
+
+/** The rows that a pruning keeps. A row without inputs has the time of the row before it; `since` is the time before the first. */
+export function keptRows(
+  rows: Iterable<JournalRow>,
+  since: number,
+  before: number,
+  open: ReadonlySet<string>,
+): { readonly kept: readonly JournalRow[]; readonly removed: number; readonly removedBytes: number } {
+  const kept: JournalRow[] = [];
+  let [time, removed, removedBytes] = [since, 0, 0];
+  for (const row of rows) {
+    time = timeOf(row) ?? time;
+    if (time >= before || mentions(row, open)) kept.push(row);
+    else [removed, removedBytes] = [removed + 1, removedBytes + row.inputs.length + row.writes.length];
+  }
+  return { kept, removed, removedBytes };
+}
+
+/** Of its last input. */
+export function timeOf(row: JournalRow): number | undefined {
+  try {
+    return parseInputs(row).inputs.at(-1)?.at;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The writes count too: the commit that queues a message for an agent has the input of another one. */
+function mentions({ inputs, writes }: JournalRow, open: ReadonlySet<string>): boolean {
+  if (open.size === 0) return false;
+  const ids = new Set<string>();
+  for (const bytes of [inputs, writes]) addIds(bufferOf(bytes).toString('latin1'), ids);
+  return [...ids].some((id) => open.has(id));
+}

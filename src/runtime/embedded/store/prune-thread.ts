@@ -1,0 +1,25 @@
+/** Entry of the thread that plans a pruning or sweeps blobs: one request in, one answer out. */
+import { parentPort, workerData } from 'node:worker_threads';
+import type { StoreError } from '../../../ports/store.ts';
+import { storeError } from './database.ts';
+import { type BlobSweep, sweepBlobs } from './prune-blobs.ts';
+import { planPrune } from './prune-plan.ts';
+
+export type PruneRequest =
+  | { readonly kind: 'plan'; readonly path: string; readonly before: number }
+  | ({ readonly kind: 'blobs' } & BlobSweep);
+
+export type PruneAnswer =
+  | { readonly ok: true; readonly value: unknown }
+  | { readonly ok: false; readonly code: StoreError['code']; readonly message: string };
+
+const request = workerData as PruneRequest;
+let answer: PruneAnswer;
+try {
+  answer = { ok: true, value: request.kind === 'plan' ? planPrune(request.path, request.before) : sweepBlobs(request) };
+} catch (error) {
+  const { code, message } = storeError(request.path, error);
+  answer = { ok: false, code, message };
+}
+// oxlint-disable-next-line unicorn/require-post-message-target-origin -- a worker's port has no origin
+parentPort!.postMessage(answer);

@@ -1,0 +1,110 @@
+/** Prunes the store of an open host: when `skein prune` asks, and periodically if the host has a `retention` option. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { is, type Json, type OptionRule } from '../../../kernel/index.ts';
+import type { PrunePlan } from '../../../ports/history.ts';
+import type { AuditEntry } from '../../../ports/index.ts';
+import { StoreError } from '../../../ports/store.ts';
+import type { ControlAnswer, ControlRequest } from '../control/server.ts';
+import { onPruneThread } from './history.ts';
+import { isPruneRecord } from './prune-record.ts';
+import { lookAtStore, withSnapshot } from './reading.ts';
+
+/** A running activity may have stored a blob that no record names yet. */
+export const LIVE_BLOB_AGE_MS_MIN: number = 3_600_000;
+const INTERVAL_MS = { min: 1000, max: 3_600_000, first: 5000 } as const;
+const POLL_MS = 50;
+const STALL_MS_MAX = 60_000;
+
+/** How long a host keeps its history. */
+export interface Retention {
+  /** Journaled inputs, ledger entries and unreferenced blobs that are older than this are deleted, except those of open messages. */
+  readonly maxAgeMs: number;
+}
+
+/** The rule for a `retention` option. */
+export const aRetention: OptionRule = is.shape({ maxAgeMs: is.required(is.number(1000, Number.MAX_SAFE_INTEGER)) });
+
+export interface HostPruner {
+  /** For the host's control socket. */
+  readonly commands: { readonly prune: (request: ControlRequest) => Promise<ControlAnswer> };
+  close(): Promise<void>;
+}
+
+/** `audit` appends an entry to the host's ledger. A periodic pruning that fails is a process warning, and is tried again. */
+export function hostPruner(path: string, audit: (entry: AuditEntry) => void, retention: Retention | undefined): HostPruner {
+  const stop = new AbortController();
+  const record = (body: unknown): void => audit({ kind: 'erasure', body: body as Json });
+  const running = retention === undefined ? null : keepRetention(path, record, retention, stop.signal);
+  return {
+    commands: {
+      async prune({ record: given }) {
+        if (!isPruneRecord(given) || given.before > Date.now())
+          return { ok: false, detail: 'the request is not a plan of skein prune' };
+        record({ before: given.before, pruned: given.pruned });
+        return { ok: true };
+      },
+    },
+    async close() {
+      stop.abort();
+      await running;
+    },
+  };
+}
+
+/** The number of ledger entries now. A pruning that is requested afterwards has at least this index. */
+export function ledgerLengthOf(path: string): number {
+  return withSnapshot(path, (database) =>
+    Number(database.prepare('SELECT ledger_length FROM host').get()?.['ledger_length'] ?? 0),
+  );
+}
+
+/** Resolves when a pruning that was recorded at `entry` or later is done. Rejects with `StoreError` if the host stops or stalls. */
+export async function awaitPruning(path: string, entry: number, signal?: AbortSignal): Promise<void> {
+  let progress = { state: '', at: Date.now() };
+  for (;;) {
+    const isAlive = lookAtStore(path)?.opened?.alive === true;
+    const row = withSnapshot(path, (database) => database.prepare(PROGRESS).get(entry)!);
+    if (row['done'] === 1) return;
+    const state = JSON.stringify(row);
+    if (state !== progress.state) progress = { state, at: Date.now() };
+    if (!isAlive || Date.now() - progress.at > STALL_MS_MAX) {
+      const why = isAlive ? 'makes no progress, which a full disk can cause' : 'was interrupted because its host stopped';
+      throw new StoreError('failed', `the pruning of ${path} ${why}; the store is intact`);
+    }
+    // oxlint-disable-next-line no-await-in-loop -- polling
+    await sleep(POLL_MS, undefined, signal === undefined ? {} : { signal, ref: false });
+  }
+}
+
+const PROGRESS = `
+  SELECT (SELECT done FROM pruning WHERE entry >= ?) AS done, (SELECT block FROM pruning) AS block,
+    (SELECT max(id) FROM archive) AS last, (SELECT page_count FROM pragma_page_count) AS pages
+`;
+
+async function keepRetention(
+  path: string,
+  record: (body: unknown) => void,
+  { maxAgeMs }: Retention,
+  signal: AbortSignal,
+): Promise<void> {
+  const interval = Math.min(Math.max(maxAgeMs / 10, INTERVAL_MS.min), INTERVAL_MS.max);
+  const once = async (delay: number): Promise<void> => {
+    await sleep(delay, undefined, { signal, ref: false });
+    const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
+    const entry = ledgerLengthOf(path);
+    const plan = await onPruneThread<PrunePlan>({ kind: 'plan', path, before }, signal);
+    if (plan.entries + plan.commits > 0) {
+      record(plan.record);
+      await awaitPruning(path, entry, signal);
+    }
+    await onPruneThread(
+      { kind: 'blobs', path, before: Math.min(before, Date.now() - LIVE_BLOB_AGE_MS_MIN), assume: null },
+      signal,
+    );
+  };
+  for (let delay = Math.min(interval, INTERVAL_MS.first); !signal.aborted; delay = interval)
+    // oxlint-disable-next-line no-await-in-loop -- one pruning at a time
+    await once(delay).catch((error: Error) => {
+      if (!signal.aborted) process.emitWarning(`the retention of ${path} was not applied: ${error.message}`, 'SkeinWarning');
+    });
+}

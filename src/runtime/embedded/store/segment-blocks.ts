@@ -1,0 +1,107 @@
+/**
+ * Ledger rows inside blocks. A pruned row keeps only its leaves, from which the root at any size can still be computed, and the few
+ * inner nodes that reach back before its first entry. Its other nodes are computed when they are needed.
+ */
+import type { DatabaseSync } from 'node:sqlite';
+import { concat } from '../../../kernel/index.ts';
+import { LEDGER_HASH_BYTES } from '../../../protocol/ledger.ts';
+import { merkleNodesIn, MerkleRange } from '../../../structures/merkle.ts';
+import { sha256Each } from '../crypto/sha256-many.ts';
+import { sha256 } from '../crypto/sha256.ts';
+import { DamagedBlockError, LEDGER_BLOCK, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
+
+/** The columns of a row of `segment`. */
+export interface SegmentRow {
+  readonly first: number;
+  readonly count: number;
+  readonly leaves: Uint8Array;
+  readonly nodes: Uint8Array;
+  readonly headers: Uint8Array;
+  readonly body_hashes: Uint8Array;
+  readonly ends: Uint8Array;
+  readonly bodies: Uint8Array;
+  readonly pruned?: true;
+}
+
+const NOTHING = new Uint8Array(0);
+const EMPTY = { headers: NOTHING, body_hashes: NOTHING, ends: NOTHING, bodies: NOTHING };
+
+export function packSegments(rows: readonly SegmentRow[]): PackedBlock {
+  return packBlock(
+    rows.map((row) => ({
+      numbers: [row.first, row.count, row.pruned ? 1 : 0],
+      cells: row.pruned
+        ? [row.leaves, concat(...spanningNodes(row).map((at) => row.nodes.subarray(at, at + LEDGER_HASH_BYTES)))]
+        : [row.leaves, row.nodes, row.headers, row.body_hashes, row.ends, row.bodies],
+    })),
+  );
+}
+
+/** Throws `DamagedBlockError`. */
+export function readSegments(database: DatabaseSync, block: number): readonly SegmentRow[] {
+  return readBlock(database, block).map(({ numbers: [first, count, pruned], cells }): SegmentRow => {
+    const [leaves = NOTHING, nodes = NOTHING, headers = NOTHING, hashes = NOTHING, ends = NOTHING, bodies = NOTHING] = cells;
+    if (pruned === 0) return { first, count, leaves, nodes, headers, body_hashes: hashes, ends, bodies };
+    if (!Number.isSafeInteger(first) || first < 0 || leaves.length !== count * LEDGER_HASH_BYTES)
+      throw new DamagedBlockError(block, 'a pruned row has the wrong size');
+    let all: Uint8Array | null = null;
+    return {
+      ...EMPTY,
+      first,
+      count,
+      leaves,
+      pruned: true,
+      get nodes(): Uint8Array {
+        return (all ??= recomputeNodes({ first, count, leaves }, nodes));
+      },
+    };
+  });
+}
+
+/** Joins consecutive rows into one pruned row. */
+export function prunedRow(rows: readonly Pick<SegmentRow, 'first' | 'count' | 'leaves' | 'nodes'>[]): SegmentRow {
+  return {
+    ...EMPTY,
+    first: rows[0]!.first,
+    count: rows.reduce((sum, { count }) => sum + count, 0),
+    leaves: Buffer.concat(rows.map(({ leaves }) => leaves)),
+    nodes: Buffer.concat(rows.map(({ nodes }) => nodes)),
+    pruned: true,
+  };
+}
+
+/** The id of the block that holds an entry, if any block does. */
+export function blockAt(database: DatabaseSync, index: number): number | null {
+  const sql = 'SELECT id FROM archive WHERE kind = ? AND first <= ? ORDER BY first DESC LIMIT 1';
+  const found = database.prepare(sql).get(LEDGER_BLOCK, index);
+  return found === undefined ? null : Number(found['id']);
+}
+
+/** The ids of the ledger's blocks in order, from the one that holds `index`. `live`: only those with entries that are not pruned. */
+export function ledgerBlocks(database: DatabaseSync, index: number, live: boolean): readonly number[] {
+  const start = '(SELECT coalesce(max(first), 0) FROM archive WHERE kind = :kind AND first <= :index)';
+  return database
+    .prepare(`SELECT id FROM archive WHERE kind = :kind AND first >= ${start} ${live ? 'AND live > 0' : ''} ORDER BY first`)
+    .all({ kind: LEDGER_BLOCK, index })
+    .map(({ id }) => Number(id));
+}
+
+/** The byte offsets in `nodes` of the nodes that also cover leaves before the row. */
+function spanningNodes({ first, count }: Pick<SegmentRow, 'first' | 'count'>): readonly number[] {
+  const offsets: number[] = [];
+  for (let level = 1, width = 2; width <= first + count; level++, width *= 2) {
+    const last = first - (first % width) + width - 1;
+    if (first % width !== 0 && last < first + count)
+      offsets.push((merkleNodesIn(last) - merkleNodesIn(first) + level - 1) * LEDGER_HASH_BYTES);
+  }
+  return offsets;
+}
+
+/** The peaks before the row affect only the spanning nodes, which are then replaced by the stored ones. */
+function recomputeNodes(row: Pick<SegmentRow, 'first' | 'count' | 'leaves'>, spanning: Uint8Array): Uint8Array {
+  const peaks = Array.from({ length: row.first - merkleNodesIn(row.first) }, () => new Uint8Array(LEDGER_HASH_BYTES));
+  const nodes = new MerkleRange(sha256, row.first, peaks).appendAll(row.leaves, LEDGER_HASH_BYTES, sha256Each);
+  for (const [i, at] of spanningNodes(row).entries())
+    nodes.set(spanning.subarray(i * LEDGER_HASH_BYTES, (i + 1) * LEDGER_HASH_BYTES), at);
+  return nodes;
+}
