@@ -1,7 +1,7 @@
 /** How the world speaks to a flow of agents. What its agents say to each other are contracts of their own. */
 import type { Static } from 'typebox';
 import { type Contract, defineContract, Type } from '../protocol/index.ts';
-import { closed, Document, Word } from './words.ts';
+import { closed, Document, Sha256, Time, Word } from './words.ts';
 
 const Take = Type.Object({ type: Word, data: Document }, closed);
 export type Take = Static<typeof Take>;
@@ -23,3 +23,42 @@ const Decide = Type.Object(
 export type Decide = Static<typeof Decide>;
 /** A person decides about the next edition of an agent, whatever the numbers say; it names the one that was looked at. */
 export const DecideIntent: Contract<Decide> = defineContract('flow.intent.decide.v1', Decide);
+
+const TakeAny = Type.Object({ type: Word, data: Type.Unknown() }, closed);
+/** `TakeIntent` for data of any JSON type. */
+export const TakeAnyIntent: Contract<Static<typeof TakeAny>> = defineContract('flow.intent.take.v2', TakeAny);
+
+const Report = Type.Object({ requests: Type.Array(Document) }, closed);
+/** Requests of running handlers, accepted only from the flow's own process. A restart ends those runs, so no key is kept. */
+export const ReportIntent: Contract<Static<typeof Report>> = defineContract('flow.intent.report.v1', Report, {
+  durability: 'ephemeral',
+});
+
+const Signal = Type.Object({ id: Word, name: Word, data: Type.Unknown() }, closed);
+export type Signal = Static<typeof Signal>;
+/** A signal for a handler of the message `id`, or of a message that it caused. */
+export const SignalIntent: Contract<Signal> = defineContract('flow.intent.signal.v1', Signal);
+
+const Cancel = Type.Object({ id: Word }, closed);
+export type Cancel = Static<typeof Cancel>;
+/** Cancels the message `id` and the unfinished work that it caused. */
+export const CancelIntent: Contract<Cancel> = defineContract('flow.intent.cancel.v1', Cancel);
+
+/** The process is about to close the flow: no handler starts any more, and those that it interrupts did not crash it. */
+export const StopIntent: Contract<Static<typeof Look>> = defineContract('flow.intent.stop.v1', Look, { durability: 'ephemeral' });
+
+const Approve = Type.Object(
+  {
+    message: Word,
+    hash: Sha256,
+    decision: Type.Union([Type.Literal('approve'), Type.Literal('reject')]),
+    by: Word,
+    comment: Type.String({ maxLength: 2000 }),
+    at: Time,
+    publicKey: Sha256,
+    signature: Type.String({ pattern: '^[0-9a-f]{128}$' }),
+  },
+  closed,
+);
+/** An operator's signed decision about a message that waits for approval. */
+export const ApproveIntent: Contract<Static<typeof Approve>> = defineContract('flow.intent.approve.v1', Approve);

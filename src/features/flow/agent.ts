@@ -1,53 +1,85 @@
-/** Defines a flow agent: a handler function, the contracts of its inputs and outputs, and its limits. */
+/** Defines an agent: a handler function, the contracts of its inputs and outputs, and its limits. */
 import { types } from 'node:util';
-import { type Json, sha256Hex } from '../../kernel/index.ts';
-import type { Contract } from '../../protocol/index.ts';
-import { ActivityError, type ActivityIo } from '../../runtime/embedded/index.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule, sha256Hex } from '../../kernel/index.ts';
+import { aContract, type Contract, type DataOf, type ResultOf } from '../../protocol/index.ts';
 import { eitherName } from './aliases.ts';
-import { type AgentPayload, findUnsaid, type FlowAgent, type FlowMessage, type NextEdition, type Said } from './core/index.ts';
+import type { AgentContext } from './context.ts';
+import {
+  type AgentPayload,
+  type Budget,
+  findInvalidBudget,
+  type FlowAgent,
+  type NextEdition,
+  type RateLimit,
+  type RunOutcome,
+  type Said,
+} from './core/index.ts';
+import { acceptPayload } from './payloads.ts';
+import { type AnyHandler, type FlowServices, runHandler, type RunIo } from './run-handler.ts';
+
+export type { AgentContext, CallAllOptions, SignalOptions, Step, StepOptions, Turn } from './context.ts';
+export { GiveUp, NonRetryableError } from './failures.ts';
 
 const ASYNC_CONCURRENCY = 8;
 const SYNC_CONCURRENCY = 256; // only one call runs at a time; the results of the others are committed meanwhile
 const WAITING_MAX = 1_024; // a few MB of records per agent
 const TIMEOUT_MS = 30_000;
+const TIMEOUT_MS_MAX = 1e13; // three centuries: a longer limit counts as none, so that a deadline is always a valid date
 const MAX_ATTEMPTS = 5;
 const RETRY_MS = { baseMs: 100, capMs: 10_000 } as const;
 const CANARY_SHARE_PERCENT = 5;
 const MAX_FAILURE_PERCENT = 1;
+export const SCOPES_MAX = 15; // an activity has 16, of which one names its agent
 
-type DataOf<C> = C extends Contract<infer T> ? T : never;
-/** Widens a literal type: a memory that starts as 0 can later hold any number. */
+type Contracts = readonly Contract[];
+/** Widens a literal type: a state that starts as 0 can later hold any number. */
 type Wide<M> = M extends number ? number : M extends string ? string : M extends boolean ? boolean : M;
-type Handler<C extends readonly Contract[], M> = (data: DataOf<C[number]>, turn: Turn<Wide<M>>) => unknown;
+type Returned<I extends Contracts, F extends Contracts> = F extends readonly []
+  ? unknown
+  : ResultOf<F[number]> | (I extends readonly [] ? never : void);
 
-/** The contracts and limits of an agent. */
-export interface AgentOptions<C extends readonly Contract[], M> {
+/** The function of an agent with the inputs `I`, the state `M`, the outputs `O` and the offers `F`. */
+export type Handler<I extends Contracts, M = null, O extends Contracts = Contracts, F extends Contracts = readonly []> = (
+  data: DataOf<I[number] | F[number]>,
+  ctx: AgentContext<Wide<M>, O[number]>,
+) => Returned<I, F> | Promise<Returned<I, F>>;
+
+/** The contracts and limits of an agent. It needs `inputs`, `offers` or both. */
+export interface AgentOptions<I extends Contracts, M, O extends Contracts = Contracts, F extends Contracts = Contracts> {
   /** The contracts of the messages that the agent receives. */
-  readonly inputs: C;
+  readonly inputs?: I;
+  /** The contracts that the agent can be called with. The handler's return value is the result. */
+  readonly offers?: F;
   /** The contracts of the messages that the agent may emit. Default: none. */
-  readonly outputs?: readonly Contract[];
-  /** The initial state: JSON with integers only. Each ordering key has its own; with `order: 'all'` there is one in total. */
+  readonly outputs?: O;
+  /** The initial state, as JSON. Each ordering key has its own; with `order: 'all'` there is one in total. Default: null. */
+  readonly state?: M;
+  /** Another name for `state`. */
   readonly memory?: M;
   /** `key` (default): messages with the same ordering key are handled in order. `all`: all messages are. */
   readonly order?: 'key' | 'all';
   /** Never call the handler twice for one message: after an error, timeout, halt or crash it is a dead letter. Default: false. */
   readonly atMostOnce?: boolean;
-  /** The maximum number of messages in flight. Default: 8 for an `async` function, 256 for any other. */
+  /** The maximum number of running handlers. Default: 8 for an `async` function, 256 for any other. */
   readonly concurrency?: number;
-  /** The capacity of the agent's queue, in messages. Default: 1,024. */
+  /** The length of the agent's queue at which the agents before it pause. Default: 1,024. */
   readonly waitingMax?: number;
-  /** The time limit of one attempt, in milliseconds. Default: 30,000. */
+  /** The time limit of one run of the handler, in milliseconds, or `Infinity`. Durable waits do not count. Default: 30,000. */
   readonly timeoutMs?: number;
-  /** The number of attempts after which a message becomes a dead letter. Default: 5. */
+  /** The number of attempts after which a message becomes a dead letter, or `Infinity`. Default: 5. */
   readonly maxAttempts?: number;
+  /** Limits how often an attempt starts. Default: no limit. */
+  readonly rateLimit?: RateLimit;
+  /** Pauses the agent once its handlers have reported this much with `spend`. Default: no limit. */
+  readonly budget?: Budget;
   /** The p95 latency target in milliseconds, from a message's arrival in the queue to its completion. */
   readonly slo?: { readonly p95: number };
   /** Halt scopes that stop this agent in addition to `agent/<name>`, such as `venue/x`. */
   readonly scopes?: readonly string[];
   /** @deprecated Use `inputs`. */
-  readonly takes?: C;
+  readonly takes?: I;
   /** @deprecated Use `outputs`. */
-  readonly says?: readonly Contract[];
+  readonly says?: O;
   /** @deprecated Use `atMostOnce`. */
   readonly once?: true;
   /** @deprecated Use `concurrency`. */
@@ -56,34 +88,10 @@ export interface AgentOptions<C extends readonly Contract[], M> {
   readonly tries?: number;
 }
 
-type WithTakes<C extends readonly Contract[], M> = Partial<AgentOptions<C, M>> & { readonly takes: C };
-
 /** @deprecated Use `AgentOptions`. */
-export interface AgentTerms<C extends readonly Contract[], M> extends Partial<AgentOptions<C, M>> {
+export interface AgentTerms<C extends Contracts, M> extends AgentOptions<C, M> {
   readonly takes: C;
-  readonly says: readonly Contract[];
-}
-
-/** The second argument of a handler: the context of one attempt at one message. */
-export interface Turn<M = unknown> {
-  /** Emits a message. All are committed together when the handler returns, and none if it throws. Throws for invalid data. */
-  readonly emit: <T>(contract: Contract<T>, data: NoInfer<T>) => void;
-  /** @deprecated Use `emit`. */
-  readonly say: <T>(contract: Contract<T>, data: NoInfer<T>) => void;
-  /** The state stored for this message's ordering key, or the agent's initial `memory`. */
-  readonly memory: M;
-  /** Sets the state for the next message with the same key; null deletes it. A flow keeps state for at most 100,000 keys. */
-  readonly remember: (memory: M | null) => void;
-  /** The message with its id, type and correlation id. */
-  readonly message: FlowMessage;
-  /** When this attempt started, in milliseconds since the epoch. Use it instead of `Date.now()` to keep replay deterministic. */
-  readonly now: number;
-  /** The number of this attempt, starting at 1. */
-  readonly attempt: number;
-  /** The same for every attempt at one message. Pass it to external services so that they can drop duplicates. */
-  readonly idempotencyKey: string;
-  /** Aborted on a halt, on timeout and when the flow closes. */
-  readonly signal: AbortSignal;
+  readonly says: Contracts;
 }
 
 /** A new version of a handler. It starts on a share of the messages and is then promoted or rolled back. */
@@ -116,96 +124,148 @@ export interface AgentRelease<H> {
   readonly next?: CanaryOptions<H> | NextHandler<H>;
 }
 
-/** The result of `agent`, to be passed to `openFlow`, `replayFlow` or `fuzzAgent`. */
-export interface Agent {
+/** The result of `agent`, to be passed to `fleet`, `openFlow`, `replayFlow` or `fuzzAgent`. */
+export interface Agent<I extends Contracts = Contracts, O extends Contracts = Contracts, F extends Contracts = Contracts> {
+  /** The contracts that it receives. */
+  readonly inputs: I;
+  /** The contracts that it may emit. */
+  readonly outputs: O;
+  /** The contracts that it can be called with. */
+  readonly offers: F;
+  /** Its options with their defaults. Internal. */
   readonly plan: FlowAgent;
-  readonly run: (payload: AgentPayload, io: Pick<ActivityIo, 'idempotencyKey' | 'signal'>) => Promise<Said>;
+  /** Runs the handler once. Only within a flow can it be suspended. Internal. */
+  readonly run: {
+    (payload: AgentPayload, io: RunIo, flow: FlowServices): Promise<RunOutcome>;
+    (payload: AgentPayload, io: RunIo): Promise<Said>;
+  };
 }
 
+type AnyOptions = AgentOptions<Contracts, unknown>;
+
+const contracts = is.listOf(aContract);
+const aLimit = is.rule(
+  'a positive integer or Infinity',
+  (value) => value === Infinity || (Number.isInteger(value) && (value as number) > 0),
+);
+/** The rule for a `budget` option. */
+export const aBudget: OptionRule = (value) => findInvalidBudget(value);
+
+const RULES = {
+  inputs: contracts,
+  offers: contracts,
+  outputs: contracts,
+  state: is.anything,
+  memory: is.anything,
+  order: is.oneOf('key', 'all'),
+  atMostOnce: is.boolean,
+  concurrency: aLimit,
+  waitingMax: aLimit,
+  timeoutMs: is.rule('a positive number or Infinity', (value) => typeof value === 'number' && value > 0),
+  maxAttempts: aLimit,
+  rateLimit: is.shape<RateLimit>({
+    max: is.required(is.integer(1, 1_000_000)),
+    perMs: is.required(is.integer(1, 400 * 86_400_000)),
+    burst: is.integer(1, 100_000),
+  }),
+  budget: aBudget,
+  slo: is.shape({ p95: is.required(is.number(0)) }),
+  scopes: is.listOf(is.text, 0, SCOPES_MAX),
+  takes: contracts,
+  says: contracts,
+  once: is.boolean,
+  atOnce: aLimit,
+  tries: aLimit,
+};
+
+const aCanary = is.shape<CanaryOptions<unknown>>({
+  version: is.text,
+  handler: is.required(is.function),
+  share: is.number(-Infinity), // the range is checked with the wiring of the flow
+  maxFailurePercent: is.number(0, 100),
+  edition: is.text,
+  costMax: is.number(0, 100),
+});
+
 /**
- * Throw this from a flow handler to make the message a dead letter immediately. Any other error is retried.
+ * Defines an agent with the option names of the first release.
  *
- * @example
- * if (order.quantity === 0) throw new NonRetryableError('the order is empty');
+ * @deprecated Use `inputs` and `outputs`.
  */
-export class NonRetryableError extends Error {
-  /** The class's earlier name, which existing programs may compare. */
-  override readonly name = 'GiveUp';
-}
-
-/** @deprecated Use `NonRetryableError`. */
-export const GiveUp: typeof NonRetryableError = NonRetryableError;
-/** @deprecated Use `NonRetryableError`. */
-export type GiveUp = NonRetryableError;
-
+export function agent<const I extends Contracts, M = null>(
+  name: string,
+  options: AgentOptions<I, M, Contracts, readonly []> & { readonly takes: I },
+  handler: Handler<I, M>,
+  release?: AgentRelease<Handler<I, M>>,
+): Agent<I, Contracts, readonly []>;
 /**
- * Defines an agent for `openFlow`. The name is lower case letters, digits and hyphens, and starts with a letter.
+ * Defines an agent for `fleet` or `openFlow`. The name is lower case letters, digits and hyphens, and starts with a letter.
  *
- * @throws TypeError if `inputs` is missing, or an option and its deprecated alias have different values.
+ * @throws InvalidOptionError if an option is unknown or invalid, or there are neither `inputs` nor `offers`.
  * @example
  * const bill = agent('bill', { inputs: [Order], outputs: [Invoice], maxAttempts: 3 }, (order, { emit }) => {
  *   emit(Invoice, { customer: order.customer, cents: order.cents });
  * });
  */
-export function agent<const C extends readonly Contract[], M = null>(
+export function agent<
+  const I extends Contracts = readonly [],
+  M = null,
+  const O extends Contracts = readonly [],
+  const F extends Contracts = readonly [],
+>(
   name: string,
-  options: AgentOptions<C, M> | WithTakes<C, M>,
-  handler: Handler<C, M>,
-  release: AgentRelease<Handler<C, M>> = {},
-): Agent {
-  const canary = eitherName(`agent ${name}`, release, 'canary', 'next');
+  options: AgentOptions<I, M, O, F>,
+  handler: NoInfer<Handler<I, M, O, F>>,
+  release?: NoInfer<AgentRelease<Handler<I, M, O, F>>>,
+): Agent<NoInfer<I>, NoInfer<O>, NoInfer<F>>;
+export function agent(name: string, options: AnyOptions, handler: AnyHandler, release: AgentRelease<AnyHandler> = {}): Agent {
+  checkArgument('agent', 'name', name, is.text);
+  const owner = `agent ${name}`;
+  checkOptions<AnyOptions>(owner, options, RULES);
+  checkArgument(owner, 'handler', handler, is.function);
+  checkOptions<AgentRelease<unknown>>(owner, release, { canary: aCanary, next: aCanary });
+  const canary = eitherName(owner, release, 'canary', 'next');
+  const inputs = eitherName(owner, options, 'inputs', 'takes');
+  if (inputs === undefined && options.offers === undefined)
+    throw new InvalidOptionError(`${owner}: "inputs" is required; list the contracts that it receives, or give it "offers"`);
   const isAsync = [handler, canary?.handler].some((one) => types.isAsyncFunction(one));
-  const plan = { ...planOf(name, options, isAsync), ...(canary === undefined ? {} : { next: canaryPlanOf(name, canary) }) };
-  const run: Agent['run'] = async ({ message: stored, memory, now, attempt, edition }, { idempotencyKey, signal }) => {
-    const message = { ...stored, data: copyOf(stored.data) };
-    const said: { type: string; data: Json }[] = [];
-    let remembered: { memory?: Json } = {};
-    const emit: Turn['emit'] = (contract, data) => {
-      const problem = findUnsaid(plan, contract.type, data);
-      if (problem !== null) throw new Error(problem);
-      said.push({ type: contract.type, data: data as Json });
-    };
-    const turn: Turn<Wide<M>> = {
-      emit,
-      say: emit,
-      memory: copyOf(memory ?? options.memory ?? null) as Wide<M>,
-      remember: (value) => void (remembered = { memory: value as Json }),
-      message,
-      now,
-      attempt,
-      idempotencyKey,
-      signal,
-    };
-    try {
-      const chosen = canary !== undefined && edition === plan.next?.edition ? canary.handler : handler;
-      await chosen(message.data as DataOf<C[number]>, turn);
-    } catch (error) {
-      if (error instanceof ActivityError) throw error;
-      const text = error instanceof Error ? error.message : String(error);
-      throw new ActivityError(text, { retryable: !(error instanceof NonRetryableError), cause: error });
-    }
-    return { said, ...remembered };
+  const next = canary === undefined ? {} : { next: canaryPlanOf(name, canary) };
+  const plan = { ...planOf(name, inputs ?? [], options, isAsync), ...next };
+  const initialState = acceptPayload(eitherName(owner, options, 'state', 'memory') ?? null, `the initial state of ${owner}`);
+  const run = (payload: AgentPayload, io: RunIo, flow?: FlowServices): Promise<RunOutcome> => {
+    const chosen = canary !== undefined && payload.edition === plan.next?.edition ? canary.handler : handler;
+    return runHandler({ plan, handler: chosen, initialState }, payload, io, flow);
   };
-  return { plan, run };
+  return { inputs: [...(inputs ?? [])], outputs: plan.says, offers: plan.offers ?? [], plan, run: run as Agent['run'] };
 }
 
-function planOf(name: string, options: Partial<AgentOptions<readonly Contract[], unknown>>, isAsync: boolean): FlowAgent {
+/** The rule for an option that is an agent. */
+export const anAgent: OptionRule = is.rule('an agent from agent()', (value) => {
+  const { plan, run } = (value ?? {}) as Partial<Agent>;
+  return typeof plan?.name === 'string' && typeof run === 'function';
+});
+
+function planOf(name: string, inputs: Contracts, options: AnyOptions, isAsync: boolean): FlowAgent {
   const owner = `agent ${name}`;
-  const { order = 'key', waitingMax = WAITING_MAX, timeoutMs = TIMEOUT_MS } = options;
-  const inputs = eitherName(owner, options, 'inputs', 'takes');
-  if (inputs === undefined) throw new TypeError(`${owner}: "inputs" is required; list the contracts that it receives`);
+  const { order = 'key', waitingMax = WAITING_MAX, timeoutMs = TIMEOUT_MS, offers = [], rateLimit, budget, slo } = options;
   return {
     name,
-    takes: inputs,
-    says: eitherName(owner, options, 'outputs', 'says') ?? [],
+    takes: [...new Set([...inputs, ...offers])],
+    says: [...(eitherName(owner, options, 'outputs', 'says') ?? [])],
+    offers: [...offers],
     order,
     kind: eitherName(owner, options, 'atMostOnce', 'once') === true ? 'once' : 'idempotent',
     atOnce: eitherName(owner, options, 'concurrency', 'atOnce') ?? (isAsync ? ASYNC_CONCURRENCY : SYNC_CONCURRENCY),
-    waitingMax,
-    timeoutMs,
-    retry: { ...RETRY_MS, triesMax: eitherName(owner, options, 'maxAttempts', 'tries') ?? MAX_ATTEMPTS },
-    scopes: options.scopes ?? [],
-    ...(options.slo === undefined ? {} : { slo: options.slo.p95 }),
+    waitingMax: Math.min(waitingMax, Number.MAX_SAFE_INTEGER),
+    timeoutMs: timeoutMs > TIMEOUT_MS_MAX ? Infinity : Math.ceil(timeoutMs),
+    retry: {
+      ...RETRY_MS,
+      triesMax: Math.min(eitherName(owner, options, 'maxAttempts', 'tries') ?? MAX_ATTEMPTS, Number.MAX_SAFE_INTEGER),
+    },
+    scopes: [...(options.scopes ?? [])],
+    ...(rateLimit === undefined ? {} : { rateLimit: { ...rateLimit } }),
+    ...(budget === undefined ? {} : { budget: acceptPayload(budget, 'the budget') as Budget }),
+    ...(slo === undefined ? {} : { slo: slo.p95 }),
   };
 }
 
@@ -213,16 +273,11 @@ function planOf(name: string, options: Partial<AgentOptions<readonly Contract[],
 function canaryPlanOf(name: string, canary: Partial<CanaryOptions<unknown>>): NextEdition {
   const owner = `canary of agent ${name}`;
   const version = eitherName(owner, canary, 'version', 'edition');
-  if (version === undefined) throw new TypeError(`${owner}: "version" is required, such as version: '2'`);
+  if (version === undefined) throw new InvalidOptionError(`${owner}: "version" is required, such as version: '2'`);
   const percent = eitherName(owner, canary, 'maxFailurePercent', 'costMax') ?? MAX_FAILURE_PERCENT;
   return {
     edition: `${version} ${sha256Hex(String(canary.handler)).slice(0, 8)}`,
     share: canary.share ?? CANARY_SHARE_PERCENT,
     costMax: Math.round(percent * 10_000),
   };
-}
-
-/** A handler may mutate its arguments: other keys, other agents and its own next attempt must not see that. */
-function copyOf(value: Json): Json {
-  return typeof value === 'object' && value !== null ? (JSON.parse(JSON.stringify(value)) as Json) : value;
 }

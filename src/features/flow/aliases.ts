@@ -1,7 +1,8 @@
 /** Resolves options that have both a current and a deprecated name. */
 import { isDeepStrictEqual } from 'node:util';
+import { InvalidOptionError } from '../../kernel/index.ts';
 
-/** The value given under either name. Throws `TypeError`, naming `owner`, if both are given and differ. */
+/** The value given under either name. Throws `InvalidOptionError`, naming `owner`, if both are given and differ. */
 export function eitherName<O extends object, A extends keyof O & string, B extends keyof O & string>(
   owner: string,
   options: O,
@@ -11,7 +12,7 @@ export function eitherName<O extends object, A extends keyof O & string, B exten
   const [value, old] = [options[name], options[deprecated]];
   if (value === undefined) return old;
   if (old !== undefined && !isDeepStrictEqual(value, old))
-    throw new TypeError(
+    throw new InvalidOptionError(
       `${owner}: "${name}" and its deprecated alias "${deprecated}" have different values; remove "${deprecated}"`,
     );
   return value;

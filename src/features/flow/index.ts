@@ -15,6 +15,14 @@ export {
   openFlow,
   type Turn,
 } from './open.ts';
+export type { Handler } from './agent.ts';
+export type { AgentContext, AgentRuntime, CallAllOptions, SignalOptions, Step, StepOptions } from './context.ts';
+export type { Budget, BudgetStatus, FlowEvent, RateLimit, Spend } from './core/index.ts';
+export { describeFlow, type FlowDescription, type FlowEngine, type FlowInternals } from './describe.ts';
+export { DeadlockError } from './failures.ts';
+export type { Drained, DrainOptions, FlowDefinition, MessageId, Receipt, ResultOptions } from './flow.ts';
+export { openFlowWith } from './open.ts';
+export type { FlowPort } from './port.ts';
 export { fuzzAgent, type Fuzzed, type FuzzFinding } from './fuzz.ts';
 export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow } from './replay.ts';
 export { decideEdition, type EditionDecided, type FlowReading, readFlows } from './inspect.ts';

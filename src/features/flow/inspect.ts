@@ -7,7 +7,7 @@ import { basename, join } from 'node:path';
 import * as hosts from '../../contracts/host.ts';
 import { type Decided, decideRelease, type Release } from './core/canary.ts';
 import { FLOW_ROOM } from './core/plan.ts';
-import { type FlowStatus, readStatus } from './core/status.ts';
+import { type FlowStatus, readStatus, STATUS_TABLES } from './core/status.ts';
 import { canonicalJson, type Json } from '../../kernel/index.ts';
 import { StoreError, type StoredWrite } from '../../ports/store.ts';
 import { lookAtStore, readStore } from '../../runtime/embedded/store/reading.ts';
@@ -29,10 +29,7 @@ export interface FlowReading {
   readonly letters: Readonly<Record<string, number>>;
 }
 
-const TABLES = [
-  ...['outline', 'count', 'release', 'item'].map((table) => [FLOW_ROOM, table] as const),
-  [hosts.HOST_ROOM, hosts.DEAD_TABLE] as const,
-];
+const TABLES = [...STATUS_TABLES.map((table) => [FLOW_ROOM, table] as const), [hosts.HOST_ROOM, hosts.DEAD_TABLE] as const];
 
 /** `home`: the one that was given to `openFlow`. By name; of hosts that cannot be read it says why. */
 export function readFlows(home: string): { readonly flows: readonly FlowReading[]; readonly unreadable: readonly string[] } {

@@ -1,27 +1,25 @@
-/** Opens a flow: a host whose `flow` actor owns the messages and whose activities are the agents' handlers. */
+/** Opens a flow on a host of this machine: the `flow` actor owns the messages, and its activities are the agents' handlers. */
 import { randomUUID } from 'node:crypto';
-import { flow as contracts, host as own } from '../../contracts/index.ts';
-import {
-  FLOW_ROOM,
-  FlowRoom,
-  type FlowStatus,
-  misfits,
-  placesLeft,
-  type Release,
-  type SaidOutside,
-  WHOLE,
-} from './core/index.ts';
-import type { Contract } from '../../protocol/index.ts';
-import { ActivityError, type ActivityTable, Metrics } from '../../runtime/embedded/index.ts';
-import type { Agent } from './agent.ts';
-import { eitherName } from './aliases.ts';
-import { FLOW_REALM } from './inspect.ts';
+import { basename, join } from 'node:path';
+import { flow as contracts } from '../../contracts/index.ts';
+import { checkOptions, ClosedError, type Id, is, messageOf, type OptionRules, SkeinError } from '../../kernel/index.ts';
+import { StorageError, TimeoutError, TIMER_MS_MAX } from '../../kernel/index.ts';
 import { hostAddress } from '../../platform/host-address.ts';
-import { CannotStart, type HostPlan, openHost, type OpenHost } from '../../platform/open-host.ts';
+import { type HostOptions, openHost, type OpenHost } from '../../platform/open-host.ts';
+import { StoreError } from '../../ports/index.ts';
+import type { Contract } from '../../protocol/index.ts';
+import { type Blobs, fileBlobs, Metrics } from '../../runtime/embedded/index.ts';
+import { type ApprovalOptions, setUpApprovals } from './approval-setup.ts';
+import type { FlowClient } from './client.ts';
+import { WHOLE } from './core/index.ts';
+import { DEFINITION_RULES, describeFlow, type FlowEngine, type FlowInternals, guarded } from './describe.ts';
+import type { Drained, DrainOptions, Flow, FlowDefinition, FlowOptions, ResultOptions } from './flow.ts';
+import { FLOW_REALM } from './inspect.ts';
 
 export {
   type Agent,
   agent,
+  type AgentContext,
   type AgentOptions,
   type AgentRelease,
   type AgentTerms,
@@ -31,234 +29,241 @@ export {
   NonRetryableError,
   type Turn,
 } from './agent.ts';
+export type { Flow, FlowOptions, FlowOutput } from './flow.ts';
 
-const IN_FLIGHT_MAX = 4_096; // per host, for all agents together
-const POLL_MS = 20; // long enough for a flow with full queues to make progress
+const DRAIN_MS = 30_000;
+const STOP_MS = 2_000; // a host that cannot commit must not keep the flow from closing
 
-/** An output of a flow: the `message` and its sequence `number`, starting at 1. */
-export type FlowOutput = SaidOutside;
-
-/** The options of `openFlow`. `home` is the state directory; it and the other inherited options are those of `openHost`. */
-export interface FlowOptions extends Pick<
-  HostPlan,
-  'home' | 'rules' | 'policy' | 'onAlert' | 'halts' | 'scopes' | 'idempotencyKeysMax'
-> {
-  /** The flow's name. A flow called `desk` is `host/flow/desk` in `skein dlq` and `skein verify`. */
-  readonly name: string;
-  /** 1 to 64 agents. */
-  readonly agents: readonly Agent[];
-  /** The contracts that `send` accepts. Required. */
-  readonly inputs?: readonly Contract[];
-  /** The contracts that are delivered to `onOutput` and `outputs()`. Default: none. */
-  readonly outputs?: readonly Contract[];
-  /** The end-to-end p95 latency target in milliseconds, from an input until it causes a message of the contract `until`. */
-  readonly slo?: { readonly p95: number; readonly until: Contract };
-  /** Called for each output once it is durable. Not repeated after a restart: read what you missed with `outputs()`. */
-  readonly onOutput?: (output: FlowOutput) => void;
-  /** @deprecated Use `inputs`. */
-  readonly takes?: readonly Contract[];
-  /** @deprecated Use `outputs`. */
-  readonly says?: readonly Contract[];
-  /** @deprecated Use `onOutput`. */
-  readonly onSaid?: (said: SaidOutside) => void;
+/** What `fleet()` adds to the host of a flow. */
+export interface HostInternals extends Partial<Pick<HostOptions, 'rooms' | 'commands' | 'onCommitted'>> {
+  readonly telemetry?: Metrics;
+  readonly restriction?: ApprovalOptions['restriction'];
 }
 
-/** A running flow. */
-export interface Flow {
-  /** The host that the flow runs on. */
-  readonly host: OpenHost;
-  /**
-   * Sends an input and resolves once it is durable. Waits while a queue is three quarters full. A repeated idempotency `key` is
-   * ignored; the default is the contract's `idempotency` field, or a random key. Rejects if the data violates the contract or the
-   * contract is not one of the flow's `inputs`.
-   */
-  send<T>(contract: Contract<T>, data: NoInfer<T>, key?: string): Promise<void>;
-  /** @deprecated Use `send`. */
-  tell<T>(contract: Contract<T>, data: NoInfer<T>, key?: string): Promise<void>;
-  /** Resolves when every message is done or has become a dead letter. */
-  settled(): Promise<void>;
-  /** Queue lengths, counts, latencies and canary state for each agent. */
-  status(): Promise<FlowStatus>;
-  /** Up to 100 outputs with a number greater than `after` (default: 0). The last 1,024 outputs are kept. */
-  outputs(after?: number): Promise<readonly FlowOutput[]>;
-  /** @deprecated Use `outputs`. */
-  said(after?: number): Promise<readonly SaidOutside[]>;
-  /** The first 100 dead letters. `skein dlq` lists all of them. */
-  deadLetters(): Promise<readonly own.DeadLetter[]>;
-  /** Retries the dead letter with this key, for the agent that failed on it only. */
-  retry(letter: string): Promise<void>;
-  /** Stops the flow. Unfinished messages resume when it is opened again. */
-  close(): Promise<void>;
-}
+const aTimeout = is.rule('a number of milliseconds or Infinity', (value) => typeof value === 'number' && value >= 0);
+
+const HOST_RULES: OptionRules<Omit<FlowOptions, keyof FlowDefinition>> = {
+  home: is.path,
+  rules: is.listOf(is.object),
+  policy: is.nullable(is.function),
+  onAlert: is.function,
+  halts: is.object,
+  scopes: is.listOf(is.text),
+  idempotencyKeysMax: is.integer(1),
+  onApproval: is.function,
+  onFailed: is.function,
+};
 
 /**
  * Opens a durable flow of agents, and resumes any messages that an earlier process left unfinished.
  *
  * @throws CannotStart if the agents' inputs and outputs do not connect, and in the same cases as `openHost`.
- * @throws TypeError if `inputs` is missing, or an option and its deprecated alias have different values.
+ * @throws InvalidOptionError if an option is unknown or invalid.
  * @example
  * const flow = await openFlow({ name: 'shop', home: '.skein', inputs: [Order], outputs: [Invoice], agents: [bill] });
  * await flow.send(Order, { customer: 'acme', cents: 1200 }, 'order-1');
  * await flow.settled();
  * await flow.close();
  */
-export async function openFlow(options: FlowOptions): Promise<Flow> {
-  const {
-    name,
-    agents,
-    slo,
-    rules = [],
-    inputs: _i,
-    outputs: _o,
-    onOutput: _n,
-    takes: _t,
-    says: _s,
-    onSaid: _d,
-    ...plan
-  } = options;
-  const owner = `flow ${name}`;
-  const takes = eitherName(owner, options, 'inputs', 'takes');
-  const says = eitherName(owner, options, 'outputs', 'says') ?? [];
-  const onOutput = eitherName(owner, options, 'onOutput', 'onSaid');
-  if (takes === undefined) throw new TypeError(`${owner}: "inputs" is required; list the contracts that send() accepts`);
-  const share = Math.floor(IN_FLIGHT_MAX / Math.max(1, agents.length));
-  const plans = agents.map(({ plan: one }) => ({ ...one, atOnce: Math.min(one.atOnce, share) }));
-  const flow = { agents: plans, takes, says };
-  const problems = misfits(flow);
-  if (problems.length > 0)
-    throw new CannotStart({
-      kind: 'usage',
-      what: `the flow ${name} is not wired correctly`,
-      details: problems,
-      next: 'list each contract in the outputs of its producer and the inputs of its consumer',
-    });
+export function openFlow<const O extends readonly Contract[] = readonly Contract[]>(
+  options: FlowOptions<O>,
+): Promise<Flow<NoInfer<O[number]>>> {
+  return openFlowWith(options, {});
+}
+
+/** `openFlow` with what `fleet()` adds. */
+export async function openFlowWith<O extends readonly Contract[]>(
+  given: FlowOptions<O>,
+  internals: FlowInternals & HostInternals,
+): Promise<Flow<O[number]>> {
+  // Earlier releases passed the other options of `openHost` on without declaring them; it checks them.
+  checkOptions('openFlow', given, { ...DEFINITION_RULES, ...HOST_RULES, ...UNDECLARED });
+  const options = given as unknown as FlowOptions;
+  const { name, slo, rules = [], onApproval } = options;
+  const { fleet, restriction, telemetry: metrics = new Metrics() } = internals;
   const address = hostAddress(FLOW_REALM, name);
-  const metrics = new Metrics();
+  const description = describeFlow({ ...options, ...internals }, address);
+  const { agents, takes: inputs, says: outputs } = description.plan;
+  const approvals = setUpApprovals({
+    name,
+    address,
+    agents,
+    inputs,
+    outputs,
+    fleet: fleet !== undefined,
+    restriction,
+    onApproval,
+  });
+  metrics.gauges(approvals.gauges);
   metrics.gauges(function* () {
-    for (const { name: who, slo: target } of flow.agents)
+    for (const { name: who, slo: target } of agents)
       if (target !== undefined) yield [`skein_flow_slo_ms{class="${who}"}`, target];
     if (slo !== undefined) yield [`skein_flow_slo_ms{class="${WHOLE}"}`, slo.p95];
   });
-  const releases = new Map<string, Release>();
-  const table: ActivityTable = Object.fromEntries(
-    agents.map((one) => [`flow.${one.plan.name}`, unlessRolledBack(one, releases)]),
+
+  // Handlers may start before `openHost` has returned.
+  const opening = Promise.withResolvers<OpenHost>();
+  let host: OpenHost | null = null;
+  let blobs: Blobs | null = null;
+  const onHost = <T>(use: (open: OpenHost) => Promise<T>): Promise<T> => (host === null ? opening.promise.then(use) : use(host));
+  const engine = description.connect(
+    {
+      say: (contract, data, spoken) => onHost((open) => open.say(contract, data, spoken)),
+      ask: (room, question) => onHost((open) => open.ask(room, question)),
+      read: (room, query) => onHost((open) => open.read(room, query)),
+      defer: (callback) => void setImmediate(callback),
+      newId,
+      blobs: { put: (content) => blobs!.put(content), get: (ref) => blobs!.get(ref) },
+    },
+    approvals.holds,
   );
-  const atOnce = Object.fromEntries(agents.map(({ plan: { name: who, atOnce: most } }) => [`flow.${who}`, most]));
-  const host = await openHost({
-    ...plan,
-    realm: FLOW_REALM,
-    name,
-    rooms: [() => new FlowRoom({ ...flow, title: name, address, until: slo?.until ?? null, slo: slo?.p95 ?? null })],
-    activities: { table, atOnce },
-    rules: [{ kind: 'effect', name: 'flow.*' }, ...rules],
-    telemetry: metrics,
-    commands: (say) => ({
-      decide: async ({ agent: who, edition, to, by }) => {
-        const asked = { agent: who, edition, to, by };
-        if (!contracts.DecideIntent.check(asked)) return { ok: false, detail: contracts.DecideIntent.explain(asked).join('; ') };
-        const { refused } = (await say(contracts.DecideIntent, asked, { priority: 0 })) as { readonly refused?: string };
-        return refused === undefined ? { ok: true } : { ok: false, detail: refused };
+  const onFailed = guarded(`onFailed of flow ${name}`, options.onFailed);
+  const onAlert = guarded(`onAlert of flow ${name}`, options.onAlert);
+  const passed = [...Object.keys(UNDECLARED), 'home', 'policy', 'halts', 'scopes', 'idempotencyKeysMax'];
+  const plan = Object.fromEntries(Object.entries(options).filter(([key, value]) => passed.includes(key) && value !== undefined));
+  opening.promise.catch(() => {});
+  try {
+    host = await openHost({
+      ...plan,
+      ...(onAlert === undefined ? {} : { onAlert }),
+      realm: FLOW_REALM,
+      name,
+      rooms: [...description.rooms, ...(internals.rooms ?? [])],
+      activities: { table: engine.activities, atOnce: description.atOnce },
+      rules: [{ kind: 'effect', name: 'flow.*' }, ...rules],
+      telemetry: metrics,
+      wrapGate(gate, home) {
+        // The first call that knows the state directory, which is a temporary one without `home`.
+        blobs = fileBlobs(join((plan['directory'] as string | undefined) ?? join(home, 'hosts', basename(address)), 'blobs'));
+        return approvals.wrapGate(gate, home);
       },
-    }),
-    onCommitted(writes, loaded) {
-      for (const { room, table: kept, key, value } of writes) {
-        if (room !== FLOW_ROOM || value === null) continue;
-        if (kept === 'said' && !loaded) onOutput?.(JSON.parse(value) as SaidOutside);
-        if (kept === 'release') releases.set(key, JSON.parse(value) as Release);
+      screen: approvals.screen,
+      commands: (say) => ({ ...canaryCommands(say), ...approvals.commands(say), ...internals.commands?.(say) }),
+      onCommitted(writes, loaded) {
+        approvals.onCommitted(writes, loaded);
+        engine.onCommitted(writes, loaded);
+        internals.onCommitted?.(writes, loaded);
+      },
+      onFailed(cause) {
+        const error = failureOf(name, cause);
+        engine.end(error);
+        if (onFailed === undefined) process.emitWarning(error.message, 'SkeinWarning');
+        else onFailed(error);
+      },
+    });
+  } catch (error) {
+    opening.reject(error);
+    throw error;
+  }
+  opening.resolve(host);
+  return handleOf(name, host, engine, approvals.pending) as Flow<O[number]>;
+}
+
+const UNDECLARED: OptionRules = Object.fromEntries(
+  ['label', 'directory', 'nats', 'peers', 'bus', 'contracts', 'permit', 'record', 'unjournaled', 'passphrase', 'seal'].map(
+    (key) => [key, is.anything],
+  ),
+);
+
+function handleOf(name: string, host: OpenHost, engine: FlowEngine, approvals: Flow['approvals']): Flow {
+  const { client } = engine;
+  let closed: Promise<void> | null = null;
+  const close = (): Promise<void> =>
+    (closed ??= (async (): Promise<void> => {
+      await within(STOP_MS, client.stop()).catch(() => {});
+      try {
+        await host.close();
+      } finally {
+        engine.end(new ClosedError(`the flow ${name} is closed`));
+        await engine.release();
       }
-    },
-  });
-  const status = (): Promise<FlowStatus> => host.ask(FLOW_ROOM, { ask: 'status' }) as Promise<FlowStatus>;
-  const admission = new Admission(async () => {
-    const { agents: queues } = await status();
-    return Math.min(...queues.map(({ waiting, running }, n) => placesLeft(waiting + running, plans[n]!.waitingMax)));
-  });
-  const send: Flow['send'] = async (contract, data, key) => {
-    if (!contract.check(data)) throw new Error(`${contract.type} violates its contract: ${contract.explain(data).join('; ')}`);
-    const field = contract.idempotency === 'id' ? undefined : (data as Readonly<Record<string, unknown>>)[contract.idempotency];
-    const spoken = {
-      idempotencyKey: key ?? (field === undefined ? randomUUID() : `${contract.type}/${JSON.stringify(field)}`),
-    };
-    const isKept = contract.durability === 'durable';
-    const answer = await admission.pass(() =>
-      isKept
-        ? host.say(contract, data, spoken)
-        : host.say(contracts.TakeIntent, { type: contract.type, data: data as Readonly<Record<string, unknown>> }, spoken),
-    );
-    const refused = (answer as { readonly refused?: string } | null)?.refused;
-    if (refused !== undefined) throw new Error(refused);
-  };
-  const outputs: Flow['outputs'] = (after = 0) => host.ask(FLOW_ROOM, { ask: 'said', after }) as Promise<readonly FlowOutput[]>;
-  return {
+    })());
+  const flow: Record<keyof Flow, unknown> = {
     host,
-    status,
-    send,
-    tell: send,
-    async settled() {
-      const open = async (): Promise<number> => ((await host.say(contracts.LookIntent, {})) as { open: number }).open;
-      // oxlint-disable-next-line no-await-in-loop -- polling
-      while ((await open()) > 0) await pause(POLL_MS);
+    send: (contract: Contract, data: unknown, key?: string) => client.send(contract, data, key),
+    tell: async (contract: Contract, data: unknown, key?: string) => void (await client.send(contract, data, key)),
+    result: (id: string, options?: ResultOptions) => resultWithin(client, id, options),
+    call: (contract: Contract, data: unknown, key?: string) => client.call(contract, data, key),
+    signal: (id: string, signal: string, data?: unknown, key?: string) => client.signal(id, signal, data, key),
+    cancel: (id: string) => client.cancel(id),
+    settled: () => client.settled(),
+    status: () => client.status(),
+    outputs: (after?: number, limit?: number) => client.outputs(after, limit),
+    said: (after?: number) => client.outputs(after),
+    approvals: () => client.guard(approvals),
+    deadLetters: () => client.deadLetters(),
+    retry: (letter: string) => client.retry(letter),
+    async drain(options: DrainOptions = {}): Promise<Drained> {
+      checkOptions<DrainOptions>('drain', options, { timeoutMs: aTimeout });
+      let unfinished = 0;
+      try {
+        const isIdle =
+          closed !== null ||
+          (await within(
+            options.timeoutMs ?? DRAIN_MS,
+            client.stop().then(() => client.idle()),
+          ));
+        if (!isIdle) unfinished = await client.running();
+      } catch (error) {
+        if (!(error instanceof ClosedError)) throw error; // `close` has cut it short
+      } finally {
+        await close();
+      }
+      return { unfinished };
     },
-    outputs,
-    said: outputs,
-    async deadLetters() {
-      const answer = (await host.ask(own.HOST_ROOM, { kind: 'dead-letters', after: null })) as {
-        letters: readonly own.DeadLetter[];
-      };
-      return answer.letters;
+    close,
+  };
+  return flow as Flow;
+}
+
+async function resultWithin(client: FlowClient, id: string, options: ResultOptions = {}): Promise<unknown> {
+  checkOptions<ResultOptions>('result', options, {
+    timeoutMs: aTimeout,
+    signal: is.rule('an AbortSignal', (one) => one instanceof AbortSignal),
+  });
+  const { timeoutMs = Infinity, signal } = options;
+  if (timeoutMs > TIMER_MS_MAX) return client.result(id, signal);
+  const timeout = new AbortController();
+  const timer = setTimeout(
+    () => timeout.abort(new TimeoutError(`message ${id} did not finish within ${timeoutMs} ms`)),
+    timeoutMs,
+  );
+  try {
+    return await client.result(id, signal === undefined ? timeout.signal : AbortSignal.any([signal, timeout.signal]));
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** Whether the work finished in time. */
+async function within(ms: number, work: Promise<void>): Promise<boolean> {
+  const { promise: late, resolve } = Promise.withResolvers<boolean>();
+  const timer = ms > TIMER_MS_MAX ? undefined : setTimeout(resolve, ms, false);
+  try {
+    return await Promise.race([work.then(() => true), late]);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+function canaryCommands(say: OpenHost['say']): ReturnType<NonNullable<HostOptions['commands']>> {
+  return {
+    async decide({ agent: who, edition, to, by }) {
+      const asked = { agent: who, edition, to, by };
+      if (!contracts.DecideIntent.check(asked)) return { ok: false, detail: contracts.DecideIntent.explain(asked).join('; ') };
+      const { refused } = (await say(contracts.DecideIntent, asked, { priority: 0 })) as { readonly refused?: string };
+      return refused === undefined ? { ok: true } : { ok: false, detail: refused };
     },
-    retry: async (letter) => void (await host.say(own.RetryDead, { key: letter }, { priority: 0 })),
-    close: () => host.close(),
   };
 }
 
-/**
- * After a restart the host reruns in-flight attempts itself. Failing those of a rolled-back canary returns them to the stable
- * version.
- */
-function unlessRolledBack({ plan, run }: Agent, releases: ReadonlyMap<string, Release>): Agent['run'] {
-  if (plan.next === undefined || plan.kind === 'once') return run;
-  return (payload, io) => {
-    const release = releases.get(plan.name);
-    if (release?.state !== 'rolled-back' || release.edition !== payload.edition) return run(payload, io);
-    return Promise.reject(new ActivityError(`canary version ${release.edition} was rolled back`, { retryable: false }));
-  };
+function failureOf(name: string, cause: Error): Error {
+  const message = `the flow ${name} has stopped: ${messageOf(cause)}`;
+  return cause instanceof StoreError ? new StorageError(message, { cause }) : new SkeinError('host-failed', message, { cause });
 }
 
-/** Backpressure for `send`: admits callers in arrival order while the queues have capacity. */
-class Admission {
-  readonly #capacity: () => Promise<number>;
-  readonly #waiting: PromiseWithResolvers<void>[] = [];
-  /** Admitted, but possibly not queued yet. */
-  #passing = 0;
-
-  constructor(capacity: () => Promise<number>) {
-    this.#capacity = capacity;
-  }
-
-  async pass<T>(enter: () => Promise<T>): Promise<T> {
-    const turn = Promise.withResolvers<void>();
-    if (this.#waiting.push(turn) === 1) void this.#poll();
-    await turn.promise;
-    try {
-      return await enter();
-    } finally {
-      this.#passing -= 1;
-    }
-  }
-
-  /** Polls the capacity once for all waiting callers, and repeats while any remain. */
-  async #poll(): Promise<void> {
-    const passing = this.#passing; // read before the query, whose answer waits for the disk
-    try {
-      const admitted = this.#waiting.splice(0, Math.max(0, (await this.#capacity()) - passing));
-      this.#passing += admitted.length;
-      for (const { resolve } of admitted) resolve();
-      if (this.#waiting.length > 0) setTimeout(() => void this.#poll(), admitted.length > 0 ? 0 : POLL_MS);
-    } catch (error) {
-      for (const { reject } of this.#waiting.splice(0)) reject(error);
-    }
-  }
+/** Starts with the time, so that the records and index entries of new messages are appended instead of scattered. */
+function newId(): Id {
+  const random = randomUUID();
+  return (Date.now().toString(16).padStart(12, '0') + random.slice(0, 8) + random.slice(24)) as Id;
 }
-
-const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

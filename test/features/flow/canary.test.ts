@@ -76,15 +76,17 @@ class Shop implements Scenario {
       const ms = at - (this.#overSince ?? at);
       if (isNext && ms > 0) this.#simulation.violation('tried again', `${data.n}, ${ms} ms after it was rolled back`);
     };
+    const countOf = (owner?: string): number =>
+      JSON.parse(this.#shop.host.store.record('flow', 'state', `${owner}\n000`) ?? '{"value":0}').value;
     return {
       orphan: true,
-      *run({ message, memory, edition, now }, { random }): Generator<ActivityStep, Outcome<Said>, void> {
+      *run({ message, stateOf, edition, now }, { random }): Generator<ActivityStep, Outcome<Said>, void> {
         const data = message.data as unknown as Data;
         note(data, edition === EDITION, now);
         yield { at: 'asking', wait: random.below(60) };
         if (edition === EDITION && !isGood) return { status: 'failed', retryable: data.n % 2 === 0, detail: 'cannot count' };
-        const count = ((memory as number | null) ?? 0) + 1;
-        return { status: 'done', value: { said: [{ type: Billed.type, data: { ...data, by: `${count}` } }], memory: count } };
+        const count = countOf(stateOf) + 1;
+        return { status: 'done', value: { said: [{ type: Billed.type, data: { ...data, by: `${count}` } }], state: { index: 0, part: { value: count } } } };
       },
     };
   }
@@ -106,7 +108,7 @@ class Shop implements Scenario {
     const { state, why } = release!;
     if (this.#isGood ? state === 'rolled-back' : state !== 'rolled-back') wrong('decided', `${state}: ${why}`);
     if (this.#shop.letters().length > 0) wrong('lost', `${this.#shop.letters().length} messages were given up`);
-    const billed = (this.#shop.table('flow', 'said') as { message: { data: Data } }[]).map(({ message }) => message.data);
+    const billed = (this.#shop.cold('flow', 'output') as { message: { data: Data } }[]).map(({ message }) => message.data);
     const unheard = new Set(this.#till.letters().map(({ data }) => data.n));
     for (let n = 0; n < ITEMS; n++) {
       const mine = billed.filter(({ item }) => item === `i${n}`);

@@ -78,6 +78,12 @@ export class Place {
     return this.#of(room, table).size;
   }
 
+  /** A table that a load does not list. */
+  cold(room: string, name: string): unknown[] {
+    const found = this.host.store.records().filter((one) => one.room === room && one.table === name);
+    return found.toSorted((a, b) => (a.key < b.key ? -1 : 1)).map(({ value }) => JSON.parse(value) as unknown);
+  }
+
   table(room: string, name: string): unknown[] {
     const found = [...this.#of(room, name)].toSorted(([one], [other]) => (one < other ? -1 : 1));
     return found.map(([, value]) => JSON.parse(value) as unknown);

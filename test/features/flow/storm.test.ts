@@ -34,17 +34,17 @@ const AGENTS: readonly FlowAgent[] = [
   { name: 'bill', takes: [Priced], says: [Billed], ...limits, retry },
 ];
 
-/** Says on what it took, and counts in its memory what it was done with. */
+/** Passes on what it received. */
 const worker = (name: string, to: string): SimActivity<AgentPayload, Said> => ({
   orphan: true,
-  *run({ message, memory }, { random }): Generator<ActivityStep, Outcome<Said>, void> {
+  *run({ message }, { random }): Generator<ActivityStep, Outcome<Said>, void> {
     yield { at: 'asking', wait: random.below(300) };
     yield { at: 'asked', wait: random.below(10) };
     const data = message.data as unknown as Data;
     const by = name === 'bill' ? data.by : name;
     return {
       status: 'done',
-      value: { said: [{ type: to, data: { ...data, by } }], memory: ((memory as number | null) ?? 0) + 1 },
+      value: { said: [{ type: to, data: { ...data, by } }] },
     };
   },
 });
@@ -89,7 +89,7 @@ class Shop implements Scenario {
     const ends = new Map<string, string[]>();
     const note = (agent: string, { n }: Data, what: string): void =>
       void ends.set(`${agent} ${n}`, [...(ends.get(`${agent} ${n}`) ?? []), what]);
-    const billed = (this.#shop.table('flow', 'said') as { message: { data: Data } }[]).map(({ message }) => message.data);
+    const billed = (this.#shop.cold('flow', 'output') as { message: { data: Data } }[]).map(({ message }) => message.data);
     for (const data of billed) note(data.by, data, 'billed');
     for (const { agent, data } of this.#shop.letters()) note(agent === 'bill' ? data.by : agent, data, `given up by ${agent}`);
     // What the till gave up may have arrived all the same: it lost every answer.

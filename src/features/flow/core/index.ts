@@ -1,6 +1,34 @@
-/** The room `flow`: agents that work by contracts, each message done once. */
+/** The actor `flow`: agents that exchange messages under contracts, each message handled once. */
+export { OUTPUT_AGENT } from './approvals.ts';
+export { OUTPUT_TABLE, outputKey, type OutputRange, RESULT_TABLE, type ResultRecord, type SaidOutside } from './archive.ts';
+export { type Budget, type BudgetStatus, findInvalidBudget, findInvalidSpend, type Spend } from './budgets.ts';
 export { type Decided, decideRelease, type Release, type Tally } from './canary.ts';
-export { type AgentPayload, type FlowQuestion, FlowRoom, type FlowRoomOptions, type SaidOutside } from './flow-room.ts';
-export { FLOW_ROOM, type FlowAgent, type FlowPlan, misfits, type NextEdition, WHOLE } from './plan.ts';
-export { findUnsaid, type FlowMessage, type Said } from './speech.ts';
-export { type AgentStatus, type Counts, type FlowStatus, placesLeft, readStatus } from './status.ts';
+export { EVENT_TABLE, type FlowEvent } from './events.ts';
+export { type FlowQuestion, FlowRoom } from './flow-room.ts';
+export { ITEM_TABLE, type ItemRecord, messageFrom, PAYLOAD_TABLE } from './items.ts';
+export { FLOW_ROOM, type FlowAgent, type FlowPlan, isSystemAgent, misfits, type NextEdition, WHOLE } from './plan.ts';
+export { type RateLimit } from './rate.ts';
+export {
+  type AgentPayload,
+  type Emitted,
+  findUndeclared,
+  type FlowMessage,
+  type RunOutcome,
+  type Said,
+  type Suspended,
+} from './speech.ts';
+export { STATE_TABLE, type StateChange, type StatePart, statePrefix } from './state.ts';
+export { type AgentStatus, type Counts, type FlowStatus, readStatus, STATUS_TABLES } from './status.ts';
+export {
+  EMITTED,
+  type Ending,
+  type Operation,
+  type OperationKind,
+  parseStepKey,
+  type Report,
+  STEP_TABLE,
+  type StepEntry,
+  type StepRequest,
+  type StoredError,
+} from './steps.ts';
+export { type FlowRoomOptions } from './workload.ts';

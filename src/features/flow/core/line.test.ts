@@ -51,7 +51,7 @@ it('who takes over begins at once, however often the one before failed', () => {
   for (let n = 0; n < 10; n++) made.end(made.begin(n)!, 'failed', n);
   expect([made.begin(10), made.restsUntil(10)]).toEqual([null, 1_009]);
   made.changeHands(11);
-  expect([made.restsUntil(11), begun(made, 11)]).toEqual([0, ['11', '12', '13']]);
+  expect([made.restsUntil(11), begun(made, 11)]).toEqual([0, ['10', '11', '12']]);
 });
 
 it.each([

@@ -1,10 +1,13 @@
 /**
- * The work before one agent: which message may begin now. In order for each key, within the agent's places, and not while its breaker
- * is open. Soft: rebuilt from the room's items. Keeps no time and starts nothing.
+ * The queue of one agent: which item may start now. It keeps the order for each key, the agent's concurrency and rate limit, and its
+ * circuit breaker. It is rebuilt from the items, keeps no time and starts nothing.
  */
 import { PassingMap } from '../../../kernel/index.ts';
-import { Bulkhead, type BreakerRules, CircuitBreaker } from '../../../structures/index.ts';
+import { type BreakerRules, CircuitBreaker } from '../../../structures/index.ts';
 import type { FlowAgent } from './plan.ts';
+import type { Rate } from './rate.ts';
+
+const PROBE_MS_MAX = 3_600_000; // an agent without a timeout still gets another probe
 
 /** Of what is called by an agent: a model, a venue. One message that nobody can handle uses up its tries before this opens. */
 const CALLS: Omit<BreakerRules, 'probeMs'> = {
@@ -26,67 +29,93 @@ export type Ended = 'worked' | 'failed' | 'unclear' | 'halted';
 
 export class Line {
   readonly agent: FlowAgent;
-  /** Keys of items, by what orders them: the first of each may begin. */
+  rate: Rate | null = null;
+  /** Keys of items, by ordering key: the first of each may start. */
   readonly #lanes = new PassingMap<string, string[]>();
-  readonly #places: Bulkhead<string>;
+  readonly #ready = new KeyQueue();
+  /** Attempts that continue after a wait. They go first, and the rate limit has counted them already. */
+  readonly #resumed = new KeyQueue();
   readonly #breaker: CircuitBreaker;
   readonly #permits = new PassingMap<string, number>();
-  #isLoading = false;
   #restsUntil = 0;
-  /** Since the last try met a halt: how long until one message asks again. 0 = none did. */
+  #limitedUntil = 0;
+  /** Since the last attempt met a halt: how long until one message asks again. 0 = none did. */
   #haltedMs = 0;
   size = 0;
+  /** Items that wait for a timer, a signal, a call or an approval. They do not fill the queue. */
+  suspended = 0;
 
   constructor(agent: FlowAgent) {
     this.agent = agent;
-    this.#places = new Bulkhead(() => (this.#isLoading ? Infinity : agent.atOnce), Infinity);
-    this.#breaker = new CircuitBreaker({ ...CALLS, probeMs: agent.timeoutMs });
+    this.#breaker = new CircuitBreaker({ ...CALLS, probeMs: Math.min(agent.timeoutMs, PROBE_MS_MAX) });
   }
 
   get running(): number {
     return this.#permits.size;
   }
 
-  /** When to look again though nothing happened; 0 = then something will. */
+  /** Whether producers should wait: the queue is full, and it can shrink without them. */
+  get isCongested(): boolean {
+    return this.size - this.suspended >= this.agent.waitingMax && this.running + this.#ready.size + this.#resumed.size > 0;
+  }
+
+  isRunning(key: string): boolean {
+    return this.#permits.has(key);
+  }
+
+  first(lane: string): string | undefined {
+    return this.#lanes.get(lane)?.[0];
+  }
+
+  /** The end of a pause after a halt or failures; 0 if there is none. */
   restsUntil(now: number): number {
     return this.#restsUntil > now ? this.#restsUntil : 0;
   }
 
-  /** running: it began in an earlier life of the host, and its outcome will come. resting: `again` says when. */
+  /** When to call `begin` again although nothing has happened; 0 if there is no need. */
+  wakesAt(now: number): number {
+    return this.restsUntil(now) || (this.#limitedUntil > now ? this.#limitedUntil : 0);
+  }
+
+  /** running: an earlier process started it, and its outcome will come. resting: it waits for `again`, `resume` or `admit`. */
   add(key: string, lane: string, state: 'waiting' | 'running' | 'resting', now: number): void {
     this.size += 1;
     const before = this.#lanes.get(lane);
-    if (before !== undefined) return void before.push(key);
-    this.#lanes.set(lane, [key]);
-    if (state === 'resting') return;
-    this.#places.wait(key);
-    if (state === 'waiting') return;
-    this.#isLoading = true; // it has its place, however many there are now
-    this.#places.enter();
-    this.#isLoading = false;
+    if (before === undefined) this.#lanes.set(lane, [key]);
+    else before.push(key);
+    if (state === 'waiting' && before === undefined) this.#ready.push(key);
+    if (state !== 'running') return;
     const admitted = this.#breaker.admit(now);
     this.#permits.set(key, admitted.ok ? admitted.permit : 0);
   }
 
-  /** What begins now: it is running from here on. Null: nothing may. */
+  /** The item that starts now, or null. */
   begin(now: number): string | null {
-    if (this.restsUntil(now) > 0 || (this.#haltedMs > 0 && this.running > 0)) return null;
-    const key = this.#places.enter();
-    if (key === null) return null;
-    const admitted = this.#breaker.admit(now);
-    if (admitted.ok) {
-      this.#permits.set(key, admitted.permit);
-      return key;
-    }
-    this.#places.leave();
-    this.#places.wait(key);
-    this.#restsUntil = now + admitted.retryAfterMs;
-    return null;
+    const queue = this.#resumed.size > 0 ? this.#resumed : this.#ready;
+    if (queue.size === 0 || !this.admit(queue.first, now, queue === this.#resumed)) return null;
+    return queue.shift();
   }
 
-  /** A try is over. After a halt one message goes ahead of the others, ever more seldom while it lasts. */
+  /** Starts this item if the limits allow. */
+  admit(key: string, now: number, isResumed: boolean): boolean {
+    if (this.running >= (this.#haltedMs > 0 ? 1 : this.agent.atOnce) || this.restsUntil(now) > 0) return false;
+    if (!isResumed && now < this.#limitedUntil) return false;
+    const admitted = this.#breaker.admit(now);
+    if (!admitted.ok) {
+      this.#restsUntil = now + admitted.retryAfterMs;
+      return false;
+    }
+    const waitMs = isResumed ? 0 : (this.rate?.take(now) ?? 0);
+    if (waitMs === 0) this.#permits.set(key, admitted.permit);
+    else {
+      this.#breaker.withdraw(admitted.permit, now);
+      this.#limitedUntil = now + waitMs;
+    }
+    return waitMs === 0;
+  }
+
+  /** A run is over. After a halt one message goes ahead of the others, ever more seldom while it lasts. */
   end(key: string, how: Ended, now: number): void {
-    this.#places.leave();
     const permit = this.#permits.get(key)!;
     this.#permits.delete(key);
     if (how === 'worked' || how === 'failed') this.#breaker.report(permit, how === 'worked', now);
@@ -99,22 +128,66 @@ export class Line {
     }
   }
 
-  /** Somebody else does the work from now on, and is not held to what the one before did. */
+  /** Another version does the work from now on, and the failures of the one before do not count against it. */
   changeHands(now: number): void {
     this.#breaker.reset(now);
     if (this.#haltedMs === 0) this.#restsUntil = 0;
   }
 
   again(key: string): void {
-    this.#places.wait(key);
+    this.#ready.push(key);
   }
 
-  /** It is over for good: the next one with its key may begin. */
-  remove(lane: string): void {
+  resume(key: string): void {
+    this.#resumed.push(key);
+  }
+
+  /** Takes an item that is not running out of the items that are about to start. */
+  withdraw(key: string): void {
+    this.#ready.delete(key);
+    this.#resumed.delete(key);
+  }
+
+  /** The item is finished: the next one with its ordering key may start. */
+  remove(lane: string, key?: string): void {
     this.size -= 1;
     const keys = this.#lanes.get(lane)!;
+    if (key !== undefined && key !== keys[0]) return void keys.splice(keys.indexOf(key), 1);
     keys.shift();
-    if (keys.length > 0) this.#places.wait(keys[0]!);
-    else this.#lanes.delete(lane);
+    if (keys.length === 0) this.#lanes.delete(lane);
+    else if (!this.isRunning(keys[0]!)) this.#ready.push(keys[0]!);
+  }
+}
+
+/** First in, first out, in constant time at any length. */
+class KeyQueue {
+  #keys: string[] = [];
+  #head = 0;
+
+  get size(): number {
+    return this.#keys.length - this.#head;
+  }
+
+  get first(): string {
+    return this.#keys[this.#head]!;
+  }
+
+  push(key: string): void {
+    this.#keys.push(key);
+  }
+
+  shift(): string {
+    const key = this.#keys[this.#head++]!;
+    if (this.#head * 2 >= this.#keys.length) {
+      this.#keys = this.#keys.slice(this.#head);
+      this.#head = 0;
+    }
+    return key;
+  }
+
+  delete(key: string): void {
+    const at = this.#keys.indexOf(key, this.#head);
+    if (at === this.#head) this.shift();
+    else if (at >= 0) this.#keys.splice(at, 1);
   }
 }

@@ -4,12 +4,19 @@
  */
 import type { Contract } from '../../../protocol/index.ts';
 import type { RetryPolicy } from '../../../structures/index.ts';
+import type { Budget } from './budgets.ts';
+import type { RateLimit } from './rate.ts';
 
 export interface FlowAgent {
   /** `signal`: a word in lower case. */
   readonly name: string;
+  /** Its inputs and its offers. */
   readonly takes: readonly Contract[];
   readonly says: readonly Contract[];
+  /** The contracts that it can be called with. */
+  readonly offers?: readonly Contract[];
+  readonly rateLimit?: RateLimit;
+  readonly budget?: Budget;
   /**
    * key: messages with the same ordering key come one after the other, those without one in any order. all: each message waits for the
    * one before it. What an agent remembers belongs to the key, or to all.
@@ -49,11 +56,23 @@ export interface FlowPlan {
 export const AGENTS_MAX = 64; // a person draws it on one page; each has metrics of its own
 const NAME = /^[a-z][a-z0-9-]{0,62}$/;
 
+/** Agents that Skein adds to a flow. They are hidden from its status, and budgets do not apply to them. */
+export function isSystemAgent(name: string): boolean {
+  return name.startsWith('skein-');
+}
+
 /** Why these agents are no flow, each with its name; empty = they are one. */
 export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
   const problems: string[] = [];
-  if (agents.length === 0 || agents.length > AGENTS_MAX)
-    problems.push(`a flow must have 1 to ${AGENTS_MAX} agents, not ${agents.length}`);
+  const count = agents.filter(({ name }) => !isSystemAgent(name)).length;
+  if (agents.length === 0 || count > AGENTS_MAX) problems.push(`a flow must have 1 to ${AGENTS_MAX} agents, not ${count}`);
+  const offerers = new Map<string, string>();
+  for (const { name, offers = [] } of agents)
+    for (const { type } of offers) {
+      const other = offerers.get(type) ?? name;
+      if (other !== name) problems.push(`${type} is offered by both ${other} and ${name}: a call needs one result`);
+      offerers.set(type, name);
+    }
   const names = new Set<string>();
   for (const { name, takes: taken, next } of agents) {
     if (next !== undefined && !(Number.isInteger(next.share) && next.share >= 1 && next.share <= 50))
@@ -63,7 +82,7 @@ export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
         `"${name}" is not a valid agent name: use lower-case letters, digits and hyphens, such as price-watch ("flow" is reserved)`,
       );
     if (names.has(name)) problems.push(`two agents are called ${name}`);
-    if (taken.length === 0) problems.push(`${name} has no inputs, so it would never run`);
+    if (taken.length === 0 && !isSystemAgent(name)) problems.push(`${name} has no inputs, so it would never run`);
     names.add(name);
   }
   const sides = [{ name: 'the flow', takes: says, says: takes }, ...agents]; // what comes in is said by the world
@@ -82,7 +101,7 @@ export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
     const into = said === 'the flow';
     if (taken === '')
       problems.push(`${type} ${into ? 'is an input of the flow' : `is emitted by ${said}`}, but no agent receives it`);
-    if (said === '')
+    if (said === '' && !(offerers.has(type) && !says.some((one) => one.type === type)) && !isSystemAgent(taken))
       problems.push(
         `${type} is ${taken === 'the flow' ? 'an output of the flow' : `an input of ${taken}`}, but no agent emits it`,
       );
@@ -90,6 +109,27 @@ export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
       problems.push(`${type} is both an input and an output of the flow, but no agent receives it`);
   }
   return [...new Set(problems)];
+}
+
+/**
+ * For each agent, those that receive what it emits. `cyclic` ones can send messages back to it: waiting for them could deadlock,
+ * and what they exchange could go on for ever.
+ */
+export function consumersOf(agents: readonly FlowAgent[]): ReadonlyMap<string, { cyclic: Set<string>; downstream: string[] }> {
+  const direct = new Map(
+    agents.map(({ name, says }) => {
+      const types = new Set(says.map(({ type }) => type));
+      return [name, agents.filter(({ takes }) => takes.some(({ type }) => types.has(type))).map((one) => one.name)];
+    }),
+  );
+  const reached = new Map(agents.map(({ name }) => [name, new Set([name])]));
+  for (const names of reached.values()) for (const name of names) for (const next of direct.get(name)!) names.add(next);
+  return new Map(
+    [...direct].map(([name, consumers]) => {
+      const cyclic = new Set(consumers.filter((one) => reached.get(one)!.has(name)));
+      return [name, { cyclic, downstream: consumers.filter((one) => !cyclic.has(one)) }];
+    }),
+  );
 }
 
 export const FLOW_ROOM = 'flow';

@@ -1,64 +1,95 @@
-/** What agents hear and what they say: both sides of the border are held to the same contracts, by the same rule. */
-import { canonicalJson, type Id, type Json, type Millis } from '../../../kernel/index.ts';
+/** The input and the outcome of one run of a handler. */
+import type { Id, Json, Millis } from '../../../kernel/index.ts';
+import type { ApprovalState } from './approvals.ts';
 import type { FlowAgent } from './plan.ts';
+import type { StateChange, StatePart } from './state.ts';
+import type { Operation, StepEntry } from './steps.ts';
 
+/** A message in a flow. */
 export interface FlowMessage {
   readonly id: Id;
+  /** The type of its contract. */
   readonly type: string;
   readonly data: Json;
+  /** The address of its sender. */
   readonly source: string;
+  /** When it was sent, in milliseconds since the epoch. */
   readonly time: Millis;
+  /** The id of the input that this message goes back to. */
   readonly correlation: Id;
+  /** The id of the message whose handler emitted or called this one. */
   readonly causation: Id | null;
-  /** Of a risky intent: under which decisions it passed the gate. */
+  /** For a gated message: the policy decisions that let it pass. */
   readonly approvals: readonly string[];
 }
 
-/** What an agent leaves when it is done with a message. */
-export interface Said {
-  readonly said: readonly { readonly type: string; readonly data: Json }[];
-  /** For its next message with the same key; left out: as it was, null: nothing. */
+/** The payload of the activity `flow.<agent>`. */
+export interface AgentPayload {
+  readonly message: FlowMessage;
+  readonly now: Millis;
+  /** From 1. */
+  readonly attempt: number;
+  /** The canary version that is to run. Absent: the stable one. */
+  readonly edition?: string;
+  /** Counts the runs for this message. Absent in an activity that record version 1 started. */
+  readonly run?: number;
+  /** There is a step log to read. */
+  readonly hasSteps?: true;
+  /** The owner of the state to read. Absent: there is none. */
+  readonly stateOf?: string;
+  /** The number of `spend` calls outside steps that earlier runs of this attempt have reported. */
+  readonly spends?: number;
+  /** The handler's return value is kept. */
+  readonly hasResult?: true;
+  readonly approval?: ApprovalState;
+  /** For a run without a host: the state as a value. The outcome then has `memory` instead of `state`. */
   readonly memory?: Json;
+  /** For a run without a host: the stored state and step log. */
+  readonly stateParts?: readonly StatePart[];
+  readonly steps?: readonly StepEntry[];
 }
 
-const SAID_MAX = 256; // for one message; each becomes a record of every agent that takes it
-const CHARS_MAX = 200_000; // of one message or memory: a record with what belongs to it has to hold it
-
-/** Why an agent may not say this; null = it may. */
-export function findUnsaid(agent: FlowAgent, type: string, data: unknown): string | null {
-  const contract = agent.says.find((one) => one.type === type);
-  if (contract === undefined)
-    return `${agent.name} emitted ${type}, which is not in its outputs (${agent.says.map((one) => one.type).join(', ') || 'none'})`;
-  if (!contract.check(data)) return `${agent.name} emitted an invalid ${type}: ${contract.explain(data).join('; ')}`;
-  return tooLong(data, `the ${type} emitted by ${agent.name}`);
+export interface Emitted {
+  readonly type: string;
+  readonly data: Json;
+  /** An output of the flow that needs approval. */
+  readonly held?: true;
 }
 
-/** The same for all that it leaves. `remembers`: its message has a key that a memory can belong to. */
-export function findWrong(agent: FlowAgent, { said, memory }: Said, remembers: boolean): string | null {
-  if (said.length > SAID_MAX) return `${agent.name} emitted ${said.length} messages for one input; the limit is ${SAID_MAX}`;
-  for (const { type, data } of said) {
-    const wrong = findUnsaid(agent, type, data);
-    if (wrong !== null) return wrong;
-  }
-  if (memory === undefined) return null;
-  if (!remembers)
-    return `${agent.name} called remember() for a message without an ordering key: give the contract an orderingKey, or the agent order: 'all'`;
-  return tooLong(memory, `the memory of ${agent.name}`);
+/** The outcome of a handler that has returned. */
+export interface Said {
+  readonly said: readonly Emitted[];
+  /** The messages that come before those of `said`, and were staged. A replay compares their digest. */
+  readonly staged?: { readonly count: number; readonly digest: string };
+  readonly state?: StateChange;
+  /** The number of parts of the state that the handler started with. */
+  readonly stateParts?: number;
+  /** See `AgentPayload.memory`. */
+  readonly memory?: Json;
+  readonly result?: Json;
+  /** For the ledger: the names of the steps, and the results of those that asked for it. */
+  readonly steps?: readonly string[];
+  readonly results?: readonly { readonly step: string; readonly value: Json }[];
 }
 
-function tooLong(value: unknown, what: string): string | null {
-  if (charsMax(value) <= CHARS_MAX) return null; // nearly always, and nothing has to be written for it
-  const { length } = canonicalJson(value);
-  return length > CHARS_MAX
-    ? `${what} has ${length} characters; the limit is ${CHARS_MAX}: store large data elsewhere and pass a reference`
-    : null;
+/** The outcome of a handler that can only continue when one of its waits ends. */
+export interface Suspended {
+  /** The first few waits, for the ledger. */
+  readonly waiting: readonly Operation[];
+  /** The number of log entries that the run has seen. */
+  readonly seen: number;
+  readonly spends: number;
 }
 
-/** No JSON of it is longer. */
-function charsMax(value: unknown): number {
-  if (typeof value === 'string') return 6 * value.length + 2; // each of them escaped
-  if (typeof value !== 'object' || value === null) return 24;
-  let sum = 2;
-  for (const [name, field] of Object.entries(value)) sum += 6 * name.length + 4 + charsMax(field);
-  return sum;
+/** The outcome of an activity that the host restarted after a crash: the handler was not called. */
+export interface Interrupted {
+  readonly interrupted: true;
+}
+
+export type RunOutcome = Said | Suspended | Interrupted;
+
+/** Why an agent may not emit this type; null if it may. */
+export function findUndeclared({ name, says }: FlowAgent, type: string): string | null {
+  if (says.some((one) => one.type === type)) return null;
+  return `${name} emitted ${type}, which is not in its outputs (${says.map((one) => one.type).join(', ') || 'none'})`;
 }

@@ -5,8 +5,12 @@
 import type { Json, Millis } from '../../../kernel/index.ts';
 import type { StoredRecord } from '../../../ports/index.ts';
 import { QuantileSketch } from '../../../structures/quantile.ts';
+import { APPROVAL_TABLE, type ApprovalRecord, countWaiting } from './approvals.ts';
+import { NO_OUTPUTS, type OutputRange, RANGE_TABLE } from './archive.ts';
+import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from './budgets.ts';
 import type { Release } from './canary.ts';
-import { type FlowPlan, WHOLE } from './plan.ts';
+import type { ItemRecord } from './items.ts';
+import { type FlowPlan, isSystemAgent, WHOLE } from './plan.ts';
 
 /** Of one agent, since its flow was first opened. */
 export interface Counts {
@@ -24,8 +28,15 @@ const NONE: Counts = { done: 0, failed: 0, given_up: 0, p50: null, p95: null };
 
 export interface AgentStatus extends Counts {
   readonly name: string;
+  /** Messages in its queue. */
   readonly waiting: number;
   readonly running: number;
+  /** Handlers that wait for a timer, a signal or a call. */
+  readonly suspended: number;
+  /** Messages that wait for approval. */
+  readonly awaitingApproval: number;
+  /** Its account, or null if it has no budget and has spent nothing. */
+  readonly budget: BudgetStatus | null;
   /** Its target for p95. */
   readonly slo: number | null;
   /** Its next edition, where the program has one. */
@@ -39,6 +50,10 @@ export interface FlowStatus {
   readonly agents: readonly AgentStatus[];
   /** From an observation outside to the contract that is called its actuation. */
   readonly whole: Pick<AgentStatus, 'p50' | 'p95' | 'done' | 'slo'>;
+  /** The account of all agents together, or null if there is no budget and nothing was spent. */
+  readonly budget: BudgetStatus | null;
+  /** The numbers of the outputs that are stored. */
+  readonly outputs: OutputRange;
 }
 
 /** What a flow is, for those who have its records only. */
@@ -50,55 +65,96 @@ export interface Outline {
 }
 
 export function outlineOf(title: string, { agents }: FlowPlan, slo: number | null): Outline {
-  return { name: title, agents: agents.map(({ name, waitingMax, slo: own = null }) => ({ name, waitingMax, slo: own })), slo };
+  const shown = agents.filter(({ name }) => !isSystemAgent(name));
+  return { name: title, agents: shown.map(({ name, waitingMax, slo: own = null }) => ({ name, waitingMax, slo: own })), slo };
 }
 
 export interface Queue {
   readonly size: number;
   readonly running: number;
+  /** Includes those that wait for approval. */
+  readonly suspended: number;
 }
+
+/** What a status is computed from. The maps are by agent. */
+export interface StatusParts {
+  readonly queues: ReadonlyMap<string, Queue>;
+  readonly counts: ReadonlyMap<string, Counts>;
+  readonly releases: ReadonlyMap<string, Release>;
+  readonly approvals: ReadonlyMap<string, number>;
+  readonly budgets: ReadonlyMap<string, BudgetStatus>;
+  readonly outputs: OutputRange;
+}
+
+const EMPTY: Queue = { size: 0, running: 0, suspended: 0 };
+
+/** The tables that `readStatus` reads. */
+export const STATUS_TABLES: readonly string[] = [
+  'outline',
+  'count',
+  'release',
+  'item',
+  APPROVAL_TABLE,
+  BUDGET_TABLE,
+  RANGE_TABLE,
+];
 
 /** For messages from outside: the last quarter of a queue is for what agents say to each other. */
 export function placesLeft(size: number, waitingMax: number): number {
   return Math.ceil((waitingMax * 3) / 4) - size;
 }
 
-export function statusOf(
-  { agents, slo }: Outline,
-  queues: ReadonlyMap<string, Queue>,
-  counts: ReadonlyMap<string, Counts>,
-  releases: ReadonlyMap<string, Release>,
-): FlowStatus {
-  const sizeOf = (name: string): Queue => queues.get(name) ?? { size: 0, running: 0 };
+export function statusOf({ agents, slo }: Outline, parts: StatusParts): FlowStatus {
+  const { queues, counts, releases, approvals, budgets, outputs } = parts;
   const { done, p50, p95 } = counts.get(WHOLE) ?? NONE;
-  return {
-    open: agents.reduce((sum, { name }) => sum + sizeOf(name).size, 0),
-    pressed: agents.some(({ name, waitingMax }) => placesLeft(sizeOf(name).size, waitingMax) <= 0),
-    agents: agents.map(({ name, slo: own }) => {
-      const { size, running } = sizeOf(name);
-      const numbers = counts.get(name) ?? NONE;
-      return { name, waiting: size - running, running, ...numbers, slo: own, release: releases.get(name) ?? null };
-    }),
-    whole: { done, p50, p95, slo },
-  };
+  let pressed = false;
+  const each = agents.map(({ name, waitingMax, slo: own }): AgentStatus => {
+    const { size, running, suspended } = queues.get(name) ?? EMPTY;
+    const awaitingApproval = Math.min(suspended, approvals.get(name) ?? 0);
+    pressed ||= placesLeft(size - suspended, waitingMax) <= 0;
+    return {
+      name,
+      waiting: size - running - suspended,
+      running,
+      suspended: suspended - awaitingApproval,
+      awaitingApproval,
+      ...(counts.get(name) ?? NONE),
+      slo: own,
+      release: releases.get(name) ?? null,
+      budget: budgets.get(name) ?? null,
+    };
+  });
+  const open = [...queues.values()].reduce((sum, { size }) => sum + size, 0);
+  return { open, pressed, agents: each, whole: { done, p50, p95, slo }, budget: budgets.get(WHOLE) ?? null, outputs };
 }
 
-/** By the name of the flow. Null where none was ever opened. */
+/** With the name of the flow. Null if none was ever opened. */
 export function readStatus(records: Iterable<StoredRecord>): { readonly name: string; readonly status: FlowStatus } | null {
   const queues = new Map<string, Queue>();
   const counts = new Map<string, Counts>();
   const releases = new Map<string, Release>();
+  const budgets = new Map<string, BudgetStatus>();
+  const requests: ApprovalRecord[] = [];
   let outline: Outline | null = null;
+  let outputs = NO_OUTPUTS;
+  const add = (agent: string, size: number, running: number, suspended: number): void => {
+    const sum = queues.get(agent) ?? EMPTY;
+    queues.set(agent, { size: sum.size + size, running: sum.running + running, suspended: sum.suspended + suspended });
+  };
   for (const { table, key, value } of records)
     if (table === 'outline') outline = value as unknown as Outline;
     else if (table === 'count') counts.set(key, value as unknown as Counts);
     else if (table === 'release') releases.set(key, value as unknown as Release);
+    else if (table === BUDGET_TABLE) budgets.set(key, budgetStatus(value));
+    else if (table === APPROVAL_TABLE) requests.push(value as unknown as ApprovalRecord);
+    else if (table === RANGE_TABLE) outputs = value as unknown as OutputRange;
     else if (table === 'item') {
-      const { agent, running } = value as unknown as { readonly agent: string; readonly running: boolean };
-      const { size, running: before } = queues.get(agent) ?? { size: 0, running: 0 };
-      queues.set(agent, { size: size + 1, running: before + Number(running) });
+      const { agent, running, wait } = value as unknown as ItemRecord;
+      add(agent, 1, Number(running), Number(wait === 'suspended' || wait === 'approval'));
     }
-  return outline === null ? null : { name: outline.name, status: statusOf(outline, queues, counts, releases) };
+  if (outline === null) return null;
+  const approvals = countWaiting(requests);
+  return { name: outline.name, status: statusOf(outline, { queues, counts, releases, approvals, budgets, outputs }) };
 }
 
 /** Counts for the room; each change is the record to keep. */

@@ -1,0 +1,175 @@
+/** The activities of a flow. Each runs an agent's handler, sends its requests to the actor, and passes it its step log. */
+import { flow as contracts } from '../../contracts/index.ts';
+import type { RecordWrite } from '../../ports/index.ts';
+import type { Contract } from '../../protocol/index.ts';
+import { ActivityError } from '../../runtime/embedded/activity.ts';
+import type { Agent } from './agent.ts';
+import {
+  type AgentPayload,
+  FLOW_ROOM,
+  type FlowAgent,
+  ITEM_TABLE,
+  type ItemRecord,
+  parseStepKey,
+  type Release,
+  type Report,
+  type RunOutcome,
+  STATE_TABLE,
+  type StatePart,
+  statePrefix,
+  STEP_TABLE,
+  type StepEntry,
+} from './core/index.ts';
+import type { StepLink } from './execution.ts';
+import { type FlowPort, readAll } from './port.ts';
+import { type FlowServices, type RunIo, runtimeOf } from './run-handler.ts';
+
+const BATCH_REQUESTS_MAX = 256;
+const BATCH_CHARS_MAX = 400_000;
+
+export type FlowActivity = (payload: AgentPayload, io: Pick<RunIo, 'idempotencyKey' | 'signal'>) => Promise<RunOutcome>;
+
+/** An agent with its plan within one flow. */
+export interface PlannedAgent {
+  readonly plan: FlowAgent;
+  readonly run: Agent['run'];
+}
+
+interface Batch {
+  readonly requests: Report[];
+  readonly sent: PromiseWithResolvers<void>;
+  chars: number;
+}
+
+type Listener = (index: number, entry: StepEntry) => void;
+
+export class FlowActivities {
+  readonly table: Readonly<Record<string, FlowActivity>>;
+  /** The contracts that handlers have waited for, so that a signal by name can be checked before it is sent. */
+  readonly signalContracts: Map<string, Contract> = new Map();
+  readonly #port: FlowPort;
+  readonly #releases = new Map<string, Release>();
+  /** By item: the run that was in flight when the actor was loaded. */
+  readonly #inherited = new Map<string, number | undefined>();
+  /** By item. */
+  readonly #listeners = new Map<string, Listener>();
+  /** Running items that were cancelled. */
+  readonly #cancelled = new Set<string>();
+  readonly #closers: (() => Promise<void>)[] = [];
+  #batch: Batch | null = null;
+
+  constructor(agents: readonly PlannedAgent[], port: FlowPort, hooks: Pick<FlowServices, 'holds' | 'extendContext'>) {
+    const offered = new Map(agents.flatMap(({ plan }) => plan.offers ?? []).map((one) => [one.type, one]));
+    const services: Omit<FlowServices, 'plan' | 'link' | 'runtime' | 'isCancelled'> = {
+      holds: hooks.holds,
+      extendContext: hooks.extendContext,
+      blobs: port.blobs,
+      readState: async (owner) => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value as StatePart),
+      findUncallable: (contract) => findUncallable(contract, offered.get(contract.type)),
+      onSignalContract: (contract) => void this.signalContracts.set(contract.type, contract),
+    };
+    this.#port = port;
+    this.table = Object.fromEntries(agents.map((agent) => [`flow.${agent.plan.name}`, this.#activityOf(agent, services)]));
+  }
+
+  onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
+    if (loaded) this.#inherited.clear();
+    for (const { room, table, key, value } of writes) {
+      if (room !== FLOW_ROOM || value === null) continue;
+      if (table === STEP_TABLE) {
+        const [item, index] = parseStepKey(key);
+        this.#listeners.get(item)?.(index, JSON.parse(value) as StepEntry);
+      } else if (table === 'release') this.#releases.set(key, JSON.parse(value) as Release);
+      else if (!loaded && table === ITEM_TABLE && value.includes('"cancelled":true') && this.#listeners.has(key))
+        this.#cancelled.add(key);
+      else if (loaded && table === ITEM_TABLE && value.includes('"running":true')) {
+        const { running, run } = JSON.parse(value) as ItemRecord;
+        if (running) this.#inherited.set(key, run);
+      }
+    }
+  }
+
+  async release(): Promise<void> {
+    await Promise.allSettled(this.#closers.splice(0).map(async (close) => await close()));
+  }
+
+  #activityOf(
+    { plan, run }: PlannedAgent,
+    services: Omit<FlowServices, 'plan' | 'link' | 'runtime' | 'isCancelled'>,
+  ): FlowActivity {
+    const runtime = runtimeOf(plan, (close) => void this.#closers.push(close));
+    return async (payload, io) => {
+      const key = `${plan.name}/${payload.message.id}`;
+      // The host restarts an interrupted activity by itself. The actor decides when it is safe to call the handler again.
+      if (payload.run === undefined || this.#inherited.get(key) === payload.run) return { interrupted: true };
+      this.#inherited.delete(key);
+      const release = this.#releases.get(plan.name);
+      if (release?.state === 'rolled-back' && release.edition === payload.edition && plan.kind !== 'once')
+        throw new ActivityError(`canary version ${release.edition} was rolled back`, { retryable: false });
+      let listener: Listener | undefined;
+      const link: StepLink = {
+        request: async (request, chars) => {
+          await this.#send({ ...request, key, run: payload.run! }, chars);
+          if (this.#inherited.get(key) === payload.run) throw new Error('the host has reloaded since the handler started');
+        },
+        defer: (callback) => this.#port.defer(callback),
+        follow: (receive) => {
+          listener = inOrder(receive);
+          this.#listeners.set(key, listener);
+          return payload.hasSteps === true ? this.#readLog(key, listener) : null;
+        },
+      };
+      try {
+        return await run(payload, io, { ...services, plan, link, runtime, isCancelled: () => this.#cancelled.has(key) });
+      } finally {
+        this.#cancelled.delete(key);
+        if (this.#listeners.get(key) === listener) this.#listeners.delete(key);
+      }
+    };
+  }
+
+  async #readLog(item: string, listener: Listener): Promise<void> {
+    for (const { key, value } of await readAll(this.#port, STEP_TABLE, `${item}/`))
+      listener(parseStepKey(key)[1], value as unknown as StepEntry);
+  }
+
+  /** Handlers that one commit has woken make their next requests together, so those share a message. */
+  #send(report: Report, chars: number): Promise<void> {
+    if (this.#batch === null) {
+      this.#batch = { requests: [], sent: Promise.withResolvers(), chars: 0 };
+      queueMicrotask(this.#flush);
+    }
+    const batch = this.#batch;
+    batch.chars += chars;
+    if (batch.requests.push(report) >= BATCH_REQUESTS_MAX || batch.chars >= BATCH_CHARS_MAX) this.#flush();
+    return batch.sent.promise;
+  }
+
+  readonly #flush = (): void => {
+    if (this.#batch === null) return;
+    const { requests, sent } = this.#batch;
+    this.#batch = null;
+    const data = { requests: requests as unknown as Record<string, unknown>[] };
+    this.#port.say(contracts.ReportIntent, data, { priority: 0 }).then(() => sent.resolve(), sent.reject);
+  };
+}
+
+/** Entries come from a read and from commits, which may overlap or overtake each other. */
+function inOrder(receive: (entry: StepEntry) => void): Listener {
+  let early: Map<number, StepEntry> | null = null;
+  let next = 0;
+  return (index, entry) => {
+    if (index > next) (early ??= new Map()).set(index, entry);
+    if (index !== next) return;
+    for (let one: StepEntry | undefined = entry; one !== undefined; one = early?.get(next)) {
+      next += 1;
+      receive(one);
+    }
+  };
+}
+
+function findUncallable({ type, hash, risk }: Contract, offered: Contract | undefined): string | null {
+  if (offered === undefined) return `no agent offers ${type}: add it to the "offers" of one`;
+  if (offered.hash !== hash) return `${type} differs from the contract that is offered: use the same definition`;
+  return risk === 'gated' ? `${type} is gated, and a call does not pass the policy gate for messages: emit it instead` : null;
+}

@@ -1,0 +1,351 @@
+/** The methods of a flow that its callers use. They reach the actor through the port and wait for commits, never for a timer. */
+import { flow as contracts, host as own } from '../../contracts/index.ts';
+import { boundedKey, checkArgument, ClosedError, type Id, InvalidDataError, is, isId, type Json } from '../../kernel/index.ts';
+import { messageOf, OverloadedError, SkeinError } from '../../kernel/index.ts';
+import type { RecordWrite } from '../../ports/index.ts';
+import { aContract, blobOf, type Contract, isContract } from '../../protocol/index.ts';
+import { Admission } from './admission.ts';
+import {
+  FLOW_ROOM,
+  type FlowPlan,
+  type FlowQuestion,
+  type FlowStatus,
+  OUTPUT_TABLE,
+  outputKey,
+  RESULT_TABLE,
+  type ResultRecord,
+  type SaidOutside,
+} from './core/index.ts';
+import { errorFrom } from './failures.ts';
+import { aName } from './operations.ts';
+import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
+import { type FlowPort, readAll } from './port.ts';
+
+const OUTPUTS_LIMIT = 100;
+const OUTPUT_NUMBER_MAX = 999_999_999_999;
+const CONTROL = { priority: 0 } as const;
+
+const anId = is.rule('the id of a message, as send() returns it', (value) => typeof value === 'string' && isId(value));
+
+type Waiter = (last: ResultRecord | null) => void;
+
+export class FlowClient {
+  readonly #port: FlowPort;
+  /** By type: what may be sent. */
+  readonly #inputs: ReadonlyMap<string, Contract>;
+  readonly #signalContracts: ReadonlyMap<string, Contract>;
+  readonly #onOutput: ((output: SaidOutside) => void) | undefined;
+  readonly #admission: Admission;
+  /** How to reject each call that is pending. */
+  readonly #pending = new Set<(error: Error) => void>();
+  /** By the id of the input. */
+  readonly #waiters = new Map<string, Set<Waiter>>();
+  #nextCommit: PromiseWithResolvers<void> | null = null;
+  /** Keep sends and outputs in order while one of them is writing or reading a blob. */
+  readonly #sends = new Sequence();
+  readonly #outputs = new Sequence();
+  #isStopping = false;
+  #end: Error | null = null;
+
+  constructor(
+    port: FlowPort,
+    { takes, agents }: FlowPlan,
+    signalContracts: ReadonlyMap<string, Contract>,
+    onOutput: ((output: SaidOutside) => void) | undefined,
+  ) {
+    this.#port = port;
+    this.#inputs = new Map([...takes, ...agents.flatMap(({ offers = [] }) => offers)].map((one) => [one.type, one]));
+    this.#signalContracts = signalContracts;
+    this.#onOutput = onOutput;
+    this.#admission = new Admission(
+      () => this.#ask({ ask: 'capacity' }) as Promise<number>,
+      () => this.#committed(),
+    );
+  }
+
+  send(contract: Contract, data: unknown, key?: string): Promise<{ readonly id: Id }> {
+    return this.guard(async () => ({ id: await this.#send(contract, data, key, this.#port.newId()) }));
+  }
+
+  call(contract: Contract, data: unknown, key?: string): Promise<unknown> {
+    return this.guard(async () => {
+      const id = this.#port.newId();
+      const { last, stop } = this.#watch(id);
+      try {
+        const first = await this.#send(contract, data, key, id);
+        return await (first === id ? this.#valueOf(id, await last) : this.result(first));
+      } finally {
+        stop();
+      }
+    });
+  }
+
+  result(id: string, signal?: AbortSignal): Promise<unknown> {
+    return this.guard(async () => {
+      checkArgument('result', 'id', id, anId);
+      const { last, stop } = this.#watch(id);
+      signal?.addEventListener('abort', stop);
+      try {
+        const record = signal?.aborted !== true && (await this.isPending(id)) ? await last : null;
+        signal?.throwIfAborted();
+        return await this.#valueOf(id, record);
+      } finally {
+        signal?.removeEventListener('abort', stop);
+        stop();
+      }
+    });
+  }
+
+  isPending(id: string): Promise<boolean> {
+    return this.guard(() => this.#ask({ ask: 'pending', id }) as Promise<boolean>);
+  }
+
+  signal(id: string, signal: Contract | string, data: unknown = true, key?: string): Promise<boolean> {
+    return this.guard(async () => {
+      const name = isContract(signal) ? signal.type : signal;
+      checkArgument('signal', 'id', id, anId);
+      checkArgument('signal', 'signal', name, aName);
+      checkArgument('signal', 'key', key, is.optional(is.text));
+      const spoken = key === undefined ? CONTROL : { ...CONTROL, idempotencyKey: boundedKey(`${id}/${key}`) };
+      const what = `the signal ${name}`;
+      const value = acceptPayload(data, what, isContract(signal) ? signal : this.#signalContracts.get(name));
+      const stored =
+        staysInline(value) && this.#sends.isIdle
+          ? value
+          : await this.#sends.add(() => storePayload(this.#port.blobs, value, what));
+      const outcome = await this.#port.say(contracts.SignalIntent, { id, name, data: stored }, spoken);
+      if (outcome === 'full') throw new OverloadedError(`message ${id} has too many signals that no handler has taken yet`);
+      return outcome === 'taken';
+    });
+  }
+
+  cancel(id: string): Promise<boolean> {
+    return this.guard(async () => {
+      checkArgument('cancel', 'id', id, anId);
+      return (await this.#port.say(contracts.CancelIntent, { id }, CONTROL)) !== 0;
+    });
+  }
+
+  settled(): Promise<void> {
+    return this.guard(async () => {
+      // Asked as a message, so that it comes after the gated messages that agents have emitted.
+      await this.#until(async () => ((await this.#port.say(contracts.LookIntent, {})) as { open: number }).open === 0);
+      await this.#outputs.add(() => {});
+    });
+  }
+
+  status(): Promise<FlowStatus> {
+    return this.guard(async () => structuredClone((await this.#ask({ ask: 'status' })) as FlowStatus));
+  }
+
+  outputs(after = 0, limit: number = OUTPUTS_LIMIT): Promise<readonly SaidOutside[]> {
+    return this.guard(async () => {
+      checkArgument('outputs', 'after', after, is.number(-Infinity));
+      checkArgument('outputs', 'limit', limit, is.integer(1, 1_000));
+      const key = outputKey(Math.min(OUTPUT_NUMBER_MAX, Math.max(0, Math.floor(after))));
+      const records = await this.#port.read(FLOW_ROOM, { table: OUTPUT_TABLE, prefix: '', after: key, limit });
+      const outputs: SaidOutside[] = [];
+      // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
+      for (const { value } of records) outputs.push(await this.#loadOutput(value as unknown as SaidOutside));
+      return outputs;
+    });
+  }
+
+  deadLetters(): Promise<readonly own.DeadLetter[]> {
+    return this.guard(async () => {
+      const answer = await this.#port.ask(own.HOST_ROOM, { kind: 'dead-letters', after: null });
+      return structuredClone((answer as { readonly letters: readonly own.DeadLetter[] }).letters);
+    });
+  }
+
+  retry(letter: string): Promise<void> {
+    return this.guard(async () => {
+      checkArgument('retry', 'letter', letter, is.text);
+      await this.#port.say(own.RetryDead, { key: letter }, CONTROL);
+    });
+  }
+
+  /** Rejects further inputs and starts no more handlers. */
+  stop(): Promise<void> {
+    this.#isStopping = true;
+    this.#admission.reject(closing());
+    return this.guard(async () => void (await this.#port.say(contracts.StopIntent, {}, CONTROL)));
+  }
+
+  running(): Promise<number> {
+    return this.guard(() => this.#ask({ ask: 'running' }) as Promise<number>);
+  }
+
+  /** Resolves when no handler is running. */
+  idle(): Promise<void> {
+    return this.guard(async () => {
+      await this.#until(async () => (await this.running()) === 0);
+      await this.#outputs.add(() => {});
+    });
+  }
+
+  end(error: Error): void {
+    this.#end ??= error;
+    for (const reject of this.#pending) reject(this.#end);
+    this.#pending.clear();
+  }
+
+  /** Runs a call so that it rejects as soon as the flow has ended. */
+  guard<T>(call: () => Promise<T>): Promise<T> {
+    if (this.#end !== null) return Promise.reject(this.#end);
+    return new Promise((resolve, reject) => {
+      const called = call();
+      this.#pending.add(reject);
+      called.then(
+        (value) => this.#pending.delete(reject) && resolve(value),
+        (error: Error) => this.#pending.delete(reject) && reject(error),
+      );
+    });
+  }
+
+  onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
+    this.#nextCommit?.resolve();
+    this.#nextCommit = null;
+    // A commit that was reported as failed may be durable after all.
+    if (loaded)
+      for (const id of this.#waiters.keys()) this.isPending(id).then((isPending) => isPending || this.#notify(id, null), noop);
+    // The first commit of a flow from record version 1 moves its outputs, which were delivered long ago.
+    let moved: Set<string> | null = null;
+    for (const { room, table, key, value } of writes) {
+      if (room !== FLOW_ROOM) continue;
+      if (table === 'said') (moved ??= new Set()).add(key);
+      if (value === null) continue;
+      if (table === OUTPUT_TABLE && moved?.has(key) !== true) this.#deliver(value);
+      else if (table === RESULT_TABLE && this.#waiters.size > 0) {
+        const id = key.slice(0, key.indexOf('/'));
+        const record = this.#waiters.has(id) ? (JSON.parse(value) as ResultRecord) : null;
+        if (record?.isLast === true) this.#notify(id, record);
+      }
+    }
+  }
+
+  async #send(given: Contract, data: unknown, key: string | undefined, id: Id): Promise<Id> {
+    checkArgument('send', 'contract', given, aContract);
+    checkArgument('send', 'key', key, is.optional(is.text));
+    if (this.#isStopping) throw closing();
+    const { type } = given;
+    // The host refuses a gated contract with the reason of its gate.
+    const contract = given.risk === 'gated' ? given : this.#input(type);
+    const value = acceptPayload(data, type, contract);
+    const field = contract.idempotency === 'id' ? undefined : (value as Readonly<Record<string, Json>>)[contract.idempotency];
+    const spoken = { id, idempotencyKey: boundedKey(key ?? (field === undefined ? id : `${type}/${JSON.stringify(field)}`)) };
+    const isPlain = staysInline(value, contract) && this.#sends.isIdle;
+    const stored = isPlain ? value : await this.#sends.add(() => storePayload(this.#port.blobs, value, type, contract));
+    if (this.#isStopping) throw closing();
+    const answer = await this.#admission.pass(() =>
+      contract.durability === 'durable'
+        ? this.#port.say(contract, stored, spoken)
+        : this.#port.say(contracts.TakeAnyIntent, { type, data: stored }, spoken),
+    );
+    const refused = (answer as { readonly refused?: string } | null)?.refused;
+    if (refused !== undefined) throw new InvalidDataError(refused);
+    return typeof answer === 'string' ? (answer as Id) : id;
+  }
+
+  #input(type: string): Contract {
+    const contract = this.#inputs.get(type);
+    if (contract !== undefined) return contract;
+    const known = [...this.#inputs.keys()].filter((one) => !one.startsWith('skein.'));
+    throw new InvalidDataError(`${type} is not an input of this flow, which accepts ${known.join(', ')}`);
+  }
+
+  /** `last` resolves with the last result record of the input, or with null if the records have to be read. */
+  #watch(id: string): { readonly last: Promise<ResultRecord | null>; readonly stop: () => void } {
+    const { promise, resolve } = Promise.withResolvers<ResultRecord | null>();
+    const waiters = this.#waiters.get(id) ?? new Set();
+    this.#waiters.set(id, waiters.add(resolve));
+    const stop = (): void => {
+      resolve(null);
+      if (waiters.delete(resolve) && waiters.size === 0) this.#waiters.delete(id);
+    };
+    return { last: promise, stop };
+  }
+
+  #notify(id: string, record: ResultRecord | null): void {
+    for (const waiter of this.#waiters.get(id) ?? []) waiter(record);
+  }
+
+  /** The offering agent decides. Without one, any failure does, and otherwise the first value. */
+  async #valueOf(id: string, last: ResultRecord | null): Promise<Json> {
+    const records =
+      last?.isOnly === true
+        ? [last]
+        : (await readAll(this.#port, RESULT_TABLE, `${id}/`)).map(({ value }) => value as unknown as ResultRecord);
+    const record =
+      records.find(({ isOffered }) => isOffered) ??
+      records.find(({ error }) => error !== undefined) ??
+      records.find(({ value }) => value !== null) ??
+      records[0];
+    if (record === undefined)
+      throw new SkeinError(
+        'not-found',
+        `there is no result for ${id}: it is not an input of this flow, or its result has expired (keepResultsMs)`,
+      );
+    if (record.error !== undefined) throw errorFrom(record.error);
+    return loadPayload(this.#port.blobs, record.value ?? null, `the result of ${id}`);
+  }
+
+  #deliver(text: string): void {
+    const onOutput = this.#onOutput;
+    if (onOutput === undefined) return;
+    const output = JSON.parse(text) as SaidOutside;
+    if (this.#outputs.isIdle && blobOf(output.message.data) === null) return onOutput(output);
+    this.#outputs
+      .add(async () => onOutput(await this.#loadOutput(output)))
+      .catch((error: unknown) => process.emitWarning(`onOutput was not called: ${messageOf(error)}`, 'SkeinWarning'));
+  }
+
+  async #loadOutput(output: SaidOutside): Promise<SaidOutside> {
+    const { number, message } = output;
+    if (blobOf(message.data) === null) return output;
+    return { number, message: { ...message, data: await loadPayload(this.#port.blobs, message.data, `output ${number}`) } };
+  }
+
+  /** Asks again after each commit. */
+  async #until(isReached: () => Promise<boolean>): Promise<void> {
+    for (;;) {
+      const committed = this.#committed();
+      // oxlint-disable-next-line no-await-in-loop -- until it is reached
+      if (await isReached()) return;
+      // oxlint-disable-next-line no-await-in-loop -- until it is reached
+      await committed;
+    }
+  }
+
+  #committed(): Promise<void> {
+    return (this.#nextCommit ??= Promise.withResolvers()).promise;
+  }
+
+  #ask(question: FlowQuestion): Promise<unknown> {
+    return this.#port.ask(FLOW_ROOM, question);
+  }
+}
+
+/** Runs tasks one after the other. */
+class Sequence {
+  #last: Promise<unknown> = Promise.resolve();
+  #open = 0;
+
+  get isIdle(): boolean {
+    return this.#open === 0;
+  }
+
+  add<T>(task: () => T | Promise<T>): Promise<T> {
+    const done = this.#last.then(task);
+    this.#open += 1;
+    // Two more turns of the microtask queue, in which the caller goes on before a later one can overtake it.
+    this.#last = done.then(noop, noop).then(() => (this.#open -= 1));
+    return done;
+  }
+}
+
+function noop(): void {}
+
+function closing(): ClosedError {
+  return new ClosedError('the flow is closing and accepts no more inputs');
+}

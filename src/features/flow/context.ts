@@ -1,0 +1,124 @@
+/** The second argument of a handler. */
+import type { memory } from '../../contracts/index.ts';
+import type { Contract } from '../../protocol/index.ts';
+import type { FlowMessage, Spend } from './core/index.ts';
+
+/** What may be passed for a contract: its data, in which fields with a default may be missing. */
+export type Sendable<C> = C extends Contract<infer T, unknown, infer I> ? T | I : never;
+
+/** The argument of a step's function. */
+export interface Step {
+  /** The same whenever this step of this message runs. Pass it to external services so that they can drop duplicates. */
+  readonly idempotencyKey: string;
+  /** Aborted like the handler's signal, and also if the handler returns while the step is running. */
+  readonly signal: AbortSignal;
+}
+
+/** The options of `step`. */
+export interface StepOptions {
+  /** Tries the function this often, with a durable backoff, before the step throws. Default: 1. */
+  readonly maxAttempts?: number;
+  /** Records the result in the ledger, where it cannot be erased. A result over 4,096 characters is left out. Default: false. */
+  readonly ledger?: boolean;
+}
+
+/** The options of `waitForSignal`. */
+export interface SignalOptions {
+  /** How long to wait, in milliseconds. Default: no limit. */
+  readonly timeoutMs?: number;
+}
+
+/** The options of `callAll`. */
+export interface CallAllOptions {
+  /** The maximum number of these calls that are queued or running. Default: 256. */
+  readonly concurrency?: number;
+}
+
+/** The agent within one opened flow, for handlers that keep a process or a connection. */
+export interface AgentRuntime {
+  /** The agent's name. */
+  readonly name: string;
+  /** The contracts that it may emit. */
+  readonly outputs: readonly Contract[];
+  /** The contracts that it can be called with. */
+  readonly offers: readonly Contract[];
+  /** Registers a function that closing the flow calls and awaits. */
+  onClose(close: () => Promise<void>): void;
+}
+
+/**
+ * The context of one run of a handler, with the state `M` and the outputs `O`. After a wait, a failure or a crash the handler runs
+ * again from the top, and the steps, waits and calls that have ended return their stored results.
+ */
+export interface AgentContext<M = unknown, O extends Contract = Contract> {
+  /** Emits a copy of the data. All messages are committed together when the handler returns, and none if it throws. */
+  readonly emit: <C extends O>(contract: C, data: NoInfer<Sendable<C>>) => void;
+  /** @deprecated Use `emit`. */
+  readonly say: <T>(contract: Contract<T>, data: NoInfer<T>) => void;
+  /** The state stored for this message's ordering key when the handler started, or the agent's initial state. */
+  readonly state: M;
+  /** Sets the state for the next message with the same key; null deletes it. It is committed when the handler returns. */
+  readonly setState: (state: M | null) => void;
+  /** Another name for `state`. */
+  readonly memory: M;
+  /** Another name for `setState`. */
+  readonly remember: (memory: M | null) => void;
+  /**
+   * Runs a function once and stores its result, which must be JSON or undefined. Resolves when the result is durable. If the function
+   * throws, so does the step, and the next attempt runs it again unless the handler caught the error and went on.
+   *
+   * @example
+   * const draft = await ctx.step('draft', ({ signal }) => askModel(ticket.text, { signal }));
+   */
+  readonly step: <T>(name: string, run: (step: Step) => T | PromiseLike<T>, options?: StepOptions) => Promise<T>;
+  /** Waits for a number of milliseconds or until a date, across restarts and without holding a concurrency slot. */
+  readonly sleep: (duration: number | Date) => Promise<void>;
+  /**
+   * Waits for a signal that is sent to this message or to the input that it goes back to. A signal that came earlier counts too.
+   * Resolves with its data, or with null once `timeoutMs` has passed.
+   */
+  readonly waitForSignal: {
+    <T>(signal: Contract<T>): Promise<T>;
+    <T>(signal: Contract<T>, options: SignalOptions): Promise<T | null>;
+    (signal: string, options?: SignalOptions): Promise<unknown>;
+  };
+  /**
+   * Calls the agent that offers the contract, and waits durably for its result.
+   *
+   * @throws MessageFailedError, CancelledError or DeadlockError.
+   */
+  readonly call: <T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>) => Promise<R>;
+  /** Makes one call for each element and returns the results in the same order. The first failure cancels the other calls. */
+  readonly callAll: <T, R, I = never>(
+    contract: Contract<T, R, I>,
+    list: readonly NoInfer<T | I>[],
+    options?: CallAllOptions,
+  ) => Promise<R[]>;
+  /** Counts tokens and cost against the budgets, even if the attempt then fails. Call it in the step that incurs them. */
+  readonly spend: (spend: Spend) => void;
+  /** Searches the fleet's memory. Needs `fleet()`. */
+  readonly recall: (query: string | memory.RecallRequest) => Promise<readonly memory.EngramRecord[]>;
+  /** Adds to the fleet's memory when the handler returns. Needs `fleet()`. */
+  readonly learn: (fact: string | memory.LearnRequest) => void;
+  /** A number from 0 up to 1. The sequence is the same in every run for this message, so it is not for secrets. */
+  readonly random: () => number;
+  /** A version 4 UUID from the same sequence as `random`. */
+  readonly uuid: () => string;
+  /** Keeps the handler from being suspended until the promise settles. For I/O that is safe to repeat and is not in a step. */
+  readonly busy: <T>(promise: Promise<T>) => Promise<T>;
+  /** The same object for all messages of this agent, until the flow closes. */
+  readonly runtime: AgentRuntime;
+  /** The message with its id, type and correlation id. */
+  readonly message: FlowMessage;
+  /** When this attempt started, in milliseconds since the epoch. Once a step or wait is stored, it no longer changes. */
+  readonly now: number;
+  /** The number of this attempt, starting at 1. Continuing after a wait is not a new attempt. */
+  readonly attempt: number;
+  /** The same for every attempt at one message. Pass it to external services so that they can drop duplicates. */
+  readonly idempotencyKey: string;
+  /** Aborted on a halt, on timeout, on suspension, when the flow closes, and with a `CancelledError` on cancellation. */
+  readonly signal: AbortSignal;
+}
+
+/** Another name for `AgentContext`. */
+export type Turn<M = unknown> = AgentContext<M>;

@@ -1,0 +1,132 @@
+/** What a flow keeps of finished work, as cold records: the numbered output log, and the results of inputs. Both expire. */
+import type { Id, Json, Millis } from '../../../kernel/index.ts';
+import type { ColdEffects, StoredRecord } from '../../../ports/index.ts';
+import type { FlowMessage } from './speech.ts';
+import type { Ending } from './steps.ts';
+
+export const OUTPUT_TABLE = 'output';
+export const RESULT_TABLE = 'result';
+/** The keys of `RESULT_TABLE` in the order of their age. */
+export const RESULT_AGE_TABLE = 'result-age';
+/** One record: the `OutputRange`. */
+export const RANGE_TABLE = 'output-range';
+/** The key of the timer and of the read that delete what has expired. */
+export const EXPIRY = '#expiry';
+
+export const KEEP_OUTPUTS = 100_000;
+export const KEEP_RESULTS_MS: number = 24 * 60 * 60 * 1000; // as long as an idempotency key
+
+const DELETES_MAX = 500; // in one input
+const SWEEP_EVERY_MS = 60_000;
+const NUMBER_DIGITS = 12;
+const TIME_DIGITS = 15;
+
+/** An output of a flow. */
+export interface SaidOutside {
+  /** Its position in the output log, from 1 and without gaps. */
+  readonly number: number;
+  readonly message: FlowMessage;
+}
+
+/** The numbers of the outputs that are stored. `first` is greater than `last` if there are none. */
+export interface OutputRange {
+  readonly first: number;
+  readonly last: number;
+}
+
+/** How one agent finished an input. Its key is `<id>/<agent>`. */
+export interface ResultRecord extends Ending {
+  /** The agent offers the input's contract. */
+  readonly isOffered: boolean;
+  /** No agent is still working on the input. */
+  readonly isLast: boolean;
+  /** No other agent receives the input. */
+  readonly isOnly: boolean;
+}
+
+export const NO_OUTPUTS: OutputRange = { first: 1, last: 0 };
+
+export function outputKey(number: number): string {
+  return String(number).padStart(NUMBER_DIGITS, '0');
+}
+
+export class Archive {
+  readonly #keepOutputs: number;
+  readonly #keepResultsMs: number;
+  #range = NO_OUTPUTS;
+  #isSweeping = true;
+
+  constructor(keepOutputs: number = KEEP_OUTPUTS, keepResultsMs: number = KEEP_RESULTS_MS) {
+    this.#keepOutputs = keepOutputs;
+    this.#keepResultsMs = keepResultsMs;
+  }
+
+  get range(): OutputRange {
+    return this.#range;
+  }
+
+  load(range: Json): void {
+    this.#range = range as unknown as OutputRange;
+  }
+
+  /** Moves a record of the table `said`, which record version 1 kept in memory. They come in order. */
+  migrate(key: string, output: Json, out: ColdEffects): void {
+    const last = Number(key);
+    out.put('said', key, null);
+    out.put(OUTPUT_TABLE, key, output);
+    this.#setRange(this.#range.last === 0 ? last : this.#range.first, last, out);
+  }
+
+  publish(message: FlowMessage, out: ColdEffects): void {
+    const number = this.#range.last + 1;
+    out.put(OUTPUT_TABLE, outputKey(number), { number, message } as unknown as Json);
+    this.#trim(number, out);
+  }
+
+  putResult(id: Id, agent: string, result: ResultRecord, now: Millis, out: ColdEffects): void {
+    const key = `${id}/${agent}`;
+    out.put(RESULT_TABLE, key, result as unknown as Json);
+    out.put(RESULT_AGE_TABLE, String(now).padStart(TIME_DIGITS, '0') + key, true);
+    if (!this.#isSweeping) this.#sweepAfter(now, now, out);
+  }
+
+  /** The timer `EXPIRY` has fired. The actor also sets it when it loads, because the limits may have been lowered. */
+  sweep(now: Millis, out: ColdEffects): void {
+    const { first, last } = this.#range;
+    if (last - first >= this.#keepOutputs) {
+      this.#trim(last, out);
+      return out.timer(EXPIRY, now + 1);
+    }
+    out.read(EXPIRY, { table: RESULT_AGE_TABLE, prefix: '', limit: 1 });
+  }
+
+  /** The answer to the read `EXPIRY`. */
+  swept(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
+    this.#isSweeping = records.length > 0;
+    for (const { key } of records) {
+      const at = Number(key.slice(0, TIME_DIGITS));
+      if (at + this.#keepResultsMs > now) return this.#sweepAfter(at, now, out);
+      out.put(RESULT_AGE_TABLE, key, null);
+      out.put(RESULT_TABLE, key.slice(TIME_DIGITS), null);
+    }
+    if (this.#isSweeping) out.read(EXPIRY, { table: RESULT_AGE_TABLE, prefix: '', limit: DELETES_MAX });
+  }
+
+  #sweepAfter(oldest: Millis, now: Millis, out: ColdEffects): void {
+    const keepMs = this.#keepResultsMs;
+    this.#isSweeping = true;
+    if (keepMs !== Infinity) out.timer(EXPIRY, Math.max(oldest + keepMs, now + Math.min(keepMs, SWEEP_EVERY_MS)));
+  }
+
+  #trim(last: number, out: ColdEffects): void {
+    let { first } = this.#range;
+    const until = Math.min(last - this.#keepOutputs, first + DELETES_MAX);
+    for (; first <= until; first++) out.put(OUTPUT_TABLE, outputKey(first), null);
+    this.#setRange(first, last, out);
+  }
+
+  #setRange(first: number, last: number, out: ColdEffects): void {
+    this.#range = { first, last };
+    out.put(RANGE_TABLE, OUTPUT_TABLE, { first, last });
+  }
+}

@@ -1,0 +1,81 @@
+/** The canaries of a flow's agents: which version gets a message, and the records and ledger entries of their releases. */
+import type { flow } from '../../../contracts/index.ts';
+import type { Json, Millis } from '../../../kernel/index.ts';
+import type { Effects } from '../../../ports/index.ts';
+import { Canary, type Release } from './canary.ts';
+import type { Item } from './items.ts';
+import type { Line } from './line.ts';
+
+export const RELEASE_TABLE = 'release';
+
+export class Editions {
+  readonly #lines: ReadonlyMap<string, Line>;
+  readonly #canaries = new Map<string, Canary>();
+
+  constructor(lines: ReadonlyMap<string, Line>) {
+    this.#lines = lines;
+  }
+
+  get releases(): ReadonlyMap<string, Release> {
+    return new Map([...this.#canaries].map(([name, { release }]) => [name, release]));
+  }
+
+  load(releases: ReadonlyMap<string, Release>, now: Millis, out: Effects): void {
+    for (const { agent } of this.#lines.values()) {
+      if (agent.next === undefined) continue;
+      const canary = new Canary(agent.next, agent.slo ?? null, releases.get(agent.name) ?? null, now);
+      this.#canaries.set(agent.name, canary);
+      out.put(RELEASE_TABLE, agent.name, canary.release as unknown as Json);
+    }
+    // A rollback is remembered even while the program leaves the canary out.
+    for (const [name, { state }] of releases)
+      if (state !== 'rolled-back' && !this.#canaries.has(name)) out.put(RELEASE_TABLE, name, null);
+  }
+
+  /** The canary version for the next run; undefined for the stable one. A message with stored steps keeps its version if it can. */
+  choose({ record }: Item, routingKey: string): string | undefined {
+    const canary = record.returned === undefined ? this.#canaries.get(record.agent) : undefined;
+    if (canary === undefined) return undefined;
+    if (record.log === undefined) return canary.editionOf(routingKey) ?? undefined;
+    return record.edition !== undefined && canary.release.state !== 'rolled-back' ? canary.release.edition : undefined;
+  }
+
+  hasCanary(agent: string): boolean {
+    return this.#canaries.has(agent);
+  }
+
+  /** Whether the stable version can still take over from the version of the last run. */
+  isTrial({ record }: Item): boolean {
+    return record.edition !== undefined && this.#canaries.get(record.agent)?.isTrial === true;
+  }
+
+  /** Counts an attempt; `ms` is null if it failed. A message that the canary gave up says nothing about the stable version. */
+  judge(item: Item, ms: number | null, isLast: boolean, now: Millis, out: Effects): void {
+    const { agent, edition = null, returned } = item.record;
+    const canary = this.#canaries.get(agent);
+    if (canary === undefined || returned !== undefined) return;
+    const before = canary.release;
+    const decided = canary.note(edition, { isFirst: item.failures === 0, isLast, ms }, now);
+    if (canary.release !== before) out.put(RELEASE_TABLE, agent, canary.release as unknown as Json);
+    if (decided !== null) this.#decided(agent, decided, now, out);
+  }
+
+  /** An operator's decision. Answers the sender. */
+  decide({ agent, edition, to, by }: flow.Decide, now: Millis, out: Effects): void {
+    const canary = this.#canaries.get(agent);
+    if (canary?.release.edition !== edition)
+      return out.answer({ refused: `${agent} has no canary version ${edition}: check the current one with skein flow show` });
+    const decided = canary.decide(to, `decided by ${by}`, now);
+    if (decided !== null) {
+      out.put(RELEASE_TABLE, agent, canary.release as unknown as Json);
+      this.#decided(agent, decided, now, out);
+    }
+    return out.answer({ share: canary.release.share });
+  }
+
+  #decided(agent: string, release: Release, now: Millis, out: Effects): void {
+    this.#lines.get(agent)!.changeHands(now);
+    out.audit({ kind: 'decision', body: { agent, release: release as unknown as Json } });
+    if (release.state === 'rolled-back') out.measure(`skein_flow_rolled_back_total{class="${agent}"}`, 1);
+  }
+}

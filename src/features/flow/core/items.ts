@@ -1,0 +1,233 @@
+/**
+ * The open items of a flow: one for each message and agent that has not finished it. An item's record is small and stays in memory.
+ * Its message and its step log are cold records, each written once.
+ */
+import { canonicalJson, getField, type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
+import type { Effects, Tried } from '../../../ports/index.ts';
+import { blobOf, type Contract, type Refusal } from '../../../protocol/index.ts';
+import type { FlowMessage } from './speech.ts';
+import { STEP_TABLE, type StepEntry, stepKey } from './steps.ts';
+
+export const ITEM_TABLE = 'item';
+export const PAYLOAD_TABLE = 'payload';
+
+const TEXT_CHARS_MAX = 100_000; // quoting at most doubles it, which a record still holds
+const NO_TRIES: readonly Tried[] = [];
+
+/** The operation that waits for an item's result. */
+export interface Caller {
+  readonly key: string;
+  readonly at: number;
+  /** For a `callAll`: the position of this call in it. */
+  readonly index?: number;
+}
+
+/** Crashes of the process during an item's runs, since it last stored a step. */
+export interface Crashes {
+  readonly count: number;
+  /** Those in which no other handler was running. */
+  readonly alone: number;
+  /** The length of the step log at the last one. */
+  readonly log: number;
+}
+
+/** The stored fields of an item. Its key is `<agent>/<message id>`. */
+export class ItemRecord {
+  agent = '';
+  type = '';
+  correlation = '' as Id;
+  /** The order of arrival among all items. */
+  order = 0;
+  at: Millis = 0;
+  /** The canonical JSON of the message's ordering key. */
+  orderingKey: string | undefined = undefined;
+  /** Its activity was started, so the host will deliver an outcome. */
+  running = false;
+  /** If running, since when; otherwise the earliest time of the next attempt. */
+  from: Millis = 0;
+  tries: readonly Tried[] = NO_TRIES;
+  /** Failed attempts that are no longer listed in `tries`. */
+  unlisted: number | undefined = undefined;
+  /** The canary version of the last attempt. */
+  edition: string | undefined = undefined;
+  /** Failed attempts of the other version, which do not count against this one. */
+  before: number | undefined = undefined;
+  /** The canary gave up, so the stable version takes over. */
+  returned: true | undefined = undefined;
+  run: number | undefined = undefined;
+  /** The length of the step log. */
+  log: number | undefined = undefined;
+  /** The handler's `now`, if it is not `from`. */
+  now: Millis | undefined = undefined;
+  /** `suspended`: until a wait ends. `approval`: until an operator decides. `resumed`: the next run continues the attempt. */
+  wait: 'suspended' | 'approval' | 'resumed' | undefined = undefined;
+  spends: number | undefined = undefined;
+  /** The id under which its result is stored. */
+  resultId: Id | undefined = undefined;
+  caller: Caller | undefined = undefined;
+  /** A call of a `callAll` that is not queued yet, because of its concurrency. */
+  deferred: true | undefined = undefined;
+  /** Cancelled while running: only its outcome is still awaited. */
+  cancelled: true | undefined = undefined;
+  crashes: Crashes | undefined = undefined;
+  /** It becomes a dead letter as soon as its message has been read. */
+  refusal: Refusal | undefined = undefined;
+}
+
+export class Item {
+  readonly key: string;
+  readonly id: Id;
+  readonly record: ItemRecord;
+  /** Null while it is only in the store. */
+  message: FlowMessage | null = null;
+  /** The length of the step log when an operation last ended. */
+  endedAt = 0;
+  /** Lists that the current run has staged, by position. */
+  staged: Map<number, Json[]> | null = null;
+
+  constructor(id: Id, record: ItemRecord) {
+    this.key = `${record.agent}/${id}`;
+    this.id = id;
+    this.record = record;
+  }
+
+  get failures(): number {
+    return this.record.tries.length + (this.record.unlisted ?? 0);
+  }
+
+  takeStaged(at: number): Json[] {
+    const list = this.staged?.get(at) ?? [];
+    this.staged?.delete(at);
+    return list;
+  }
+}
+
+export class Items {
+  readonly #agents: readonly string[];
+  readonly #byKey = new PassingMap<string, Item>();
+  readonly #byCorrelation = new PassingMap<Id, Item | Set<Item>>();
+  readonly #changed = new Set<Item>();
+  #order = 0;
+
+  constructor(agents: readonly string[]) {
+    this.#agents = agents;
+  }
+
+  get size(): number {
+    return this.#byKey.size;
+  }
+
+  get(key: string): Item | undefined {
+    return this.#byKey.get(key);
+  }
+
+  /** The items of one message. */
+  ofMessage(id: string): Item[] {
+    return this.#agents.flatMap((agent) => this.#byKey.get(`${agent}/${id}`) ?? []);
+  }
+
+  /** The items of a message, or of everything that it caused if it is an input. The oldest come first. */
+  causedBy(id: string): Iterable<Item> {
+    const found = this.#byCorrelation.get(id as Id);
+    return found === undefined ? this.ofMessage(id) : found instanceof Item ? [found] : found;
+  }
+
+  /** Record version 1 kept the message in the item. `contractOf` may throw for a type that the flow no longer has. */
+  load(key: string, value: Json, contractOf: (agent: string, type: string) => Contract, out: Effects): Item {
+    const { message, ...stored } = value as unknown as ItemRecord & { readonly message?: FlowMessage };
+    const item = new Item(key.slice(key.indexOf('/') + 1) as Id, Object.assign(new ItemRecord(), stored));
+    const { record } = item;
+    const contract = contractOf(record.agent, message?.type ?? record.type);
+    record.type = contract.type; // one string for all items
+    if (record.tries.length === 0) record.tries = NO_TRIES;
+    if (message !== undefined) this.#attach(item, message, contract, out);
+    this.#order = Math.max(this.#order, record.order);
+    this.#index(item);
+    return item;
+  }
+
+  add(agent: string, message: FlowMessage, contract: Contract, now: Millis, out: Effects): Item {
+    const record = new ItemRecord();
+    record.agent = agent;
+    record.order = this.#order += 1;
+    record.at = now;
+    const item = new Item(message.id, record);
+    this.#attach(item, message, contract, out);
+    this.#index(item);
+    return item;
+  }
+
+  /** Call after changing its record. */
+  save(item: Item): void {
+    this.#changed.add(item);
+  }
+
+  append(item: Item, entry: StepEntry, out: Effects): void {
+    const index = item.record.log ?? 0;
+    out.put(STEP_TABLE, stepKey(item.key, index), entry as unknown as Json);
+    item.record.log = index + 1;
+    if (entry.is === 'ended') item.endedAt = index + 1;
+    this.save(item);
+  }
+
+  clearLog(item: Item, out: Effects): void {
+    for (let index = 0; index < (item.record.log ?? 0); index++) out.put(STEP_TABLE, stepKey(item.key, index), null);
+    item.record.log = undefined;
+    item.endedAt = 0;
+    this.save(item);
+  }
+
+  remove(item: Item, out: Effects): void {
+    const { correlation } = item.record;
+    this.clearLog(item, out);
+    out.put(PAYLOAD_TABLE, item.key, null);
+    this.#byKey.delete(item.key);
+    const group = this.#byCorrelation.get(correlation);
+    if (group instanceof Set) group.delete(item);
+    if (!(group instanceof Set) || group.size === 0) this.#byCorrelation.delete(correlation);
+  }
+
+  /** Writes each changed record once. */
+  flush(out: Effects): void {
+    if (this.#changed.size === 0) return;
+    for (const item of this.#changed)
+      out.put(ITEM_TABLE, item.key, this.#byKey.get(item.key) === item ? storedForm(item.record) : null);
+    this.#changed.clear();
+  }
+
+  #attach(item: Item, message: FlowMessage, { orderingKey: field }: Contract, out: Effects): void {
+    const { record } = item;
+    const given = field === null ? undefined : getField(message.data, field);
+    const key = given === undefined && field === 'id' ? message.id : given;
+    record.type = message.type;
+    record.correlation = message.correlation;
+    record.orderingKey = key === undefined ? undefined : canonicalJson(key);
+    item.message = message;
+    // As text it keeps the order of its fields, which a handler that runs again may depend on.
+    const text = blobOf(message.data) === null ? JSON.stringify(message) : null;
+    out.put(PAYLOAD_TABLE, item.key, text !== null && text.length <= TEXT_CHARS_MAX ? text : (message as unknown as Json));
+    this.save(item);
+  }
+
+  #index(item: Item): void {
+    const { correlation } = item.record;
+    this.#byKey.set(item.key, item);
+    const group = this.#byCorrelation.get(correlation);
+    if (group instanceof Set) group.add(item);
+    else this.#byCorrelation.set(correlation, group === undefined ? item : new Set([group, item]));
+  }
+}
+
+/** Reads a record of `PAYLOAD_TABLE`. */
+export function messageFrom(record: Json): FlowMessage {
+  return (typeof record === 'string' ? JSON.parse(record) : record) as FlowMessage;
+}
+
+function storedForm(record: ItemRecord): Json {
+  const stored: Record<string, unknown> = {};
+  for (const name in record) {
+    const value = record[name as keyof ItemRecord];
+    if (value !== undefined) stored[name] = value;
+  }
+  return stored as Json;
+}

@@ -1,0 +1,365 @@
+/** The runs of handlers: when one starts, what it may request while it runs, and what its outcome does to its item. */
+import { assert, type Json, type Millis } from '../../../kernel/index.ts';
+import type { Activity, ColdEffects, Context, Outcome, Tried } from '../../../ports/index.ts';
+import type { Refusal } from '../../../protocol/index.ts';
+import { nextRetry } from '../../../structures/index.ts';
+import { OUTPUT_AGENT } from './approvals.ts';
+import { Budgets } from './budgets.ts';
+import { Editions } from './editions.ts';
+import type { Item } from './items.ts';
+import type { Line } from './line.ts';
+import { isSystemAgent, WHOLE } from './plan.ts';
+import { RATE_TABLE } from './rate.ts';
+import { type AgentPayload, type Emitted, findUndeclared, type RunOutcome, type Said, type Suspended } from './speech.ts';
+import { States } from './state.ts';
+import { EMITTED, type Report } from './steps.ts';
+import { countCrash, needsIsolation } from './suspects.ts';
+import type { Workload } from './workload.ts';
+
+/** What speaks against whoever was called; a halt or a policy does not. */
+const FAULTS: ReadonlySet<string> = new Set(['unavailable', 'timed-out', 'invalid']);
+const TRIES_DETAILED = 16; // an item's record lists its failed attempts, and has to stay small
+const TRIES_LISTED = 1_000;
+const AUDITED_TYPES_MAX = 256;
+
+export class Runs {
+  readonly editions: Editions;
+  readonly budgets: Budgets;
+  readonly states: States = new States();
+  /** The flow is closing: nothing starts. */
+  isStopped = false;
+  readonly #work: Workload;
+  /** Items whose run began before the actor was loaded. The host restarts their activities, which do not call the handler. */
+  readonly #inherited = new Set<Item>();
+  /** How the earlier process ended. `alone`: it crashed while one handler was running. */
+  #lastEnd: 'closed' | 'crashed' | 'alone' = 'closed';
+  /** Running at-most-once handlers that have made a call. They keep their slot, so backpressure could starve their callees. */
+  readonly #blocking = new Set<Item>();
+
+  constructor(work: Workload) {
+    const { agents, budget = null } = work.options;
+    this.#work = work;
+    this.editions = new Editions(work.lines);
+    this.budgets = new Budgets(
+      agents.filter(({ name }) => !isSystemAgent(name)),
+      budget,
+    );
+  }
+
+  inherit(running: readonly Item[], wasClosed: boolean): void {
+    for (const item of running) this.#inherited.add(item);
+    this.#lastEnd = wasClosed ? 'closed' : running.length === 1 ? 'alone' : 'crashed';
+  }
+
+  get count(): number {
+    let count = 0;
+    for (const line of this.#work.lines.values()) count += line.running;
+    return count;
+  }
+
+  /** Starts everything that may start. */
+  startAll(context: Context, out: ColdEffects): void {
+    if (this.isStopped) return;
+    const { now } = context;
+    const { lines, items } = this.#work;
+    const isIsolating = this.#startSuspect(context, out);
+    for (const line of lines.values()) {
+      if (!this.budgets.isPaused(line.agent.name, now, out) && !isIsolating)
+        while (!this.#isHeldBack(line)) {
+          const key = line.begin(now);
+          if (key === null) break;
+          this.start(items.get(key)!, context, out);
+        }
+      const wakesAt = line.wakesAt(now);
+      if (wakesAt > 0) out.timer(line.agent.name, wakesAt);
+    }
+  }
+
+  /** Starts an item that has its slot. If its message is not in memory, this is called again once it is. */
+  start(item: Item, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { now } = context;
+    const { record, message } = item;
+    const line = work.lineOf(item);
+    if (message === null) return work.readMessage(item, out);
+    const { name, kind, timeoutMs, scopes, order } = line.agent;
+    const lane = work.laneOf(item);
+    const edition = this.editions.choose(item, order === 'all' ? item.id : lane);
+    if (edition !== record.edition) {
+      record.before = item.failures;
+      if (edition === undefined && this.editions.hasCanary(name)) this.#startOver(item, context, out);
+    }
+    if (line.rate !== null) out.put(RATE_TABLE, name, line.rate.record(now));
+    if (record.log === undefined) record.now = now;
+    record.edition = edition;
+    record.running = true;
+    record.from = now;
+    record.wait = undefined;
+    record.run = (record.run ?? 0) + 1;
+    work.items.save(item);
+    const attempt = item.failures + (record.crashes?.alone ?? 0) + 1;
+    const payload: { -readonly [K in keyof AgentPayload]: AgentPayload[K] } = {
+      message,
+      now: record.now ?? now,
+      attempt,
+      run: record.run,
+      ...work.approvals.stateOf(item.id),
+    };
+    if (edition !== undefined) payload.edition = edition;
+    if (record.log !== undefined) payload.hasSteps = true;
+    if (record.spends !== undefined) payload.spends = record.spends;
+    if (record.resultId !== undefined || record.caller !== undefined) payload.hasResult = true;
+    if (lane !== item.id && this.states.isUsedBy(name)) payload.stateOf = `${name}/${lane}`;
+    const activity: Activity = {
+      name: `flow.${name}`,
+      kind,
+      payload,
+      fence: 1, // the same for all runs, so that the handler's idempotency key is that of the message
+      attempt,
+      deadline: timeoutMs === Infinity ? null : now + timeoutMs,
+      scopes: [`agent/${name}`, ...scopes],
+      causation: record.correlation, // the ledger finds everything that an input caused under its id
+    };
+    out.perform(item.key, activity);
+  }
+
+  /** Handles a request of a running handler. Spending counts even if the run is over. */
+  report(report: Report, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { now } = context;
+    if (report.do === 'spend') return this.budgets.spend(report.key.slice(0, report.key.indexOf('/')), report.spend, now, out);
+    const item = work.items.get(report.key);
+    if (item?.record.running !== true || item.record.run !== report.run) return;
+    if (item.record.cancelled === true || this.#inherited.has(item)) return;
+    switch (report.do) {
+      case 'store': {
+        const { value, error } = report;
+        return work.endOperation(item, report, error === undefined ? (value === undefined ? {} : { value }) : { error }, out);
+      }
+      case 'wait':
+        return work.waits.begin(item, report, report.until ?? (report.ms === null ? null : now + report.ms), out);
+      case 'call':
+        if (work.lineOf(item).agent.kind === 'once') this.#blocking.add(item);
+        return work.call(item, report, report.concurrency, context, out);
+      case 'stage': {
+        const list = (item.staged ??= new Map<number, Json[]>()).get(report.at) ?? [];
+        list.push(...report.list);
+        return void item.staged.set(report.at, list);
+      }
+      case 'forget':
+        return work.items.append(item, { is: 'forgotten', at: report.at }, out);
+    }
+  }
+
+  ended(key: string, outcome: Outcome, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const item = work.items.get(key);
+    if (item === undefined) assert(false, `${key} ended but was never started`);
+    const { record } = item;
+    const { now } = context;
+    const line = work.lineOf(item);
+    const staged = item.takeStaged(EMITTED) as unknown as Emitted[];
+    const wasInherited = this.#inherited.delete(item);
+    item.staged = null;
+    record.running = false;
+    work.items.save(item);
+    work.suspects.remove(item);
+    this.#blocking.delete(item);
+    if (record.cancelled === true) {
+      line.end(key, 'unclear', now);
+      return work.remove(item, out);
+    }
+    const value = outcome.status === 'done' ? (outcome.value as RunOutcome) : null;
+    const isSpent = line.agent.kind === 'once' && outcome.status !== 'refused'; // only a refused run has surely not begun
+    // A run that outlived a reload of the actor counts only if it needs nothing that was kept in memory.
+    const isWhole = value !== null && 'said' in value && value.staged === undefined && record.agent !== OUTPUT_AGENT;
+    if (value !== null && ('interrupted' in value || (wasInherited && !isWhole))) {
+      if (!isSpent || 'interrupted' in value) return this.#interrupted(item, context, out);
+      line.end(key, 'unclear', now);
+      return this.#failed(item, { reason: 'unavailable', detail: 'the host reloaded while it was running' }, true, context, out);
+    }
+    if (value === null && wasInherited && !isSpent) return this.#interrupted(item, context, out);
+    if (outcome.status !== 'refused' && outcome.status !== 'cancelled') record.crashes = undefined;
+    const failed = (refusal: Refusal, isFinal = false): void => this.#failed(item, refusal, isFinal || isSpent, context, out);
+    // A failing canary must not open the breaker for the stable version.
+    const fault = this.editions.isTrial(item) ? 'unclear' : 'failed';
+    switch (outcome.status) {
+      case 'done': {
+        if ('waiting' in value!) return this.#suspended(item, value, now, out);
+        const done = value as Said;
+        const emitted = staged.length === 0 ? done.said : [...staged, ...done.said];
+        const problem = this.#findInvalid(item, emitted, done);
+        line.end(key, problem === null ? 'worked' : fault, now);
+        return problem === null ? this.#done(item, emitted, done, context, out) : failed({ reason: 'invalid', detail: problem });
+      }
+      case 'failed':
+        line.end(key, outcome.retryable ? fault : 'unclear', now);
+        return failed({ reason: 'unavailable', detail: outcome.detail }, !outcome.retryable);
+      case 'timed-out':
+        line.end(key, fault, now);
+        return failed({ reason: 'timed-out', detail: outcome.detail });
+      case 'unknown':
+        line.end(key, 'unclear', now);
+        return failed(
+          { reason: 'unavailable', detail: `${outcome.detail}; check whether it took effect, then retry or drop it` },
+          true,
+        );
+      case 'cancelled':
+      case 'refused': {
+        if (outcome.status === 'refused' && outcome.ask !== undefined) {
+          line.end(key, 'unclear', now);
+          return work.applyApproval(item, work.approvals.ask(record.agent, item.message!, outcome.ask, now, out), context, out);
+        }
+        const refusal: Refusal = outcome.status === 'refused' ? outcome.refusal : { reason: 'halted', detail: outcome.detail };
+        // A gated message must not go ahead by itself when the halt is over: a person decides whether it still applies.
+        const waits = !isSpent && refusal.reason === 'halted' && work.contracts.get(record.type)!.risk !== 'gated';
+        line.end(key, waits ? 'halted' : 'unclear', now);
+        if (!waits) return failed(refusal, refusal.reason !== 'overloaded');
+        work.event(item, 'paused', refusal.detail, out);
+        return work.requeue(item);
+      }
+    }
+  }
+
+  /** Returns whether the other handlers have to wait for a suspect. */
+  #startSuspect(context: Context, out: ColdEffects): boolean {
+    const work = this.#work;
+    const { now } = context;
+    const item = work.suspects.next(
+      (one) => work.lineOf(one).restsUntil(now) === 0 && !this.budgets.isPaused(one.record.agent, now, out),
+    );
+    if (item === null) return work.suspects.isRunningAlone;
+    if (needsIsolation(item) && this.count > 0) return true;
+    if (work.lineOf(item).admit(item.key, now, false)) {
+      work.suspects.started(item);
+      this.start(item, context, out);
+    }
+    return work.suspects.isRunningAlone;
+  }
+
+  /** Backpressure: an agent starts nothing while the queue of an agent after it is full. */
+  #isHeldBack({ agent }: Line): boolean {
+    const { consumers, lines } = this.#work;
+    return this.#blocking.size === 0 && consumers.get(agent.name)!.downstream.some((name) => lines.get(name)!.isCongested);
+  }
+
+  /** The stable version takes over from a canary, whose steps it need not match. */
+  #startOver(item: Item, context: Context, out: ColdEffects): void {
+    this.#work.dropOperations(item, context, out);
+    this.#work.items.clearLog(item, out);
+    item.record.spends = undefined;
+  }
+
+  #interrupted(item: Item, context: Context, out: ColdEffects): void {
+    const line = this.#work.lineOf(item);
+    line.end(item.key, 'unclear', context.now);
+    const isCrash = this.#lastEnd !== 'closed' && line.agent.kind !== 'once';
+    const refusal = isCrash ? countCrash(item, this.#lastEnd === 'alone', line.agent.retry.triesMax) : null;
+    if (refusal === null) return this.#work.requeue(item);
+    item.record.crashes = undefined;
+    this.#failed(item, refusal, true, context, out);
+  }
+
+  #suspended(item: Item, { waiting, seen, spends }: Suspended, now: Millis, out: ColdEffects): void {
+    const work = this.#work;
+    const { record } = item;
+    work.lineOf(item).end(item.key, 'worked', now);
+    record.spends = spends === 0 ? undefined : spends;
+    if (item.endedAt > seen) {
+      record.wait = 'resumed';
+      return work.requeue(item);
+    }
+    work.suspend(item, 'suspended');
+    const on = waiting.map(({ kind, name }) => `${kind} ${name}`.trim());
+    out.audit({ kind: 'decision', body: { agent: record.agent, message: item.id, wait: waiting[0]!.kind, on } });
+    work.event(item, 'waiting', on.join(', '), out);
+  }
+
+  #findInvalid(item: Item, emitted: readonly Emitted[], { state }: Said): string | null {
+    const work = this.#work;
+    const { agent } = work.lineOf(item);
+    for (const { type, data } of emitted) {
+      const undeclared = findUndeclared(agent, type);
+      if (undeclared !== null) return undeclared;
+      const contract = work.contracts.get(type)!;
+      if (!contract.check(data)) return `${agent.name} emitted an invalid ${type}: ${contract.explain(data).join('; ')}`;
+    }
+    if (state === undefined || work.laneOf(item) !== item.id) return null;
+    return `${agent.name} set its state for a message without an ordering key: give the contract an orderingKey, or the agent order: 'all'`;
+  }
+
+  /** The completion of the input, the new state and everything that was emitted go into one transaction. */
+  #done(item: Item, emitted: readonly Emitted[], done: Said, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { now } = context;
+    const { address, until } = work.options;
+    const { agent, correlation, edition, type: took, from, at } = item.record;
+    this.editions.judge(item, now - from, true, now, out);
+    if (done.state !== undefined) this.states.change(`${agent}/${work.laneOf(item)}`, done.state, done.stateParts ?? 0, out);
+    const said = emitted.slice(0, AUDITED_TYPES_MAX).map(({ type }) => type);
+    const body: Record<string, Json> = { agent, took, message: item.id, said, tries: item.failures + 1 };
+    if (emitted.length > said.length) body['said_count'] = emitted.length;
+    if (edition !== undefined) body['edition'] = edition;
+    if (done.steps !== undefined) body['steps'] = done.steps;
+    if (done.results !== undefined) body['results'] = done.results;
+    out.audit({ kind: 'decision', body });
+    work.event(item, 'completed', undefined, out);
+    if (agent === OUTPUT_AGENT) work.archive.publish(item.message!, out);
+    work.finish(item, { value: done.result ?? null }, context, out);
+    const source = work.sourceOf(agent);
+    for (const { type, data, held } of emitted) {
+      const contract = work.contracts.get(type)!;
+      // It passes the host's gate, which allows it, trims it or makes it a dead letter, and comes back.
+      if (contract.risk === 'gated')
+        out.send({ contract, data, audience: address, subject: agent, correlation, causation: correlation });
+      else {
+        const message = { id: context.nextId(), type, data, source, time: now, correlation, causation: item.id, approvals: [] };
+        work.route(message, { from: agent, isHeld: held === true }, context, out);
+      }
+      const input = type === until?.type ? work.followed.get(correlation) : undefined;
+      if (input !== undefined) this.#measure(WHOLE, now - input.at, out);
+    }
+    this.#measure(agent, now - at, out);
+  }
+
+  #failed(item: Item, refusal: Refusal, isFinal: boolean, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { now, random } = context;
+    const { record } = item;
+    const { agent } = work.lineOf(item);
+    const failure = { failures: item.failures - (record.before ?? 0) + 1, now, deadline: Infinity, retryAfterMs: null };
+    const retry = isFinal ? null : nextRetry(agent.retry, failure, random);
+    const isLast = retry?.ok !== true;
+    const isFault = FAULTS.has(refusal.reason);
+    out.put('count', agent.name, work.counters.add(agent.name, 'failed') as unknown as Json);
+    if (isFault) this.editions.judge(item, null, isLast, now, out);
+    const fallsBack = isLast && isFault && this.editions.isTrial(item) && agent.kind !== 'once';
+    if (isLast && !fallsBack) return work.giveUp(item, refusal, context, out);
+    const about = { agent: agent.name, took: record.type, message: item.id, attempt: item.failures + 1 };
+    out.audit({ kind: 'decision', body: { ...about, failed: refusal.reason, detail: refusal.detail } });
+    work.event(item, 'failed', refusal.detail, out);
+    listFailure(item, { ...refusal, at: now });
+    record.spends = undefined;
+    record.from = isLast ? now : retry.at;
+    if (!isLast) return out.timer(item.key, retry.at);
+    record.returned = true;
+    work.requeue(item);
+  }
+
+  #measure(who: string, ms: number, out: ColdEffects): void {
+    out.put('count', who, this.#work.counters.done(who, ms) as unknown as Json);
+    out.measure(`skein_flow_ms{class="${who}"}`, ms);
+  }
+}
+
+/** Keeps the details of the first and the latest attempts. */
+function listFailure({ record }: Item, failure: Tried): void {
+  const tries = [...record.tries, failure];
+  const aged = tries.length - 1 - TRIES_DETAILED;
+  if (aged >= TRIES_DETAILED / 2) tries[aged] = { ...tries[aged]!, detail: '' };
+  if (tries.length > TRIES_LISTED) {
+    tries.splice(TRIES_DETAILED, 1);
+    record.unlisted = (record.unlisted ?? 0) + 1;
+  }
+  record.tries = tries;
+}

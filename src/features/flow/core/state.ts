@@ -1,0 +1,59 @@
+/**
+ * The state of each agent and ordering key, as cold records: a snapshot followed by patches, so that a state that grows is not
+ * written again with every message. The handler's side reads and computes them; the actor only stores them.
+ */
+import type { Json } from '../../../kernel/index.ts';
+import type { Effects } from '../../../ports/index.ts';
+
+export const STATE_TABLE = 'state';
+/** The agents that have ever stored state. The others save a read for each message. */
+export const STATEFUL_TABLE = 'stateful';
+
+export type StatePart =
+  /** A snapshot that was migrated from record version 1. */
+  | { readonly value: Json }
+  /** `text` is JSON text as a stored payload. A patch keeps `head` characters from the start of the text before it, and `tail` from the end. */
+  | { readonly text: Json; readonly head?: number; readonly tail?: number };
+
+/** Writes `part` at `index` and deletes the parts after it. Without a part it deletes all. */
+export interface StateChange {
+  readonly index: number;
+  readonly part?: StatePart;
+}
+
+/** `owner` is `<agent>/<lane>`. A lane is canonical JSON, so it has no line break. */
+export function statePrefix(owner: string): string {
+  return `${owner}\n`;
+}
+
+export function stateKey(owner: string, index: number): string {
+  return statePrefix(owner) + String(index).padStart(3, '0');
+}
+
+export class States {
+  readonly #stateful = new Set<string>();
+
+  load(agent: string): void {
+    this.#stateful.add(agent);
+  }
+
+  /** Moves a record of the table `memory`, which record version 1 kept in memory. */
+  migrate(owner: string, value: Json, out: Effects): void {
+    out.put('memory', owner, null);
+    this.change(owner, { index: 0, part: { value } }, 0, out);
+  }
+
+  isUsedBy(agent: string): boolean {
+    return this.#stateful.has(agent);
+  }
+
+  /** `count`: the number of parts that are stored now. */
+  change(owner: string, { index, part }: StateChange, count: number, out: Effects): void {
+    out.put(STATE_TABLE, stateKey(owner, index), (part ?? null) as Json);
+    for (let stale = index + 1; stale < count; stale++) out.put(STATE_TABLE, stateKey(owner, stale), null);
+    const agent = owner.slice(0, owner.indexOf('/'));
+    if (this.#stateful.has(agent)) return;
+    this.#stateful.add(agent);
+    out.put(STATEFUL_TABLE, agent, true);
+  }
+}

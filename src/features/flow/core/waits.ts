@@ -1,0 +1,154 @@
+/** The sleeps and signal waits of handlers, and the signals that arrived before their wait. */
+import { type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
+import type { Effects } from '../../../ports/index.ts';
+import type { Item, Items } from './items.ts';
+import type { Ending, Operation } from './steps.ts';
+
+export const WAIT_TABLE = 'wait';
+export const SIGNAL_TABLE = 'signal';
+
+const WAIT_TIMER = '#wait ';
+const SIGNAL_TIMER = '#signal ';
+const EARLY_SIGNALS_MAX = 10_000; // for one message; they are held in memory
+const LINGER_MS = 1_000; // a gated message is briefly in no queue while it passes the gate
+
+interface Wait extends Operation {
+  readonly until: Millis | null;
+}
+
+interface Signal {
+  readonly id: string;
+  readonly number: number;
+  readonly name: string;
+  readonly data: Json;
+}
+
+/** Ends an operation of an item, and resumes the item if it is suspended. */
+export type EndOperation = (item: Item, operation: Operation, ending: Ending, out: Effects) => void;
+
+export class Waits {
+  readonly #items: Items;
+  readonly #end: EndOperation;
+  /** By the key of the item. */
+  readonly #waits = new PassingMap<string, Wait[]>();
+  /** By the id that they were sent to, the oldest first. */
+  readonly #early = new Map<string, Signal[]>();
+
+  constructor(items: Items, end: EndOperation) {
+    this.#items = items;
+    this.#end = end;
+  }
+
+  loadWait(key: string, value: Json, out: Effects): void {
+    this.#add(key.slice(0, key.lastIndexOf('/')), value as unknown as Wait, out);
+  }
+
+  loadSignal(value: Json, now: Millis, out: Effects): void {
+    const signal = value as unknown as Signal;
+    this.#keep(signal);
+    out.timer(SIGNAL_TIMER + signal.id, now + LINGER_MS);
+  }
+
+  /** `until` is null for a signal without a deadline. */
+  begin(item: Item, { at, kind, name }: Operation, until: Millis | null, out: Effects): void {
+    const operation = { at, kind, name };
+    const signal = kind === 'signal' ? (this.#take(item.id, name, out) ?? this.#take(item.record.correlation, name, out)) : null;
+    if (signal !== null) return this.#end(item, operation, { value: signal.data }, out);
+    this.#items.append(item, { is: 'begun', ...operation }, out);
+    const wait = { at, kind, name, until };
+    out.put(WAIT_TABLE, waitKey(item.key, wait), wait);
+    this.#add(item.key, wait, out);
+  }
+
+  /** Gives a signal to the oldest handler that waits for it, or keeps it for the first that will. */
+  signal(id: string, name: string, data: Json, out: Effects): 'taken' | 'not-open' | 'full' {
+    let isOpen = false;
+    for (const item of this.#items.causedBy(id)) {
+      isOpen ||= item.record.cancelled === undefined;
+      const wait = this.#waits.get(item.key)?.find((one) => one.kind === 'signal' && one.name === name);
+      if (wait === undefined) continue;
+      this.#finish(item, wait, { value: data }, out);
+      return 'taken';
+    }
+    if (!isOpen) return 'not-open';
+    const early = this.#early.get(id) ?? [];
+    if (early.length >= EARLY_SIGNALS_MAX) return 'full';
+    const signal = { id, number: (early.at(-1)?.number ?? 0) + 1, name, data };
+    this.#keep(signal);
+    out.put(SIGNAL_TABLE, signalKey(signal), signal);
+    return 'taken';
+  }
+
+  /** Handles a timer if it is one of these. Returns the item whose wait has ended. */
+  fire(timer: string, out: Effects): Item | null {
+    if (timer.startsWith(SIGNAL_TIMER)) this.#dropSignals(timer.slice(SIGNAL_TIMER.length), out);
+    if (!timer.startsWith(WAIT_TIMER)) return null;
+    const split = timer.lastIndexOf('/');
+    const key = timer.slice(WAIT_TIMER.length, split);
+    const at = Number(timer.slice(split + 1));
+    const [item, wait] = [this.#items.get(key), this.#waits.get(key)?.find((one) => one.at === at)];
+    if (item === undefined || wait === undefined) return null;
+    this.#finish(item, wait, {}, out);
+    return item;
+  }
+
+  /** The item no longer waits for anything. */
+  clear(item: Item, now: Millis, out: Effects): void {
+    for (const wait of this.#waits.get(item.key) ?? []) this.#forget(item, wait, out);
+    this.#waits.delete(item.key);
+    if (this.#early.size === 0) return;
+    for (const id of [item.id, item.record.correlation]) if (this.#early.has(id)) out.timer(SIGNAL_TIMER + id, now + LINGER_MS);
+  }
+
+  #add(itemKey: string, wait: Wait, out: Effects): void {
+    const waits = this.#waits.get(itemKey);
+    if (waits === undefined) this.#waits.set(itemKey, [wait]);
+    else waits.push(wait);
+    if (wait.until !== null) out.timer(WAIT_TIMER + waitKey(itemKey, wait), wait.until);
+  }
+
+  #finish(item: Item, wait: Wait, ending: Ending, out: Effects): void {
+    const waits = this.#waits.get(item.key)!;
+    waits.splice(waits.indexOf(wait), 1);
+    if (waits.length === 0) this.#waits.delete(item.key);
+    this.#forget(item, wait, out);
+    this.#end(item, wait, ending, out);
+  }
+
+  #forget(item: Item, wait: Wait, out: Effects): void {
+    const key = waitKey(item.key, wait);
+    out.put(WAIT_TABLE, key, null);
+    if (wait.until !== null) out.timer(WAIT_TIMER + key, null);
+  }
+
+  #keep(signal: Signal): void {
+    const early = this.#early.get(signal.id);
+    if (early === undefined) this.#early.set(signal.id, [signal]);
+    else early.push(signal);
+  }
+
+  #take(id: string, name: string, out: Effects): Signal | null {
+    const early = this.#early.get(id) ?? [];
+    const index = early.findIndex((one) => one.name === name);
+    if (index < 0) return null;
+    const signal = early.splice(index, 1)[0]!;
+    if (early.length === 0) this.#early.delete(id);
+    out.put(SIGNAL_TABLE, signalKey(signal), null);
+    return signal;
+  }
+
+  #dropSignals(id: string, out: Effects): void {
+    if (this.#items.causedBy(id)[Symbol.iterator]().next().done !== true) return;
+    for (const signal of this.#early.get(id) ?? []) out.put(SIGNAL_TABLE, signalKey(signal), null);
+    this.#early.delete(id);
+  }
+}
+
+/** Padded, so that waits are loaded in the order in which they began. */
+function waitKey(itemKey: string, { at }: Wait): string {
+  return `${itemKey}/${String(at).padStart(8, '0')}`;
+}
+
+function signalKey({ id, number }: Signal): string {
+  return `${id}/${String(number).padStart(12, '0')}`;
+}

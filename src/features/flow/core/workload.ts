@@ -1,0 +1,388 @@
+/**
+ * The life of an item apart from its runs: queueing, suspension, calls, cancellation and its end as a result or a dead letter.
+ *
+ *   queued ─▶ running ─▶ done, dead letter or cancelled
+ *               ▲ └─▶ suspended (sleep, signal, call or approval): keeps its ordering key, holds no slot
+ *               └───────┘
+ */
+import { assert, type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
+import type { ColdEffects, Context, Effects } from '../../../ports/index.ts';
+import { carryingBlobs, type Contract, makeEnvelope, type Refusal } from '../../../protocol/index.ts';
+import { Approvals, type Held, isHeld, OUTPUT_AGENT } from './approvals.ts';
+import { Archive } from './archive.ts';
+import type { Budget } from './budgets.ts';
+import { Calls } from './calls.ts';
+import { EVENT_TABLE, eventKey, type FlowEvent } from './events.ts';
+import { type Item, Items, PAYLOAD_TABLE } from './items.ts';
+import { Line } from './line.ts';
+import { consumersOf, FLOW_ROOM, type FlowAgent, type FlowPlan } from './plan.ts';
+import type { FlowMessage } from './speech.ts';
+import { Counters } from './status.ts';
+import type { Ending, Operation, StoredError } from './steps.ts';
+import { Suspects } from './suspects.ts';
+import { Waits } from './waits.ts';
+
+const LOOPED_MAX = 10_000; // messages that one input sends around a cycle of agents without a timer in between
+const FOLLOWED_MAX = 4_096; // inputs for which that is counted
+
+export interface FlowRoomOptions extends FlowPlan {
+  /** The flow's name. Default: its address. */
+  readonly title?: string;
+  /** `host:<realm>/<host>` */
+  readonly address: string;
+  /** End-to-end latency is measured until a message of this contract; null if it is not measured. */
+  readonly until: Contract | null;
+  /** The p95 target of that latency, in milliseconds. */
+  readonly slo?: number | null;
+  readonly budget?: Budget | undefined;
+  readonly keepOutputs?: number | undefined;
+  readonly keepResultsMs?: number | undefined;
+  /** Gated messages name the agent that emitted them as their source. */
+  readonly namesSenders?: boolean;
+  /** Writes `EVENT_TABLE`. */
+  readonly hasEvents?: boolean;
+}
+
+/** How a message is routed. */
+export interface Route {
+  /** The agent that emitted it. */
+  readonly from?: string | undefined;
+  /** The only agent that gets it: a retried dead letter goes to the agent that failed. */
+  readonly only?: string | undefined;
+  readonly resultId?: Id | undefined;
+  /** If it is an output of the flow, it needs approval. */
+  readonly isHeld?: boolean;
+}
+
+export class Workload {
+  readonly options: FlowRoomOptions;
+  readonly contracts: ReadonlyMap<string, Contract>;
+  readonly lines: ReadonlyMap<string, Line>;
+  readonly consumers: ReturnType<typeof consumersOf>;
+  readonly items: Items;
+  readonly waits: Waits;
+  readonly calls: Calls;
+  readonly archive: Archive;
+  readonly approvals: Approvals;
+  readonly suspects: Suspects = new Suspects();
+  readonly counters: Counters = new Counters();
+  /** Recent inputs: when they arrived, and how many of their messages went around a cycle. */
+  readonly followed: PassingMap<Id, { readonly at: Millis; looped: number }> = new PassingMap();
+  /** By type. */
+  readonly #takers = new Map<string, string[]>();
+  readonly #offerers = new Map<string, string>();
+  #events = 0;
+
+  constructor(options: FlowRoomOptions) {
+    const { agents } = options;
+    this.options = options;
+    const used = agents.flatMap(({ takes, says }) => [...takes, ...says]);
+    this.contracts = new Map(used.map((one) => [one.type, carryingBlobs(one)]));
+    this.lines = new Map(agents.map((agent) => [agent.name, new Line(agent)]));
+    this.consumers = consumersOf(agents);
+    this.items = new Items(agents.map(({ name }) => name));
+    this.waits = new Waits(this.items, (item, operation, ending, out) => this.endOperation(item, operation, ending, out));
+    this.calls = new Calls(this.items);
+    this.archive = new Archive(options.keepOutputs, options.keepResultsMs);
+    this.approvals = new Approvals(options.address);
+    for (const { name, takes, offers = [] } of agents) {
+      for (const type of new Set(takes.map((one) => one.type))) this.#takers.set(type, [...(this.#takers.get(type) ?? []), name]);
+      for (const { type } of offers) this.#offerers.set(type, name);
+    }
+  }
+
+  lineOf(item: Item): Line {
+    return this.lines.get(item.record.agent)!;
+  }
+
+  /** Items of one lane run one after the other. An item without an ordering key has a lane of its own. */
+  laneOf(item: Item): string {
+    return this.lineOf(item).agent.order === 'all' ? 'all' : (item.record.orderingKey ?? item.id);
+  }
+
+  isOffered(type: string): boolean {
+    return this.#offerers.has(type);
+  }
+
+  /** The contract of a stored item. */
+  contractFor(agent: string, type: string): Contract {
+    const contract = this.lines.has(agent) ? this.contracts.get(type) : undefined;
+    if (contract !== undefined) return contract;
+    assert(
+      false,
+      `a ${type} message is still queued for agent ${agent}: keep that agent and contract in the flow until its queue is empty`,
+    );
+  }
+
+  /** Queues the stored items as they were. */
+  restore(items: readonly Item[], now: Millis, out: ColdEffects): void {
+    // An item that has started is the first of its lane, even if a deferred call with that key is older.
+    const rank = ({ record }: Item): number => (record.running ? 0 : record.run === undefined ? 2 : 1);
+    for (const item of items.toSorted((a, b) => rank(a) - rank(b) || a.record.order - b.record.order)) {
+      const { record, key } = item;
+      if (record.caller !== undefined) this.calls.add(item);
+      if (record.deferred === true) continue;
+      const [line, lane] = [this.lineOf(item), this.laneOf(item)];
+      const isFirst = line.first(lane) === undefined;
+      line.add(key, lane, record.running ? 'running' : 'resting', now);
+      if (record.running) continue;
+      if (record.refusal !== undefined) this.readMessage(item, out);
+      else if (!isFirst) record.wait = undefined; // the agent's `order` has changed: it runs again in its turn
+      else if (record.wait === 'suspended' || (record.wait === 'approval' && this.approvals.isWaiting(record.agent, item.id)))
+        line.suspended += 1;
+      else if (record.from > now) out.timer(key, record.from);
+      else this.requeue(item);
+    }
+  }
+
+  follow(correlation: Id, at: Millis): void {
+    if (this.followed.has(correlation)) return;
+    this.followed.set(correlation, { at, looped: 0 });
+    if (this.followed.size <= FOLLOWED_MAX) return;
+    for (const [oldest] of this.followed) return void this.followed.delete(oldest);
+  }
+
+  /** Gives a message to each agent that receives it, and publishes it if it is an output of the flow. */
+  route(message: FlowMessage, route: Route, context: Context, out: ColdEffects): void {
+    const { from, only, resultId } = route;
+    for (const agent of only === undefined ? (this.#takers.get(message.type) ?? []) : [only]) {
+      if (this.items.get(`${agent}/${message.id}`) !== undefined) continue; // an ephemeral message that arrived twice
+      const isCyclic = from !== undefined && this.consumers.get(from)?.cyclic.has(agent) === true;
+      const refusal = isCyclic ? this.#countLoop(message.correlation, message.type, agent, context.now) : null;
+      if (refusal !== null) this.bury(agent, message, refusal, null, context, out);
+      else this.#enqueue(this.#add(agent, message, context.now, out), context.now).record.resultId = resultId;
+    }
+    if (only !== undefined || !this.options.says.some(({ type }) => type === message.type)) return;
+    if (route.isHeld === true || isHeld(message)) this.#enqueue(this.#add(OUTPUT_AGENT, message, context.now, out), context.now);
+    else this.archive.publish(message, out);
+  }
+
+  /** Lets the first item of a lane start again. */
+  requeue(item: Item): void {
+    const { record } = item;
+    if (record.wait === 'approval') record.wait = undefined;
+    if (this.lineOf(item).first(this.laneOf(item)) !== item.key) return; // the agent's `order` has changed
+    if (record.crashes !== undefined) this.suspects.add(item);
+    else if (record.wait === 'resumed') this.lineOf(item).resume(item.key);
+    else this.lineOf(item).again(item.key);
+  }
+
+  /** The actor gets a `records` input under the item's key. */
+  readMessage({ key }: Item, out: ColdEffects): void {
+    out.read(key, { table: PAYLOAD_TABLE, keys: [key] });
+  }
+
+  // ---- waits and calls ----------------------------------------------------------------------------------------------
+
+  suspend(item: Item, wait: 'suspended' | 'approval'): void {
+    item.record.wait = wait;
+    item.message = null;
+    this.lineOf(item).suspended += 1;
+    this.items.save(item);
+  }
+
+  endOperation(item: Item, { at, kind, name }: Operation, ending: Ending, out: Effects): void {
+    this.items.append(item, { is: 'ended', at, kind, name, ...ending }, out);
+    if (item.record.wait !== 'suspended') return;
+    this.#wake(item);
+    item.record.wait = 'resumed';
+    this.requeue(item);
+  }
+
+  /** Applies what became of an approval request to an item that is not running. */
+  applyApproval(item: Item, held: Held, context: Context, out: ColdEffects): void {
+    this.#wake(item);
+    if (held === 'wait') {
+      this.suspend(item, 'approval');
+      this.event(item, 'paused', 'it waits for approval', out);
+    } else if (held === 'start') this.requeue(item);
+    else this.giveUp(item, held, context, out);
+  }
+
+  /** Starts a `call` or `callAll` with the arguments that the caller has staged. */
+  call(caller: Item, { at, kind, name: type }: Operation, concurrency: number, context: Context, out: ColdEffects): void {
+    const { now } = context;
+    const operation = { at, kind, name: type };
+    const { correlation } = caller.record;
+    const agent = this.#offerers.get(type)!;
+    const list = caller.takeStaged(at);
+    const loop = this.calls.isRecursive(caller, agent) ? this.#countLoop(correlation, type, agent, now) : null;
+    if (loop !== null) return this.endOperation(caller, operation, { error: failureOf(agent, type, loop) }, out);
+    if (list.length === 0) return this.endOperation(caller, operation, {}, out);
+    this.items.append(caller, { is: 'begun', ...operation }, out);
+    const source = this.sourceOf(caller.record.agent);
+    for (const [index, data] of list.entries()) {
+      const message = { id: context.nextId(), type, data, source, time: now, correlation, causation: caller.id, approvals: [] };
+      const callee = this.#add(agent, message, now, out);
+      callee.record.caller = kind === 'call' ? { key: caller.key, at } : { key: caller.key, at, index };
+      callee.record.deferred = true;
+      if (index >= concurrency) callee.message = null;
+      this.calls.add(callee);
+    }
+    const count = Math.min(concurrency, list.length);
+    for (let started = 0; started < count && this.#startCall(caller, operation, context, out);) started += 1;
+  }
+
+  sourceOf(agent: string): string {
+    return `${this.options.address}/${FLOW_ROOM}/${agent}`;
+  }
+
+  /** Queues the next deferred callee. False if that would deadlock, which fails the whole operation. */
+  #startCall(caller: Item, operation: Operation, context: Context, out: ColdEffects): boolean {
+    const callee = this.calls.get(caller.key, operation.at).nextDeferred();
+    if (callee === undefined) return true;
+    const firstInLane = (item: Item): Item | undefined => this.items.get(this.lineOf(item).first(this.laneOf(item)) ?? '');
+    const first = firstInLane(callee);
+    const isQueuedBehind = (item: Item): Item | undefined => (item.record.deferred === true ? undefined : firstInLane(item));
+    if (first !== undefined && this.calls.waitsFor(first, caller, isQueuedBehind)) {
+      const { agent, type } = callee.record;
+      const message = `the call of ${type} by ${caller.record.agent} would deadlock: ${agent} handles the ordering key ${this.laneOf(callee).slice(0, 200)} in order, and its message ${first.id} waits for this caller; use another key, or emit the message`;
+      this.#failCall(caller, operation, { kind: 'deadlock', message }, context, out);
+      return false;
+    }
+    callee.record.deferred = undefined;
+    this.items.save(this.#enqueue(callee, context.now));
+    return true;
+  }
+
+  #failCall(caller: Item, operation: Operation, error: StoredError, context: Context, out: ColdEffects): void {
+    this.cancel(this.calls.detach(caller.key, operation.at), context, out);
+    this.endOperation(caller, operation, { error }, out);
+  }
+
+  #answerCaller(callee: Item, ending: Ending, context: Context, out: ColdEffects): void {
+    const { key, at, index } = callee.record.caller!;
+    const caller = this.items.get(key)!;
+    const operation: Operation = { at, kind: index === undefined ? 'call' : 'callAll', name: callee.record.type };
+    const { open } = this.calls.get(key, at);
+    open.delete(callee);
+    callee.record.caller = undefined;
+    if (ending.error !== undefined) return this.#failCall(caller, operation, ending.error, context, out);
+    if (index !== undefined) this.items.append(caller, { is: 'part', at, index, value: ending.value ?? null }, out);
+    if (open.size > 0) return void this.#startCall(caller, operation, context, out);
+    this.calls.detach(key, at);
+    this.endOperation(caller, operation, index === undefined ? ending : {}, out);
+  }
+
+  // ---- the end of an item -------------------------------------------------------------------------------------------
+
+  /** Removes an item that is not running, cancels its open calls, and passes on how it ended. */
+  finish(item: Item, ending: Ending, context: Context, out: ColdEffects): void {
+    this.remove(item, out);
+    this.dropOperations(item, context, out);
+    this.#passOn(item, ending, context, out);
+  }
+
+  dropOperations(item: Item, context: Context, out: ColdEffects): void {
+    this.waits.clear(item, context.now, out);
+    this.cancel(this.calls.detach(item.key), context, out);
+  }
+
+  /** Cancels items and everything that they have called. Returns how many that were. */
+  cancel(items: Item[], context: Context, out: ColdEffects): number {
+    let count = 0;
+    // A list that grows instead of recursion: calls can be nested deeply.
+    for (const item of items) {
+      const { record, key } = item;
+      if (record.cancelled === true) continue;
+      count += 1;
+      record.cancelled = true;
+      for (const callee of this.calls.detach(key)) items.push(callee);
+      this.waits.clear(item, context.now, out);
+      if (record.running) {
+        out.cancel(key);
+        this.items.save(item);
+      } else {
+        const line = this.lineOf(item);
+        if (line.isRunning(key)) line.end(key, 'unclear', context.now); // its message was being read
+        if (record.deferred === undefined && record.wait !== 'suspended') line.withdraw(key);
+        this.remove(item, out);
+      }
+      const message = `message ${item.id} (${record.type}) was cancelled`;
+      this.#passOn(item, { error: { kind: 'cancelled', message } }, context, out);
+      this.event(item, 'cancelled', undefined, out);
+    }
+    return count;
+  }
+
+  /** Makes an item that is not running a dead letter. */
+  giveUp(item: Item, refusal: Refusal, context: Context, out: ColdEffects): void {
+    const { record, message } = item;
+    if (message === null) {
+      record.refusal = refusal;
+      this.items.save(item);
+      return this.readMessage(item, out);
+    }
+    this.bury(record.agent, message, refusal, item, context, out);
+    this.event(item, 'dead-letter', refusal.detail, out);
+    this.finish(item, { error: failureOf(record.agent, record.type, refusal) }, context, out);
+  }
+
+  /** The dead letter is for this agent alone: others may have finished the same message long ago. */
+  bury(agent: string, message: FlowMessage, refusal: Refusal, item: Item | null, context: Context, out: ColdEffects): void {
+    const { id, type, data, source, time, correlation, approvals } = message;
+    const letter = context.nextId();
+    out.put('count', agent, this.counters.add(agent, 'given_up') as unknown as Json);
+    const spoken = { id: letter, source, time, subject: agent, audience: this.sourceOf(agent) };
+    const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
+    const more = { correlation, causation: correlation, approvals, idempotencyKey };
+    out.bury(makeEnvelope(this.contracts.get(type)!, data, { ...spoken, ...more }), refusal, item?.record.tries ?? []);
+    out.audit({ kind: 'decision', body: { agent, took: type, message: id, gave_up: refusal.reason, detail: refusal.detail } });
+  }
+
+  remove(item: Item, out: ColdEffects): void {
+    this.#wake(item);
+    if (item.record.deferred === undefined) this.lineOf(item).remove(this.laneOf(item), item.key);
+    this.items.remove(item, out);
+    this.suspects.remove(item);
+    this.approvals.release(item.id, () => this.items.ofMessage(item.id).length > 0, out);
+  }
+
+  event(item: Item, kind: FlowEvent['kind'], detail: string | undefined, out: Effects): void {
+    if (this.options.hasEvents !== true) return;
+    const { agent, type, correlation } = item.record;
+    const event = { kind, agent, id: item.id, correlation, type, attempt: item.failures + 1 };
+    out.put(EVENT_TABLE, eventKey((this.#events += 1)), detail === undefined ? event : { ...event, detail });
+  }
+
+  #passOn(item: Item, ending: Ending, context: Context, out: ColdEffects): void {
+    const { record } = item;
+    const { resultId, agent, type } = record;
+    if (record.caller !== undefined) this.#answerCaller(item, ending, context, out);
+    if (resultId === undefined) return;
+    record.resultId = undefined;
+    const takers = this.#takers.get(type) ?? [];
+    const isOnly = takers.length === 1;
+    const isLast = isOnly || takers.every((one) => this.items.get(`${one}/${item.id}`)?.record.resultId === undefined);
+    const isOffered = this.#offerers.get(type) === agent;
+    this.archive.putResult(resultId, agent, { ...ending, isOffered, isLast, isOnly }, context.now, out);
+  }
+
+  #add(agent: string, message: FlowMessage, now: Millis, out: Effects): Item {
+    return this.items.add(agent, message, this.contracts.get(message.type)!, now, out);
+  }
+
+  #enqueue(item: Item, now: Millis): Item {
+    this.lineOf(item).add(item.key, this.laneOf(item), 'waiting', now);
+    return item;
+  }
+
+  #wake(item: Item): void {
+    const { record } = item;
+    if (record.wait !== 'suspended' && record.wait !== 'approval') return;
+    this.lineOf(item).suspended -= 1;
+    record.wait = undefined;
+    this.items.save(item);
+  }
+
+  #countLoop(correlation: Id, type: string, agent: string, now: Millis): Refusal | null {
+    this.follow(correlation, now);
+    if ((this.followed.get(correlation)!.looped += 1) <= LOOPED_MAX) return null;
+    const detail = `one input caused more than ${LOOPED_MAX} messages in a cycle, most recently ${type} for ${agent}: check the agents for a loop`;
+    return { reason: 'over-budget', detail };
+  }
+}
+
+function failureOf(agent: FlowAgent['name'], type: string, { reason, detail }: Refusal): StoredError {
+  return { kind: 'failed', reason, message: `${agent} failed on ${type}: ${detail}` };
+}

@@ -1,0 +1,170 @@
+/** A flow apart from its host: its checked options, its actor, and how to connect its handlers and callers to a host. */
+import { checkOptions, InvalidOptionError, is, type Json, messageOf, type OptionRules } from '../../kernel/index.ts';
+import { CannotStart } from '../../platform/open-host.ts';
+import type { RecordWrite, Room } from '../../ports/index.ts';
+import { aContract, type Contract, isHaltScope } from '../../protocol/index.ts';
+import { FlowActivities, type FlowActivity, type PlannedAgent } from './activities.ts';
+import { aBudget, agent, anAgent, SCOPES_MAX } from './agent.ts';
+import { eitherName } from './aliases.ts';
+import { FlowClient } from './client.ts';
+import {
+  type Budget,
+  EVENT_TABLE,
+  FLOW_ROOM,
+  type FlowEvent,
+  type FlowPlan,
+  FlowRoom,
+  type FlowRoomOptions,
+  isSystemAgent,
+  misfits,
+  OUTPUT_AGENT,
+} from './core/index.ts';
+import type { FlowDefinition } from './flow.ts';
+import { acceptPayload } from './payloads.ts';
+import type { FlowPort } from './port.ts';
+import type { FlowServices } from './run-handler.ts';
+
+const IN_FLIGHT_MAX = 4_096; // per host, for all agents together
+const OUTPUT_CONCURRENCY = 8;
+
+/** What `fleet()` adds to a flow. */
+export interface FlowInternals {
+  /** The fleet's name. An agent is then the source of its gated messages. */
+  readonly fleet?: string | undefined;
+  /** Returns the members to add to a handler's context or to replace in it. */
+  readonly extendContext?: FlowServices['extendContext'];
+  /** Contracts that every agent may emit without listing them. */
+  readonly systemOutputs?: readonly Contract[] | undefined;
+  /** Called once the event is durable. */
+  readonly onEvent?: ((event: FlowEvent) => void) | undefined;
+}
+
+export interface FlowDescription {
+  readonly plan: FlowPlan;
+  readonly rooms: readonly (() => Room)[];
+  /** The concurrency of each activity. */
+  readonly atOnce: Readonly<Record<string, number>>;
+  /** Call once for each process that opens the flow. `holds`: whether an emitted output needs approval. */
+  connect(port: FlowPort, holds?: FlowServices['holds']): FlowEngine;
+}
+
+export interface FlowEngine {
+  readonly activities: Readonly<Record<string, FlowActivity>>;
+  readonly client: FlowClient;
+  /** Has to be told of every commit, and of the load. */
+  onCommitted(writes: readonly RecordWrite[], loaded: boolean): void;
+  /** Rejects the pending and later calls of the client. */
+  end(error: Error): void;
+  /** Calls what handlers have registered with `runtime.onClose`. */
+  release(): Promise<void>;
+}
+
+const contracts = is.listOf(aContract);
+const aLimit = is.rule(
+  'a positive integer or Infinity',
+  (value) => value === Infinity || (Number.isSafeInteger(value) && (value as number) > 0),
+);
+
+export const DEFINITION_RULES: OptionRules<FlowDefinition> = {
+  name: is.required(is.text),
+  agents: is.required(is.listOf(anAgent)),
+  inputs: contracts,
+  outputs: contracts,
+  slo: is.shape({ p95: is.required(is.number(0)), until: is.required(aContract) }),
+  budget: aBudget,
+  keepOutputs: aLimit,
+  keepResultsMs: aLimit,
+  onOutput: is.function,
+  takes: contracts,
+  says: contracts,
+  onSaid: is.function,
+};
+
+/**
+ * Checks a flow and describes it, without I/O. `address` is that of its host. Options that belong to the host are ignored.
+ *
+ * @throws InvalidOptionError for an invalid option, and CannotStart if the agents' contracts do not connect.
+ */
+export function describeFlow(options: FlowDefinition & FlowInternals, address: string): FlowDescription {
+  const { name, slo, budget, keepOutputs, keepResultsMs, fleet, extendContext, onEvent } = options;
+  const owner = `flow ${name}`;
+  const own = Object.keys(DEFINITION_RULES).map((key) => [key, options[key as keyof FlowDefinition]]);
+  checkOptions<FlowDefinition>(owner, Object.fromEntries(own), DEFINITION_RULES);
+  const takes = eitherName(owner, options, 'inputs', 'takes');
+  const says = eitherName(owner, options, 'outputs', 'says') ?? [];
+  const onOutput = eitherName(owner, options, 'onOutput', 'onSaid');
+  if (takes === undefined && options.agents.every(({ plan }) => (plan.offers ?? []).length === 0))
+    throw new InvalidOptionError(`${owner}: "inputs" is required; list the contracts that send() accepts`);
+  const agents = planAgents(options);
+  const plan: FlowPlan = { agents: agents.map((one) => one.plan), takes: [...(takes ?? [])], says: [...says] };
+  const problems = misfits(options.agents.length === 0 ? { ...plan, agents: [] } : plan);
+  if (problems.length > 0)
+    throw new CannotStart({
+      kind: 'usage',
+      what: `the flow ${name} is not wired correctly`,
+      details: problems,
+      next: 'list each contract in the outputs of its producer and the inputs of its consumer',
+    });
+  const room: FlowRoomOptions = {
+    ...plan,
+    title: name,
+    address,
+    until: slo?.until ?? null,
+    slo: slo?.p95 ?? null,
+    budget: budget === undefined ? undefined : (acceptPayload(budget, 'the budget') as Budget),
+    keepOutputs,
+    keepResultsMs,
+    namesSenders: fleet !== undefined,
+    hasEvents: onEvent !== undefined,
+  };
+  return {
+    plan,
+    rooms: [() => new FlowRoom(room)],
+    atOnce: Object.fromEntries(plan.agents.map((one) => [`flow.${one.name}`, one.atOnce])),
+    connect(port, holds) {
+      const activities = new FlowActivities(agents, port, { holds, extendContext });
+      const client = new FlowClient(port, plan, activities.signalContracts, guarded(`onOutput of ${owner}`, onOutput));
+      const report = guarded(`onEvent of ${owner}`, onEvent);
+      return {
+        activities: activities.table,
+        client,
+        onCommitted(writes, loaded) {
+          activities.onCommitted(writes, loaded);
+          client.onCommitted(writes, loaded);
+          if (report === undefined) return;
+          for (const { room: actor, table, value } of writes)
+            if (actor === FLOW_ROOM && table === EVENT_TABLE) report(JSON.parse(value!) as Json as unknown as FlowEvent);
+        },
+        end: (error) => client.end(error),
+        release: () => activities.release(),
+      };
+    },
+  };
+}
+
+/** A caller's callback whose errors become process warnings, because the host calls it. */
+export function guarded<T>(what: string, callback: ((value: T) => unknown) | undefined): ((value: T) => void) | undefined {
+  if (callback === undefined) return undefined;
+  const warn = (error: unknown): void => process.emitWarning(`${what} threw: ${messageOf(error)}`, 'SkeinWarning');
+  return (value) => {
+    try {
+      const returned = callback(value);
+      if (returned instanceof Promise) returned.catch(warn);
+    } catch (error) {
+      warn(error);
+    }
+  };
+}
+
+function planAgents({ name, agents, systemOutputs = [] }: FlowDefinition & FlowInternals): PlannedAgent[] {
+  const share = Math.floor((IN_FLIGHT_MAX - OUTPUT_CONCURRENCY) / Math.max(1, agents.length));
+  const planned = agents.map(({ plan, run }) => {
+    const says = isSystemAgent(plan.name) ? plan.says : [...plan.says, ...systemOutputs];
+    // The scope of the address `agent:<flow>/<agent>`, if the names allow one and the activity has room for it.
+    const own = `agent/${name}:${plan.name}`;
+    const scopes = isHaltScope(own) && plan.scopes.length < SCOPES_MAX ? [own, ...plan.scopes] : plan.scopes;
+    return { plan: { ...plan, says, scopes, atOnce: Math.min(plan.atOnce, share) }, run };
+  });
+  // Its items are outputs that wait for approval. The actor publishes each when it is done.
+  return [...planned, agent(OUTPUT_AGENT, { inputs: [], concurrency: OUTPUT_CONCURRENCY }, () => {})];
+}

@@ -1,0 +1,138 @@
+/** The options and the handle of a flow. */
+import type { host as own } from '../../contracts/index.ts';
+import type { Id } from '../../kernel/index.ts';
+import type { HostOptions, OpenHost } from '../../platform/open-host.ts';
+import type { Contract, DataOf } from '../../protocol/index.ts';
+import type { Agent } from './agent.ts';
+import type { ApprovalRequest } from './approval-setup.ts';
+import type { Budget, FlowMessage, FlowStatus, SaidOutside } from './core/index.ts';
+
+/** An output of a flow, with the data of one of the contracts `O`. */
+export interface FlowOutput<O extends Contract = Contract> {
+  /** Its position in the output log, from 1 and without gaps. */
+  readonly number: number;
+  /** The message that an agent emitted. */
+  readonly message: FlowMessage & { readonly data: DataOf<O> };
+}
+
+/** The id of an input, as 32 hexadecimal digits. Its type carries that of the input's result. */
+export type MessageId<R = unknown> = Id & { readonly '~result'?: R };
+
+/** What `send` resolves with. */
+export interface Receipt<R = unknown> {
+  /** The id for `result`, `signal`, `cancel` and `skein explain`. A repeated idempotency key gives the id of the first message. */
+  readonly id: MessageId<R>;
+}
+
+/** The options of `result`. Neither stops the message itself. */
+export interface ResultOptions {
+  /** Rejects with a `TimeoutError` after this many milliseconds. Default: no limit. */
+  readonly timeoutMs?: number;
+  /** Rejects with the signal's reason when it is aborted. */
+  readonly signal?: AbortSignal;
+}
+
+/** The options of `drain`. */
+export interface DrainOptions {
+  /** How long running handlers may take, in milliseconds, or `Infinity`. Default: 30,000. */
+  readonly timeoutMs?: number;
+}
+
+/** What `drain` resolves with. */
+export interface Drained {
+  /** The number of handlers that were still running at the deadline, and were aborted. */
+  readonly unfinished: number;
+}
+
+/** The part of a flow's options that does not depend on where it runs. */
+export interface FlowDefinition<O extends readonly Contract[] = readonly Contract[]> {
+  /** The flow's name. A flow called `desk` is `host/flow/desk` in `skein dlq` and `skein verify`. */
+  readonly name: string;
+  /** 1 to 64 agents. */
+  readonly agents: readonly Agent[];
+  /** The contracts that `send` accepts besides those that agents offer. Required unless an agent has `offers`. */
+  readonly inputs?: readonly Contract[];
+  /** The contracts that are delivered to `onOutput` and `outputs()`. Default: none. */
+  readonly outputs?: O;
+  /** The end-to-end p95 latency target in milliseconds, from an input until it causes a message of the contract `until`. */
+  readonly slo?: { readonly p95: number; readonly until: Contract };
+  /** Pauses all agents once they have together reported this much with `spend`. Default: no limit. */
+  readonly budget?: Budget;
+  /** The number of outputs that `outputs()` can still return, or `Infinity`. Default: 100,000. */
+  readonly keepOutputs?: number;
+  /** How long `result` can return the result of a finished input, in milliseconds, or `Infinity`. Default: one day. */
+  readonly keepResultsMs?: number;
+  /**
+   * Called for each output once it is durable, in order. It is not called again after a restart or after it has thrown: read what
+   * you missed with `outputs()`. Its errors become process warnings.
+   */
+  readonly onOutput?: (output: FlowOutput<NoInfer<O[number]>>) => void;
+  /** @deprecated Use `inputs`. */
+  readonly takes?: readonly Contract[];
+  /** @deprecated Use `outputs`. */
+  readonly says?: readonly Contract[];
+  /** @deprecated Use `onOutput`. */
+  readonly onSaid?: (said: SaidOutside) => void;
+}
+
+/** The options of `openFlow`. `home` is the state directory; it and the other inherited options are those of `openHost`. */
+export interface FlowOptions<O extends readonly Contract[] = readonly Contract[]>
+  extends
+    FlowDefinition<O>,
+    Pick<HostOptions, 'home' | 'rules' | 'policy' | 'onAlert' | 'halts' | 'scopes' | 'idempotencyKeysMax'> {
+  /** Called once for each message that a policy holds for approval. */
+  readonly onApproval?: (request: ApprovalRequest) => void;
+  /** Called if the flow stops for good, for example on a full disk. Pending and later calls reject. Default: a process warning. */
+  readonly onFailed?: (error: Error) => void;
+}
+
+/** A running flow with the outputs `O`. Once it is closed, pending and later calls reject with a `ClosedError`. */
+export interface Flow<O extends Contract = Contract> {
+  /** The host that the flow runs on. */
+  readonly host: OpenHost;
+  /**
+   * Sends a copy of the data and resolves once it is durable. Waits while a queue is three quarters full. A repeated idempotency
+   * `key` is ignored; the default is the contract's `idempotency` field, or a random key.
+   *
+   * @throws InvalidDataError if the data violates the contract, or the contract is neither an input nor offered.
+   */
+  send<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string): Promise<Receipt<R>>;
+  /** @deprecated Use `send`. */
+  tell<T>(contract: Contract<T>, data: NoInfer<T>, key?: string): Promise<void>;
+  /**
+   * Waits until the agents that received an input have finished it, and returns what the handler returned. Also works after a restart.
+   *
+   * @throws MessageFailedError if the message became a dead letter, and CancelledError if it was cancelled.
+   * @throws SkeinError with the code `not-found` if the id is unknown or its result has expired.
+   */
+  result<R = unknown>(id: MessageId<R> | string, options?: ResultOptions): Promise<R>;
+  /** `send` followed by `result`. */
+  call<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string): Promise<R>;
+  /**
+   * Sends a signal to the handlers of an input and of the messages that it caused. One `waitForSignal` receives it, now or later.
+   * Resolves once it is durable, with false if none of those messages is open. A repeated idempotency `key` is ignored.
+   */
+  signal<T, I = never>(id: string, signal: Contract<T, unknown, I>, data: NoInfer<T | I>, key?: string): Promise<boolean>;
+  /** The same for a signal that has only a name. `data` is any JSON; default: true. */
+  signal(id: string, signal: string, data?: unknown, key?: string): Promise<boolean>;
+  /** Cancels an input and the unfinished messages and calls that it caused. Resolves with false if none was open. */
+  cancel(id: string): Promise<boolean>;
+  /** Resolves when every message is done or has become a dead letter. A sleeping or waiting message is not done. */
+  settled(): Promise<void>;
+  /** Queue lengths, counts, latencies, budgets and canary state for each agent. */
+  status(): Promise<FlowStatus>;
+  /** Up to `limit` (1 to 1,000; default: 100) stored outputs with a number greater than `after` (default: 0). */
+  outputs(after?: number, limit?: number): Promise<readonly FlowOutput<O>[]>;
+  /** @deprecated Use `outputs`. */
+  said(after?: number): Promise<readonly SaidOutside[]>;
+  /** The messages that wait for approval. */
+  approvals(): Promise<readonly ApprovalRequest[]>;
+  /** The first 100 dead letters. `skein dlq` lists all of them. */
+  deadLetters(): Promise<readonly own.DeadLetter[]>;
+  /** Retries the dead letter with this key from the start, for the agent that failed on it only. */
+  retry(letter: string): Promise<void>;
+  /** Rejects new inputs, starts no more handlers, lets the running ones finish, and closes the flow. */
+  drain(options?: DrainOptions): Promise<Drained>;
+  /** Aborts the running handlers and stops the flow. Unfinished messages resume when it is opened again. */
+  close(): Promise<void>;
+}

@@ -1,0 +1,46 @@
+/** Stands in for the actor when a handler runs without a host: in a replay, or with generated inputs. Nothing is stored. */
+import { sha256Hex, StorageError } from '../../kernel/index.ts';
+import type { Blobs } from '../../runtime/embedded/index.ts';
+import type { StepEntry } from './core/index.ts';
+import type { StepLink } from './execution.ts';
+
+/** Plays back `entries`. After them, steps that ran are acknowledged, waits end at once, and calls fail. */
+export function offlineLink(entries: readonly StepEntry[]): StepLink {
+  let receive: (entry: StepEntry) => void = () => {};
+  return {
+    follow(listener) {
+      receive = listener;
+      for (const entry of entries) listener(structuredClone(entry));
+      return null;
+    },
+    request(request) {
+      if (request.do === 'store' || request.do === 'wait') receive({ ...request, is: 'ended' });
+      else if (request.do === 'call')
+        receive({
+          ...request,
+          is: 'ended',
+          error: { kind: 'failed', message: `${request.name} cannot be called without a flow` },
+        });
+      return Promise.resolve();
+    },
+    defer: (callback) => void setImmediate(callback),
+  };
+}
+
+/** Reads through to `stored`, and keeps what is put in memory. */
+export function offlineBlobs(stored: Pick<Blobs, 'get'> | undefined): Blobs {
+  const kept = new Map<string, Buffer>();
+  return {
+    put(content) {
+      const bytes = Buffer.from(content as string);
+      const sha256 = sha256Hex(content as string);
+      kept.set(sha256, bytes);
+      return Promise.resolve({ sha256, bytes: bytes.length });
+    },
+    async get(ref) {
+      const bytes = kept.get(ref.sha256) ?? (await stored?.get(ref));
+      if (bytes === undefined) throw new StorageError(`the blob ${ref.sha256} is not available`, { code: 'blob-missing' });
+      return bytes;
+    },
+  };
+}

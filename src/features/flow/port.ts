@@ -1,0 +1,28 @@
+/** Everything that a flow's handlers and callers need from its host. The real host and the simulation both provide it. */
+import type { Id, Json } from '../../kernel/index.ts';
+import type { RecordQuery, StoredRecord } from '../../ports/index.ts';
+import type { Contract, Spoken } from '../../protocol/index.ts';
+import type { Blobs } from '../../runtime/embedded/index.ts';
+import { FLOW_ROOM } from './core/index.ts';
+
+const PAGE = 1_000;
+
+export interface FlowPort {
+  /** Resolves with the actor's answer once the message is durably handled. */
+  say<T>(contract: Contract<T>, data: T, spoken?: Partial<Spoken<T>>): Promise<Json>;
+  ask(room: string, question: unknown): Promise<unknown>;
+  read(room: string, query: RecordQuery): Promise<readonly StoredRecord[]>;
+  /** Calls back in a later turn of the event loop, after the pending microtasks. */
+  defer(callback: () => void): void;
+  newId(): Id;
+  readonly blobs: Blobs;
+}
+
+/** All records of a table of the flow whose keys start with `prefix`. */
+export async function readAll(port: FlowPort, table: string, prefix: string): Promise<StoredRecord[]> {
+  const records = [...(await port.read(FLOW_ROOM, { table, prefix, limit: PAGE }))];
+  for (let full = PAGE; records.length === full; full += PAGE)
+    // oxlint-disable-next-line no-await-in-loop -- page by page
+    records.push(...(await port.read(FLOW_ROOM, { table, prefix, after: records.at(-1)!.key, limit: PAGE })));
+  return records;
+}

@@ -1,0 +1,60 @@
+/** Rebuilds the inputs of past runs from a flow's journal, so that their handlers can run again without a host. */
+import type { Json } from '../../kernel/index.ts';
+import type { RecordWrite } from '../../ports/index.ts';
+import {
+  type AgentPayload,
+  FLOW_ROOM,
+  parseStepKey,
+  type Said,
+  STATE_TABLE,
+  type StatePart,
+  STEP_TABLE,
+  type StepEntry,
+} from './core/index.ts';
+
+/** Holds the step logs of the open items and the current states. */
+export class Recording {
+  readonly #logs = new Map<string, string[]>();
+  readonly #states = new Map<string, string[]>();
+
+  /** Call for each journaled commit, in order, after looking at its inputs. */
+  feed(writes: readonly RecordWrite[]): void {
+    for (const { room, table, key, value } of writes) {
+      if (room !== FLOW_ROOM) continue;
+      if (table === STEP_TABLE) apply(this.#logs, ...parseStepKey(key), value);
+      else if (table === STATE_TABLE) apply(this.#states, key.slice(0, -4), Number(key.slice(-3)), value);
+    }
+  }
+
+  /** The payload with its state and steps. Null if part of them is older than the journal. */
+  inputOf(agent: string, payload: AgentPayload, outcome: Said): AgentPayload | null {
+    if (payload.run === undefined) return payload; // record version 1 had the state in the payload
+    const state = [...(this.#states.get(payload.stateOf ?? '') ?? [])];
+    const log = [...(this.#logs.get(`${agent}/${payload.message.id}`) ?? [])];
+    if (state.length !== (outcome.stateParts ?? 0) || (payload.hasSteps === true && log.length === 0)) return null;
+    if ([...state, ...log].includes(undefined as never)) return null;
+    const stateParts = state.map((text) => JSON.parse(text) as StatePart);
+    return { ...payload, stateParts, steps: log.map((text) => JSON.parse(text) as StepEntry) };
+  }
+}
+
+/** Whether the value of a `done` outcome is that of a handler which returned. */
+export function isCompletion(value: unknown): value is Said {
+  return typeof value === 'object' && value !== null && 'said' in value;
+}
+
+/** What two runs have to agree on. */
+export function decisionsOf({ said, staged, state, memory, result }: Said): Json {
+  const emitted = said.map(({ type, data }) => ({ type, data }));
+  const text = state?.part !== undefined && 'text' in state.part ? state.part.text : null;
+  const kept = state === undefined ? (memory === undefined ? {} : { memory }) : { state: text };
+  return { said: emitted, ...(staged === undefined ? {} : { staged }), ...kept, ...(result === undefined ? {} : { result }) };
+}
+
+function apply(lists: Map<string, string[]>, owner: string, index: number, value: string | null): void {
+  const list = lists.get(owner) ?? [];
+  if (value !== null) list[index] = value;
+  else list.length = Math.min(list.length, index);
+  if (list.length === 0) lists.delete(owner);
+  else lists.set(owner, list);
+}

@@ -1,0 +1,29 @@
+/** The abort signal of one run of a handler. It is created on first use, because most handlers never look at it. */
+import { CancelledError } from '../../kernel/index.ts';
+
+export class RunSignal {
+  readonly #activity: AbortSignal;
+  readonly #isCancelled: () => boolean;
+  #controller: AbortController | null = null;
+
+  /** `activity` is aborted by the host. `isCancelled` says whether the reason is that the message was cancelled. */
+  constructor(activity: AbortSignal, isCancelled: () => boolean) {
+    this.#activity = activity;
+    this.#isCancelled = isCancelled;
+  }
+
+  get signal(): AbortSignal {
+    if (this.#controller !== null) return this.#controller.signal;
+    const controller = (this.#controller = new AbortController());
+    const abort = (): void =>
+      controller.abort(this.#isCancelled() ? new CancelledError('the message was cancelled') : this.#activity.reason);
+    if (this.#activity.aborted) abort();
+    else this.#activity.addEventListener('abort', abort, { once: true });
+    return controller.signal;
+  }
+
+  /** The run has ended while parts of the handler may still be at work. */
+  abandon(): void {
+    this.#controller?.abort();
+  }
+}

@@ -1,0 +1,56 @@
+/** Reads an agent's state from its stored parts, and turns a new state into a snapshot or a patch. */
+import type { Json } from '../../kernel/index.ts';
+import type { Blobs } from '../../runtime/embedded/index.ts';
+import type { StateChange, StatePart } from './core/index.ts';
+import { loadPayload, storePayload } from './payloads.ts';
+
+const SNAPSHOT_CHARS_MAX = 512; // up to here a patch saves nothing
+const PARTS_MAX = 64; // all are read for each message
+
+export interface StoredState {
+  /** The JSON text of the state, or null if there is none. */
+  readonly text: string | null;
+  readonly parts: number;
+  /** The characters in all parts. */
+  readonly chars: number;
+}
+
+export const NO_STATE: StoredState = { text: null, parts: 0, chars: 0 };
+
+export async function readState(blobs: Blobs, parts: readonly StatePart[], what: string): Promise<StoredState> {
+  if (parts.length === 0) return NO_STATE;
+  let [text, chars] = ['', 0];
+  for (const part of parts) {
+    const stored = 'value' in part ? JSON.stringify(part.value) : part.text;
+    // oxlint-disable-next-line no-await-in-loop -- each part builds on the one before
+    const added = typeof stored === 'string' ? stored : ((await loadPayload(blobs, stored, what)) as string);
+    const { head = 0, tail = 0 } = 'value' in part ? {} : part;
+    text = text.slice(0, head) + added + text.slice(text.length - tail);
+    chars += added.length;
+  }
+  return { text, parts: parts.length, chars };
+}
+
+export async function stateChange(blobs: Blobs, before: StoredState, state: Json, what: string): Promise<StateChange> {
+  if (state === null) return { index: 0 };
+  const text = JSON.stringify(state);
+  if (before.text !== null && text.length > SNAPSHOT_CHARS_MAX && before.parts < PARTS_MAX) {
+    const { head, tail } = sharedEnds(before.text, text);
+    const added = text.slice(head, text.length - tail);
+    if (before.chars + added.length < 2 * text.length)
+      return { index: before.parts, part: { text: await storePayload(blobs, added, what), head, tail } };
+  }
+  return { index: 0, part: { text: await storePayload(blobs, text, what) } };
+}
+
+/** The lengths of the common prefix and suffix. Neither splits a surrogate pair. */
+function sharedEnds(a: string, b: string): { readonly head: number; readonly tail: number } {
+  const most = Math.min(a.length, b.length);
+  const isLowSurrogate = (at: number): boolean => (b.charCodeAt(at) & 0xfc00) === 0xdc00;
+  let [head, tail] = [0, 0];
+  while (head < most && a.charCodeAt(head) === b.charCodeAt(head)) head += 1;
+  if (isLowSurrogate(head)) head -= 1;
+  while (head + tail < most && a.charCodeAt(a.length - 1 - tail) === b.charCodeAt(b.length - 1 - tail)) tail += 1;
+  if (isLowSurrogate(b.length - tail)) tail -= 1;
+  return { head, tail };
+}
