@@ -21,6 +21,8 @@ const port = parentPort!;
 let unsaid: (() => void)[] = [];
 let isSyncing = false;
 let hasFailed = false;
+let maintenance: NodeJS.Immediate | null = null;
+let isClosed = false;
 
 function say(message: FromCommitThread, transfer: ArrayBuffer[] = []): void {
   port.postMessage(message, transfer);
@@ -39,12 +41,14 @@ try {
   const { incarnation, ledgerLength } = partition;
   say({ kind: 'opened', incarnation, ledgerLength, records: partition.records() });
   if (data.witness !== null) setInterval(() => partition.showWitness(), WITNESS_MS).unref();
+  maintainSoon(partition);
   port.on('message', (message: ToCommitThread) => {
     if (message.kind === 'commit') commit(partition, message);
     else if (message.kind === 'read') read(message.call, () => partition.entries(message.index, message.max));
     else if (message.kind === 'records') readRecords(partition, message);
     else if (message.kind === 'fold') read(message.call, () => partition.fold());
     else {
+      isClosed = true;
       partition.close();
       say({ kind: 'closed' });
       port.close();
@@ -59,10 +63,23 @@ function commit(partition: Partition, { buffer, length, first, last }: ToCommitT
     partition.commit(buffer, length, first, last);
     unsaid.push(() => say({ kind: 'committed', buffer }, [buffer]));
     if (!isSyncing) sync(partition);
+    maintainSoon(partition);
   } catch (error) {
     partition.close();
     sayFailed(error);
   }
+}
+
+/** One step in each turn of the event loop, so that commits go on in between. */
+function maintainSoon(partition: Partition): void {
+  if (maintenance !== null || !partition.isHistoryDue) return;
+  maintenance = setImmediate(() => {
+    maintenance = null;
+    if (isClosed || hasFailed) return;
+    partition.maintainHistory();
+    if (!isSyncing && partition.isHistoryDue) sync(partition); // the write-ahead log is folded only with a sync
+    maintainSoon(partition);
+  });
 }
 
 function sync(partition: Partition): void {
@@ -71,7 +88,7 @@ function sync(partition: Partition): void {
   isSyncing = true;
   partition.sync((error) => {
     isSyncing = false;
-    if (hasFailed) return; // the next transaction did, and ended this
+    if (hasFailed || isClosed) return; // the next transaction did, and ended this
     if (error !== null) {
       partition.close();
       return sayFailed(error);

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { hex, type Id } from '../../../kernel/index.ts';
+import type { Id } from '../../../kernel/index.ts';
 import type { Commit, LedgerDraft, RecordWrite } from '../../../ports/index.ts';
 import { decodeLedgerHeader, LEDGER_KINDS, type LedgerKind } from '../../../protocol/index.ts';
 import { ledgerWriter, Packet, unpack, unpackWrites } from './packing.ts';
@@ -22,8 +22,7 @@ const entry: fc.Arbitrary<LedgerDraft> = fc.record({
   time: fc.maxSafeNat(),
   body: text,
 });
-const results = fc.array(fc.tuple(fc.stringMatching(/^[0-9a-f]{64}$/), text), { maxLength: 3 }).map((all) => new Map(all));
-const texts = fc.record({ full: fc.option(text), window: fc.option(text), results });
+const texts = fc.record({ full: fc.option(text), window: fc.option(text) });
 const commits = fc.array(
   fc.record({ writes: fc.array(write, { maxLength: 4 }), entries: fc.array(entry, { maxLength: 4 }), journal: texts }),
   { maxLength: 8 },
@@ -42,7 +41,6 @@ it('gives back what was packed, commit by commit, also in a buffer that was used
       const writes: RecordWrite[] = [];
       const entries: unknown[] = [];
       const journaled: unknown[] = [];
-      const kept: unknown[] = [];
       unpack(packet.take(), packet.length, {
         onWrite: ({ room, table, key, version, value }) =>
           writes.push({ room: string(room), table: string(table), key: string(key), version, value: value && string(value) }),
@@ -55,7 +53,6 @@ it('gives back what was packed, commit by commit, also in a buffer that was used
             entries.push({ kind, time, id: own, causation, index, commit, body: string(body) });
           }
         },
-        onResult: (digest, value) => kept.push([hex(digest), string(value)]),
         onJournal: (commit, all, window, packed) =>
           journaled.push({ commit, full: all && string(all), window: window && string(window), writes: unpackWrites(packed) }),
       });
@@ -65,7 +62,6 @@ it('gives back what was packed, commit by commit, also in a buffer that was used
           : [{ commit, full: journal.full, window: journal.window, writes: own }],
       );
       expect(journaled).toEqual(wanted);
-      expect(kept).toEqual(full.flatMap(({ journal }) => [...journal.results]));
       expect(writes).toEqual(full.flatMap((one) => one.writes));
       const drafts = full.flatMap(({ sequence, entries: own }) => own.map((draft) => ({ ...draft, commit: sequence })));
       expect(entries).toEqual(drafts.map((draft, i) => ({ ...draft, index: 5 + i })));

@@ -2,8 +2,7 @@
  * Commits as bytes: what the main thread writes into one transferable buffer and the commit thread reads back as views. Writes go
  * into the journal in this form (store layout 2); the rest is never on disk. Little endian, unaligned:
  *   commit: u32 writes, u32 entries, u32 length of the journal inputs to keep, of those that may be dropped (0xffffffff: none),
- *           u32 results, then both as UTF-8, then
- *   result: 32 B SHA-256, u32 length, then its UTF-8
+ *           then both as UTF-8, then
  *   write:  u32 version, u32 length of room, table, key, value (0xffffffff deletes), then their UTF-8
  *   entries: the u32 lengths of all bodies, then all 96 B headers, then all bodies, so that a segment takes each as it is
  */
@@ -15,8 +14,7 @@ import type { EntryBlock } from './segment.ts';
 
 const NONE = 0xffffffff;
 const DELETE = NONE;
-const COMMIT_BYTES = 20;
-const RESULT_BYTES = 36;
+const COMMIT_BYTES = 16;
 const WRITE_BYTES = 20;
 const ENTRY_BYTES = 4 + LEDGER_HEADER_BYTES;
 const UTF8_BYTES_MAX = 3; // for each UTF-16 code unit
@@ -26,11 +24,9 @@ const FIRST_BYTES = 64 * 1024;
 export interface JournalTexts {
   readonly full: string | null;
   readonly window: string | null;
-  /** Long results that the inputs name by their SHA-256 (hexadecimal). */
-  readonly results: ReadonlyMap<string, string>;
 }
 
-const NO_JOURNAL: JournalTexts = { full: null, window: null, results: new Map() };
+const NO_JOURNAL: JournalTexts = { full: null, window: null };
 
 /** Writes the entries of one opening. */
 export function ledgerWriter(
@@ -75,16 +71,11 @@ export class Packet {
     at = bytes.writeUInt32LE(commit.writes.length, at);
     at = bytes.writeUInt32LE(commit.entries.length, at);
     let lengths = at;
-    at = bytes.writeUInt32LE(journal.results.size, at + 8);
+    at += 8;
     for (const text of [journal.full, journal.window]) {
       const length = text === null ? NONE : bytes.write(text, at);
       if (text !== null) at += length;
       lengths = bytes.writeUInt32LE(length, lengths);
-    }
-    for (const [digest, text] of journal.results) {
-      at += bytes.write(digest, at, 'hex');
-      const length = bytes.write(text, at + 4);
-      at = bytes.writeUInt32LE(length, at) + length;
     }
     for (const write of commit.writes) {
       lengths = bytes.writeUInt32LE(write.version, at);
@@ -125,9 +116,8 @@ export class Packet {
     return at;
   }
 
-  #reserve(commit: Commit, { full, window, results }: JournalTexts): void {
+  #reserve(commit: Commit, { full, window }: JournalTexts): void {
     let most = COMMIT_BYTES + ((full?.length ?? 0) + (window?.length ?? 0)) * UTF8_BYTES_MAX;
-    for (const text of results.values()) most += RESULT_BYTES + text.length * UTF8_BYTES_MAX;
     for (const { room, table, key, value } of commit.writes) {
       // A lone surrogate has no UTF-8 form: two keys would become one.
       if (!isWellFormed(key))
@@ -163,13 +153,12 @@ export interface PackedWrite {
 export interface Unpacked {
   readonly onWrite: (write: PackedWrite) => void;
   readonly onEntries: (entries: EntryBlock) => void;
-  readonly onResult: (hash: Uint8Array, value: Uint8Array) => void;
   /** After a commit's writes, where its inputs are journaled; `commit` counts from 0, `writes` are all its writes in packed form. */
   readonly onJournal: (commit: number, full: Uint8Array | null, window: Uint8Array | null, writes: Uint8Array) => void;
 }
 
 /** Calls back in the order they were packed, commit by commit. */
-export function unpack(buffer: ArrayBuffer, length: number, { onWrite, onEntries, onResult, onJournal }: Unpacked): void {
+export function unpack(buffer: ArrayBuffer, length: number, { onWrite, onEntries, onJournal }: Unpacked): void {
   const bytes = Buffer.from(buffer, 0, length);
   let at = 0;
   const slice = (size: number): Uint8Array => new Uint8Array(buffer, (at += size) - size, size); // half the price of a Buffer
@@ -177,16 +166,9 @@ export function unpack(buffer: ArrayBuffer, length: number, { onWrite, onEntries
     const writes = bytes.readUInt32LE(at);
     const entries = bytes.readUInt32LE(at + 4);
     const [fullBytes, windowBytes] = [bytes.readUInt32LE(at + 8), bytes.readUInt32LE(at + 12)];
-    const results = bytes.readUInt32LE(at + 16);
     at += COMMIT_BYTES;
     const full = fullBytes === NONE ? null : slice(fullBytes);
     const window = windowBytes === NONE ? null : slice(windowBytes);
-    for (let i = 0; i < results; i++) {
-      const digest = slice(32);
-      const size = bytes.readUInt32LE(at);
-      at += 4;
-      onResult(digest, slice(size));
-    }
     const first = at;
     for (let i = 0; i < writes; i++) {
       const [write, end] = writeAt(bytes, at);

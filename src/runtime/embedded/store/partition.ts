@@ -15,14 +15,16 @@ import { consistencyPath, emptyMerkleRoot, merklePeaks, MerkleRange } from '../.
 import { isAlive } from '../process-identity.ts';
 import { type HostRow, openForWriting, prepareTables, storeError } from './database.ts';
 import { signerBeside } from './host-key.ts';
-import { keepRecords, trimJournal, WINDOW_BYTES_MAX, windowBytes } from './journal.ts';
+import { HistoryKeeper } from './history-keeper.ts';
+import { noteOpening } from './journal.ts';
+import { writeLedgerName } from './ledger-name.ts';
 import type { CommitThreadData } from './messages.ts';
 import { migrateLedger } from './migration.ts';
 import { ledgerWriter, unpack } from './packing.ts';
 import { RecordReader } from './record-reader.ts';
 import { bodyOf, type EntryBlock, Segments, SegmentWriter } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
-import { WitnessFile } from './witness.ts';
+import { refuseNewerWitness, WitnessFile } from './witness.ts';
 import { syncLeftovers, WriteAheadLog } from './write-ahead-log.ts';
 
 /** What is appended between two signatures: a tail that was cut is found to this many entries, without anything kept elsewhere. */
@@ -43,9 +45,9 @@ export class Partition {
   readonly #signer: NoteSigner;
   readonly #range: MerkleRange;
   readonly #log: WriteAheadLog;
+  readonly #history: HistoryKeeper;
   readonly incarnation: number;
   #failed = false;
-  #windowBytes: number;
   /** Of the newest checkpoint: the next one is later, whatever the clock says. */
   #signedAt = 0;
   #witness: WitnessFile | null = null;
@@ -57,6 +59,7 @@ export class Partition {
     this.#data = data;
     let database: DatabaseSync | null = null;
     try {
+      if (data.witness !== null) refuseNewerWitness(data.witness.path);
       mkdirSync(dirname(data.path), { recursive: true });
       syncLeftovers(data.path);
       database = openForWriting(data.path);
@@ -83,8 +86,9 @@ export class Partition {
       this.#signedAt = newest?.checkpoint.at ?? 0;
       if (newest !== null && !isSignedBy(newest, this.#signer, sha256)) this.#nameKey();
       for (const { size, root } of unsigned) this.#sign(size, root);
-      if (data.journal !== null) keepRecords(database, data, this.incarnation, data.journal);
-      this.#windowBytes = data.journal === null ? 0 : windowBytes(database, data);
+      if (data.journal !== null) noteOpening(database, row);
+      if (data.witness !== null) writeLedgerName(database, data.witness.name);
+      this.#history = new HistoryKeeper(database, data);
       database.exec('COMMIT');
       this.#log = new WriteAheadLog(database, data.path);
     } catch (error) {
@@ -197,7 +201,7 @@ export class Partition {
   /** One transaction, durable after the next `sync`; on any error nothing of it is there and the partition is not used again. */
   commit(buffer: ArrayBuffer, length: number, first: number, last: number): void {
     const { path, realm, host, instance } = this.#data;
-    const { put, remove, advance, journal, result } = this.#statements;
+    const { put, remove, advance, journal } = this.#statements;
     try {
       this.#database.exec('BEGIN IMMEDIATE');
       let records = 0;
@@ -208,27 +212,35 @@ export class Partition {
           else put.run(realm, host, write.room, write.table, write.key, write.version, write.value);
         },
         onEntries: (entries) => this.#append(entries),
-        onResult: (digest, value) => void result.run(digest, value),
         onJournal: (commit, full, window, writes) => {
           if (full !== null) journal.run(realm, host, this.incarnation, first + commit, 0, full, writes);
           if (window === null) return;
           const own = full === null ? writes : NOTHING; // once
           journal.run(realm, host, this.incarnation, first + commit, 1, window, own);
-          this.#windowBytes += window.length + own.length;
         },
       });
       this.#segment.flush();
-      if (this.#windowBytes > WINDOW_BYTES_MAX) this.#windowBytes = trimJournal(this.#database, this.#data);
       const { size } = this.#range;
       const { changes } = advance.run(last, Date.now(), size, this.#range.root(), realm, host, this.incarnation, instance);
       if (changes !== 1) throw new StoreError('failed', `${path} was taken over by another process: this host must stop`);
       this.#database.exec('COMMIT');
       this.#log.wrote(records, length);
+      this.#history.wrote(length);
     } catch (error) {
       this.#failed = true;
       this.#rollBack();
       throw storeError(path, error);
     }
+  }
+
+  /** Whether `maintainHistory` has something to do. */
+  get isHistoryDue(): boolean {
+    return !this.#failed && this.#history.isDue;
+  }
+
+  /** Between commits: one short transaction that compresses or prunes history. */
+  maintainHistory(): void {
+    this.#history.step(this.#log);
   }
 
   /** Inside a transaction. */
@@ -237,8 +249,10 @@ export class Partition {
     const { count, headers } = entries;
     this.#segment.appendAll(entries);
     for (let i = 0; i < count; i++) {
-      if (ledgerKindOf(headers, i * LEDGER_HEADER_BYTES) === LEDGER_KINDS.erasure)
-        this.#erase(erasedBy(bodyOf(entries, i), first + i));
+      if (ledgerKindOf(headers, i * LEDGER_HEADER_BYTES) !== LEDGER_KINDS.erasure) continue;
+      const body = bodyOf(entries, i);
+      this.#erase(erasedBy(body, first + i));
+      this.#history.notePruning(body, first + i);
     }
   }
 
@@ -340,7 +354,6 @@ function prepare(database: DatabaseSync) {
     checkpoint: database.prepare('INSERT OR REPLACE INTO checkpoint VALUES (?, ?, ?, ?)'),
     forget: database.prepare(`DELETE FROM checkpoint WHERE ${where} AND size = ?`),
     journal: database.prepare('INSERT INTO journal VALUES (?, ?, ?, ?, ?, CAST(? AS TEXT), ?)'),
-    result: database.prepare('INSERT OR IGNORE INTO result VALUES (?, CAST(? AS TEXT))'),
     advance: database.prepare(
       'UPDATE host SET commit_sequence = ?, committed_at = max(committed_at, ?), ledger_length = ?, ledger_root = ? ' +
         `WHERE ${where} AND incarnation = ? AND instance = ?`,
