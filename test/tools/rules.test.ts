@@ -253,7 +253,7 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     'owners',
     'a database in a surface',
     { 'src/surfaces/cli/a.ts': "import { DatabaseSync } from 'node:sqlite';" },
-    'surfaces/cli does not hold node:sqlite',
+    'surfaces/cli may not import node:sqlite',
   ],
   ['file-names', 'a name in camel case', { 'src/budget/taskQueue.ts': '' }, 'not lower-case-kebab'],
   ['file-names', 'a name that says nothing', { 'src/budget/string-utils.ts': '' }, '"utils" says nothing'],
@@ -454,7 +454,7 @@ describe('the tools in a copy of the house', () => {
     expect(out).toContain('src/budget/past.ts:1: imports a name that kernel does not export');
     expect(out).toContain('src/budget/past.ts:2: uses Promise in a deterministic module: answer by callback or with effects');
     expect(out).toContain('src/ports/now.ts:1: reads the clock by Date.now: take `now` from the context');
-    expect(out).toContain('src/ports/node.ts:1: ports is below runtime and imports node:fs');
+    expect(out).toContain('src/ports/node.ts:1: ports is deterministic and imports node:fs');
     expect(out).toMatch(/tidy: \d+ findings\n$/);
   });
 });
