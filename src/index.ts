@@ -54,6 +54,29 @@ export {
   /** A sequence of messages on which an agent failed or was not deterministic. */
   type FuzzFinding,
 } from './features/flow/fuzz.ts';
+export {
+  DeadlockError,
+  type AgentContext,
+  type Step,
+  type StepOptions,
+  type SignalOptions,
+  type CallAllOptions,
+  type Handler,
+  type Budget,
+  type BudgetStatus,
+  type Spend,
+  type RateLimit,
+  type Receipt,
+  type MessageId,
+  type ResultOptions,
+  type DrainOptions,
+  type Drained,
+  type FlowDefinition,
+  type AgentRuntime,
+  type FlowEvent,
+} from './features/flow/index.ts';
+export { aiUsage, type TokenPrice } from './features/flow/usage.ts';
+export type { ApprovalRequest } from './features/flow/approval-store.ts';
 
 // # Errors
 export {
@@ -106,6 +129,22 @@ export type {
   /** When a fleet of shards starts and retires helper shards. */
   GrowthRules,
 } from './features/shards/core/index.ts';
+export {
+  offer,
+  capabilityOf,
+  SharedStateLimitError,
+  type Offer,
+  type ShardDefinition,
+  type ShareOptions,
+  type EntityFilter,
+  type HealthOptions,
+  type HealthNode,
+  type PeerGrant,
+  type AccessRequirement,
+  type ShardActivation,
+  type NeedFailureCode,
+  type HealthStatus,
+} from './features/shards/index.ts';
 
 // # Mesh
 export { openMesh, type LiveMesh, type MeshOptions, type AskOptions, type WorkOptions } from './features/mesh/live-mesh.ts';
