@@ -3,6 +3,7 @@
  * Pruning is planned here and carried out by the store when the plan is committed as a ledger entry of kind `erasure`.
  */
 import type { Millis } from '../kernel/index.ts';
+import type { Envelope } from '../protocol/index.ts';
 import type { JournaledCommit, JournalInput } from './journal.ts';
 import type { LedgerEntry, StoreError } from './store.ts';
 
@@ -49,7 +50,7 @@ export interface PrunePlan {
 
 export interface History {
   /**
-   * Finds inputs by their causation, the ids in their activity or timer key, and their message's id, correlation, causation or
+   * Finds inputs by their causation, the ids in their activity, timer or `handlerRequests` keys, and their message's id, correlation, causation or
    * idempotency key; and entries by their causation and the ids in their body. The cost depends on the result, not on the history.
    */
   mentions(keys: readonly string[], cursor: string | null, done: HistoryDone<MentionsPage>): void;
@@ -61,4 +62,11 @@ export interface History {
   prunedBefore(done: HistoryDone<Millis>): void;
   /** Changes nothing. */
   planPrune(before: Millis, done: HistoryDone<PrunePlan>): void;
+}
+
+/** A flow's handlers report their steps in batches. The `key` of each request is `<agent>/<message id>`. */
+export function handlerRequests({ type, data }: Pick<Envelope, 'type' | 'data'>): readonly Readonly<Record<string, unknown>>[] {
+  if (type !== 'flow.intent.report.v1') return [];
+  const { requests } = data as { readonly requests?: unknown };
+  return Array.isArray(requests) ? requests : [];
 }

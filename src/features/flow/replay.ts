@@ -1,47 +1,54 @@
 /**
- * What a flow did, once more through agents of this build: each message that an agent was done with, with what it remembered and the time of
- * then, compared with what it said then. From the journal of its host; nothing is said, kept or sent. Who asks outside is left out by whoever
- * calls this, or would ask again.
+ * Runs the messages that a flow's agents completed through agents of this build, with the recorded state, time and step results, and
+ * compares the outcomes. It reads the journal page by page; nothing is emitted, stored or sent.
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { aroundDifference } from '../../host/index.ts';
-import { type AgentPayload, FLOW_ROOM, type Said } from './core/index.ts';
-import { canonicalJson, sha256Hex } from '../../kernel/index.ts';
-import { readJournal } from '../../runtime/embedded/index.ts';
+import { canonicalJson, checkOptions, InvalidOptionError, is, messageOf, sha256Hex } from '../../kernel/index.ts';
+import { hostAddress } from '../../platform/host-address.ts';
+import { fileBlobs } from '../../runtime/embedded/blobs.ts';
+import { fromHistory, SqliteHistory } from '../../runtime/embedded/store/history.ts';
 import type { Agent } from './agent.ts';
 import { eitherName } from './aliases.ts';
+import type { Said } from './core/index.ts';
 import { FLOW_REALM } from './inspect.ts';
-import { hostAddress } from '../../platform/host-address.ts';
+import { decisionsOf } from './recording.ts';
+import { completionsIn } from './replay-journal.ts';
+import type { RunIo } from './run-handler.ts';
 
+/** The result of `replayFlow`. */
 export interface FlowReplayed {
-  /** Messages that went through these agents again. */
+  /** The number of messages that were replayed. */
   readonly messages: number;
-  /** Over all that they said and remembered, in the order of then. */
+  /** A hash of all recorded outputs, state changes and results, in order. */
   readonly before: string;
-  /** The same for this time: equal hashes are equal decisions. */
+  /** The same hash for the replay. It equals `before` if nothing differs. */
   readonly after: string;
+  /** The number of messages with a different outcome. */
   readonly differing: number;
+  /** The first difference, or null. */
   readonly first: FlowDifference | null;
-  /** Messages whose record is gone: the journal of a host has a bound. */
+  /** The number of messages that were skipped because their input, state or steps are no longer in the journal. */
   readonly missing: number;
-}
-export interface FlowDifference {
-  readonly agent: string;
-  /** Type and id of the message at hand, and when it was. */
-  readonly took: string;
-  readonly message: string;
-  readonly at: number;
-  /** Where they begin to differ. */
-  readonly expected: string;
-  readonly actual: string;
+  /** If part of the range was pruned: the time before which messages are gone, in milliseconds since the epoch. */
+  readonly prunedBefore?: number;
 }
 
-interface Done {
+/** A message whose replay differs from its record. */
+export interface FlowDifference {
+  /** The agent's name. */
   readonly agent: string;
-  readonly payload: AgentPayload;
-  readonly idempotencyKey: string;
-  readonly said: Said;
+  /** The type of the message. */
+  readonly took: string;
+  /** The id of the message. */
+  readonly message: string;
+  /** When the recorded attempt started, in milliseconds since the epoch. */
+  readonly at: number;
+  /** The recorded outcome, from shortly before the difference. */
+  readonly expected: string;
+  /** The same part of the replayed outcome. */
+  readonly actual: string;
 }
 
 /** The options of `replayFlow`. */
@@ -50,75 +57,85 @@ export interface ReplayFlowOptions {
   readonly home: string;
   /** The flow's name. */
   readonly name: string;
-  /** The agents to replay. Their handlers really run, so leave out any with side effects. */
+  /** The agents to replay. Steps, waits and calls return their recorded results; any other side effect of a handler happens again. */
   readonly agents: readonly Agent[];
+  /** Only messages that were completed at or after this time: a date, or milliseconds since the epoch. Default: the first. */
+  readonly from?: Date | number;
+  /** Only messages that were completed before this time. Default: the last. */
+  readonly to?: Date | number;
   /** Run every message through its agent's canary version, whichever version handled it originally. Default: false. */
   readonly canary?: boolean;
   /** @deprecated Use `canary`. */
   readonly next?: boolean;
 }
 
+const aTime = is.rule('a valid Date, or milliseconds since the epoch', (value) => Number.isFinite(value instanceof Date ? value.getTime() : value));
+
 /**
- * Runs a flow's recorded messages through the given agents, with the recorded state and time, and compares the results. The stored
- * flow is not changed.
+ * Runs a flow's recorded messages through the given agents, with the recorded state, time and step results, and compares the
+ * outcomes. The stored flow is not changed, and may be running.
  *
+ * @throws InvalidOptionError if an option is invalid.
  * @throws StoreError if the flow has no readable store.
  * @example
- * const { differing, first } = await replayFlow({ home: '.skein', name: 'shop', agents: [bill] });
+ * const { differing, first } = await replayFlow({ home: '.skein', name: 'shop', agents: [bill], from: Date.now() - 3_600_000 });
  */
-export async function replayFlow(options: ReplayFlowOptions): Promise<FlowReplayed> {
+export function replayFlow(options: ReplayFlowOptions): Promise<FlowReplayed> {
+  return replayWith(options, {});
+}
+
+/** `services`: what a fleet adds to the context of its handlers. */
+export async function replayWith(options: ReplayFlowOptions, services: Pick<RunIo, 'extendContext' | 'systemOutputs'>): Promise<FlowReplayed> {
+  checkOptions<ReplayFlowOptions>('replayFlow', options, {
+    home: is.required(is.path),
+    name: is.required(is.text),
+    agents: is.required(is.listOf(is.rule('an agent', isAgent))),
+    from: aTime,
+    to: aTime,
+    canary: is.boolean,
+    next: is.boolean,
+  });
   const { home, name, agents } = options;
+  const range = { from: Number(options.from ?? 0), to: Number(options.to ?? Number.MAX_SAFE_INTEGER) };
+  if (range.from > range.to) throw new InvalidOptionError('replayFlow: "from" is later than "to"');
   const next = eitherName('replayFlow', options, 'canary', 'next') ?? false;
-  const [, host = ''] = hostAddress(FLOW_REALM, name).split('/');
+  const directory = join(home, 'hosts', hostAddress(FLOW_REALM, name).split('/')[1]!);
+  const history = new SqliteHistory(join(directory, 'store.db'));
+  const blobs = fileBlobs(join(directory, 'blobs'));
   const known = new Map(agents.map((each) => [each.plan.name, each]));
-  const { done, missing } = doneBy(join(home, 'hosts', host, 'store.db'), known);
-  let [before, after, differing] = ['', '', 0];
+  const prunedBefore = await fromHistory<number>((done) => history.prunedBefore(done));
+  const sum = { messages: 0, before: '', after: '', differing: 0, missing: 0 };
   let first: FlowDifference | null = null;
-  for (const { agent, payload, idempotencyKey, said } of done) {
-    const io = { idempotencyKey, signal: new AbortController().signal };
+  for await (const completion of completionsIn(history, { ...range, agents: new Set(known.keys()), prunedBefore })) {
+    if (completion === null) {
+      sum.missing += 1;
+      continue;
+    }
+    const { agent, payload, idempotencyKey, said } = completion;
     const { plan, run } = known.get(agent)!;
     const edition = next && plan.next !== undefined ? { edition: plan.next.edition } : {};
-    // oxlint-disable-next-line no-await-in-loop -- in the order of then
-    const again = await run({ ...payload, ...edition }, io).catch((error: Error) => ({ threw: error.message }));
-    const [expected, actual] = [canonicalJson(said), canonicalJson(again)];
-    before = sha256Hex(before + expected);
-    after = sha256Hex(after + actual);
+    const again = await run({ ...payload, ...edition }, { ...services, idempotencyKey, signal: new AbortController().signal, blobs }).then(
+      (outcome) => decisionsOf(outcome as Said),
+      (error: unknown) => ({ threw: messageOf(error) }),
+    );
+    const [expected, actual] = [canonicalJson(decisionsOf(said)), canonicalJson(again)];
+    sum.messages += 1;
+    sum.before = sha256Hex(sum.before + expected);
+    sum.after = sha256Hex(sum.after + actual);
     if (expected === actual) continue;
-    differing += 1;
+    sum.differing += 1;
     const { id: message, type: took } = payload.message;
     first ??= { agent, took, message, at: payload.now, ...aroundDifference(expected, actual) };
   }
-  return { messages: done.length, before, after, differing, first, missing };
+  return { ...sum, first, ...(prunedBefore > range.from ? { prunedBefore } : {}) };
 }
 
-/** What a module exports of agents, alone or in lists. Rejects as `import` does. */
+/** The agents that a module exports, alone or in lists. Rejects as `import` does. */
 export async function agentsIn(file: string): Promise<readonly Agent[]> {
   const exported = Object.values((await import(pathToFileURL(file).href)) as Readonly<Record<string, unknown>>);
-  const isAgent = (one: unknown): one is Agent =>
-    typeof one === 'object' && one !== null && 'plan' in one && 'run' in one && typeof one.run === 'function';
   return [...new Set(exported.flat().filter(isAgent))];
 }
 
-/** An intent stands in the records of an earlier commit than its outcome. */
-function doneBy(path: string, agents: ReadonlyMap<string, Agent>): { readonly done: readonly Done[]; readonly missing: number } {
-  const begun = new Map<string, Pick<Done, 'payload' | 'idempotencyKey'>>();
-  const done: Done[] = [];
-  let missing = 0;
-  for (const { inputs, writes } of readJournal(path).flatMap(({ commits }) => commits)) {
-    for (const { room, input } of inputs) {
-      if (room !== FLOW_ROOM || input.kind !== 'activity' || input.outcome.status !== 'done') continue;
-      const agent = input.key.slice(0, input.key.indexOf('/'));
-      if (!agents.has(agent)) continue;
-      const intent = begun.get(`${FLOW_ROOM}/${input.key}`);
-      if (intent === undefined) missing += 1;
-      else done.push({ agent, ...intent, said: input.outcome.value as Said });
-      begun.delete(`${FLOW_ROOM}/${input.key}`);
-    }
-    for (const { room, table, key, value } of writes)
-      if (room === 'host' && table === 'activity' && value !== null) {
-        const { payload, idempotencyKey } = JSON.parse(value) as Done;
-        begun.set(key, { payload, idempotencyKey });
-      }
-  }
-  return { done, missing };
+function isAgent(one: unknown): one is Agent {
+  return typeof one === 'object' && one !== null && 'plan' in one && 'run' in one && typeof one.run === 'function';
 }

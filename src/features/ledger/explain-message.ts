@@ -94,14 +94,19 @@ function ordered(trace: Trace): readonly Placed[] {
     const known = heard.get(of);
     if (known !== undefined) known.at = Math.min(known.at, entry.line.at);
   }
+  for (const { message, line } of trace.steps) if (effects.has(message)) placed.push({ line, of: message, host: null });
   const keyed = placed.map((one) => {
     const chain = new Set<string>();
     for (let id: string | null | undefined = one.of; id != null && !chain.has(id); id = heard.get(id)?.cause) chain.add(id);
     return { one, depth: chain.size, at: [...chain].reduce((at, id) => Math.max(at, heard.get(id)?.at ?? 0), one.line.at) };
   });
   return keyed
-    .toSorted((a, b) => a.at - b.at || a.depth - b.depth || (a.one.line.entry ?? -1) - (b.one.line.entry ?? -1))
+    .toSorted((a, b) => a.at - b.at || a.depth - b.depth || inHostOrder(a.one.line, b.one.line))
     .map(({ one }) => one);
+}
+
+function inHostOrder(a: ExplanationLine, b: ExplanationLine): number {
+  return a.incarnation - b.incarnation || a.commit - b.commit || (a.entry ?? -1) - (b.entry ?? -1);
 }
 
 /** The journal is not signed, so its account of an outcome is shown only if the ledger holds its hash. */

@@ -46,6 +46,16 @@ export function formatFlowOutcome(outcome: Outcome): string | null {
   return parts.length === 0 ? 'done' : `done: ${parts.join(', ')}`;
 }
 
+/** Null for a request that says nothing of its own: the ledger has an entry for each wait. */
+export function formatHandlerRequest({ do: action, kind, name, value, error, spend }: Body): string | null {
+  if (action === 'spend') return formatUsage(spend)[0] ?? null;
+  if (action === 'call') return `called ${String(name)}`;
+  if (action !== 'store') return null;
+  const operation = `${String(kind)} ${String(name)}`;
+  if (error !== undefined) return `${operation} failed: ${preview((error as Body | null)?.['message'] ?? error)}`;
+  return value === undefined ? `${operation} ended` : `${operation} returned ${preview(value)}`;
+}
+
 function formatCompletion(
   { tries, edition, steps, results, usage, said_count: count }: Body,
   said: readonly unknown[],
@@ -63,8 +73,7 @@ function formatCompletion(
 
 /** The results of steps that asked to be in the ledger, such as the ids of recalled memories. */
 function formatResults(results: unknown): readonly string[] {
-  if (typeof results !== 'object' || results === null) return [];
-  return Object.entries(results).map(([name, value]) => `${name} returned ${preview(value)}`);
+  return Array.isArray(results) ? results.map(({ step, value }: Body) => `${String(step)} returned ${preview(value)}`) : [];
 }
 
 function formatUsage(usage: unknown): readonly string[] {

@@ -3,12 +3,13 @@
  * of text as they are read, so memory depends on the length of the answer.
  */
 import type { ExplanationLine } from '../../platform/types.ts';
-import type { History, MentionsPage, PlacedInput } from '../../ports/history.ts';
+import { handlerRequests, type History, type MentionsPage, type PlacedInput } from '../../ports/history.ts';
 import type { LedgerEntry } from '../../ports/index.ts';
 import { decodeLedgerHeader } from '../../protocol/ledger.ts';
 import { fromHistory } from '../../runtime/embedded/store/history.ts';
 import { bodyOf, hashOfOutcome, stepOf } from '../run/evidence/records.ts';
 import { formatEntry } from './entry-text.ts';
+import { formatHandlerRequest } from './flow-text.ts';
 import { lineOfInput } from './input-text.ts';
 
 /** Bounds the work for a conversation between hosts that never ends. */
@@ -39,6 +40,8 @@ export class Trace {
   readonly #seen = new Set<string>();
   readonly messages: TracedMessage[] = [];
   readonly entries: TracedEntry[] = [];
+  /** What handlers reported about a flow message while they ran. */
+  readonly steps: { readonly message: string; readonly line: ExplanationLine }[] = [];
   readonly outcomes: Map<string, { readonly text: string; readonly hash: string }> = new Map();
   /** The subject and everything that it led to. */
   readonly effects: Set<string> = new Set();
@@ -118,7 +121,16 @@ export class Trace {
       const step = `${host} ${stepOf(incarnation, commit, input.key)}`;
       if (this.#isNew(step)) this.outcomes.set(step, { text: lineOfInput(placed).what, hash: hashOfOutcome(input.outcome) });
     }
-    if (input.kind !== 'message' || !this.#isNew(`${host} ${incarnation}/${commit} ${room} ${input.envelope.id}`)) return;
+    if (input.kind !== 'message') return;
+    const name = `${host} ${incarnation}/${commit} ${room} ${input.envelope.id}`;
+    const requests = handlerRequests(input.envelope);
+    for (const [i, request] of requests.entries()) {
+      const [agent = '', message = ''] = String(request['key']).split('/');
+      const what = this.#asked.has(message) ? formatHandlerRequest(request) : null;
+      if (what !== null && this.#isNew(`${name} ${i}`))
+        this.steps.push({ message, line: { entry: null, at, incarnation, commit, kind: 'step', who: `agent ${agent}`, what } });
+    }
+    if (requests.length > 0 || !this.#isNew(name)) return;
     const { id, causation: cause, correlation, idempotencyKey } = input.envelope;
     const { kind, who, what } = lineOfInput(placed);
     const line = { entry: null, at, incarnation, commit, kind, who, what: `${what} on ${host}` };

@@ -24,7 +24,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['soft', /-(?:wal|shm)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/], // of databases, and of what is being written
   [
     'soft',
-    /^(?:\.gitignore$|runs\/for-|restoring(?:\.db|\.plan)?$|run\/|drills\/|backup-\d+\/|mesh\/processes\.jsonl$|memory\/[^/]+\.index$)/,
+    /^(?:\.gitignore$|runs\/for-|restoring(?:\.db|\.plan)?$|run\/|hosts\/[0-9a-f]{12}\/requests\/|drills\/|backup-\d+\/|mesh\/processes\.jsonl$|memory\/[^/]+\.index$)/,
   ],
 ];
 

@@ -5,6 +5,7 @@
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { canonicalJson } from '../../../kernel/index.ts';
+import { handlerRequests } from '../../../ports/history.ts';
 import type { JournalInput } from '../../../ports/index.ts';
 import { LEDGER_HEADER_BYTES } from '../../../protocol/ledger.ts';
 import { bufferOf } from './history-blocks.ts';
@@ -26,6 +27,7 @@ export function addInputKeys({ input, causation }: JournalInput, keys: Set<strin
   if (input.kind === 'message') {
     const { id, correlation, causation: cause, idempotencyKey } = input.envelope;
     for (const key of [id, correlation, cause, idempotencyKey]) if (typeof key === 'string') keys.add(key);
+    for (const { key } of handlerRequests(input.envelope)) addIds(String(key), keys);
   } else if ('key' in input) addIds(input.key, keys);
 }
 

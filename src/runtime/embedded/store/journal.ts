@@ -12,7 +12,7 @@ import type {
   RecordWrite,
   StoredWrite,
 } from '../../../ports/index.ts';
-import { type HostRow, layoutOf, readRecords } from './database.ts';
+import { type HostRow, layoutOf } from './database.ts';
 import { prunedBefore } from './history-blocks.ts';
 import { type Inputs, type JournalRow, journalRows, parseInputs } from './journal-rows.ts';
 import { type JournalTexts, unpackWrites } from './packing.ts';
@@ -49,7 +49,7 @@ export class PendingInputs {
   }
 
   /** What the next commit keeps. A commit without inputs is kept for what it writes. */
-  take(): JournalTexts & { readonly results: Map<string, string> } {
+  take(): JournalTexts {
     const skipped = Object.keys(this.#skipped).length === 0 ? undefined : this.#skipped;
     const onlyWindow = this.#full.length === 0 && (this.#window.length > 0 || skipped !== undefined);
     const texts = onlyWindow
@@ -62,7 +62,7 @@ export class PendingInputs {
     this.#window = [];
     this.#skipped = {};
     this.#n = 0;
-    return { ...texts, results: new Map() };
+    return texts;
   }
 }
 
@@ -184,57 +184,4 @@ const nameOf = ({ room, table, key }: RecordWrite): string => `${room}\u0000${ta
 
 function sorted(records: readonly StoredWrite[]): readonly StoredWrite[] {
   return records.toSorted((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
-}
-
-export const WINDOW_BYTES_MAX: number = 256 * 1024 * 1024;
-const WINDOW_BYTES_AFTER = 224 * 1024 * 1024;
-type Owner = Pick<HostRow, 'realm' | 'host'>;
-const RECORDS_KEPT = 0;
-const RECORDS_IN_WINDOW = 2;
-
-/** Inside the opening transaction: the records that this life starts from. They go with the window, or every opening would add to the file. */
-export function keepRecords(
-  database: DatabaseSync,
-  { realm, host }: Owner,
-  incarnation: number,
-  journal: 'contracts' | 'full',
-): void {
-  const records = readRecords(database, realm, host);
-  let bytes = 0;
-  for (const { key, value } of records) bytes += key.length + value.length;
-  const kept = bytes > RECORDS_BYTES_MAX ? { tooMany: bytes } : { records };
-  database
-    .prepare(`INSERT INTO journal VALUES (?, ?, ?, 0, ?, ?, x'')`)
-    .run(realm, host, incarnation, journal === 'full' ? RECORDS_KEPT : RECORDS_IN_WINDOW, JSON.stringify(kept));
-}
-
-export function windowBytes(database: DatabaseSync, { realm, host }: Owner): number {
-  const row = database
-    .prepare(
-      'SELECT coalesce(sum(length(inputs) + length(writes)), 0) AS bytes FROM journal WHERE realm = ? AND host = ? AND class > 0',
-    )
-    .get(realm, host);
-  return Number(row!['bytes']);
-}
-
-/** Inside a transaction: drops the oldest of the window, notes up to where, and answers the bytes that stay. */
-export function trimJournal(database: DatabaseSync, { realm, host }: Owner, bytesAfter: number = WINDOW_BYTES_AFTER): number {
-  const rows = database
-    .prepare(
-      'SELECT incarnation, sequence, class, length(inputs) + length(writes) AS bytes FROM journal ' +
-        'WHERE realm = ? AND host = ? AND class > 0 AND (sequence > 0 OR class = 2) ORDER BY incarnation, sequence',
-    )
-    .all(realm, host) as unknown as readonly { incarnation: number; sequence: number; class: number; bytes: number }[];
-  let left = rows.reduce((sum, { bytes }) => sum + bytes, 0);
-  const drop = database.prepare(
-    'DELETE FROM journal WHERE realm = ? AND host = ? AND incarnation = ? AND sequence = ? AND class = ?',
-  );
-  const note = database.prepare(`INSERT OR REPLACE INTO journal VALUES (?, ?, ?, 0, 1, ?, x'')`);
-  for (const { incarnation, sequence, class: kind, bytes } of rows) {
-    if (left <= bytesAfter) break;
-    drop.run(realm, host, incarnation, sequence, kind);
-    note.run(realm, host, incarnation, JSON.stringify({ droppedTo: sequence }));
-    left -= bytes;
-  }
-  return left;
 }

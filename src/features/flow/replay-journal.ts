@@ -1,0 +1,83 @@
+/** Reads from a flow's journal each run that completed a message, with everything that its handler was given. */
+import type { CommitsPage, History } from '../../ports/history.ts';
+import { fromHistory } from '../../runtime/embedded/store/history.ts';
+import { type AgentPayload, FLOW_ROOM, type Said } from './core/index.ts';
+import { isCompletion, Recording } from './recording.ts';
+
+const LOOK_BACK_MS_MIN = 1000;
+const LOOK_BACK_GROWTH = 8;
+
+export interface Completion {
+  readonly agent: string;
+  readonly payload: AgentPayload;
+  readonly idempotencyKey: string;
+  readonly said: Said;
+}
+
+export interface CompletionQuery {
+  readonly agents: ReadonlySet<string>;
+  readonly from: number;
+  readonly to: number;
+  readonly prunedBefore: number;
+}
+
+/**
+ * Yields null for a run whose input is no longer in the journal. The state and steps of a run were written before it, perhaps long
+ * before the range, so the start moves back until it covers them all.
+ */
+export async function* completionsIn(history: History, query: CompletionQuery): AsyncGenerator<Completion | null> {
+  let start = query.from;
+  // oxlint-disable-next-line no-await-in-loop -- each pass decides whether another is needed
+  for (let back = LOOK_BACK_MS_MIN; start > 0 && (await lacksInput(history, query, start)); back *= LOOK_BACK_GROWTH)
+    start = start < query.prunedBefore ? 0 : Math.max(0, query.from - back);
+  yield* scan(history, query, start);
+}
+
+async function lacksInput(history: History, query: CompletionQuery, start: number): Promise<boolean> {
+  for await (const completion of scan(history, query, start)) if (completion === null) return true;
+  return false;
+}
+
+async function* scan(history: History, { agents, from, to, prunedBefore }: CompletionQuery, start: number): AsyncGenerator<Completion | null> {
+  const isChosen = (key: string): boolean => agents.has(key.slice(0, key.indexOf('/')));
+  /** The records of running activities, which are written in an earlier commit than their outcome. */
+  const begun = new Map<string, string>();
+  let recording = new Recording();
+  let last = { incarnation: 0, sequence: 0, at: 0 };
+  for await (const { incarnation, sequence, inputs, writes } of commitsOf(history, start, to)) {
+    const follows = incarnation === last.incarnation ? sequence === last.sequence + 1 : sequence === 1 && last.at >= prunedBefore;
+    if (!follows) {
+      // The missing commits may have replaced what is known.
+      recording = new Recording();
+      begun.clear();
+    }
+    last = { incarnation, sequence, at: inputs.at(-1)?.at ?? last.at };
+    for (const { room, input, at } of inputs) {
+      if (at >= to) return;
+      if (at < from || room !== FLOW_ROOM || input.kind !== 'activity' || !isChosen(input.key)) continue;
+      if (input.outcome.status !== 'done' || !isCompletion(input.outcome.value)) continue;
+      const [agent, said] = [input.key.slice(0, input.key.indexOf('/')), input.outcome.value];
+      const intent = JSON.parse(begun.get(input.key) ?? 'null') as Pick<Completion, 'payload' | 'idempotencyKey'> | null;
+      const payload = intent === null ? null : recording.inputOf(agent, intent.payload, said);
+      yield payload === null ? null : { agent, payload, idempotencyKey: intent!.idempotencyKey, said };
+    }
+    for (const { room, table, key, value } of writes) {
+      const item = key.slice(FLOW_ROOM.length + 1);
+      if (room !== 'host' || table !== 'activity' || !isChosen(item)) continue;
+      if (value === null) begun.delete(item);
+      else begun.set(item, value);
+    }
+    recording.feed(writes.filter(({ key }) => isChosen(key)));
+  }
+}
+
+async function* commitsOf(history: History, from: number, to: number): AsyncGenerator<CommitsPage['commits'][number]> {
+  let cursor: string | null = null;
+  do {
+    const after: string | null = cursor;
+    // oxlint-disable-next-line no-await-in-loop -- one page in memory at a time
+    const page: CommitsPage = await fromHistory((done) => history.commits({ from, to }, after, done));
+    yield* page.commits;
+    cursor = page.cursor;
+  } while (cursor !== null);
+}

@@ -1,0 +1,183 @@
+/** The history of a real flow: its size, explaining it, replaying it and pruning it. */
+import { randomBytes } from 'node:crypto';
+import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, utimesSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { explainMessage } from '../../../src/features/ledger/explain-message.ts';
+import { pruneHosts } from '../../../src/features/ledger/prune.ts';
+import { storesOf, verifyFleet } from '../../../src/features/ledger/verify-all.ts';
+import { agent, defineContract, openFlow, replayFlow, Type } from '../../../src/index.ts';
+import { placesOf } from '../../../src/runtime/embedded/places.ts';
+
+const Order = defineContract('shop.event.order.v1', Type.Object({ customer: Type.String(), text: Type.String() }), {
+  orderingKey: 'customer',
+});
+const Quote = defineContract('shop.intent.quote.v1', Type.Object({ n: Type.Integer() }), { result: Type.Object({ cents: Type.Integer() }) });
+const Invoice = defineContract('shop.event.invoice.v1', Type.Object({ cents: Type.Integer() }));
+
+let home = '';
+let flow = null;
+beforeEach(() => void (home = mkdtempSync(join(tmpdir(), 'skein-retention-'))));
+afterEach(async () => {
+  await close();
+  rmSync(home, { recursive: true });
+});
+
+let drafts = 0;
+const quote = agent('quote', { offers: [Quote] }, ({ n }) => ({ cents: n * 100 }));
+const bill = (factor = 1) =>
+  agent('bill', { inputs: [Order], outputs: [Invoice], memory: 0 }, async ({ text }, ctx) => {
+    const n = await ctx.step('draft', () => ((drafts += 1), text.length), { ledger: true });
+    ctx.spend({ tokens: 12, usd: 0.5 });
+    if (text.startsWith('wait')) await ctx.waitForSignal('go');
+    await ctx.sleep(1);
+    const { cents } = await ctx.call(Quote, { n });
+    ctx.setState(ctx.state + cents);
+    ctx.emit(Invoice, { cents: (ctx.state + cents) * factor });
+  });
+
+async function open(options = {}) {
+  flow = await openFlow({ name: 'shop', home, inputs: [Order], outputs: [Invoice], agents: [bill(), quote], ...options });
+}
+
+async function close() {
+  await flow?.close();
+  flow = null;
+}
+
+async function order(key: string, text = 'tea', customer = 'acme') {
+  const { id } = await flow.send(Order, { customer, text }, key);
+  if (!text.startsWith('wait')) await flow.result(id);
+  return id;
+}
+
+/** A time that separates what happened before from what happens after. */
+async function moment() {
+  await sleep(5);
+  const now = Date.now();
+  await sleep(5);
+  return now;
+}
+
+const places = () => placesOf(home, process.env, home);
+const store = () => storesOf(places(), []).stores.get('host/flow/shop')!;
+const prune = async (before: number, dryRun = false) => (await pruneHosts({ home, host: 'shop', before, dryRun })).value[0];
+const explain = (subject: string) => explainMessage(storesOf(places(), []).stores, subject);
+const story = async (subject: string) => (await explain(subject)).value.lines.map(({ what }) => what).join('\n');
+
+it('explains a message by its id, its key or a message that it caused, with its steps, calls, usage and outputs', async () => {
+  await open();
+  const [id, other] = await Promise.all([order('order-1'), order('order-2', 'coffee', 'other')]);
+  await flow.settled();
+  const text = await story(id);
+  expect(text).toMatch(
+    /order\.v1.*reached flow[^]*step draft returned 3[^]*used 12 tokens and \$0\.5[^]*called shop\.intent\.quote\.v1[^]*agent quote completed[^]*emitted shop\.event\.invoice\.v1 \{"cents":300\}[^]*agent bill completed/,
+  );
+  expect(text).not.toMatch(new RegExp(`${other}|returned 6`));
+  expect(await story('order-1')).toBe(text);
+  expect(await story(/agent quote completed \S+ \(message (\w+)/.exec(text)![1]!)).toBe(text);
+  expect(await explain('order-3')).toMatchObject({ ok: false, problem: { kind: 'missing', details: [] } });
+});
+
+it('replays steps, waits and calls from their recorded results, over a range whose state is older', async () => {
+  await open();
+  await order('a');
+  const waiting = await order('w', 'wait', 'slow');
+  await close();
+  await open();
+  const from = await moment();
+  await flow.signal(waiting, 'go', null);
+  await flow.result(waiting);
+  await order('b', 'x'.repeat(400_000));
+  const to = await moment();
+  await order('c');
+  const ran = drafts;
+  const replay = (factor: number, range = {}) => replayFlow({ home, name: 'shop', agents: [bill(factor)], ...range });
+  expect(await replay(1)).toMatchObject({ messages: 4, differing: 0, missing: 0 });
+  expect(await replay(1, { from: new Date(from), to })).toMatchObject({ messages: 2, differing: 0, missing: 0 });
+  expect(await replay(2, { from: to })).toMatchObject({ messages: 1, differing: 1, first: { agent: 'bill' } });
+  expect(drafts).toBe(ran);
+  await expect(replay(1, { from: 'yesterday' })).rejects.toThrow('"from"');
+  await expect(replay(1, { from: to, to: from })).rejects.toThrow('later than');
+});
+
+it.each(['running', 'stopped'])('prunes a %s flow, keeps its open message, and says what is gone', async (state) => {
+  await open();
+  const done = await order('old');
+  const waiting = await order('open', 'wait', 'slow');
+  await vi.waitFor(async () => expect(await story(waiting)).toContain('waits for signal go'));
+  await close();
+  const { checkpoint } = verifyFleet(places(), [], null).value;
+  const before = await moment();
+  await open();
+  await order('new', 'tea', 'other');
+  if (state === 'stopped') await close();
+
+  const planned = await prune(before, true);
+  expect(await story(done)).toContain('agent bill completed');
+  const pruned = await prune(before);
+  expect(pruned).toMatchObject({ live: state === 'running', error: null, entries: planned.entries, keptOpen: planned.keptOpen });
+  expect(Math.min(pruned.entries, pruned.commits, pruned.keptOpen)).toBeGreaterThan(0);
+  expect(await prune(before)).toMatchObject({ entries: 0, error: null });
+  expect(verifyFleet(places(), [], checkpoint).value).toMatchObject({ sound: true });
+  expect(await explain('old')).toMatchObject({ problem: { details: [expect.stringMatching(/^host\/flow\/shop: history before .* was pruned$/)] } });
+  expect(await story('new')).not.toContain('pruned');
+  expect(await story('open')).toContain('step draft returned 4');
+  expect(await replayFlow({ home, name: 'shop', agents: [bill()] })).toMatchObject({ messages: 1, differing: 0, prunedBefore: before });
+
+  if (state === 'stopped') await open();
+  await flow.signal(waiting, 'go', null);
+  await flow.result(waiting);
+  await order('old');
+  await order('newer');
+  await flow.settled();
+  expect((await flow.outputs()).map(({ message }) => message.data.cents)).toEqual([300, 300, 400, 600]);
+});
+
+it('removes the blobs that only pruned history refers to', async () => {
+  await open();
+  await order('done', 'x'.repeat(400_000));
+  const waiting = await order('open', 'wait'.repeat(100_000), 'slow');
+  await close();
+  const directory = join(store(), '../blobs');
+  const blobs = () => readdirSync(directory, { recursive: true }).filter((name) => name.length > 2);
+  for (const name of blobs()) utimesSync(join(directory, name), 1, 1);
+  expect(await prune(2000)).toMatchObject({ blobs: 0 });
+  const before = await moment();
+  expect([await prune(before, true), blobs().length]).toMatchObject([{ blobs: 1 }, 2]);
+  expect([await prune(before), blobs().length]).toMatchObject([{ blobs: 1 }, 1]);
+  await open();
+  await flow.signal(waiting, 'go', null);
+  await flow.result(waiting);
+});
+
+it('prunes by itself only with a retention option', async ({ annotate }) => {
+  await annotate('waits for the shortest retention to pass');
+  await expect(open({ retention: { maxAge: 1000 } })).rejects.toThrow('maxAge');
+  await open({ retention: { maxAgeMs: 1000 } });
+  await order('old');
+  await vi.waitFor(async () => expect((await explain('old')).ok).toBe(false), { timeout: 60_000, interval: 250 });
+  await close();
+  expect(verifyFleet(places(), [], null).value).toMatchObject({ sound: true });
+}, 90_000);
+
+it('keeps a three-step item in under 5.4 kB, and returns most of that when it is pruned', async ({ annotate }) => {
+  await annotate('needs enough items to fill several blocks');
+  const Item = Type.Object({ n: Type.Integer(), text: Type.String() });
+  const [A, B, C] = ['a', 'b', 'c'].map((name) => defineContract(`shop.event.${name}.v1`, Item));
+  const pass = (name, from, to) => agent(name, { inputs: [from], outputs: to ? [to] : [] }, (item, ctx) => void (to && ctx.emit(to, item)));
+  await open({ inputs: [A], outputs: [], agents: [pass('one', A, B), pass('two', B, C), pass('three', C)] });
+  const count = 1500;
+  await Promise.all(Array.from({ length: count }, (_, n) => flow.send(A, { n, text: randomBytes(90).toString('base64') }, `item-${n}`)));
+  await flow.settled();
+  await close();
+  const { size } = statSync(store());
+  expect(size / count).toBeLessThan(5400);
+  expect((await story('item-7')).match(/completed/g)).toHaveLength(3);
+  await prune(await moment());
+  expect(statSync(store()).size).toBeLessThan(size / 2);
+  expect(existsSync(`${store()}-wal`) ? statSync(`${store()}-wal`).size : 0).toBe(0);
+  expect(verifyFleet(places(), [], null).value).toMatchObject({ sound: true });
+}, 120_000);
