@@ -58,6 +58,8 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [209, fleet.ShareIntent],
   [210, fleet.SteerIntent],
   [211, fleet.LeadIntent],
+  [212, fleet.ModeIntent],
+  [213, fleet.CancelIntent],
 
   [300, mesh.HeartbeatState],
   [301, mesh.CoordinateIntent],
@@ -96,6 +98,12 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [390, flow.TakeIntent],
   [391, flow.LookIntent],
   [392, flow.DecideIntent],
+  [393, flow.TakeAnyIntent],
+  [394, flow.ReportIntent],
+  [395, flow.SignalIntent],
+  [396, flow.CancelIntent],
+  [397, flow.StopIntent],
+  [398, flow.ApproveIntent],
 
   [400, marketdata.TickEvent],
   [401, marketdata.BarEvent],
@@ -165,6 +173,10 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
 
 /** Hashes of released editions whose contracts have gained only optional fields and values since. A policy may still name them. */
 export const RELEASED_EDITIONS: ReadonlySet<string> = new Set([
+  'ba81fb82fb442c42f5e9d776982afc9ac310d0a459ae578ec9414bd8cf7dca95', // fleet.intent.request.v1, minor 0
+  'f3dae6f31d00487e7302f5fc4120e446ca14a19b4b4391237c458dfc3bc0891b', // fleet.state.shard.v1, minor 0
+  'df599aa450c62414459544f3fa3dbd7952ba625c6e7cd3e4f44eca6e9757f866', // fleet.event.outcome.v1, minor 0
+  'be05b279af43a794a49f6bce0699b4d5b2b231f3a3616d0ec42aa27ebe094b98', // fleet.intent.ask.v1, minor 0
   'c0373f51685af08204f64d1809d0e3b5bc3d66095159b388b31a63bae9ec5610', // work.intent.run.v1, minor 0
   '509d2e06843f048464dd465a476e57313a7ca945f852428124b39b9371336c09', // work.intent.resume.v1, minor 0
   '041eb3de93b4447f63a7f12987d43cc4b5362eb3c3bc2128c7e664add1d4da6e', // work.event.task-found.v1, minor 0

@@ -1,5 +1,5 @@
 /** Schemas of Zod, Valibot, ArkType and other libraries that implement Standard Schema (https://standardschema.dev). */
-import { copyJson, InvalidOptionError, isPlainObject, messageOf, pointerOf } from '../kernel/index.ts';
+import { copyJson, getField, InvalidOptionError, isPlainObject, messageOf, pointerOf } from '../kernel/index.ts';
 import type { SchemaObject } from './json-schema.ts';
 
 /** The part of the Standard Schema interface, version 1, that a schema needs to be used in a contract. */
@@ -49,7 +49,7 @@ export function validateStandard(schema: StandardSchema, value: unknown): Valida
   try {
     const result = schema['~standard'].validate(value) as { readonly value?: unknown; readonly issues?: Iterable<Issue> };
     if ('then' in result) {
-      Promise.resolve(result).catch(() => {}); // would be an unhandled rejection
+      (result as PromiseLike<unknown>).then(undefined, () => {}); // would be an unhandled rejection
       return { findings: [{ path: '/', message: 'a refinement of the schema threw, or is asynchronous' }] };
     }
     if (result.issues === undefined) return { value: result.value };
@@ -68,7 +68,7 @@ export function describeStandard(owner: string, schema: StandardSchema): SchemaO
   const { version, vendor, validate, jsonSchema } = schema['~standard'] as StandardSchema['~standard'] & Converting;
   if (version !== 1 || typeof validate !== 'function')
     throw new InvalidOptionError(`${owner}: the schema does not implement version 1 of Standard Schema`);
-  if ((schema as { readonly async?: unknown }).async === true)
+  if (getField(schema, 'async') === true)
     throw new InvalidOptionError(`${owner}: the schema is asynchronous; do asynchronous checks in the handler`);
   if (jsonSchema === undefined) {
     const fields = fieldsOfLibrarySchema(schema);

@@ -4,8 +4,8 @@
  * Nothing is said, kept or sent; an agent that asks outside would ask again and again.
  */
 import { canonicalJson, checkArgument, checkOptions, idSource, InvalidOptionError, is, type Json, messageOf, type Random, seededRandom, TIMER_MS_MAX } from '../../kernel/index.ts';
-import type { FlowMessage } from './core/index.ts';
-import { type Contract, sampleDocuments } from '../../protocol/index.ts';
+import type { FlowMessage, Said } from './core/index.ts';
+import { type Contract, isContract, sampleDocuments } from '../../protocol/index.ts';
 import type { Agent } from './agent.ts';
 
 const SAMPLES = 200; // of each contract
@@ -27,7 +27,10 @@ export interface FuzzFinding {
   readonly times: number;
 }
 
-const anAgent = is.rule('an agent from agent()', (value) => Array.isArray((value as Partial<Agent> | null)?.plan?.takes));
+const anAgent = is.rule('an agent from agent()', (value) => {
+  const { plan, run } = (value ?? {}) as Partial<Agent>;
+  return typeof run === 'function' && Array.isArray(plan?.takes) && plan.takes.every(isContract);
+});
 const aSeed = is.rule('a string', (value) => typeof value === 'string' || typeof value === 'number');
 
 type Row = readonly FlowMessage[];
@@ -112,7 +115,7 @@ async function through(agent: Agent, row: Row): Promise<{ readonly said: string;
     const io = { idempotencyKey: message.id, signal, dry: true };
     try {
       // oxlint-disable-next-line no-await-in-loop -- it remembers
-      const result = await agent.run({ message, memory, now: message.time, attempt: 1 }, io);
+      const result: Said = await agent.run({ message, memory, now: message.time, attempt: 1 }, io);
       memory = result.memory === undefined ? memory : result.memory;
       said.push(result as unknown as Json);
     } catch (error) {
