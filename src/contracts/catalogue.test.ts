@@ -173,7 +173,8 @@ describe('the catalogue', () => {
       const grown = { ...schema, properties: { ...properties, added_later: { type: 'string', maxLength: 8 } } };
       expect(compareEditions({ schema, terms }, { schema: grown, terms }).bump, type).toBe('minor');
       const [lost] = required;
-      const { [lost!]: _, ...rest } = properties;
+      if (lost === undefined) continue;
+      const { [lost]: _, ...rest } = properties;
       const shrunk = { ...schema, properties: rest, required: required.slice(1) };
       const { bump, live } = compareEditions({ schema }, { schema: shrunk });
       expect([bump, live.forward.answer], type).toEqual(['major', 'no']);

@@ -1,3 +1,5 @@
+import { symlinkSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
@@ -8,4 +10,18 @@ it('lists, shows, compares and exports contracts as the reference shows', async 
   expect(stdout).toMatch(/"bump": ?"none"/);
   expect(JSON.parse(project.read('before.json'))).toMatchObject({ type: 'order.intent.route.v2' });
   expect(JSON.parse(project.read('skein.asyncapi.json'))).toMatchObject({ asyncapi: '3.1.0' });
+});
+
+it('defines a contract from a Zod schema, and prints what its comments say', async () => {
+  const project = scratchProject();
+  symlinkSync(join(import.meta.dirname, '../../node_modules/zod'), join(project.directory, '../node_modules/zod'));
+  const example = blockOf(blocksOf('docs/reference/contracts.md'), { language: 'ts' });
+  const { stdout, stderr } = await project.run(example);
+  expect(stdout, stderr).toBe([...example.text.matchAll(/; \/\/ (.*\n)/g)].map(([, said]) => said).join(''));
+});
+
+it('catches an error as the guide to errors shows', async () => {
+  const page = blocksOf('docs/guides/errors.md');
+  const { stdout, stderr } = await scratchProject().run(blockOf(page, { language: 'ts' }));
+  expect(stdout, stderr).toBe(blockOf(page, { language: 'text' }).text);
 });
