@@ -166,7 +166,7 @@ export class FlowGate implements Gate {
     data: () => Json,
   ): Decision[] {
     const { active, restriction, names } = this.#options;
-    const scope = { kind: 'message', name: type, ...(names.fleet === null ? { approvalsOnly: true } : {}) } as const;
+    const scope = { kind: 'message', name: type, ...(names.fleet === null ? { approvalsOnly: true as const } : {}) } as const;
     const request = (): PolicyAction => ({
       ...scope,
       id,

@@ -37,6 +37,8 @@ export interface ApprovalOptions {
   readonly fleet?: boolean | undefined;
   /** Cedar text or a file that applies in addition to the active policy. */
   readonly restriction?: string | URL | undefined;
+  /** The directory of the flow's host, if it is not the default one. */
+  readonly directory?: string | undefined;
   readonly onApproval?: ((request: ApprovalRequest) => unknown) | undefined;
 }
 
@@ -64,7 +66,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
   const accounts = new Map<string, BudgetStatus>();
   let gate: FlowGate | null = null;
   let home = '';
-  const store = (): string => join(home, 'hosts', basename(address), 'store.db');
+  const store = (): string => join(options.directory ?? join(home, 'hosts', basename(address)), 'store.db');
   const approvers = (): Approvers | null => {
     try {
       return readApprovers(home);
