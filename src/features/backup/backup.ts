@@ -230,6 +230,7 @@ class Backup {
     const there = join(this.#places.home, path);
     if (!existsSync(there)) return null; // of a run that was dropped
     if (kind === 'store') return this.#store(path, names.get(there));
+    if (path.startsWith('shard-payloads/')) return readUnlessGone(there);
     const keys = this.#sealing.get(path);
     this.#isTorn ||= keys?.equals(readFileSync(there)) === false;
     return kind === 'database' ? this.#copied(path) : (keys ?? there);
@@ -308,6 +309,16 @@ class Backup {
 /** Of a store or of a blob; all meshes share theirs. */
 const blobsBeside = (path: string): string => `${path.split('/', path.startsWith('mesh/') ? 1 : 2).join('/')}/blobs`;
 const isRun = (name: string): boolean => /^[1-9]\d{0,8}$/.test(name);
+
+/** A shard deletes a payload when its request has ended. */
+function readUnlessGone(file: string): Uint8Array | null {
+  try {
+    return readFileSync(file);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+    return null;
+  }
+}
 
 function sealed(home: string, secrets: readonly Found[], passphrase: string, salt: string): Uint8Array {
   const keys = Object.fromEntries(secrets.map(({ path }) => [path, readFileSync(join(home, path), 'base64')]));

@@ -53,7 +53,8 @@ export function formatHandlerRequest({ do: action, kind, name, value, error, spe
   if (action !== 'store') return null;
   const operation = `${String(kind)} ${String(name)}`;
   if (error !== undefined) return `${operation} failed: ${preview((error as Body | null)?.['message'] ?? error)}`;
-  return value === undefined ? `${operation} ended` : `${operation} returned ${preview(value)}`;
+  // A step's result is stored as JSON text, or as a reference to a blob.
+  return value === undefined ? `${operation} ended` : `${operation} returned ${typeof value === 'string' ? clip(value) : preview(value)}`;
 }
 
 function formatCompletion(
@@ -86,7 +87,10 @@ function formatUsage(usage: unknown): readonly string[] {
 }
 
 function preview(value: unknown): string {
-  const text = JSON.stringify(value) ?? 'null';
+  return clip(JSON.stringify(value) ?? 'null');
+}
+
+function clip(text: string): string {
   // Slicing alone would keep the whole payload in memory.
   return text.length <= VALUE_CHARS_MAX ? text : `${Buffer.from(text.slice(0, VALUE_CHARS_MAX)).toString()}… (${text.length} characters)`;
 }
