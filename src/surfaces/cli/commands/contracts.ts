@@ -35,6 +35,13 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     emit(surface, json, { schema: 'skein.contracts.v1', contracts }, (style) => listText(contracts, style));
     return 0;
   }
+  if (action === 'asyncapi' && first !== undefined) {
+    const loaded = await (await import('../fleet/load.ts')).loadFleet(first, surface.cwd);
+    if (!loaded.ok) return fail(surface, json, loaded.problem);
+    const { describeFleetApi } = await import('../../../features/fleet/asyncapi.ts');
+    surface.stdout.write(`${JSON.stringify(describeFleetApi(loaded.value), null, 2)}\n`);
+    return 0;
+  }
   if (action === 'asyncapi') {
     const document = asyncApiOf(registry, { title: 'Skein', version: surface.versions.skein, aliases: system.aliasesOf });
     surface.stdout.write(`${JSON.stringify(document, null, 2)}\n`);
@@ -66,7 +73,9 @@ function misuse(action: string, words: number): Problem | null {
       `unknown action "${action}" for skein contracts${hint(action, ACTIONS)}`,
       `skein contracts [${ACTIONS.join(' | ')}]`,
     ).problem;
-  if (words === count) return null;
+  if (words === count || (action === 'asyncapi' && words === 1)) return null;
+  if (action === 'asyncapi')
+    return usage('skein contracts asyncapi takes at most one file', 'skein contracts asyncapi fleet.ts').problem;
   const form = { show: 'show <name>', check: 'check <old> <new>' }[action] ?? action;
   return usage(`skein contracts ${action} takes ${plural(count, 'argument')}, got ${words}`, `skein contracts ${form}`).problem;
 }

@@ -10,6 +10,7 @@ import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../sha
 const LINES_MAX = 40; // a person reads the first ones; --print has all
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  if (flags.on('fleet')) return (await import('../../fleet/starter.ts')).writeStarter(flags, surface);
   const json = wantsJson(surface, flags.on('json'));
   const opened = await surface.openFleet(surface.cwd);
   if (!opened.ok) return fail(surface, json, opened.problem);

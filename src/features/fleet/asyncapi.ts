@@ -1,0 +1,56 @@
+/** Describes a fleet's own contracts as an AsyncAPI 3.1 document. */
+import { sha256Hex } from '../../kernel/index.ts';
+import { type AsyncApi, asyncApiOf, ContractRegistry, type Contract } from '../../protocol/index.ts';
+import type { FleetDefinition } from './types.ts';
+
+/** Operations are from the fleet's side: it receives its inputs and offers, and sends its outputs. */
+export function describeFleetApi({ name, agents, inputs, offers, outputs }: FleetDefinition): AsyncApi {
+  const registry = new ContractRegistry();
+  for (const { plan } of agents) for (const contract of [...plan.takes, ...plan.says]) registry.add(contract);
+  const general = asyncApiOf(registry, { title: name, version: '1' });
+  const [messages, schemas] = [{ ...general.components.messages }, { ...general.components.schemas }];
+  const channels: Record<string, Tree> = {};
+  const operations: Record<string, Tree> = {};
+  const addChannel = (type: string, address: string | null): void =>
+    void (channels[type] = { address, messages: { [type]: { $ref: `#/components/messages/${type}` } } });
+  const on = (type: string): Tree => ({
+    channel: { $ref: `#/channels/${type}` },
+    messages: [{ $ref: `#/channels/${type}/messages/${type}` }],
+  });
+  for (const { type } of registry.list()) {
+    // A fleet's messages are not CloudEvents on a bus: the type is the address, and the data is all that a client sends.
+    const { headers: _headers, correlationId: _id, ...message } = messages[type]!;
+    messages[type] = message;
+    addChannel(type, type);
+  }
+  for (const { type } of inputs) operations[`receive.${type}`] = { action: 'receive', ...on(type) };
+  for (const { type } of outputs) operations[`send.${type}`] = { action: 'send', ...on(type) };
+  for (const contract of offers) {
+    const { type, result } = contract;
+    const reply = `${type}.result`;
+    Object.assign(schemas, schemasOf({ ...contract, hash: contract.hash, type: reply, schema: result?.schema ?? {} }));
+    const { schemaFormat } = messages[type]!['payload'] as Tree;
+    messages[reply] = { name: reply, payload: { schemaFormat, schema: { $ref: `#/components/schemas/${reply}` } } };
+    addChannel(reply, null);
+    operations[`receive.${type}`] = { action: 'receive', ...on(type), reply: on(reply) };
+  }
+  const { Envelope: _envelope, ...own } = schemas;
+  const description = `The contracts of the fleet ${name}. A channel without an operation connects its agents.`;
+  const version = sha256Hex(JSON.stringify([operations, messages, own])).slice(0, 12);
+  return {
+    ...general,
+    info: { title: name, version, description },
+    channels,
+    operations,
+    components: { messages, schemas: own },
+  };
+}
+
+/** The schema of a contract and those that it refers to, by their names in the document. */
+function schemasOf(contract: Contract): AsyncApi['components']['schemas'] {
+  const registry = new ContractRegistry();
+  registry.add(contract);
+  return asyncApiOf(registry, { title: '', version: '' }).components.schemas;
+}
+
+type Tree = Readonly<Record<string, unknown>>;

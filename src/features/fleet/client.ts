@@ -1,0 +1,100 @@
+/** A client for a fleet that runs in another process of this machine. */
+import { randomUUID } from 'node:crypto';
+import { checkArgument, checkOptions, copyJson, is, TimeoutError, TIMER_MS_MAX } from '../../kernel/index.ts';
+import { aContract, type Contract, isContract } from '../../protocol/index.ts';
+import type { FlowStatus } from '../flow/core/index.ts';
+import { findFleet, FleetConnection } from './connection.ts';
+import { aFleetName, stateDirectory } from './names.ts';
+import { subscribe, type SubscribeOptions, type Subscriber } from './subscriptions.ts';
+
+const RECONNECT_MS = 30_000;
+const anId = is.matching(/^[0-9a-f]{32}$/, 'a message id from send(): 32 hexadecimal digits');
+
+/** The options of `connectFleet`. */
+export interface ConnectOptions {
+  /** The fleet's state directory. Default: `SKEIN_HOME`, else the nearest `.skein` upwards. */
+  readonly home?: string;
+  /** The fleet's name. Default: the only fleet that is running. */
+  readonly name?: string;
+  /** How long to wait for the fleet to start or to come back, in milliseconds. Default: 30,000. */
+  readonly timeoutMs?: number;
+}
+
+/** Talks to a running fleet. It holds no connection between calls, so it needs no closing and outlives a restart of the fleet. */
+export interface FleetClient {
+  /** The fleet's name. */
+  readonly name: string;
+  /** Sends a message and resolves once it is durable. A repeated idempotency `key` returns the id of the first message. */
+  send<T, I = never>(contract: Contract<T, unknown, I>, data: NoInfer<T | I>, key?: string): Promise<{ readonly id: string }>;
+  /** Sends a request to the agent that offers the contract, and resolves with its result. */
+  call<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string): Promise<R>;
+  /** Waits for the result of a message. Rejects with `MessageFailedError`, `CancelledError` or `TimeoutError`. */
+  result(id: string, options?: { readonly timeoutMs?: number; readonly signal?: AbortSignal }): Promise<unknown>;
+  /** Delivers a signal to the handler of a message. False if the message has ended or is unknown. */
+  signal<T>(id: string, signal: Contract<T> | string, data?: NoInfer<T>): Promise<boolean>;
+  /** Cancels a message. False if it has ended or is unknown. */
+  cancel(id: string): Promise<boolean>;
+  /** Queue lengths, counts and latencies for each agent. */
+  status(): Promise<FlowStatus>;
+  /**
+   * Calls `subscriber` for each output after a stored cursor, in order and at least once. Resolves when `signal` is aborted. If
+   * `subscriber` throws, rejects with its error and leaves the cursor before that output.
+   */
+  subscribe<C extends Contract>(options: SubscribeOptions<C>, subscriber: Subscriber<C>): Promise<void>;
+}
+
+/**
+ * Connects to a fleet that `skein up` or another program runs on this machine, as the same user.
+ *
+ * @throws SkeinError with the code `not-running` if the fleet does not answer within `timeoutMs`.
+ * @example
+ * const support = await connectFleet({ name: 'support' });
+ * const { amount } = await support.call(Quote, { text: 'broken kettle' });
+ */
+export async function connectFleet(options: ConnectOptions = {}): Promise<FleetClient> {
+  checkOptions<ConnectOptions>('connectFleet', options, { home: is.path, name: aFleetName, timeoutMs: is.number(0) });
+  const { name, timeoutMs = RECONNECT_MS } = options;
+  const home = stateDirectory('connectFleet', options.home);
+  const connection = new FleetConnection(home, await findFleet(home, name, timeoutMs), timeoutMs);
+  const client: FleetClient = {
+    name: connection.fleet.name,
+    async send(contract, data, key) {
+      checkArgument('send', 'contract', contract, aContract);
+      checkArgument('send', 'key', key, is.optional(is.string));
+      const request = { op: 'send', type: contract.type, data: copyJson(data, contract.type), token: randomUUID() } as const;
+      return connection.request(key === undefined ? request : { ...request, key });
+    },
+    call: async (contract, data, key) => (await client.result((await client.send(contract, data, key)).id)) as never,
+    async result(id, how = {}) {
+      checkArgument('result', 'id', id, anId);
+      const aSignal = is.rule('an AbortSignal', (value) => value instanceof AbortSignal);
+      checkOptions('result', how, { timeoutMs: is.integer(0, TIMER_MS_MAX), signal: aSignal });
+      const deadline = how.timeoutMs === undefined ? undefined : AbortSignal.timeout(how.timeoutMs);
+      const signal = AbortSignal.any([how.signal, deadline].filter((one) => one !== undefined));
+      return connection.request({ op: 'result', id }, signal).catch((error: unknown) => {
+        throw error === deadline?.reason ? new TimeoutError(`message ${id} has not ended within ${how.timeoutMs} ms`) : error;
+      });
+    },
+    async signal(id, signal, data) {
+      checkArgument('signal', 'id', id, anId);
+      checkArgument(
+        'signal',
+        'signal',
+        signal,
+        is.rule('a name or a contract', (one) => typeof one === 'string' || isContract(one)),
+      );
+      const sent =
+        typeof signal === 'string'
+          ? { name: signal, data: copyJson(data ?? null, `the signal ${signal}`) }
+          : { name: signal.type, data: signal.parse(data) };
+      return connection.request({ op: 'signal', id, ...sent, token: randomUUID() });
+    },
+    async cancel(id) {
+      checkArgument('cancel', 'id', id, anId);
+      return connection.request({ op: 'cancel', id });
+    },
+    status: () => connection.request({ op: 'status' }),
+    subscribe: async (how, subscriber) => subscribe(connection.outputLog(), how, subscriber),
+  };
+  return client;
+}

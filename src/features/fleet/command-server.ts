@@ -1,0 +1,96 @@
+/** Answers the requests of `connectFleet` and the CLI on a fleet's command socket. */
+import { readFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { InvalidOptionError, SkeinError } from '../../kernel/index.ts';
+import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index.ts';
+import type { Flow, FlowOutput } from '../flow/index.ts';
+import type { OutputLog } from './subscriptions.ts';
+import type { FleetDefinition } from './types.ts';
+import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary, REQUEST_FOLDER } from './wire.ts';
+
+const ANSWER_MS = 2_000; // well within the time for which a client waits
+const PAGE_CHARS = 1_000_000; // of outputs in one answer, beyond the first
+
+export class CommandServer {
+  readonly #definition: FleetDefinition;
+  readonly #directory: string;
+  readonly #flow: Promise<Flow>;
+  readonly #log: OutputLog;
+  /** Sends that wait for a full queue, by token. A repeat joins the first instead of queueing behind it. */
+  readonly #sending = new Map<string, Promise<unknown>>();
+
+  constructor(definition: FleetDefinition, directory: string, flow: Promise<Flow>, log: OutputLog) {
+    this.#definition = definition;
+    this.#directory = directory;
+    this.#flow = flow;
+    this.#log = log;
+  }
+
+  async answer({ request, file }: ControlRequest): Promise<ControlAnswer> {
+    const late = Promise.withResolvers<FleetAnswer>();
+    const ended = new AbortController();
+    const timer = setTimeout(() => late.resolve({ pending: true }), ANSWER_MS);
+    const work = async (): Promise<FleetAnswer> => {
+      const path = typeof file === 'string' ? join(this.#directory, REQUEST_FOLDER, basename(file)) : null;
+      const asked = (path === null ? request : JSON.parse(await readFile(path, 'utf8'))) as FleetRequest;
+      return { value: (await this.#perform(asked, ended.signal)) ?? null };
+    };
+    const answer = await Promise.race([work().catch((error: unknown) => ({ error: encodeError(error) })), late.promise]);
+    clearTimeout(timer);
+    ended.abort();
+    return { ok: true, ...answer };
+  }
+
+  async #perform(request: FleetRequest, signal: AbortSignal): Promise<unknown> {
+    const [flow, log] = [await this.#flow, this.#log];
+    switch (request.op) {
+      case 'describe':
+        return this.#summary();
+      case 'status':
+        return flow.status();
+      case 'send':
+        return this.#send(flow, request);
+      case 'result':
+        return flow.result(request.id, { signal });
+      case 'signal':
+        return flow.signal(request.id, request.name, request.data, request.token);
+      case 'cancel':
+        return flow.cancel(request.id);
+      case 'start':
+        return log.start(request.name, request.from);
+      case 'read':
+        return fitting(await log.read(request.after, request.wait));
+      case 'acknowledge':
+        return log.acknowledge(request.name, request.number);
+      default:
+        throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
+    }
+  }
+
+  #summary(): FleetSummary {
+    const { name, inputs, offers, outputs } = this.#definition;
+    const accepts = [...new Set([...inputs, ...offers].map(({ type }) => type))];
+    return { name, pid: process.pid, accepts, outputs: outputs.map(({ type }) => type) };
+  }
+
+  #send(flow: Flow, { type, data, key, token }: Extract<FleetRequest, { op: 'send' }>): Promise<unknown> {
+    const { name, inputs, offers } = this.#definition;
+    const contract = [...inputs, ...offers].find((one) => one.type === type);
+    if (contract === undefined)
+      throw new InvalidOptionError(
+        `${type} is not an input of the fleet ${name}, which accepts ${this.#summary().accepts.join(', ')}`,
+      );
+    const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
+    const sending =
+      this.#sending.get(token) ??
+      flow.send(contract, data, key ?? (hasOwnKey ? undefined : token)).finally(() => this.#sending.delete(token));
+    this.#sending.set(token, sending);
+    return sending;
+  }
+}
+
+function fitting(page: readonly FlowOutput[]): readonly FlowOutput[] {
+  let chars = 0;
+  const over = page.findIndex((output) => (chars += JSON.stringify(output).length) > PAGE_CHARS);
+  return over === -1 ? page : page.slice(0, Math.max(1, over));
+}

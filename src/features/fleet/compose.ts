@@ -1,0 +1,44 @@
+/** Expresses a fleet as a flow: the user's agents, the system agents, and the additions to their context. Does no I/O. */
+import type { FlowInternals } from '../flow/describe.ts';
+import type { FlowOptions } from '../flow/index.ts';
+import { agentAddress, partitionHost } from './names.ts';
+import { Learn, memoryAgent, memoryMethods, type RecallStore } from './recall.ts';
+import { callAgent, callMethods, type RemoteCalls } from './remote-calls.ts';
+import { ClockReport, scheduleAgent } from './schedules.ts';
+import type { FleetDefinition, FleetOptions, SharedFlowOptions } from './types.ts';
+
+/** What a fleet needs beside its flow. */
+export interface FleetServices {
+  readonly memory: RecallStore;
+  readonly remote: RemoteCalls;
+}
+
+export interface ComposedFleet {
+  readonly options: Omit<FlowOptions, 'home'>;
+  readonly internals: FlowInternals;
+}
+
+interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay'> {
+  readonly policy: FleetOptions['policy'];
+  readonly shared: SharedFlowOptions;
+}
+
+export function composeFleet(parts: FleetParts, { memory, remote }: FleetServices): ComposedFleet {
+  const { name, agents, inputs, outputs, timetables, policy, shared } = parts;
+  const offered = new Set(parts.offers.map(({ type }) => type));
+  // The memory's agent starts first, so that a message that becomes ready in the same commit recalls what was just learned.
+  const system = [memoryAgent(memory), callAgent(remote), ...(timetables.length > 0 ? [scheduleAgent(timetables)] : [])];
+  const accepted = timetables.length > 0 ? [...inputs, ClockReport] : inputs;
+  return {
+    options: { ...shared, name: partitionHost(name, 0), agents: [...system, ...agents], inputs: accepted, outputs },
+    internals: {
+      fleet: name,
+      systemOutputs: [Learn],
+      ...(policy === undefined ? {} : { restriction: policy }),
+      extendContext(ctx, agent) {
+        const address = agentAddress(name, agent.name);
+        return { ...memoryMethods(memory, ctx, address), ...callMethods(offered, ctx, address) };
+      },
+    },
+  };
+}

@@ -1,0 +1,50 @@
+/** The actor that stores how far each named subscription has consumed a fleet's output log. */
+import type { Millis } from '../../../kernel/index.ts';
+import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
+import { type Contract, defineContract, Type } from '../../../protocol/index.ts';
+
+export const CURSOR_ROOM = 'subscriptions';
+const CURSORS_MAX = 1_024; // each is a record that is read when the fleet opens
+
+/** `advance` never moves a cursor back, so a late acknowledgement does no harm. `set` does. */
+export interface CursorMove {
+  readonly name: string;
+  readonly after: number;
+  readonly how: 'advance' | 'set';
+}
+
+export const MoveCursor: Contract<CursorMove> = defineContract(
+  'skein.intent.move-cursor.v1',
+  Type.Object({
+    name: Type.String({ minLength: 1, maxLength: 128 }),
+    after: Type.Integer({ minimum: 0 }),
+    how: Type.Union([Type.Literal('advance'), Type.Literal('set')]),
+  }),
+);
+
+/** Answers a query for a subscription's name with its cursor, or null. */
+export class CursorRoom implements Room<RoomInput, string, number | null> {
+  readonly name: string = CURSOR_ROOM;
+  readonly recordVersion = 1;
+  readonly contracts: readonly Contract[] = [MoveCursor];
+  readonly #cursors = new Map<string, number>();
+
+  load(records: Iterable<StoredRecord>, _now: Millis, _out: Effects): void {
+    for (const { key, value } of records) this.#cursors.set(key, value as number);
+  }
+
+  handle(input: RoomInput, _context: Context, out: Effects): void {
+    if (input.kind !== 'message') return;
+    const { name, after, how } = input.envelope.data as CursorMove;
+    const before = this.#cursors.get(name);
+    if (before === undefined && this.#cursors.size >= CURSORS_MAX)
+      return out.answer({ refused: `the fleet already has ${CURSORS_MAX} subscriptions: reuse one of their names` });
+    const cursor = how === 'set' ? after : Math.max(after, before ?? 0);
+    this.#cursors.set(name, cursor);
+    out.put('cursor', name, cursor);
+  }
+
+  query(name: string): number | null {
+    return this.#cursors.get(name) ?? null;
+  }
+}

@@ -1,0 +1,93 @@
+/** Defines a fleet: validates its options and infers its inputs and outputs from its agents. Opens nothing. */
+import { checkOptions, InvalidOptionError, is } from '../../kernel/index.ts';
+import { aContract, type Contract } from '../../protocol/index.ts';
+import { aRetention } from '../../runtime/embedded/store/retention.ts';
+import { anAgent } from '../flow/agent.ts';
+import { misfits } from '../flow/core/index.ts';
+import { DEFINITION_RULES } from '../flow/describe.ts';
+import { FLEET_BRAND } from './brand.ts';
+import { composeFleet } from './compose.ts';
+import { aFleetName } from './names.ts';
+import { aSchedule, Timetable } from './schedules.ts';
+import type { FleetDefinition, FleetOptions } from './types.ts';
+
+const OFFERS_MAX = 32; // the capabilities of one shard
+
+/**
+ * Defines a fleet of durable agents that share a memory, a policy and a budget.
+ *
+ * @throws InvalidOptionError if an option is invalid or the agents do not fit together.
+ * @example
+ * export default fleet({ name: 'support', agents: [triage, quote, pay] }); // then run: skein up fleet.ts
+ */
+export function fleet<S extends readonly unknown[] = []>(options: FleetOptions<S>): FleetDefinition {
+  checkOptions<FleetOptions>('fleet', options, {
+    name: is.required(aFleetName),
+    agents: is.required(is.listOf(anAgent, 1)),
+    inputs: is.listOf(aContract),
+    outputs: is.listOf(aContract),
+    policy: is.rule(
+      'Cedar text, or the path or URL of a .cedar file',
+      (value) => typeof value === 'string' || value instanceof URL,
+    ),
+    schedules: is.listOf(aSchedule, 0, 256),
+    budget: DEFINITION_RULES.budget,
+    slo: DEFINITION_RULES.slo,
+    keepOutputs: DEFINITION_RULES.keepOutputs,
+    keepResultsMs: DEFINITION_RULES.keepResultsMs,
+    retention: aRetention,
+    rules: is.listOf(is.object),
+    onOutput: is.function,
+    onApproval: is.function,
+    onAlert: is.function,
+  });
+  const { name, agents, inputs = [], outputs = [], schedules = [], policy, ...shared } = options as FleetOptions;
+  const owner = `fleet ${name}`;
+  const timetables = schedules.map((schedule) => new Timetable(owner, schedule));
+  const plans = agents.map(({ plan }) => plan);
+  const offers = distinct(plans.flatMap((plan) => plan.offers ?? []));
+  const isEmitted = (contract: Contract, except: object): boolean =>
+    plans.some((one) => one !== except && has(one.says, contract));
+  const entering = plans.flatMap((plan) => plan.takes.filter((one) => !isEmitted(one, plan) && !has(offers, one)));
+  const leaving = plans.flatMap(({ says }) => says.filter((one) => !plans.some(({ takes }) => has(takes, one))));
+  const parts = {
+    name,
+    agents: [...agents],
+    inputs: distinct([...entering, ...inputs]),
+    offers,
+    outputs: distinct([...leaving, ...outputs]),
+    timetables,
+  };
+  const definition: FleetDefinition = {
+    ...parts,
+    [FLEET_BRAND]: true,
+    compose: (services) => composeFleet({ ...parts, policy, shared }, services),
+    open: async (how = {}) => (await import('./open.ts')).startFleet(definition, how),
+    replay: async (how = {}) => (await import('./replay.ts')).replayFleet(definition, how),
+  };
+  const problems = problemsOf(definition);
+  if (problems.length > 0) throw new InvalidOptionError(`${owner}: ${problems.join('; ')}`);
+  return Object.freeze(definition);
+}
+
+function problemsOf({ agents, inputs, offers, outputs, timetables }: FleetDefinition): string[] {
+  const plans = agents.map(({ plan }) => plan);
+  const problems: string[] = [];
+  if (offers.length > OFFERS_MAX) problems.push(`its agents offer ${offers.length} contracts, and the limit is ${OFFERS_MAX}`);
+  for (const { name } of plans)
+    if (name.startsWith('skein-')) problems.push(`rename the agent ${name}: names that start with "skein-" are reserved`);
+  for (const [i, { name, contract }] of timetables.entries()) {
+    if (timetables.findIndex((one) => one.name === name) < i) problems.push(`two schedules are called ${name}: give each a name`);
+    if (!plans.some(({ takes }) => has(takes, contract)))
+      problems.push(`${contract.type} is scheduled, but no agent receives it`);
+  }
+  return [...problems, ...misfits({ agents: plans, takes: inputs, says: outputs })];
+}
+
+function has(contracts: readonly Contract[], { type }: Contract): boolean {
+  return contracts.some((one) => one.type === type);
+}
+
+function distinct(contracts: readonly Contract[]): readonly Contract[] {
+  return contracts.filter((one, i) => contracts.findIndex(({ type, hash }) => type === one.type && hash === one.hash) === i);
+}

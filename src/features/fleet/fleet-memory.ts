@@ -1,0 +1,91 @@
+/** The real memory behind `ctx.recall` and `ctx.learn`. It is created when an agent first uses it. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { memory } from '../../contracts/index.ts';
+import { ClosedError } from '../../kernel/index.ts';
+import { hostId } from '../../platform/host-address.ts';
+import { NonRetryableError } from '../flow/index.ts';
+import { MemoryRefused } from '../memory/errors.ts';
+import type { Memory } from '../memory/index.ts';
+import { MEMORY_REALM } from '../memory/location.ts';
+import { memoryHost } from './names.ts';
+import type { Caller, RecallStore } from './recall.ts';
+
+const KEY_KEPT_MS = 12 * 3_600_000; // half of the time for which a memory deduplicates by key
+/** The memory belongs to one fleet, so `universal` means all of its agents. */
+const SHARED = { instant: 'instance', episodic: 'universal', semantic: 'universal', procedural: 'universal' } as const;
+
+export class FleetMemory implements RecallStore {
+  readonly #home: string;
+  readonly #host: string;
+  readonly #learning = new Set<Promise<unknown>>();
+  #opening: Promise<Memory> | null = null;
+  #memory: Memory | null = null;
+  #isClosed = false;
+
+  constructor(home: string, fleet: string) {
+    this.#home = home;
+    this.#host = memoryHost(fleet);
+  }
+
+  /** Call it before any handler runs: `read` needs an existing memory to be open. */
+  async openIfStored(): Promise<void> {
+    if (existsSync(join(this.#home, 'hosts', hostId(MEMORY_REALM, this.#host), 'store.db'))) await this.open();
+  }
+
+  open(): Promise<Memory> {
+    if (this.#isClosed) return Promise.reject(new ClosedError(`the memory ${this.#host} is closed`));
+    return (this.#opening ??= this.#open());
+  }
+
+  async search(request: memory.RecallRequest, caller: Caller): Promise<readonly string[]> {
+    const opened = await this.open();
+    await Promise.allSettled(this.#learning); // what earlier messages learned is found
+    caller.signal.throwIfAborted();
+    const { found, gaps } = await opened.recall(request, { agent: caller.agent, correlation: caller.correlation }).catch(rethrow);
+    // An empty result would be stored as the answer.
+    const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
+    if (failure !== undefined) throw new Error(failure);
+    return found.map(({ id }) => id);
+  }
+
+  read(id: string): memory.EngramRecord | null {
+    return this.#memory?.get(id) ?? null;
+  }
+
+  learn(request: memory.LearnRequest, caller: Caller, since: number): Promise<string> {
+    const learning = this.#learn(request, caller, since).finally(() => this.#learning.delete(learning));
+    this.#learning.add(learning);
+    return learning;
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await (await this.#opening?.catch(() => null))?.close();
+  }
+
+  async #open(): Promise<Memory> {
+    try {
+      const { openMemory } = await import('../memory/open.ts');
+      return (this.#memory = await openMemory({ home: this.#home, host: this.#host, config: { defaultScopes: SHARED } }));
+    } catch (error) {
+      this.#opening = null;
+      throw error;
+    }
+  }
+
+  async #learn(request: memory.LearnRequest, { agent, correlation, idempotencyKey }: Caller, since: number): Promise<string> {
+    const opened = await this.open();
+    // After a long outage the key may have expired, although the first attempt stored the memory.
+    const isOld = Date.now() - since > KEY_KEPT_MS;
+    const stored = isOld
+      ? opened.engrams().find((one) => one.author === agent && one.text === request.text && one.at >= since)
+      : undefined;
+    return stored?.id ?? opened.learn(request, { agent, correlation, idempotencyKey }).catch(rethrow);
+  }
+}
+
+function rethrow(error: unknown): never {
+  const isFinal = error instanceof MemoryRefused && error.reason !== 'unavailable';
+  throw isFinal ? new NonRetryableError(error.message, { cause: error }) : error;
+}

@@ -1,0 +1,96 @@
+/** A fleet as one shard of its state directory: it serves what the agents offer, and asks other shards for what they do not. */
+import { once } from 'node:events';
+import { CancelledError, ClosedError } from '../../kernel/index.ts';
+import type { Contract } from '../../protocol/index.ts';
+import { InterruptedError } from '../../runtime/embedded/index.ts';
+import { type Flow, NonRetryableError } from '../flow/index.ts';
+import type { NeedAnswer, Shard, ShardWork } from '../shards/index.ts';
+import { unlessAborted } from './abort.ts';
+import { shardName } from './names.ts';
+import type { Caller } from './recall.ts';
+import { REMOTE_CALL_MS, type RemoteCalls } from './remote-calls.ts';
+import type { FleetDefinition } from './types.ts';
+
+const SERVED_MAX = 256; // requests of other shards in flight; each waits for a message of the flow
+
+export class FleetShard implements RemoteCalls {
+  readonly #home: string;
+  readonly #definition: FleetDefinition;
+  readonly #flow: Promise<Flow>;
+  readonly #stopping: AbortSignal;
+  #opening: Promise<Shard> | null = null;
+
+  /** Once `stopping` is aborted, calls stop waiting. They stay open, and the next start finds them under their keys. */
+  constructor(home: string, definition: FleetDefinition, flow: Promise<Flow>, stopping: AbortSignal) {
+    this.#home = home;
+    this.#definition = definition;
+    this.#flow = flow;
+    this.#stopping = stopping;
+  }
+
+  open(): Promise<Shard> {
+    return (this.#opening ??= this.#open().catch((error: unknown) => {
+      this.#opening = null;
+      throw error;
+    }));
+  }
+
+  async call(type: string, data: unknown, caller: Caller): Promise<{ readonly result: unknown; readonly by: string }> {
+    const stopped = AbortSignal.any([this.#stopping, caller.signal]);
+    const answer = await unlessAborted(this.#need(type, data, caller), stopped).catch((error: unknown) => {
+      throw this.#stopping.aborted ? new InterruptedError('the fleet is stopping') : error;
+    });
+    if (answer.ok) return answer;
+    const isPassing = ['halted', 'closed', 'overloaded'].includes(answer.code);
+    const detail = `the call of ${type} failed: ${answer.detail}`;
+    throw isPassing ? new Error(detail) : new NonRetryableError(detail);
+  }
+
+  async close(): Promise<void> {
+    await (await this.#opening?.catch(() => null))?.close();
+  }
+
+  async #open(): Promise<Shard> {
+    const { name, offers } = this.#definition;
+    const { offer, openShard } = await import('../shards/index.ts');
+    return openShard({
+      home: this.#home,
+      name: shardName(name),
+      offers: offers.map((contract) => offer(contract, (request, work) => this.#serve(contract, request, work))),
+      concurrency: SERVED_MAX,
+      growth: { helpersMax: 0 },
+      haltScopes: [`agent/${name}`],
+    });
+  }
+
+  async #need(type: string, data: unknown, { agent, correlation, idempotencyKey, signal }: Caller): Promise<NeedAnswer> {
+    const { capabilityOf } = await import('../shards/index.ts');
+    this.#stopping.throwIfAborted();
+    const shard = await this.open();
+    const options = { key: idempotencyKey, correlation, caller: agent, withinMs: REMOTE_CALL_MS };
+    return shard.need(capabilityOf({ type }), data, { ...options, signal: onlyCancellation(signal) });
+  }
+
+  async #serve(contract: Contract, request: unknown, { idempotencyKey, signal }: ShardWork): Promise<unknown> {
+    const flow = await this.#flow;
+    let id: string | null = null;
+    try {
+      ({ id } = await flow.send(contract, request, `shard/${idempotencyKey}`));
+      return await flow.result(id, { signal });
+    } catch (error) {
+      if (id !== null && signal.reason instanceof CancelledError) await flow.cancel(id);
+      // The shard closes next. Failing now would spend one of the request's tries.
+      if (error instanceof ClosedError && !signal.aborted) await once(signal, 'abort');
+      throw error instanceof CancelledError ? new NonRetryableError(error.message) : error;
+    }
+  }
+}
+
+/** A halt or a timeout must not cancel a request: asking again would run it a second time. */
+function onlyCancellation(signal: AbortSignal): AbortSignal {
+  const cancelled = new AbortController();
+  const forward = (): void => void (signal.reason instanceof CancelledError && cancelled.abort(signal.reason));
+  signal.addEventListener('abort', forward, { once: true });
+  forward();
+  return cancelled.signal;
+}

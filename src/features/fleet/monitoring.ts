@@ -1,0 +1,40 @@
+/** The metrics and the readiness of a running fleet. */
+import { join } from 'node:path';
+import { messageOf } from '../../kernel/index.ts';
+import { exposition, HaltRegister, type Metrics, type Readiness } from '../../runtime/embedded/index.ts';
+import type { Flow } from '../flow/index.ts';
+
+export async function metricsOf(flow: Flow, telemetry: Metrics): Promise<string> {
+  const { agents } = await flow.status();
+  const queues = agents.flatMap(({ name, waiting, running, done, failed, given_up: dead }) =>
+    Object.entries({ waiting, running, completed_total: done, failed_attempts_total: failed, dead_letters_total: dead }).map(
+      ([what, value]) => ({ metric: `skein_agent_${what}`, labels: `{agent="${name}"}`, value }),
+    ),
+  );
+  return exposition([...queues, ...telemetry.read()]);
+}
+
+export async function readinessOf(flow: Flow, home: string, name: string, isStopping: boolean): Promise<Readiness> {
+  if (isStopping) return { status: 'not-ready', reasons: ['the fleet is stopping'] };
+  try {
+    await flow.status();
+    const halts = haltsOf(home, ['global', `agent/${name}`, `host/${flow.host.address.split('/')[1]}`]);
+    if (halts.length > 0) return { status: 'not-ready', reasons: halts };
+  } catch (error) {
+    return { status: 'not-ready', reasons: [messageOf(error)] };
+  }
+  const reasons = flow.host.alerts.map(({ rule, detail }) => `${rule}: ${detail}`);
+  return { status: reasons.length > 0 ? 'degraded' : 'ready', reasons };
+}
+
+function haltsOf(home: string, scopes: readonly string[]): string[] {
+  const register = new HaltRegister({ path: join(home, 'halt.db') });
+  try {
+    return register
+      .read()
+      .inForce(scopes)
+      .map(({ level, order }) => `${order.scope} is ${level}`);
+  } finally {
+    register.close();
+  }
+}

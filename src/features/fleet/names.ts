@@ -1,0 +1,42 @@
+/** The names under which a fleet's parts are stored and addressed. They are part of the stored format. */
+import { join } from 'node:path';
+import { InvalidOptionError, is, type OptionRule } from '../../kernel/index.ts';
+import { locateHome } from '../../platform/home-location.ts';
+import { hostId } from '../../platform/host-address.ts';
+
+export const aFleetName: OptionRule = is.matching(
+  /^[a-z][a-z0-9-]{0,47}$/,
+  'at most 48 lower-case letters, digits and hyphens, starting with a letter',
+);
+
+/** The absolute path of the state directory, found as the CLI finds it. It need not exist. */
+export function stateDirectory(owner: string, home: string | undefined): string {
+  const found = locateHome({ cwd: process.cwd(), env: process.env, home, create: true });
+  if (!found.ok) throw new InvalidOptionError(`${owner}: ${found.problem.what}`);
+  return found.value;
+}
+
+/** The policy principal, memory author, budget account and halt scope of an agent. */
+export function agentAddress(fleet: string, agent: string): string {
+  return `agent:${fleet}/${agent}`;
+}
+
+/**
+ * The name of the flow host that owns a partition. The name of a partition does not depend on their number, and no fleet's name
+ * has a slash, so partitions can be added without renaming any. A fleet on one machine has only partition 0.
+ */
+export function partitionHost(fleet: string, partition: number): string {
+  return partition === 0 ? fleet : `${fleet}/${partition}`;
+}
+
+export function partitionDirectory(home: string, fleet: string, partition: number): string {
+  return join(home, 'hosts', hostId('flow', partitionHost(fleet, partition)));
+}
+
+export function shardName(fleet: string): string {
+  return `fleet-${fleet}`;
+}
+
+export function memoryHost(fleet: string): string {
+  return `fleet-${fleet}`;
+}

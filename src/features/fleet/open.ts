@@ -1,0 +1,120 @@
+/** Runs a fleet in this process: its flow, its memory and shard if it uses them, its schedules, and its command socket. */
+import { setMaxListeners } from 'node:events';
+import { checkOptions, ClosedError, is } from '../../kernel/index.ts';
+import { StoreError } from '../../ports/store.ts';
+import { Metrics } from '../../runtime/embedded/index.ts';
+import { guarded } from '../flow/describe.ts';
+import type { Flow } from '../flow/index.ts';
+import { openFlowWith } from '../flow/open.ts';
+import { CommandServer } from './command-server.ts';
+import { findFleet } from './connection.ts';
+import { CursorRoom } from './core/index.ts';
+import { FleetMemory } from './fleet-memory.ts';
+import { FleetShard } from './fleet-shard.ts';
+import { metricsOf, readinessOf } from './monitoring.ts';
+import { partitionDirectory, stateDirectory } from './names.ts';
+import { LocalOutputLog } from './output-log.ts';
+import { runTimetable } from './schedule-timer.ts';
+import { subscribe } from './subscriptions.ts';
+import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
+
+export async function startFleet(definition: FleetDefinition, how: OpenFleetOptions): Promise<RunningFleet> {
+  const { name } = definition;
+  checkOptions<OpenFleetOptions>(`fleet ${name}: open`, how, { home: is.path, onEvent: is.function });
+  const home = stateDirectory(`fleet ${name}`, how.home);
+  // The flow's store would refuse too, but only after the memory has waited for its own.
+  const other = await findFleet(home, name, 0).catch(() => null);
+  if (other !== null) throw new StoreError('busy', `the fleet ${name} is running in process ${other.pid}`);
+
+  const report = guarded(`onEvent of fleet ${name}`, how.onEvent);
+  const stopping = new AbortController();
+  setMaxListeners(0, stopping.signal);
+  const opened = Promise.withResolvers<Flow>();
+  const memory = new FleetMemory(home, name);
+  const shard = new FleetShard(home, definition, opened.promise, stopping.signal);
+  const log = new LocalOutputLog(
+    opened.promise,
+    definition.outputs.map(({ type }) => type),
+  );
+  const server = new CommandServer(definition, partitionDirectory(home, name, 0), opened.promise, log);
+  const telemetry = new Metrics();
+  const { options, internals } = definition.compose({ memory, remote: shard });
+
+  let flow: Flow | null = null;
+  let closing: Promise<void> | null = null;
+  const closeAll = async (): Promise<void> => {
+    stopping.abort();
+    await flow?.close();
+    log.wake();
+    await Promise.all([shard.close(), memory.close()]);
+  };
+  const close = (): Promise<void> => (closing ??= closeAll());
+  try {
+    await memory.openIfStored();
+    flow = await openFlowWith(
+      {
+        ...options,
+        home,
+        scopes: [`agent/${name}`],
+        onOutput(output) {
+          const { number, message } = output;
+          log.wake();
+          report?.({ kind: 'output', number, type: message.type, correlation: message.correlation });
+          return options.onOutput?.(output);
+        },
+        onApproval(request) {
+          report?.({ kind: 'approval', request });
+          return options.onApproval?.(request);
+        },
+        onAlert(alert) {
+          report?.({ kind: 'alert', alert });
+          return options.onAlert?.(alert);
+        },
+        onFailed({ message: detail }) {
+          if (report === undefined) process.emitWarning(detail, 'SkeinWarning');
+          else report({ kind: 'crashed', detail });
+          close().catch(() => {}); // the failure is reported
+        },
+      },
+      {
+        ...internals,
+        onEvent: how.onEvent,
+        telemetry,
+        rooms: [() => new CursorRoom()],
+        commands: () => ({ fleet: (request) => server.answer(request) }),
+      },
+    );
+    opened.resolve(flow);
+    if (definition.offers.length > 0) await shard.open();
+  } catch (error) {
+    await close();
+    throw error;
+  }
+  const running = flow;
+  for (const timetable of definition.timetables) void runTimetable(running, timetable, stopping.signal);
+  const { tell: _tell, said: _said, ...methods } = running;
+  return {
+    ...methods,
+    name,
+    home,
+    memory: () => memory.open(),
+    subscribe: (subscription, subscriber) =>
+      subscribe(log, subscription, subscriber).catch((error: unknown) => {
+        if (!(error instanceof ClosedError && stopping.signal.aborted)) throw error;
+      }),
+    metrics: () => metricsOf(running, telemetry),
+    readiness: () => readinessOf(running, home, name, stopping.signal.aborted),
+    async drain(drainOptions) {
+      const drained = running.drain(drainOptions);
+      // Not before the flow has accepted the options and stopped starting handlers.
+      await Promise.race([drained, running.status().catch(() => {})]);
+      stopping.abort();
+      try {
+        return await drained;
+      } finally {
+        await close();
+      }
+    },
+    close,
+  };
+}

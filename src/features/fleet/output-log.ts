@@ -1,0 +1,56 @@
+/** The output log and the subscription cursors of a fleet in this process. */
+import { OverloadedError } from '../../kernel/index.ts';
+import type { Flow, FlowOutput } from '../flow/index.ts';
+import { CURSOR_ROOM, type CursorMove, MoveCursor } from './core/index.ts';
+import type { OutputLog, SubscribeOptions } from './subscriptions.ts';
+
+const WAIT_MS = 1_000;
+
+export class LocalOutputLog implements OutputLog {
+  readonly types: readonly string[];
+  readonly #flow: Promise<Flow>;
+  readonly #waiting = new Set<() => void>();
+
+  constructor(flow: Promise<Flow>, types: readonly string[]) {
+    this.#flow = flow;
+    this.types = types;
+  }
+
+  async start(name: string, from: SubscribeOptions['from']): Promise<number> {
+    const flow = await this.#flow;
+    const stored = from === undefined ? ((await flow.host.ask(CURSOR_ROOM, name)) as number | null) : null;
+    if (stored !== null) return stored;
+    const { first, last } = (await flow.status()).outputs;
+    const after = from === 'latest' ? last : Math.max(0, first - 1);
+    await this.#move({ name, after, how: 'set' });
+    return after;
+  }
+
+  async read(after: number, wait: boolean): Promise<readonly FlowOutput[]> {
+    const { promise: arrival, resolve } = Promise.withResolvers<void>();
+    const timer = setTimeout(resolve, WAIT_MS);
+    this.#waiting.add(resolve); // before the read, so that no output slips in between
+    try {
+      const page = await (await this.#flow).outputs(after);
+      if (page.length === 0 && wait) await arrival;
+      return page;
+    } finally {
+      clearTimeout(timer);
+      this.#waiting.delete(resolve);
+    }
+  }
+
+  acknowledge(name: string, number: number): Promise<void> {
+    return this.#move({ name, after: number, how: 'advance' });
+  }
+
+  /** Ends the reads that wait. */
+  wake(): void {
+    for (const resolve of this.#waiting) resolve();
+  }
+
+  async #move(move: CursorMove): Promise<void> {
+    const answer = (await (await this.#flow).host.say(MoveCursor, move)) as { readonly refused?: string } | null;
+    if (answer?.refused !== undefined) throw new OverloadedError(answer.refused);
+  }
+}

@@ -1,0 +1,94 @@
+/** Durable subscriptions: consuming a fleet's output log from a stored cursor, in the fleet's process or in another. */
+import { checkArgument, checkOptions, InvalidOptionError, is, SkeinError } from '../../kernel/index.ts';
+import { aContract, type Contract, type DataOf } from '../../protocol/index.ts';
+import type { FlowOutput } from '../flow/index.ts';
+
+/** The options of `subscribe`. */
+export interface SubscribeOptions<C extends Contract = Contract> {
+  /** The fleet stores a cursor under this name. Use one consumer per name: several would each receive the same outputs. */
+  readonly name: string;
+  /** The outputs to receive. Default: all. */
+  readonly contracts?: readonly C[];
+  /**
+   * Moves the cursor to the `earliest` stored output, or past the `latest`. Default: the stored cursor, or `earliest` for a new
+   * name.
+   */
+  readonly from?: 'earliest' | 'latest';
+  /** Whether to wait for further outputs once the log is consumed. Default: true. */
+  readonly follow?: boolean;
+  /** Ends the subscription. */
+  readonly signal?: AbortSignal;
+}
+
+/** Receives the data of one output, and the output with its number and headers. */
+export type Subscriber<C extends Contract = Contract> = (data: DataOf<C>, output: FlowOutput) => unknown;
+
+/** A fleet's output log and cursors. */
+export interface OutputLog {
+  /** The types of the contracts that the log receives. */
+  readonly types: readonly string[];
+  /** Creates or moves the cursor as `SubscribeOptions.from` describes, and returns it. */
+  start(name: string, from: SubscribeOptions['from']): Promise<number>;
+  /** The next outputs. With `wait`, an empty answer takes a moment, or ends when an output arrives. */
+  read(after: number, wait: boolean, signal?: AbortSignal): Promise<readonly FlowOutput[]>;
+  acknowledge(name: string, number: number): Promise<void>;
+}
+
+/** Validates a caller's arguments and consumes the log. */
+export async function subscribe<C extends Contract>(
+  log: OutputLog,
+  options: SubscribeOptions<C>,
+  subscriber: Subscriber<C>,
+): Promise<void> {
+  checkOptions<SubscribeOptions>('subscribe', options, {
+    name: is.required(is.anything),
+    contracts: is.listOf(aContract, 1),
+    from: is.oneOf('earliest', 'latest'),
+    follow: is.boolean,
+    signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
+  });
+  checkArgument('subscribe', 'subscriber', subscriber, is.function);
+  const types = options.contracts?.map(({ type }) => type) ?? null;
+  return consume(log, options, types, (output) => subscriber(output.message.data as DataOf<C>, output));
+}
+
+/** Hands each output of these types (null: of any) to `receive`, and stores the cursor after each page and before it throws. */
+export async function consume(
+  log: OutputLog,
+  { name, from, follow = true, signal }: Omit<SubscribeOptions, 'contracts'>,
+  types: readonly string[] | null,
+  receive: (output: FlowOutput) => unknown,
+): Promise<void> {
+  checkArgument('subscribe', 'name', name, is.matching(/^[\w.-]{1,128}$/, 'at most 128 letters, digits, ".", "-" and "_"'));
+  const unknown = types?.find((type) => !log.types.includes(type));
+  if (unknown !== undefined)
+    throw new InvalidOptionError(
+      `subscribe: ${unknown} is not an output of the fleet (${log.types.join(', ') || 'it has none'}); add it to "outputs" in fleet()`,
+    );
+  const isEnded = (): boolean => signal?.aborted === true;
+  let cursor = await log.start(name, from);
+  while (!isEnded()) {
+    const page = await log.read(cursor, follow, signal);
+    if (page.length === 0 && !follow) return;
+    const stored = cursor;
+    try {
+      for (const output of page) {
+        if (isEnded()) break;
+        if (output.number !== cursor + 1) throw gap(name, cursor + 1, output.number - 1);
+        if (types?.includes(output.message.type) ?? true) await receive(output);
+        cursor = output.number;
+      }
+    } catch (error) {
+      if (cursor > stored) await log.acknowledge(name, cursor).catch(() => {}); // the subscriber's error matters more
+      throw error;
+    }
+    if (cursor > stored) await log.acknowledge(name, cursor);
+  }
+}
+
+function gap(name: string, first: number, last: number): SkeinError {
+  return new SkeinError(
+    'outputs-expired',
+    `outputs ${first} to ${last} were deleted by retention before the subscription ${name} consumed them: subscribe from "earliest" to continue without them`,
+  );
+}

@@ -1,0 +1,102 @@
+/** The public types of a fleet. */
+import type { Alert } from '../../governance/index.ts';
+import type { Contract } from '../../protocol/index.ts';
+import type { Retention } from '../../runtime/embedded/store/retention.ts';
+import type { Agent, Flow, FlowOptions, FlowReplayed } from '../flow/index.ts';
+import type { ApprovalRequest } from '../flow/approval-setup.ts';
+import type { FlowEvent } from '../flow/core/index.ts';
+import type { ReplayFlowOptions } from '../flow/replay.ts';
+import type { Memory } from '../memory/index.ts';
+import type { ComposedFleet, FleetServices } from './compose.ts';
+import type { Readiness } from './health.ts';
+import type { Schedule, Timetable } from './schedules.ts';
+import type { SubscribeOptions, Subscriber } from './subscriptions.ts';
+
+/** The options that a fleet shares with `openFlow`. */
+export type SharedFlowOptions = Pick<
+  FlowOptions,
+  'budget' | 'keepOutputs' | 'keepResultsMs' | 'slo' | 'rules' | 'onOutput' | 'onApproval' | 'onAlert'
+>;
+
+/** The options of `fleet`. */
+export interface FleetOptions<S extends readonly unknown[] = readonly unknown[]> extends SharedFlowOptions {
+  /** Lower-case letters, digits and hyphens. The fleet's data is stored under it, and its agents are `agent:<name>/<agent>`. */
+  readonly name: string;
+  /** The agents, each from `agent()`. */
+  readonly agents: readonly Agent[];
+  /** Further contracts that `send` accepts. It always accepts those that agents offer, or receive from no other agent. */
+  readonly inputs?: readonly Contract[];
+  /** Further contracts to publish to subscribers. Those that agents emit and no agent receives are always published. */
+  readonly outputs?: readonly Contract[];
+  /** Cedar `forbid` rules, or the path or URL of a `.cedar` file. A rule annotated `@approval("why")` asks a person instead. */
+  readonly policy?: string | URL;
+  /** Deletes the history that is older than `maxAgeMs`. Default: all history is kept. */
+  readonly retention?: Retention;
+  /** Messages that the fleet sends to itself at fixed times. */
+  readonly schedules?: { readonly [K in keyof S]: Schedule<S[K]> };
+}
+
+/** The result of `fleet`. Export it as the default of a file for `skein up`, or call `open`. */
+export interface FleetDefinition {
+  /** The fleet's name. */
+  readonly name: string;
+  /** Its agents. */
+  readonly agents: readonly Agent[];
+  /** The contracts that start work from outside, without those in `offers`. */
+  readonly inputs: readonly Contract[];
+  /** The contracts that its agents answer, for this fleet's callers and for other shards of the state directory. */
+  readonly offers: readonly Contract[];
+  /** The contracts that it publishes to subscribers. */
+  readonly outputs: readonly Contract[];
+  /** @internal */
+  readonly timetables: readonly Timetable[];
+  /** @internal The fleet as a flow, on any implementation of its services. Does no I/O. */
+  compose(services: FleetServices): ComposedFleet;
+  /**
+   * Starts the fleet in this process, and resumes the messages that an earlier process left unfinished.
+   *
+   * @throws StoreError with the code `busy` if another process runs it, and in the same cases as `openFlow`.
+   */
+  open(options?: OpenFleetOptions): Promise<RunningFleet>;
+  /**
+   * Runs the recorded messages through this definition's handlers and reports where they behave differently, as `replayFlow` does.
+   * A fleet that has a memory must not be running.
+   */
+  replay(options?: Partial<Pick<ReplayFlowOptions, 'home' | 'from' | 'to' | 'canary'>>): Promise<FlowReplayed>;
+}
+
+/** The options of `FleetDefinition.open`. */
+export interface OpenFleetOptions {
+  /** The state directory. Default: `SKEIN_HOME`, else the nearest `.skein` upwards, else `.skein` in the working directory. */
+  readonly home?: string;
+  /** Called for each event that is worth a log line. */
+  readonly onEvent?: (event: FleetEvent) => void;
+}
+
+/** Something that happened in a running fleet. */
+export type FleetEvent =
+  | FlowEvent
+  | { readonly kind: 'output'; readonly number: number; readonly type: string; readonly correlation: string }
+  | { readonly kind: 'approval'; readonly request: ApprovalRequest }
+  | { readonly kind: 'alert'; readonly alert: Alert }
+  /** The fleet has stopped for good, for example because the disk is full. */
+  | { readonly kind: 'crashed'; readonly detail: string };
+
+/** A fleet that runs in this process. */
+export interface RunningFleet extends Omit<Flow, 'tell' | 'said'> {
+  /** The fleet's name. */
+  readonly name: string;
+  /** The absolute path of the state directory. */
+  readonly home: string;
+  /** The memory behind `ctx.recall` and `ctx.learn`, for example to seed or erase it. It is closed with the fleet. */
+  memory(): Promise<Memory>;
+  /**
+   * Calls `subscriber` for each output after a stored cursor, in order and at least once. Resolves when `signal` is aborted or the
+   * fleet closes. If `subscriber` throws, rejects with its error and leaves the cursor before that output.
+   */
+  subscribe<C extends Contract>(options: SubscribeOptions<C>, subscriber: Subscriber<C>): Promise<void>;
+  /** The fleet's metrics in the Prometheus text format. */
+  metrics(): Promise<string>;
+  /** Whether the fleet takes work, and if not, why. */
+  readiness(): Promise<Readiness>;
+}

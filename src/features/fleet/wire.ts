@@ -1,0 +1,82 @@
+/** What a fleet and its clients exchange over the fleet's command socket, under the verb `fleet`. */
+import {
+  CancelledError,
+  ClosedError,
+  InvalidDataError,
+  InvalidOptionError,
+  MessageFailedError,
+  messageOf,
+  OverloadedError,
+  PAYLOAD_BYTES_MAX,
+  PayloadTooLargeError,
+  SkeinError,
+  TimeoutError,
+} from '../../kernel/index.ts';
+
+/** A larger request does not fit the socket. It is passed as a file in this folder of the fleet's directory. */
+export const INLINE_BYTES_MAX = 60_000;
+export const REQUEST_FOLDER = 'requests';
+
+/** Every request may be repeated: `token` makes a repeat the same request where no key of the caller does. */
+export type FleetRequest =
+  | { readonly op: 'describe' | 'status' }
+  | { readonly op: 'send'; readonly type: string; readonly data: unknown; readonly key?: string; readonly token: string }
+  | { readonly op: 'result' | 'cancel'; readonly id: string }
+  | { readonly op: 'signal'; readonly id: string; readonly name: string; readonly data: unknown; readonly token: string }
+  | { readonly op: 'start'; readonly name: string; readonly from?: 'earliest' | 'latest' }
+  | { readonly op: 'read'; readonly after: number; readonly wait: boolean }
+  | { readonly op: 'acknowledge'; readonly name: string; readonly number: number };
+
+/** `pending`: the request takes longer than one exchange may; repeat it. */
+export type FleetAnswer = { readonly value: unknown } | { readonly pending: true } | { readonly error: WireError };
+
+/** The answer to `describe`. The lists hold contract types. */
+export interface FleetSummary {
+  readonly name: string;
+  readonly pid: number;
+  /** What `send` accepts. */
+  readonly accepts: readonly string[];
+  readonly outputs: readonly string[];
+}
+
+export interface WireError {
+  readonly code: string;
+  readonly message: string;
+  readonly retryable: boolean;
+  readonly reason?: string;
+  readonly path?: string;
+}
+
+export function encodeError(error: unknown): WireError {
+  const { code = 'failed', retryable = false, reason, path } = (error ?? {}) as Partial<WireError>;
+  return {
+    code,
+    message: messageOf(error),
+    retryable,
+    ...(typeof reason === 'string' ? { reason } : {}),
+    ...(typeof path === 'string' ? { path } : {}),
+  };
+}
+
+export function decodeError({ code, message, retryable, ...fields }: WireError): Error {
+  switch (code) {
+    case 'invalid-option':
+      return new InvalidOptionError(message);
+    case 'invalid-data':
+      return new InvalidDataError(message, fields);
+    case 'payload-too-large':
+      return Object.assign(new PayloadTooLargeError('', PAYLOAD_BYTES_MAX), { message });
+    case 'message-failed':
+      return new MessageFailedError(message, fields);
+    case 'cancelled':
+      return new CancelledError(message);
+    case 'overloaded':
+      return new OverloadedError(message);
+    case 'timeout':
+      return new TimeoutError(message);
+    case 'closed':
+      return new ClosedError(message);
+    default:
+      return new SkeinError(code, message, { retryable });
+  }
+}

@@ -1,0 +1,48 @@
+/** `skein subscribe`: prints a fleet's outputs as JSON lines. The cursor passes an output once its line is written. */
+import { consume } from '../../../../features/fleet/subscriptions.ts';
+import { type Parsed, usage } from '../../../shared/flags.ts';
+import { type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { typeNamed, withFleet } from '../running-fleet.ts';
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const misuse = (what: string): ExitCode =>
+    fail(surface, wantsJson(surface, flags.on('json')), usage(what, 'skein help subscribe').problem);
+  const [name, ...words] = flags.words;
+  const from = flags.text('from') as 'earliest' | 'latest' | null;
+  if (name === undefined) return misuse('skein subscribe needs a name for the subscription, under which its cursor is stored');
+  if (from !== null && from !== 'earliest' && from !== 'latest')
+    return misuse(`--from is earliest or latest, not "${flags.text('from')}"`);
+  return withFleet('subscribe', flags, surface, async (connection) => {
+    const { name: fleet, outputs } = connection.fleet;
+    const types: string[] = [];
+    for (const word of words) {
+      const type = typeNamed(word, outputs, `an output of the fleet ${fleet}`);
+      if (!type.ok) return type.problem;
+      types.push(type.value);
+    }
+    const stop = new AbortController();
+    const stopListening = surface.onSignal(() => {
+      stopListening(); // a second signal ends the process, also when the reader is stuck
+      stop.abort();
+    });
+    const options = { name, follow: !flags.on('no-follow'), signal: stop.signal, ...(from === null ? {} : { from }) } as const;
+    try {
+      await consume(connection.outputLog(), options, words.length > 0 ? types : null, ({ number, message }) => {
+        const { id, type, time, correlation, data } = message;
+        return writeLine({ number, id, type, time: new Date(time).toISOString(), correlation, data });
+      });
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EPIPE') throw error;
+    } finally {
+      stopListening();
+    }
+    return 0;
+  });
+}
+
+/** Not through the surface, which hides a write that failed. */
+function writeLine(value: unknown): Promise<void> {
+  return new Promise((resolve, reject) =>
+    process.stdout.write(`${JSON.stringify(value)}\n`, (error) => (error ? reject(error) : resolve())),
+  );
+}

@@ -1,0 +1,63 @@
+/** `skein up`: runs a fleet file until a signal stops it. */
+import { type HealthServer, serveFleetHealth } from '../../../../features/fleet/health.ts';
+import { messageOf } from '../../../../kernel/index.ts';
+import type { Outcome, Problem } from '../../../../platform/index.ts';
+import { refuse } from '../../../../platform/problem.ts';
+import { type Parsed, usage } from '../../../shared/flags.ts';
+import { homeOf } from '../../../shared/home.ts';
+import { type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { eventLog } from '../event-log.ts';
+import { defaultFleetFile, loadFleet } from '../load.ts';
+import { Supervisor } from '../supervisor.ts';
+
+const DRAIN_SECONDS = '25'; // Kubernetes kills a pod 30 seconds after SIGTERM
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const refused = (problem: Problem): ExitCode => fail(surface, json, problem);
+  const seconds = flags.text('drain-seconds') ?? DRAIN_SECONDS;
+  if (!/^\d{1,6}(\.\d+)?$/.test(seconds))
+    return refused(usage(`--drain-seconds takes a number of seconds, not "${seconds}"`, 'skein help up').problem);
+  const address = listenAddress(flags.text('listen'));
+  if (!address.ok) return refused(address.problem);
+  const home = homeOf(flags, surface, { create: true });
+  if (!home.ok) return refused(home.problem);
+  const file = flags.words[0] ?? defaultFleetFile(surface.cwd);
+  const load = (): ReturnType<typeof loadFleet> => loadFleet(file, surface.cwd);
+  const loaded = await load();
+  if (!loaded.ok) return refused(loaded.problem);
+
+  const log = eventLog(surface, json);
+  const supervisor = new Supervisor({ home: home.value, drainMs: Math.round(Number(seconds) * 1000), load, log });
+  const health = address.value === null ? null : await serve(address.value, supervisor);
+  if (health?.ok === false) return refused(health.problem);
+  const stopListening = surface.onSignal((signal) => supervisor.stop(signal));
+  try {
+    const started = await supervisor.start(loaded.value, { watch: flags.on('watch'), url: health?.value.address ?? null });
+    return started.ok ? await supervisor.ended : refused(started.problem);
+  } finally {
+    stopListening();
+    await health?.value.close();
+  }
+}
+
+interface Address {
+  readonly host: string;
+  readonly port: number;
+}
+
+function listenAddress(text: string | null): Outcome<Address | null> {
+  if (text === null) return { ok: true, value: null };
+  const [, bracketed, plain, port] = /^(?:(?:\[([^\]]+)\]|([^:]+)):)?(\d{1,5})$/.exec(text) ?? [];
+  if (port === undefined || Number(port) > 65_535)
+    return usage(`--listen takes a port or HOST:PORT, not "${text}"`, 'skein up --listen 9090');
+  return { ok: true, value: { host: bracketed ?? plain ?? '127.0.0.1', port: Number(port) } };
+}
+
+async function serve({ host, port }: Address, supervisor: Supervisor): Promise<Outcome<HealthServer>> {
+  try {
+    return { ok: true, value: await serveFleetHealth(host, port, supervisor) };
+  } catch (error) {
+    return refuse('missing', messageOf(error), [], 'pass another address to --listen');
+  }
+}

@@ -1,0 +1,134 @@
+/** The output of `skein up`: one line per event, for a person or as JSON. It holds no data of any message. */
+import type { FleetDefinition, FleetEvent } from '../../../features/fleet/index.ts';
+import type { Problem } from '../../../platform/index.ts';
+import { styleOf, type Surface } from '../../shared/surface.ts';
+import { clean, plural, type Style, table } from '../../shared/terminal.ts';
+import { nameOf } from './running-fleet.ts';
+
+type ProcessEvent =
+  | {
+      readonly kind: 'started';
+      readonly definition: FleetDefinition;
+      readonly home: string;
+      readonly url: string | null;
+      readonly watch: boolean;
+    }
+  | { readonly kind: 'reloaded'; readonly definition: FleetDefinition }
+  | { readonly kind: 'reload-failed'; readonly problem: Problem }
+  | { readonly kind: 'draining'; readonly signal: string; readonly timeoutMs: number }
+  | { readonly kind: 'stopped'; readonly unfinished: number }
+  | { readonly kind: 'aborted' };
+
+export type EventLog = (event: FleetEvent | ProcessEvent) => void;
+
+interface Line {
+  readonly level: 'info' | 'warn' | 'error';
+  readonly message: string;
+  readonly fields: object;
+}
+
+export function eventLog(surface: Surface, json: boolean): EventLog {
+  const style = styleOf(surface, surface.stdout);
+  return (event) => {
+    const line = lineOf(event);
+    if (line === null) return;
+    const { level, message, fields } = line;
+    const time = new Date(surface.now());
+    if (json) return surface.stdout.write(`${JSON.stringify({ time, level, event: event.kind, message, ...fields })}\n`);
+    const text = style.paint(level === 'info' ? 'plain' : level === 'warn' ? 'conflict' : 'alarm', clean(message));
+    const more = event.kind === 'started' ? overview(event, style) : [];
+    surface.stdout.write([`${style.paint('dim', time.toTimeString().slice(0, 8))} ${text}`, ...more, ''].join('\n'));
+  };
+}
+
+function lineOf(event: Parameters<EventLog>[0]): Line | null {
+  const { kind: _kind, ...all } = event;
+  const line = (level: Line['level'], message: string, fields: object = all): Line => ({ level, message, fields });
+  switch (event.kind) {
+    case 'started': {
+      const { definition, home, url } = event;
+      return line('info', `the fleet ${definition.name} is up`, { ...outlineOf(definition), home, url, pid: process.pid });
+    }
+    case 'reloaded':
+      return line('info', `reloaded the fleet ${event.definition.name}`, outlineOf(event.definition));
+    case 'reload-failed':
+      return line(
+        'error',
+        `the previous version keeps running: ${[event.problem.what, ...event.problem.details].join('; ')}`,
+        {},
+      );
+    case 'draining':
+      return line(
+        'info',
+        `${event.signal}: running handlers have ${event.timeoutMs / 1000} s to finish; a second signal stops now`,
+      );
+    case 'stopped':
+      return event.unfinished === 0
+        ? line('info', 'stopped')
+        : line(
+            'warn',
+            `stopped, and aborted ${plural(event.unfinished, 'handler')}; unfinished messages resume at the next start`,
+          );
+    case 'aborted':
+      return line('warn', 'stopped without draining; unfinished messages resume at the next start');
+    case 'crashed':
+      return line('error', event.detail);
+    case 'output':
+      return line('info', `output ${event.number}: ${nameOf(event.type)} ${event.correlation}`);
+    case 'alert':
+      return line(
+        event.alert.state === 'firing' ? 'warn' : 'info',
+        `alert ${event.alert.rule} ${event.alert.state}: ${event.alert.detail}`,
+      );
+    case 'approval': {
+      const { id, type, reason, correlation } = event.request;
+      return line('warn', `${nameOf(type)} needs approval (${reason}): skein approve ${id}`, { id, type, reason, correlation });
+    }
+    default: {
+      const { kind, agent, type, correlation, attempt, detail } = event;
+      const level = kind === 'dead-letter' ? 'error' : kind === 'failed' || kind === 'paused' ? 'warn' : 'info';
+      if (level === 'info' && agent.startsWith('skein-')) return null;
+      const what =
+        kind === 'failed' ? `failed attempt ${attempt}` : kind === 'dead-letter' ? 'is a dead letter (skein dlq)' : kind;
+      return line(level, `${agent}: ${nameOf(type)} ${correlation} ${what}${detail === undefined ? '' : `: ${detail}`}`);
+    }
+  }
+}
+
+function outlineOf({ name, agents, inputs, offers, outputs, timetables }: FleetDefinition): object {
+  const types = (contracts: typeof inputs): string[] => contracts.map(({ type }) => type);
+  return {
+    fleet: name,
+    agents: agents.map(({ plan }) => plan.name),
+    inputs: types(inputs),
+    offers: types(offers),
+    outputs: types(outputs),
+    schedules: timetables.map((one) => ({ name: one.name, cron: one.cron, timeZone: one.timeZone })),
+  };
+}
+
+function overview({ definition, home, url, watch }: Extract<ProcessEvent, { kind: 'started' }>, style: Style): string[] {
+  const { agents, inputs, offers, timetables } = definition;
+  const names = (contracts: typeof inputs): string => contracts.map(({ name }) => name).join(', ');
+  const first = [...inputs, ...offers][0];
+  const rows = [
+    ...agents.map(({ plan: { name, takes, says } }) => [
+      'agent',
+      `${name}: ${names(takes)}${says.length > 0 ? ` -> ${names(says)}` : ''}`,
+    ]),
+    ...timetables.map(({ contract, cron, timeZone }) => ['schedule', `${contract.name}: ${cron} (${timeZone})`]),
+    ['state', home],
+    ...(url === null ? [] : [['health', `${url}/readyz`]]),
+    ...(watch ? [['watch', 'reloads when you save']] : []),
+    ...(first === undefined ? [] : [['try', `skein send ${first.name} '{...}' --wait`]]),
+  ];
+  return [
+    '',
+    ...table(
+      style,
+      rows.map(([label, text]) => [{ text: label!, tone: 'dim' }, { text: clean(text!) }]),
+      [1],
+    ),
+    '',
+  ];
+}

@@ -1,0 +1,76 @@
+/** What the commands that talk to a running fleet share: finding it, reading their arguments, and reporting its errors. */
+import { text as readAll } from 'node:stream/consumers';
+import { findFleet, FleetConnection } from '../../../features/fleet/connection.ts';
+import { copyJson, messageOf, SkeinError } from '../../../kernel/index.ts';
+import type { Outcome, Problem } from '../../../platform/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { homeOf } from '../../shared/home.ts';
+import { hint } from '../../shared/nearest.ts';
+import { type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+
+const START_MS = 3_000; // `skein up &` may be the command before this one
+const RECONNECT_MS = 30_000;
+const USAGE_CODES: ReadonlySet<string> = new Set(['invalid-option', 'invalid-data', 'payload-too-large']);
+
+/** Runs `action` on the fleet that the flags select. A `Problem` or a `SkeinError` becomes the command's failure. */
+export async function withFleet(
+  command: string,
+  flags: Parsed,
+  surface: Surface,
+  action: (connection: FleetConnection, json: boolean) => Promise<ExitCode | Problem>,
+): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const home = homeOf(flags, surface, { create: true });
+  if (!home.ok) return fail(surface, json, home.problem);
+  let next = `skein ${command} --fleet NAME`;
+  try {
+    const found = await findFleet(home.value, flags.text('fleet') ?? undefined, START_MS);
+    next = `skein help ${command}`;
+    const done = await action(new FleetConnection(home.value, found, RECONNECT_MS), json);
+    return typeof done === 'number' ? done : fail(surface, json, done);
+  } catch (error) {
+    if (!(error instanceof SkeinError)) throw error;
+    const { code, message: what } = error;
+    if (USAGE_CODES.has(code)) return fail(surface, json, { kind: 'usage', what, details: [], next });
+    const isAway = code === 'not-running' || code === 'closed';
+    const advice =
+      code === 'outputs-expired' ? flags.commandLine('--from', 'earliest') : code === 'message-failed' ? 'skein dlq' : '';
+    return fail(surface, json, { kind: isAway ? 'missing' : 'refused', what, details: [], next: isAway ? 'skein up' : advice });
+  }
+}
+
+/** The type that `word` names: a full type, or the name in it, such as `ticket` for `shop.event.ticket.v1`. */
+export function typeNamed(word: string, types: readonly string[], role: string): Outcome<string> {
+  const matches = types.includes(word) ? [word] : types.filter((type) => nameOf(type) === word);
+  if (matches.length === 1) return { ok: true, value: matches[0]! };
+  const what =
+    matches.length === 0 ? `"${word}" is not ${role}${hint(word, [...types, ...types.map(nameOf)])}` : `"${word}" is ambiguous`;
+  const details = matches.length === 0 ? types : matches;
+  return { ok: false, problem: { kind: 'usage', what, details, next: details.length > 0 ? 'name one of these contracts' : '' } };
+}
+
+export function nameOf(type: string): string {
+  return type.split('.')[2]!;
+}
+
+/** `-` reads standard input. */
+export async function jsonArgument(word: string): Promise<Outcome<unknown>> {
+  const text = word === '-' ? await readAll(process.stdin) : word;
+  try {
+    // JSON.parse turns 1e999 into Infinity, which would be sent as null.
+    return { ok: true, value: copyJson(JSON.parse(text), 'the value') };
+  } catch (error) {
+    return usage(`the data cannot be sent: ${messageOf(error)}`, `pass JSON, quoted for the shell: '{"name":"Ada"}' or '"yes"'`);
+  }
+}
+
+export function messageId(word: string | undefined, command: string): Outcome<string> {
+  if (word !== undefined && /^[0-9a-f]{32}$/.test(word)) return { ok: true, value: word };
+  const what = word === undefined ? `skein ${command} needs a message id` : `"${word}" is not a message id`;
+  return usage(`${what}: 32 hexadecimal digits, as skein send prints them`, `skein help ${command}`);
+}
+
+export function notOpen(id: string, fleet: string): Problem {
+  const what = `the fleet ${fleet} has no open message ${id}: it has ended, or the id is wrong`;
+  return { kind: 'refused', what, details: [], next: `skein explain ${id}` };
+}

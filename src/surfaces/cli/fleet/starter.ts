@@ -1,0 +1,54 @@
+/** `skein init --fleet`: writes a fleet that needs no API key, no git and no other package. */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Parsed } from '../../shared/flags.ts';
+import type { InitDocument } from '../../shared/schema.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+
+const STARTER = `import { agent, defineContract, fleet, Type } from 'skein';
+
+// A contract names a message and gives its schema. Zod, Valibot and ArkType schemas work too.
+const Ask = defineContract('ask', Type.Object({ question: Type.String({ minLength: 1, maxLength: 4096 }) }), {
+  result: Type.Object({ answer: Type.String(), remembered: Type.Array(Type.String()) }),
+});
+
+// Replace this with a call to your model.
+async function askModel(question: string, notes: string[]): Promise<string> {
+  return \`You asked "\${question}". Related notes: \${notes.length}.\`;
+}
+
+const assistant = agent('assistant', { offers: [Ask] }, async ({ question }, ctx) => {
+  const remembered = (await ctx.recall(question)).map((memory) => memory.text);
+  // The result of a step is stored: a retry or a restart does not run it again.
+  const answer = await ctx.step('ask-model', () => askModel(question, remembered));
+  ctx.learn(\`A user asked: \${question}\`);
+  return { answer, remembered };
+});
+
+export default fleet({ name: 'app', agents: [assistant] });
+`;
+
+export async function writeStarter(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const path = join(surface.cwd, 'fleet.ts');
+  const document: InitDocument = { schema: 'skein.init.v1', path, written: !flags.on('print'), text: STARTER };
+  if (flags.on('print')) {
+    if (flags.on('json')) emit(surface, true, document, () => []);
+    else surface.stdout.write(STARTER);
+    return 0;
+  }
+  try {
+    await writeFile(path, STARTER, { flag: 'wx' });
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+    const what = `${path} already exists, and skein init never overwrites it`;
+    return fail(surface, json, { kind: 'usage', what, details: [], next: 'skein init --fleet --print shows the starter' });
+  }
+  emit(surface, json, document, () => [
+    `wrote ${path}`,
+    '',
+    'Start it:             skein up --watch',
+    `In another terminal:  skein send ask '{"question":"What is a fleet?"}' --wait`,
+  ]);
+  return 0;
+}

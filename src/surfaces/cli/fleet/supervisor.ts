@@ -1,0 +1,136 @@
+/** The life cycle of the fleet under `skein up`: start, reload and stop, one at a time. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { FleetDefinition, Readiness, RunningFleet } from '../../../features/fleet/index.ts';
+import { messageOf } from '../../../kernel/index.ts';
+import type { Outcome, Problem } from '../../../platform/index.ts';
+import { refuse } from '../../../platform/problem.ts';
+import type { ExitCode } from '../../shared/surface.ts';
+import type { EventLog } from './event-log.ts';
+import { loadedFiles } from './load.ts';
+import { FileWatcher } from './watch.ts';
+
+const SAME_SIGNAL_MS = 50; // npm forwards the Ctrl-C that its child has received already
+const CLOSE_MS = 1_000;
+
+interface SupervisorOptions {
+  readonly home: string;
+  readonly drainMs: number;
+  readonly load: () => Promise<Outcome<FleetDefinition>>;
+  readonly log: EventLog;
+}
+
+export class Supervisor {
+  readonly #options: SupervisorOptions;
+  readonly #ended = Promise.withResolvers<ExitCode>();
+  readonly #watcher = new FileWatcher(() => this.#enqueue(() => this.#reload()));
+  #current: { readonly definition: FleetDefinition; readonly fleet: RunningFleet } | null = null;
+  #queue: Promise<unknown> = Promise.resolve();
+  #stoppingSince: number | null = null;
+  #isAborted = false;
+
+  constructor(options: SupervisorOptions) {
+    this.#options = options;
+  }
+
+  get ended(): Promise<ExitCode> {
+    return this.#ended.promise.finally(() => this.#watcher.close());
+  }
+
+  start(definition: FleetDefinition, how: { readonly watch: boolean; readonly url: string | null }): Promise<Outcome<null>> {
+    if (how.watch) this.#watcher.follow(loadedFiles(), false);
+    const starting = this.#open(definition).then((opened) => {
+      if (opened.ok) this.#options.log({ kind: 'started', definition, home: this.#options.home, ...how });
+      else this.#watcher.close();
+      return opened;
+    });
+    this.#queue = starting;
+    return starting;
+  }
+
+  /** The first call drains the fleet, and the second stops it immediately. */
+  stop(signal: string): void {
+    const { log, drainMs } = this.#options;
+    if (this.#stoppingSince === null) {
+      this.#stoppingSince = performance.now();
+      log({ kind: 'draining', signal, timeoutMs: drainMs });
+      return this.#enqueue(async () => {
+        const unfinished = await this.#drain();
+        if (this.#isAborted) return;
+        log({ kind: 'stopped', unfinished });
+        this.#ended.resolve(0);
+      });
+    }
+    if (this.#isAborted || performance.now() - this.#stoppingSince < SAME_SIGNAL_MS) return;
+    const closing = this.#current?.fleet.close().catch(() => {});
+    this.#isAborted = true;
+    void Promise.race([closing, sleep(CLOSE_MS)]).then(() => this.#fail({ kind: 'aborted' }));
+  }
+
+  async metrics(): Promise<string> {
+    return this.#current?.fleet.metrics() ?? '';
+  }
+
+  async readiness(): Promise<Readiness> {
+    if (this.#stoppingSince !== null) return { status: 'not-ready', reasons: ['draining'] };
+    return this.#current?.fleet.readiness() ?? { status: 'not-ready', reasons: ['starting'] };
+  }
+
+  #enqueue(task: () => Promise<void>): void {
+    this.#queue = this.#queue.then(task).catch((error: unknown) => this.#fail({ kind: 'crashed', detail: messageOf(error) }));
+  }
+
+  #fail(event: Parameters<EventLog>[0]): void {
+    this.#options.log(event);
+    this.#ended.resolve(1);
+  }
+
+  async #open(definition: FleetDefinition): Promise<Outcome<null>> {
+    const { home, log } = this.#options;
+    try {
+      const fleet = await definition.open({
+        home,
+        onEvent: (event) => (event.kind === 'crashed' ? this.#fail(event) : log(event)),
+      });
+      this.#current = { definition, fleet };
+      return { ok: true, value: null };
+    } catch (error) {
+      return { ok: false, problem: problemOf(error, definition.name, home) };
+    }
+  }
+
+  async #drain(): Promise<number> {
+    const drained = await this.#current?.fleet.drain({ timeoutMs: this.#options.drainMs });
+    this.#current = null;
+    return drained?.unfinished ?? 0;
+  }
+
+  async #reload(): Promise<void> {
+    const { load, log } = this.#options;
+    const before = this.#current?.definition;
+    if (before === undefined || this.#stoppingSince !== null) return;
+    const loaded = await load();
+    this.#watcher.follow(loadedFiles(), !loaded.ok);
+    if (!loaded.ok) return log({ kind: 'reload-failed', problem: loaded.problem });
+    await this.#drain();
+    const opened = await this.#open(loaded.value);
+    if (opened.ok) return log({ kind: 'reloaded', definition: loaded.value });
+    const restored = await this.#open(before);
+    log({ kind: 'reload-failed', problem: opened.problem });
+    if (!restored.ok) this.#fail({ kind: 'crashed', detail: restored.problem.what });
+  }
+}
+
+/** By shape: the fleet's file may have loaded another copy of this package. */
+function problemOf(error: unknown, name: string, home: string): Problem {
+  const { code, problem } = (error ?? {}) as { readonly code?: string; readonly problem?: Problem | null };
+  if (problem != null) return problem;
+  if (code === 'busy')
+    return refuse(
+      'refused',
+      `the fleet ${name} is already up in ${home}`,
+      [messageOf(error)],
+      'stop that process, or pass another --home',
+    ).problem;
+  const kind = code === 'invalid-option' ? 'usage' : 'refused';
+  return refuse(kind, `the fleet ${name} did not start: ${messageOf(error)}`, [], '').problem;
+}
