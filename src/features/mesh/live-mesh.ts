@@ -37,7 +37,7 @@ import { Broadcaster } from './live/broadcaster.ts';
 import { Jobs } from './live/jobs.ts';
 import { measureAgents, untilAllReported, untilRoutable } from './live/warm-up.ts';
 import { readinessOf, readOperations } from './live/monitoring.ts';
-import { anAgentList, checkMeshOptions, checkOperation } from './live/options.ts';
+import { anAgentList, aNumber, checkMeshOptions, checkOperation } from './live/options.ts';
 import { Halts } from './live/halts.ts';
 
 export type { AskOptions, Begun, Cascade, MeshFigures, MeshOptions, Told, Where, WorkOptions } from './live/types.ts';
@@ -169,7 +169,8 @@ export class LiveMesh {
   }
 
   /** Notifies everyone on call; one answer closes the job. */
-  alarm(detail: string): Promise<Job | string> {
+  async alarm(detail: string): Promise<Job | string> {
+    checkArgument('mesh.alarm', 'detail', detail, is.string);
     return this.#jobs.alarm(detail);
   }
 
@@ -177,17 +178,20 @@ export class LiveMesh {
    * Resolves with the final result once the job and any later pipeline stages have ended.
    * @throws If the job does not exist.
    */
-  finished(job: number): Promise<Job> {
+  async finished(job: number): Promise<Job> {
+    checkArgument('mesh.finished', 'job', job, aNumber);
     return this.#jobs.finished(job);
   }
 
   /** One job by number, or null. */
-  job(job: number): Promise<Job | null> {
+  async job(job: number): Promise<Job | null> {
+    checkArgument('mesh.job', 'job', job, aNumber);
     return this.#jobs.job(job);
   }
 
   /** Up to `limit` jobs; only unfinished ones if `open` is true. */
-  jobs(open: boolean, limit: number): Promise<readonly Job[]> {
+  async jobs(open: boolean, limit: number): Promise<readonly Job[]> {
+    checkArgument('mesh.jobs', 'limit', limit, aNumber);
     return this.#jobs.jobs(open, limit);
   }
 
@@ -197,7 +201,8 @@ export class LiveMesh {
   }
 
   /** Puts a person on call as an agent of class F. An empty `windows` takes them off call. */
-  onCall(person: Omit<mesh.OnCall, 'agent' | 'offset_min'>): Promise<Json> {
+  async onCall(person: Omit<mesh.OnCall, 'agent' | 'offset_min'>): Promise<Json> {
+    checkArgument('mesh.onCall', 'person', person, is.object);
     return this.#jobs.onCall(person);
   }
 
@@ -213,6 +218,7 @@ export class LiveMesh {
 
   /** The job's output directory. */
   directoryOf(job: number): string {
+    checkArgument('mesh.directoryOf', 'job', job, aNumber);
     return this.#parts.running.directoryOf(job);
   }
 
@@ -228,6 +234,7 @@ export class LiveMesh {
 
   /** Delivers missed broadcasts, in order and before any new one. Agents in `healed` with an unknown context start over. */
   catchUp(healed: Uint32Array = new Uint32Array(0)): Promise<void> {
+    checkArgument('mesh.catchUp', 'healed', healed, anAgentList);
     return this.#broadcaster.catchUp(healed);
   }
 
@@ -258,16 +265,19 @@ export class LiveMesh {
 
   /** The id of a halt order that covers part of the target, or null. */
   heldBy(target: string): string | null {
+    checkArgument('mesh.heldBy', 'target', target, is.string);
     return this.#halts.heldBy(target);
   }
 
   /** Obeys the orders in the halt record at `path`, such as `skein halt sector/7`. */
   watchHalts(path: string): void {
+    checkArgument('mesh.watchHalts', 'path', path, is.path);
     this.#halts.watch(path);
   }
 
   /** Writes the state needed to restore this mesh to one file. */
   async backup(file: string): Promise<BackedUp> {
+    checkArgument('mesh.backup', 'file', file, is.path);
     const { home, started } = this.#parts;
     const measured = await this.#ask<readonly StoredWrite[]>({ ask: 'measured' });
     const done = writeBackup(file, home, started, this.snapshot(), measured);
@@ -331,11 +341,13 @@ export class LiveMesh {
 
   /** The agent's class, `A` to `F`. */
   classOf(agent: number): string {
+    checkArgument('mesh.classOf', 'agent', agent, aNumber);
     return CLASSES[this.#parts.places.topology.classOf[agent]!] ?? '?';
   }
 
   /** The agent's sector number. */
   sectorOf(agent: number): number {
+    checkArgument('mesh.sectorOf', 'agent', agent, aNumber);
     const { clusterOf, sectorOf } = this.#parts.places.topology;
     return sectorOf[clusterOf[agent]!]!;
   }
@@ -372,6 +384,7 @@ export class LiveMesh {
 
   /** By agent: 1 if one of the targets covers it. */
   frozenOf(targets: readonly string[]): Uint8Array {
+    checkArgument('mesh.frozenOf', 'targets', targets, is.listOf(is.string));
     return coverageOf(this.#parts.places, targets);
   }
 
@@ -382,6 +395,7 @@ export class LiveMesh {
 
   /** Applies an operator action such as `heal`, `freeze` or `thaw`, without confirmation. */
   async operate(said: Omit<mesh.Operate, 'by'>): Promise<Json> {
+    checkArgument('mesh.operate', 'said', said, is.object);
     const done = this.#operate(said);
     // Queue the catch-up now, so that a broadcast issued during the thaw comes after it.
     if (said.action === 'thaw') await this.#broadcaster.afterThaw(done);
@@ -397,6 +411,7 @@ export class LiveMesh {
 
   /** Fault injection: makes a host thread exit or hang. */
   fail(host: number, how: 'exit' | 'hang' = 'exit'): void {
+    checkArgument('mesh.fail', 'host', host, aNumber);
     checkArgument('mesh.fail', 'how', how, is.oneOf('exit', 'hang'));
     this.#parts.hosts.fail(host, how);
   }
@@ -433,17 +448,21 @@ export class LiveMesh {
   }
 
   /** Status of a sector, or null if it does not exist. */
-  sector(sector: number): Promise<SectorStatus | null> {
+  async sector(sector: number): Promise<SectorStatus | null> {
+    checkArgument('mesh.sector', 'sector', sector, aNumber);
     return this.#ask({ ask: 'sector', sector });
   }
 
   /** Status of an agent, or null if it does not exist. */
-  agent(agent: number): Promise<AgentStatus | null> {
+  async agent(agent: number): Promise<AgentStatus | null> {
+    checkArgument('mesh.agent', 'agent', agent, aNumber);
     return this.#ask({ ask: 'agent', agent, now: Date.now() });
   }
 
   /** A sector's samples, one per minute, oldest first. */
-  history(sector: number, minutes: number): Promise<readonly Sample[] | null> {
+  async history(sector: number, minutes: number): Promise<readonly Sample[] | null> {
+    checkArgument('mesh.history', 'sector', sector, aNumber);
+    checkArgument('mesh.history', 'minutes', minutes, aNumber);
     return this.#ask({ ask: 'history', sector, minutes });
   }
 
@@ -453,25 +472,28 @@ export class LiveMesh {
   }
 
   /** One page of the conflict log. */
-  conflicts(question: Omit<Extract<MeshQuestion, { ask: 'conflicts' }>, 'ask'>): Promise<ConflictPage> {
+  async conflicts(question: Omit<Extract<MeshQuestion, { ask: 'conflicts' }>, 'ask'>): Promise<ConflictPage> {
+    checkArgument('mesh.conflicts', 'question', question, is.object);
     return this.#ask({ ask: 'conflicts', ...question });
   }
 
   /** Reports a conflict found by an outside check. It is handled as if the agent had reported it. */
   async reportConflict(found: Omit<mesh.Conflict, 'context' | 'extent'> & { readonly extent?: number }): Promise<void> {
+    checkArgument('mesh.reportConflict', 'found', found, is.object);
     const context = (await this.agent(found.agent))?.context ?? 0;
     const data = { operation: 'reported', conflicts: [{ extent: 1, ...found, context }] };
     await this.#parts.root.say(mesh.ConflictEvent, data);
   }
 
   /** The latest incidents, newest first. */
-  incidents(limit: number): Promise<readonly Incident[]> {
+  async incidents(limit: number): Promise<readonly Incident[]> {
+    checkArgument('mesh.incidents', 'limit', limit, aNumber);
     return this.#ask({ ask: 'incidents', limit });
   }
 
   /** Work in progress, longest-running first. */
   async inHand(max: number): Promise<readonly InHand[]> {
-    checkArgument('mesh.inHand', 'max', max, is.rule('a number', (value) => typeof value === 'number'));
+    checkArgument('mesh.inHand', 'max', max, aNumber);
     const [rows, jobs] = [await this.#parts.hosts.inHand(max), await this.jobs(true, max)];
     const now = Date.now();
     const running = jobs.flatMap(({ job, agent, text, at }): InHand[] =>
@@ -499,6 +521,7 @@ export class LiveMesh {
 
   /** What `heal` would do now: agents to restart, quarantined agents to reload, and breakers to close. */
   async ills(target: string): Promise<{ readonly restart: number; readonly reload: number; readonly breakers: number }> {
+    checkArgument('mesh.ills', 'target', target, is.string);
     return this.#ask({ ask: 'plan', operate: { action: 'heal', target, by: 'operator' }, now: Date.now() });
   }
 
@@ -519,6 +542,7 @@ export class LiveMesh {
 
   /** The agents in a target: `mesh`, `sector/7`, `cluster/74`, `agent/812`, `class/E` or `host/1`. */
   agentsOf(target: string): Uint32Array {
+    checkArgument('mesh.agentsOf', 'target', target, is.string);
     return agentsIn(this.#parts.places, target);
   }
 

@@ -38,6 +38,9 @@ const ASK: OptionRules<AskOptions> = {
 /** One list for all operations, because callers pass the same options to several. */
 const OPERATION: OptionRules = { ...ASK, sample: is.integer(0), minutes: is.number(0), stages: is.listOf(is.string) };
 
+/** Any number: one that names nothing gets the answer for an unknown agent, sector or job. */
+export const aNumber: OptionRule = is.rule('a number', (value) => typeof value === 'number');
+
 export const anAgentList: OptionRule = is.rule(
   'a list of agent numbers',
   (value) => value instanceof Uint32Array || (Array.isArray(value) && value.length <= AGENTS_MAX && value.every(Number.isInteger)),
