@@ -18,6 +18,13 @@ export {
 export type { ContractOptions, ContractTerms, DataOf, ResultOf, Validator, StandardSchema } from './protocol/index.ts';
 export type { Json } from './kernel/index.ts';
 
+// # Fleets
+export { fleet } from './features/fleet/definition.ts';
+export type { FleetDefinition, FleetEvent, FleetOptions, OpenFleetOptions, RunningFleet } from './features/fleet/types.ts';
+export { connectFleet, type ConnectOptions, type FleetClient } from './features/fleet/client.ts';
+export type { Schedule } from './features/fleet/schedules.ts';
+export type { SubscribeOptions, Subscriber } from './features/fleet/subscriptions.ts';
+
 // # Flows
 export {
   agent,
