@@ -12,8 +12,6 @@ export interface HostMeasured {
   readonly contracts: readonly Contract[];
   /** Live hosts and wardens that owe an answer to a halt. */
   readonly silent: () => number;
-  /** Of a thousand idempotency keys those that are taken. */
-  readonly keysPermille: () => number;
   /** Nobody else can be reached. */
   readonly isAway: () => boolean;
   /** Began or ended to hold. */
@@ -25,10 +23,9 @@ export class HostAlerts {
   readonly #firing = new Map<string, Alert>();
   readonly #timer: NodeJS.Timeout;
 
-  constructor({ metrics, contracts, silent, keysPermille, isAway, say }: HostMeasured) {
+  constructor({ metrics, contracts, silent, isAway, say }: HostMeasured) {
     metrics.gauges(function* () {
       yield ['skein_halt_silent_hosts', silent()];
-      yield ['skein_host_idempotency_keys_permille', keysPermille()];
       yield ['skein_bus_away', isAway() ? 1 : 0];
       for (const { type, p95 } of contracts) yield [`skein_host_durable_slo_ms{contract="${type}"}`, p95];
     });

@@ -33,8 +33,12 @@ export function serveCommands(store: string, commands: HostCommands): Promise<Co
 }
 
 /** A text where no host answers: why. */
-export async function askHost(store: string, request: ControlRequest): Promise<ControlAnswer | string> {
-  return existsSync(store) ? callControl(socketOf(store), request, HOST_ANSWERS_MS) : 'does not exist';
+export async function askHost(
+  store: string,
+  request: ControlRequest,
+  timeoutMs: number = HOST_ANSWERS_MS,
+): Promise<ControlAnswer | string> {
+  return existsSync(store) ? callControl(socketOf(store), request, timeoutMs) : 'does not exist';
 }
 
 export interface StoredChange {

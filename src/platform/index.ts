@@ -42,6 +42,7 @@ export { forgetLedger } from './witness.ts';
 export { commitOnce } from './new-store.ts';
 export { OWN_CODE, VERSION, seeing, surveyor, type Surveyed, viewOf } from './sandbox-paths.ts';
 export { StagedAgents, watchRun } from './halt/halt-watch.ts';
+export { healthOf, type HostHealth, listHosts, type StoredHost } from './home-hosts.ts';
 export { askHost, changeStored } from './host-commands.ts';
 export { isAlive, type ProcessIdentity, identityOf } from '../runtime/embedded/process-identity.ts';
 export { prometheusRules } from '../governance/alerts.ts';

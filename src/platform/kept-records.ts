@@ -2,9 +2,12 @@
 import { join } from 'node:path';
 import { canonicalJson, type Json, sha256Hex } from '../kernel/index.ts';
 import { type Opened, StoreError } from '../ports/index.ts';
+import { NewerFormatError } from '../runtime/embedded/format-version.ts';
 import { SqliteStore } from '../runtime/embedded/index.ts';
 import { refuse } from './problem.ts';
 import type { Outcome } from './types.ts';
+
+const RECORD_VERSION = 1;
 
 export interface KeptRecords {
   /** As they were when this was opened, by key. */
@@ -30,13 +33,24 @@ export async function openKeptRecords(repository: string, name: string): Promise
     if (!(error instanceof StoreError)) throw error;
     return refuse('refused', error.message, [], '');
   }
+  const newer = opened.records.find(({ version }) => version > RECORD_VERSION);
+  if (newer !== undefined) {
+    await new Promise<void>((resolve) => store.close(resolve));
+    return refuse('refused', new NewerFormatError(path, newer.version, RECORD_VERSION).message, [], '');
+  }
   let sequence = 0;
   return {
     ok: true,
     value: {
       before: new Map(opened.records.map(({ key, value }) => [key, JSON.parse(value) as Json])),
       put: (key, value) => {
-        const write = { room: name, table: 'record', key, version: 1, value: value === null ? null : canonicalJson(value) };
+        const write = {
+          room: name,
+          table: 'record',
+          key,
+          version: RECORD_VERSION,
+          value: value === null ? null : canonicalJson(value),
+        };
         return new Promise((resolve, reject) =>
           store.commit({ sequence: (sequence += 1), writes: [write], entries: [] }, (error) =>
             error === null ? resolve() : reject(error),

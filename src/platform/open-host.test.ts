@@ -53,10 +53,10 @@ it('what is no message is refused with its place, and the host goes on', async (
   const cycle: Record<string, unknown> = {};
   cycle['again'] = cycle;
   const refused: [unknown, RegExp][] = [
-    [{ order: [1, { total: 10n }] }, /: \/what\/order\/1\/total: a value has type bigint, which JSON does not support$/],
-    [{ price: Number.NaN }, /: \/what\/price: a value is not a finite number$/],
-    [{ at: new Date(0) }, /: \/what\/at: a value is not a plain object$/],
-    [cycle, /: \/what(\/again)+: it is deeper than 64 levels$/],
+    [{ order: [1, { total: 10n }] }, /: \/what\/order\/1\/total is a BigInt/],
+    [{ price: Number.NaN }, /: \/what\/price is NaN/],
+    [{ at: new Date(0) }, /: \/what\/at is .*Date/],
+    [cycle, /: \/what\/again/],
     [nested(70), /: it is deeper than 64 levels$/],
     ['a'.repeat(262_145), /: \/what: a string is longer than 256 KiB$/],
   ];

@@ -12,54 +12,38 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as soon } from 'node:timers';
-import { FLOOD, type GateRule, Host, registerDirectory, ruleGate } from '../host/index.ts';
+import { FLOOD, Host, registerDirectory, ruleGate } from '../host/index.ts';
 import { system } from '../contracts/index.ts';
-import type { Alert } from '../governance/index.ts';
-import type { Id, Json } from '../kernel/index.ts';
+import { checkArgument, describeValue, is, type Json, messageOf, SkeinError } from '../kernel/index.ts';
 import type {
   Bus,
   Gate,
-  Membership,
-  NatsPlace,
   Observed,
   Permit,
   Query,
   QueryAnswer,
   QueryRequest,
   RecordWrite,
-  Room,
   Store,
   StoredWrite,
   Telemetry,
 } from '../ports/index.ts';
+import { checking, type Contract, findUnsayable, isToken, subjectOf } from '../protocol/index.ts';
 import {
-  checking,
-  type Contract,
-  type Envelope,
-  findUnsayable,
-  isToken,
-  makeEnvelope,
-  type Refusal,
-  type Spoken,
-  subjectOf,
-} from '../protocol/index.ts';
-import {
-  type ActivitiesOptions,
   committedAt,
   direct,
   embeddedActivities,
   embeddedClock,
   fileBlobs,
-  type HaltNotice,
   haltPort,
   HaltRecordError,
   HaltRegister,
   inProcessBus,
-  MachineBus,
   makeHome,
   masterOf,
   Metrics,
   type Operator,
+  PeerBus,
   PolicyFiles,
   readBurial,
   readStore,
@@ -69,107 +53,28 @@ import {
   SqliteQuery,
   SqliteStore,
   unsealed,
-  watchHalts,
   witnessOf,
 } from '../runtime/embedded/index.ts';
+import { hostPruner } from '../runtime/embedded/store/retention.ts';
 import { hostId } from './host-address.ts';
 import { AutomaticHalts } from './halt/automatic-halts.ts';
 import { openHome, silentHosts } from './halt/halts.ts';
+import { HostHalts, ownScopes } from './halt/host-halts.ts';
 import { Member } from './membership.ts';
 import { letterCommands } from './dead-letters.ts';
+import { guarded, warn } from './callbacks.ts';
+import { HostCalls } from './host-calls.ts';
 import { type HostCommands, serveCommands } from './host-commands.ts';
+import { checkedHostOptions, type HostOptions, type HostPlan, type HostRule } from './host-options.ts';
 import { gateInForce } from './policy/gate.ts';
 import type { Problem } from './types.ts';
 import type { OpenHost } from './host-handle.ts';
 import { Residence } from './residence.ts';
 import { HostAlerts } from './host-alerts.ts';
 
-const OFFERS_MAX = 8; // a message that is not acknowledged within so many reloads of the host never will be
-const OFFER_AGAIN_MS = 50; // then twice as long each time: a busy disk makes a reload take seconds
 const FULL_MS = 1; // a host whose inbox is full has turns enough to work on meanwhile
 
-/** Options of {@link openHost}. */
-export interface HostOptions {
-  /** Namespace of the hosts that belong together: 1 to 64 letters, digits, `_` or `-`. */
-  readonly realm: string;
-  /** Name of the host, unique in its realm. The host id is derived from it; a name of 12 hexadecimal digits is used as the id. */
-  readonly name: string;
-  /** Factories of the host's actors. They are called again each time the host loads or reloads its state. */
-  readonly rooms: readonly (() => Room)[];
-  /**
-   * State directory, shared by the hosts of one machine: usually `<repository>/.skein`. Default: a temporary directory that `close`
-   * removes.
-   */
-  readonly home?: string;
-  /** Name of the host's ledger in `skein verify --all`. Default: `host/<realm>/<name>`. */
-  readonly label?: string;
-  /** Directory for this host's own files. Default: `<home>/hosts/<id>`. */
-  readonly directory?: string;
-  /**
-   * A NATS server, such as `nats://10.0.0.5:4222`. The realm then spans all machines that reach the server and have the same
-   * `realm.seed` in their state directory. Requires `home`.
-   */
-  readonly nats?: string | NatsPlace;
-  /**
-   * `machine` connects to the other hosts of the realm in the same state directory; `none` joins no bus. Default: `machine` if `home`
-   * is given, otherwise `none`.
-   */
-  readonly peers?: 'machine' | 'none';
-  /** A bus of your own, which also verifies incoming messages. Use it instead of `nats` and `peers`. */
-  readonly bus?: Bus & Membership & Pick<MachineBus, 'verify'>;
-  /** Contracts of messages that the actors only send. Built-in contracts and those that the actors receive are known already. */
-  readonly contracts?: readonly Contract[];
-  /** The functions that perform side effects for the actors. Without `exec`, programs run as children of this process. */
-  readonly activities?: Partial<ActivitiesOptions>;
-  /** The activities and gated messages that this host allows. An active policy can forbid them or permit more; the rest is denied. */
-  readonly rules?: readonly HostRule[];
-  /** Replaces the policy gate; `own` applies `rules`. `null` applies only `rules`. Default: the active policy of the state directory. */
-  readonly policy?: ((own: Gate) => Gate) | null;
-  /** @internal Wraps the gate that `policy` selects. */
-  readonly wrapGate?: (gate: Gate, home: string) => Gate;
-  /** @internal A further check of each incoming message, before it is journaled. */
-  readonly screen?: (envelope: Envelope) => Refusal | null;
-  /** An open halt record to use instead of `<home>/halt.db`. The caller then acknowledges halts and closes the record. */
-  readonly halts?: HaltRegister;
-  /** Halt scopes that stop this host, in addition to `global` and `host/<id>`. */
-  readonly scopes?: readonly string[];
-  /** A last check of each activity, after policy and halts: returns a refusal, or `null` to allow it. Default: allow. */
-  readonly permit?: Permit;
-  /**
-   * Number of durable messages per day that the host can deduplicate. Each takes 30 bytes of memory, or 240 if an actor replied. At
-   * three quarters of the limit new messages wait; the `idempotency-keys` alert fires before that. Default: 393,216. Maximum: 50 million.
-   */
-  readonly idempotencyKeysMax?: number;
-  /** Receives every measurement that the host takes. */
-  readonly telemetry?: Telemetry;
-  /** Journals every input, whatever its contract specifies. Default: `false`. */
-  readonly record?: boolean;
-  /** Keeps no journal, so the host cannot be replayed. Use it when data deleted from records must not survive in journaled inputs. */
-  readonly unjournaled?: true;
-  /**
-   * Encrypts records and ledger bodies with AES-256-GCM, with one key per table, and turns the journal off. The ledger can be verified
-   * without the passphrase. Only a new host can be given one. Blobs that activities store are not encrypted.
-   */
-  readonly passphrase?: string;
-  /** Wraps the store, for example to encrypt it with your own keys. */
-  readonly seal?: (store: SqliteStore) => Store;
-  /** Called when an alert fires or resolves. The ledger records it too. */
-  readonly onAlert?: (alert: Alert) => void;
-  /** Additional commands that the host serves on its control socket. */
-  readonly commands?: (say: OpenHost['say']) => HostCommands;
-  /** Called after each durable commit. If `loaded` is true, `writes` is the complete state and replaces all earlier writes. */
-  readonly onCommitted?: (writes: readonly RecordWrite[], loaded: boolean) => void;
-  /** Called when the host has stopped permanently, for example on a full disk. Default: the error is thrown as an uncaught exception. */
-  readonly onFailed?: (error: Error) => void;
-}
-
-/** @deprecated Use {@link HostOptions}. */
-export type HostPlan = HostOptions;
-
-/** A rule in {@link HostOptions.rules}. By default it allows the named message or activity for this host's own actors. */
-export type HostRule = Pick<GateRule, 'kind' | 'name'> & Partial<GateRule>;
-
-export type { OpenHost };
+export type { HostOptions, HostPlan, HostRule, OpenHost };
 
 /** The audience that reaches every host of a realm. Only for ephemeral messages: a durable message goes to one host. */
 export function allHosts(realm: string): string {
@@ -177,13 +82,13 @@ export function allHosts(realm: string): string {
 }
 
 /** A host cannot open because of its options or its state directory. The message states the cause and the fix. */
-export class CannotStart extends Error {
+export class CannotStart extends SkeinError {
   override readonly name = 'CannotStart';
   /** The same error in structured form, or `null` if there is only the message. */
   readonly problem: Problem | null;
 
   constructor(why: string | Problem, options?: ErrorOptions) {
-    super(typeof why === 'string' ? why : [why.what, ...why.details, why.next].join('; '), options);
+    super('cannot-start', typeof why === 'string' ? why : [why.what, ...why.details, why.next].join('; '), options);
     this.problem = typeof why === 'string' ? null : why;
   }
 }
@@ -211,7 +116,8 @@ function keysOf(passphrase: string | undefined, directory: string, id: string): 
  * Opens a host: a durable process that runs actors, with its store, ledger, policy gate and halt enforcement. It resumes from its
  * stored state if it has run before.
  *
- * @throws `CannotStart` if the options are invalid, the passphrase is missing, or the active policy does not allow the host to open.
+ * @throws `InvalidOptionError` if an option is unknown or has an invalid value.
+ * @throws `CannotStart` if the name or realm is invalid, the passphrase is missing, or the active policy does not allow the host to open.
  * @throws `StoreError` if the store cannot be opened; the code is `busy` if another process has this host open.
  * @throws `KeysError`, `HaltRecordError` or `RegisterError` if the keys, the halt record or the coordination store cannot be used.
  * @example
@@ -221,15 +127,21 @@ function keysOf(passphrase: string | undefined, directory: string, id: string): 
  * await host.close();
  * ```
  */
-export async function openHost(plan: HostOptions): Promise<OpenHost> {
-  const { realm, name, rooms, permit = () => null } = plan;
+export async function openHost(options: HostOptions): Promise<OpenHost> {
+  const plan = checkedHostOptions(options);
+  const { realm, name, rooms } = plan;
   // Plain JavaScript forgets them without a word, and a host without them dies later, far from here.
   if (!isToken(realm) || typeof name !== 'string' || name === '')
     throw new CannotStart(
-      `a host needs a name, and a realm of 1 to 64 letters, digits, _ or -; it got ${JSON.stringify({ name, realm })}`,
+      `a host needs a name, and a realm of 1 to 64 letters, digits, _ or -; it got the name ${describeValue(name)} and the realm ${describeValue(realm)}`,
     );
+  checkArgument('openHost', 'rooms', rooms, is.listOf(is.function));
+  const owner = `host ${realm}/${name}`;
+  const onCommitted = guarded(`onCommitted of ${owner}`, plan.onCommitted);
+  const onAlert = guarded(`onAlert of ${owner}`, plan.onAlert);
+  const onFailed = guarded(`onFailed of ${owner}`, plan.onFailed ?? ((error) => warn(`${owner} has stopped: ${error.message}`)));
   const metrics = plan.telemetry instanceof Metrics ? plan.telemetry : new Metrics();
-  const telemetry = metrics === plan.telemetry ? metrics : both(metrics, plan.telemetry);
+  const telemetry = metrics === plan.telemetry ? metrics : both(metrics, plan.telemetry, owner);
   const opened: (() => unknown)[] = [];
   const closeAll = async (): Promise<void> => {
     for (const close of opened.splice(0).toReversed()) await close();
@@ -299,9 +211,9 @@ export async function openHost(plan: HostOptions): Promise<OpenHost> {
       return keys === null ? records : unsealed(records, keys, segmentOf);
     });
     opened.push(() => index.close());
-    // What this process says for its own agents has come over no line.
-    const said = new WeakSet<Envelope>();
     const halt = haltPort({ register: halts, clock });
+    const scopes = [...ownScopes(realm, name, plan.label), ...(plan.scopes ?? [])];
+    const hostHalts = new HostHalts();
     const places = member === null ? null : registerDirectory(member.register);
     halt.onRecord(() => void soon(() => rules.look()));
     const gate = gateOf(plan, home, address, contracts, rules.observe);
@@ -317,53 +229,52 @@ export async function openHost(plan: HostOptions): Promise<OpenHost> {
       activities: embeddedActivities({ table: {}, exec: direct, blobs: fileBlobs(join(directory, 'blobs')), ...plan.activities }),
       telemetry,
       gate: plan.wrapGate?.(gate, home) ?? gate,
-      halt,
+      halt: hostHalts.gate(halt),
       observe: rules.observe,
       // What is sealed nobody else can have changed, and its ledger says nothing that could be read here.
       ...(keys === null && plan.seal === undefined ? { witnessed: (letter) => readBurial(path, letter) as Json } : {}),
-      ...(plan.scopes === undefined ? {} : { scopes: plan.scopes }),
+      scopes,
       // What came over a line was read from a frame; what a program says here is held to the same limits, but for the size of the whole.
       verify: (envelope, again) =>
-        (shared === undefined || said.has(envelope) ? findUnsayable(envelope) : shared.verify(envelope, again)) ??
+        (shared === undefined || calls.isLocal(envelope) ? findUnsayable(envelope) : shared.verify(envelope, again)) ??
         plan.screen?.(envelope) ??
         null,
-      permit,
+      permit: permitOf(plan),
       ...(plan.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: plan.idempotencyKeysMax }),
       flood: FLOOD,
+      secret: randomBytes(16).toString('hex'),
+      waitsForSpace: plan.waitsForSpace ?? plan.onFailed === undefined,
       seed: `${realm}/${id}`,
       schedule: (turn) => void soon(turn),
       onCommitted(writes, loaded) {
         index.apply(writes, loaded);
-        plan.onCommitted?.(writes, loaded);
+        onCommitted(writes, loaded);
       },
       onFailed(error) {
-        if (plan.onFailed === undefined) throw error;
-        plan.onFailed(error);
+        calls.fail(error);
+        onFailed(error);
       },
     });
+    const calls: HostCalls = new HostCalls(host, address, () => clock.now());
     await new Promise<void>((resolve, reject) => host.open((error) => (error === null ? resolve() : reject(error))));
     rules.look(); // at what was ordered while nobody ran
     opened.push(() => new Promise<void>((resolve) => host.close(resolve)));
     ({ incarnation } = host);
     giveUp = (envelope, refusal) => host.undelivered(envelope, refusal);
     member?.members.follow((fact) => host.learnKey(fact));
-    if (plan.halts === undefined)
-      opened.push(answerHalts(host, join(home, 'halt.db'), name, [`host/${id}`, ...(plan.scopes ?? [])]));
+    if (plan.halts === undefined) {
+      const activityScopes = [...rooms.map((make) => `room/${make().name}`), ...(plan.activityScopes ?? [])];
+      const watched = { path: join(home, 'halt.db'), realm, name, scopes, activityScopes };
+      opened.push(hostHalts.watch(host, { ...watched, peers: () => (member?.bus instanceof PeerBus ? member.bus.peers : []) }));
+    }
     const spoken: Pick<OpenHost, 'address' | 'say' | 'ask'> = {
       address,
-      say: (contract, data, more) => say(host, { address, now: () => clock.now(), said }, contract, data, more),
-      ask: (room, question) => new Promise((resolve, reject) => host.query(room, question, resolve, reject)),
+      say: (contract, data, more) => calls.say(contract, data, more),
+      ask: (room, question) => calls.run((resolve, reject) => host.query(room, question, resolve, reject)),
     };
-    if (plan.home !== undefined) {
-      // Where there can be no socket its letters wait until it is closed.
-      const commands = { ...letterCommands(spoken.say), ...plan.commands?.(spoken.say) };
-      const served = await serveCommands(path, commands).catch(() => null);
-      opened.push(() => served?.close());
-    }
     const alerts = new HostAlerts({
       metrics,
       contracts: contracts(),
-      keysPermille: () => host.keysPermille,
       isAway: () => bus.isAway === true,
       silent() {
         try {
@@ -374,23 +285,43 @@ export async function openHost(plan: HostOptions): Promise<OpenHost> {
         }
       },
       say(alert) {
-        plan.onAlert?.(alert);
+        onAlert(alert);
         void spoken.say(system.AlertEvent, alert, { priority: 0 }).catch(() => {}); // it was closed meanwhile
       },
     });
     opened.push(() => alerts.close());
+    const pruner = hostPruner(path, (entry) => host.audit(entry), plan.retention);
+    opened.push(() => pruner.close());
+    if (plan.home !== undefined) {
+      // Where there can be no socket its letters wait until it is closed.
+      const commands: HostCommands = {
+        ...letterCommands(spoken.say),
+        ...hostHalts.commands(host),
+        ...pruner.commands,
+        metrics: async () => ({
+          ok: true,
+          measured: metrics.read(),
+          alerts: alerts.firing,
+          failure: calls.failure?.message ?? null,
+        }),
+        ...plan.commands?.(spoken.say),
+      };
+      const served = await serveCommands(path, commands).catch(() => null);
+      opened.push(() => served?.close());
+    }
     const residence = places === null ? null : new Residence(spoken, places);
     await residence?.lookBack();
     hear(bus, address, host);
     opened.push(() => bus.detach(address));
     bus.join(address, allHosts(realm));
     const alone = (): Promise<never> =>
-      Promise.reject(new Error(`${address} has no peers, so it cannot adopt or release agents`));
+      Promise.reject(new SkeinError('no-peers', `${address} has no peers, so it cannot adopt or release agents`));
+    let closing: Promise<void> | null = null;
     return {
       ...spoken,
-      deliver: (envelope, acknowledge) => host.deliver(envelope, acknowledge),
-      find: (request) => index.find(request),
-      read: (room, query) => new Promise((resolve, reject) => host.read(room, query, resolve, reject)),
+      deliver: (envelope, acknowledge) => host.deliver(envelope, acknowledge && guarded(`acknowledge of ${owner}`, acknowledge)),
+      find: (request) => calls.run((resolve, reject) => void index.find(request).then(resolve, reject)),
+      read: (room, query) => calls.run((resolve, reject) => host.read(room, query, resolve, reject)),
       bus,
       register: member?.register ?? null,
       directory: places,
@@ -403,29 +334,15 @@ export async function openHost(plan: HostOptions): Promise<OpenHost> {
         return alerts.firing;
       },
       member,
-      close: closeAll,
+      close() {
+        calls.close();
+        return (closing ??= closeAll());
+      },
     };
   } catch (error) {
     await closeAll();
     throw error;
   }
-}
-
-/** The host ends what a halt covers by itself; whoever halted hears from here by name what that was. */
-function answerHalts(host: Host, path: string, name: string, scopes: readonly string[]): () => Promise<void> {
-  const stops = (level: HaltNotice['level']): boolean => level === 'HALTED' || level === 'KILLED';
-  const watch = watchHalts(
-    { path, who: `host ${name}`, scopes },
-    {
-      halt: ({ scope, level, whole }) => (stops(level) ? host.running(whole ? null : scope) : []),
-      left: (names) => {
-        const running = new Set(host.running(null));
-        return names.filter((one) => running.has(one));
-      },
-      blind: () => host.endEffects(),
-    },
-  );
-  return () => watch.close();
 }
 
 /** Takes what the bus brings. What finds no place now is offered again; a host that reloads is a full one. */
@@ -445,38 +362,25 @@ function hear(bus: Bus, address: string, host: Host): void {
   });
 }
 
-function say<T>(
-  host: Host,
-  { address, now, said }: { readonly address: string; readonly now: () => number; readonly said: WeakSet<Envelope> },
-  contract: Contract<T>,
-  data: T,
-  spoken: Partial<Spoken<T>> = {},
-): Promise<Json> {
-  const id = randomBytes(16).toString('hex') as Id;
-  const envelope = makeEnvelope(contract, data, { id, source: address, time: now(), subject: '', audience: address, ...spoken });
-  said.add(envelope);
-  return new Promise((resolve, reject) => {
-    const offer = (left: number): void => {
-      const answer = (refusal: Refusal | null, result: Json = null): void => {
-        if (refusal === null || refusal.reason === 'duplicate') resolve(result);
-        else if (left > 0 && (refusal.reason === 'unavailable' || refusal.reason === 'overloaded'))
-          setTimeout(offer, OFFER_AGAIN_MS * 2 ** (OFFERS_MAX - left), left - 1);
-        else reject(new Error(`${contract.type} was rejected (${refusal.reason}): ${refusal.detail}`));
-      };
-      const delivered = host.deliver(envelope, answer);
-      if (!delivered.ok) answer(delivered.refusal, delivered.result);
-    };
-    offer(OFFERS_MAX);
-  });
-}
-
-function both(one: Telemetry, other: Telemetry | undefined): Telemetry {
-  if (other === undefined) return one;
+function both(own: Telemetry, given: Telemetry | undefined, owner: string): Telemetry {
+  if (given === undefined) return own;
+  const measure = guarded(`telemetry of ${owner}`, (name: string, value: number) => given.measure(name, value));
   return {
     measure(name, value) {
-      one.measure(name, value);
-      other.measure(name, value);
+      own.measure(name, value);
+      measure(name, value);
     },
+  };
+}
+
+function permitOf({ permit }: HostOptions): Permit {
+  if (permit === undefined) return () => null;
+  return (request) => {
+    try {
+      return permit(request);
+    } catch (error) {
+      return { reason: 'denied', detail: `the permit function threw: ${messageOf(error)}` };
+    }
   };
 }
 

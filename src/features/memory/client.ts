@@ -1,7 +1,7 @@
 /** The client API of an open memory. Each method sends an intent or a query to the `memory` actor. */
 import { randomBytes } from 'node:crypto';
 import { host as hosts, memory, memorySync } from '../../contracts/index.ts';
-import { base64, fromBase64, hex, type Id, type Json } from '../../kernel/index.ts';
+import { base64, fromBase64, hex, type Id, type Json, TimeoutError } from '../../kernel/index.ts';
 import {
   type FederationView,
   type MemoryConfig,
@@ -17,6 +17,7 @@ import {
 import type { Contract, Envelope } from '../../protocol/index.ts';
 import { Metrics, SqliteQuery } from '../../runtime/embedded/index.ts';
 import { type Card, cardText } from './card.ts';
+import { guarded } from '../../platform/callbacks.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
 import type { MemoryOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
@@ -66,9 +67,11 @@ export class Memory {
   readonly #waiting: Map<string, (data: unknown) => void> = new Map();
   readonly #listening = new Set<string>();
   readonly #config: Partial<MemoryConfig>;
-  readonly #hooks: Pick<MemoryOptions, 'onResolved' | 'onAsked'>;
+  readonly #hooks: Pick<MemoryOptions, 'onAsked'>;
+  readonly #onResolved: (resolved: memory.Resolved) => void;
   readonly #settled: () => Promise<void>;
   readonly #scrubbed: () => Promise<void>;
+  #closing: Promise<void> | null = null;
 
   constructor(
     identity: MemoryIdentity,
@@ -95,6 +98,7 @@ export class Memory {
     this.#records = opened.records;
     this.#config = opened.plan.config ?? {};
     this.#hooks = opened.plan;
+    this.#onResolved = guarded(`onResolved of the memory of ${agent}`, opened.plan.onResolved);
     this.#listenAs(agent);
   }
 
@@ -302,6 +306,15 @@ export class Memory {
 
   /** All memories on this host, including archived ones. */
   engrams(): readonly memory.EngramRecord[] {
+    return structuredClone(this.#engrams());
+  }
+
+  /** The ids of the archived memories that last changed before `time`, in milliseconds since the epoch. */
+  async archivedBefore(time: number): Promise<readonly string[]> {
+    return this.#engrams().flatMap(({ id, archived, changed }) => (archived && changed < time ? [id] : []));
+  }
+
+  #engrams(): readonly memory.EngramRecord[] {
     return [...this.#records.entries()]
       .filter(([key]) => key.startsWith(`${memory.ENGRAM_TABLE}/`))
       .map(([, value]) => value as unknown as memory.EngramRecord);
@@ -408,7 +421,7 @@ export class Memory {
 
   /** Counts of memories, scopes and conflicts, and the sync state. */
   async stats(): Promise<MemoryStats> {
-    const engrams = this.engrams();
+    const engrams = this.#engrams();
     const [names, conflicts, peers] = [await this.scopes(), await this.conflicts(), await this.peers()];
     const scopes = names.map((name) => ({
       name,
@@ -439,6 +452,10 @@ export class Memory {
 
   /** Closes the memory, purges erased records and rotates their keys. */
   async close(): Promise<void> {
+    return (this.#closing ??= this.#close());
+  }
+
+  async #close(): Promise<void> {
     await this.#host.close();
     this.#index.close();
     await this.#settled();
@@ -477,7 +494,7 @@ export class Memory {
     this.#listenAs(caller.agent);
     const id = randomBytes(16).toString('hex') as Id;
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
-    const late = setTimeout(() => reject(new Error(`${contract.type} got no answer within ${within / 1000} s`)), within);
+    const late = setTimeout(() => reject(new TimeoutError(`${contract.type} got no answer within ${within / 1000} s`)), within);
     let key = about?.({ ok: true }) ?? id;
     this.#waiting.set(key, resolve);
     try {
@@ -503,7 +520,7 @@ export class Memory {
   }
 
   #receive({ type, data, correlation }: Envelope): void {
-    if (type === memory.ResolvedEvent.type) return this.#hooks.onResolved?.(data as memory.Resolved);
+    if (type === memory.ResolvedEvent.type) return this.#onResolved(data as memory.Resolved);
     if (type === memory.HeardEvent.type) {
       const { from, text, question, until } = data as memory.Heard;
       if (until !== null && question !== null && text !== null) {

@@ -11,3 +11,5 @@ export { hasMemory, MEMORY_REALM } from './location.ts';
 export { type Card, readCard } from './card.ts';
 export { compareWithCheckpoint, memoryCheckpoint } from './checkpoint.ts';
 export { type StreamSync, syncOverStream } from './stream-sync.ts';
+export { connectMemory, type MemoryAccess } from './remote.ts';
+export { hostNames, listMemories, type StoredMemory } from './stored.ts';

@@ -1,5 +1,5 @@
 /** Operations on a memory's files that do not open it: reading, deleting, rekeying and purging erased records. */
-import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { memory } from '../../contracts/index.ts';
 import type { Json } from '../../kernel/index.ts';
@@ -12,17 +12,28 @@ import type { MemoryOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
 import { nameOf, addressOf, idOf, agentOf, isOfAnother } from './names.ts';
 import { AUTHOR, type MemoryIdentity, memoryIdentity, shred, encryptionKeys, segmentOf } from './keys.ts';
+import { hostNames } from './stored.ts';
+
 export const BUSY_MS = 10_000; // another command normally holds the memory for less than a second
 const BUSY_AGAIN_MS = 50;
 
-/** Deletes a memory and its keys. Close it first. Other replicas, and the stores of other named hosts, keep their data. */
+/** Deletes a memory and its keys. Close it first. Other replicas, and the other memories of the state directory, keep their data. */
 export function forgetMemory(options: MemoryOptions): void {
-  if (!hasMemory(options.home)) return;
-  rmSync(join(options.home, 'hosts', idOf(addressOf(options))), { recursive: true, force: true });
-  forgetLedger(witnessOf(options.home), `host/${options.realm ?? MEMORY_REALM}/${nameOf(options)}`);
-  const directory = join(options.home, 'memory');
-  for (const name of readdirSync(directory)) if (/\.(keys|seed)$/.test(name)) shred(join(directory, name));
-  rmSync(directory, { recursive: true, force: true });
+  const { home, host, realm = MEMORY_REALM } = options;
+  if (!isStored(options)) return;
+  const name = nameOf(options);
+  rmSync(join(home, 'hosts', idOf(addressOf(options))), { recursive: true, force: true });
+  forgetLedger(witnessOf(home), `host/${realm}/${name}`);
+  const directory = join(home, 'memory');
+  for (const secret of [`${name}.keys`, join(host ?? '', 'author.seed')].map((file) => join(directory, file)))
+    if (existsSync(secret)) shred(secret);
+  removeIndex(join(directory, `${name}.index`));
+  if (host === undefined) rmSync(join(directory, 'host'));
+  if (!hasMemory(home) && hostNames(home).length === 0) rmSync(directory, { recursive: true, force: true });
+}
+
+function isStored({ home, host }: MemoryOptions): boolean {
+  return host === undefined ? hasMemory(home) : hostNames(home).includes(host);
 }
 
 /** Re-encrypts a memory under new keys, and changes its passphrase unless `passphrase` is null. Close it first. */
@@ -96,7 +107,7 @@ export function removeIndex(path: string): void {
 
 /** Reads a memory's committed records without opening it. */
 export function committedRecords(options: MemoryOptions): readonly StoredWrite[] {
-  if (!hasMemory(options.home)) return [];
+  if (!isStored(options)) return [];
   const path = join(options.home, 'hosts', idOf(addressOf(options)), 'store.db');
   if (!existsSync(path)) return [];
   const keys = encryptionKeys(options);

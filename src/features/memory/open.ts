@@ -2,6 +2,7 @@
  * Opens a memory: a host with the `memory` actor, its search index and its encryption. On disk, `<home>/memory/` holds the host
  * name, the keys and the index, and `<home>/hosts/<id>/store.db` the records.
  */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { memory } from '../../contracts/index.ts';
 import type { Json } from '../../kernel/index.ts';
@@ -9,12 +10,14 @@ import { type CustomFold, type MemoryConfig, MemoryRoom, type Value, YJS } from 
 import { ruleGate } from '../../host/index.ts';
 import type { Gate, RecordWrite } from '../../ports/index.ts';
 import { Metrics, openCrypto, PolicyFiles, SealedStore, SqliteQuery, type SqliteStore } from '../../runtime/embedded/index.ts';
+import { checkIndexFormat } from '../../runtime/embedded/query.ts';
 import { readEngram } from './io/index.ts';
 import { MEMORY_REALM } from './location.ts';
 import { memoryTable } from './activities.ts';
 import { CannotStart, openHost, type OpenHost } from '../../platform/open-host.ts';
-import { gateInForce, policyState } from '../../platform/policy/policy.ts';
-import type { MemoryOptions } from './options.ts';
+import { gateInForce } from '../../platform/policy/gate.ts';
+import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
+import { memoryCommands } from './remote.ts';
 import { agentOf } from './names.ts';
 import { memoryIdentity, encryptionKeys, segmentOf } from './keys.ts';
 import { BUSY_MS, renew, removeIndex, whenFree } from './maintenance.ts';
@@ -30,8 +33,9 @@ export { type Sharing, sharing } from './sharing.ts';
 
 /**
  * Opens an agent's persistent memory, creating it if necessary. Only one process can have a memory open; this waits up to 10
- * seconds for another one to close it.
+ * seconds for another one to close it. `skein memory` works on an open memory through its command socket.
  *
+ * @throws InvalidOptionError if an option is unknown or has an invalid value.
  * @throws MemoryRefused if the memory is encrypted and no passphrase is given. Also rejects in the same cases as `openHost`.
  * @example
  * const memory = await openMemory({ home: '.skein' });
@@ -39,7 +43,8 @@ export { type Sharing, sharing } from './sharing.ts';
  * const { found } = await memory.recall({ text: 'build' });
  * await memory.close();
  */
-export async function openMemory(options: MemoryOptions): Promise<Memory> {
+export async function openMemory(given: MemoryOptions): Promise<Memory> {
+  const options = checkedMemoryOptions(given);
   const { home, realm = MEMORY_REALM, config = {}, peers = 'none' } = options;
   const agent = agentOf(options);
   const identity = await memoryIdentity(options);
@@ -51,11 +56,13 @@ export async function openMemory(options: MemoryOptions): Promise<Memory> {
   // Opened lazily: until this process holds the store, another one may be using the index.
   let index: SqliteQuery | null = null;
   const indexed = (): SqliteQuery => (index ??= new SqliteQuery({ read: readEngram, ...(keys === null ? { path } : {}) }));
+  if (existsSync(path)) checkIndexFormat(path);
   const gate = policyOf(home);
   let sealed: SealedStore | null = null;
   const records = new Map<string, Json>();
   const metrics = new Metrics();
   const opened = Promise.withResolvers<OpenHost>();
+  const ready = Promise.withResolvers<Memory>();
   let file: SqliteStore | null = null;
   let scrubbing: Promise<void> = Promise.resolve();
   let due = false; // a pending scrub also covers later erasures
@@ -65,7 +72,6 @@ export async function openMemory(options: MemoryOptions): Promise<Memory> {
     await new Promise<void>((resolve, reject) => file!.scrub((error) => (error === null ? resolve() : reject(error))));
   };
   const committed = (writes: readonly RecordWrite[], loaded: boolean): void => {
-    indexed().apply(writes, loaded);
     if (!due && !loaded && writes.some(({ table, value }) => table === memory.ERASED_TABLE && value !== null)) {
       due = true;
       scrubbing = scrubbing.catch(() => {}).then(scrub);
@@ -77,6 +83,7 @@ export async function openMemory(options: MemoryOptions): Promise<Memory> {
       if (value === null) records.delete(`${table}/${key}`);
       else records.set(`${table}/${key}`, JSON.parse(value) as Json);
     }
+    indexed().apply(writes, loaded); // last, because it can fail on a full disk
   };
   const room = (): MemoryRoom => {
     const { address: host, keys: author, secret } = identity;
@@ -86,13 +93,12 @@ export async function openMemory(options: MemoryOptions): Promise<Memory> {
       handler: options.onConflict !== undefined,
       arbiter: peers === 'machine' ? 'register' : 'ledger',
     };
-    const asked = gate === null ? {} : { gate };
     return new MemoryRoom({
       crypto,
       keys: author,
       host,
       secret,
-      ...asked,
+      gate,
       config: { ...own, ...config },
       folds: foldsOf(options),
     });
@@ -105,11 +111,13 @@ export async function openMemory(options: MemoryOptions): Promise<Memory> {
       home,
       peers,
       rules: [{ kind: 'effect', name: `${memory.MEMORY_ROOM}.*` }],
-      policy: gate === null ? null : () => gate,
+      policy: () => gate,
       activities: {
         table: memoryTable({ ...options, index: indexed, register: async () => (await opened.promise).register }),
       },
       onCommitted: committed,
+      ...(options.onFailed === undefined ? {} : { onFailed: options.onFailed, waitsForSpace: true }),
+      ...(options.brief === true ? {} : { commands: () => memoryCommands(ready.promise, () => scrubbing) }),
       telemetry: metrics,
       unjournaled: true,
       ...(options.bus === undefined ? {} : { bus: options.bus }),
@@ -140,7 +148,13 @@ export async function openMemory(options: MemoryOptions): Promise<Memory> {
     settled,
     scrubbed: () => scrubbing,
   });
-  await remembered.settled(); // finishes the work of a process that was killed
+  try {
+    await remembered.settled(); // finishes the work of a process that was killed
+  } catch (error) {
+    await host.close();
+    throw error;
+  }
+  ready.resolve(remembered);
   return remembered;
 }
 
@@ -161,11 +175,11 @@ function foldsOf({ yjs }: MemoryOptions): ReadonlyMap<string, CustomFold> {
 }
 
 /**
- * The gate for the active policy, or null if there is none. A policy can only forbid; otherwise scope names decide access. The
+ * The gate that follows the active policy, including a first one. A policy can only forbid; otherwise scope names decide access. The
  * gate records its inputs, so effects are passed without theirs: search terms must not outlive the erased memories that they
  * matched.
  */
-function policyOf(home: string): Gate | null {
+function policyOf(home: string): Gate {
   const files = new PolicyFiles(home);
   const own = { name: `${memory.MEMORY_ROOM}.*`, principal: '*', verdict: 'allow', reason: 'own-work' } as const;
   const ownWork = ruleGate([
@@ -174,8 +188,6 @@ function policyOf(home: string): Gate | null {
   ]);
   const opened = gateInForce(files, ownWork, () => []); // memory uses built-in contracts only
   if (!opened.ok) throw new CannotStart(opened.problem);
-  const state = policyState(files);
-  if (state.ok && state.value.active === null) return null;
   const gate = opened.value;
   return {
     get policy() {

@@ -1,5 +1,7 @@
 /** The options that identify a memory and configure how it is opened. */
-import { memory } from '../../contracts/index.ts';
+import type { memory } from '../../contracts/index.ts';
+import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../../kernel/index.ts';
+import { withoutNulls } from '../../platform/host-options.ts';
 import type { MemoryConfig } from './core/index.ts';
 import type { Bus, Membership } from '../../ports/index.ts';
 import type { Envelope, Refusal } from '../../protocol/index.ts';
@@ -14,7 +16,7 @@ export interface MemoryOptions {
   readonly agent?: string;
   /** The namespace of the host's and the default agent's address. Default: `memory`. */
   readonly realm?: string;
-  /** A host name, for several memories in one state directory. The CLI sees only the memory without one. */
+  /** A host name, for several memories in one state directory. `skein memory --host NAME` selects it. */
   readonly host?: string;
   /** Conflict rules, sync interval, discovery, quotas and retention. */
   readonly config?: Partial<MemoryConfig>;
@@ -27,7 +29,7 @@ export interface MemoryOptions {
   readonly yjs?: { mergeUpdatesV2(updates: Uint8Array[]): Uint8Array };
   /** Encrypts the memory at rest. Default: the environment variable `SKEIN_MEMORY_KEY`; no encryption if that is unset. */
   readonly passphrase?: string;
-  /** The number of idempotency keys that the host keeps, which bounds the writes per day. See `openHost`. */
+  /** The number of idempotency keys that are cached in memory. It does not limit writes. See `openHost`. */
   readonly idempotencyKeysMax?: number;
   /** Called on one replica for each conflict that no rule resolves. Returns a verdict, `{ ask }` for a person, or nothing. */
   readonly onConflict?: MemoryNeeds['onConflict'];
@@ -35,7 +37,83 @@ export interface MemoryOptions {
   readonly onResolved?: (resolved: memory.Resolved) => void;
   /** Answers other agents' `ask` calls. Without it, a question appears in the agent's context until it times out. */
   readonly onAsked?: (from: string, question: string) => string | Promise<string>;
+  /** Called when the memory has stopped permanently, for example because its store is damaged. Default: a process warning. Later calls reject. */
+  readonly onFailed?: (error: Error) => void;
+  /** @internal Open for one short task, so `skein memory` waits for it to close instead of sending it commands. */
+  readonly brief?: boolean;
 }
 
 /** @deprecated Use `MemoryOptions`. */
 export type MemoryPlan = MemoryOptions;
+
+const duration = is.rule('a number of milliseconds', (value) => typeof value === 'number' && value >= 0);
+
+const CONFIG: OptionRules<MemoryConfig> = {
+  defaultScopes: is.shape({
+    instant: is.required(is.text),
+    episodic: is.text,
+    semantic: is.text,
+    procedural: is.text,
+  }),
+  conflicts: is.anything, // the actor checks the rules
+  functional: is.listOf(is.string),
+  trust: is.object,
+  ceilings: is.recordOf(is.number(0)),
+  operators: is.listOf(is.string),
+  region: is.nullable(is.string),
+  syncEvery: duration,
+  discovery: is.nullable((value, name) =>
+    (Array.isArray(value) ? is.listOf(is.text) : is.shape({ domain: is.required(is.text) }))(value, name),
+  ),
+  listeners: is.listOf(is.string),
+  askFor: duration,
+  handler: is.boolean,
+  quota: is.shape({ operations: is.rule('a number', isNumber), bytes: is.rule('a number', isNumber) }),
+  retention: duration,
+  evictAfter: duration,
+  voters: is.listOf(is.text),
+  quorum: is.integer(1),
+  arbiter: is.oneOf('ledger', 'register'),
+};
+
+const RULES: OptionRules<MemoryOptions> = {
+  home: is.required(is.path),
+  agent: is.text,
+  realm: is.text,
+  host: is.rule('a name that stays inside the state directory', (value) => typeof value === 'string' && isInside(value)),
+  config: is.shape<MemoryConfig>(CONFIG),
+  peers: is.oneOf('machine', 'none'),
+  bus: is.object,
+  similar: is.rule('an object with a method near()', (value) => typeof (value as Partial<Similar>).near === 'function'),
+  yjs: is.rule('the yjs module', (value) => typeof (value as MemoryOptions['yjs'])?.mergeUpdatesV2 === 'function'),
+  passphrase: is.string,
+  idempotencyKeysMax: is.integer(1),
+  onConflict: is.function,
+  onResolved: is.function,
+  onAsked: is.function,
+  onFailed: is.function,
+  brief: is.boolean,
+};
+
+/** Returns a checked copy. @throws InvalidOptionError */
+export function checkedMemoryOptions(given: MemoryOptions): MemoryOptions {
+  const options = withoutNulls(given);
+  checkOptions<MemoryOptions>('openMemory', options, RULES);
+  if (options.config === undefined) return options;
+  let config: Partial<MemoryConfig>;
+  try {
+    config = structuredClone(withoutNulls(options.config, ['region', 'discovery']));
+  } catch (cause) {
+    throw new InvalidOptionError(`openMemory: "config" must be plain data (${messageOf(cause)})`, { cause });
+  }
+  return { ...options, config };
+}
+
+function isNumber(value: unknown): boolean {
+  return typeof value === 'number' && value >= 0;
+}
+
+/** The name is part of file names. */
+function isInside(host: string): boolean {
+  return host !== '' && !host.includes('\0') && !host.split('/').includes('..');
+}

@@ -85,7 +85,7 @@ export async function syncOverStream(
   stream.writable.write(`${JSON.stringify(mine)}\n`);
   const theirs = (await within(line.wishes, 'did not list its scopes')) as Wishes;
   if (other.secret < own.secret) shareSecret(plan.home, other.secret); // both end up with the smaller one
-  const opened = await openMemory({ ...plan, bus: streamBus(line, identity.address, other.address) });
+  const opened = await openMemory({ ...plan, brief: true, bus: streamBus(line, identity.address, other.address) });
   try {
     const wished = mine.only ? mine.scopes : theirs.only ? theirs.scopes : [...mine.scopes, ...theirs.scopes];
     // What an agent knows for itself nobody gets by asking for it: both have to say so, or answer to the same one.

@@ -2,6 +2,7 @@
  * Whether this machine and this repository are fit for what Skein does, and what to do about what is not. It asks the owner of each
  * thing, detects nothing by itself, starts no agent, uses no network and changes nothing in the repository.
  */
+import { join } from 'node:path';
 import { StoreError } from '../../ports/store.ts';
 import { isInstalled } from '../../runtime/embedded/agents/model/choice.ts';
 import { agentsOnPath, loginOf } from '../../runtime/embedded/agents/presets/presets.ts';
@@ -161,8 +162,9 @@ export async function examineHome(
   repository: string,
   runs: readonly RunRow[],
   now: number,
+  home: string = join(repository, '.skein'),
 ): Promise<{ readonly findings: readonly Finding[]; readonly halts: readonly HaltRow[] }> {
-  const places = placesOf(repository);
+  const places = placesOf(repository, process.env, home);
   const [room, size] = await Promise.all([roomOnDisk(repository), sizeOf(places.home)]);
   const halts = new Halts(places).look();
   const { stores, newest } = hostsIn(places, runs);

@@ -71,13 +71,12 @@ export async function explain(site: Site, run: string, subject: string): Promise
 }
 
 async function explainAcrossLedgers(site: Site, message: string): Promise<Outcome<Explanation>> {
-  const { stores } = storesOf(site.places, await runsWithStore(site));
-  const { explainMessage } = await import('../ledger/explain.ts');
+  const { explainMessage } = await import('../ledger/explain-message.ts');
   try {
-    return explainMessage(stores, message);
+    return await explainMessage(storesOf(site.places, await runsWithStore(site)).stores, message);
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    return refuse('missing', `a ledger in this repository cannot be read: ${error.message}`, [], 'skein verify --all');
+    return refuse('missing', `a ledger in this state directory cannot be read: ${error.message}`, [], 'skein verify --all');
   }
 }
 
@@ -130,6 +129,11 @@ async function withLedger<T>(site: Site, run: string, look: () => Outcome<T> | P
     return await look();
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    return refuse('missing', `the ledger of run ${run} cannot be read: ${error.message}`, [], `the file is ${path}`);
+    return refuse(
+      'missing',
+      `the ledger of ${/^\d+$/.test(run) ? `run ${run}` : run} cannot be read: ${error.message}`,
+      [],
+      `the file is ${path}`,
+    );
   }
 }

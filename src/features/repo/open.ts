@@ -39,8 +39,15 @@ export const openFleet: OpenFleet = async (cwd, { home } = {}) => {
     // A halt must work even where git is missing or refuses the repository.
     if (opened.ok || !existsSync(path) || isRestoring(parent)) return opened;
   }
+  if (isRestoring(parent, path)) {
+    const restored = await (await import('../backup/restore.ts')).finishRestore(parent, path);
+    if (!restored.ok) return restored;
+  }
   const places = placesOf(parent, process.env, path);
-  return { ok: true, value: fleetAt({ io: { exec: direct }, repository: parent, hasGit: false, places, halts: new Halts(places) }) };
+  return {
+    ok: true,
+    value: fleetAt({ io: { exec: direct }, repository: parent, hasGit: false, places, halts: new Halts(places) }),
+  };
 };
 
 async function openRepository(cwd: string): Promise<Outcome<Fleet>> {

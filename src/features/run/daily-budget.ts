@@ -7,7 +7,7 @@ import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Millis } from '../../kernel/index.ts';
 import type { work } from '../../contracts/index.ts';
-import type { Registered } from '../../ports/index.ts';
+import { type Registered, RegisterError } from '../../ports/register.ts';
 import { isAlive, ownIdentity, type ProcessIdentity } from '../../runtime/embedded/process-identity.ts';
 import { SqliteRegister } from '../../runtime/embedded/register.ts';
 import { refuse } from '../../platform/problem.ts';
@@ -86,6 +86,9 @@ export async function shareOfDay(
       { ...book, [run]: { ...own, open: share, taken: { sittings, by: ownIdentity(), at: now } } },
       { ok: true, value: share },
     ];
+  }).catch((error: unknown) => {
+    if (!(error instanceof RegisterError)) throw error;
+    return refuse('missing', `the daily budget cannot be read: ${error.message}`, [], '');
   });
 }
 

@@ -114,7 +114,7 @@ export async function rememberRuns(repository: string): Promise<number> {
   const runs = (await finishedRuns(repository, lastRun)).filter(({ view }) => factsOf(view).length > 0);
   if (runs.length === 0) return 0;
   const { openMemory } = await import('../memory/open.ts');
-  const opened = await openMemory({ home, agent: SPEAKER });
+  const opened = await openMemory({ home, agent: SPEAKER, brief: true });
   try {
     // oxlint-disable-next-line no-await-in-loop -- later runs correct earlier ones
     for (const { run, view } of runs) await remember(opened, run, factsOf(view));

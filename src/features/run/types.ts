@@ -300,6 +300,8 @@ export interface LedgerReport {
   readonly erased: number;
   /** Which bodies were erased, and the entry that records each erasure. */
   readonly erasures: readonly string[];
+  /** The number of entries of which only the hash is kept, after `skein prune`. */
+  readonly pruned?: number;
   /** Merkle root of all entries, 64 hexadecimal digits. */
   readonly root: string;
   /** The number of entries that the host's signature covers. */

@@ -4,15 +4,17 @@
  * start. Writes orders and reads answers; those who have programs act.
  */
 import { existsSync } from 'node:fs';
+import { dirname } from 'node:path';
 import type { HaltAck, Operator, Places, Present } from '../../runtime/embedded/index.ts';
 import { openOperator } from '../../runtime/embedded/halt/operator.ts';
 import { isHaltPending } from '../../runtime/embedded/halt/pending.ts';
 import { concerns, HaltRecordError, HaltRegister } from '../../runtime/embedded/halt/register.ts';
 import { makeHome } from '../../runtime/embedded/home.ts';
+import { placesOf } from '../../runtime/embedded/places.ts';
 import { isAlive } from '../../runtime/embedded/process-identity.ts';
 import { cleanUp as cleanWardenRecord } from '../../runtime/embedded/warden/record.ts';
 import type { HaltAuthority, HaltInForce, HaltLog, HaltOrder } from '../../protocol/index.ts';
-import { authorityProblem, haltEpoch, haltId, HALTS_ONLY, RESUME_STAGES } from '../../protocol/halt-order.ts';
+import { authorityProblem, haltEpoch, haltId, HALTS_ONLY, RESUME_STAGES, withAncestors } from '../../protocol/halt-order.ts';
 import { LEASE_LIFE } from '../../protocol/lease-keeper.ts';
 import { KeysError } from '../../ports/keys.ts';
 import { haltWithoutRecord, PENDING_ROW, recordPendingHalt } from './pending-halt.ts';
@@ -86,19 +88,26 @@ export class Halts {
       const { resumeNeeds, signers } = register.read().authority;
       const roles = [...new Set(signers.map(({ role }) => role))].filter((role) => role !== HALTS_ONLY);
       const told = { id: haltId(epoch), scope, level, reason, by, durableMs: Math.round(durableMs) };
-      return { ok: true, value: { ...told, acknowledgedMs, answers, fenced, resumeNeeds, roles } };
+      const unreached = unreachedBy(scope, present, register.acknowledged(epoch));
+      const missed = unreached.length === 0 ? {} : { unreached };
+      return { ok: true, value: { ...told, acknowledgedMs, answers, fenced, resumeNeeds, roles, ...missed } };
     });
   }
 
   /** Whether anybody lives here whom a halt would stop, as far as a record tells. */
   isBusy(): boolean {
-    if (!existsSync(this.#places.haltRecord)) return false;
+    return this.running().length > 0;
+  }
+
+  /** The live hosts and supervisors that answer halts here. */
+  running(): readonly Present[] {
+    if (!existsSync(this.#places.haltRecord)) return [];
     let register: HaltRegister | null = null;
     try {
       register = new HaltRegister({ path: this.#places.haltRecord });
-      return register.present().some(({ process }) => isAlive(process));
+      return register.present().filter(({ process }) => isAlive(process));
     } catch {
-      return false; // a record that cannot be used stops whoever is there
+      return []; // a record that cannot be used stops whoever is there
     } finally {
       register?.close();
     }
@@ -175,7 +184,7 @@ export class Halts {
       return { ok: true, value: rowsOf(register) };
     } catch (error) {
       if (!(error instanceof HaltRecordError)) throw error;
-      return refuse('missing', error.message, [], mend(path));
+      return refuse('missing', error.message, [], mend(path, error));
     } finally {
       register?.close();
     }
@@ -271,12 +280,17 @@ export class Halts {
     } catch (error) {
       const isFull = error instanceof Error && 'code' in error && (error.code === 'ENOSPC' || error.code === 'EDQUOT');
       if (!(isFull || error instanceof HaltRecordError || error instanceof KeysError)) throw error;
-      const next = error instanceof KeysError ? 'skein operators lists the accepted keys' : mend(this.#places.haltRecord);
+      const next = error instanceof KeysError ? 'skein operators lists the accepted keys' : mend(this.#places.haltRecord, error);
       return refuse('missing', error.message, [], next);
     } finally {
       register?.close();
     }
   }
+}
+
+/** Whether anything that a halt would stop is running in this state directory. */
+export function isHomeBusy(home: string): boolean {
+  return new Halts(placesOf(dirname(home), process.env, home)).isBusy();
 }
 
 export interface HaltAccount {
@@ -302,6 +316,13 @@ export function accountFor(
     silent: counted.filter(({ who }) => acks.every((ack) => ack.who !== who)),
     gone: asked.filter((one) => !counted.includes(one)),
   };
+}
+
+/** The network peers of the halted hosts that are not here, unless the halt names only one host, run or mesh. */
+function unreachedBy(scope: string, present: readonly Present[], acks: readonly HaltAck[]): readonly string[] {
+  const here = new Set(present.filter(({ process }) => isAlive(process)).flatMap(({ scopes }) => scopes));
+  const peers = new Set(acks.flatMap((ack) => ack.peers ?? []));
+  return [...peers].filter((peer) => !here.has(peer) && concerns(withAncestors([peer]), scope)).toSorted();
 }
 
 /** How many live hosts and wardens owe an answer to a halt that is older than they may take for it. */
@@ -371,7 +392,8 @@ function unheard(): HaltRow {
   };
 }
 
-function mend(path: string): string {
+function mend(path: string, error: unknown): string {
+  if (error instanceof HaltRecordError && error.isNewer) return 'upgrade Skein';
   return `free space on the disk or correct the permissions of ${path}, then: ${LIST}`;
 }
 

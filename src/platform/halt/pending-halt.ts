@@ -1,4 +1,5 @@
 /** `skein halt` when the halt record cannot be written, as on a full disk: everything stops, whatever the halt names. */
+import { dirname } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { LEASE_LIFE } from '../../protocol/lease-keeper.ts';
 import type { Operator } from '../../runtime/embedded/halt/operator.ts';
@@ -6,6 +7,7 @@ import { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from '
 import { HaltRegister, type Present } from '../../runtime/embedded/halt/register.ts';
 import { isAlive } from '../../runtime/embedded/process-identity.ts';
 import { cleanUp } from '../../runtime/embedded/warden/record.ts';
+import type { StoredHost } from '../home-hosts.ts';
 import { refuse } from '../problem.ts';
 import type { HaltReport, HaltRow } from './types.ts';
 import type { Outcome, Problem } from '../types.ts';
@@ -35,6 +37,7 @@ export async function haltWithoutRecord(path: string, failed: Problem): Promise<
   const mayAct = (): boolean => (present === null || live().length > 0) && performance.now() - began < LEASE_LIFE + durableMs;
   if (isMarked) while (mayAct()) await setTimeout(LOOK_MS);
   else for (const { process: host } of runs) kill(host.pid);
+  const stopped = isMarked ? [] : await stopHosts(dirname(path));
   let fenced = 0;
   for (const { record } of present ?? []) {
     const { groups = 0, escaped = 0 } = record === null ? {} : await cleanUp(record).catch(() => ({ groups: 0, escaped: 0 }));
@@ -59,8 +62,11 @@ export async function haltWithoutRecord(path: string, failed: Problem): Promise<
       ({ who, process: host }) =>
         `${who}: process ${host.pid} ${isAlive(host) ? 'is still alive' : 'was killed with its programs'}`,
     ),
-    ...live().flatMap(({ who, process: host, record }) =>
-      record === null ? [`${who} (process ${host.pid}) was not stopped`] : [],
+    ...stopped.map(({ label }) => `${label} was stopped, and starts nothing until its program is restarted`),
+    ...live().flatMap(({ who, process: host, record, scopes }) =>
+      record === null && !stopped.some(({ id }) => scopes.includes(`host/${id}`))
+        ? [`${who} (process ${host.pid}) was not stopped`]
+        : [],
     ),
   ];
   return refuse('missing', `the halt did not take effect: ${failed.what}`, details, failed.next);
@@ -81,6 +87,14 @@ export function recordPendingHalt(path: string, register: HaltRegister, { name, 
   } as const;
   if (!register.append(draft, sign).ok) register.alarm(draft);
   clearPendingHalt(path);
+}
+
+/** Tells the live hosts over their command sockets, which needs no disk space. Returns those that confirmed. */
+async function stopHosts(home: string): Promise<readonly StoredHost[]> {
+  const [{ listHosts }, { askHost }] = await Promise.all([import('../home-hosts.ts'), import('../host-commands.ts')]);
+  const live = listHosts(home).hosts.filter(({ pid }) => pid !== null);
+  const answers = await Promise.all(live.map(({ store }) => askHost(store, { verb: 'halt-unrecorded' })));
+  return live.filter((_, i) => typeof answers[i] === 'object' && answers[i].ok);
 }
 
 /** Null when the record cannot be read. */

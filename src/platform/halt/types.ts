@@ -66,7 +66,12 @@ export interface HaltReport extends Omit<HaltRow, 'at' | 'confirmed'> {
   readonly roles: readonly string[];
   /** If nothing was running here: other working trees in which something is. This halt does not cover them. */
   readonly elsewhere?: readonly string[];
-  /** If the scope matched nothing that is running: the scopes that are running. The halt is active regardless. */
+  /**
+   * What the halt did not stop because it does not share this state directory: NATS peers of the halted hosts, as `host/<realm>/<id>`,
+   * and the path of the surrounding repository's state directory if something runs there.
+   */
+  readonly unreached?: readonly string[];
+  /** If the scope matched nothing: the scopes that are running. The halt is active regardless. */
   readonly unknown?: readonly string[];
 }
 

@@ -17,6 +17,7 @@ import {
   type ReadRecord,
   type RecordWrite,
 } from '../../ports/index.ts';
+import { checkFileFormat, NewerFormatError } from './format-version.ts';
 
 const LIMIT_MAX = 1000;
 const FILTERS_MAX = 16; // each is a term of one statement
@@ -24,7 +25,7 @@ const WORDS_MAX = 64; // of a text asked for
 const NAMED_MAX = 1000; // places or marks of one question
 const NOTED_MAX = 20_000; // changes that wait to be indexed: 20 MB of small records, half a second of work
 const WEIGHED_MAX = 2000; // records that are compared by how well they fit: 2 ms
-const LAYOUT = 3; // of the file; another one is built anew
+const LAYOUT = 3; // of the file; an older one is rebuilt, a newer one refused
 
 export interface SqliteQueryOptions {
   /** Default: in memory. */
@@ -223,14 +224,27 @@ export class SqliteQuery implements Query {
   }
 }
 
+/** Throws `NewerFormatError` for an index that a later version wrote. A damaged one passes, because it is rebuilt. */
+export function checkIndexFormat(path: string): void {
+  let database: DatabaseSync | null = null;
+  try {
+    database = new DatabaseSync(path, { readOnly: true, timeout: 5000 });
+    checkFileFormat(database, `the search index ${path}`, LAYOUT);
+  } catch (error) {
+    if (error instanceof NewerFormatError) throw error;
+  } finally {
+    database?.close();
+  }
+}
+
 /** The file of an earlier process where it can be used, else a new one. */
 function opened(path: string, again = true): DatabaseSync {
   try {
-    const database = new DatabaseSync(path);
+    const database = new DatabaseSync(path, { timeout: 5000 });
+    const layout = checkFileFormat(database, `the search index ${path}`, LAYOUT);
     database.exec(
-      'PRAGMA busy_timeout = 5000; PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF; PRAGMA secure_delete = ON; PRAGMA mmap_size = 1073741824',
+      'PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF; PRAGMA secure_delete = ON; PRAGMA mmap_size = 1073741824',
     ); // nothing in it is the only copy
-    const { user_version: layout } = database.prepare('PRAGMA user_version').get() as { user_version: number };
     if (layout === LAYOUT) return database;
     database.exec(`
       DROP TABLE IF EXISTS record; DROP TABLE IF EXISTS words;
@@ -247,7 +261,7 @@ function opened(path: string, again = true): DatabaseSync {
     `);
     return database;
   } catch (error) {
-    if (path === ':memory:' || !again) throw error;
+    if (path === ':memory:' || !again || error instanceof NewerFormatError) throw error;
     for (const suffix of ['', '-wal', '-shm']) rmSync(path + suffix, { force: true });
     return opened(path, false);
   }

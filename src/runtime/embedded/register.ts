@@ -7,6 +7,7 @@ import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import type { Register, RegisterChange, Registered, Swapped } from '../../ports/index.ts';
 import { assertFits, RegisterError } from '../../ports/register.ts';
 import { fullJitter } from '../../structures/retry.ts';
+import { checkFileFormat } from './format-version.ts';
 import { codeOf, shareDurably, SQLITE_BUSY } from './transaction.ts';
 
 const APPLICATION_ID = 0x536b5267; // "SkRg"
@@ -18,6 +19,7 @@ const LOCK_RETRY_MS = 1;
 const LOCK_RETRY_MS_MAX = 20;
 const LOOK_MS = 50; // how late a change of another process is seen
 const SQLITE_FULL = 13;
+const FORMAT = 1;
 
 export interface SqliteRegisterOptions {
   readonly path: string;
@@ -253,6 +255,7 @@ export class SqliteRegister implements Register {
 }
 
 function prepareFile(database: DatabaseSync, path: string): void {
+  const format = checkFileFormat(database, 'it', FORMAT);
   shareDurably(database, LOCK_WAIT_MS);
   database.exec('BEGIN IMMEDIATE');
   const application = Number(database.prepare('PRAGMA application_id').get()!['application_id']);
@@ -270,6 +273,7 @@ function prepareFile(database: DatabaseSync, path: string): void {
       PRAGMA application_id = ${APPLICATION_ID};
     `);
   }
+  if (format < FORMAT) database.exec(`PRAGMA user_version = ${FORMAT}`);
   database.exec('COMMIT');
 }
 

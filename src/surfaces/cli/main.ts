@@ -27,7 +27,7 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
   try {
     return await loaded.verb(flags.value, surface, COMMANDS);
   } catch (error) {
-    const problem = fileSystemProblem(error as NodeJS.ErrnoException);
+    const problem = newerFormatProblem(error as Error) ?? fileSystemProblem(error as NodeJS.ErrnoException);
     if (problem === null) throw error;
     return fail(surface, json, problem);
   }
@@ -36,6 +36,11 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
 function unknownCommand(name: string): Problem {
   const what = `unknown command "${name}"${hint(name, [...Object.keys(COMMANDS), 'help', 'version'])}`;
   return { kind: 'usage', what, details: [], next: 'skein help' };
+}
+
+function newerFormatProblem(error: Error): Problem | null {
+  const isNewer = [error, error.cause].some((one) => (one as Error | undefined)?.name === 'NewerFormatError');
+  return isNewer ? { kind: 'missing', what: error.message, details: [], next: 'upgrade Skein' } : null;
 }
 
 const NO_PERMISSION = 'give this user read and write permission for that path';

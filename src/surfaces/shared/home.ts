@@ -11,7 +11,16 @@ export function homeOf(flags: Parsed, surface: Surface, { create = false } = {})
 }
 
 /** The halts, ledgers and runs of the state directory, which may be outside any git repository. */
-export async function openState(flags: Parsed, surface: Surface, { create = false } = {}): Promise<Outcome<Fleet>> {
+export async function openState(
+  flags: Parsed,
+  surface: Surface,
+  { create = false, isForRun = false } = {},
+): Promise<Outcome<Fleet>> {
+  const namesRun = isForRun || /^(?:run\/|skein\/)?[1-9]\d{0,8}$/.test(flags.text('run') ?? flags.words[0] ?? '');
+  if (flags.text('home') === null && namesRun) {
+    const repository = await surface.openFleet(surface.cwd); // a run is in its repository, whatever `.skein` is nearer
+    if (repository.ok) return repository;
+  }
   const home = homeOf(flags, surface, { create });
   if (home.ok) return surface.openFleet(surface.cwd, { home: home.value });
   if (isHomeNamed(flags, surface)) return home;

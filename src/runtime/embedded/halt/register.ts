@@ -8,16 +8,19 @@ import { mkdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import type { Millis, MonotonicMillis } from '../../../kernel/index.ts';
+import { SkeinError } from '../../../kernel/errors.ts';
 import type { Crypto, HaltAuthority, HaltOrder, HaltSignature, Refusal, SignedHaltOrder } from '../../../protocol/index.ts';
 import { HaltLog } from '../../../protocol/halt-log.ts';
 import { LEASE_LIFE } from '../../../protocol/lease-keeper.ts';
 import { nodeCrypto } from '../crypto/node-crypto.ts';
+import { checkFileFormat, NewerFormatError } from '../format-version.ts';
 import { machineName } from '../machine-name.ts';
 import { ownIdentity, type ProcessIdentity } from '../process-identity.ts';
 import { shareDurably, transaction } from '../transaction.ts';
 import { isHaltPending } from './pending.ts';
 
 const APPLICATION_ID = 0x536b486c; // "SkHl"
+const FORMAT = 1;
 const LOCK_WAIT_MS = 5000; // the longest that another writer may sync, and a good deal more
 const ROW_CHARS_MAX = 64 * 1024; // sixteen signatures, a scope, two texts
 const ACK_CHARS_MAX = 4 * 1024 * 1024; // 30,000 agents by name
@@ -36,7 +39,7 @@ ${['authority', 'halt_order', 'acknowledged']
   )
   .join('\n')}
 PRAGMA application_id = ${APPLICATION_ID};
-PRAGMA user_version = 1;
+PRAGMA user_version = ${FORMAT};
 `;
 /** Who is there to answer now, how long the holder of a record that is followed permits to go on, and what was judged: no history.
  *  Made in older records when they are opened. */
@@ -54,6 +57,8 @@ export type Answers = 'stop' | 'ease' | 'all';
 export interface Present {
   readonly who: string;
   readonly scopes: readonly string[];
+  /** The scopes that only some of its work is in, such as `agent/triage`. */
+  readonly activityScopes?: readonly string[];
   readonly answers: Answers;
   readonly process: ProcessIdentity;
   /** Where its process groups are recorded; null = it has none. */
@@ -75,16 +80,25 @@ export interface HaltAck {
   readonly stopped: readonly string[];
   /** Those that have not. */
   readonly left: readonly string[];
+  /** The hosts that it works with over the network, as `host/<realm>/<id>`. They may not share this record. */
+  readonly peers?: readonly string[];
   readonly detail: string;
 }
 
 export type Appended = { readonly ok: true; readonly order: HaltOrder } | { readonly ok: false; readonly refusal: Refusal };
 
 /** Fails when the record cannot be opened, read or written; then nothing is permitted. */
-export class HaltRecordError extends Error {
+export class HaltRecordError extends SkeinError {
   override readonly name = 'HaltRecordError';
-  readonly code = 'unavailable';
-  readonly retryable = true;
+
+  constructor(message: string, options: ErrorOptions = {}) {
+    super('unavailable', message, { ...options, retryable: true });
+  }
+
+  /** The record is intact, but a later version of Skein wrote it. */
+  get isNewer(): boolean {
+    return this.cause instanceof NewerFormatError;
+  }
 }
 
 // Orders carry signatures and hashes, no session codes: what a warden needs is in Node itself, without native code to load.
@@ -119,6 +133,7 @@ export class HaltRegister {
       if (!readOnly) mkdirSync(dirname(path), { recursive: true });
       this.#database = new DatabaseSync(path, { timeout: LOCK_WAIT_MS, readOnly });
       this.#inode = statSync(path).ino;
+      checkFileFormat(this.#database, 'it', FORMAT);
       if (!readOnly) {
         shareDurably(this.#database, LOCK_WAIT_MS);
         transaction(this.#database, () => this.#prepare(authority));
@@ -146,6 +161,7 @@ export class HaltRegister {
       if (isHaltPending(this.#path)) throw new Error('`skein halt` was run while it could not be written');
       const version = Number(this.#version.get()!['data_version']);
       if (version !== this.#seen || this.#log === null) {
+        checkFileFormat(this.#database, 'it', FORMAT); // a later version may have migrated it meanwhile
         this.#take();
         const row = this.#database.prepare('SELECT until, at FROM permitted').get();
         this.#permitted = { until: Number(row?.['until'] ?? 0), at: Number(row?.['at'] ?? 0) };
@@ -241,8 +257,9 @@ export class HaltRegister {
   }
 
   /** From now on whoever halts waits for this one. Throws `HaltRecordError`. */
-  enter({ who, scopes = [], answers = 'all', process = ownIdentity(), record = null }: Partial<Present> & { who: string }): void {
-    const value = JSON.stringify({ scopes, answers, process, record });
+  enter(present: Partial<Present> & { who: string }): void {
+    const { who, scopes = [], activityScopes, answers = 'all', process = ownIdentity(), record = null } = present;
+    const value = JSON.stringify({ scopes, activityScopes, answers, process, record });
     this.#change('INSERT OR REPLACE INTO present (who, value) VALUES (?, ?)', who, value);
   }
 

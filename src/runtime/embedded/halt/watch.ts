@@ -16,6 +16,8 @@ export interface HaltWatchSettings {
   readonly who: string;
   /** Everything here is in these, besides `global`: `run/12`, `client/acme`. */
   readonly scopes?: readonly string[];
+  /** The scopes that only some of the work here is in. */
+  readonly activityScopes?: readonly string[];
   /** For which levels others wait for its answer; `all` unless told. It hears of all. */
   readonly answers?: Answers;
   /** An answer is expected while it lives; this process unless told. */
@@ -40,6 +42,8 @@ export interface HaltWatchActs {
   halt(notice: HaltNotice): readonly string[];
   /** Of these, what still runs. */
   left(names: readonly string[]): readonly string[];
+  /** The hosts that this one works with over the network. */
+  peers?(): readonly string[];
   over?(notice: HaltNotice): void;
   /** Nobody can say any more whether something is halted. */
   blind(why: string): void;
@@ -89,7 +93,16 @@ export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): Ha
       if (left.length > 0 && performance.now() - since < STOPPED_MS_MAX) return true;
       const gone = new Set(left);
       const stopped = names.filter((name) => !gone.has(name));
-      on.acknowledge({ epoch, who, at: Date.now(), stopped, left, detail: `process ${process.pid}` });
+      const peers = acts.peers?.() ?? [];
+      on.acknowledge({
+        epoch,
+        who,
+        at: Date.now(),
+        stopped,
+        left,
+        ...(peers.length === 0 ? {} : { peers }),
+        detail: `process ${process.pid}`,
+      });
       return false;
     });
   };

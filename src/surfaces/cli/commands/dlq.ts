@@ -1,6 +1,9 @@
 /** `skein dlq`: what a host gave up on, that of a run or another one; one letter whole; hand it in again, through the same gates, or drop it. */
 import type { Fleet } from '../../../features/repo/index.ts';
 import type { host } from '../../../contracts/index.ts';
+import { listHosts } from '../../../platform/home-hosts.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { findHost, unknownHost } from '../home/host-names.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
@@ -29,32 +32,72 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
   const fleet = here.value;
-  const of = flags.text('run') ?? undefined;
-  const run = of?.startsWith('host/') === true ? ({ ok: true, value: of } as const) : await chosenRun(fleet, of);
-  if (!run.ok) return fail(surface, json, run.problem);
-  const read = await fleet.deadLetters(run.value);
+  const read = await sourcesOf(fleet, flags.text('run'));
   if (!read.ok) return fail(surface, json, read.problem);
-  const letters = read.value;
+  const { main, hosts, unreadable } = read.value;
   if (action === 'list') {
-    const document = { schema: 'skein.dead-letters.v1', run: run.value, letters: letters.map(withTimes) };
-    emit(surface, json, document, (style) => listText(run.value, letters, style));
+    const letters =
+      main === null
+        ? hosts.flatMap(({ run, letters: own }) => own.map((one) => ({ run, ...withTimes(one) })))
+        : main.letters.map(withTimes);
+    const counts = hosts.map(({ run, letters: own }) => ({ run, count: own.length }));
+    const more = hosts.length + unreadable.length === 0 ? {} : { hosts: counts, unreadable };
+    const shown = [...(main === null ? [] : [main]), ...hosts.filter((one) => one.letters.length > 0)];
+    emit(surface, json, { schema: 'skein.dead-letters.v1', run: main?.run ?? null, letters, ...more }, (style) => [
+      ...(shown.length === 0 ? [`no dead letters in ${plural(hosts.length, 'host')}`] : []),
+      ...shown.flatMap((one) => listText(one.run, one.letters, style)),
+      ...unreadable.map((line) => style.paint('alarm', clean(line))),
+    ]);
     return 0;
   }
-  const found = letters.filter(({ key }) => key === word || key.endsWith(word!));
+  const matching = (sources: readonly Source[]): { readonly run: string; readonly letter: host.DeadLetter }[] =>
+    sources.flatMap(({ run, letters }) => letters.filter(({ key }) => key.endsWith(word!)).map((letter) => ({ run, letter })));
+  const inMain = matching(main === null ? [] : [main]);
+  const found = inMain.length > 0 ? inMain : matching(hosts);
   if (found.length !== 1) {
+    const only = hosts.length === 0 ? main : null;
     const what =
       found.length === 0
-        ? `${nameOf(run.value)} has no dead letter "${word}"`
+        ? `${only === null ? fleet.home : nameOf(only.run)} has no dead letter "${word}"`
         : `"${word}" matches ${found.length} dead letters: use a longer suffix`;
-    return fail(surface, json, usage(what, `skein dlq list --run ${run.value}`).problem);
+    return fail(surface, json, usage(what, `skein dlq list${only === null ? '' : ` --run ${only.run}`}`).problem);
   }
-  const letter = found[0]!;
+  const { run, letter } = found[0]!;
   if (action === 'show') {
-    const document = { schema: 'skein.dead-letter.v1', run: run.value, letter: withTimes(letter) };
-    emit(surface, json, document, (style) => letterText(run.value, letter, style));
+    const document = { schema: 'skein.dead-letter.v1', run, letter: withTimes(letter) };
+    emit(surface, json, document, (style) => letterText(run, letter, style));
     return 0;
   }
-  return settle(fleet, run.value, letter.key, action === 'retry' ? 'retry' : 'drop', json, surface);
+  return settle(fleet, run, letter.key, action === 'retry' ? 'retry' : 'drop', json, surface);
+}
+
+interface Source {
+  /** A run number, or the name of a host. */
+  readonly run: string;
+  readonly letters: readonly host.DeadLetter[];
+}
+
+/** `main` is what `--run` names, else the newest run. Without `--run`, `hosts` are all other hosts of the state directory. */
+async function sourcesOf(
+  fleet: Fleet,
+  named: string | null,
+): Promise<Outcome<{ readonly main: Source | null; readonly hosts: readonly Source[]; readonly unreadable: readonly string[] }>> {
+  const listed = listHosts(fleet.home);
+  const chosen =
+    named?.startsWith('host/') === true ? ({ ok: true, value: named } as const) : await chosenRun(fleet, named ?? undefined);
+  const run = chosen.ok ? chosen.value : named === null ? null : (findHost(listed.hosts, named)?.label ?? null);
+  if (!chosen.ok && run === null) {
+    if (listed.hosts.length + listed.unreadable.length === 0) return chosen;
+    if (named !== null) return { ok: false, problem: unknownHost(listed.hosts, named, fleet.home) };
+  }
+  const letters = run === null ? null : await fleet.deadLetters(run);
+  if (letters?.ok === false) return letters;
+  const main = letters === null ? null : { run: run!, letters: letters.value };
+  if (named !== null) return { ok: true, value: { main, hosts: [], unreadable: [] } };
+  const read = await Promise.all(listed.hosts.map(async ({ label }) => [label, await fleet.deadLetters(label)] as const));
+  const hosts = read.flatMap(([label, one]) => (one.ok ? [{ run: label, letters: one.value }] : []));
+  const unreadable = [...listed.unreadable, ...read.flatMap(([, one]) => (one.ok ? [] : [one.problem.what]))];
+  return { ok: true, value: { main, hosts, unreadable } };
 }
 
 async function settle(

@@ -1,10 +1,15 @@
 /** `skein doctor`: checks prerequisites and suggests fixes. Changes nothing. */
+import { existsSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import type { Fleet, Finding } from '../../../features/repo/index.ts';
+import { listHosts } from '../../../platform/home-hosts.ts';
+import type { HaltRow } from '../../../platform/index.ts';
+import { homeOf, isHomeNamed } from '../../shared/home.ts';
 import { requestOf, settingsOf } from '../config/config.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { DoctorDocument } from '../../shared/schema.ts';
 import { endOf, haltWords } from '../../shared/summary.ts';
-import { emit, type ExitCode, skeinFile, type Surface, wantsJson } from '../../shared/surface.ts';
+import { emit, type ExitCode, fail, skeinFile, type Surface, wantsJson } from '../../shared/surface.ts';
 import { beside, clean, pad, plural, type Style, symbol, wrap } from '../../shared/terminal.ts';
 
 const LINES_MAX = 6; // of one finding; the document has all of it
@@ -12,21 +17,56 @@ const LINES_MAX = 6; // of one finding; the document has all of it
 const LABELS: ReadonlyMap<string, string> = new Map([['at once', 'concurrency']]);
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const home = homeOf(flags, surface);
+  if (!home.ok && isHomeNamed(flags, surface)) return fail(surface, json, home.problem);
+  if (home.ok && !(basename(home.value) === '.skein' && existsSync(join(home.value, '..', '.git'))))
+    return report(await examineWithoutGit(home.value, surface), null, json, surface);
+  const cwd = home.ok && isHomeNamed(flags, surface) ? dirname(home.value) : surface.cwd;
   const { examineMachine, missing } = await import('../../../features/repo/doctor.ts');
-  const [machine, opened] = await Promise.all([examineMachine(surface.cwd), surface.openFleet(surface.cwd)]);
+  const [machine, opened] = await Promise.all([examineMachine(cwd), surface.openFleet(cwd)]);
   // Without git there is no repository either: once is enough.
   const isSaid = !opened.ok && machine.some(({ state, next }) => state === 'missing' && next === opened.problem.next);
   const here = opened.ok
-    ? await examineHere(opened.value, flags, surface)
+    ? await examineHere(opened.value, flags, { ...surface, cwd })
     : isSaid
       ? []
       : [missing('repository', opened.problem)];
-  const findings = [...here, ...machine];
+  const hosts = opened.ok ? await examineHosts(opened.value.home) : [];
+  return report([...here, ...hosts, ...machine], opened.ok ? opened.value.repository : null, json, surface);
+}
+
+function report(findings: Finding[], repository: string | null, json: boolean, surface: Surface): ExitCode {
   const fit = findings.every(({ state }) => state !== 'missing');
-  const repository = opened.ok ? opened.value.repository : null;
   const document: DoctorDocument = { schema: 'skein.doctor.v1', fit, repository, versions: surface.versions, findings };
-  emit(surface, wantsJson(surface, flags.on('json')), document, (style) => page(document, style));
+  emit(surface, json, document, (style) => page(document, style));
   return fit ? 0 : 4;
+}
+
+/** A state directory without a repository has no runs, so git, the sandbox and coding agents do not matter. */
+async function examineWithoutGit(home: string, surface: Surface): Promise<Finding[]> {
+  const { examineHome } = await import('../../../features/repo/doctor.ts');
+  const { findings, halts } = await examineHome(dirname(home), [], surface.now(), home);
+  const node: Finding = { about: 'node', state: 'fit', what: surface.versions.node, next: '' };
+  return [...halts.map(haltFinding), ...findings, ...(await examineHosts(home)), node];
+}
+
+/** Stores that cannot be read are reported by `examineHome`. */
+async function examineHosts(home: string): Promise<Finding[]> {
+  const { hosts } = listHosts(home);
+  if (hosts.length === 0) return [];
+  const { attention } = await (await import('../home/overview.ts')).overviewOf(home, hosts, []);
+  const running = hosts.filter(({ pid }) => pid !== null).length;
+  return [
+    ...attention.flatMap(({ kind, subject, what, next }): Finding[] =>
+      kind === 'unreadable' || kind === 'interrupted' ? [] : [{ about: subject, state: 'less', what, next }],
+    ),
+    { about: 'hosts', state: 'fit', what: `${running} of ${hosts.length} running`, next: '' },
+  ];
+}
+
+function haltFinding(halt: HaltRow): Finding {
+  return { about: 'halt', state: 'less', what: haltWords(halt), next: endOf(halt) };
 }
 
 async function examineHere(fleet: Fleet, flags: Parsed, surface: Surface): Promise<readonly Finding[]> {
@@ -42,8 +82,7 @@ async function examineHere(fleet: Fleet, flags: Parsed, surface: Surface): Promi
         ? examinePlan(await fleet.prepare(request.value))
         : [];
   const { findings, halts } = await examineHome(fleet.repository, await fleet.list(), surface.now());
-  const held = halts.map((halt): Finding => ({ about: 'halt', state: 'less', what: haltWords(halt), next: endOf(halt) }));
-  return [...held, ...findings, ...plan];
+  return [...halts.map(haltFinding), ...findings, ...plan];
 }
 
 function page({ fit, repository, findings: all }: DoctorDocument, style: Style): string[] {

@@ -1,9 +1,10 @@
 /** `skein flow`: how the flows of programs do, at work or not; one of them whole; its messages again; and what becomes of a next edition. */
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import type { Agent } from '../../../features/flow/open.ts';
 import type { Fuzzed } from '../../../features/flow/fuzz.ts';
 import { decideEdition, type FlowReading, readFlows } from '../../../features/flow/inspect.ts';
-import { meshPlace } from '../../../platform/home-location.ts';
+import { homeOf, isHomeNamed } from '../../shared/home.ts';
+import { attentionOfFlow } from '../home/overview.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { refusalToLoosen } from '../confirmation.ts';
@@ -26,7 +27,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!ACTIONS.includes(action))
     return wrong(`unknown flow command "${action}"${hint(action, ACTIONS)}`, `skein flow [${ACTIONS.join('|')}] [flow]`);
   if (action === 'fuzz') return fuzz(name, flags, surface, json);
-  const home = resolve(surface.cwd, flags.text('home') ?? join(meshPlace(surface.cwd), '.skein'));
+  // Where no state directory is named, none means no flows.
+  const found = homeOf(flags, surface, { create: !isHomeNamed(flags, surface) });
+  if (!found.ok) return fail(surface, json, found.problem);
+  const home = found.value;
   const { flows, unreadable } = readFlows(home);
   if (action === 'list') {
     const document = { schema: 'skein.flows.v1', home, flows: flows.map(documentOf), unreadable };
@@ -159,7 +163,7 @@ async function replay(
   return differing === 0 ? 0 : 1;
 }
 
-function documentOf({ name, pid, asOf, status, letters }: FlowReading): object {
+export function documentOf({ name, pid, asOf, status, letters }: FlowReading): object {
   const agents = status.agents.map((agent) => ({ ...agent, dead_letters: letters[agent.name] ?? 0 }));
   return { name, state: pid === null ? 'stored' : 'live', pid, as_of: iso(asOf), ...status, agents };
 }
@@ -211,6 +215,10 @@ function listText(flows: readonly FlowReading[], unreadable: readonly string[], 
   const lines = unreadable.map((line) => style.paint('alarm', clean(line)));
   if (flows.length === 0)
     return [...lines, `there are no flows in ${home}`, `${style.paint('dim', 'next:')}  skein flow --home DIR`];
+  return [...lines, ...flowTable(flows, style), '', `${style.paint('dim', 'next:')}  skein flow show ${flows[0]!.name}`];
+}
+
+export function flowTable(flows: readonly FlowReading[], style: Style): string[] {
   const rows = flows.map((flow): Cell[] => {
     const { agents, whole } = flow.status;
     const dead = Object.values(flow.letters).reduce((all, one) => all + one, 0);
@@ -225,18 +233,18 @@ function listText(flows: readonly FlowReading[], unreadable: readonly string[], 
     ];
   });
   const head = [{ text: plural(flows.length, 'flow'), tone: 'dim' } as const, ...HEAD, { text: '' }, { text: '' }];
-  return [
-    ...lines,
-    ...table(style, numbers([head, ...rows], 1, 6), [7], 0),
-    '',
-    `${style.paint('dim', 'next:')}  skein flow show ${flows[0]!.name}`,
-  ];
+  return table(style, numbers([head, ...rows], 1, 6), [7], 0);
+}
+
+export function agentTable({ status: { agents }, letters }: FlowReading, style: Style): string[] {
+  const rows = agents.map((agent) => rowOf(agent.name, [agent], letters[agent.name] ?? 0, agent));
+  const head = [{ text: plural(agents.length, 'agent'), tone: 'dim' } as const, ...HEAD];
+  return table(style, numbers([head, ...rows], 1, 6), []);
 }
 
 function flowText(flow: FlowReading, style: Style): string[] {
   const { agents, whole } = flow.status;
-  const rows = agents.map((agent) => rowOf(agent.name, [agent], flow.letters[agent.name] ?? 0, agent));
-  const head = [{ text: plural(agents.length, 'agent'), tone: 'dim' } as const, ...HEAD];
+  const attention = attentionOfFlow(flow).map(({ what, next }) => style.paint('alarm', clean(`  ${what} (${next})`)));
   const releases = agents.flatMap(({ name, release }) => {
     if (release === null) return [];
     const mark = release.state === 'rolled-back' ? 'refused' : release.state === 'promoted' ? 'landed' : 'working';
@@ -263,7 +271,8 @@ function flowText(flow: FlowReading, style: Style): string[] {
           ),
         ]),
     '',
-    ...table(style, numbers([head, ...rows], 1, 6), []),
+    ...agentTable(flow, style),
+    ...(attention.length === 0 ? [] : ['', ...attention]),
     ...(releases.length === 0 ? [] : ['', ...releases]),
     ...(next.length === 0 ? [] : ['', ...next.map((line) => `${style.paint('dim', 'next:')}  ${line}`)]),
   ];

@@ -1,7 +1,9 @@
 /** `skein halt`, `reduce`, `freeze` and `thaw`: one order each, and what everybody with programs said to it. */
-import { resolve } from 'node:path';
+import { existsSync, realpathSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import type { Fleet } from '../../../features/repo/index.ts';
 import type { HaltReport, HaltRow, Outcome, ResumeReport } from '../../../platform/index.ts';
+import { hostId } from '../../../platform/host-address.ts';
 import { HALT_SCOPES, isHaltScope } from '../../../protocol/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
@@ -18,10 +20,16 @@ export type Level = HaltReport['level'];
 /** What a word names: a run by its number, anything by its kind, all of it when nothing is named: a stop that asks is too slow. */
 export function scopeOf(word: string | undefined): Outcome<string> {
   if (word === undefined || word === 'all') return { ok: true, value: 'global' };
-  const scope = /^[1-9]\d{0,8}$/.test(word) ? `run/${word}` : word;
+  const scope = word
+    .replace(/^(?=[1-9]\d{0,8}$)/, 'run/')
+    .replace(/^(?:fleet|flow)\//, 'host/flow/')
+    .replace(/^agent:([^/]+)\//, 'agent/$1:') // not agent/<fleet>/<name>, which a halt of an agent called <fleet> would cover
+    .replace(/^host:/, 'host/');
   if (isHaltScope(scope)) return { ok: true, value: scope };
+  const [, realm, name] = /^host\/([\w-]+)\/(.+)$/s.exec(scope) ?? [];
+  if (realm !== undefined) return { ok: true, value: `host/${hostId(realm, name!)}` }; // a scope cannot hold every name
   return usage(
-    `"${word}" is not a halt target: use all, a run number, or a name that starts with ${HALT_SCOPES.join('/, ')}/`,
+    `"${word}" is not a halt target: use all, a run number, fleet/NAME, agent:FLEET/NAME, or a name that starts with ${HALT_SCOPES.join('/, ')}/`,
     'skein halt agent/a17',
   );
 }
@@ -44,10 +52,33 @@ export async function order(level: Level, flags: Parsed, surface: Surface): Prom
   const asked = { scope: scope.value, level, reason: flags.text('reason') ?? '', key };
   const ordered = await here.value.halt(asked);
   if (!ordered.ok) return fail(surface, json, ordered.problem);
-  const report = ordered.value;
-  const sound = report.answers.every(({ acknowledged, left }) => acknowledged && left.length === 0);
+  const report = await withEnclosingRuns(await withStoppedAgents(ordered.value, here.value), here.value, flags, surface);
+  const sound =
+    report.unreached === undefined && report.answers.every(({ acknowledged, left }) => acknowledged && left.length === 0);
   emit(surface, json, { schema: 'skein.halt.v1', ...report, everybody: sound }, (style) => reportText(report, style));
   return sound && report.unknown === undefined ? 0 : 1;
+}
+
+/** An agent of a stopped flow is a match too: the halt keeps it from starting. */
+async function withStoppedAgents(report: HaltReport, { home }: Fleet): Promise<HaltReport> {
+  const { unknown, ...matched } = report;
+  if (unknown === undefined || !report.scope.startsWith('agent/')) return report;
+  const { readFlows } = await import('../../../features/flow/inspect.ts');
+  const scopes = readFlows(home).flows.flatMap(({ name: flow, status }) =>
+    status.agents.flatMap(({ name }) => [`agent/${name}`, `agent/${flow}:${name}`]),
+  );
+  return scopes.includes(report.scope) ? matched : report;
+}
+
+/** `SKEIN_HOME` or a nearer `.skein` hides the repository's own state directory, whose runs the user may mean too. */
+async function withEnclosingRuns(report: HaltReport, { home }: Fleet, flags: Parsed, { cwd }: Surface): Promise<HaltReport> {
+  if (flags.text('home') !== null || report.scope !== 'global') return report;
+  let top = cwd;
+  while (!existsSync(join(top, '.git')) && dirname(top) !== top) top = dirname(top);
+  const other = join(top, '.skein');
+  if (!existsSync(other) || realpathSync(other) === realpathSync(home)) return report;
+  const { isHomeBusy } = await import('../../../platform/halt/halts.ts');
+  return isHomeBusy(other) ? { ...report, unreached: [...(report.unreached ?? []), other] } : report;
 }
 
 export async function list(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -107,7 +138,7 @@ function reportText(report: HaltReport, style: Style): string[] {
   const lines = [
     `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(wholeOf(scope))}  durable after ${durableMs} ms`,
   ];
-  if (answers.length === 0 && fenced === 0)
+  if (answers.length === 0 && fenced === 0 && unknown === undefined)
     lines.push(`nothing${scope === 'global' ? '' : ` in ${clean(scope)}`} is running: the halt blocks the next start`);
   for (const top of report.elsewhere ?? [])
     lines.push(
@@ -120,7 +151,16 @@ function reportText(report: HaltReport, style: Style): string[] {
     const there = unknown.length === 0 ? '' : ` (running: ${unknown.slice(0, NAMES_MAX).join(', ')})`;
     const what = `nothing that is running matches ${scope}, so nothing was stopped${hint(scope, unknown)}${there}`;
     lines.push(style.paint('alarm', clean(what)), `the halt still applies to anything that starts as ${clean(scope)}`);
-  } else if (acknowledgedMs !== null) lines.push(`all hosts acknowledged after ${acknowledgedMs} ms`);
+  } else if (acknowledgedMs !== null)
+    lines.push(
+      `all hosts${report.unreached === undefined ? '' : ' of this state directory'} acknowledged after ${acknowledgedMs} ms`,
+    );
+  for (const name of report.unreached ?? []) {
+    const remedy = name.startsWith('host/')
+      ? 'it uses another state directory; run skein halt there'
+      : `run skein halt --home ${name}`;
+    lines.push(style.paint('alarm', clean(`  not stopped: ${name}: ${remedy}`)));
+  }
   for (const { who, acknowledged, stopped, left, detail } of answers) {
     const said = acknowledged ? `acknowledged, ${detail}` : style.paint('alarm', detail);
     const names = stopped.length === 0 ? ', nothing to stop' : `, stopped ${stopped.slice(0, NAMES_MAX).map(labelOf).join(', ')}`;

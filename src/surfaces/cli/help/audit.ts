@@ -8,7 +8,7 @@ export const AUDIT: Commands = {
     argumentsMax: 1,
     summary: 'Check that a ledger has not been altered',
     description: [
-      'Recomputes the hashes and checks the signatures of a ledger: that of a run (default: the newest), of policy changes (`policy`), or of a host or mesh as `--all` names it. Exits with 1 if anything was changed.',
+      'Recomputes the hashes and checks the signatures of a ledger: that of a run (default: the newest), of policy changes (`policy`), or of a host or mesh as `--all` names it. Without runs, the default is `--all`. Exits with 1 if anything was changed.',
     ],
     flags: {
       against: {
@@ -73,7 +73,12 @@ export const AUDIT: Commands = {
       ['drop <letter>', 'Discard it, and record that in the ledger'],
     ],
     flags: {
-      run: { type: 'string', value: 'N', help: 'A run, or a host as `host/REALM/NAME`', default: 'the newest run' },
+      run: {
+        type: 'string',
+        value: 'N',
+        help: 'A run, a fleet or flow, or a host as `host/REALM/NAME`',
+        default: 'the newest run and all hosts',
+      },
       ...HOME,
     },
     examples: [
@@ -83,14 +88,37 @@ export const AUDIT: Commands = {
     guide: 'guides/dead-letters.md',
     load: () => import('../commands/dlq.ts'),
   },
+  prune: {
+    usage: '[host]',
+    argumentsMax: 1,
+    summary: 'Delete the old history of flows and other hosts',
+    description: [
+      'Deletes journaled inputs, ledger entries and unreferenced blobs of one host, or of all (default), also while they run. Name a flow, or a host as `skein verify --all` does. The ledger records the pruning and still verifies. State, open messages and dead letters are kept. For runs, see `skein runs prune`.',
+    ],
+    flags: {
+      'older-than': { type: 'string', value: 'AGE', help: 'Delete what is older than this, such as 12h or 30d (required)' },
+      'dry-run': { type: 'boolean', help: 'Show what would be deleted, and delete nothing' },
+      all: { type: 'boolean', help: 'Prune every host; the same as naming none' },
+      ...HOME,
+    },
+    examples: [
+      ['skein prune --older-than 30d --dry-run', 'See what would be deleted'],
+      ['skein prune shop --older-than 30d', 'Prune the flow `shop`'],
+    ],
+    guide: 'guides/retention.md',
+    load: () => import('../commands/prune.ts'),
+  },
   backup: {
     usage: '<file>',
     argumentsMax: 1,
     summary: "Back up Skein's state and branches to one file",
     description: [
-      'Saves the runs, ledgers, memory, policies, halts and `skein/*` branches of this repository. Runs may be active meanwhile. The file is not encrypted. Exits with 1 if something could not be included.',
+      'Saves the runs, flows, ledgers, memory, policies and halts of the state directory, and the `skein/*` branches of its repository. They may be active meanwhile. The file is not encrypted. Exits with 1 if something could not be included.',
     ],
-    flags: { keys: { type: 'boolean', help: 'Include the private keys, encrypted with the passphrase in SKEIN_BACKUP_KEY' } },
+    flags: {
+      keys: { type: 'boolean', help: 'Include the private keys, encrypted with the passphrase in SKEIN_BACKUP_KEY' },
+      ...HOME,
+    },
     examples: [['skein backup ../project.backup', 'Write a backup']],
     guide: 'guides/backup.md',
     load: () => import('../commands/backup.ts'),
@@ -100,7 +128,7 @@ export const AUDIT: Commands = {
     argumentsMax: 1,
     summary: 'Restore a backup',
     description: [
-      'Verifies a backup and restores it into this repository, which may be a new clone. Restores all of it or nothing.',
+      'Verifies a backup and restores it into the state directory, which may be new. A backup with runs needs a clone of their repository. Restores all of it or nothing.',
     ],
     flags: {
       replace: { type: 'boolean', help: 'Replace existing state, which is kept in `.skein.before-TIME`' },
@@ -108,6 +136,7 @@ export const AUDIT: Commands = {
         type: 'boolean',
         help: 'Restore the private keys too, with the passphrase in SKEIN_BACKUP_KEY. The original must then never run again',
       },
+      ...HOME,
     },
     examples: [['skein restore ../project.backup', 'Restore into a new clone']],
     guide: 'guides/backup.md',

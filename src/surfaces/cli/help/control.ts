@@ -2,9 +2,9 @@
 import { type Flags, HOME, KEY, YES } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 
-const TARGET = '[run/N | agent/NAME | venue/X | ... | all]';
+const TARGET = '[run/N | fleet/NAME | agent/NAME | host/REALM/NAME | ... | all]';
 const TARGETS =
-  'The target is a run, an agent, `mesh`, or a scope such as `sector/7` or `venue/x`. The default is `all`: everything in this repository.';
+  'The target is a run, a fleet or flow (`fleet/NAME`), a host as `skein verify --all` names it, an agent (`agent/NAME` everywhere, `agent:FLEET/NAME` in one fleet), `mesh`, or a scope such as `sector/7` or `venue/x`. The default is `all`: everything in the state directory.';
 
 const ORDER: Flags = {
   reason: { type: 'string', value: 'TEXT', help: 'Reason to record and sign with the order' },
@@ -18,7 +18,7 @@ export const CONTROL: Commands = {
     argumentsMax: 1,
     summary: 'Stop agents immediately',
     description: [
-      'Kills the agents and everything that they started, even if their host is unresponsive. The halt is recorded on disk, and nothing that it covers starts until `skein resume halt/N` lifts it. Exits with 1 if a process did not confirm the stop, or nothing that is running matches the target.',
+      'Kills the agents and everything that they started, even if their host is unresponsive. The halt is recorded on disk, and nothing that it covers starts until `skein resume halt/N` lifts it. Exits with 1 if a process did not confirm the stop, a peer in another state directory was not reached, or nothing matches the target.',
       TARGETS,
     ],
     flags: {
@@ -29,6 +29,7 @@ export const CONTROL: Commands = {
     examples: [
       ['skein halt', 'Stop everything'],
       ["skein halt agent/claude --reason 'leaked key'", 'Stop one agent in every run'],
+      ['skein halt agent:support/refund --home /srv/app/.skein', 'Stop one agent of a fleet'],
       ['skein halt --list', 'See what is halted'],
     ],
     guide: 'guides/halt.md',

@@ -39,35 +39,43 @@ export const RUNNING: Commands = {
     load: () => import('../run/commands/plan.ts'),
   },
   status: {
-    usage: '[run | mesh | sector/N | cluster/N | agent/N]',
+    usage: '[run | fleet | host/REALM/NAME | mesh | sector/N | cluster/N | agent/N]',
     argumentsMax: 1,
-    summary: 'Show the state of a run or of the mesh',
+    summary: 'Show runs, fleets, shards and memories, and what needs attention',
     description: [
-      `Shows the tasks, processes, memory, disk use and cost of a run, from any terminal. ${NEWEST}`,
+      'Without an argument, shows the newest run and every fleet, flow, shard and memory of the state directory, running or stopped, with the halts, waiting approvals, dead letters and exhausted budgets. For a run it shows the tasks, processes, memory, disk use and cost.',
       'With `mesh`, a sector, a cluster or an agent number, shows the health of that part of the running mesh.',
     ],
     flags: HOME,
     examples: [
-      ['skein status', 'Show the newest run'],
+      ['skein status', 'Show everything here'],
+      ['skein status support --home /srv/app/.skein', 'Show one fleet of a service'],
       ['skein status sector/7', 'Show one sector of the mesh'],
     ],
     guide: 'guides/run.md',
     load: () => import('../run/commands/status.ts'),
   },
   logs: {
-    usage: '[run] [task]',
+    usage: '[run] [task] | [fleet] [agent | message]',
     argumentsMax: 2,
     summary: "Show the agents' messages, tool calls and retries",
     description: [
       `Prints the transcript of each attempt. ${NEWEST} A single argument names a run if that run exists, and otherwise a task of the newest run.`,
+      'For a fleet or flow, prints each handled message, failed attempt and dead letter, optionally only those of one agent or message id. Where there is no run, the default is all fleets and flows.',
     ],
     flags: {
-      follow: { type: 'boolean', short: 'f', help: 'Keep printing until the run ends (NDJSON when piped)' },
+      follow: {
+        type: 'boolean',
+        short: 'f',
+        help: 'Keep printing until the run ends, or for a fleet until Ctrl-C (NDJSON when piped)',
+      },
+      last: { type: 'string', value: 'N', help: 'For a fleet or flow: number of past events to show', default: '100' },
       full: { type: 'boolean', help: 'Show tool input and output in full' },
       ...HOME,
     },
     examples: [
       ['skein logs --follow', 'Watch the newest run'],
+      ['skein logs support triage --follow', 'Watch one agent of a fleet'],
       ['skein logs 12 parser --full', 'Show everything about one task of run 12'],
     ],
     guide: 'guides/logs.md',
@@ -197,7 +205,7 @@ export const SETUP: Commands = {
     argumentsMax: 0,
     summary: 'Check prerequisites and suggest fixes',
     description: [
-      'Examines Node, git, the sandbox, agents and their logins, the checks, disk space, halts and earlier runs. Starts no agent and changes nothing in the repository. Exits with 4 if a problem would prevent a run.',
+      'Examines Node, git, the sandbox, agents and their logins, the checks, disk space, halts and earlier runs. Starts no agent and changes nothing in the repository. Exits with 4 if a problem would prevent a run. Outside git, examines only Node and the state directory.',
     ],
     flags: HOME,
     examples: [['skein doctor', 'Check this machine and repository']],
@@ -297,10 +305,12 @@ export const INSPECT: Commands = {
     load: () => import('../run/commands/compare.ts'),
   },
   metrics: {
-    usage: '[run]',
+    usage: '[run | fleet | host/REALM/NAME]',
     argumentsMax: 1,
-    summary: "Print a run's metrics in Prometheus format",
-    description: [`${NEWEST} The output is Prometheus text even when piped; \`--json\` wraps the metrics in a document.`],
+    summary: 'Print the metrics of runs and live hosts in Prometheus format',
+    description: [
+      'The default is the newest run and every other host of the state directory, whose samples get a `host` label. The output is Prometheus text even when piped; `--json` wraps the metrics in a document.',
+    ],
     flags: { rules: { type: 'boolean', help: 'Print the Prometheus alert rules instead' }, ...HOME },
     examples: [
       ['skein metrics 12', 'Print the metrics of run 12'],

@@ -24,6 +24,7 @@ export const MEMORY_AND_FLOWS: Commands = {
     summary: 'Store, search and synchronize shared memory',
     description: [
       'Memory holds what people and agents have learned. `skein run` adds what it learns about the repository, and uses that when it plans.',
+      'Works on a memory that a running program or fleet has open, except for `sync`, `serve`, `rekey`, `forget --scope` and `forget --all`.',
       'Set `SKEIN_MEMORY_KEY` to encrypt memory on disk.',
     ],
     subcommands: [
@@ -86,7 +87,13 @@ export const MEMORY_AND_FLOWS: Commands = {
         value: 'CARD',
         help: 'encrypt: a replica that stores the scope but cannot read it',
       },
-      all: { type: 'boolean', help: "forget: erase this replica's whole memory" },
+      all: { type: 'boolean', help: 'forget: delete every memory of the state directory, or that of --host' },
+      host: {
+        type: 'string',
+        value: 'NAME',
+        help: "The memory that a program opened with this `host` option, or a fleet's name",
+        default: 'all memories for recall and forget; otherwise the unnamed or only one',
+      },
       ...HOME,
     },
     examples: [
@@ -144,15 +151,23 @@ export const MEMORY_AND_FLOWS: Commands = {
     load: () => import('../commands/contracts.ts'),
   },
   simulate: {
-    usage: '',
-    argumentsMax: 0,
-    summary: 'Run a deterministic simulation with injected faults',
+    usage: '[fleet file]',
+    argumentsMax: 1,
+    summary: 'Test a fleet, or Skein itself, under simulated faults',
     description: [
-      'Simulates hosts and agents in virtual time, injects faults and checks invariants. The same seed always gives the same run. If an invariant fails, prints a smaller command that reproduces the failure and exits with 1.',
+      'With a fleet file, runs its handlers in virtual time, first without faults and then with crashes, duplicates and delays, and exits with 1 if the results differ or an input becomes a dead letter. The handlers really run, including their calls to outside services.',
+      'Without one, simulates hosts and agents in virtual time, injects faults and checks invariants. The same seed always gives the same run. If an invariant fails, prints a smaller command that reproduces the failure and exits with 1.',
     ],
     flags: {
       seed: { type: 'string', value: 'SEED', help: 'Random seed: a number or a word', default: '1' },
-      seeds: { type: 'string', value: 'N', help: 'Number of consecutive seeds to run', default: '1' },
+      seeds: { type: 'string', value: 'N', help: 'Number of consecutive seeds to run', default: '1, or 20 with a fleet file' },
+      input: {
+        type: 'string',
+        value: 'FILE',
+        help: 'With a fleet file: the inputs, one `{"type", "data"}` object per line',
+        default: 'generated from the contracts',
+      },
+      messages: { type: 'string', value: 'N', help: 'With a fleet file: the number of inputs to generate', default: '10' },
       hosts: { type: 'string', value: 'N', help: 'Number of hosts', default: '3 to 8, chosen by the seed' },
       agents: { type: 'string', value: 'N', help: 'Total number of agents', default: '300' },
       storm: { type: 'string', value: 'MS', help: 'Duration of fault injection, in simulated milliseconds', default: '36000' },
@@ -167,10 +182,11 @@ export const MEMORY_AND_FLOWS: Commands = {
       trace: { type: 'boolean', help: 'Print every event' },
     },
     examples: [
+      ['skein simulate fleet.ts', 'Test your fleet under 20 seeds'],
       ['skein simulate --seeds 100', 'Run seeds 1 to 100'],
       ['skein simulate --seed 7 --without disk,clock --trace', 'Trace one seed with fewer faults'],
     ],
-    guide: 'guides/simulation.md',
+    guide: 'guides/testing.md',
     load: () => import('../commands/simulate.ts'),
   },
 };

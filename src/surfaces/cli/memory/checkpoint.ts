@@ -1,4 +1,5 @@
 /** `skein memory checkpoint`: one word that says what is here, and whether another place holds the same. */
+import type { MemoryOptions } from '../../../features/memory/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { type ExitCode, fail, type Surface } from '../../shared/surface.ts';
 import { symbol } from '../../shared/terminal.ts';
@@ -12,7 +13,7 @@ const SAID = {
 } as const;
 
 export async function checkpoint(
-  home: string,
+  options: MemoryOptions,
   [word]: readonly string[],
   flags: Parsed,
   { surface, json, say }: { readonly surface: Surface; readonly json: boolean; readonly say: Say },
@@ -21,11 +22,11 @@ export async function checkpoint(
   const scope = flags.text('scope') ?? personAgent().replace(/^agent:[^/]+/, 'agent');
   const none = usage(`there is no scope ${scope} here`, 'skein memory scopes').problem;
   if (word === undefined) {
-    const made = await memoryCheckpoint({ home }, scope);
+    const made = await memoryCheckpoint(options, scope);
     if (made === null) return fail(surface, json, none);
     return say({ schema: 'skein.memory-checkpoint.v1', scope, checkpoint: made }, () => [made]);
   }
-  const found = await compareWithCheckpoint({ home }, scope, word);
+  const found = await compareWithCheckpoint(options, scope, word);
   if (found === null) return fail(surface, json, none);
   say({ schema: 'skein.memory-compared.v1', scope, found }, (style) => [
     `${symbol(style, found === 'same' ? 'landed' : 'refused')} ${SAID[found]}`,

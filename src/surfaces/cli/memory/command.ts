@@ -1,28 +1,41 @@
 /** `skein memory`: what agents and people learned here; found again, compared with other places, and settled where it contradicts itself. */
 import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { type Duplex, duplexPair } from 'node:stream';
-import type { Memory, Sharing, StreamSync } from '../../../features/memory/index.ts';
+import {
+  dropScope,
+  isOfAnother,
+  listMemories,
+  type MemoryAccess,
+  type MemoryOptions,
+  rekeyMemory,
+  sharing,
+  type Sharing,
+  type StreamSync,
+  syncOverStream,
+} from '../../../features/memory/index.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { memory } from '../../../contracts/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
+import { homeOf, isHomeNamed } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { checkpoint } from './checkpoint.ts';
 import { card, encrypt, revoke, wholeScope } from './encryption.ts';
+import { forgetAll } from './forget-all.ts';
 import type { Say } from './output.ts';
+import { isOfFleet, isServed, refuseIfOpen, type Target, targetsOf, withMemory } from './targets.ts';
 import { beside, bytes, type Cell, clean, plural, symbol, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../kernel/duration.ts';
 
-type Action = (opened: Memory, words: readonly string[], flags: Parsed, say: Say) => Promise<Outcome<ExitCode>>;
+type Action = (opened: MemoryAccess, words: readonly string[], flags: Parsed, say: Say) => Promise<Outcome<ExitCode>>;
 
 const DAY_MS = 86_400_000;
 
 const ACTIONS: Readonly<Record<string, Action>> = {
   learn,
-  recall,
   conflicts,
   resolve: settle,
   share,
@@ -30,13 +43,12 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   scopes,
   stats,
   gc,
-  forget,
   card,
   encrypt,
   seal: encrypt, // deprecated alias
   revoke,
 };
-const OTHERS = ['sync', 'serve', 'rekey', 'checkpoint'];
+const OTHERS = ['recall', 'forget', 'sync', 'serve', 'rekey', 'checkpoint'];
 /** These begin a memory where there is none. */
 const BEGIN = ['learn', 'card', 'encrypt', 'seal'];
 
@@ -48,76 +60,101 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const wrong = usage(`unknown memory command "${action}"${hint(action, known)}`, 'skein help memory');
     return fail(surface, json, wrong.problem);
   }
-  const home = flags.text('home') ?? (await homeHere(surface, action !== 'forget'));
-  if (typeof home !== 'string') return fail(surface, json, home.problem);
+  // A typo in a named directory must not look like an empty memory, unless the command is one that creates it.
+  const found = homeOf(flags, surface, { create: isHomeNamed(flags, surface) && [...BEGIN, 'sync', 'serve'].includes(action) });
+  if (!found.ok) return fail(surface, json, found.problem);
   const say: Say = (document, lines) => {
     emit(surface, json, document, lines);
     return 0;
   };
-  const { dropScope, hasMemory, openMemory, forgetMemory } = await import('../../../features/memory/index.ts');
-  const { forgetRuns } = await import('../../../features/run/index.ts');
   try {
-    if (action === 'serve') return await serve(home, flags, surface, json);
-    if (action === 'sync') return await sync(home, words, flags, surface, json);
-    if (action === 'rekey') return await rekey(home, say);
-    const left = flags.text('scope');
-    if (action === 'forget' && words.length === 0 && left !== null && hasMemory(home)) {
-      const count = await dropScope({ home }, left);
-      return say({ schema: 'skein.memory-scope-forgotten.v1', scope: left, memories: count }, () => [
-        `removed ${plural(count, 'memory', 'memories')} of ${left} from this replica; their owner keeps them`,
-      ]);
-    }
-    if (action === 'forget' && words.length === 0) {
-      if (!flags.on('all')) {
-        return fail(
-          surface,
-          json,
-          usage('skein memory forget requires a memory id or --all', 'skein memory recall WORDS').problem,
-        );
-      }
-      const had = hasMemory(home);
-      if (flags.text('home') === null) await forgetRuns(dirname(home));
-      else forgetMemory({ home });
-      return say({ schema: 'skein.memory-forgotten.v1', home, forgotten: had }, () => [
-        had ? 'deleted this memory; other replicas and named hosts keep their data' : 'there is no memory to delete',
-      ]);
-    }
-    if (!BEGIN.includes(action) && !hasMemory(home)) {
-      return say({ schema: 'skein.memory-empty.v1', home }, (style) => [
-        'there are no memories yet',
-        style.paint('dim', "add one with skein memory learn 'TEXT'; skein run also adds memories"),
-      ]);
-    }
-    if (action === 'checkpoint') return await checkpoint(home, words, flags, { surface, json, say });
-    const opened = await openMemory({ home });
-    try {
-      const ended = await ACTIONS[action]!(opened, words, flags, say);
-      return ended.ok ? ended.value : fail(surface, json, ended.problem);
-    } finally {
-      await opened.close();
-    }
+    const ended = await run(action, words, found.value, flags, { surface, json, say });
+    return ended.ok ? ended.value : fail(surface, json, ended.problem);
   } catch (error) {
     return fail(surface, json, problemOf(error as Error));
   }
+}
+
+async function run(
+  action: string,
+  words: readonly string[],
+  home: string,
+  flags: Parsed,
+  output: { readonly surface: Surface; readonly json: boolean; readonly say: Say },
+): Promise<Outcome<ExitCode>> {
+  const { surface, json, say } = output;
+  const named = flags.text('host');
+  const ofRuns = named === null && flags.text('home') === null;
+  if (ofRuns && action !== 'forget') await learnFromRuns(home);
+  const all = targetsOf(home, named);
+  if (!all.ok) return all;
+  const targets = all.value;
+  const scope = flags.text('scope');
+  const isWhole = action === 'forget' && words.length === 0;
+  if (isWhole && scope === null) {
+    if (flags.on('all')) return done(await forgetAll(home, targets, ofRuns, say));
+    return usage('skein memory forget requires a memory id or --all', 'skein memory recall WORDS');
+  }
+  if (targets.length > 0 && action === 'recall') return recall(targets, words, flags, say);
+  if (targets.length > 0 && action === 'forget' && !isWhole) return forget(targets, words[0]!, say);
+  const creates = [...BEGIN, 'sync', 'serve'].includes(action);
+  // These create the memory without a name rather than write to a program's own. A fleet's memory is meant for its operator too.
+  const candidates =
+    creates && named === null ? targets.filter((one) => one.options.host === undefined || isOfFleet(one)) : targets;
+  if (candidates.length > 1 && candidates[0]!.options.host !== undefined) {
+    const hosts = candidates.map(({ options }) => options.host);
+    return usage(`${home} has several memories: ${hosts.join(', ')}`, `skein memory ${action} --host ${hosts[0]}`);
+  }
+  const target = candidates[0] ?? { options: { home }, stored: null };
+  const { options } = target;
+  if (isWhole || ['serve', 'sync', 'rekey'].includes(action)) await refuseIfOpen(target, isWhole ? 'forget --scope' : action);
+  if (action === 'serve') return done(await serve(options, flags, surface, json));
+  if (action === 'sync') return done(await sync(options, words, flags, surface, json));
+  if (action === 'rekey') return done(await rekey(options, say));
+  if (!creates && targets.length === 0) {
+    return done(
+      say({ schema: 'skein.memory-empty.v1', home }, (style) => [
+        'there are no memories yet',
+        style.paint('dim', "add one with skein memory learn 'TEXT'; skein run also adds memories"),
+      ]),
+    );
+  }
+  if (isWhole) {
+    const count = await dropScope(options, scope!);
+    return done(
+      say({ schema: 'skein.memory-scope-forgotten.v1', scope, memories: count }, () => [
+        `removed ${plural(count, 'memory', 'memories')} of ${scope} from this replica; their owner keeps them`,
+      ]),
+    );
+  }
+  if (action === 'checkpoint') return done(await checkpoint(options, words, flags, output));
+  const others = targets.flatMap((one) => (one === target ? [] : (one.options.host ?? [])));
+  const sayWithHost: Say = (document, lines) =>
+    say({ ...document, ...(options.host === undefined ? {} : { host: options.host }) }, (style) => [
+      ...lines(style),
+      ...(others.length === 0
+        ? []
+        : [style.paint('dim', clean(`other memories here: ${others.join(', ')}; select one with --host`))]),
+    ]);
+  // The agents of a fleet share the scope `universal`, and would not see the user's private one.
+  const shared = action === 'learn' && scope === null && isOfFleet(target);
+  const given: Parsed = shared ? { ...flags, text: (name) => (name === 'scope' ? 'universal' : flags.text(name)) } : flags;
+  return withMemory(target, (opened) => ACTIONS[action]!(opened, words, given, sayWithHost));
 }
 
 function problemOf({ name, message }: Error): Problem {
   return { kind: name === 'MemoryRefused' ? 'refused' : 'missing', what: message, details: [], next: '' };
 }
 
-/** Of this repository; first it hears what runs have shown since. */
-async function homeHere(surface: Surface, listens: boolean): Promise<string | Extract<Outcome<never>, { ok: false }>> {
-  const here = await surface.openFleet(surface.cwd);
-  if (here.ok) {
-    const { repository } = here.value;
-    const { rememberRuns } = await import('../../../features/run/index.ts');
-    const wrong = listens ? await rememberRuns(repository).then(() => null, problemOf) : null; // sealed, for one
-    return wrong === null ? join(repository, '.skein') : { ok: false, problem: wrong };
-  }
-  return { ok: false, problem: { ...here.problem, next: `${here.problem.next}; or name a directory with --home` } };
+/** Adds what the repository's runs have shown since. While a program has the memory open, that is left for a later command. */
+async function learnFromRuns(home: string): Promise<void> {
+  if (basename(home) !== '.skein' || !existsSync(join(home, 'runs'))) return;
+  const stored = listMemories(home).find(({ host }) => host === null) ?? null;
+  if (await isServed({ options: { home }, stored })) return;
+  await (await import('../../../features/run/index.ts')).rememberRuns(dirname(home));
 }
 
-async function learn(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+async function learn(opened: MemoryAccess, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const text = words.join(' ').trim();
   if (text === '') return usage('skein memory learn requires text', "skein memory learn 'the build needs node 24'");
   if (text.length > memory.TEXT_CHARS_MAX) {
@@ -158,7 +195,7 @@ const RANGES = [
 ] as const;
 
 /** By its whole name; null where none was named. `among`: one of these, or any that there may be. */
-async function scopeOf(opened: Memory, flags: Parsed, among?: readonly string[]): Promise<string | null | Outcome<never>> {
+async function scopeOf(opened: MemoryAccess, flags: Parsed, among?: readonly string[]): Promise<string | null | Outcome<never>> {
   const named = flags.text('scope');
   if (named === null) return null;
   const scope = await wholeScope(opened, named);
@@ -167,10 +204,7 @@ async function scopeOf(opened: Memory, flags: Parsed, among?: readonly string[])
   return usage(`there is no scope ${scope} here${hint(scope, [...known])}`, 'skein memory scopes');
 }
 
-async function recall(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
-  const all = await opened.scopes();
-  const scope = await scopeOf(opened, flags, all);
-  if (typeof scope === 'object' && scope !== null) return scope;
+async function recall(targets: readonly Target[], words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const numbers = new Map<string, number>();
   for (const [name, least, most] of RANGES) {
     const text = flags.text(name);
@@ -185,24 +219,26 @@ async function recall(opened: Memory, words: readonly string[], flags: Parsed, s
     numbers.set(name, value);
   }
   const [days, confidence] = [numbers.get('days'), numbers.get('confidence')];
-  const recalled = await opened.recall({
+  const limit = numbers.get('limit') ?? 10;
+  const recalled = await recallFrom(targets, flags, {
     text: words.join(' '),
-    scopes: scope === null ? all.filter((each) => !each.startsWith('control/')).slice(0, 64) : [scope],
-    limit: numbers.get('limit') ?? 10,
+    limit,
     hops: numbers.get('hops') ?? 1,
     archived: flags.on('archived'),
     ...(flags.all('tag').length === 0 ? {} : { tags: [...flags.all('tag')] }),
     ...(days === undefined ? {} : { since: Date.now() - days * DAY_MS }),
     ...(confidence === undefined ? {} : { confidenceMin: confidence * 10 }),
   });
+  if (!recalled.ok) return recalled;
+  const { found, gaps } = recalled.value;
   const document = {
     schema: 'skein.memory-recalled.v1',
-    ...recalled,
-    found: recalled.found.map((each) => ({ ...each, at: iso(each.at) })),
+    ...recalled.value,
+    found: found.map((each) => ({ ...each, at: iso(each.at) })),
   };
   return done(
     say(document, (style) => [
-      ...recalled.found.flatMap((each) => {
+      ...found.flatMap((each) => {
         const mark = each.contested
           ? style.paint('conflict', symbol(style, 'conflict'))
           : style.paint('dim', symbol(style, 'waiting'));
@@ -210,15 +246,55 @@ async function recall(opened: Memory, words: readonly string[], flags: Parsed, s
         return [
           ...beside(style, `${mark} `, 2, clean(each.text), 4),
           ...wrap(style, clean(who), 2).map((line) => style.paint('dim', line)),
-          style.paint('dim', `  ${each.id} in ${each.scope}, ${Math.round(each.confidence / 10)} % confidence`),
+          style.paint(
+            'dim',
+            `  ${each.id} in ${each.scope}${each.host === undefined ? '' : ` of ${clean(each.host)}`}, ${Math.round(each.confidence / 10)} % confidence`,
+          ),
         ];
       }),
-      ...recalled.gaps.map((gap) => style.paint('dim', clean(gap))),
+      ...gaps.map((gap) => style.paint('dim', clean(gap))),
     ]),
   );
 }
 
-async function conflicts(opened: Memory, _words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+type Recalled = Omit<memory.Recalled, 'found'> & {
+  readonly found: readonly (memory.Recalled['found'][number] & { host?: string })[];
+};
+
+/** Ranks of different memories cannot be compared, so their results take turns. A memory that cannot be searched becomes a gap. */
+async function recallFrom(targets: readonly Target[], flags: Parsed, request: memory.RecallRequest): Promise<Outcome<Recalled>> {
+  const search = async (opened: MemoryAccess, { host }: MemoryOptions): Promise<Outcome<Recalled>> => {
+    const all = await opened.scopes();
+    const scope = await scopeOf(opened, flags, all);
+    if (typeof scope === 'object' && scope !== null) return scope;
+    const searched = scope === null ? all.filter((each) => !each.startsWith('control/')).slice(0, 64) : [scope];
+    const recalled = await opened.recall({ ...request, scopes: searched });
+    return {
+      ok: true,
+      value: { ...recalled, found: recalled.found.map((each) => (host === undefined ? each : { ...each, host })) },
+    };
+  };
+  const results = await Promise.all(targets.map((target) => tryWith(target, (opened) => search(opened, target.options))));
+  const answers = results.flatMap((result) => (result.ok ? [result.value] : []));
+  if (answers.length === 0 || targets.length === 1) return results[0]!;
+  const found = answers
+    .flatMap((answer) => answer.found.map((each, rank) => ({ each, rank })))
+    .toSorted((a, b) => a.rank - b.rank)
+    .slice(0, request.limit)
+    .map(({ each }) => each);
+  const gaps = results.flatMap((result, i) =>
+    (result.ok ? result.value.gaps : [`not searched: ${result.problem.what}`]).map(
+      (gap) => `${targets[i]!.options.host ?? 'default memory'}: ${gap}`,
+    ),
+  );
+  return { ok: true, value: { ...answers[0]!, found, gaps } };
+}
+
+function tryWith<T>(target: Target, use: (opened: MemoryAccess) => Promise<Outcome<T>>): Promise<Outcome<T>> {
+  return withMemory(target, use).catch((error: unknown) => ({ ok: false, problem: problemOf(error as Error) }));
+}
+
+async function conflicts(opened: MemoryAccess, _words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const open = await opened.conflicts();
   const listed = open.map(({ question, sides, ...rest }) => ({
     ...rest,
@@ -253,7 +329,7 @@ async function conflicts(opened: Memory, _words: readonly string[], _flags: Pars
 
 const TAKES = ['local', 'remote', 'newest', 'highest-confidence', 'merge', 'both'] as const;
 
-async function settle(opened: Memory, words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+async function settle(opened: MemoryAccess, words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const [begin = '', ...rest] = words;
   const choice = rest.join(' ');
   const open = await opened.conflicts();
@@ -294,7 +370,7 @@ function verdictOf(choice: string, { sides }: memory.Conflict): memory.Verdict |
 }
 
 /** Asks a program: the conflict on its stdin, on its stdout what `resolve` takes, or nothing to let both stay. */
-async function decided(opened: Memory, conflict: memory.Conflict, command: string): Promise<boolean> {
+async function decided(opened: MemoryAccess, conflict: memory.Conflict, command: string): Promise<boolean> {
   const asked = spawnSync('/bin/sh', ['-c', command], { input: JSON.stringify(conflict), encoding: 'utf8' });
   if (asked.status !== 0)
     throw new Error(`${command} exited with ${asked.status ?? asked.signal}: ${asked.stderr.trim().slice(-500)}`);
@@ -314,7 +390,7 @@ function noId(text: string): Outcome<never> {
   return usage(`"${text}" is not a memory id`, 'skein memory recall WORDS');
 }
 
-async function share(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+async function share(opened: MemoryAccess, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const [scope, other] = [await scopeOf(opened, flags), flags.text('with')];
   if (typeof scope === 'object' && scope !== null) return scope;
   const id = words[0];
@@ -345,7 +421,7 @@ async function share(opened: Memory, words: readonly string[], flags: Parsed, sa
 }
 
 /** Without words what others offer, else takes one of them. */
-async function accept(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+async function accept(opened: MemoryAccess, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const offers = await opened.offers();
   if (words.length === 0) {
     return done(
@@ -373,8 +449,7 @@ async function accept(opened: Memory, words: readonly string[], flags: Parsed, s
   );
 }
 
-async function scopes(opened: Memory, _words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
-  const { isOfAnother } = await import('../../../features/memory/index.ts');
+async function scopes(opened: MemoryAccess, _words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const { scopes: all, peers } = await opened.stats();
   const sealed = new Map((await opened.federations()).map((each) => [`collective/${each.id}`, each]));
   const rows = all.map((each) => ({
@@ -403,7 +478,7 @@ async function scopes(opened: Memory, _words: readonly string[], _flags: Parsed,
   );
 }
 
-async function stats(opened: Memory, _words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+async function stats(opened: MemoryAccess, _words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const found = await opened.stats();
   const offers = (await opened.offers()).length;
   const { health, peers } = found;
@@ -450,12 +525,15 @@ async function stats(opened: Memory, _words: readonly string[], _flags: Parsed, 
 }
 
 /** What was put away long enough ago is erased everywhere: its words go, that there was something stays provable. */
-async function gc(opened: Memory, _words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+async function gc(opened: MemoryAccess, _words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const days = Number(flags.text('days') ?? 90);
   if (!(days >= 0)) return usage(`--days ${flags.text('days')} is not a number of days`, '--days 90');
-  const old = opened.engrams().filter(({ archived, changed }) => archived && changed < Date.now() - days * DAY_MS);
-  // oxlint-disable-next-line no-await-in-loop -- each is an operation of its own
-  for (const { id } of old) await opened.say(memory.EraseIntent, { id, reason: `archived for ${days} days` });
+  const old = await opened.archivedBefore(Math.max(0, Date.now() - days * DAY_MS));
+  for (const id of old) {
+    // oxlint-disable-next-line no-await-in-loop -- each is an operation of its own
+    const answer = await opened.say(memory.EraseIntent, { id, reason: `archived for ${days} days` });
+    if (!answer.ok && answer.reason !== 'not-found') return refused(answer); // an erasure takes the duplicates with it
+  }
   await opened.settled({ cut: true });
   const { bytes: left } = await opened.stats();
   return done(
@@ -467,16 +545,29 @@ async function gc(opened: Memory, _words: readonly string[], flags: Parsed, say:
   );
 }
 
-async function forget(opened: Memory, words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
-  const id = words[0]!;
+/** Erases it in every memory that has it. One that cannot be asked fails the command, because it may have it. */
+async function forget(targets: readonly Target[], id: string, say: Say): Promise<Outcome<ExitCode>> {
   if (!ID.test(id)) return noId(id);
-  const answer = await opened.say(memory.EraseIntent, { id, reason: 'forgotten by a person' });
-  if (!answer.ok) return answer.reason === 'not-found' ? noMemory(id) : refused(answer);
-  await opened.settled(); // what it was consolidated from goes too
+  const erase = async (opened: MemoryAccess): Promise<Outcome<readonly string[] | null>> => {
+    const answer = await opened.say(memory.EraseIntent, { id, reason: 'forgotten by a person' });
+    if (!answer.ok) return answer.reason === 'not-found' ? { ok: true, value: null } : refused(answer);
+    await opened.settled(); // what it was consolidated from goes too
+    return { ok: true, value: answer.kept ?? [] };
+  };
+  const results = await Promise.all(targets.map((target) => tryWith(target, erase)));
+  const erased = results.flatMap((result) => (result.ok && result.value !== null ? [result.value] : []));
+  const failed = results.find((result) => !result.ok);
+  if (failed !== undefined) {
+    const details =
+      erased.length === 0 ? [] : [`${id} was erased from ${plural(erased.length, 'other memory', 'other memories')}`];
+    return { ok: false, problem: { ...failed.problem, details } };
+  }
+  if (erased.length === 0) return noMemory(id);
+  const kept = [...new Set(erased.flat())];
   return done(
-    say({ schema: 'skein.memory-forgotten.v1', id, kept: answer.kept ?? [] }, () => [
+    say({ schema: 'skein.memory-forgotten.v1', id, kept }, () => [
       `forgot ${id}; other replicas of its scope forget it at the next sync`,
-      ...(answer.kept ?? []).map(
+      ...kept.map(
         (each) => `${each} has the same text and was kept because other memories depend on it: skein memory forget ${each}`,
       ),
     ]),
@@ -484,11 +575,10 @@ async function forget(opened: Memory, words: readonly string[], _flags: Parsed, 
 }
 
 /** New keys for everything that is sealed on this disk; old copies of the store are worth nothing with them. */
-async function rekey(home: string, say: Say): Promise<ExitCode> {
-  const { rekeyMemory } = await import('../../../features/memory/index.ts');
+async function rekey(options: MemoryOptions, say: Say): Promise<ExitCode> {
   const next = process.env.SKEIN_MEMORY_NEW_KEY ?? '';
-  await rekeyMemory({ home }, next === '' ? null : next);
-  return say({ schema: 'skein.memory-rekeyed.v1', home, passphrase: next !== '' }, () => [
+  await rekeyMemory(options, next === '' ? null : next);
+  return say({ schema: 'skein.memory-rekeyed.v1', home: options.home, passphrase: next !== '' }, () => [
     next === ''
       ? 're-encrypted the memory with new keys'
       : 're-encrypted the memory with new keys: set SKEIN_MEMORY_KEY to the new passphrase',
@@ -496,7 +586,7 @@ async function rekey(home: string, say: Say): Promise<ExitCode> {
 }
 
 /** The other end of `skein memory sync`: speaks over its own stdin and stdout. */
-async function serve(home: string, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
+async function serve(options: MemoryOptions, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
   if (process.stdout.isTTY) {
     const next = "skein memory sync 'ssh host skein memory serve --home DIR' (on the other machine)";
     return fail(
@@ -505,9 +595,8 @@ async function serve(home: string, flags: Parsed, surface: Surface, json: boolea
       usage('skein memory serve is the remote end of a sync and cannot run in a terminal', next).problem,
     );
   }
-  const { syncOverStream, sharing } = await import('../../../features/memory/index.ts');
-  const shared = naming(sharing({ home }), flags.text('scope'));
-  await syncOverStream({ readable: process.stdin, writable: process.stdout }, { home }, shared, 'serves');
+  const shared = naming(sharing(options), flags.text('scope'));
+  await syncOverStream({ readable: process.stdin, writable: process.stdout }, options, shared, 'serves');
   return 0;
 }
 
@@ -520,13 +609,18 @@ function naming(shared: Sharing, scope: string | null): Sharing {
   };
 }
 
-async function sync(home: string, words: readonly string[], flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
+async function sync(
+  options: MemoryOptions,
+  words: readonly string[],
+  flags: Parsed,
+  surface: Surface,
+  json: boolean,
+): Promise<ExitCode> {
   const [where] = words;
   if (where === undefined) {
     const next = "skein memory sync ../other-clone, or 'ssh host skein memory serve --home /path/.skein'";
     return fail(surface, json, usage('skein memory sync requires a directory or a command', next).problem);
   }
-  const { syncOverStream, sharing } = await import('../../../features/memory/index.ts');
   const directory = resolve(surface.cwd, where);
   const isDirectory = existsSync(directory) && statSync(directory).isDirectory();
   if (!isDirectory && !where.includes(' ')) {
@@ -537,7 +631,7 @@ async function sync(home: string, words: readonly string[], flags: Parsed, surfa
     );
   }
   const scope = flags.text('scope');
-  const shared = sharing({ home });
+  const shared = sharing(options);
   // `universal` and `agent` by their names, a federation by the one that people gave it.
   const called = (name: string): boolean => name.split(/[/|]/)[0] === scope || name.includes(`/${scope}~`);
   const wanted: Sharing =
@@ -551,7 +645,7 @@ async function sync(home: string, words: readonly string[], flags: Parsed, surfa
   const hook = flags.text('on-conflict');
   let said = '';
   let settled = 0;
-  const settles = async (opened: Memory): Promise<boolean> => {
+  const settles = async (opened: MemoryAccess): Promise<boolean> => {
     const before = settled;
     // oxlint-disable-next-line no-await-in-loop -- one question after another
     if (hook !== null) for (const each of await opened.conflicts()) if (await decided(opened, each, hook)) settled += 1;
@@ -564,12 +658,12 @@ async function sync(home: string, words: readonly string[], flags: Parsed, surfa
       const [near, far] = duplexPair();
       const both = (stream: Duplex) => ({ readable: stream, writable: stream });
       const serving = syncOverStream(both(far), other, naming(sharing(other), scope), 'serves');
-      [result] = await Promise.all([syncOverStream(both(near), { home }, wanted, 'asks', settles), serving]);
+      [result] = await Promise.all([syncOverStream(both(near), options, wanted, 'asks', settles), serving]);
     } else {
       const child = spawn('/bin/sh', ['-c', where], { stdio: ['pipe', 'pipe', 'pipe'] });
       child.stderr.on('data', (chunk: Buffer) => (said = (said + chunk.toString()).slice(-2000)));
       const stream = { readable: child.stdout, writable: child.stdin };
-      result = await syncOverStream(stream, { home }, wanted, 'asks', settles).catch((error: unknown) => {
+      result = await syncOverStream(stream, options, wanted, 'asks', settles).catch((error: unknown) => {
         child.kill();
         throw error;
       });

@@ -1,5 +1,5 @@
 /** `skein memory card | encrypt | revoke`: who reads a memory, on whatever machine it lies. */
-import type { Card, Memory } from '../../../features/memory/index.ts';
+import type { Card, MemoryAccess } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
@@ -7,13 +7,23 @@ import { plural, symbol } from '../../shared/terminal.ts';
 import type { Say } from './output.ts';
 
 /** What others need to let this memory in. */
-export async function card(opened: Memory, _words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+export async function card(
+  opened: MemoryAccess,
+  _words: readonly string[],
+  _flags: Parsed,
+  say: Say,
+): Promise<Outcome<ExitCode>> {
   const word = opened.card;
   return { ok: true, value: say({ schema: 'skein.memory-card.v1', card: word }, () => [word]) };
 }
 
 /** Founds a scope that its members alone read, or lets more of them into it. */
-export async function encrypt(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+export async function encrypt(
+  opened: MemoryAccess,
+  words: readonly string[],
+  flags: Parsed,
+  say: Say,
+): Promise<Outcome<ExitCode>> {
   const { readCard } = await import('../../../features/memory/index.ts');
   const [name = ''] = words;
   if (!/^[a-z0-9][a-z0-9-]{0,62}$/.test(name)) {
@@ -46,7 +56,12 @@ export async function encrypt(opened: Memory, words: readonly string[], flags: P
 }
 
 /** From now on somebody reads nothing that is written. */
-export async function revoke(opened: Memory, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+export async function revoke(
+  opened: MemoryAccess,
+  words: readonly string[],
+  flags: Parsed,
+  say: Say,
+): Promise<Outcome<ExitCode>> {
   const { readCard } = await import('../../../features/memory/index.ts');
   const [who] = words;
   const scope = flags.text('scope');
@@ -65,7 +80,7 @@ export async function revoke(opened: Memory, words: readonly string[], flags: Pa
 }
 
 /** `notes` for `collective/notes~0123456789abcdef`, where only one is called so. */
-export async function wholeScope(opened: Memory, scope: string): Promise<string> {
+export async function wholeScope(opened: MemoryAccess, scope: string): Promise<string> {
   const fitting = (await opened.scopes()).filter((each) => each.startsWith(`collective/${scope}~`));
   return fitting.length === 1 ? fitting[0]! : scope;
 }

@@ -363,6 +363,7 @@ export class WorkWorld implements Scenario {
   #allowed: work.Limits;
   #resumes = 0;
   #phaseSince: Millis = 0;
+  readonly #deeds = new Set<string>();
 
   constructor(simulation: Simulation, plan: Plan, plant: Plant = {}) {
     this.simulation = simulation;
@@ -403,9 +404,9 @@ export class WorkWorld implements Scenario {
       onCommitted: (writes, loaded) => this.#onCommitted(writes, loaded),
       onAcknowledged: (envelope) => {
         const deed = deedOf(catalogue().get(envelope.type)!, envelope);
-        const kept = this.host.store
-          .records()
-          .some(({ table, value }) => table === 'dedupe' && (JSON.parse(value) as { key: string }).key === deed);
+        this.#deeds.add(deed); // stored keys are hashed, so they are counted
+        const kept =
+          this.host.store.records().filter(({ room, table }) => room === 'host' && table === 'seen').length >= this.#deeds.size;
         if (!kept) this.#violation('acknowledged', `${envelope.type} was called taken and is not on disk`);
       },
       onRefused: (envelope, refusal) => simulation.violation('ended', `${envelope.type} was refused: ${refusal.detail}`),

@@ -5,6 +5,7 @@ import { type Parsed, usage } from '../../../shared/flags.ts';
 import { keyOf } from '../halting.ts';
 import { refusalToLoosen } from '../../confirmation.ts';
 import { iso } from '../../../shared/summary.ts';
+import { openState } from '../../../shared/home.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
 
@@ -17,9 +18,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!['follow', 'serve', 'end'].includes(what)) return wrong(`skein lease takes follow, serve or end, not ${what}`);
   let home = flags.text('home');
   if (home === null) {
-    const here = await surface.openFleet(surface.cwd);
+    const here = await openState(flags, surface, { create: what === 'follow' });
     if (!here.ok) return fail(surface, json, here.problem);
-    home = join(here.value.repository, '.skein');
+    home = here.value.home;
   } else if (!existsSync((home = resolve(surface.cwd, home))) && what === 'serve') {
     return wrong(`${home} does not exist`); // a record that nobody halts would be worse than none
   }

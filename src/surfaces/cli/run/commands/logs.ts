@@ -1,6 +1,8 @@
 /** `skein logs [run] [task] [--follow]`: what each agent said and did. It reads files only, from any terminal. */
 import type { Fleet } from '../../../../features/repo/index.ts';
-import type { Outcome } from '../../../../platform/index.ts';
+import { listHosts } from '../../../../platform/home-hosts.ts';
+import type { Outcome, Problem } from '../../../../platform/index.ts';
+import { findHost, unknownHost } from '../../home/host-names.ts';
 import type { RunReading } from '../../../../features/run/index.ts';
 import { storedOutput } from '../../../../features/run/stored-output.ts';
 import { RunTranscripts, type Transcript, type TranscriptEvent } from '../../../../features/run/transcripts.ts';
@@ -40,7 +42,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
   const selected = await select(here.value, flags.words);
-  if (!selected.ok) return fail(surface, json, selected.problem);
+  if (!selected.ok) return withoutRun(here.value, selected.problem, flags, surface);
+  if (flags.text('last') !== null)
+    return fail(surface, json, usage('--last applies to a fleet or flow, not to a run', 'skein logs FLEET --last N').problem);
   const { reading, task } = selected.value;
   const { run } = reading.view.run.spec;
   const follows = flags.on('follow');
@@ -54,6 +58,24 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (follows) await follow(transcripts, task, printer, surface);
   printer.end();
   return 0;
+}
+
+/** The words name no run or task, so they may name a fleet or flow. `problem` says why they do not. */
+async function withoutRun(fleet: Fleet, problem: Problem, flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const [word, only] = flags.words;
+  const { hosts } = listHosts(fleet.home);
+  const flows = hosts.filter(({ realm }) => realm === 'flow');
+  const named = word === undefined ? null : findHost(hosts, word);
+  if (named !== null && !flows.includes(named))
+    return fail(
+      surface,
+      json,
+      usage(`${named.label} is not a fleet or flow, so it has no logs`, 'skein explain MESSAGE').problem,
+    );
+  if (named === null && (flows.length === 0 || (await fleet.list()).length > 0)) return fail(surface, json, problem);
+  if (named === null && word !== undefined) return fail(surface, json, unknownHost(flows, word, fleet.home));
+  return (await import('../../home/logs.ts')).flowLogs(fleet.home, named === null ? flows : [named], only, flags, surface);
 }
 
 /** One word names a run if there is such a run, and otherwise a task of the newest run. */

@@ -1,4 +1,6 @@
 /** `skein resume`: ends a halt by its id; or a new sitting of a run that stopped or whose process died; limits that are not given stay as they were. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Fleet } from '../../../../features/repo/index.ts';
 import { limitsOfNobody } from '../../../shared/limits.ts';
 import { portOf, settingsOf } from '../../config/config.ts';
@@ -12,7 +14,7 @@ import { chosenRun, emit, type ExitCode, fail, skeinFile, type Surface, wantsJso
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const here = await openState(flags, surface);
+  const here = await openState(flags, surface, { isForRun: flags.words.length === 0 });
   if (!here.ok) return fail(surface, json, here.problem);
   const fleet = here.value;
   const word = flags.words[0];
@@ -74,14 +76,16 @@ async function resumeHalt(fleet: Fleet, id: string, flags: Parsed, json: boolean
   if (!resumed.ok) return fail(surface, json, resumed.problem);
   const report = resumed.value;
   const { scope, over, share, still } = report;
-  const whole = scope === 'global' ? 'every run' : scope;
   const covers = still.find((row) => row.scope === 'global' || row.scope === scope);
+  const hasRuns = existsSync(join(fleet.home, 'runs')) || !existsSync(join(fleet.home, 'hosts'));
+  const whole = scope !== 'global' ? scope : hasRuns ? 'every run' : 'every host';
+  const next = covers === undefined ? (hasRuns ? runGoesOn(scope) : 'skein status') : endOf(covers);
   emit(surface, json, { schema: 'skein.resume-halt.v1', ...report }, (style) => [
     !over
       ? waitsFor(report)
       : `${id} is lifted: ${share === 100 ? `${whole} may continue` : `${isOfMesh(scope) ? 'programs' : 'agents'} of ${whole} restart in stages: ${share} %, then 50 %, then all`}`,
     ...(still.length === 0 ? [] : ['also in force:', ...still.map((row) => `  ${rowText(row, style)}`)]),
-    ...(over ? [`${style.paint('dim', 'next:')}  ${covers === undefined ? runGoesOn(scope) : endOf(covers)}`] : []),
+    ...(over ? [`${style.paint('dim', 'next:')}  ${next}`] : []),
   ]);
   return 0;
 }

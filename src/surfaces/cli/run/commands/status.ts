@@ -1,5 +1,8 @@
-/** `skein status`: tasks, processes, memory, disk and cost by lease, from any terminal; changes nothing. */
+/** `skein status`: a run with its tasks, processes, disk and cost, and the other hosts of the state directory. Changes nothing. */
 import type { work } from '../../../../contracts/index.ts';
+import type { Fleet } from '../../../../features/repo/index.ts';
+import { listHosts } from '../../../../platform/home-hosts.ts';
+import { findHost, unknownHost } from '../../home/host-names.ts';
 import { type Activity, activityText, ActivityWatch } from '../agent-activity.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { headLine, stateText } from '../progress.ts';
@@ -29,6 +32,7 @@ const MARKS = {
   held: 'conflict',
 } as const satisfies Record<work.TaskState, string>;
 
+const NO_HOSTS: ReturnType<typeof listHosts> = { hosts: [], unreadable: [] };
 const AGENTS_SHOWN = 50;
 const TASKS_SHOWN = 200; // all of it was asked for, unless it is thousands; the JSON has every one
 
@@ -41,7 +45,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
-  const run = await chosenRun(here.value, flags.words[0]);
+  const run = await chosenRun(here.value, word);
+  const listed = word !== undefined && run.ok ? NO_HOSTS : listHosts(here.value.home);
+  const hasHosts = listed.hosts.length + listed.unreadable.length > 0;
+  if (!run.ok && hasHosts) return withoutRun(here.value, listed, word, json, surface);
   if (!run.ok) {
     const halts = await here.value.halts();
     const details = halts.ok ? halts.value.map(haltWords) : [];
@@ -65,13 +72,41 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const agents = agentsOf(here.value.repository, read.value);
   const { state } = reading;
   const document = { schema: 'skein.status.v1', state, asOf: iso(reading.asOf), halts, processes, agents, disk, summary };
-  emit(surface, json, document, (style) => [
+  const rest = hasHosts
+    ? await (await import('../../home/status.ts')).homeStatus(here.value.home, listed, read.value.halts)
+    : null;
+  emit(surface, json, { ...document, ...rest?.fields }, (style) => [
     ...next.flatMap((halt) => [
       style.paint('alarm', clean(haltWords(halt))),
       ...(endOf(halt) === '' ? [] : [`  to lift it: ${endOf(halt)}`]),
     ]),
     ...statusText(read.value, surface.now(), style, agents),
+    ...(rest === null ? [] : ['', ...rest.lines(style)]),
   ]);
+  return 0;
+}
+
+/** All hosts of the state directory, or the one that `word` names. */
+async function withoutRun(
+  fleet: Fleet,
+  listed: ReturnType<typeof listHosts>,
+  word: string | undefined,
+  json: boolean,
+  surface: Surface,
+): Promise<ExitCode> {
+  const named = word === undefined ? undefined : findHost(listed.hosts, word);
+  if (named === null) return fail(surface, json, unknownHost(listed.hosts, word!, fleet.home));
+  const halts = await fleet.halts();
+  const rows = halts.ok ? halts.value : [];
+  const unreadable = [...(named === undefined ? listed.unreadable : []), ...(halts.ok ? [] : [halts.problem.what])];
+  const { homeStatus } = await import('../../home/status.ts');
+  const { fields, lines } = await homeStatus(
+    fleet.home,
+    { hosts: named === undefined ? listed.hosts : [named], unreadable },
+    rows,
+  );
+  const document = { schema: 'skein.home-status.v1', halts: rows.map((halt) => ({ ...halt, at: iso(halt.at) })), ...fields };
+  emit(surface, json, document, lines);
   return 0;
 }
 

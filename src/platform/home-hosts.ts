@@ -1,0 +1,94 @@
+/** The hosts of a state directory, running or stopped, under the names that `skein verify` gives them. Runs are not among them. */
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Alert } from '../governance/index.ts';
+import { StoreError } from '../ports/store.ts';
+import { HaltRecordError, HaltRegister } from '../runtime/embedded/halt/register.ts';
+import type { Measured } from '../runtime/embedded/metrics.ts';
+import { witnessOf } from '../runtime/embedded/places.ts';
+import { lookAtStore } from '../runtime/embedded/store/reading.ts';
+import { readWitness } from '../runtime/embedded/store/witness.ts';
+import { hostId } from './host-address.ts';
+import { askHost } from './host-commands.ts';
+
+export interface StoredHost {
+  /** `host/<realm>/<name>`, or `host/<realm>/<id>` if its name is not recorded. */
+  readonly label: string;
+  readonly realm: string;
+  readonly id: string;
+  /** The path of its store. */
+  readonly store: string;
+  /** The process that has it open, or null. */
+  readonly pid: number | null;
+  /** Its process ended without closing it. */
+  readonly wasKilled: boolean;
+  /** The time of its last commit. */
+  readonly asOf: number;
+}
+
+/** Sorted by label. `unreadable` has one message for each store that cannot be read. */
+export function listHosts(home: string): { readonly hosts: readonly StoredHost[]; readonly unreadable: readonly string[] } {
+  const unreadable: string[] = [];
+  const attempt = <T>(read: () => T): T | null => {
+    try {
+      return read();
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      unreadable.push(error.message);
+      return null;
+    }
+  };
+  const directory = join(home, 'hosts');
+  if (!existsSync(directory)) return { hosts: [], unreadable };
+  const logs = attempt(() => readWitness(witnessOf(home)))?.logs ?? [];
+  const labels = new Map([
+    ...enteredNames(home),
+    ...logs.map(({ origin, name }) => [origin.slice(origin.lastIndexOf('/') + 1), name] as const),
+  ]);
+  const hosts = readdirSync(directory).flatMap((id): StoredHost[] => {
+    const store = join(directory, id, 'store.db');
+    const look = existsSync(store) ? attempt(() => lookAtStore(store)) : null;
+    // The policy ledger and the records of `skein a2a` are stores, but no host ever opens them.
+    if (look === null || isBareStore(look.realm, id)) return [];
+    const { realm, opened, asOf } = look;
+    const pid = opened?.alive === true ? opened.pid : null;
+    return [{ label: labels.get(id) ?? `host/${realm}/${id}`, realm, id, store, pid, wasKilled: opened?.alive === false, asOf }];
+  });
+  return { hosts: hosts.toSorted((a, b) => (a.label < b.label ? -1 : 1)), unreadable };
+
+  function isBareStore(realm: string, id: string): boolean {
+    return realm === 'policy' ? labels.get(id) === 'policy' : realm === 'default' && !labels.has(id);
+  }
+}
+
+/** By host id. The witness learns a name with the first checkpoint; until then it is only in the halt record. */
+function enteredNames(home: string): readonly (readonly [string, string])[] {
+  let register: HaltRegister | null = null;
+  try {
+    register = new HaltRegister({ path: join(home, 'halt.db'), readOnly: true });
+    return register.present().flatMap(({ who }) => {
+      const [, realm, name] = /^host ([\w-]+)\/(.+)$/s.exec(who) ?? [];
+      return realm === undefined ? [] : [[hostId(realm, name!), `host/${realm}/${name}`] as const];
+    });
+  } catch (error) {
+    if (!(error instanceof HaltRecordError)) throw error;
+    return []; // the ids will do, and whoever reads the halts reports the cause
+  } finally {
+    register?.close();
+  }
+}
+
+export interface HostHealth {
+  readonly measured: readonly Measured[];
+  readonly alerts: readonly Alert[];
+  /** Why it has stopped permanently although its process lives, or null. */
+  readonly failure: string | null;
+}
+
+/** Null if the host is not running or does not answer. */
+export async function healthOf({ pid, store }: StoredHost): Promise<HostHealth | null> {
+  const answer = pid === null ? null : await askHost(store, { verb: 'metrics' });
+  return answer === null || typeof answer === 'string' || !Array.isArray((answer as Partial<HostHealth>).measured)
+    ? null
+    : { alerts: [], failure: null, ...(answer as unknown as Pick<HostHealth, 'measured'>) };
+}

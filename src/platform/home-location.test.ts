@@ -1,0 +1,30 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { locateHome } from './home-location.ts';
+
+const root = mkdtempSync(join(tmpdir(), 'skein-home-'));
+afterAll(() => rmSync(root, { recursive: true }));
+for (const path of ['app/.skein', 'app/src/deep', 'app/repo/.git', 'app/repo/src', 'state', 'empty'])
+  mkdirSync(join(root, path), { recursive: true });
+writeFileSync(join(root, 'state/halt.db'), '');
+const find = (cwd, more = {}) => {
+  const found = locateHome({ cwd: join(root, cwd), env: {}, ...more });
+  return found.ok ? found.value.slice(root.length + 1) : `${found.problem.what}; ${found.problem.next}`;
+};
+
+test('takes the flag, then the variable, then the nearest .skein, and stops at the top of a repository', () => {
+  expect(find('app', { home: '../state', env: { SKEIN_HOME: '.skein' } })).toBe('state');
+  expect(find('app', { env: { SKEIN_HOME: '../state' } })).toBe('state');
+  expect(find('app/src/deep', { env: { SKEIN_HOME: '' } })).toBe('app/.skein');
+  expect(find('app/repo/src')).toBe('app/repo/.skein');
+});
+
+test('refuses a named directory without state, unless the caller creates it', () => {
+  expect(find('.', { home: 'stat' })).toMatch(/stat \(from --home\) does not exist/);
+  expect(find('.', { env: { SKEIN_HOME: 'empty' } })).toMatch(/from SKEIN_HOME\) is not a state directory/);
+  expect(find('.', { home: 'app' })).toMatch(/not a state directory.*; --home .*app\/\.skein$/);
+  expect(find('.', { home: 'state/halt.db', create: true })).toMatch(/is not a directory/);
+  expect(find('.', { home: 'new', create: true })).toBe('new');
+});

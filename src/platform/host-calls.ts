@@ -1,0 +1,139 @@
+/** A program's calls into its host: copies what is handed over, retries under overload, and rejects with error classes. */
+import { randomBytes } from 'node:crypto';
+import type { Host } from '../host/index.ts';
+import {
+  checkArgument,
+  ClosedError,
+  copyJson,
+  type Id,
+  InvalidDataError,
+  is,
+  type Json,
+  MessageFailedError,
+  OverloadedError,
+  type SkeinError,
+  StorageError,
+} from '../kernel/index.ts';
+import { StoreError } from '../ports/index.ts';
+import { aContract, type Contract, type Envelope, makeEnvelope, type Refusal, type Spoken } from '../protocol/index.ts';
+
+const DATA_BYTES_MAX = 64 * 1024 * 1024; // the tasks of a large run are one message
+const OFFERS_MAX = 8; // a message that is not acknowledged within so many reloads of the host never will be
+const OFFER_AGAIN_MS = 50; // then twice as long each time: a busy disk makes a reload take seconds
+
+const anId = is.optional(is.nullable(is.matching(/^[\da-f]{32}$/, 'an id of 32 hexadecimal digits')));
+const aString = is.optional(is.string);
+/** The headers that the host would otherwise trust. Encoding the message checks the rest. */
+const HEADERS = [
+  ['id', anId],
+  ['correlation', anId],
+  ['causation', anId],
+  ['source', aString],
+  ['subject', aString],
+  ['audience', aString],
+  ['idempotencyKey', aString],
+  ['time', is.optional(is.number(0))],
+  ['approvals', is.optional(is.listOf(is.string))],
+] as const;
+
+export class HostCalls {
+  readonly #host: Host;
+  readonly #address: string;
+  readonly #now: () => number;
+  readonly #local = new WeakSet<Envelope>();
+  /** Rejects each `say` that has no answer yet. A failed host answers none of them. */
+  readonly #unanswered = new Set<(error: Error) => void>();
+  #failure: SkeinError | null = null;
+  #isClosed = false;
+
+  constructor(host: Host, address: string, now: () => number) {
+    this.#host = host;
+    this.#address = address;
+    this.#now = now;
+  }
+
+  /** Why the host has stopped permanently, or null. */
+  get failure(): SkeinError | null {
+    return this.#failure;
+  }
+
+  /** Whether this process sent the message, so that it has no signature to verify. */
+  isLocal(envelope: Envelope): boolean {
+    return this.#local.has(envelope);
+  }
+
+  fail(cause: Error): void {
+    const message = `${this.#address} has stopped: ${cause.message}; close it and open it again`;
+    this.#failure = cause instanceof StoreError ? new StorageError(message, { cause }) : new ClosedError(message, { cause });
+    for (const reject of this.#unanswered) reject(this.#failure);
+    this.#unanswered.clear();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  /** A query with callbacks. Once the host has ended, the reason for that replaces its error. */
+  run<T>(call: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
+    return new Promise<T>((resolve, reject) => {
+      const ended = this.#ended();
+      if (ended === null) call(resolve, reject);
+      else reject(ended);
+    }).catch((cause: unknown) => {
+      throw this.#ended() ?? (cause instanceof StoreError ? new StorageError(cause.message, { cause }) : cause);
+    });
+  }
+
+  say<T>(contract: Contract<T>, data: T, spoken: Partial<Spoken<T>> = {}): Promise<Json> {
+    return new Promise((resolve, reject) => {
+      const envelope = this.#envelopeOf(contract, data, spoken);
+      const offer = (left: number): void => {
+        const ended = this.#ended();
+        if (ended !== null) return reject(ended);
+        const answer = (refusal: Refusal | null, result: Json = null): void => {
+          this.#unanswered.delete(reject);
+          if (refusal === null || refusal.reason === 'duplicate') return resolve(result);
+          if (/^the disk of .* is full \(/s.test(refusal.detail))
+            return reject(new StorageError(refusal.detail, { code: 'disk-full' }));
+          const isBusy = refusal.reason === 'unavailable' || refusal.reason === 'overloaded';
+          const end = isBusy ? this.#ended() : null;
+          if (isBusy && end === null && left > 0) setTimeout(offer, OFFER_AGAIN_MS * 2 ** (OFFERS_MAX - left), left - 1);
+          else reject(end ?? errorOf(contract, refusal));
+        };
+        try {
+          const delivered = this.#host.deliver(envelope, answer);
+          if (delivered.ok) this.#unanswered.add(reject);
+          else answer(delivered.refusal, delivered.result);
+        } catch (error) {
+          reject(error as Error);
+        }
+      };
+      offer(OFFERS_MAX);
+    });
+  }
+
+  #envelopeOf<T>(contract: Contract<T>, data: T, spoken: Partial<Spoken<T>>): Envelope {
+    checkArgument('say', 'contract', contract, aContract);
+    checkArgument('say', 'spoken', spoken, is.object);
+    for (const [key, rule] of HEADERS) checkArgument('say', key, spoken[key], rule);
+    const copy = copyJson(data, `${contract.type} was rejected (invalid): its data`, DATA_BYTES_MAX) as T;
+    const id = randomBytes(16).toString('hex') as Id;
+    const own = { id, source: this.#address, time: this.#now(), subject: '', audience: this.#address };
+    const approvals = spoken.approvals === undefined ? {} : { approvals: [...spoken.approvals] };
+    const envelope = makeEnvelope(contract, copy, { ...own, ...spoken, ...approvals });
+    this.#local.add(envelope);
+    return envelope;
+  }
+
+  #ended(): SkeinError | null {
+    return this.#failure ?? (this.#isClosed ? new ClosedError(`${this.#address} is closed`) : null);
+  }
+}
+
+function errorOf({ type }: Pick<Contract, 'type'>, { reason, detail }: Refusal): SkeinError {
+  const message = `${type} was rejected (${reason}): ${detail}`;
+  if (reason === 'invalid') return new InvalidDataError(message);
+  return reason === 'overloaded' || reason === 'unavailable'
+    ? new OverloadedError(message)
+    : new MessageFailedError(message, { reason });
+}

@@ -1,0 +1,188 @@
+/** The options of `openHost`, and their validation. */
+import type { Alert } from '../governance/index.ts';
+import type { GateRule } from '../host/index.ts';
+import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../kernel/index.ts';
+import type { Bus, Gate, Membership, NatsPlace, Permit, RecordWrite, Room, Store, Telemetry } from '../ports/index.ts';
+import { aContract, type Contract, type Envelope, type Refusal } from '../protocol/index.ts';
+import type { ActivitiesOptions, HaltRegister, MachineBus, SqliteStore } from '../runtime/embedded/index.ts';
+import { aRetention, type Retention } from '../runtime/embedded/store/retention.ts';
+import type { HostCommands } from './host-commands.ts';
+import type { OpenHost } from './host-handle.ts';
+
+/** Options of {@link openHost}. */
+export interface HostOptions {
+  /** Namespace of the hosts that belong together: 1 to 64 letters, digits, `_` or `-`. */
+  readonly realm: string;
+  /** Name of the host, unique in its realm. The host id is derived from it; a name of 12 hexadecimal digits is used as the id. */
+  readonly name: string;
+  /** Factories of the host's actors. They are called again each time the host loads or reloads its state. */
+  readonly rooms: readonly (() => Room)[];
+  /**
+   * State directory, shared by the hosts of one machine: usually `<repository>/.skein`. Default: a temporary directory that `close`
+   * removes.
+   */
+  readonly home?: string;
+  /** Name of the host's ledger in `skein verify --all`. Default: `host/<realm>/<name>`. */
+  readonly label?: string;
+  /** Directory for this host's own files. Default: `<home>/hosts/<id>`. */
+  readonly directory?: string;
+  /**
+   * A NATS server, such as `nats://10.0.0.5:4222`. The realm then spans all machines that reach the server and have the same
+   * `realm.seed` in their state directory. Requires `home`.
+   */
+  readonly nats?: string | NatsPlace;
+  /**
+   * `machine` connects to the other hosts of the realm in the same state directory; `none` joins no bus. Default: `machine` if `home`
+   * is given, otherwise `none`.
+   */
+  readonly peers?: 'machine' | 'none';
+  /** A bus of your own, which also verifies incoming messages. Use it instead of `nats` and `peers`. */
+  readonly bus?: Bus & Membership & Pick<MachineBus, 'verify'>;
+  /** Contracts of messages that the actors only send. Built-in contracts and those that the actors receive are known already. */
+  readonly contracts?: readonly Contract[];
+  /** The functions that perform side effects for the actors. Without `exec`, programs run as children of this process. */
+  readonly activities?: Partial<ActivitiesOptions>;
+  /** The activities and gated messages that this host allows. An active policy can forbid them or permit more; the rest is denied. */
+  readonly rules?: readonly HostRule[];
+  /** Replaces the policy gate; `own` applies `rules`. `null` applies only `rules`. Default: the active policy of the state directory. */
+  readonly policy?: ((own: Gate) => Gate) | null;
+  /** @internal Wraps the gate that `policy` selects. */
+  readonly wrapGate?: (gate: Gate, home: string) => Gate;
+  /** @internal A further check of each incoming message, before it is journaled. */
+  readonly screen?: (envelope: Envelope) => Refusal | null;
+  /** An open halt record to use instead of `<home>/halt.db`. The caller then acknowledges halts and closes the record. */
+  readonly halts?: HaltRegister;
+  /** Halt scopes that stop this host, in addition to `global`, `host/<realm>/<name>` and `host/<id>`. */
+  readonly scopes?: readonly string[];
+  /** @internal The halt scopes that this host's activities can name, so that a halt of an idle one is known to match. */
+  readonly activityScopes?: readonly string[];
+  /** A last check of each activity, after policy and halts: returns a refusal, or `null` to allow it. If it throws, the activity is denied. */
+  readonly permit?: Permit;
+  /** Idempotency keys that are cached in memory, at most and by default 16,384. It does not limit messages: other keys are looked up on disk. */
+  readonly idempotencyKeysMax?: number;
+  /** Receives every measurement that the host takes. */
+  readonly telemetry?: Telemetry;
+  /** Deletes history that is older than `maxAgeMs` while the host runs, as `skein prune` does. Default: history is kept. */
+  readonly retention?: Retention;
+  /** On a full disk, reject messages and queries until there is room again, instead of stopping. Default: `true`, or `false` if `onFailed` is given. */
+  readonly waitsForSpace?: boolean;
+  /** Journals every input, whatever its contract specifies. Default: `false`. */
+  readonly record?: boolean;
+  /** Keeps no journal, so the host cannot be replayed. Use it when data deleted from records must not survive in journaled inputs. */
+  readonly unjournaled?: true;
+  /**
+   * Encrypts records and ledger bodies with AES-256-GCM, with one key per table, and turns the journal off. The ledger can be verified
+   * without the passphrase. Only a new host can be given one. Blobs that activities store are not encrypted.
+   */
+  readonly passphrase?: string;
+  /** Wraps the store, for example to encrypt it with your own keys. */
+  readonly seal?: (store: SqliteStore) => Store;
+  /** Called when an alert fires or resolves. The ledger records it too. */
+  readonly onAlert?: (alert: Alert) => void;
+  /** Additional commands that the host serves on its control socket. */
+  readonly commands?: (say: OpenHost['say']) => HostCommands;
+  /** Called after each durable commit. If `loaded` is true, `writes` is the complete state and replaces all earlier writes. */
+  readonly onCommitted?: (writes: readonly RecordWrite[], loaded: boolean) => void;
+  /**
+   * Called when the host has stopped permanently, for example because its store is damaged. Default: a process warning. In both cases later calls
+   * reject.
+   */
+  readonly onFailed?: (error: Error) => void;
+}
+
+/** @deprecated Use {@link HostOptions}. */
+export type HostPlan = HostOptions;
+
+/** A rule in {@link HostOptions.rules}. By default it allows the named message or activity for this host's own actors. */
+export type HostRule = Pick<GateRule, 'kind' | 'name'> & Partial<GateRule>;
+
+const NATS = is.shape<NatsPlace>({
+  servers: is.required(is.text),
+  token: is.string,
+  user: is.string,
+  password: is.string,
+  tls: is.shape({ ca: is.path, certificate: is.path, key: is.path }),
+  copies: is.integer(1, 5),
+});
+
+const RULE = is.shape<HostRule>({
+  kind: is.required(is.text),
+  name: is.required(is.string),
+  principal: is.string,
+  verdict: is.oneOf('allow', 'deny'),
+  reason: is.string,
+});
+
+const RULES: OptionRules<HostOptions> = {
+  realm: is.anything, // `openHost` checks these three itself
+  name: is.anything,
+  rooms: is.anything,
+  home: is.path,
+  label: is.text,
+  directory: is.path,
+  nats: (value, name) => (typeof value === 'string' ? is.text : NATS)(value, name),
+  peers: is.oneOf('machine', 'none'),
+  bus: is.object,
+  contracts: is.listOf(aContract),
+  activities: is.shape<ActivitiesOptions>({
+    table: is.object,
+    exec: is.anything,
+    blobs: is.object,
+    pure: is.object,
+    atOnce: is.recordOf(is.rule('a number of at least 1', (value) => typeof value === 'number' && value >= 1)),
+    now: is.function,
+    graceMs: is.number(0),
+  }),
+  rules: is.listOf(RULE, 0, 1000),
+  policy: is.nullable(is.function),
+  wrapGate: is.function,
+  screen: is.function,
+  halts: is.object,
+  scopes: is.listOf(is.string),
+  activityScopes: is.listOf(is.string),
+  permit: is.function,
+  idempotencyKeysMax: is.integer(1),
+  retention: aRetention,
+  waitsForSpace: is.boolean,
+  telemetry: is.rule('an object with a method measure()', (value) => typeof (value as Partial<Telemetry>).measure === 'function'),
+  record: is.boolean,
+  unjournaled: is.boolean,
+  passphrase: is.string,
+  seal: is.function,
+  onAlert: is.function,
+  commands: is.function,
+  onCommitted: is.function,
+  onFailed: is.function,
+};
+
+/**
+ * Returns a checked copy, in which later changes to the caller's lists have no effect. An option that is null counts as absent,
+ * except `policy`.
+ *
+ * @throws InvalidOptionError
+ */
+export function checkedHostOptions(given: HostOptions): HostOptions {
+  const options = withoutNulls(given, ['policy']);
+  checkOptions<HostOptions>('openHost', options, RULES);
+  return Object.fromEntries(
+    Object.entries(options).map(([key, value]) => [key, Array.isArray(value) ? [...(value as unknown[])] : value]),
+  ) as unknown as HostOptions;
+}
+
+/** A shallow copy without the options that are null or undefined. What is not an object is left for `checkOptions` to report. */
+export function withoutNulls<T>(options: T, except: readonly string[] = []): T {
+  if (typeof options !== 'object' || options === null || Array.isArray(options)) return options;
+  const keys: string[] = [];
+  for (const key in options) keys.push(key); // inherited options count too
+  const read = (key: string): unknown => {
+    try {
+      return (options as Record<string, unknown>)[key];
+    } catch (cause) {
+      throw new InvalidOptionError(`the option "${key}" cannot be read (${messageOf(cause)})`, { cause });
+    }
+  };
+  const entries = keys.map((key) => [key, read(key)] as const);
+  return Object.fromEntries(
+    entries.filter(([key, value]) => value !== undefined && (value !== null || except.includes(key))),
+  ) as T;
+}

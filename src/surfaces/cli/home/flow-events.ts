@@ -1,0 +1,65 @@
+/** Turns the decisions in a flow's ledger into the events that `skein logs` prints. Pure. */
+import type { RecordedDecision } from '../../../platform/host-decisions.ts';
+
+export interface FlowEvent {
+  readonly fleet: string;
+  /** Its index in the ledger. */
+  readonly entry: number;
+  readonly at: number;
+  readonly event:
+    | 'completed'
+    | 'failed'
+    | 'dead-letter'
+    | 'waiting'
+    | 'signalled'
+    | 'cancelled'
+    | 'approval'
+    | 'budget'
+    | 'other';
+  readonly agent: string | null;
+  readonly message: string | null;
+  /** The contract of the message. */
+  readonly type: string | null;
+  readonly attempt: number | null;
+  readonly detail: string;
+}
+
+type Body = RecordedDecision['body'];
+
+/** Null for a decision of the host itself, or of a fleet's system agents unless one fails. */
+export function eventOf(fleet: string, { entry, at, body }: RecordedDecision): FlowEvent | null {
+  const [agent, message, type] = [textOf(body['agent']), textOf(body['message']), textOf(body['took'])];
+  const [event, detail] = describe(body);
+  if (event === 'other' && agent === null) return null;
+  if (agent?.startsWith('skein-') === true && event !== 'failed' && event !== 'dead-letter') return null;
+  const attempt = body['attempt'] ?? body['tries'];
+  return { fleet, entry, at, event, agent, message, type, attempt: typeof attempt === 'number' ? attempt : null, detail };
+}
+
+function describe(body: Body): readonly [FlowEvent['event'], string] {
+  const { said, failed, gave_up: gaveUp, detail, wait, on, signal, cancelled, requested, approval_id: approval } = body;
+  if (Array.isArray(said)) return ['completed', said.length === 0 ? '' : `emitted ${[...new Set(said)].join(', ')}`];
+  if (gaveUp !== undefined) return ['dead-letter', textOf(detail) ?? format(gaveUp)];
+  if (failed !== undefined) return ['failed', textOf(detail) ?? format(failed)];
+  if (wait !== undefined) return ['waiting', `${format(wait)}: ${format(on)}`];
+  if (signal !== undefined) return ['signalled', format(signal)];
+  if (cancelled !== undefined) return ['cancelled', ''];
+  if (requested !== undefined) return ['approval', `${format(approval)} requested: ${format(requested)}`];
+  if (approval !== undefined)
+    return ['approval', `${format(approval)}: ${fields(body, ['decision', 'verdict', 'by', 'comment'])}`];
+  if (body['budget_exhausted'] !== undefined) return ['budget', `the budget of ${format(body['budget_exhausted'])} is exhausted`];
+  const rest = Object.keys(body).filter((key) => !['agent', 'message', 'took'].includes(key));
+  return ['other', fields(body, rest)];
+}
+
+function fields(body: Body, keys: readonly string[]): string {
+  return keys.flatMap((key) => ((body[key] ?? '') === '' ? [] : `${key} ${format(body[key])}`)).join(', ');
+}
+
+function format(value: unknown): string {
+  return Array.isArray(value) ? value.map(format).join(', ') : (textOf(value) ?? JSON.stringify(value) ?? '');
+}
+
+function textOf(value: unknown): string | null {
+  return typeof value === 'string' ? value : null;
+}

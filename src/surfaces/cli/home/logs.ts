@@ -1,0 +1,151 @@
+/** `skein logs` for fleets and flows: handled messages, failed attempts and dead letters, read from their ledgers. */
+import { readFlows } from '../../../features/flow/inspect.ts';
+import type { StoredHost } from '../../../platform/home-hosts.ts';
+import { readDecisions } from '../../../platform/host-decisions.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { hint } from '../../shared/nearest.ts';
+import { iso } from '../../shared/summary.ts';
+import { type ExitCode, fail, styleOf, type Surface, wantsJson } from '../../shared/surface.ts';
+import { clean, type Style } from '../../shared/terminal.ts';
+import { eventOf, type FlowEvent } from './flow-events.ts';
+import { findHost } from './host-names.ts';
+
+const PAGE = 2000;
+const POLL_MS = 250;
+const LAST_DEFAULT = 100;
+const LAST_MAX = 100_000;
+
+type Filter = (event: FlowEvent) => boolean;
+
+/** One flow's ledger, and the next entry to read from it. */
+interface Tail {
+  readonly fleet: string;
+  readonly store: string;
+  next: number;
+}
+
+/** `only`: the name of an agent, or the beginning of a message id. */
+export async function flowLogs(
+  home: string,
+  hosts: readonly StoredHost[],
+  only: string | undefined,
+  flags: Parsed,
+  surface: Surface,
+): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const last = Number(flags.text('last') ?? LAST_DEFAULT);
+  if (!(Number.isInteger(last) && last >= 0 && last <= LAST_MAX))
+    return fail(surface, json, usage(`--last must be a whole number from 0 to ${LAST_MAX}`, 'skein logs --last 1000').problem);
+  const flows = readFlows(home).flows.flatMap((flow) => {
+    const host = findHost(hosts, `flow/${flow.name}`);
+    return host === null ? [] : [{ flow, store: host.store }];
+  });
+  const filter = filterOf(
+    only,
+    flows.flatMap(({ flow }) => flow.status.agents.map(({ name }) => name)),
+  );
+  if (!filter.ok) return fail(surface, json, filter.problem);
+  const tails = flows.map(({ flow, store }): Tail => ({ fleet: flow.name, store, next: 0 }));
+  const style = styleOf(surface, surface.stdout);
+  const print = (events: readonly FlowEvent[]): void => {
+    for (const event of events) {
+      const line = json
+        ? JSON.stringify({ schema: 'skein.flow-event.v1', ...withIsoTime(event) })
+        : eventLine(event, tails.length > 1, style);
+      surface.stdout.write(`${line}\n`);
+    }
+  };
+  try {
+    // One more than is shown tells whether earlier ones exist.
+    const past = tails.flatMap((tail) => lastEvents(tail, last + 1, filter.value)).toSorted((a, b) => a.at - b.at);
+    const events = past.slice(Math.max(0, past.length - last));
+    const hasEarlier = past.length > last;
+    if (json && !flags.on('follow')) {
+      const document = {
+        schema: 'skein.flow-logs.v1',
+        fleets: tails.map(({ fleet }) => fleet),
+        events: events.map(withIsoTime),
+        hasEarlier,
+      };
+      surface.stdout.write(`${JSON.stringify(document, null, 2)}\n`);
+      return 0;
+    }
+    const note = hasEarlier ? 'earlier events are not shown; --last N shows more' : events.length === 0 ? 'no events yet' : null;
+    if (!json && note !== null) surface.stdout.write(`${style.paint('dim', note)}\n`);
+    print(events);
+    if (flags.on('follow')) await follow(tails, (more) => print(more.filter(filter.value)), surface);
+    return 0;
+  } catch (error) {
+    if ((error as Error).name !== 'StoreError') throw error;
+    return fail(surface, json, { kind: 'missing', what: (error as Error).message, details: [], next: 'skein verify --all' });
+  }
+}
+
+function filterOf(only: string | undefined, agents: readonly string[]): Outcome<Filter> {
+  if (only === undefined) return { ok: true, value: () => true };
+  if (agents.includes(only)) return { ok: true, value: ({ agent }) => agent === only };
+  if (/^[\da-f]{6,32}$/.test(only)) return { ok: true, value: ({ message }) => message?.startsWith(only) === true };
+  return usage(
+    `"${only}" is neither a message id nor one of the agents ${agents.join(', ')}${hint(only, agents)}`,
+    'skein status',
+  );
+}
+
+/** Reads backwards until it has `count` events, and leaves the tail at the end of the ledger. */
+function lastEvents(tail: Tail, count: number, filter: Filter): readonly FlowEvent[] {
+  tail.next = readDecisions(tail.store, 0, 1).length;
+  let events: readonly FlowEvent[] = [];
+  for (let end = tail.next; end > 0 && events.length < count; end -= PAGE) {
+    const from = Math.max(0, end - PAGE);
+    const page = readDecisions(tail.store, from, end - from).decisions.flatMap((one) => eventOf(tail.fleet, one) ?? []);
+    events = [...page.filter(filter), ...events];
+  }
+  return events.slice(-count);
+}
+
+/** Until a signal arrives. A fleet that stops is followed on, because it may be restarting. */
+async function follow(tails: readonly Tail[], print: (events: readonly FlowEvent[]) => void, surface: Surface): Promise<void> {
+  const ended = Promise.withResolvers<void>();
+  const stopListening = surface.onSignal(() => ended.resolve());
+  const poll = (tail: Tail): void => {
+    const end = readDecisions(tail.store, tail.next, 1).length; // read once, so that a busy fleet cannot hold the loop
+    for (; tail.next < end; tail.next = Math.min(end, tail.next + PAGE)) {
+      const { decisions } = readDecisions(tail.store, tail.next, Math.min(PAGE, end - tail.next));
+      print(decisions.flatMap((one) => eventOf(tail.fleet, one) ?? []));
+    }
+  };
+  const stopPolling = surface.every(POLL_MS, () => {
+    try {
+      for (const tail of tails) poll(tail);
+    } catch (error) {
+      ended.reject(error);
+    }
+  });
+  await ended.promise.finally(() => {
+    stopPolling();
+    stopListening();
+  });
+}
+
+function withIsoTime(event: FlowEvent): object {
+  return { ...event, at: iso(event.at) };
+}
+
+function eventLine(
+  { fleet, at, event, agent, message, type, attempt, detail }: FlowEvent,
+  withFleet: boolean,
+  style: Style,
+): string {
+  const isFailure = event === 'failed' || event === 'dead-letter';
+  return [
+    style.paint('dim', iso(at)),
+    style.paint('strong', clean([...(withFleet ? [fleet] : []), agent ?? '-'].join('/'))),
+    style.paint(
+      isFailure ? 'alarm' : 'plain',
+      attempt !== null && (isFailure || attempt > 1) ? `${event} (attempt ${attempt})` : event,
+    ),
+    ...(message === null ? [] : [style.paint('dim', clean(`${type ?? ''} ${message}`.trim()))]),
+    ...(detail === '' ? [] : [clean(detail)]),
+  ].join('  ');
+}

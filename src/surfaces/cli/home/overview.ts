@@ -1,0 +1,113 @@
+/** Everything in a state directory besides its runs: fleets and flows, shards, memories, other hosts, and what needs attention. */
+import { type FlowReading, readFlows } from '../../../features/flow/inspect.ts';
+import { listMemories, type StoredMemory } from '../../../features/memory/stored.ts';
+import { deadLettersOf } from '../../../platform/dead-letters.ts';
+import { healthOf, type StoredHost } from '../../../platform/home-hosts.ts';
+import { iso } from '../../shared/summary.ts';
+import { plural } from '../../shared/terminal.ts';
+import { shellWord } from '../../../kernel/shell-quote.ts';
+import { findHost } from './host-names.ts';
+
+export interface Attention {
+  readonly kind:
+    | 'halt'
+    | 'approval'
+    | 'dead-letters'
+    | 'budget'
+    | 'alert'
+    | 'failed'
+    | 'unresponsive'
+    | 'interrupted'
+    | 'unreadable';
+  /** The halt id, or the name of the host; empty for a store whose host is unknown. */
+  readonly subject: string;
+  readonly what: string;
+  /** The command or step that deals with it; may be empty. */
+  readonly next: string;
+}
+
+export interface HostRow {
+  readonly name: string;
+  readonly state: 'running' | 'stopped' | 'interrupted' | 'failed' | 'unresponsive';
+  readonly pid: number | null;
+  readonly asOf: string;
+  /** Null if they cannot be read, as for an encrypted host. */
+  readonly deadLetters: number | null;
+}
+
+export interface Overview {
+  readonly flows: readonly FlowReading[];
+  readonly memories: readonly StoredMemory[];
+  /** Every host, including those of the flows, shards and memories. */
+  readonly hosts: readonly HostRow[];
+  readonly attention: readonly Attention[];
+}
+
+export async function overviewOf(home: string, hosts: readonly StoredHost[], unreadable: readonly string[]): Promise<Overview> {
+  const inspected = await Promise.all(hosts.map(inspect));
+  const labels = new Set(hosts.map(({ label }) => label));
+  const read = readFlows(home);
+  const flows = read.flows.filter(({ name }) => findHost(hosts, `flow/${name}`) !== null);
+  return {
+    flows,
+    memories: listMemories(home).filter(({ ledger }) => labels.has(ledger)),
+    hosts: inspected.map(({ row }) => row),
+    attention: [
+      ...flows.flatMap(attentionOfFlow),
+      ...inspected.flatMap(({ attention }) => attention),
+      ...[...new Set([...unreadable, ...read.unreadable])].map((what): Attention => ({
+        kind: 'unreadable',
+        subject: '',
+        what,
+        next: 'skein verify --all',
+      })),
+    ],
+  };
+}
+
+async function inspect(host: StoredHost): Promise<{ readonly row: HostRow; readonly attention: readonly Attention[] }> {
+  const { label: name, pid } = host;
+  const health = await healthOf(host);
+  const deadLetters = countLetters(host);
+  const live = health === null ? 'unresponsive' : health.failure === null ? 'running' : 'failed';
+  const state = pid !== null ? live : host.wasKilled ? 'interrupted' : 'stopped';
+  const attention: Attention[] = [];
+  const add = (kind: Attention['kind'], what: string, next: string): void =>
+    void attention.push({ kind, subject: name, what, next });
+  if (state === 'failed') add(state, health!.failure!, 'remove the cause, then restart its program');
+  if (state === 'unresponsive') add(state, `process ${pid} does not answer`, 'restart its program if this lasts');
+  if (state === 'interrupted') add(state, 'its process ended without closing it', 'start its program again; it resumes');
+  if (deadLetters !== null && deadLetters > 0)
+    add('dead-letters', plural(deadLetters, 'dead letter'), `skein dlq --run ${shellWord(name)}`);
+  // An exhausted budget has its own entry.
+  for (const { rule, detail, runbook } of health?.alerts ?? [])
+    if (rule !== 'budget-exhausted') add('alert', `${rule}: ${detail}`, runbook);
+  return { row: { name, state, pid, asOf: iso(host.asOf), deadLetters }, attention };
+}
+
+function countLetters({ store }: StoredHost): number | null {
+  try {
+    return deadLettersOf(store).length;
+  } catch (error) {
+    if ((error as Error).name !== 'StoreError') throw error;
+    return null;
+  }
+}
+
+export function attentionOfFlow({ name, status }: FlowReading): readonly Attention[] {
+  const subject = `host/flow/${name}`;
+  const approvals = status.agents.flatMap(({ name: agent, awaitingApproval: count }): Attention[] =>
+    count > 0
+      ? [{ kind: 'approval', subject, what: `${plural(count, 'message')} of ${agent} awaiting approval`, next: 'skein review' }]
+      : [],
+  );
+  const budgets = [{ name: 'every agent', budget: status.budget }, ...status.agents].flatMap(
+    ({ name: who, budget }): Attention[] => {
+      if (budget?.exhausted !== true) return [];
+      const until = budget.resumesAt === null ? '' : ` until ${iso(budget.resumesAt)}`;
+      const next = `${until === '' ? '' : 'wait, or '}raise the budget and restart the fleet`;
+      return [{ kind: 'budget', subject, what: `${who} is paused: budget exhausted${until}`, next }];
+    },
+  );
+  return [...approvals, ...budgets];
+}

@@ -1,0 +1,20 @@
+/** `skein memory forget --all`: deletes every memory of the state directory, or the one that `--host` names. */
+import { basename, dirname } from 'node:path';
+import { forgetMemory } from '../../../features/memory/index.ts';
+import type { ExitCode } from '../../shared/surface.ts';
+import { clean } from '../../shared/terminal.ts';
+import type { Say } from './output.ts';
+import { openError, type Target } from './targets.ts';
+
+/** Deletes nothing if one of them is open. `ofRuns`: earlier runs must not be learned again. */
+export async function forgetAll(home: string, targets: readonly Target[], ofRuns: boolean, say: Say): Promise<ExitCode> {
+  const open = targets.find(({ stored }) => stored !== null && stored.pid !== null);
+  if (open !== undefined) throw openError(open, 'forget --all');
+  for (const { options } of targets) forgetMemory(options);
+  if (ofRuns && basename(home) === '.skein') await (await import('../../../features/run/index.ts')).forgetRuns(dirname(home));
+  const hosts = targets.flatMap(({ options }) => options.host ?? []);
+  const names = [...(hosts.length < targets.length ? ['this memory'] : []), ...hosts.map((host) => `the memory "${host}"`)];
+  return say({ schema: 'skein.memory-forgotten.v1', home, forgotten: targets.length > 0, hosts }, () => [
+    targets.length > 0 ? clean(`deleted ${names.join(', ')}; other replicas keep their data`) : 'there is no memory to delete',
+  ]);
+}
