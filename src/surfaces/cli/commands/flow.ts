@@ -146,8 +146,16 @@ async function replay(
   const chosen = given.value;
   const { replayFlow } = await import('../../../features/flow/replay.ts');
   const next = flags.on('next');
-  const again = await replayFlow({ home, name, agents: chosen, next });
-  const { messages, differing, missing, first } = again;
+  const range = { from: 0, to: Number.MAX_SAFE_INTEGER };
+  for (const end of ['from', 'to'] as const) {
+    const text = flags.text(end);
+    if (text !== null) range[end] = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
+    if (Number.isNaN(range[end]))
+      return fail(surface, json, usage(`--${end} takes an ISO 8601 time, not "${text}"`, `${example} --${end} 2026-01-31T12:00Z`).problem);
+  }
+  if (range.from > range.to) return fail(surface, json, usage('--from is later than --to', example).problem);
+  const again = await replayFlow({ home, name, agents: chosen, next, ...range });
+  const { messages, differing, missing, first, prunedBefore } = again;
   const document = { schema: 'skein.flow-replay.v1', flow: name, agents: chosen.map(({ plan }) => plan.name), next, ...again };
   emit(surface, json, document, (style) => [
     `${style.paint(differing === 0 ? 'strong' : 'alarm', name)}  ${plural(messages, 'message')} replayed: ${differing === 0 ? 'outputs and state are identical' : `${differing} had a different result`}`,
@@ -159,6 +167,7 @@ async function replay(
           `  replayed  ${clean(first.actual)}`,
         ]),
     ...(missing === 0 ? [] : [style.paint('dim', `  ${plural(missing, 'message')} skipped: too old for the journal`)]),
+    ...(prunedBefore === undefined ? [] : [style.paint('dim', `  history before ${iso(prunedBefore)} was pruned`)]),
   ]);
   return differing === 0 ? 0 : 1;
 }

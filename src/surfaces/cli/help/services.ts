@@ -123,6 +123,8 @@ export const MEMORY_AND_FLOWS: Commands = {
       ...HOME,
       agent: { type: 'string', value: 'NAME', help: 'replay, fuzz: only this agent of the module' },
       next: { type: 'boolean', help: "replay: use each agent's canary version" },
+      from: { type: 'string', value: 'TIME', help: 'replay: only messages completed at or after this ISO 8601 time' },
+      to: { type: 'string', value: 'TIME', help: 'replay: only messages completed before this ISO 8601 time' },
       seed: { type: 'string', value: 'TEXT', help: 'fuzz: random seed', default: '1' },
       messages: { type: 'string', value: 'N', help: 'fuzz: number of messages per agent', default: '2000' },
       ...YES,
