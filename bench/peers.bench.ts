@@ -37,9 +37,9 @@ const SYSTEMS: readonly System[] = [
 ];
 
 const METRICS: readonly (Omit<Measurement, 'samples'> & { readonly key: keyof Round })[] = [
-  { key: 'itemsPerSecond', name: 'Throughput', unit: 'items/s', better: 'higher', target: { ratio: 1 } },
+  { key: 'itemsPerSecond', name: 'Throughput', unit: 'items/s', better: 'higher', target: { ratio: 4 } },
   { key: 'cpuMs', name: 'CPU time per item', unit: 'ms' },
-  { key: 'latencyMs', name: 'Latency (p50)', unit: 'ms' },
+  { key: 'latencyMs', name: 'Latency (p50)', unit: 'ms', target: { ratio: 1 } },
   { key: 'diskKb', name: 'Disk per item', unit: 'kB' },
   { key: 'memoryMb', name: 'Memory', unit: 'MB' },
 ];

@@ -1,33 +1,18 @@
-/** Three agents of one flow, on the compiled package. */
+/** A fleet with one agent that has three steps, on the compiled package. */
 import type * as Skein from '../../../src/index.ts';
-import { Completions, CONCURRENCY, type Item, type Pipeline, step, STEPS } from '../workload.ts';
+import { CONCURRENCY, type Pipeline, step, STEPS } from '../workload.ts';
 
-const { agent, defineContract, openFlow, Type } = (await import(
+const { agent, defineContract, fleet, Type } = (await import(
   new URL('../../../dist/index.js', import.meta.url).href
 )) as typeof Skein;
 
 export async function open(home: string): Promise<Pipeline> {
-  const schema = Type.Object({ id: Type.String(), n: Type.Integer(), text: Type.String() }, { additionalProperties: false });
-  const contracts = ['a', 'b', 'c', 'd'].map((name) => defineContract(`bench.event.${name}.v1`, schema, { orderingKey: 'id' }));
-  const completions = new Completions();
-  const flow = await openFlow({
-    name: 'bench',
-    home,
-    inputs: [contracts[0]!],
-    outputs: [contracts[3]!],
-    onOutput: ({ message }) => completions.complete(message.data as unknown as Item),
-    agents: STEPS.map((name, i) =>
-      agent(name, { inputs: [contracts[i]!], outputs: [contracts[i + 1]!], concurrency: CONCURRENCY }, async (item, { emit }) =>
-        emit(contracts[i + 1]!, await step(item)),
-      ),
-    ),
+  const schema = Type.Object({ id: Type.String(), n: Type.Integer(), text: Type.String() });
+  const Process = defineContract('process', schema, { result: schema });
+  const pipeline = agent('pipeline', { offers: [Process], concurrency: CONCURRENCY }, async (item, ctx) => {
+    for (const name of STEPS) item = await ctx.step(name, () => step(item));
+    return item;
   });
-  return {
-    async run(item) {
-      const finished = completions.wait(item.id);
-      await flow.send(contracts[0]!, item, item.id);
-      return finished;
-    },
-    close: () => flow.close(),
-  };
+  const app = await fleet({ name: 'bench', agents: [pipeline] }).open({ home });
+  return { run: (item) => app.call(Process, item, item.id), close: () => app.close() };
 }
