@@ -100,6 +100,10 @@ export {
   NonDeterminismError,
 } from './kernel/index.ts';
 
+// # Testing
+export { simulateFleet } from './features/fleet/testing/simulate-fleet.ts';
+export type { SimulateOptions, FaultOptions, SimulatedFleet, SimulatedRun } from './features/fleet/testing/types.ts';
+
 // # Memory
 export { openMemory, MemoryRefused, type Memory, type MemoryStats, type Placing } from './features/memory/open.ts';
 export {

@@ -15,6 +15,7 @@ interface Failed extends SimulatedSeed {
 }
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  if (flags.words.length > 0) return (await import('./simulate-fleet.ts')).simulateUserFleet(flags, surface);
   const json = wantsJson(surface, flags.on('json'));
   const { simulateSeed, shrinkSeed, SIMULATION, simulatedCode, simulationCrypto } =
     await import('../../../features/simulate/index.ts');
@@ -143,6 +144,8 @@ function readWishes(flags: Parsed, classes: readonly string[], hostsMax: number,
     ok: false,
     problem: { kind: 'usage', what, details: [], next: 'skein help simulate' },
   });
+  const misplaced = ['input', 'messages'].find((name) => flags.text(name) !== null);
+  if (misplaced !== undefined) return no(`--${misplaced} needs a fleet file, as in skein simulate fleet.ts`);
   const numbers: Record<string, number | undefined> = {};
   const bounds: readonly (readonly [string, number, number])[] = [
     ['seeds', 1, SEEDS_MAX],

@@ -1,0 +1,59 @@
+/** The activities of one simulated process: real handlers, with their deadlines in virtual time. */
+import { type Millis, messageOf } from '../../../kernel/index.ts';
+import type { Activities, ActivityRequest, Outcome } from '../../../ports/index.ts';
+import { ActivityError, InterruptedError } from '../../../runtime/embedded/index.ts';
+import type { FlowEngine } from '../../flow/describe.ts';
+import type { Scheduler } from './scheduler.ts';
+
+export class HandlerActivities implements Activities {
+  readonly #scheduler: Scheduler;
+  readonly #table: FlowEngine['activities'];
+  readonly #now: () => Millis;
+  /** How to end each running handler; null reports no outcome. */
+  readonly #running = new Map<string, (outcome: Outcome | null) => void>();
+
+  constructor(scheduler: Scheduler, table: FlowEngine['activities'], now: () => Millis) {
+    this.#scheduler = scheduler;
+    this.#table = table;
+    this.#now = now;
+  }
+
+  start({ name, room, key, fence, deadline, payload, idempotencyKey }: ActivityRequest, done: (outcome: Outcome) => void): void {
+    const { timeline } = this.#scheduler;
+    const id = `${room}/${key}/${fence}`;
+    const abort = new AbortController();
+    const timedOut: Outcome = { status: 'timed-out', detail: `${name} of ${key} did not finish by its deadline` };
+    const timer = deadline === null ? null : timeline.after(Math.max(1, deadline - this.#now()), () => end(timedOut));
+    const end = (outcome: Outcome | null): void => {
+      if (this.#running.get(id) !== end) return;
+      this.#running.delete(id);
+      timer?.cancel();
+      this.#scheduler.running -= 1;
+      if (outcome?.status !== 'done' && outcome?.status !== 'failed') abort.abort();
+      if (outcome !== null) timeline.after(0, () => done(outcome));
+      this.#scheduler.wake();
+    };
+    this.#running.set(id, end);
+    this.#scheduler.running += 1;
+    Promise.resolve()
+      .then(() => (abort.signal.aborted ? null : this.#table[name]!(payload as never, { idempotencyKey, signal: abort.signal })))
+      .then(
+        (value) => end({ status: 'done', value: JSON.parse(JSON.stringify(value)) }),
+        (error: unknown) => end(failureOf(error)),
+      );
+  }
+
+  cancel(room: string, key: string, fence: number): void {
+    this.#running.get(`${room}/${key}/${fence}`)?.({ status: 'cancelled', detail: 'stopped before it finished' });
+  }
+
+  /** The process has died. Code that is already running cannot be killed, so its signal is aborted and its result is dropped. */
+  crash(): void {
+    for (const end of this.#running.values()) end(null);
+  }
+}
+
+function failureOf(error: unknown): Outcome {
+  if (error instanceof InterruptedError) return { status: 'cancelled', detail: error.message };
+  return { status: 'failed', retryable: error instanceof ActivityError && error.retryable, detail: messageOf(error) };
+}

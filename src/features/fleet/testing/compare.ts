@@ -1,0 +1,114 @@
+/** `skein simulate fleet.ts`: sends the same inputs with and without faults, and reports where the results differ. */
+import { canonicalJson, type Json, seededRandom } from '../../../kernel/index.ts';
+import { type Contract, sampleDocuments } from '../../../protocol/index.ts';
+import type { FleetDefinition } from '../types.ts';
+import { simulateFleet } from './simulate-fleet.ts';
+import type { SimulatedFleet } from './types.ts';
+
+export interface SimulatedInput {
+  readonly contract: Contract;
+  readonly data: unknown;
+}
+
+/** How a run ended. The lists are sorted, because concurrent work may finish in any order. */
+export interface Ending {
+  readonly outputs: readonly string[];
+  readonly deadLetters: readonly string[];
+  readonly approvals: number;
+  /** Messages that still wait, for a signal or a budget. */
+  readonly waiting: number;
+}
+
+export interface Comparison {
+  readonly inputs: number;
+  readonly expected: Ending;
+  readonly seeds: number;
+  readonly crashes: number;
+  readonly duplicates: number;
+  readonly failures: readonly { readonly seed: number; readonly differences: readonly string[] }[];
+}
+
+const SAMPLES = 200;
+const PAGE = 1_000;
+const STEP_MS = 3_600_000;
+/** Sleeps and signal deadlines up to this long are played out. */
+const HORIZON_MS = 31 * 86_400_000;
+
+/** Valid documents for the fleet's inputs and offers. Empty if their schemas give none. */
+export function generateInputs({ inputs, offers }: FleetDefinition, count: number): readonly SimulatedInput[] {
+  const random = seededRandom('fleet inputs');
+  const pools = [...inputs, ...(inputs.length === 0 ? offers : [])]
+    .map((contract) => ({ contract, documents: sampleDocuments(contract.schema, SAMPLES).filter(contract.check) }))
+    .filter(({ documents }) => documents.length > 0);
+  return Array.from({ length: pools.length === 0 ? 0 : count }, (_, i) => {
+    const { contract, documents } = pools[i % pools.length]!;
+    return { contract, data: documents[random.below(documents.length)] };
+  });
+}
+
+export async function compareUnderFaults(
+  definition: FleetDefinition,
+  inputs: readonly SimulatedInput[],
+  { seed, seeds }: { readonly seed: number; readonly seeds: number },
+): Promise<Comparison> {
+  // The number of ticks depends on how long a run takes, which faults change.
+  const unscheduled: FleetDefinition = { ...definition, timetables: [] };
+  const scenario = (app: SimulatedFleet): Promise<Ending> => play(app, inputs);
+  const expected = (await simulateFleet(unscheduled, { seed, faults: false }, scenario))[0]!.value;
+  const runs = await simulateFleet(unscheduled, { seed, seeds }, scenario);
+  return {
+    inputs: inputs.length,
+    expected,
+    seeds,
+    crashes: runs.reduce((sum, run) => sum + run.crashes, 0),
+    duplicates: runs.reduce((sum, run) => sum + run.duplicates, 0),
+    failures: runs
+      .map((run) => ({ seed: run.seed, differences: differencesOf(expected, run.value) }))
+      .filter(({ differences }) => differences.length > 0),
+  };
+}
+
+/** One input at a time, so that a correct fleet ends the same under any timing. Every approval is granted. */
+async function play(app: SimulatedFleet, inputs: readonly SimulatedInput[]): Promise<Ending> {
+  let approvals = 0;
+  const runUntilIdle = async (): Promise<void> => {
+    for (await app.idle(); (await app.approvals()).length > 0; await app.idle()) {
+      await app.approve((await app.approvals())[0]!.id);
+      approvals += 1;
+    }
+  };
+  for (const { contract, data } of inputs) {
+    await app.send(contract, data);
+    await runUntilIdle();
+  }
+  const open = async (): Promise<number> => (await app.status()).open;
+  for (const end = app.now + HORIZON_MS; app.now < end && (await open()) > 0; await runUntilIdle()) await app.advance(STEP_MS);
+  const outputs: string[] = [];
+  for (let after = 0, page = await app.outputs(0, PAGE); page.length > 0; page = await app.outputs(after, PAGE)) {
+    outputs.push(...page.map(({ message }) => `${message.type} ${canonicalJson(message.data as Json)}`));
+    after = page.at(-1)!.number;
+  }
+  const deadLetters = (await app.deadLetters()).map(({ type, reason, detail }) => `${type} (${reason}): ${detail}`);
+  return { outputs: outputs.toSorted(), deadLetters: deadLetters.toSorted(), approvals, waiting: await open() };
+}
+
+function differencesOf(expected: Ending, actual: Ending): string[] {
+  const lists = (what: string, a: readonly string[], b: readonly string[]): string[] => [
+    ...without(a, b).map((one) => `missing ${what}: ${one}`),
+    ...without(b, a).map((one) => `unexpected ${what}: ${one}`),
+  ];
+  return [
+    ...lists('output', expected.outputs, actual.outputs),
+    ...lists('dead letter', expected.deadLetters, actual.deadLetters),
+    ...(['approvals', 'waiting'] as const).flatMap((key) =>
+      expected[key] === actual[key] ? [] : `${key}: ${actual[key]} instead of ${expected[key]}`,
+    ),
+  ];
+}
+
+/** The difference of two multisets. */
+function without(all: readonly string[], removed: readonly string[]): string[] {
+  const counts = new Map<string, number>();
+  for (const one of removed) counts.set(one, (counts.get(one) ?? 0) + 1);
+  return all.filter((one) => counts.set(one, (counts.get(one) ?? 0) - 1).get(one)! < 0);
+}

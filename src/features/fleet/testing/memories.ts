@@ -1,0 +1,71 @@
+/** A fleet's memory for simulations. It survives crashes, and ranks by the number of shared words instead of the real index. */
+import type { memory } from '../../../contracts/index.ts';
+import type { Caller, RecallStore } from '../recall.ts';
+
+const LIMIT = 10;
+
+export class SimulatedMemories implements RecallStore {
+  readonly #records = new Map<string, memory.EngramRecord>();
+  readonly #idsByKey = new Map<string, string>();
+
+  async search({ text = '', limit = LIMIT }: memory.RecallRequest): Promise<readonly string[]> {
+    const wanted = wordsIn(text);
+    return [...this.#records.values()]
+      .map(({ id, text: known }) => ({ id, shared: wordsIn(known).filter((word) => wanted.includes(word)).length }))
+      .filter(({ shared }) => shared > 0 || wanted.length === 0)
+      .toSorted((a, b) => b.shared - a.shared)
+      .slice(0, limit)
+      .map(({ id }) => id);
+  }
+
+  read(id: string): memory.EngramRecord | null {
+    return structuredClone(this.#records.get(id) ?? null);
+  }
+
+  async learn(request: memory.LearnRequest, { agent, idempotencyKey }: Caller, since: number): Promise<string> {
+    const known = this.#idsByKey.get(idempotencyKey);
+    if (known !== undefined) return known;
+    const id = `${(this.#records.size + 1).toString(16).padStart(16, '0')}.0`;
+    const { text, type = 'semantic', scope = 'collective', subject = null, relation = null, object = null, tags = [] } = request;
+    this.#idsByKey.set(idempotencyKey, id);
+    this.#records.set(id, {
+      ...UNSET,
+      id,
+      text,
+      type,
+      scope,
+      subject,
+      relation,
+      object,
+      tags,
+      author: agent,
+      confidence: request.confidence ?? 1000,
+      at: since,
+      changed: since,
+    });
+    return id;
+  }
+}
+
+const UNSET = {
+  status: 'observed',
+  authority: 1000,
+  validFrom: null,
+  validTo: null,
+  origin: null,
+  document: null,
+  expires: null,
+  links: [],
+  sources: [],
+  values: [],
+  events: [],
+  succeeded: 0,
+  failed: 0,
+  contested: false,
+  archived: false,
+  proposed: false,
+} as const;
+
+function wordsIn(text: string): readonly string[] {
+  return [...new Set(text.toLowerCase().match(/[\p{L}\p{N}]+/gu))];
+}

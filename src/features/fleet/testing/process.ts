@@ -1,0 +1,160 @@
+/** One lifetime of a simulated fleet's process: the real host and flow engine on a simulated store and clock. */
+import { Host, ruleGate } from '../../../host/index.ts';
+import { type Id, type Json, type Random, SkeinError } from '../../../kernel/index.ts';
+import type { HostCommands } from '../../../platform/host-commands.ts';
+import type { HostRule } from '../../../platform/open-host.ts';
+import type { RecordWrite } from '../../../ports/index.ts';
+import { type Contract, makeEnvelope, type Refusal, type Spoken } from '../../../protocol/index.ts';
+import type { Blobs } from '../../../runtime/embedded/index.ts';
+import { type Oscillator, SimBus, SimClock, type SimStore } from '../../../runtime/simulation/index.ts';
+import type { ApprovalSetup } from '../../flow/approval-setup.ts';
+import type { FlowDescription, FlowEngine } from '../../flow/describe.ts';
+import { HandlerActivities } from './activities.ts';
+import type { Scheduler } from './scheduler.ts';
+
+/** What outlives a crash. */
+export interface Machine {
+  readonly scheduler: Scheduler;
+  readonly random: Random;
+  readonly seed: number;
+  readonly address: string;
+  readonly home: string;
+  readonly store: SimStore;
+  readonly oscillator: Oscillator;
+  readonly blobs: Blobs;
+  readonly description: FlowDescription;
+  readonly approvals: ApprovalSetup;
+  readonly rules: readonly HostRule[];
+  readonly delayMsMax: number;
+  onCommitted(writes: readonly RecordWrite[], loaded: boolean): void;
+  onFailed(error: Error): void;
+}
+
+const OFFER_AGAIN_MS = 100;
+const KEYS_MAX = 4_096; // the cache of idempotency keys, which every restart allocates again
+
+/** What the calls of a process that has died reject with. */
+export const CRASHED: Error = new SkeinError('crashed', 'the simulated process was killed');
+
+export class SimulatedProcess {
+  readonly engine: FlowEngine;
+  readonly commands: HostCommands;
+  readonly #machine: Machine;
+  readonly #host: Host;
+  readonly #activities: HandlerActivities;
+  #requests = 0;
+  #isAlive = true;
+
+  constructor(machine: Machine) {
+    const { scheduler, random, address, store, oscillator, approvals, delayMsMax } = machine;
+    const { timeline } = scheduler;
+    const [realm = '', id = ''] = address.slice('host:'.length).split('/');
+    const alive = this.#whileAlive.bind(this);
+    this.#machine = machine;
+    this.engine = machine.description.connect(
+      {
+        say: (contract, data, spoken) => this.#say(contract, data, spoken),
+        ask: (room, question) => this.#request((resolve, reject) => this.#host.query(room, question, resolve, reject)),
+        read: (room, query) => this.#request((resolve, reject) => this.#host.read(room, query, resolve, reject)),
+        defer: (callback) => void this.#request<void>((resolve) => timeline.after(0, resolve)).then(alive(callback)),
+        newId: () => this.#newId(),
+        blobs: machine.blobs,
+      },
+      approvals.holds,
+    );
+    this.commands = approvals.commands((contract, data, spoken) => this.#say(contract, data, spoken));
+    const clock = new SimClock({ timeline, random, oscillator, wakeDelayMax: () => delayMsMax });
+    const activities = new HandlerActivities(scheduler, this.engine.activities, () => clock.now());
+    const granted: readonly HostRule[] = [{ kind: 'effect', name: 'flow.*' }, ...machine.rules];
+    const gate = ruleGate(granted.map((rule) => ({ principal: `${address}/*`, verdict: 'allow', reason: 'own-work', ...rule })));
+    this.#activities = activities;
+    this.#host = new Host({
+      realm,
+      host: id,
+      rooms: machine.description.rooms,
+      store: {
+        survives: store.survives,
+        open: (done, cold) => store.open(alive(done), cold),
+        commit: (commit, done) => store.commit(commit, alive(done)),
+        readRecords: (queries, done) => store.readRecords(queries, alive(done)),
+        close: (done) => store.close(alive(done)),
+      },
+      clock: {
+        now: () => clock.now(),
+        monotonic: () => clock.monotonic(),
+        wakeAt: (at) => clock.wakeAt(at),
+        onWake: (wake) => clock.onWake(alive(wake)),
+      },
+      bus: new SimBus({ timeline, random }),
+      activities: {
+        start: (request, done) => activities.start(request, alive(done)),
+        cancel: (room, key, fence) => activities.cancel(room, key, fence),
+      },
+      telemetry: { measure: () => {} },
+      gate: approvals.wrapGate(gate, machine.home),
+      permit: () => null,
+      idempotencyKeysMax: KEYS_MAX,
+      seed: String(machine.seed),
+      schedule: (turn) => void timeline.after(0, alive(turn)),
+      onCommitted: (writes, loaded) => {
+        machine.onCommitted(writes, loaded);
+        this.engine.onCommitted(writes, loaded);
+      },
+      onFailed: (error) => machine.onFailed(error),
+    });
+  }
+
+  open(): Promise<void> {
+    return this.#request((resolve, reject) => this.#host.open((error) => (error === null ? resolve() : reject(error))));
+  }
+
+  /** As `kill -9`: what is not durable is lost, and nothing of this process reaches the machine any more. */
+  kill(): void {
+    this.#isAlive = false;
+    this.#machine.scheduler.requests -= this.#requests;
+    this.#machine.store.crash('process-kill');
+    this.#activities.crash();
+    this.engine.end(CRASHED);
+  }
+
+  #say<T>(contract: Contract<T>, data: T, spoken: Partial<Spoken<T>> = {}): Promise<Json> {
+    const { address, oscillator, scheduler } = this.#machine;
+    const about = { id: this.#newId(), source: address, time: oscillator.now(), subject: '', audience: address };
+    const envelope = makeEnvelope(contract, data, { ...about, ...spoken });
+    return this.#request((resolve, reject) => {
+      const answer = (refusal: Refusal | null, result: Json = null): void => {
+        if (refusal === null || refusal.reason === 'duplicate') resolve(result);
+        else if (refusal.reason === 'unavailable' || refusal.reason === 'overloaded')
+          scheduler.timeline.after(OFFER_AGAIN_MS, offer);
+        else reject(new SkeinError(refusal.reason, `${contract.type} was rejected (${refusal.reason}): ${refusal.detail}`));
+      };
+      const offer = this.#whileAlive((): void => {
+        const delivered = this.#host.deliver(envelope, answer);
+        if (!delivered.ok) answer(delivered.refusal, delivered.result);
+      });
+      offer();
+    });
+  }
+
+  /** A request of a dead process never settles. */
+  #request<T>(start: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
+    if (!this.#isAlive) return new Promise(() => {});
+    const count = this.#whileAlive((by: number): void => {
+      this.#requests += by;
+      this.#machine.scheduler.requests += by;
+      this.#machine.scheduler.wake();
+    });
+    count(1);
+    return new Promise<T>(start).finally(() => count(-1));
+  }
+
+  #whileAlive<A extends unknown[]>(callback: (...args: A) => void): (...args: A) => void {
+    return (...args) => {
+      if (this.#isAlive) callback(...args);
+    };
+  }
+
+  #newId(): Id {
+    return Array.from({ length: 4 }, () => this.#machine.random.uint32().toString(16).padStart(8, '0')).join('') as Id;
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * Runs real, asynchronous handlers in virtual time. It takes one event at a time and lets all promises settle before the next, so the
+ * order depends only on the seed. While a handler waits for something real, virtual time stands still.
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { SkeinError } from '../../../kernel/index.ts';
+import { Timeline } from '../../../runtime/simulation/index.ts';
+
+/** After this much real time without progress a handler counts as hung, and virtual time moves on to its timeout. */
+const PATIENCE_MS = 5_000;
+/** For one awaited call. A schedule keeps a fleet busy for ever, so an empty timeline cannot be the only sign of a deadlock. */
+const EVENTS_MAX = 1_000_000;
+const IDLE_MS = 15_000; // longer than the longest pause between retries
+
+interface Waiter {
+  readonly what: string;
+  /** Resolved when nothing is due soon; otherwise that is a deadlock. */
+  readonly onIdle: (() => void) | null;
+  readonly reject: (error: Error) => void;
+  events: number;
+}
+
+export class Scheduler {
+  readonly timeline: Timeline = new Timeline();
+  /** Handlers that have started and not ended. */
+  running = 0;
+  /** Requests to the host that need events to be answered. */
+  requests = 0;
+  /** Called between two events. */
+  onEvent: () => void = () => {};
+  readonly #waiters = new Set<Waiter>();
+  #wake: (() => void) | null = null;
+  #isHung = false;
+
+  /** Tells the loop that something happened outside the timeline. */
+  wake(): void {
+    this.#isHung = false;
+    this.#wake?.();
+  }
+
+  /** Lets time pass until `work` settles. */
+  drive<T>(what: string, work: Promise<T>): Promise<T> {
+    return this.#wait(what, null, work);
+  }
+
+  idle(): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    return this.#wait('idle()', resolve, promise);
+  }
+
+  /** Runs the event loop of the simulation until `scenario` settles. */
+  async run<T>(scenario: Promise<T>): Promise<T> {
+    const state = { isOver: false };
+    const end = (): void => {
+      state.isOver = true;
+      this.wake();
+    };
+    scenario.then(end, end);
+    for (await nextTurn(); !state.isOver; await nextTurn()) {
+      if (this.#waiters.size === 0) await this.#pause(null);
+      else if (this.running > 0 && this.requests === 0 && !this.#isHung) await this.#pause(PATIENCE_MS);
+      else this.#step();
+    }
+    return scenario;
+  }
+
+  #wait<T>(what: string, onIdle: Waiter['onIdle'], work: Promise<T>): Promise<T> {
+    return new Promise<T>((resolve, reject) => {
+      const waiter: Waiter = { what, onIdle, reject, events: 0 };
+      this.#waiters.add(waiter);
+      work.finally(() => this.#waiters.delete(waiter)).then(resolve, reject);
+      this.#wake?.();
+    });
+  }
+
+  #step(): void {
+    const waiters = [...this.#waiters];
+    const idlers = waiters.filter(({ onIdle }) => onIdle !== null);
+    const isBounded = idlers.length > 0 && this.running === 0;
+    if (this.timeline.step(isBounded ? this.timeline.now + IDLE_MS : Number.MAX_SAFE_INTEGER)) {
+      this.onEvent();
+      for (const waiter of waiters) if ((waiter.events += 1) > EVENTS_MAX) this.#fail(waiter, `within ${EVENTS_MAX} events`);
+    } else if (idlers.length > 0) for (const { onIdle } of idlers) onIdle!();
+    else for (const waiter of waiters) this.#fail(waiter, 'and nothing is left to happen');
+  }
+
+  #fail(waiter: Waiter, why: string): void {
+    this.#waiters.delete(waiter);
+    const hint = 'a handler may wait for a signal, an approval or a budget; idle() runs the fleet up to such waits';
+    waiter.reject(new SkeinError('deadlock', `${waiter.what} did not finish ${why}: ${hint}`));
+  }
+
+  async #pause(ms: number | null): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+    const timer = ms === null ? undefined : setTimeout(resolve, ms, true);
+    this.#wake = () => resolve(false);
+    this.#isHung = await promise;
+    clearTimeout(timer);
+  }
+}

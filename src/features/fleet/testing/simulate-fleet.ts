@@ -1,0 +1,108 @@
+/** Runs a user's scenario against their own fleet, in virtual time and under seeded faults. */
+import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../../kernel/index.ts';
+import type { Contract } from '../../../protocol/index.ts';
+import { isFleet } from '../brand.ts';
+import type { FleetDefinition } from '../types.ts';
+import type { SimulatedProcess } from './process.ts';
+import type { SimulatedFleet, SimulatedRun, SimulateOptions } from './types.ts';
+import { World } from './world.ts';
+
+const ADVANCE_MS_MAX = 100 * 365 * 86_400_000;
+const someFaults = is.shape({ crashes: is.integer(0), duplicates: is.boolean, delays: is.boolean });
+
+/**
+ * Runs `scenario` against the fleet's real handlers and policy, on a simulated store and clock. Sleeps take no real time, and crashes,
+ * duplicates and delays are drawn from the seed. Handlers really run, so replace their calls to outside services.
+ *
+ * @returns One entry for each seed.
+ * @throws SkeinError with the code `scenario-failed` if the scenario throws. Its message names the seed, and `cause` is the error.
+ * @example
+ * await simulateFleet(support, { seeds: 50 }, async (app) => {
+ *   await app.send(Ticket, { id: 't1', text: 'the kettle leaks' });
+ *   await app.settled();
+ *   assert.equal((await app.outputs()).length, 1);
+ * });
+ */
+export async function simulateFleet<T>(
+  definition: FleetDefinition,
+  options: SimulateOptions,
+  scenario: (app: SimulatedFleet) => T | Promise<T>,
+): Promise<readonly SimulatedRun<T>[]> {
+  checkArgument('simulateFleet', 'definition', definition, is.rule('the result of fleet()', isFleet));
+  checkArgument('simulateFleet', 'scenario', scenario, is.function);
+  checkOptions<SimulateOptions>('simulateFleet', options, {
+    seed: is.integer(0),
+    seeds: is.integer(1, 1_000_000),
+    faults: options?.faults === false ? is.anything : someFaults,
+    startAt: is.rule('a valid Date after 1970', (value) => value instanceof Date && value.getTime() >= 0),
+    onCall: is.function,
+  });
+  const { seed: first = 1, seeds = 1 } = options;
+  const runs: SimulatedRun<T>[] = [];
+  for (let seed = first; seed < first + seeds; seed++) {
+    const world = new World(definition, seed, options);
+    try {
+      const played = Promise.resolve(handleOf(world)).then(scenario);
+      const value = await world.scheduler.run(Promise.race([played, world.failure]));
+      runs.push({ seed, value, crashes: world.crashes, duplicates: world.duplicates, elapsedMs: world.scheduler.timeline.now });
+    } catch (cause) {
+      const faults = `crashes: ${world.crashes}, duplicates: ${world.duplicates}`;
+      throw new SkeinError('scenario-failed', `seed ${seed} failed (${faults}): ${messageOf(cause)}`, { cause });
+    } finally {
+      await world.close();
+    }
+  }
+  return runs;
+}
+
+function handleOf(world: World): SimulatedFleet {
+  const { scheduler } = world;
+  type Client = SimulatedProcess['engine']['client'];
+  const ask = <T>(what: string, call: (client: Client) => Promise<T>): Promise<T> =>
+    scheduler.drive(
+      `${what}()`,
+      world.attempt(({ engine }) => call(engine.client)),
+    );
+  const deliver = <T>(what: string, call: (client: Client) => Promise<T>): Promise<T> =>
+    scheduler.drive(
+      `${what}()`,
+      world.deliver(({ engine }) => call(engine.client)),
+    );
+  let keys = 0;
+  const newKey = (): string => `simulated/${(keys += 1)}`;
+  /** A repeated call needs a key. A contract with an idempotency field has its own. */
+  const keyFor = (contract: Contract, key: string | undefined): string | undefined =>
+    key ?? (contract?.idempotency === 'id' ? newKey() : undefined);
+  const handle: Record<keyof SimulatedFleet, unknown> = {
+    get now(): number {
+      return world.now;
+    },
+    async send(contract: Contract, given: unknown, key?: string) {
+      const [data, own] = [contract.parse(given), keyFor(contract, key)];
+      return deliver('send', (client) => client.send(contract, data, own));
+    },
+    async call(contract: Contract, given: unknown, key?: string) {
+      const [data, own] = [contract.parse(given), keyFor(contract, key)];
+      return deliver('call', (client) => client.call(contract, data, own));
+    },
+    signal: (id: string, signal: string, data?: unknown, key = newKey()) =>
+      deliver('signal', (client) => client.signal(id, signal, data, key)),
+    result: (id: string) => ask('result', (client) => client.result(id)),
+    cancel: (id: string) => ask('cancel', (client) => client.cancel(id)),
+    settled: () => ask('settled', (client) => client.settled()),
+    status: () => ask('status', (client) => client.status()),
+    outputs: (after?: number, limit?: number) => ask('outputs', (client) => client.outputs(after, limit)),
+    deadLetters: () => ask('deadLetters', (client) => client.deadLetters()),
+    retry: (letter: string) => ask('retry', (client) => client.retry(letter)),
+    approvals: () => ask('approvals', async () => world.approvals()),
+    approve: (id: string) => scheduler.drive('approve()', world.decide(id, 'approve', '')),
+    reject: (id: string, comment: string) => scheduler.drive('reject()', world.decide(id, 'reject', comment)),
+    async advance(ms: number) {
+      checkArgument('advance', 'ms', ms, is.number(0, ADVANCE_MS_MAX));
+      await scheduler.drive('advance()', new Promise<void>((resolve) => void scheduler.timeline.after(Math.ceil(ms), resolve)));
+    },
+    idle: () => scheduler.idle(),
+    crash: () => world.crash(),
+  };
+  return handle as SimulatedFleet;
+}

@@ -1,0 +1,217 @@
+/** One simulated run of a fleet: its machine, its successive processes, and the faults that the seed draws. */
+import { createHash } from 'node:crypto';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, dirname, join } from 'node:path';
+import { type Random, seededRandom, SkeinError } from '../../../kernel/index.ts';
+import { hostAddress } from '../../../platform/host-address.ts';
+import type { RecordWrite } from '../../../ports/index.ts';
+import { blobPath, type Blobs, openOperator } from '../../../runtime/embedded/index.ts';
+import { EPOCH, Oscillator, SimStore } from '../../../runtime/simulation/index.ts';
+import { setUpApprovals } from '../../flow/approval-setup.ts';
+import { readApprovers, signDecision } from '../../flow/approval-signature.ts';
+import { type ApprovalRequest, waitingIn } from '../../flow/approval-store.ts';
+import { APPROVAL_TABLE, type ApprovalDecision, type ApprovalRecord } from '../../flow/core/approvals.ts';
+import { NonRetryableError } from '../../flow/index.ts';
+import { FLOW_REALM } from '../../flow/inspect.ts';
+import { describeFlow } from '../../flow/describe.ts';
+import type { HostInternals } from '../../flow/open.ts';
+import { ClockReport, type Timetable } from '../schedules.ts';
+import type { FleetDefinition } from '../types.ts';
+import { SimulatedMemories } from './memories.ts';
+import { CRASHED, type Machine, SimulatedProcess } from './process.ts';
+import { Scheduler } from './scheduler.ts';
+import type { SimulateOptions } from './types.ts';
+
+const CRASHES_MAX = 3;
+/** A seed draws one of each, because a fixed rate finds some bugs much more slowly than a varying one. */
+const CRASH_CHANCES = [0.005, 0.02, 0.05];
+const DELAYS_MS = [0, 5, 200];
+const DUPLICATE_CHANCE = 0.2;
+
+export class World {
+  readonly scheduler: Scheduler = new Scheduler();
+  crashes = 0;
+  duplicates = 0;
+  readonly #machine: Machine;
+  readonly #definition: FleetDefinition;
+  readonly #faults: Random;
+  readonly #duplicateChance: number;
+  readonly #approvals = new Map<string, ApprovalRecord>();
+  readonly #failure = Promise.withResolvers<never>();
+  /** Null between a crash and the restart. */
+  #process: SimulatedProcess | null = null;
+  #opened: PromiseWithResolvers<SimulatedProcess> = Promise.withResolvers();
+
+  constructor(definition: FleetDefinition, seed: number, { faults = {}, startAt, onCall }: SimulateOptions) {
+    const { timeline } = this.scheduler;
+    const random = seededRandom(`fleet/${seed}`);
+    const { crashes = CRASHES_MAX, duplicates = true, delays = true } = faults === false ? NO_FAULTS : faults;
+    const call = async (type: string, data: unknown): Promise<{ result: unknown; by: string }> => {
+      if (onCall === undefined)
+        throw new NonRetryableError(`no agent of the fleet offers ${type}: answer it with the option onCall`);
+      return { result: (await onCall(type, data)) ?? null, by: 'onCall' };
+    };
+    const { options, internals } = definition.compose({ memory: new SimulatedMemories(), remote: { call } });
+    const address = hostAddress(FLOW_REALM, options.name);
+    const description = describeFlow({ ...options, ...internals }, address);
+    const { agents, takes: inputs, says: outputs } = description.plan;
+    const { restriction } = internals as HostInternals;
+    const { name, onApproval, rules = [] } = options;
+    const approvals = setUpApprovals({ name, address, agents, inputs, outputs, fleet: true, restriction, onApproval });
+    this.#definition = definition;
+    this.#faults = random.stream('faults');
+    this.#duplicateChance = duplicates ? DUPLICATE_CHANCE : 0;
+    const delayMsMax = delays ? this.#pick(DELAYS_MS) : 0;
+    const crashChance = this.#pick(CRASH_CHANCES);
+    // Policies read the operator's key and large payloads from files, so those two are real.
+    const home = mkdtempSync(join(tmpdir(), 'skein-simulation-'));
+    const host = basename(address);
+    this.#machine = {
+      scheduler: this.scheduler,
+      random: random.stream('machine'),
+      seed,
+      address,
+      home,
+      store: new SimStore({
+        timeline,
+        realm: FLOW_REALM,
+        host,
+        random: random.stream('store'),
+        commitDelayMax: () => 1 + delayMsMax,
+      }),
+      oscillator: new Oscillator(timeline, (startAt?.getTime() ?? EPOCH) - EPOCH),
+      blobs: synchronousBlobs(join(home, 'hosts', host, 'blobs')),
+      description,
+      approvals,
+      rules,
+      delayMsMax,
+      onCommitted: (writes, loaded) => this.#onCommitted(writes, loaded),
+      onFailed: (error) => this.#failure.reject(error),
+    };
+    this.scheduler.onEvent = () => {
+      if (this.crashes < crashes && this.#faults.chance(crashChance)) this.crash();
+    };
+    this.#start();
+  }
+
+  get now(): number {
+    return this.#machine.oscillator.now();
+  }
+
+  /** Rejects if the host fails for good. */
+  get failure(): Promise<never> {
+    return this.#failure.promise;
+  }
+
+  /** Calls the running process, and its successor if it is killed first. */
+  async attempt<T>(call: (process: SimulatedProcess) => Promise<T>): Promise<T> {
+    for (;;) {
+      const process = await this.#opened.promise;
+      try {
+        return await process.engine.client.guard(() => call(process));
+      } catch (error) {
+        if (error !== CRASHED) throw error;
+      }
+    }
+  }
+
+  /** As `attempt`, but sometimes twice, like a sender that missed the acknowledgement. */
+  async deliver<T>(call: (process: SimulatedProcess) => Promise<T>): Promise<T> {
+    const first = this.attempt(call);
+    if (!this.#faults.chance(this.#duplicateChance)) return first;
+    this.duplicates += 1;
+    return (await Promise.all([first, this.attempt(call)]))[0];
+  }
+
+  crash(): void {
+    const process = this.#process;
+    if (process === null) return;
+    this.crashes += 1;
+    this.#process = null;
+    const waiting = this.#opened;
+    this.#opened = Promise.withResolvers();
+    waiting.resolve(this.#opened.promise); // for callers that wait for a process that never finished opening
+    process.kill();
+    this.#machine.scheduler.timeline.after(1 + this.#faults.below(1 + 5 * this.#machine.delayMsMax), () => this.#start());
+    void process.engine.release();
+  }
+
+  approvals(): readonly ApprovalRequest[] {
+    const { address, home } = this.#machine;
+    const store = join(home, 'hosts', basename(address), 'store.db');
+    return waitingIn([{ name: this.#definition.name, address, store, records: [...this.#approvals.values()] }]);
+  }
+
+  async decide(id: string, decision: ApprovalDecision['decision'], comment: string): Promise<void> {
+    const request = this.approvals().find((one) => one.id === id);
+    if (request === undefined) throw new SkeinError('not-found', `${id} is not waiting for approval`);
+    const operator = openOperator(join(this.#machine.home, 'operator.seed'));
+    const { role } = readApprovers(this.#machine.home, operator)[0]!;
+    const signed = signDecision(
+      { message: request.messageId, hash: request.hash, decision, comment, at: this.now },
+      operator,
+      role,
+    );
+    await this.attempt(async ({ commands }) => {
+      if (!this.approvals().some((one) => one.id === id)) return; // it became durable just before a crash
+      const answer = await commands['approval']!({ verb: 'approval', decision: { ...signed } });
+      if (!answer.ok) throw new SkeinError('invalid-decision', answer.detail);
+    });
+  }
+
+  async close(): Promise<void> {
+    const process = this.#process;
+    process?.kill();
+    await process?.engine.release();
+    rmSync(this.#machine.home, { recursive: true, force: true });
+  }
+
+  #start(): void {
+    const process = new SimulatedProcess(this.#machine);
+    const opened = this.#opened;
+    this.#process = process;
+    process.open().then(() => {
+      opened.resolve(process);
+      for (const timetable of this.#definition.timetables) this.#tick(process, timetable);
+    }, this.#failure.reject);
+  }
+
+  /** Reports the time to a schedule now and whenever it is due, for as long as the process lives. */
+  #tick(process: SimulatedProcess, timetable: Timetable): void {
+    if (process !== this.#process) return;
+    const { now } = this;
+    process.engine.client.send(ClockReport, { schedule: timetable.name, now }).catch(() => {}); // the next report covers it
+    const next = timetable.next(now);
+    if (next !== null) this.scheduler.timeline.after(next - now, () => this.#tick(process, timetable));
+  }
+
+  #onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
+    if (loaded) this.#approvals.clear();
+    for (const { table, key, value } of writes) {
+      if (table !== APPROVAL_TABLE) continue;
+      if (value === null) this.#approvals.delete(key);
+      else this.#approvals.set(key, JSON.parse(value) as ApprovalRecord);
+    }
+    this.#machine.approvals.onCommitted(writes, loaded);
+  }
+
+  #pick(choices: readonly number[]): number {
+    return choices[this.#faults.below(choices.length)]!;
+  }
+}
+
+const NO_FAULTS = { crashes: 0, duplicates: false, delays: false };
+
+/** Asynchronous file operations would finish in an order that the seed does not decide. */
+function synchronousBlobs(directory: string): Blobs {
+  return {
+    async put(content) {
+      const sha256 = createHash('sha256').update(content).digest('hex');
+      mkdirSync(dirname(blobPath(directory, sha256)), { recursive: true });
+      writeFileSync(blobPath(directory, sha256), content);
+      return { sha256, bytes: Buffer.byteLength(content) };
+    },
+    get: async ({ sha256 }) => readFileSync(blobPath(directory, sha256)),
+  };
+}

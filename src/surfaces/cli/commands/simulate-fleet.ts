@@ -1,0 +1,122 @@
+/** `skein simulate fleet.ts`: runs the user's fleet in virtual time, and compares runs under faults with one that has none. */
+import { readFile } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import {
+  compareUnderFaults,
+  type Comparison,
+  generateInputs,
+  type SimulatedInput,
+} from '../../../features/fleet/testing/compare.ts';
+import type { FleetDefinition } from '../../../features/fleet/index.ts';
+import { messageOf, shellWord } from '../../../kernel/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { refuse } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { clean, plural } from '../../shared/terminal.ts';
+import { loadFleet } from '../fleet/load.ts';
+
+const DEFAULTS = { seed: 1, seeds: 20, messages: 10 } as const;
+const BUILT_IN_ONLY = ['hosts', 'agents', 'storm', 'without', 'only', 'codec', 'trace'];
+const SHOWN_MAX = 5;
+const HELP = 'skein help simulate';
+
+export async function simulateUserFleet(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
+  const file = flags.words[0]!;
+  const numbers = readNumbers(flags);
+  if (!numbers.ok) return fail(surface, json, numbers.problem);
+  const loaded = await loadFleet(file, surface.cwd);
+  if (!loaded.ok) return fail(surface, json, loaded.problem);
+  const inputFile = flags.text('input');
+  const inputs =
+    inputFile === null
+      ? generated(loaded.value, numbers.value.messages)
+      : await readInputs(loaded.value, resolve(surface.cwd, inputFile));
+  if (!inputs.ok) return fail(surface, json, inputs.problem);
+  let result: Comparison;
+  try {
+    result = await compareUnderFaults(loaded.value, inputs.value, numbers.value);
+  } catch (error) {
+    return fail(surface, json, { kind: 'refused', what: messageOf(error), details: [], next: HELP });
+  }
+  const source = inputFile === null ? `--messages ${numbers.value.messages}` : `--input ${shellWord(inputFile)}`;
+  const again = (seed: number): string => `skein simulate ${shellWord(file)} ${source} --seed ${seed} --seeds 1`;
+  emit(surface, json, { schema: 'skein.fleet-simulation.v1', fleet: loaded.value.name, ...result }, () =>
+    describe(result, again),
+  );
+  return result.failures.length === 0 && result.expected.deadLetters.length === 0 ? 0 : 1;
+}
+
+function describe(
+  { inputs, expected, seeds, crashes, duplicates, failures }: Comparison,
+  again: (seed: number) => string,
+): string[] {
+  const listed = (lines: readonly string[]): string[] => [
+    ...lines.slice(0, SHOWN_MAX).map((line) => `  ${clean(line)}`),
+    ...(lines.length > SHOWN_MAX ? [`  and ${lines.length - SHOWN_MAX} more; --json lists all`] : []),
+  ];
+  const { outputs, approvals, deadLetters, waiting } = expected;
+  const counts = [plural(outputs.length, 'output'), plural(approvals, 'approval'), plural(deadLetters.length, 'dead letter')];
+  const faults = `${plural(seeds, 'seed')}, ${plural(crashes, 'crash', 'crashes')}, ${plural(duplicates, 'duplicate')}`;
+  const [first] = failures;
+  return [
+    `without faults: ${plural(inputs, 'input')} gave ${counts.join(', ')}${waiting === 0 ? '' : `, and ${waiting} still waiting`}`,
+    ...listed(deadLetters),
+    `with faults (${faults}): ${first === undefined ? 'the same results every time' : `${plural(failures.length, 'seed')} ended differently`}`,
+    ...(first === undefined ? [] : [...listed(first.differences), `next: ${again(first.seed)}`]),
+  ];
+}
+
+function readNumbers(flags: Parsed): Outcome<Record<keyof typeof DEFAULTS, number>> {
+  const misplaced = BUILT_IN_ONLY.find((name) => flags.text(name) !== null || flags.on(name));
+  if (misplaced !== undefined) return refuse('usage', `--${misplaced} applies only without a fleet file`, [], HELP);
+  const numbers: Record<keyof typeof DEFAULTS, number> = { ...DEFAULTS };
+  for (const name of ['seed', 'seeds', 'messages'] as const) {
+    const text = flags.text(name);
+    if (text === null) continue;
+    if (!/^[1-9]\d{0,5}$/.test(text))
+      return refuse('usage', `--${name} must be an integer from 1 to 999999, got "${text}"`, [], HELP);
+    numbers[name] = Number(text);
+  }
+  return { ok: true, value: numbers };
+}
+
+function generated(definition: FleetDefinition, count: number): Outcome<readonly SimulatedInput[]> {
+  const inputs = generateInputs(definition, count);
+  if (inputs.length > 0) return { ok: true, value: inputs };
+  return refuse(
+    'usage',
+    `no input for the fleet ${definition.name} can be generated from its contracts`,
+    [],
+    'give some with --input FILE',
+  );
+}
+
+/** One `{ "type": ..., "data": ... }` per line. The type may be left out if the fleet accepts only one. */
+async function readInputs({ inputs, offers }: FleetDefinition, path: string): Promise<Outcome<readonly SimulatedInput[]>> {
+  let text: string;
+  try {
+    text = await readFile(path, 'utf8');
+  } catch (error) {
+    return refuse('missing', `cannot read ${path}: ${messageOf(error)}`, [], HELP);
+  }
+  const accepted = [...inputs, ...offers];
+  const found: SimulatedInput[] = [];
+  for (const [index, line] of text
+    .replace(/^\uFEFF/, '')
+    .split('\n')
+    .entries()) {
+    if (line.trim() === '') continue;
+    try {
+      const { type, data } = JSON.parse(line) as { readonly type?: unknown; readonly data?: unknown };
+      const contract =
+        type === undefined && inputs.length === 1 ? inputs[0] : accepted.find((one) => one.type === type || one.name === type);
+      if (contract === undefined) throw new Error(`"type" must be one of ${accepted.map((one) => one.type).join(', ')}`);
+      found.push({ contract, data: contract.parse(data) });
+    } catch (error) {
+      return refuse('usage', `${path}:${index + 1}: ${messageOf(error)}`, [], 'write one {"type": ..., "data": ...} per line');
+    }
+  }
+  return found.length > 0 ? { ok: true, value: found } : refuse('usage', `${path} has no inputs`, [], HELP);
+}

@@ -1,0 +1,39 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { blockOf, blocksOf, scratchProject } from './examples.ts';
+
+const page = blocksOf('docs/guides/testing.md');
+const sh = (text) => ({ ...blockOf(page, { heading: 'Without writing a test' }), text });
+
+function project() {
+  const scratch = scratchProject();
+  for (const file of ['fleet.ts', 'fleet.test.ts']) writeFileSync(join(scratch.directory, file), blockOf(page, { file }).text);
+  return scratch;
+}
+
+it("the guide's test passes in Node's own runner, and skein simulate finds no difference", async () => {
+  const scratch = project();
+  const tested = await scratch.run(sh('node --test --test-reporter=tap'));
+  expect(tested, tested.stdout).toMatchObject({ code: 0, stdout: expect.stringContaining('# pass 1') });
+  const simulated = await scratch.run(blockOf(page, { heading: 'Without writing a test' }));
+  expect(simulated.code, simulated.stderr).toBe(0);
+  const { expected, crashes, failures } = JSON.parse(simulated.stdout);
+  expect([expected.outputs.length, failures]).toEqual([10, []]);
+  expect(crashes).toBeGreaterThan(0);
+});
+
+it('skein simulate reports a handler that is not deterministic, and a bad input line', async () => {
+  const scratch = project();
+  const careless = blockOf(page, { file: 'fleet.ts' }).text.replace('{ user });', '{ user: user + Math.random() });');
+  writeFileSync(join(scratch.directory, 'careless.ts'), careless);
+  writeFileSync(join(scratch.directory, 'in.jsonl'), '\uFEFF{"type":"signup","data":{"user":"ada"}}\r\n\r\n');
+  const found = await scratch.run(sh('skein simulate careless.ts --input in.jsonl --seeds 1'));
+  expect(found.code, found.stderr).toBe(1);
+  expect(JSON.parse(found.stdout).failures[0].differences).toEqual([
+    expect.stringMatching(/^missing output: .*ada0/),
+    expect.stringMatching(/^unexpected output: .*ada0/),
+  ]);
+  const bad = await scratch.run(sh(`echo '{"data":{"user":1}}' >> in.jsonl; skein simulate fleet.ts --input in.jsonl`));
+  expect([bad.code, JSON.parse(bad.stdout).what]).toEqual([2, expect.stringContaining('in.jsonl:3:')]);
+});
