@@ -37,7 +37,6 @@ beforeEach(() => {
     metrics,
     contracts: [Order],
     silent: () => 0,
-    keysPermille: () => 0,
     isAway: () => world.isAway,
     say: (alert) => void told.push(alert),
   });

@@ -1,4 +1,5 @@
 /** Activates a policy set with the signatures of two reviewers, and rolls back with one. */
+import { checkArgument, checkOptions, is } from '../../kernel/index.ts';
 import {
   type ActivationRecord,
   contractChanges,
@@ -16,7 +17,7 @@ import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';
 import { REPLAYED_MAX, COVERAGE_MIN, testPolicy, shadowPolicy } from './evaluate.ts';
 import type { LoadedPolicy } from './load.ts';
-import { PRIMITIVES, policyState, reviewersOf, storedSet } from './state.ts';
+import { PRIMITIVES, policyState, reviewersOf, storedSet, somePolicyFiles } from './state.ts';
 
 const COMPARED = 10_000; // random requests put to both evaluators; takes a few seconds
 
@@ -29,6 +30,11 @@ export interface ActivationReport {
   readonly needed: number;
   readonly evidence: Evidence | null;
 }
+
+const aLoadedPolicy = is.rule(
+  'the value of a successful loadPolicy()',
+  (value) => typeof (value as Partial<LoadedPolicy> | null)?.set?.hash === 'string',
+);
 
 export interface ActivateOptions {
   /** Path of the reviewer's private key, a PEM file. */
@@ -45,6 +51,13 @@ export async function activatePolicy(
   files: PolicyFiles,
   options: ActivateOptions,
 ): Promise<Outcome<ActivationReport>> {
+  checkArgument('activatePolicy', 'loaded', loaded, aLoadedPolicy);
+  checkArgument('activatePolicy', 'files', files, somePolicyFiles);
+  checkOptions<ActivateOptions>('activatePolicy', options, {
+    key: is.required(is.path),
+    now: is.required(is.integer(0)),
+    compared: is.integer(0),
+  });
   const { set } = loaded;
   const compared = options.compared ?? COMPARED;
   const state = policyState(files);

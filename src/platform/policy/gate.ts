@@ -10,6 +10,7 @@ import {
   type SelectiveGate,
   unreviewedContracts,
 } from '../../governance/index.ts';
+import { checkArgument } from '../../kernel/index.ts';
 import type { Action, Decision, Gate, Observed } from '../../ports/index.ts';
 import type { Contract } from '../../protocol/index.ts';
 import { PolicyFiles } from '../../runtime/embedded/index.ts';
@@ -17,10 +18,11 @@ import { acceptedCapabilities } from './capabilities.ts';
 import { policyVersion } from './ledger.ts';
 import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';
-import { openSet } from './state.ts';
+import { openSet, somePolicyFiles } from './state.ts';
 
 /** The gate of the active set, which records its decisions; null if no set was ever activated. */
 export function openGate(files: PolicyFiles): Outcome<PolicyGate | null> {
+  checkArgument('openGate', 'files', files, somePolicyFiles);
   const opened = openSet(files);
   if (!opened.ok) return opened;
   return { ok: true, value: opened.value === null ? null : gateOf(files, opened.value) };

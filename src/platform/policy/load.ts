@@ -11,6 +11,7 @@ import {
   readReviewers,
   reviewDue,
 } from '../../governance/index.ts';
+import { checkArgument, is } from '../../kernel/index.ts';
 import type { Contract } from '../../protocol/index.ts';
 import { type CedarPolicy, cedarEngine, readPolicySources } from '../../runtime/embedded/index.ts';
 import { type PolicyCase, readCases } from './cases.ts';
@@ -37,6 +38,7 @@ export interface LoadedPolicy {
 
 /** Parses, validates and compiles a policy directory, and reports all errors together. `now` is in milliseconds since the epoch. */
 export async function loadPolicy(folder: string, now: number): Promise<Outcome<LoadedPolicy>> {
+  checkArgument('loadPolicy', 'folder', folder, is.path);
   const read = await readPolicySources(folder);
   if (!read.ok) return refuse('missing', `cannot load policies from ${folder}`, read.problems, 'skein policy --help');
   const { cedar: written, schema: types, packs: tomls, entities, reviewers: named, cases: files, contracts: said } = read.sources;

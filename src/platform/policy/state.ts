@@ -12,6 +12,7 @@ import {
   replayActivations,
   type Reviewer,
 } from '../../governance/index.ts';
+import { checkArgument, is, type OptionRule } from '../../kernel/index.ts';
 import { PolicyFiles, verifyReview } from '../../runtime/embedded/index.ts';
 import { NewerPolicyFormatError } from '../../runtime/embedded/policy/files.ts';
 import { type PolicyEntry, readPolicyLedger } from './ledger.ts';
@@ -27,8 +28,11 @@ export interface PolicyState {
 
 export const PRIMITIVES: { readonly verify: typeof verifyReview } = { verify: verifyReview };
 
+export const somePolicyFiles: OptionRule = is.rule('the result of policyFiles()', (value) => value instanceof PolicyFiles);
+
 /** The stored policy state of a repository, in its `.skein` directory. */
 export function policyFiles(repository: string): PolicyFiles {
+  checkArgument('policyFiles', 'repository', repository, is.path);
   return new PolicyFiles(join(repository, '.skein'));
 }
 
