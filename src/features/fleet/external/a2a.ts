@@ -1,0 +1,206 @@
+/** An agent that is served over the Agent2Agent protocol, through the client of the official SDK. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Message, Part, Task } from '@a2a-js/sdk';
+import type { Client } from '@a2a-js/sdk/client';
+import { checkOptions, is, messageOf, sha256Hex } from '../../../kernel/index.ts';
+import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
+import { applyAnswer, excerpt, external, type ExternalHandler, metadataOf, outputsOf, resultOf } from './answer.ts';
+import { ENDPOINT_RULES, type EndpointOptions, failureOf, headersOf, nameOf, request, urlOf } from './endpoint.ts';
+
+const POLL_MS = { first: 50, max: 2000 } as const;
+const CANCEL_MS = 2000;
+const FINAL_ERRORS =
+  /^(RequestMalformed|ContentTypeNotSupported|UnsupportedOperation|VersionNotSupported|ExtensionSupportRequired)/;
+
+/** The options of `a2a`. */
+export interface A2aOptions<T = unknown> extends EndpointOptions {
+  /** Turns the data into a prompt, for an agent that reads text. Default: the data is sent as a data part. */
+  readonly text?: (data: T) => string;
+}
+
+type Sdk = typeof import('@a2a-js/sdk') & typeof import('@a2a-js/sdk/client');
+
+/** What an agent answered: its last data part, and its text. */
+interface Content {
+  readonly data?: unknown;
+  readonly text: string;
+}
+
+/** The stored result of sending: a direct answer, or the task to follow. */
+type Sent = Content | { readonly taskId: string };
+
+/**
+ * A handler that sends each message to an A2A agent and waits for its task. The task's id is stored, so that a restart follows the
+ * same task, and the task is cancelled when the attempt is aborted. Needs the package `@a2a-js/sdk`.
+ *
+ * @param url - The agent's base URL, or the URL of its agent card if that ends in `.json`.
+ * @throws InvalidOptionError if the URL or an option is invalid.
+ * @example
+ * const research = agent('research', { offers: [Question], timeoutMs: 600_000 }, a2a('http://localhost:4000'));
+ */
+export function a2a<T = unknown>(url: string | URL, options: A2aOptions<T> = {}): ExternalHandler {
+  checkOptions<A2aOptions<T>>('a2a', options, { ...ENDPOINT_RULES, text: is.function });
+  const base = urlOf('a2a', url);
+  const who = `the A2A agent at ${nameOf(base)}`;
+  return external(async (data, ctx) => {
+    const sdk = await loadSdk();
+    const client = await connect(sdk, base, await headersOf(ctx, options), ctx.signal);
+    const prompt = options.text === undefined ? data : options.text(data as T);
+    const remote = new RemoteAgent(sdk, client, who, ctx);
+    let content: Content | null = null;
+    // A task that an earlier attempt cancelled, or that the server has forgotten, is sent again.
+    // oxlint-disable-next-line no-await-in-loop -- each round depends on the previous one
+    for (let round = 0; content === null; round++) content = await remote.ask(prompt, round);
+    return applyAnswer(who, answerOf(content, ctx), ctx);
+  });
+}
+
+/** Cancellations under way, which a closing fleet waits for. */
+const cancelling = new WeakMap<AgentContext['runtime'], Set<Promise<unknown>>>();
+
+class RemoteAgent {
+  readonly #sdk: Sdk;
+  readonly #client: Client;
+  readonly #who: string;
+  readonly #ctx: AgentContext;
+
+  constructor(sdk: Sdk, client: Client, who: string, ctx: AgentContext) {
+    this.#sdk = sdk;
+    this.#client = client;
+    this.#who = who;
+    this.#ctx = ctx;
+    if (cancelling.has(ctx.runtime)) return;
+    const pending = new Set<Promise<unknown>>();
+    cancelling.set(ctx.runtime, pending);
+    ctx.runtime.onClose(async () => void (await Promise.all(pending)));
+  }
+
+  /** Null if this round's task, which an earlier attempt started, is cancelled or gone. */
+  async ask(prompt: unknown, round: number): Promise<Content | null> {
+    const { signal, runtime } = this.#ctx;
+    let fresh: Task | null = null;
+    const sent = await this.#ctx.step('a2a', async (): Promise<Sent> => {
+      const reply = await this.#send(prompt, round);
+      if ('messageId' in reply) return contentOf(reply.parts);
+      fresh = reply;
+      return { taskId: reply.id };
+    });
+    if (!('taskId' in sent)) return sent;
+    const cancel = (): void => {
+      const pending = cancelling.get(runtime)!;
+      const done: Promise<unknown> = this.#client
+        .cancelTask({ id: sent.taskId, tenant: '', metadata: {} }, { signal: AbortSignal.timeout(CANCEL_MS) })
+        .catch(() => {}) // the next attempt follows the task if it is still running
+        .finally(() => pending.delete(done));
+      pending.add(done);
+    };
+    if (signal.aborted) cancel();
+    else signal.addEventListener('abort', cancel, { once: true });
+    try {
+      return await this.#follow(sent.taskId, fresh);
+    } finally {
+      signal.removeEventListener('abort', cancel);
+    }
+  }
+
+  async #send(prompt: unknown, round: number): Promise<Message | Task> {
+    const metadata = metadataOf(this.#ctx);
+    const message = {
+      messageId: sha256Hex(`${metadata.idempotencyKey}/${round}`).slice(0, 32),
+      role: 'ROLE_USER',
+      parts: [typeof prompt === 'string' ? { text: prompt } : { data: prompt, mediaType: 'application/json' }],
+      metadata: { skein: metadata },
+    };
+    const params = this.#sdk.SendMessageRequest.fromJSON({ message, configuration: { returnImmediately: true } });
+    try {
+      return await this.#client.sendMessage(params, { signal: this.#ctx.signal });
+    } catch (error) {
+      if (error instanceof NonRetryableError) throw error;
+      const isFinal = error instanceof Error && FINAL_ERRORS.test(error.name);
+      throw new (isFinal ? NonRetryableError : Error)(`${this.#who} did not accept the message: ${excerpt(messageOf(error))}`);
+    }
+  }
+
+  async #follow(id: string, fresh: Task | null): Promise<Content | null> {
+    const { TaskState, taskStateToJSON } = this.#sdk;
+    const { signal } = this.#ctx;
+    const isRunning = (task: Task | null): boolean =>
+      task?.status?.state === TaskState.TASK_STATE_SUBMITTED || task?.status?.state === TaskState.TASK_STATE_WORKING;
+    let task = fresh ?? (await this.#read(id));
+    if (fresh === null && (task === null || task.status?.state === TaskState.TASK_STATE_CANCELED)) return null;
+    for (let ms: number = POLL_MS.first; isRunning(task); ms = Math.min(POLL_MS.max, ms * 1.5))
+      // oxlint-disable-next-line no-await-in-loop -- polling
+      task = await sleep(ms, undefined, { signal }).then(() => this.#read(id));
+    if (task === null) throw new Error(`${this.#who} no longer knows its task ${id}`);
+    const said = task.status?.message?.parts ?? [];
+    if (task.status?.state === TaskState.TASK_STATE_COMPLETED) {
+      const parts = task.artifacts.flatMap((artifact) => artifact.parts);
+      return contentOf(parts.length > 0 ? parts : said);
+    }
+    const state = taskStateToJSON(task.status?.state ?? TaskState.TASK_STATE_UNSPECIFIED);
+    const { text } = contentOf(said);
+    throw new NonRetryableError(`task ${id} of ${this.#who} ended as ${state}${text === '' ? '' : `: ${excerpt(text)}`}`);
+  }
+
+  async #read(id: string): Promise<Task | null> {
+    try {
+      return await this.#client.getTask({ id, tenant: '', historyLength: 0 }, { signal: this.#ctx.signal });
+    } catch (error) {
+      if (error instanceof Error && error.name === 'TaskNotFoundError') return null;
+      throw error;
+    }
+  }
+}
+
+async function loadSdk(): Promise<Sdk> {
+  try {
+    const [core, client] = await Promise.all([import('@a2a-js/sdk'), import('@a2a-js/sdk/client')]);
+    return { ...core, ...client };
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw error;
+    throw new NonRetryableError('a2a() needs the package @a2a-js/sdk: run npm install @a2a-js/sdk@1');
+  }
+}
+
+/** Reads the agent card. Version 0.3 of the protocol is understood too. */
+function connect(sdk: Sdk, base: URL, own: Headers, attemptSignal: AbortSignal): Promise<Client> {
+  const fetchImpl: typeof fetch = async (input, init = {}) => {
+    const url = new URL(input instanceof Request ? input.url : input);
+    const headers = new Headers(init.headers);
+    for (const [name, value] of own) headers.set(name, value);
+    const signal = init.signal ?? attemptSignal;
+    const answered = await request(url, { ...init, headers, signal });
+    const { response, body } = answered;
+    // The SDK reads the error of a call from these; REST answers 404 for an unknown task.
+    const isProtocolError = init.method !== undefined && [400, 404].includes(response.status) && body.includes('"error"');
+    if (!response.ok && !isProtocolError) throw await failureOf(url, answered, signal);
+    return new Response(body.length === 0 ? null : new Uint8Array(body), { status: response.status, headers: response.headers });
+  };
+  const options = { fetchImpl, legacyCompat: { enabled: true } };
+  const transports = [new sdk.JsonRpcTransportFactory(options), new sdk.RestTransportFactory(options)];
+  const factory = new sdk.ClientFactory({ transports, cardResolver: new sdk.DefaultAgentCardResolver(options) });
+  const card = base.pathname.endsWith('.json')
+    ? ''
+    : `${base.pathname.replace(/\/?$/, '/')}.well-known/agent-card.json${base.search}`;
+  return factory.createFromUrl(base.href, card);
+}
+
+function contentOf(parts: readonly Part[]): Content {
+  const text = parts.flatMap(({ content }) => (content?.$case === 'text' ? [content.value] : [])).join('');
+  const data = parts.flatMap(({ content }): unknown[] => (content?.$case === 'data' ? [content.value] : [])).at(-1);
+  return data === undefined ? { text } : { data, text };
+}
+
+/** Text counts as JSON, as a string or as `{ text }`: whichever the contract accepts. */
+function answerOf({ data, text }: Content, ctx: AgentContext): unknown {
+  if (data !== undefined || text === '') return data;
+  const readings: unknown[] = [text, { text }];
+  try {
+    readings.unshift(JSON.parse(text));
+  } catch {
+    // it is plain text
+  }
+  const outputs = outputsOf(ctx);
+  const expected = resultOf(ctx) ?? (outputs.length === 1 ? outputs[0]! : null);
+  return readings.find((reading) => expected?.check(reading)) ?? readings[0];
+}

@@ -1,0 +1,112 @@
+/** What all external handlers share: their type, the metadata that they pass on, and how an answer becomes a result or messages. */
+import { describeValue, InvalidDataError, InvalidOptionError, messageOf, PayloadTooLargeError } from '../../../kernel/index.ts';
+import type { Contract, Validator } from '../../../protocol/index.ts';
+import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
+
+const EXCERPT_CHARS_MAX = 500;
+
+/** A handler for `agent()` that passes each message to another program. The agent's contracts check what comes back. */
+export type ExternalHandler = <State, Result>(data: unknown, ctx: AgentContext<State>) => Promise<Result>;
+
+/** `handle` must be an async function: that gives the agent the default concurrency for slow work. */
+export function external(handle: (data: unknown, ctx: AgentContext) => Promise<unknown>): ExternalHandler {
+  return handle as ExternalHandler;
+}
+
+export interface Metadata {
+  readonly agent: string;
+  readonly contract: string;
+  readonly messageId: string;
+  readonly correlation: string;
+  readonly idempotencyKey: string;
+  readonly attempt: number;
+}
+
+export function metadataOf({ runtime, message, idempotencyKey, attempt }: AgentContext): Metadata {
+  return {
+    agent: runtime.name,
+    contract: message.type,
+    messageId: message.id,
+    correlation: message.correlation,
+    idempotencyKey,
+    attempt,
+  };
+}
+
+/** The schema of the result that the caller of this message expects, if there is one. */
+export function resultOf({ runtime, message }: AgentContext): Validator | null {
+  return runtime.offers.find(({ type }) => type === message.type)?.result ?? null;
+}
+
+/** The outputs that the agent declares, without those that its fleet adds for itself. */
+export function outputsOf({ runtime }: AgentContext): readonly Contract[] {
+  return runtime.outputs.filter(({ domain }) => domain !== 'skein');
+}
+
+/** Whether anything uses the answer to this message. If not, it need not be JSON. */
+export function expectsAnswer(ctx: AgentContext): boolean {
+  return resultOf(ctx) !== null || outputsOf(ctx).length > 0;
+}
+
+/** An empty text is no answer. `who` names the other program in errors. */
+export function parseAnswer(who: string, bytes: Uint8Array): unknown {
+  let text = '';
+  try {
+    text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+    return text.trim() === '' ? undefined : JSON.parse(text);
+  } catch (error) {
+    throw new NonRetryableError(`${who} did not answer with JSON (${messageOf(error)}): ${excerpt(text)}`);
+  }
+}
+
+/**
+ * The answer to an offered contract is its result. Any other is emitted: as the agent's only output, or, if it has several, as the
+ * `{ contract, data }` objects that it consists of.
+ */
+export function applyAnswer(who: string, answer: unknown, ctx: AgentContext): unknown {
+  if (resultOf(ctx) !== null) return checkResult(who, answer, ctx);
+  const outputs = outputsOf(ctx);
+  if (answer === undefined || answer === null || outputs.length === 0) return undefined;
+  const messages = outputs.length === 1 ? [{ contract: outputs[0]!.type, data: answer }] : [answer].flat();
+  for (const one of messages) {
+    const { contract, data } = (one ?? {}) as { readonly contract?: unknown; readonly data?: unknown };
+    emitFor(who, contract, data, ctx);
+  }
+  return undefined;
+}
+
+export function checkResult(who: string, result: unknown, ctx: AgentContext): unknown {
+  const expected = resultOf(ctx);
+  if (expected === null) return result;
+  if (result === undefined) throw new NonRetryableError(`${who} gave no result for ${ctx.message.type}`);
+  finalIfInvalid(() => expected.parse(result, `the result of ${who}`));
+  return result;
+}
+
+export function emitFor(who: string, type: unknown, data: unknown, ctx: AgentContext): void {
+  const contract = contractAmong(outputsOf(ctx), type, `${who} emitted`, `the outputs of ${ctx.runtime.name}`);
+  finalIfInvalid(() => ctx.emit(contract, data));
+}
+
+export function contractAmong(contracts: readonly Contract[], type: unknown, did: string, list: string): Contract {
+  const contract = contracts.find((one) => one.type === type);
+  if (contract !== undefined) return contract;
+  const known = contracts.map((one) => one.type).join(', ') || 'none';
+  throw new NonRetryableError(`${did} a message whose "contract" is ${describeValue(type)}, which is not in ${list} (${known})`);
+}
+
+/** Another attempt would repeat the program's side effects only to get the same invalid answer. */
+export function finalIfInvalid<T>(act: () => T): T {
+  try {
+    return act();
+  } catch (error) {
+    const isInvalid = [InvalidDataError, InvalidOptionError, PayloadTooLargeError].some((kind) => error instanceof kind);
+    throw isInvalid ? new NonRetryableError(messageOf(error), { cause: error }) : error;
+  }
+}
+
+/** The start of another program's text, for an error message. */
+export function excerpt(text: string): string {
+  const trimmed = text.trim();
+  return trimmed.length > EXCERPT_CHARS_MAX ? `${trimmed.slice(0, EXCERPT_CHARS_MAX)}…` : trimmed;
+}

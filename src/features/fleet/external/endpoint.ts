@@ -1,0 +1,107 @@
+/** HTTP requests on behalf of an agent: its metadata as headers, a bounded response, and failures sorted into retryable and final. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { checkArgument, InvalidOptionError, is, messageOf, type OptionRules, PAYLOAD_BYTES_MAX } from '../../../kernel/index.ts';
+import { retryAfterMs } from '../../../runtime/embedded/retry-after.ts';
+import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
+import { excerpt, metadataOf } from './answer.ts';
+
+/** 409 is what a server answers while an earlier request with the same idempotency key is still running. */
+const RETRYABLE = new Set([408, 409, 425, 429]);
+const RETRY_AFTER_MS_MAX = 10_000; // the wait holds a concurrency slot and counts towards the timeout
+
+type HeaderValues = Readonly<Record<string, string>>;
+
+/** How to reach an endpoint. */
+export interface EndpointOptions {
+  /** Additional request headers, such as `authorization`. A function is called for each attempt. */
+  readonly headers?: HeaderValues | (() => HeaderValues | Promise<HeaderValues>);
+}
+
+export const ENDPOINT_RULES: OptionRules<EndpointOptions> = {
+  headers: (value, name) => (typeof value === 'function' ? null : findInvalidHeader(value, name)),
+};
+
+/** Never quotes a value, which may be a credential. */
+function findInvalidHeader(headers: unknown, name: string): string | null {
+  if (is.object(headers, name) !== null || Symbol.iterator in (headers as object))
+    return `"${name}" must be a plain object of strings`;
+  const isValid = ([key, value]: [string, unknown]): boolean =>
+    /^[\w!#$%&'*+.^`|~-]+$/.test(key) && typeof value === 'string' && /^[\t -~\u0080-\u00ff]*$/.test(value);
+  const invalid = Object.entries(headers as object).find((entry) => !isValid(entry));
+  return invalid === undefined
+    ? null
+    : `"${name}.${invalid[0]}" must have a valid header name and a string of one line as its value`;
+}
+
+export function urlOf(owner: string, url: string | URL): URL {
+  const parsed = typeof url === 'string' || url instanceof URL ? URL.parse(String(url)) : null;
+  checkArgument(
+    owner,
+    'url',
+    url,
+    is.rule('an http or https URL', () => /^https?:$/.test(parsed?.protocol ?? '')),
+  );
+  if (parsed!.username !== '' || parsed!.password !== '')
+    throw new InvalidOptionError(`${owner}: the URL must not contain credentials; pass an authorization header in "headers"`);
+  return parsed!;
+}
+
+/** Without the query, which may hold a credential. */
+export function nameOf({ origin, pathname }: URL): string {
+  return origin + pathname;
+}
+
+export async function headersOf(ctx: AgentContext, { headers = {} }: EndpointOptions): Promise<Headers> {
+  const { agent, contract, messageId, correlation, idempotencyKey, attempt } = metadataOf(ctx);
+  const own = typeof headers === 'function' ? await headers() : headers;
+  const problem = findInvalidHeader(own, 'headers');
+  if (problem !== null) throw new Error(problem);
+  const all = new Headers({
+    'idempotency-key': idempotencyKey,
+    'skein-agent': agent,
+    'skein-contract': contract,
+    'skein-message-id': messageId,
+    'skein-correlation-id': correlation,
+    'skein-attempt': String(attempt),
+  });
+  for (const [name, value] of Object.entries(own)) all.set(name, value);
+  return all;
+}
+
+export interface Answered {
+  readonly response: Response;
+  readonly body: Buffer;
+}
+
+/** Reads the whole response. Does not follow redirects, which would send the data and credentials elsewhere. */
+export async function request(url: URL, init: RequestInit & { readonly signal: AbortSignal }): Promise<Answered> {
+  try {
+    const response = await fetch(url, { ...init, redirect: 'manual' });
+    const chunks: Uint8Array[] = [];
+    let bytes = 0;
+    for await (const chunk of (response.body ?? []) as AsyncIterable<Uint8Array>) {
+      bytes += chunk.length;
+      if (bytes > PAYLOAD_BYTES_MAX)
+        throw new NonRetryableError(`${nameOf(url)} answered with more than ${PAYLOAD_BYTES_MAX} bytes`);
+      chunks.push(chunk);
+    }
+    return { response, body: Buffer.concat(chunks) };
+  } catch (error) {
+    if (init.signal.aborted || error instanceof NonRetryableError) throw error;
+    const cause = (error as Error).cause as NodeJS.ErrnoException | undefined;
+    throw new Error(`the request to ${nameOf(url)} failed: ${cause?.message || cause?.code || messageOf(error)}`, {
+      cause: error,
+    });
+  }
+}
+
+/** The error for a response that is not 2xx. Waits for the `Retry-After` of a retryable one first. */
+export async function failureOf(url: URL, { response, body }: Answered, signal: AbortSignal): Promise<Error> {
+  const { status, headers } = response;
+  const said = status < 400 ? 'redirects are not followed, so use the final URL' : excerpt(body.subarray(0, 4096).toString());
+  const text = `${nameOf(url)} answered ${status}${said === '' ? '' : `: ${said}`}`;
+  if (status < 500 && !RETRYABLE.has(status)) return new NonRetryableError(text);
+  const waitMs = retryAfterMs(Object.fromEntries(headers));
+  if (waitMs !== null) await sleep(Math.min(waitMs, RETRY_AFTER_MS_MAX), undefined, { signal });
+  return new Error(text);
+}

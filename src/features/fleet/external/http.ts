@@ -1,0 +1,29 @@
+/** An agent that is an HTTP endpoint. */
+import { checkOptions } from '../../../kernel/index.ts';
+import { applyAnswer, expectsAnswer, external, type ExternalHandler, parseAnswer } from './answer.ts';
+import { ENDPOINT_RULES, type EndpointOptions, failureOf, headersOf, nameOf, request, urlOf } from './endpoint.ts';
+
+/** The options of `http`. */
+export type HttpOptions = EndpointOptions;
+
+/**
+ * A handler that posts the data of each message as JSON, with an `Idempotency-Key` header, and takes the response as its answer.
+ * Network errors, 408, 409, 425, 429 and 5xx are retried; any other status that is not 2xx makes the message a dead letter at once.
+ *
+ * @throws InvalidOptionError if the URL or an option is invalid.
+ * @example
+ * const quote = agent('quote', { offers: [Quote] }, http('http://localhost:8080/quote'));
+ */
+export function http(url: string | URL, options: HttpOptions = {}): ExternalHandler {
+  checkOptions<HttpOptions>('http', options, ENDPOINT_RULES);
+  const target = urlOf('http', url);
+  const who = nameOf(target);
+  return external(async (data, ctx) => {
+    const { signal } = ctx;
+    const headers = await headersOf(ctx, options);
+    for (const name of ['content-type', 'accept']) if (!headers.has(name)) headers.set(name, 'application/json');
+    const answered = await request(target, { method: 'POST', headers, body: JSON.stringify(data), signal });
+    if (!answered.response.ok) throw await failureOf(target, answered, signal);
+    return expectsAnswer(ctx) ? applyAnswer(who, parseAnswer(who, answered.body), ctx) : undefined;
+  });
+}

@@ -1,0 +1,53 @@
+/**
+ * Kills the process groups of external agents when this process dies without closing them, as after `kill -9`. One shell waits for
+ * the end of its input, which the kernel closes when this process ends. It receives nothing but process ids.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import type { Socket } from 'node:net';
+
+const SCRIPT = 'while read -r line; do groups=$line; done; for group in $groups; do kill -s KILL -- "-$group"; done';
+
+const groups = new Set<number>();
+let reaper: ChildProcess | null = null;
+
+/** Starts a process with `start`, and watches its group from then on. */
+export function spawnWatched<C extends ChildProcess>(start: () => C): C {
+  reaper ??= startReaper(); // first, so that the new process is never without it
+  try {
+    const child = start();
+    if (child.pid !== undefined) groups.add(child.pid);
+    return child;
+  } finally {
+    void report();
+  }
+}
+
+/** Resolves once the reaper has exited, if this was the last group. */
+export function unwatch(group: number): Promise<void> {
+  groups.delete(group);
+  return report();
+}
+
+async function report(): Promise<void> {
+  const current = reaper;
+  current?.stdin?.write(`${[...groups].join(' ')}\n`);
+  if (current === null || groups.size > 0) return;
+  reaper = null;
+  current.ref();
+  current.stdin?.end();
+  await new Promise((resolve) => current.once('close', resolve));
+}
+
+function startReaper(): ChildProcess {
+  const child = spawn('/bin/sh', ['-c', SCRIPT], { detached: true, stdio: ['pipe', 'ignore', 'ignore'], env: {}, cwd: '/' });
+  child.stdin?.on('error', () => {}); // its end is handled below
+  child.once('error', (error) => process.emitWarning(`external agents would outlive a kill of this process: ${error.message}`));
+  child.once('close', (_code, signal) => {
+    if (reaper !== child) return;
+    reaper = signal === null ? null : startReaper();
+    void report();
+  });
+  child.unref();
+  (child.stdin as Socket | null)?.unref();
+  return child;
+}

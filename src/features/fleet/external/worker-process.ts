@@ -1,0 +1,146 @@
+/** A worker process and the attempts that it is handling: frames its lines, routes them, and enforces cancellation. */
+import { messageOf, PAYLOAD_BYTES_MAX } from '../../../kernel/index.ts';
+import type { Contract } from '../../../protocol/index.ts';
+import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
+import { excerpt } from './answer.ts';
+import type { Exit, Program, ProgramSpec } from './io/program.ts';
+import { startProgram } from './programs.ts';
+import { type Line, WorkerAttempt } from './worker-attempt.ts';
+
+const LINE_BYTES_MAX = 3 * PAYLOAD_BYTES_MAX; // many JSON encoders escape everything that is not ASCII
+const NEWLINE = 0x0a;
+
+export interface WorkerSpec extends ProgramSpec {
+  readonly calls: readonly Contract[];
+  readonly cancelGraceMs: number;
+}
+
+/** The process ended, or had to be ended, while it was handling the message. */
+export class WorkerCrash extends Error {}
+
+export class WorkerProcess {
+  readonly #spec: WorkerSpec;
+  readonly #who: string;
+  readonly #program: Program;
+  readonly #attempts = new Map<string, WorkerAttempt>();
+  /** Attempts that were cancelled and that the worker has not ended yet. */
+  readonly #cancelled = new Map<string, { readonly attempt: WorkerAttempt; readonly timer: NodeJS.Timeout }>();
+  #partial: Buffer[] = [];
+  #partialBytes = 0;
+  #count = 0;
+  /** Why it was killed. */
+  #violation: string | null = null;
+  #stopsWhenIdle = false;
+
+  constructor(spec: WorkerSpec, ctx: AgentContext) {
+    this.#spec = spec;
+    this.#who = `the worker of ${ctx.runtime.name}`;
+    this.#program = startProgram(ctx, spec, (chunk) => this.#read(chunk));
+    void this.#program.exited.then((exit) => this.#exited(exit));
+  }
+
+  get isUsable(): boolean {
+    return this.#violation === null && this.#program.isRunning;
+  }
+
+  async handle(data: unknown, ctx: AgentContext): Promise<unknown> {
+    const id = String(++this.#count);
+    const send = (type: string, fields: object): void => {
+      if (this.#attempts.has(id)) this.#program.write(`${JSON.stringify({ type, id, ...fields })}\n`);
+    };
+    const attempt = new WorkerAttempt(this.#who, ctx, this.#spec.calls, send);
+    const abort = (): void => attempt.fail(ctx.signal.reason);
+    this.#attempts.set(id, attempt);
+    this.#program.setIdle(false);
+    ctx.signal.addEventListener('abort', abort, { once: true });
+    try {
+      attempt.begin(data);
+      return await attempt.outcome.promise;
+    } catch (error) {
+      if (this.#attempts.has(id)) this.#cancel(id, attempt, error);
+      attempt.fail(error);
+      throw error;
+    } finally {
+      ctx.signal.removeEventListener('abort', abort);
+      this.#attempts.delete(id);
+      this.#rest();
+    }
+  }
+
+  stopWhenIdle(): void {
+    this.#stopsWhenIdle = true;
+  }
+
+  #cancel(id: string, attempt: WorkerAttempt, reason: unknown): void {
+    const { cancelGraceMs } = this.#spec;
+    this.#program.write(`${JSON.stringify({ type: 'cancel', id, reason: messageOf(reason) })}\n`);
+    const timer = setTimeout(() => this.#kill(`it did not end a cancelled message within ${cancelGraceMs} ms`), cancelGraceMs);
+    this.#cancelled.set(id, { attempt, timer });
+  }
+
+  #rest(): void {
+    if (this.#attempts.size > 0 || this.#cancelled.size > 0) return;
+    if (this.#stopsWhenIdle) void this.#program.stop();
+    else this.#program.setIdle(true);
+  }
+
+  #read(chunk: Buffer): void {
+    for (let from = 0; from < chunk.length && this.#violation === null;) {
+      const end = chunk.indexOf(NEWLINE, from);
+      const piece = chunk.subarray(from, end === -1 ? chunk.length : end);
+      this.#partial.push(piece);
+      this.#partialBytes += piece.length;
+      if (this.#partialBytes > LINE_BYTES_MAX) return this.#kill(`it wrote a line of more than ${LINE_BYTES_MAX} bytes`);
+      if (end === -1) return;
+      const text = Buffer.concat(this.#partial).toString();
+      this.#partial = [];
+      this.#partialBytes = 0;
+      from = end + 1;
+      if (text.trim() !== '') this.#route(text);
+    }
+  }
+
+  #route(text: string): void {
+    const line = parseLine(text);
+    if (line === null || !(Number(line.id) >= 1 && Number(line.id) <= this.#count))
+      return this.#kill(
+        `its standard output must be JSON lines with a "type" and the "id" of a message, but it wrote: ${excerpt(text)}`,
+      );
+    const { type, id } = line;
+    const attempt = this.#attempts.get(id) ?? this.#cancelled.get(id)?.attempt;
+    if (type === 'done' || type === 'error') {
+      this.#attempts.delete(id);
+      clearTimeout(this.#cancelled.get(id)?.timer);
+      if (this.#cancelled.delete(id)) this.#rest();
+    }
+    try {
+      attempt?.take(line);
+    } catch (error) {
+      attempt?.fail(error);
+    }
+  }
+
+  #kill(violation: string): void {
+    this.#violation ??= violation;
+    this.#partial = [];
+    this.#program.kill();
+  }
+
+  #exited({ text, isMisconfigured }: Exit): void {
+    const message = `${this.#who} ${this.#violation === null ? text : `was stopped because ${this.#violation}`}`;
+    for (const attempt of this.#attempts.values())
+      attempt.fail(isMisconfigured ? new NonRetryableError(message) : new WorkerCrash(message));
+    this.#attempts.clear();
+    for (const { timer } of this.#cancelled.values()) clearTimeout(timer);
+    this.#cancelled.clear();
+  }
+}
+
+function parseLine(text: string): Line | null {
+  try {
+    const line = JSON.parse(text) as Partial<Line> | null;
+    return typeof line?.type === 'string' && typeof line.id === 'string' ? (line as Line) : null;
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,97 @@
+import { spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import { command, worker } from '../../../../src/features/fleet/external/index.ts';
+import { agent } from '../../../../src/features/flow/index.ts';
+import { defineContract } from '../../../../src/protocol/index.ts';
+import { Ask, eventually, isRunning, Job, Note, open, outputsOf, scratch } from './fleets.ts';
+
+const sh = (script: string, ...words: string[]) => ['sh', '-c', script, 'sh', ...words];
+/** Ignores SIGTERM, and writes its own id and its child's to the file. */
+const stubborn = (file: string) => sh('trap "" TERM; sleep 600 & echo $$ $! > "$1.part"; mv "$1.part" "$1"; wait', file);
+const pidsIn = (file: string) => eventually(() => readFileSync(file, 'utf8').split(' ').map(Number));
+
+describe('command()', { timeout: 60_000 }, () => {
+  it('passes text unchanged, and the metadata in the environment', async () => {
+    const text = `$(exit 1) \`x\` "ü" \n ${'y'.repeat(300_000)}`;
+    const script =
+      'printf \'{"text":"%s"}\' "$SKEIN_AGENT $SKEIN_CONTRACT $SKEIN_ATTEMPT $SKEIN_CORRELATION_ID $SKEIN_IDEMPOTENCY_KEY $OWN $1"';
+    const meta = agent('meta', { inputs: [Job], outputs: [Note] }, command(sh(script, '$HOME;*'), { env: { OWN: 'own' } }));
+    const app = await open({ agents: [agent('echo', { offers: [Ask] }, command(['cat'])), meta] });
+    expect((await app.call(Ask, { text })).text === text).toBe(true);
+    await app.send(Job, { text });
+    expect(await outputsOf(app)).toEqual([
+      { text: expect.stringMatching(/^meta test.intent.job.v1 1 [0-9a-f]{32} \S+ own \$HOME;\*$/) },
+    ]);
+  });
+
+  it('names the contracts of several outputs', async () => {
+    const Count = defineContract('test.event.count.v1', z.object({ n: z.number() }));
+    const answer = JSON.stringify([
+      { contract: Count.type, data: { n: 1.5 } },
+      { contract: Note.type, data: { text: 'a' } },
+    ]);
+    const app = await open({ agents: [agent('both', { inputs: [Job], outputs: [Note, Count] }, command(['echo', answer]))] });
+    await app.send(Job, { text: '' });
+    expect(await outputsOf(app)).toEqual([{ n: 1.5 }, { text: 'a' }]);
+  });
+
+  it.each([
+    [sh('echo busy >&2; exit 1'), 2, 'exited with code 1: busy'],
+    [sh('kill -9 $$'), 2, 'killed by SIGKILL'],
+    [sh('exit 65'), 1, 'exited with code 65'],
+    [['skein-no-such-program'], 1, 'the program was not found'],
+    [['echo', 'hello'], 1, 'did not answer with JSON'],
+    [['echo', '{"text":1}'], 1, '/text'],
+    [['true'], 1, 'gave no result'],
+    [['yes'], 1, 'wrote more than 16777216 bytes'],
+  ])('%j fails after %d attempts', async (argv, failed, cause) => {
+    const app = await open({ agents: [agent('bad', { offers: [Ask], maxAttempts: 2 }, command(argv))] });
+    await expect(app.call(Ask, { text: '' })).rejects.toThrow(cause);
+    expect((await app.status()).agents).toMatchObject([{ failed }]);
+  });
+
+  it('ends the whole process group when the message is cancelled', async () => {
+    const file = join(scratch(), 'pids');
+    const app = await open({ agents: [agent('slow', { inputs: [Job] }, command(stubborn(file)))] });
+    const { id } = await app.send(Job, { text: '' });
+    const pids = await pidsIn(file);
+    expect(pids.filter(isRunning)).toHaveLength(2);
+    await app.cancel(id);
+    await eventually(() => expect(pids.filter(isRunning)).toEqual([]));
+  });
+
+  it('refuses a command line as one string, and unknown options', () => {
+    expect(() => command('ls -l')).toThrow('no shell interprets');
+    expect(() => command([])).toThrow('at least 1');
+    expect(() => worker(['x'], { call: [] })).toThrow('did you mean "calls"');
+  });
+});
+
+describe.each([
+  ['command', command],
+  ['worker', worker],
+])('%s() leaves no process', { timeout: 60_000 }, (name, make) => {
+  it('after close', async () => {
+    const file = join(scratch(), 'pids');
+    const app = await open({ agents: [agent('slow', { inputs: [Job] }, make(stubborn(file)))] });
+    await app.send(Job, { text: '' });
+    const pids = await pidsIn(file);
+    await app.close();
+    expect(pids.filter(isRunning)).toEqual([]);
+  });
+
+  it('after kill -9 of the fleet', async () => {
+    const directory = scratch();
+    const file = join(directory, 'pids');
+    const words = [join(import.meta.dirname, 'killed-fleet.ts'), name, join(directory, '.skein'), ...stubborn(file)];
+    const child = spawn(process.execPath, words, { stdio: 'inherit' });
+    onTestFinished(() => void child.kill('SIGKILL'));
+    const pids = await pidsIn(file);
+    expect(pids.filter(isRunning)).toHaveLength(2);
+    child.kill('SIGKILL');
+    await eventually(() => expect(pids.filter(isRunning)).toEqual([]));
+  });
+});
