@@ -59,6 +59,8 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
     home,
     ...(nats === undefined ? {} : { nats }),
     scopes: haltScopes,
+    ...(options.retention === undefined ? {} : { retention: options.retention }),
+    waitsForSpace: true,
     rooms: [() => new FleetRoom(room)],
     rules: [{ kind: 'effect', name: `${fleet.FLEET_ROOM}.*` }],
     activities: {

@@ -11,6 +11,7 @@ import {
 } from '../../kernel/index.ts';
 import { hostAddress, hostId } from '../../platform/host-address.ts';
 import { aContract, isHaltScope, isToken, subjectOf, withAncestors } from '../../protocol/index.ts';
+import { aRetention } from '../../runtime/embedded/store/retention.ts';
 import { type AccessRequirement, type FleetRoomOptions, TRUST_MAX, TRUST_MIN } from './core/index.ts';
 import { capabilityOf } from './offer.ts';
 import type { EntityFilter, HealthOptions, NeedOptions, ShardOptions, ShareOptions, WorkHandler } from './types.ts';
@@ -51,6 +52,7 @@ const SHARD: OptionRules<ShardOptions> = {
   peers: is.recordOf(is.shape({ trust: aTrustLevel, authorities: is.listOf(anId) })),
   requires: is.recordOf(is.shape({ trust: aTrustLevel, authority: anId })),
   haltScopes: is.listOf(is.rule('a halt scope, such as client/acme', (one) => typeof one === 'string' && isHaltScope(one))),
+  retention: aRetention,
   onActive: is.function,
   onChange: is.function,
   onAlert: is.function,

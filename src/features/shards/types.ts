@@ -91,6 +91,8 @@ export interface ShardOptions {
   readonly requires?: Readonly<Record<string, AccessRequirement>>;
   /** Further halt scopes that stop this shard, such as `client/acme`. */
   readonly haltScopes?: readonly string[];
+  /** Prunes history older than `maxAgeMs`, as for `openHost`. Default: all history is kept. */
+  readonly retention?: HostOptions['retention'];
   /** Called whenever the shard may start to act: after it opens, takes over its role, or is resumed. Run sensors and timers here. */
   readonly onActive?: (activation: ShardActivation) => unknown;
   /** Called when any shard, including this one, updates an entity. */
