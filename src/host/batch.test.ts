@@ -2,25 +2,27 @@ import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { canonicalJson, type Id } from '../kernel/index.ts';
 import type { Envelope } from '../protocol/index.ts';
-import { Batch, canonicalMessage, canonicalWith, Collector, Writes } from './batch.ts';
+import { Batch, canonicalMessage, canonicalRequest, Collector, Writes } from './batch.ts';
 
-it('an object with one field as text is the same canonical JSON as the object with that field as a value', () => {
-  const value = fc.jsonValue({ noUnicodeString: false, maxDepth: 4 }).filter((one) => {
-    try {
-      canonicalJson(one);
-      return true;
-    } catch {
-      return false; // a float
-    }
+it('a request with its payload as text is the same canonical JSON as the request', () => {
+  const text = fc.string({ unit: 'binary' });
+  const requests = fc.record({
+    name: text,
+    kind: fc.constantFrom('pure', 'once', 'idempotent'),
+    payload: fc.array(text),
+    fence: fc.nat(),
+    attempt: fc.nat(),
+    deadline: fc.option(fc.nat()),
+    scopes: fc.option(fc.array(text), { nil: undefined }),
+    reduces: fc.constantFrom(true, undefined),
+    causation: fc.option(text),
+    room: text,
+    key: text,
+    idempotencyKey: text,
   });
-  const rest = fc.dictionary(
-    fc.string().filter((key) => key !== '__proto__'),
-    value,
-  );
   fc.assert(
-    fc.property(rest, fc.constantFrom('data', 'payload', 'a', ''), value, (object, field, inner) => {
-      const plain = { ...object, gone: undefined };
-      expect(canonicalWith(plain, field, canonicalJson(inner))).toBe(canonicalJson({ ...plain, [field]: inner }));
+    fc.property(requests, (request) => {
+      expect(canonicalRequest(request as never, canonicalJson(request.payload))).toBe(canonicalJson({ ...request }));
     }),
   );
 });

@@ -1,12 +1,12 @@
 /** What one turn of the host's loop caused, collected from its rooms before anything of it may leave. */
 import { host } from '../contracts/index.ts';
-import { assert, assertCanonical, canonicalJson, type Id, type Json, type Millis, sortedKeys } from '../kernel/index.ts';
+import { assert, assertCanonical, canonicalJson, type Id, type Json, type Millis } from '../kernel/index.ts';
 import type { Envelope, Refusal } from '../protocol/index.ts';
-import type { InFlight } from './in-flight.ts';
+import { flightKey, type InFlight } from './in-flight.ts';
 import type { Message } from './inputs.ts';
 import type { Pending } from './pending.ts';
 import { queryProblem } from '../ports/cold-records.ts';
-import type { Activity, AuditEntry, ColdEffects, Draft, LedgerDraft, RecordWrite, StoreQuery, Tried } from '../ports/index.ts';
+import type { Activity, ActivityRequest, AuditEntry, ColdEffects, Draft, LedgerDraft, RecordWrite, StoreQuery, Tried } from '../ports/index.ts';
 
 export const RECORD_BYTES_MAX: number = 256 * 1024; // a quarter of a frame: four records still travel together
 const OWN_RECORD_CHARS_MAX = 48 * 1024 * 1024; // the largest message, written as text inside a dead letter
@@ -20,12 +20,14 @@ export type ActivityOrder =
       readonly kind: 'perform';
       readonly room: string;
       readonly key: string;
+      /** Its `flightKey`. */
+      readonly at: string;
       readonly activity: Activity;
       /** Canonical JSON of its payload: made once, checked where the input that caused it is known. */
       readonly payload: string;
       readonly causation: Id | null;
     }
-  | { readonly kind: 'cancel'; readonly room: string; readonly key: string };
+  | { readonly kind: 'cancel'; readonly room: string; readonly key: string; readonly at: string };
 
 export interface Send {
   readonly room: string;
@@ -206,16 +208,16 @@ function checkOwn(room: string, table: string, key: string, value: string): void
     assert(false, `record ${room}/${table}/${key} has ${value.length} characters, the limit is ${OWN_RECORD_CHARS_MAX}`);
 }
 
-/** Canonical JSON of an object, with one field given as canonical JSON already. */
-export function canonicalWith(object: object, field: string, text: string): string {
-  const given = object as Record<string, unknown>;
-  let out = '{';
-  for (const key of sortedKeys(Object.hasOwn(object, field) ? object : { ...object, [field]: null })) {
-    const value = given[key];
-    if (value === undefined && key !== field) continue;
-    out += `${out.length === 1 ? '' : ','}${JSON.stringify(key)}:${key === field ? text : canonicalJson(value, 1)}`;
-  }
-  return `${out}}`;
+/** Canonical JSON of an activity's request, its payload given as canonical JSON already. */
+export function canonicalRequest(request: ActivityRequest, payload: string): string {
+  const r = request;
+  const text = canonicalJson;
+  return (
+    `{"attempt":${text(r.attempt)},"causation":${text(r.causation)},"deadline":${text(r.deadline ?? null)},"fence":${text(r.fence)},` +
+    `"idempotencyKey":${text(r.idempotencyKey)},"key":${text(r.key)},"kind":${text(r.kind)},"name":${text(r.name)},"payload":${payload},` +
+    `${r.reduces === undefined ? '' : `"reduces":${text(r.reduces)},`}"room":${text(r.room)}` +
+    `${r.scopes === undefined ? '' : `,"scopes":${text(r.scopes, 1)}`}}`
+  );
 }
 
 /** Canonical JSON of a message, its data given as canonical JSON already: one expression for what a host writes most. */
@@ -271,9 +273,9 @@ export class Collector {
         assert((activity.scopes?.length ?? 0) <= SCOPES_MAX, `activity ${room}/${key} names more than ${SCOPES_MAX} scopes`);
         const payload = canonicalJson(activity.payload);
         const { causation = this.#causation } = activity;
-        orders.push({ kind: 'perform', room, key, activity, payload, causation });
+        orders.push({ kind: 'perform', room, key, at: flightKey(room, key), activity, payload, causation });
       },
-      cancel: (key) => void this.#beyondLoading('cancel').orders.push({ kind: 'cancel', room, key }),
+      cancel: (key) => void this.#beyondLoading('cancel').orders.push({ kind: 'cancel', room, key, at: flightKey(room, key) }),
       answer: (value) => {
         const batch = this.#beyondLoading('answer');
         const text = canonicalJson(value);

@@ -8,7 +8,7 @@ import { host } from '../contracts/index.ts';
 import type { Refusal } from '../protocol/index.ts';
 import { type Action, type Activity, type ActivityRequest, approvalText, type Decision, type Outcome } from '../ports/index.ts';
 import { type Admission, denied } from './admission.ts';
-import { type ActivityOrder, type Batch, canonicalWith, HOST_RECORD_VERSION } from './batch.ts';
+import { type ActivityOrder, type Batch, canonicalRequest, HOST_RECORD_VERSION } from './batch.ts';
 import { flightKey, type InFlight } from './in-flight.ts';
 import type { HostOptions } from './options.ts';
 
@@ -47,7 +47,7 @@ export class EffectAdapter {
 
   /** Before a reload. `recover` adopts what is in flight, and the `finished` activities whose outcomes were not committed. */
   suspend(finished: readonly InFlight[]): void {
-    for (const flight of [...finished, ...this.#inFlight.values()]) this.#inherited.set(attemptKey(flight.request), flight);
+    for (const flight of [...finished, ...this.#inFlight.values()]) this.#inherited.set(flight.attemptKey, flight);
     this.#inFlight.clear();
   }
 
@@ -55,7 +55,7 @@ export class EffectAdapter {
   resume(): void {
     this.#inherited.clear();
     for (const flight of this.#running.values()) {
-      if (this.#inFlight.get(flightKey(flight.request.room, flight.request.key)) !== flight) this.cancel(flight);
+      if (this.#inFlight.get(flight.at) !== flight) this.cancel(flight);
     }
     if (this.#options.halt !== undefined) this.cancelHalted();
   }
@@ -70,7 +70,7 @@ export class EffectAdapter {
   /** A room may ask only for what can be taken: an activity under the same key needs a higher fence. */
   check(order: ActivityOrder, batch: Batch): void {
     if (order.kind === 'cancel') return;
-    const at = flightKey(order.room, order.key);
+    const { at } = order;
     const { fence } = order.activity;
     const known = batch.fences?.get(at) ?? this.#inFlight.get(at)?.request.fence;
     assert(
@@ -85,7 +85,7 @@ export class EffectAdapter {
   intend(batch: Batch, now: Millis, nextId: () => Id): (() => void)[] {
     const actions: (() => void)[] = [];
     for (const order of batch.orders) {
-      const at = flightKey(order.room, order.key);
+      const { at } = order;
       const present = this.#inFlight.get(at);
       if (order.kind === 'cancel') {
         if (present === undefined) continue;
@@ -97,10 +97,10 @@ export class EffectAdapter {
         continue;
       }
       if (present !== undefined) actions.push(() => this.cancel(present));
-      const flight = inFlight(this.#request(order.room, order.key, order.activity, order.causation));
+      const flight = inFlight(at, this.#request(order.room, order.key, order.activity, order.causation));
       this.#take(at, flight);
-      put(batch, at, canonicalWith(flight.request, 'payload', order.payload));
-      if (order.activity.kind !== 'pure') state(batch, 'activity.intent', flight.request, 'intended', now, nextId());
+      put(batch, at, canonicalRequest(flight.request, order.payload));
+      if (order.activity.kind !== 'pure') batch.auditText('activity.intent', stateText(flight.request, 'intended', null, null), nextId(), order.causation, now);
       actions.push(() => this.#start(flight));
     }
     return actions;
@@ -108,26 +108,24 @@ export class EffectAdapter {
 
   /** Takes an outcome whose turn has come. False: it is of an attempt that nobody waits for any more. */
   finish(flight: InFlight, outcome: Outcome, now: Millis, batch: Batch, nextId: () => Id): boolean {
-    const { request } = flight;
-    const at = flightKey(request.room, request.key);
+    const { request, at } = flight;
     if (this.#inFlight.get(at) !== flight) return false;
     this.#inFlight.delete(at);
     batch.finished.push(flight);
     batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, TABLE, at, null);
     if (request.kind === 'pure') return true;
-    const approved = flight.decision === null ? {} : approvalBody(flight.decision);
     // The journal has what it brought, and is not proven: so it is held to this.
     const { journal } = this.#options;
-    const digest = (text: string): string => journal?.digest?.(text) ?? sha256Hex(text);
-    const brought = journal === undefined ? {} : { outcome: digest(canonicalJson(outcome)) };
-    state(batch, 'activity.outcome', request, outcome.status, now, nextId(), { ...approved, ...brought });
+    const text = journal === undefined ? null : canonicalJson(outcome);
+    const digest = text === null ? null : (journal?.digest?.(text) ?? sha256Hex(text));
+    batch.auditText('activity.outcome', stateText(request, outcome.status, flight.decision, digest), nextId(), request.causation, now);
     return true;
   }
 
   /** An intent without an outcome: run it again where that is harmless, else tell the room that nobody knows. */
   recover({ cancelled, ...stored }: Stored, givenUp: (flight: InFlight) => Refusal | null, batch: Batch): void {
     const at = flightKey(stored.room, stored.key);
-    const inherited = this.#inherited.get(attemptKey(stored));
+    const inherited = this.#inherited.get(attemptKey(at, stored.fence));
     if (inherited?.request.attempt === stored.attempt && givenUp(inherited) === null) {
       this.#inFlight.set(at, inherited);
       if (inherited.outcome !== null) return this.#settled(inherited, inherited.outcome);
@@ -135,7 +133,7 @@ export class EffectAdapter {
       return void batch.after.push({ leave: () => this.#start(inherited) });
     }
     const rerun = stored.kind !== 'once';
-    const flight = inFlight(rerun ? { ...stored, attempt: stored.attempt + 1 } : stored);
+    const flight = inFlight(at, rerun ? { ...stored, attempt: stored.attempt + 1 } : stored);
     this.#take(at, flight);
     const refusal = givenUp(flight);
     if (refusal !== null) return this.#settle(flight, { status: 'refused', refusal });
@@ -199,10 +197,10 @@ export class EffectAdapter {
 
   #start(flight: InFlight): void {
     const { request } = flight;
-    if (this.#inFlight.get(flightKey(request.room, request.key)) !== flight) return; // replaced meanwhile
+    if (this.#inFlight.get(flight.at) !== flight) return; // replaced meanwhile
     if (flight.started || flight.outcome !== null) return;
     if (flight.prevented !== null) return this.#settle(flight, flight.prevented);
-    const attempt = attemptKey(request);
+    const attempt = flight.attemptKey;
     // A cancelled function may take a while to stop, and must never run twice at once.
     const predecessor = this.#running.get(attempt);
     if (predecessor !== undefined) return void (predecessor.successor = flight);
@@ -268,36 +266,29 @@ function effectScopes({ room, scopes }: ActivityRequest): string[] {
   return [`room/${room}`, ...(scopes ?? [])];
 }
 
-function inFlight(request: ActivityRequest): InFlight {
-  return { request, outcome: null, started: false, prevented: null, decision: null, successor: null };
+function inFlight(at: string, request: ActivityRequest): InFlight {
+  return { request, at, attemptKey: attemptKey(at, request.fence), outcome: null, started: false, prevented: null, decision: null, successor: null };
 }
 
-function attemptKey({ room, key, fence }: ActivityRequest): string {
-  return `${fence}/${room}/${key}`;
+function attemptKey(at: string, fence: number): string {
+  return `${fence}/${at}`;
 }
 
 function put(batch: Batch, at: string, text: string): void {
   batch.putText(host.HOST_ROOM, HOST_RECORD_VERSION, TABLE, at, text);
 }
 
-/** Under which decision and policy, and what was made smaller. */
-function approvalBody(decision: Decision): Readonly<Record<string, Json>> {
-  const { verdict, reason } = decision;
-  const trims = decision.verdict === 'trim' ? (decision.trims ?? []).map((trim): Json => ({ ...trim })) : [];
-  return { approval: approvalText(decision), verdict, reason, ...(trims.length === 0 ? {} : { trims }) };
-}
-
-/** An intent before it starts, an outcome when it is known: in the ledger. */
-function state(
-  batch: Batch,
-  kind: 'activity.intent' | 'activity.outcome',
-  request: ActivityRequest,
-  status: string,
-  time: Millis,
-  id: Id,
-  more: Readonly<Record<string, Json>> = {},
-): void {
-  const { room, key, name, fence, attempt, causation } = request;
-  const body: Json = { room, key, name, fence, attempt, status, ...more };
-  batch.audit({ kind, body }, id, causation, time);
+/** The ledger body of an intent or an outcome as canonical JSON, written out because every activity has two. */
+export function stateText(request: ActivityRequest, status: string, decision: Decision | null, outcomeHash: string | null): string {
+  const text = canonicalJson;
+  const trims = decision?.verdict === 'trim' ? (decision.trims ?? []) : [];
+  return (
+    `{${decision === null ? '' : `"approval":${text(approvalText(decision))},`}"attempt":${text(request.attempt)},` +
+    `"fence":${text(request.fence)},"key":${text(request.key)},"name":${text(request.name)},` +
+    (outcomeHash === null ? '' : `"outcome":"${outcomeHash}",`) +
+    (decision === null ? '' : `"reason":${text(decision.reason)},`) +
+    `"room":${text(request.room)},"status":"${status}"` +
+    (trims.length === 0 ? '' : `,"trims":${text(trims.map((trim): Json => ({ ...trim })))}`) +
+    (decision === null ? '}' : `,"verdict":"${decision.verdict}"}`)
+  );
 }

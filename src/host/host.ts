@@ -118,6 +118,8 @@ export class Host {
   #sequence = 0;
   #durable = 0;
   #waiting: { readonly sequence: number; readonly leave: () => void }[] = [];
+  /** What the clock is armed for; undefined after it has fired. */
+  #wakesAt: Millis | null | undefined = undefined;
   #turnScheduled = false;
   /** A turn of this life. */
   #taken: () => void = () => {};
@@ -301,7 +303,7 @@ export class Host {
     this.#diskFull = null;
     if (!this.#isLoaded) this.#endQuestions();
     if (was === 'closed' || this.#life === 0) return done(); // nothing was opened yet
-    this.#options.clock.wakeAt(null);
+    this.#setWake(null);
     this.#effects.abandon();
     this.#closed = () => this.#options.store.close(done);
     this.#leave(this.#sequence, () => this.#finishClosing());
@@ -564,7 +566,7 @@ export class Host {
     this.#life += 1;
     this.#waiting = [];
     this.#sequence = this.#durable = 0;
-    this.#options.clock.wakeAt(now + ms);
+    this.#setWake(now + ms);
     this.#options.telemetry.measure('skein_host_disk_full_total', 1);
     this.#effects.abandon();
     this.#endQuestions();
@@ -796,7 +798,7 @@ export class Host {
   #fail(error: Error): void {
     this.#phase = 'failed';
     this.#diskFull = null;
-    this.#options.clock.wakeAt(null);
+    this.#setWake(null);
     this.#effects.abandon();
     this.#life += 1;
     this.#waiting = [];
@@ -831,6 +833,7 @@ export class Host {
   }
 
   #wake(): void {
+    this.#wakesAt = undefined;
     if (this.#phase === 'open') this.#scheduleTurn();
     else if (this.#phase === 'waiting') this.#reload((failed) => failed !== null && this.#reloadFailed(failed));
   }
@@ -842,7 +845,14 @@ export class Host {
   }
 
   #armWake(): void {
-    this.#options.clock.wakeAt(this.#timers.next());
+    const at = this.#timers.next();
+    if (at === this.#wakesAt) return;
+    this.#setWake(at);
+  }
+
+  #setWake(at: Millis | null): void {
+    this.#wakesAt = at;
+    this.#options.clock.wakeAt(at);
   }
 
   #scheduleTurn(): void {

@@ -3,6 +3,9 @@ import type { ActivityRequest, Decision, Outcome } from '../ports/index.ts';
 
 export interface InFlight {
   readonly request: ActivityRequest;
+  /** Its `flightKey`, and the same with its fence. Made once, because a new string has to be hashed again. */
+  readonly at: string;
+  readonly attemptKey: string;
   /** Set once: nothing of it may be accepted twice. */
   outcome: Outcome | null;
   /** Given to the runtime, which owes an outcome for it. */

@@ -18,6 +18,7 @@ const COMMIT_BYTES = 16;
 const WRITE_BYTES = 20;
 const ENTRY_BYTES = 4 + LEDGER_HEADER_BYTES;
 const UTF8_BYTES_MAX = 3; // for each UTF-16 code unit
+const SHORT_NAME_CHARS = 32;
 const FIRST_BYTES = 64 * 1024;
 
 /** The inputs that led to a commit, as text; null where there are none of the kind. */
@@ -80,9 +81,9 @@ export class Packet {
     for (const write of commit.writes) {
       lengths = bytes.writeUInt32LE(write.version, at);
       at += WRITE_BYTES;
-      const room = bytes.write(write.room, at);
-      const table = bytes.write(write.table, at + room);
-      const key = bytes.write(write.key, at + room + table);
+      const room = writeName(bytes, write.room, at);
+      const table = writeName(bytes, write.table, at + room);
+      const key = writeName(bytes, write.key, at + room + table);
       at += room + table + key;
       const value = write.value === null ? DELETE : bytes.write(write.value, at);
       if (value !== DELETE) at += value;
@@ -130,6 +131,17 @@ export class Packet {
     grown.set(this.#bytes.subarray(0, this.#at));
     this.#bytes = grown;
   }
+}
+
+/** Returns the number of bytes. A loop copies short ASCII text faster than a call into the runtime. */
+function writeName(bytes: Buffer, name: string, at: number): number {
+  if (name.length > SHORT_NAME_CHARS) return bytes.write(name, at);
+  for (let i = 0; i < name.length; i++) {
+    const code = name.charCodeAt(i);
+    if (code > 0x7f) return bytes.write(name, at);
+    bytes[at + i] = code;
+  }
+  return name.length;
 }
 
 function writeId(id: string, at: 0 | 16): void {
@@ -203,7 +215,11 @@ export function unpackWrites(packed: Uint8Array): readonly RecordWrite[] {
 
 function writeAt(bytes: Buffer, from: number): readonly [PackedWrite, end: number] {
   let at = from + WRITE_BYTES;
-  const slice = (size: number): Uint8Array => bytes.subarray(at, (at += size));
+  const { buffer, byteOffset } = bytes;
+  const slice = (size: number): Uint8Array => {
+    if (at + size > bytes.length) throw new RangeError('a packed write is longer than the data that holds it');
+    return new Uint8Array(buffer, byteOffset + (at += size) - size, size); // half the price of a Buffer
+  };
   const value = bytes.readUInt32LE(from + 16);
   const write = {
     version: bytes.readUInt32LE(from),

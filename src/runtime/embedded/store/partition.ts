@@ -201,9 +201,9 @@ export class Partition {
   /** One transaction, durable after the next `sync`; on any error nothing of it is there and the partition is not used again. */
   commit(buffer: ArrayBuffer, length: number, first: number, last: number): void {
     const { path, realm, host, instance } = this.#data;
-    const { put, remove, advance, journal } = this.#statements;
+    const { begin, end, put, remove, advance, journal } = this.#statements;
     try {
-      this.#database.exec('BEGIN IMMEDIATE');
+      begin.run();
       let records = 0;
       unpack(buffer, length, {
         onWrite: (write) => {
@@ -223,7 +223,7 @@ export class Partition {
       const { size } = this.#range;
       const { changes } = advance.run(last, Date.now(), size, this.#range.root(), realm, host, this.incarnation, instance);
       if (changes !== 1) throw new StoreError('failed', `${path} was taken over by another process: this host must stop`);
-      this.#database.exec('COMMIT');
+      end.run();
       this.#log.wrote(records, length);
       this.#history.wrote(length);
     } catch (error) {
@@ -343,6 +343,8 @@ const NOTHING = new Uint8Array(0);
 function prepare(database: DatabaseSync) {
   const where = 'realm = ? AND host = ?';
   return {
+    begin: database.prepare('BEGIN IMMEDIATE'),
+    end: database.prepare('COMMIT'),
     // The packet holds UTF-8 bytes: SQLite takes them as text without a detour through JavaScript strings.
     put: database.prepare(
       'INSERT INTO record VALUES (?, ?, CAST(? AS TEXT), CAST(? AS TEXT), CAST(? AS TEXT), ?, CAST(? AS TEXT)) ' +

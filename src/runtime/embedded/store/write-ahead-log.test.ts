@@ -11,7 +11,7 @@ const FOLD_PAGES = 128;
 const TURNS = 150;
 const TEXT = 'x'.repeat(4000); // a page each
 
-it('is folded beside the commits, and a power cut at any time leaves all that was synced', async () => {
+it.each([0, Infinity])('is folded beside the commits, and a power cut leaves all that was synced (inline below %d ms)', async (inlineSyncMsMax) => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-log-'));
   const place = (name: string): string => join(directory, name);
   const [path, wal] = [place('store.db'), place('store.db-wal')];
@@ -25,6 +25,7 @@ it('is folded beside the commits, and a power cut at any time leaves all that wa
   let settledBefore = 0;
   const log = new WriteAheadLog(database, path, {
     foldPages: FOLD_PAGES,
+    inlineSyncMsMax,
     syncFile: (file, done) => {
       isSyncing = true;
       fdatasync(file, (error) => (settle = () => done(error)));

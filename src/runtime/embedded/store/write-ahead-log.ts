@@ -18,6 +18,8 @@ const STEPS = 32; // commits wait for one of them: 1 ms
 const FEW = 8; // such a part is little enough for SQLite, at the end: some 5 ms
 const COMMIT_PAGES = 6; // what the smallest transaction changes, beside its records and entries
 const PAGE_BYTES = 4096;
+const DENSITY_MIN = 1 / 8; // a wrong guess makes one step this much longer at most
+const INLINE_SYNC_MS_MAX = 1; // for a faster sync, two thread switches cost more than waiting for it
 
 /** Before a file is opened for writing: a host that was killed while it folded left pages that are not on the disk, and whoever
  *  comes next may start the log over. */
@@ -30,6 +32,7 @@ export function syncLeftovers(path: string): void {
 
 interface WriteAheadLogOptions {
   readonly foldPages?: number;
+  readonly inlineSyncMsMax?: number;
   /** For tests that cut the power meanwhile. */
   readonly syncFile?: (file: number, done: (error: Error | null) => void) => void;
 }
@@ -42,9 +45,16 @@ export class WriteAheadLog {
   readonly #log: number;
   #file: number | null = null;
   #reader: DatabaseSync | null = null;
-  /** Written since the log was held last, and since it started over; rather too many. */
+  /** Written since the log was held last, and since it started over, as estimates. */
   #pages = 0;
   #allPages = 0;
+  /** The estimate of `#allPages` if each record changed a page of its own, and the share of it that the last fold found. */
+  #worstPages = 0;
+  #density = 1;
+  readonly #inlineSyncMsMax: number;
+  /** A moving average. */
+  #syncMs = 0;
+  #holds = 0;
   #isHeld = false;
   /** Pages are in the file that may not be on the disk. */
   #isCopied = false;
@@ -53,7 +63,9 @@ export class WriteAheadLog {
   #failure: Error | null = null;
 
   /** Takes over a connection whose transactions were synced until now. SQLite holds no lock on the log that closing it could drop. */
-  constructor(database: DatabaseSync, path: string, { foldPages = FOLD_PAGES, syncFile = fdatasync }: WriteAheadLogOptions = {}) {
+  constructor(database: DatabaseSync, path: string, options: WriteAheadLogOptions = {}) {
+    const { foldPages = FOLD_PAGES, syncFile = fdatasync, inlineSyncMsMax = INLINE_SYNC_MS_MAX } = options;
+    this.#inlineSyncMsMax = inlineSyncMsMax;
     this.#database = database;
     this.#path = path;
     this.#foldPages = foldPages;
@@ -66,17 +78,30 @@ export class WriteAheadLog {
   /** After each transaction. */
   wrote(records: number, bytes: number): void {
     const pages = COMMIT_PAGES + records + Math.ceil(bytes / PAGE_BYTES);
-    this.#pages += pages;
-    this.#allPages += pages;
+    this.#worstPages += pages;
+    this.#pages += pages * this.#density;
+    this.#allPages += pages * this.#density;
   }
 
-  /** Calls back when every transaction so far is on the disk. */
+  /** Calls back when every transaction so far is on the disk; at once if the disk is fast. */
   sync(done: (error: Error | null) => void): void {
     const copies = this.#pages >= this.#foldPages / STEPS && !this.#isSyncingFile && this.#hold();
-    fdatasync(this.#log, (error) => {
-      if (copies && error === null && this.#isHeld) this.#copy();
+    const holds = this.#holds;
+    const start = performance.now();
+    const synced = (error: Error | null): void => {
+      this.#syncMs += (performance.now() - start - this.#syncMs) / 4;
       done(error ?? this.#failure);
-    });
+      // `done` may have moved the hold to pages that are not on the disk yet, or closed the log.
+      if (copies && error === null && this.#isHeld && holds === this.#holds) this.#copy();
+    };
+    if (this.#syncMs >= this.#inlineSyncMsMax) return fdatasync(this.#log, synced);
+    let failure: Error | null = null;
+    try {
+      fdatasyncSync(this.#log);
+    } catch (error) {
+      failure = error as Error;
+    }
+    synced(failure);
   }
 
   syncNow(): void {
@@ -113,6 +138,7 @@ export class WriteAheadLog {
     }
     this.#reader.exec(`${this.#isHeld ? 'COMMIT; ' : ''}BEGIN; SELECT 1 FROM sqlite_schema;`); // nobody writes in between
     this.#isHeld = true;
+    this.#holds += 1;
     this.#pages = 0;
     return true;
   }
@@ -138,7 +164,10 @@ export class WriteAheadLog {
   /** False for a file that cannot grow: the log has everything, and the next time is soon enough. */
   #fold(synchronous: 'OFF' | 'NORMAL'): boolean {
     try {
-      this.#database.exec(`PRAGMA synchronous = ${synchronous}; PRAGMA wal_checkpoint(PASSIVE);`);
+      this.#database.exec(`PRAGMA synchronous = ${synchronous}`);
+      const frames = Number(this.#database.prepare('PRAGMA wal_checkpoint(PASSIVE)').get()!['log']);
+      // Neighbouring records share pages. Without this, a busy store would fold and sync its file after every group.
+      if (frames > 0 && this.#worstPages > 0) this.#density = Math.min(1, Math.max(DENSITY_MIN, frames / this.#worstPages));
       return true;
     } catch {
       return false;
@@ -158,6 +187,7 @@ export class WriteAheadLog {
   #startOver(): void {
     this.#pages = 0;
     this.#allPages = 0;
+    this.#worstPages = 0;
   }
 
   #closeFile(): void {
