@@ -400,7 +400,7 @@ describe('a host', () => {
     expect(bench.started).toEqual([]);
   });
 
-  it('keeps an unrelated activity running when a message makes its room fail', () => {
+  it.each(['in the discarded turn', 'later'])('keeps an unrelated activity, which ends %s, when a message makes its room fail', (when) => {
     bench.react = (input, out) => {
       if (input.kind !== 'message') return;
       if ((input.envelope.data as { what: string }).what === 'poison') throw new Error('cannot');
@@ -408,11 +408,11 @@ describe('a host', () => {
     };
     bench.host.deliver(bench.order('go'));
     bench.settle();
+    const end = (): void => bench.started[0]!.done({ status: 'done', value: null });
+    if (when !== 'later') end();
     bench.host.deliver(bench.order('poison'));
     bench.settle();
-    // Its outcome is handled in the turn that the second failure discards.
-    bench.started[0]!.done({ status: 'done', value: null });
-    bench.host.deliver(bench.order('poison'));
+    if (when === 'later') end();
     bench.settle();
     expect([bench.heard.at(-1), bench.cancelled, bench.started.length]).toEqual(['job done', [], 1]);
   });

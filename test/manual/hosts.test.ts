@@ -21,3 +21,8 @@ it('runs an activity that a rule allows, and denies it without the rule', async 
   expect(await project.run(receipts)).toMatchObject({ code: 0, stdout: 'order-7 "done"\n' });
   expect(project.read('receipt-7.txt')).toBe('Order 7\n');
 });
+
+it('counts in a cold table', async () => {
+  const counted = await scratchProject().run(blockOf(page, { file: 'visits.ts' }));
+  expect(counted).toMatchObject({ code: 0, stdout: 'ann 2, bo 1\n' });
+});

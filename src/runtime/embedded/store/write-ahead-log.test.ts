@@ -1,4 +1,4 @@
-import { copyFileSync, fdatasync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { copyFileSync, fdatasyncSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -28,7 +28,8 @@ it.each([0, Infinity])('is folded beside the commits, and a power cut leaves all
     inlineSyncMsMax,
     syncFile: (file, done) => {
       isSyncing = true;
-      fdatasync(file, (error) => (settle = () => done(error)));
+      fdatasyncSync(file);
+      settle = () => done(null);
     },
   });
   /** What is there when the disk has this file and this log. */
