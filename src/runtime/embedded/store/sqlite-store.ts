@@ -7,8 +7,7 @@
  */
 import { hash, randomUUID } from 'node:crypto';
 import { statfs } from 'node:fs';
-import { dirname, extname, resolve } from 'node:path';
-import { Worker } from 'node:worker_threads';
+import { dirname, resolve } from 'node:path';
 import { assert } from '../../../kernel/index.ts';
 import type {
   Commit,
@@ -25,8 +24,8 @@ import type {
   TableName,
 } from '../../../ports/index.ts';
 import { StoreError } from '../../../ports/store.ts';
-import { compileCache } from '../compile-cache.ts';
 import { ownIdentity } from '../process-identity.ts';
+import { type CommitThread, startCommitThread } from './commit-threads.ts';
 import type { CommitThreadData, FromCommitThread, ToCommitThread, WitnessPlace } from './messages.ts';
 import { PendingInputs } from './journal.ts';
 import { type LedgerEnd, ledgerWriter, Packet } from './packing.ts';
@@ -39,7 +38,6 @@ const READS_MAX = 1024; // ledger reads waiting at once
 const SPARE_BUFFERS_MAX = 4; // those in flight, and one gathering
 const SPARE_BYTES_MAX = 4 * 1024 * 1024; // a buffer that one huge commit grew is not kept
 const FREE_BYTES_MIN = 1024 * 1024; // to reopen after the disk was full
-const NO_WARNINGS = ['--disable-warning=ExperimentalWarning']; // Node 22 calls node:sqlite experimental, on the user's terminal
 
 export interface SqliteStoreOptions {
   readonly path: string;
@@ -52,6 +50,8 @@ export interface SqliteStoreOptions {
   readonly erases?: true;
   /** Without it only the host itself says what its ledger is. */
   readonly witness?: WitnessPlace;
+  /** Commits on one thread together with the other stores that ask for it: for many small stores, as a thread costs some 15 MB. */
+  readonly sharedThread?: true;
 }
 
 type CommitDone = (error: StoreError | null, sequence: number) => void;
@@ -86,7 +86,7 @@ export class SqliteStore implements Store, Ledger, Journal {
   readonly #options: SqliteStoreOptions;
   #state: 'closed' | 'opening' | 'open' | 'closing' | 'failed' = 'closed';
   #failure: StoreError | null = null;
-  #thread: Worker | null = null;
+  #thread: CommitThread | null = null;
   #nextSequence = 1;
   /** Given to the commit thread, oldest first. */
   #inFlight: Group[] = [];
@@ -157,11 +157,7 @@ export class SqliteStore implements Store, Ledger, Journal {
       owner: ownIdentity(),
       instance: randomUUID(),
     };
-    const thread = new Worker(new URL(`./commit-thread${extname(import.meta.url)}`, import.meta.url), {
-      workerData,
-      execArgv: NO_WARNINGS,
-      env: { ...process.env, ...compileCache() },
-    });
+    const thread = startCommitThread(workerData, this.#options.sharedThread === true);
     this.#thread = thread;
     thread.on('message', (message: FromCommitThread) => {
       if (this.#thread === thread) this.#hear(message);
