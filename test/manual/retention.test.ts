@@ -12,12 +12,19 @@ it('explains, backs up, prunes, verifies and restores a flow outside git', async
   };
   expect(await succeeds('node shop.ts')).toBe('packed tea\n');
   expect(await succeeds(blockOf(page, { heading: 'Prune on request' }))).toMatch(/"entries": 0[^]*"entries": 0[^]*"pruned": 0/);
-  expect(await succeeds(blockOf(blocksOf('docs/guides/audit.md'), { heading: 'Explain a message', language: 'sh' }))).toContain('agent pack completed');
-  expect(await succeeds(blockOf(blocksOf('docs/guides/backup.md'), { heading: 'Outside git' }))).toMatch(/"name": "host\/flow\/shop"/);
+  expect(await succeeds(blockOf(blocksOf('docs/guides/audit.md'), { heading: 'Explain a message', language: 'sh' }))).toContain(
+    'agent pack completed',
+  );
+  expect(await succeeds(blockOf(blocksOf('docs/guides/backup.md'), { heading: 'Outside git' }))).toMatch(
+    /"name": "host\/flow\/shop"/,
+  );
 
   const pruned = JSON.parse(await succeeds('cd .. && skein prune --older-than 0s --home "$OLDPWD/.skein"'));
   expect(pruned.hosts).toMatchObject([{ name: 'host/flow/shop', error: null }]);
-  expect(JSON.parse(await succeeds('skein verify host/flow/shop'))).toMatchObject({ sound: true, pruned: pruned.hosts[0].entries });
+  expect(JSON.parse(await succeeds('skein verify host/flow/shop'))).toMatchObject({
+    sound: true,
+    pruned: pruned.hosts[0].entries,
+  });
   const gone = await project.run('skein explain order-1');
   expect([gone.code, gone.stdout + gone.stderr]).toEqual([4, expect.stringContaining('was pruned')]);
   expect(await succeeds('skein explain order-1 --home ../restored')).toContain('agent pack completed');

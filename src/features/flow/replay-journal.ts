@@ -38,7 +38,11 @@ async function lacksInput(history: History, query: CompletionQuery, start: numbe
   return false;
 }
 
-async function* scan(history: History, { agents, from, to, prunedBefore }: CompletionQuery, start: number): AsyncGenerator<Completion | null> {
+async function* scan(
+  history: History,
+  { agents, from, to, prunedBefore }: CompletionQuery,
+  start: number,
+): AsyncGenerator<Completion | null> {
   const isChosen = (key: string): boolean => agents.has(key.slice(0, key.indexOf('/')));
   /** The records of running activities, which are written in an earlier commit than their outcome. */
   const begun = new Map<string, string>();

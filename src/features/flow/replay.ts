@@ -69,7 +69,9 @@ export interface ReplayFlowOptions {
   readonly next?: boolean;
 }
 
-const aTime = is.rule('a valid Date, or milliseconds since the epoch', (value) => Number.isFinite(value instanceof Date ? value.getTime() : value));
+const aTime = is.rule('a valid Date, or milliseconds since the epoch', (value) =>
+  Number.isFinite(value instanceof Date ? value.getTime() : value),
+);
 
 /**
  * Runs a flow's recorded messages through the given agents, with the recorded state, time and step results, and compares the
@@ -85,7 +87,10 @@ export function replayFlow(options: ReplayFlowOptions): Promise<FlowReplayed> {
 }
 
 /** `services`: what a fleet adds to the context of its handlers. */
-export async function replayWith(options: ReplayFlowOptions, services: Pick<RunIo, 'extendContext' | 'systemOutputs'>): Promise<FlowReplayed> {
+export async function replayWith(
+  options: ReplayFlowOptions,
+  services: Pick<RunIo, 'extendContext' | 'systemOutputs'>,
+): Promise<FlowReplayed> {
   checkOptions<ReplayFlowOptions>('replayFlow', options, {
     home: is.required(is.path),
     name: is.required(is.text),
@@ -114,7 +119,10 @@ export async function replayWith(options: ReplayFlowOptions, services: Pick<RunI
     const { agent, payload, idempotencyKey, said } = completion;
     const { plan, run } = known.get(agent)!;
     const edition = next && plan.next !== undefined ? { edition: plan.next.edition } : {};
-    const again = await run({ ...payload, ...edition }, { ...services, idempotencyKey, signal: new AbortController().signal, blobs }).then(
+    const again = await run(
+      { ...payload, ...edition },
+      { ...services, idempotencyKey, signal: new AbortController().signal, blobs },
+    ).then(
       (outcome) => decisionsOf(outcome as Said),
       (error: unknown) => ({ threw: messageOf(error) }),
     );

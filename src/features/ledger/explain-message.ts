@@ -100,9 +100,7 @@ function ordered(trace: Trace): readonly Placed[] {
     for (let id: string | null | undefined = one.of; id != null && !chain.has(id); id = heard.get(id)?.cause) chain.add(id);
     return { one, depth: chain.size, at: [...chain].reduce((at, id) => Math.max(at, heard.get(id)?.at ?? 0), one.line.at) };
   });
-  return keyed
-    .toSorted((a, b) => a.at - b.at || a.depth - b.depth || inHostOrder(a.one.line, b.one.line))
-    .map(({ one }) => one);
+  return keyed.toSorted((a, b) => a.at - b.at || a.depth - b.depth || inHostOrder(a.one.line, b.one.line)).map(({ one }) => one);
 }
 
 function inHostOrder(a: ExplanationLine, b: ExplanationLine): number {

@@ -157,5 +157,3 @@ function origin([first]: readonly LedgerEntry[], subject: string): ExplanationLi
 function tasksOf(store: string): readonly work.TaskRecord[] {
   return viewOf(readStore(store).records)?.tasks ?? [];
 }
-
-export { explainMessage } from './explain-message.ts';

@@ -54,7 +54,9 @@ export function formatHandlerRequest({ do: action, kind, name, value, error, spe
   const operation = `${String(kind)} ${String(name)}`;
   if (error !== undefined) return `${operation} failed: ${preview((error as Body | null)?.['message'] ?? error)}`;
   // A step's result is stored as JSON text, or as a reference to a blob.
-  return value === undefined ? `${operation} ended` : `${operation} returned ${typeof value === 'string' ? clip(value) : preview(value)}`;
+  return value === undefined
+    ? `${operation} ended`
+    : `${operation} returned ${typeof value === 'string' ? clip(value) : preview(value)}`;
 }
 
 function formatCompletion(
@@ -92,5 +94,7 @@ function preview(value: unknown): string {
 
 function clip(text: string): string {
   // Slicing alone would keep the whole payload in memory.
-  return text.length <= VALUE_CHARS_MAX ? text : `${Buffer.from(text.slice(0, VALUE_CHARS_MAX)).toString()}… (${text.length} characters)`;
+  return text.length <= VALUE_CHARS_MAX
+    ? text
+    : `${Buffer.from(text.slice(0, VALUE_CHARS_MAX)).toString()}… (${text.length} characters)`;
 }

@@ -14,7 +14,9 @@ import { placesOf } from '../../../src/runtime/embedded/places.ts';
 const Order = defineContract('shop.event.order.v1', Type.Object({ customer: Type.String(), text: Type.String() }), {
   orderingKey: 'customer',
 });
-const Quote = defineContract('shop.intent.quote.v1', Type.Object({ n: Type.Integer() }), { result: Type.Object({ cents: Type.Integer() }) });
+const Quote = defineContract('shop.intent.quote.v1', Type.Object({ n: Type.Integer() }), {
+  result: Type.Object({ cents: Type.Integer() }),
+});
 const Invoice = defineContract('shop.event.invoice.v1', Type.Object({ cents: Type.Integer() }));
 
 let home = '';
@@ -122,10 +124,16 @@ it.each(['running', 'stopped'])('prunes a %s flow, keeps its open message, and s
   expect(Math.min(pruned.entries, pruned.commits, pruned.keptOpen)).toBeGreaterThan(0);
   expect(await prune(before)).toMatchObject({ entries: 0, error: null });
   expect(verifyFleet(places(), [], checkpoint).value).toMatchObject({ sound: true });
-  expect(await explain('old')).toMatchObject({ problem: { details: [expect.stringMatching(/^host\/flow\/shop: history before .* was pruned$/)] } });
+  expect(await explain('old')).toMatchObject({
+    problem: { details: [expect.stringMatching(/^host\/flow\/shop: history before .* was pruned$/)] },
+  });
   expect(await story('new')).not.toContain('pruned');
   expect(await story('open')).toContain('step draft returned 4');
-  expect(await replayFlow({ home, name: 'shop', agents: [bill()] })).toMatchObject({ messages: 1, differing: 0, prunedBefore: before });
+  expect(await replayFlow({ home, name: 'shop', agents: [bill()] })).toMatchObject({
+    messages: 1,
+    differing: 0,
+    prunedBefore: before,
+  });
 
   if (state === 'stopped') await open();
   await flow.signal(waiting, 'go', null);
@@ -167,10 +175,13 @@ it('keeps a three-step item in under 5.4 kB, and returns most of that when it is
   await annotate('needs enough items to fill several blocks');
   const Item = Type.Object({ n: Type.Integer(), text: Type.String() });
   const [A, B, C] = ['a', 'b', 'c'].map((name) => defineContract(`shop.event.${name}.v1`, Item));
-  const pass = (name, from, to) => agent(name, { inputs: [from], outputs: to ? [to] : [] }, (item, ctx) => void (to && ctx.emit(to, item)));
+  const pass = (name, from, to) =>
+    agent(name, { inputs: [from], outputs: to ? [to] : [] }, (item, ctx) => void (to && ctx.emit(to, item)));
   await open({ inputs: [A], outputs: [], agents: [pass('one', A, B), pass('two', B, C), pass('three', C)] });
   const count = 1500;
-  await Promise.all(Array.from({ length: count }, (_, n) => flow.send(A, { n, text: randomBytes(90).toString('base64') }, `item-${n}`)));
+  await Promise.all(
+    Array.from({ length: count }, (_, n) => flow.send(A, { n, text: randomBytes(90).toString('base64') }, `item-${n}`)),
+  );
   await flow.settled();
   await close();
   const { size } = statSync(store());
