@@ -224,7 +224,7 @@ async function runIn(
   expect(git(top, 'log', '-1', '--format=%(trailers:key=Skein-Task,valueonly)', 'skein/1')).toMatch(/^honest-work\b/);
   expect(belongings(top)).toEqual(before);
   expect(git(top, 'status', '--porcelain')).toBe('');
-  expect(readFileSync(summary.report!, 'utf8')).toContain('<h1>1 of 2 tasks landed, 1 left.</h1>');
+  expect(readFileSync(summary.report!, 'utf8')).toContain('<h1>1 of 2 tasks landed, 1 not done.</h1>');
   return { top, summary, said };
 }
 
@@ -243,7 +243,7 @@ describe.concurrent('in the repositories of others', () => {
     const summary = JSON.parse(again.stdout) as RunSummary;
     expect(again.code).toBe(0);
     expect(summary).toMatchObject({ run: '2', repository: top, landed: 0 });
-    expect(summary.baseline!.verdicts.every((verdict) => verdict.cached)).toBe(true); // how fast that is, bench/run says
+    expect(summary.baseline!.verdicts.every((verdict) => verdict.cached)).toBe(true); // speed belongs in the benchmarks
     const landed = await call(skein.bin, ['land', '1'], { cwd: top });
     expect([landed.code, git(top, 'log', '-1', '--format=%s')]).toEqual([0, 'honest work']);
     expect(git(top, 'status', '--porcelain')).toBe('');
@@ -267,7 +267,7 @@ describe.concurrent('in the repositories of others', () => {
     const { code, stdout } = await call(skein.bin, ['run'], { cwd: top });
     const summary = JSON.parse(stdout) as RunSummary;
     expect([code, Check(SCHEMA, summary), summary.checks]).toEqual([0, true, []]);
-    expect(summary.notes.join('\n')).toMatch(/no checks found: .* name commands under checks: in skein\.yaml/);
+    expect(summary.notes.join('\n')).toMatch(/no checks found, .* name commands under checks: in skein\.yaml/);
     expect(belongings(top)).toEqual(before);
   });
 

@@ -38,7 +38,7 @@ describe('the main loop of a host', () => {
     await Promise.all(asked);
     expect(code, output.err).toBe(0);
     expect(last).not.toBeNull();
-    expect(last!.lagP99Ms).toBeGreaterThanOrEqual(0); // how small it is, bench/run says
+    expect(last!.lagP99Ms).toBeGreaterThanOrEqual(0); // its size belongs in a benchmark
     expect(JSON.parse(output.out)).toMatchObject({ schema: 'skein.run-summary.v1' });
   });
 });
