@@ -19,7 +19,8 @@ export default async ({ agent, verb, text }) => {
 `;
 const AGENTS = 600;
 /** What is looked at here is who was told what, however busy this machine is. */
-const BUSY = { windowMs: 2_000 };
+// A wide window does not move T: after a stall the automatic T may pass before anything is sent.
+const unhurried = () => ({ windowMs: 2_000, at: Date.now() + 3_000 });
 const directory = mkdtempSync(join(tmpdir(), 'skein-known-'));
 const given = join(directory, 'given');
 const options = { agents: AGENTS, home: join(directory, '.skein'), work: join(directory, 'agent.mjs'), measured: false };
@@ -65,15 +66,14 @@ async function caughtUp(): Promise<void> {
 
 test('each program is given each text once, in order, and again in a new life', async ({ annotate }) => {
   await annotate('ends agents, a sector and a real thread, and starts the mesh twice');
-  await mesh.broadcast('one', BUSY);
+  await mesh.broadcast('one', unhurried());
   const [gone, rest] = [listeners('cluster/3'), listeners('mesh').filter((agent) => !listeners('cluster/3').includes(agent))];
   expect(textsOf(listeners('mesh'), lines())).toEqual(['one']);
 
   // A few are gone: nobody hears for them what is said meanwhile.
   let since = lines().length;
   await desk.answer({ verb: 'kill', target: 'cluster/3' });
-  // A wide window does not move T: after a stall the automatic T may pass before anything is sent.
-  const { picture, result } = await mesh.broadcast('two', { ...BUSY, at: Date.now() + 4_000 });
+  const { picture, result } = await mesh.broadcast('two', unhurried());
   expect(picture?.committed, result.recommendation).toBe(rest.length);
   expect(await desk.answer({ verb: 'heal', target: 'cluster/3' })).toMatchObject({ ok: true, data: { left: 0 } });
   await caughtUp();
@@ -82,7 +82,7 @@ test('each program is given each text once, in order, and again in a new life', 
   // What the programs of a thread remembered ends with it, also in the middle of a broadcast.
   const threads = new Set(lines().map(({ thread }) => thread));
   since = lines().length;
-  const underWay = mesh.broadcast('three', BUSY);
+  const underWay = mesh.broadcast('three', unhurried());
   expect(await desk.answer({ verb: 'kill', target: 'host/1' })).toMatchObject({ ok: true });
   await underWay;
   await caughtUp();
@@ -109,11 +109,11 @@ test('who is slow with a text has it once, and nobody else has it in its place',
   await annotate('waits for what slow programs miss');
   const since = lines().length;
   const slow = listeners('mesh').filter((agent) => agent % 50 === 1);
-  const { picture, result } = await mesh.broadcast('slow', BUSY);
+  const { picture, result } = await mesh.broadcast('slow', unhurried());
   expect(result.phases[0]!.extra).toBe(0);
   expect(picture!.committed).toBe(listeners('mesh').length - slow.length);
   expect(mesh.behind).toBe(slow.length);
-  await mesh.broadcast('next', BUSY);
+  await mesh.broadcast('next', unhurried());
   writeFileSync(join(directory, 'go-on'), '');
   await caughtUp();
   expect(textsOf(listeners('mesh'), lines().slice(since))).toEqual(['slow, next']);
@@ -124,11 +124,11 @@ test('a text that programs throw at ends no broadcast after it', async ({ annota
   const everybody = listeners('mesh').length;
   const since = lines().length;
   // More than a mesh takes: nobody knows it. A few: they go on without it.
-  const many = await mesh.broadcast('only-5', BUSY);
+  const many = await mesh.broadcast('only-5', unhurried());
   expect([many.result.phases[0]!.status, many.picture!.committed]).toEqual(['ABORTED', 0]);
-  const few = await mesh.broadcast('only-1', BUSY);
+  const few = await mesh.broadcast('only-1', unhurried());
   expect(few.picture!.committed).toBe(everybody - few.picture!.conflicts);
-  expect((await mesh.broadcast('last', BUSY)).picture!.committed).toBe(everybody);
+  expect((await mesh.broadcast('last', unhurried())).picture!.committed).toBe(everybody);
   const stubborn = listeners('mesh').filter((agent) => agent % 50 === 0);
   expect(textsOf(stubborn, lines().slice(since))).toEqual(['only-5, only-1, only-1, last']);
   const { conflicts } = await mesh.conflicts({ agent: stubborn[0]! });
