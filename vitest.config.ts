@@ -9,6 +9,12 @@ process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'node-compile-cache');
 
 /** Not in a plain `npm test`: mostly whole runs, many processes or real waits. CI runs them, and so does `npm test -- <path>`. */
 const SLOW = [
+  'examples/{ai-sdk,support-desk}/fleet.test.ts',
+  'test/public-api/{full-disk,hostile-values}.test.ts',
+  'test/features/fleet/{calls,external/*}.test.ts',
+  'test/features/flow/{approvals,data}.test.ts',
+  'test/features/shards/{halts,requests}.test.ts',
+  'test/surfaces/cli/up.test.ts',
   'test/manual/*.test.ts',
   'examples/memory/main.test.ts',
   'src/features/run/goals/health/health.test.ts',
@@ -60,6 +66,8 @@ const LONG = [
 
 /** `npm test` runs a few seeds of each; the full `npm run test:chaos` runs them again with many. */
 const SEEDED = [
+  'test/features/fleet/testing.test.ts',
+  'test/host/cold-records.test.ts',
   'src/features/memory/core/convergence.test.ts',
   'test/features/flow/{canary,storm}.test.ts',
   'test/features/models/storm.test.ts',

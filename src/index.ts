@@ -24,6 +24,19 @@ export type { FleetDefinition, FleetEvent, FleetOptions, OpenFleetOptions, Runni
 export { connectFleet, type ConnectOptions, type FleetClient } from './features/fleet/client.ts';
 export type { Schedule } from './features/fleet/schedules.ts';
 export type { SubscribeOptions, Subscriber } from './features/fleet/subscriptions.ts';
+export {
+  command,
+  http,
+  a2a,
+  worker,
+  type CommandOptions,
+  type HttpOptions,
+  type A2aOptions,
+  type WorkerOptions,
+  type ExternalHandler,
+} from './features/fleet/external/index.ts';
+export type { ProgramOptions } from './features/fleet/external/programs.ts';
+export type { EndpointOptions } from './features/fleet/external/endpoint.ts';
 
 // # Flows
 export {
@@ -84,6 +97,7 @@ export {
 } from './features/flow/index.ts';
 export { aiUsage, type TokenPrice } from './features/flow/usage.ts';
 export type { ApprovalRequest } from './features/flow/approval-store.ts';
+export type { ModelUsage } from './features/flow/usage.ts';
 
 // # Errors
 export {
@@ -182,6 +196,7 @@ export type {
 export type { Room, RoomInput, Context, Effects, Draft } from './ports/index.ts';
 export type { Envelope } from './protocol/index.ts';
 export type { StoredRecord, Activity, Outcome as ActivityOutcome } from './ports/index.ts';
+export type { ColdRoom, ColdRoomInput, ColdEffects, RecordsInput, RecordQuery } from './ports/index.ts';
 
 // # Policy
 export { loadPolicy, policyFiles, activatePolicy, openGate, type LoadedPolicy } from './platform/policy/policy.ts';
