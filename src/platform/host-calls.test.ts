@@ -130,6 +130,14 @@ test('without onFailed, a store that fails for good rejects the waiting call and
   expect(warned).toHaveBeenCalledWith('host demo/one has stopped: the disk is full', 'SkeinWarning');
 });
 
+test('a wrong argument is named', async () => {
+  const host = await open();
+  for (const call of [host.ask('nobody', null), host.read('nobody', { table: 'count', keys: [] }), host.adopt(1)])
+    await expect(call).rejects.toBeInstanceOf(InvalidOptionError);
+  expect(() => host.deliver(null)).toThrow(InvalidOptionError);
+  expect(await host.say(Note, { items: [] }, { subject: undefined })).toBe(0);
+});
+
 test('calls after close reject at once', async () => {
   const host = await open();
   await host.close();

@@ -10,6 +10,7 @@ import {
   is,
   type Json,
   MessageFailedError,
+  type OptionRule,
   OverloadedError,
   type SkeinError,
   StorageError,
@@ -35,6 +36,13 @@ const HEADERS = [
   ['time', is.optional(is.number(0))],
   ['approvals', is.optional(is.listOf(is.string))],
 ] as const;
+
+/** What encoding an envelope relies on. It reports everything else as a refusal. */
+export const anEnvelope: OptionRule = is.rule('an envelope from makeEnvelope()', (value) => {
+  const { id, type, dataschema, source, subject, audience, approvals, coordination } = (value ?? {}) as Partial<Envelope>;
+  const hasNames = [id, type, dataschema, source, subject, audience].every((field) => typeof field === 'string');
+  return hasNames && Array.isArray(approvals) && coordination !== undefined;
+});
 
 export class HostCalls {
   readonly #host: Host;
@@ -120,7 +128,7 @@ export class HostCalls {
     const id = randomBytes(16).toString('hex') as Id;
     const own = { id, source: this.#address, time: this.#now(), subject: '', audience: this.#address };
     const approvals = spoken.approvals === undefined ? {} : { approvals: [...spoken.approvals] };
-    const envelope = makeEnvelope(contract, copy, { ...own, ...spoken, ...approvals });
+    const envelope = makeEnvelope(contract, copy, { ...own, ...withoutUndefined(spoken), ...approvals });
     this.#local.add(envelope);
     return envelope;
   }
@@ -128,6 +136,12 @@ export class HostCalls {
   #ended(): SkeinError | null {
     return this.#failure ?? (this.#isClosed ? new ClosedError(`${this.#address} is closed`) : null);
   }
+}
+
+function withoutUndefined<T extends object>(headers: T): T {
+  return Object.values(headers).includes(undefined)
+    ? (Object.fromEntries(Object.entries(headers).filter(([, value]) => value !== undefined)) as T)
+    : headers;
 }
 
 function errorOf({ type }: Pick<Contract, 'type'>, { reason, detail }: Refusal): SkeinError {

@@ -13,8 +13,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as soon } from 'node:timers';
 import { FLOOD, Host, registerDirectory, ruleGate } from '../host/index.ts';
+import { HOST_ROOM } from '../contracts/host.ts';
 import { system } from '../contracts/index.ts';
-import { checkArgument, describeValue, is, type Json, messageOf, SkeinError } from '../kernel/index.ts';
+import { checkArgument, describeValue, is, type Json, messageOf, SkeinError, StorageError } from '../kernel/index.ts';
 import type {
   Bus,
   Gate,
@@ -63,7 +64,7 @@ import { HostHalts, ownScopes } from './halt/host-halts.ts';
 import { Member } from './membership.ts';
 import { letterCommands } from './dead-letters.ts';
 import { guarded, warn } from './callbacks.ts';
-import { HostCalls } from './host-calls.ts';
+import { anEnvelope, HostCalls } from './host-calls.ts';
 import { type HostCommands, serveCommands } from './host-commands.ts';
 import { checkedHostOptions, type HostOptions, type HostPlan, type HostRule } from './host-options.ts';
 import { gateInForce } from './policy/gate.ts';
@@ -78,6 +79,7 @@ export type { HostOptions, HostPlan, HostRule, OpenHost };
 
 /** The audience that reaches every host of a realm. Only for ephemeral messages: a durable message goes to one host. */
 export function allHosts(realm: string): string {
+  checkArgument('allHosts', 'realm', realm, is.rule('1 to 64 letters, digits, _ or -', (value) => typeof value === 'string' && isToken(value)));
   return subjectOf(realm, 'group', 'hosts');
 }
 
@@ -262,15 +264,22 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     ({ incarnation } = host);
     giveUp = (envelope, refusal) => host.undelivered(envelope, refusal);
     member?.members.follow((fact) => host.learnKey(fact));
+    const actors = rooms.map((make) => make().name);
+    const anActor = is.oneOf(HOST_ROOM, ...actors);
+    const withActor = <T>(method: string, room: string, call: Parameters<typeof calls.run<T>>[0]): Promise<T> =>
+      calls.run<T>((resolve, reject) => {
+        checkArgument(method, 'room', room, anActor);
+        call(resolve, reject);
+      });
     if (plan.halts === undefined) {
-      const activityScopes = [...rooms.map((make) => `room/${make().name}`), ...(plan.activityScopes ?? [])];
+      const activityScopes = [...actors.map((actor) => `room/${actor}`), ...(plan.activityScopes ?? [])];
       const watched = { path: join(home, 'halt.db'), realm, name, scopes, activityScopes };
       opened.push(hostHalts.watch(host, { ...watched, peers: () => (member?.bus instanceof PeerBus ? member.bus.peers : []) }));
     }
     const spoken: Pick<OpenHost, 'address' | 'say' | 'ask'> = {
       address,
       say: (contract, data, more) => calls.say(contract, data, more),
-      ask: (room, question) => calls.run((resolve, reject) => host.query(room, question, resolve, reject)),
+      ask: (room, question) => withActor('ask', room, (resolve, reject) => host.query(room, question, resolve, reject)),
     };
     const alerts = new HostAlerts({
       metrics,
@@ -319,14 +328,23 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     let closing: Promise<void> | null = null;
     return {
       ...spoken,
-      deliver: (envelope, acknowledge) => host.deliver(envelope, acknowledge && guarded(`acknowledge of ${owner}`, acknowledge)),
+      deliver(envelope, acknowledge) {
+        checkArgument('deliver', 'envelope', envelope, anEnvelope);
+        checkArgument('deliver', 'acknowledge', acknowledge, is.optional(is.nullable(is.function)));
+        return host.deliver(envelope, acknowledge && guarded(`acknowledge of ${owner}`, acknowledge));
+      },
       find: (request) => calls.run((resolve, reject) => void index.find(request).then(resolve, reject)),
-      read: (room, query) => calls.run((resolve, reject) => host.read(room, query, resolve, reject)),
+      read: (room, query) => withActor('read', room, (resolve, reject) => host.read(room, query, resolve, reject)),
       bus,
       register: member?.register ?? null,
       directory: places,
-      adopt: (agent, left) => residence?.adopt(agent, left ?? null) ?? alone(),
-      release(agent) {
+      async adopt(agent, left) {
+        checkArgument('adopt', 'agent', agent, is.text);
+        checkArgument('adopt', 'left', left, is.optional(is.nullable(is.object)));
+        return residence?.adopt(agent, left ?? null) ?? alone();
+      },
+      async release(agent) {
+        checkArgument('release', 'agent', agent, is.text);
         member?.stopSpeakingFor(agent);
         return residence?.release(agent) ?? alone();
       },
@@ -341,6 +359,8 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     };
   } catch (error) {
     await closeAll();
+    const { code } = (error ?? {}) as NodeJS.ErrnoException;
+    if (code === 'ENOSPC' || code === 'EDQUOT') throw new StorageError(`${owner} cannot open: ${messageOf(error)}`, { cause: error });
     throw error;
   }
 }

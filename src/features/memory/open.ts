@@ -50,6 +50,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const identity = await memoryIdentity(options);
   const { crypto } = await openCrypto();
   const keys = encryptionKeys(options);
+  const passphrase = options.passphrase ?? process.env.SKEIN_MEMORY_KEY ?? '';
   // The index contains plain text, so an encrypted memory keeps it in RAM only.
   const path = join(home, 'memory', `${identity.name}.index`);
   if (keys !== null) removeIndex(path);
@@ -117,7 +118,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       },
       onCommitted: committed,
       ...(options.onFailed === undefined ? {} : { onFailed: options.onFailed, waitsForSpace: true }),
-      ...(options.brief === true ? {} : { commands: () => memoryCommands(ready.promise, () => scrubbing) }),
+      ...(options.brief === true ? {} : { commands: () => memoryCommands(ready.promise, () => scrubbing, passphrase) }),
       telemetry: metrics,
       unjournaled: true,
       ...(options.bus === undefined ? {} : { bus: options.bus }),

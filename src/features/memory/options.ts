@@ -96,15 +96,15 @@ const RULES: OptionRules<MemoryOptions> = {
 };
 
 /** Returns a checked copy. @throws InvalidOptionError */
-export function checkedMemoryOptions(given: MemoryOptions): MemoryOptions {
+export function checkedMemoryOptions(given: MemoryOptions, owner = 'openMemory'): MemoryOptions {
   const options = withoutNulls(given);
-  checkOptions<MemoryOptions>('openMemory', options, RULES);
+  checkOptions<MemoryOptions>(owner, options, RULES);
   if (options.config === undefined) return options;
   let config: Partial<MemoryConfig>;
   try {
     config = structuredClone(withoutNulls(options.config, ['region', 'discovery']));
   } catch (cause) {
-    throw new InvalidOptionError(`openMemory: "config" must be plain data (${messageOf(cause)})`, { cause });
+    throw new InvalidOptionError(`${owner}: "config" must be plain data (${messageOf(cause)})`, { cause });
   }
   return { ...options, config };
 }

@@ -1,6 +1,6 @@
 /** Decides which scopes a sync offers to a peer. */
 import { type ScopeSettings, wholeOf } from './core/index.ts';
-import type { MemoryOptions } from './options.ts';
+import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
 import { agentOf } from './names.ts';
 import { committedRecords } from './maintenance.ts';
 
@@ -28,7 +28,8 @@ export type Sharing = (peer: Met) => {
 };
 
 /** The default sharing rules of a memory, for `syncOverStream`. */
-export function sharing(options: MemoryOptions): Sharing {
+export function sharing(given: MemoryOptions): Sharing {
+  const options = checkedMemoryOptions(given, 'sharing');
   const settings = new Map<string, ScopeSettings>();
   for (const { table, key, value } of committedRecords(options)) {
     if (table === 'scope') settings.set(key, JSON.parse(value) as ScopeSettings);

@@ -9,7 +9,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Readable, Writable } from 'node:stream';
 import { memory, memorySync } from '../../contracts/index.ts';
-import { base64, fromBase64, hex, type Id } from '../../kernel/index.ts';
+import { base64, checkArgument, fromBase64, hex, type Id, is } from '../../kernel/index.ts';
 import type { Bus, Membership, Receive } from '../../ports/index.ts';
 import type { PeerState } from './core/index.ts';
 import { type Envelope, makeEnvelope, readCloudEvent, writeCloudEvent } from '../../protocol/index.ts';
@@ -20,7 +20,12 @@ import { openMemory } from './open.ts';
 import type { Met, Sharing } from './sharing.ts';
 import { memoryIdentity, shareSecret } from './keys.ts';
 import { MemoryRefused } from './errors.ts';
-import type { MemoryOptions } from './options.ts';
+import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
+
+const aStream = is.rule('{ readable, writable } with Node streams', (value) => {
+  const { readable, writable } = (value ?? {}) as Partial<ByteStream>;
+  return typeof readable?.on === 'function' && typeof writable?.write === 'function';
+});
 
 const PROTOCOL = 'skein-memory/5';
 const GREETING_BYTES_MAX = 65_536;
@@ -61,11 +66,16 @@ export interface ByteStream {
  */
 export async function syncOverStream(
   stream: ByteStream,
-  plan: MemoryOptions,
+  options: MemoryOptions,
   scopes: readonly string[] | Sharing,
   role: 'asks' | 'serves',
   settles: (opened: Memory) => Promise<boolean> = async () => false,
 ): Promise<StreamSync> {
+  const plan = checkedMemoryOptions(options, 'syncOverStream');
+  checkArgument('syncOverStream', 'stream', stream, aStream);
+  checkArgument('syncOverStream', 'scopes', scopes, typeof scopes === 'function' ? is.function : is.listOf(is.string));
+  checkArgument('syncOverStream', 'role', role, is.oneOf('asks', 'serves'));
+  checkArgument('syncOverStream', 'settles', settles, is.function);
   const identity = await memoryIdentity(plan);
   const line = new Line(stream);
   const own: Greeting = {

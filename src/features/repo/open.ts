@@ -1,6 +1,8 @@
 /** `openFleet`: every operation on the runs, halts and ledgers of one repository. The operations are in the files beside this one. */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
+import { checkArgument, checkOptions, is } from '../../kernel/options.ts';
+import { withCheckedArguments } from './arguments.ts';
 import type { GitIo } from '../../runtime/embedded/index.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
 import { placesOf } from '../../runtime/embedded/places.ts';
@@ -30,7 +32,10 @@ export { schemaLibrary } from '../../runtime/embedded/checking.ts'; // loading t
  * if (!opened.ok) throw new Error(opened.problem.what);
  * for (const { run, landed, tasks } of await opened.value.list()) console.log(`run ${run}: ${landed} of ${tasks} landed`);
  */
-export const openFleet: OpenFleet = async (cwd, { home } = {}) => {
+export const openFleet: OpenFleet = async (cwd, options = {}) => {
+  checkArgument('openFleet', 'cwd', cwd, is.path);
+  checkOptions('openFleet', options, { home: is.path });
+  const { home } = options;
   if (home === undefined) return openRepository(cwd);
   const path = resolve(cwd, home);
   const parent = dirname(path);
@@ -68,7 +73,7 @@ function fleetAt(site: Site): Fleet {
   // Loaded on demand, because `status`, `verify` and `halt` must start quickly.
   const starting = () => import('./run-start.ts');
   const retention = () => import('./retention.ts');
-  return {
+  return withCheckedArguments({
     repository,
     home: places.home,
 
@@ -107,5 +112,5 @@ function fleetAt(site: Site): Fleet {
     fork: (run, entry) => fork(site, run, entry),
     deadLetters: (run) => readLetters(site, run),
     settleDeadLetter: (run, key, action) => decideLetter(site, run, key, action),
-  };
+  });
 }

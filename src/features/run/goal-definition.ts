@@ -1,4 +1,5 @@
 /** Validates a goal and its plan, both of which may come from user code, and fills in the defaults. */
+import { InvalidOptionError } from '../../kernel/errors.ts';
 import { inspect } from 'node:util';
 import { work } from '../../contracts/index.ts';
 import { checking } from '../../protocol/schema.ts';
@@ -28,16 +29,16 @@ export function defineGoal(definition: GoalDefinition): Goal {
 
 /** Like `defineGoal`, for a value of unknown shape. It also accepts a `Goal`, with `says` and `unasked`. */
 export function goalFrom(value: unknown): Goal {
-  if (!isObject(value)) throw new TypeError(`a goal must be an object with name, description and plan, not ${shown(value)}`);
+  if (!isObject(value)) throw new InvalidOptionError(`a goal must be an object with name, description and plan, not ${shown(value)}`);
   const { name, plan } = value;
   const says = value.description ?? value.says;
   const unasked = value.runByDefault ?? value.unasked ?? false;
   if (typeof name !== 'string' || !NAME.test(name))
-    throw new TypeError(`a goal's name must be 1 to 64 letters, digits, ".", "_" or "-", not ${shown(name)}`);
+    throw new InvalidOptionError(`a goal's name must be 1 to 64 letters, digits, ".", "_" or "-", not ${shown(name)}`);
   if (typeof says !== 'string' || says === '' || says.length > DESCRIPTION_MAX)
-    throw new TypeError(`goal ${name}: description must be a string of 1 to ${DESCRIPTION_MAX} characters, not ${shown(says)}`);
-  if (typeof unasked !== 'boolean') throw new TypeError(`goal ${name}: runByDefault must be a boolean, not ${shown(unasked)}`);
-  if (typeof plan !== 'function') throw new TypeError(`goal ${name}: plan must be a function, not ${shown(plan)}`);
+    throw new InvalidOptionError(`goal ${name}: description must be a string of 1 to ${DESCRIPTION_MAX} characters, not ${shown(says)}`);
+  if (typeof unasked !== 'boolean') throw new InvalidOptionError(`goal ${name}: runByDefault must be a boolean, not ${shown(unasked)}`);
+  if (typeof plan !== 'function') throw new InvalidOptionError(`goal ${name}: plan must be a function, not ${shown(plan)}`);
   return {
     name,
     says,
@@ -46,7 +47,7 @@ export function goalFrom(value: unknown): Goal {
       const programs: unknown = await plan.call(value, scene);
       const unknown = Object.keys(isObject(programs) ? programs : {}).find((key) => !LISTS.includes(key));
       if (unknown !== undefined)
-        throw new TypeError(`plan() returned the unknown field "${unknown}" (known: ${LISTS.join(', ')})`);
+        throw new InvalidOptionError(`plan() returned the unknown field "${unknown}" (known: ${LISTS.join(', ')})`);
       return planFrom(programs, { name, says }, scene.argument);
     },
   };
@@ -54,7 +55,7 @@ export function goalFrom(value: unknown): Goal {
 
 /** Returns a validated copy of what `plan()` returned, with defaults. Throws a TypeError that names the invalid field. */
 export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'says'>, argument: GoalScene['argument']): GoalPlan {
-  if (!isObject(value)) throw new TypeError(`plan() must return an object such as { probes, agents }, not ${shown(value)}`);
+  if (!isObject(value)) throw new InvalidOptionError(`plan() must return an object such as { probes, agents }, not ${shown(value)}`);
   const { name, says } = goal;
   return {
     probes: specs<work.ProbeSpec>(value, 'probes', work.ProbeSpec, () => ({
@@ -86,7 +87,7 @@ export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'says'>, argu
     })),
     services: specs<work.ServiceSpec>(value, 'services', work.ServiceSpec, () => ({})),
     notes: listOf(value, 'notes').map((note, index) => {
-      if (typeof note !== 'string') throw new TypeError(`notes[${index}] must be a string, not ${shown(note)}`);
+      if (typeof note !== 'string') throw new InvalidOptionError(`notes[${index}] must be a string, not ${shown(note)}`);
       return note;
     }),
   };
@@ -95,21 +96,21 @@ export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'says'>, argu
 function specs<T>(plan: Fields, list: string, schema: { readonly properties: object }, defaults: (given: Fields) => Fields): T[] {
   return listOf(plan, list).map((given, index) => {
     const at = `${list}[${index}]`;
-    if (!isObject(given)) throw new TypeError(`${at} must be an object, not ${shown(given)}`);
+    if (!isObject(given)) throw new InvalidOptionError(`${at} must be an object, not ${shown(given)}`);
     const unknown = Object.keys(given).find((key) => !Object.hasOwn(schema.properties, key));
     if (unknown !== undefined)
-      throw new TypeError(`${at} has the unknown field "${unknown}" (known: ${Object.keys(schema.properties).join(', ')})`);
+      throw new InvalidOptionError(`${at} has the unknown field "${unknown}" (known: ${Object.keys(schema.properties).join(', ')})`);
     const fields = [...Object.entries(defaults(given)), ...Object.entries(given)].filter(([, field]) => field !== undefined);
     const spec = Object.fromEntries(fields);
     const [error] = checking().Errors(schema, spec)[1];
-    if (error !== undefined) throw new TypeError(`${at}${error.instancePath.replaceAll('/', '.')} ${error.message}`);
+    if (error !== undefined) throw new InvalidOptionError(`${at}${error.instancePath.replaceAll('/', '.')} ${error.message}`);
     return structuredClone(spec) as T;
   });
 }
 
 function listOf(plan: Fields, list: string): unknown[] {
   const value = plan[list] ?? [];
-  if (!Array.isArray(value)) throw new TypeError(`${list} must be an array, not ${shown(value)}`);
+  if (!Array.isArray(value)) throw new InvalidOptionError(`${list} must be an array, not ${shown(value)}`);
   return Array.from(value as unknown[]); // turns holes into undefined
 }
 

@@ -20,8 +20,7 @@ forbid (principal == Agent::"agent:memory/guest", action in Action::"memory", re
 @id("only-ann-shares")
 forbid (principal, action == Action::"memory.intent.share.v1", resource) unless { principal == Agent::"agent:memory/ann" };`;
 
-async function governed(): Promise<string> {
-  const top = temporary('governed');
+async function governed(top = temporary('governed')): Promise<string> {
   const reviewers = ['alice', 'boris'].map((name) => reviewer(top, name));
   const deed = {
     kind: 'message',
@@ -41,6 +40,17 @@ async function governed(): Promise<string> {
 }
 
 describe('a memory under a policy', () => {
+  it('obeys a first policy that is activated while it is open', async ({ annotate }) => {
+    await annotate('loads the Cedar engine and opens a store');
+    const top = temporary('governed');
+    const opened = await openMemory({ home: join(top, '.skein'), agent: 'agent:memory/guest' });
+    const learn = () => opened.say(memory.LearnIntent, { text: 'the tide is high', scope: 'universal' });
+    expect(await learn()).toMatchObject({ ok: true });
+    await governed(top);
+    await expect.poll(learn, { timeout: 20_000 }).toMatchObject({ reason: 'denied' });
+    await opened.close();
+  });
+
   it('says no where the policy does, which one it was, and goes on as before elsewhere', async ({ annotate }) => {
     await annotate('loads the Cedar engine and opens a store');
     const home = await governed();

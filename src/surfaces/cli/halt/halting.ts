@@ -106,12 +106,17 @@ export async function endText(fleet: Fleet, rows: readonly HaltRow[]): Promise<r
     lines.push(haltWords(row), ...said.map(({ who, what }) => `  ${participantName(who)} ${what}`));
     const who = isOfMesh(row.scope) ? 'all agents answer again, and their programs resume in stages' : 'agents resume in stages';
     lines.push(
-      row.level === 'FROZEN'
+      row.level === 'FROZEN' || (!mayHaveRuns(fleet) && !isOfMesh(row.scope))
         ? 'Once it is lifted, all work resumes immediately.'
         : `Once it is lifted, ${who}: 10 %, then 50 %, then all.`,
     );
   }
   return lines;
+}
+
+/** False for a state directory that has only flows, fleets or other hosts. They continue by themselves, and not in stages. */
+export function mayHaveRuns({ home }: Fleet): boolean {
+  return ['runs', 'mesh'].some((entry) => existsSync(join(home, entry))) || !existsSync(join(home, 'hosts'));
 }
 
 /** Agents of a live mesh answer again together, because they are ready at one instant; what goes in stages are their programs. */

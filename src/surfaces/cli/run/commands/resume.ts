@@ -1,11 +1,9 @@
 /** `skein resume`: ends a halt by its id; or a new sitting of a run that stopped or whose process died; limits that are not given stay as they were. */
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import type { Fleet } from '../../../../features/repo/index.ts';
 import { limitsOfNobody } from '../../../shared/limits.ts';
 import { portOf, settingsOf } from '../../config/config.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
-import { endText, isOfMesh, keyOf, rowText, runGoesOn, waitsFor } from '../../halt/halting.ts';
+import { endText, isOfMesh, keyOf, mayHaveRuns, rowText, runGoesOn, waitsFor } from '../../halt/halting.ts';
 import { raisedText, refusalToLoosen } from '../../confirmation.ts';
 import { endOf } from '../../../shared/summary.ts';
 import { superviseRun, watchOn } from '../supervise.ts';
@@ -77,13 +75,13 @@ async function resumeHalt(fleet: Fleet, id: string, flags: Parsed, json: boolean
   const report = resumed.value;
   const { scope, over, share, still } = report;
   const covers = still.find((row) => row.scope === 'global' || row.scope === scope);
-  const hasRuns = existsSync(join(fleet.home, 'runs')) || !existsSync(join(fleet.home, 'hosts'));
+  const hasRuns = mayHaveRuns(fleet);
   const whole = scope !== 'global' ? scope : hasRuns ? 'every run' : 'every host';
   const next = covers === undefined ? (hasRuns ? runGoesOn(scope) : 'skein status') : endOf(covers);
   emit(surface, json, { schema: 'skein.resume-halt.v1', ...report }, (style) => [
     !over
       ? waitsFor(report)
-      : `${id} is lifted: ${share === 100 ? `${whole} may continue` : `${isOfMesh(scope) ? 'programs' : 'agents'} of ${whole} restart in stages: ${share} %, then 50 %, then all`}`,
+      : `${id} is lifted: ${share === 100 || (!hasRuns && !isOfMesh(scope)) ? `${whole} may continue` : `${isOfMesh(scope) ? 'programs' : 'agents'} of ${whole} restart in stages: ${share} %, then 50 %, then all`}`,
     ...(still.length === 0 ? [] : ['also in force:', ...still.map((row) => `  ${rowText(row, style)}`)]),
     ...(over ? [`${style.paint('dim', 'next:')}  ${next}`] : []),
   ]);

@@ -1,0 +1,63 @@
+/** Checks the types of the arguments of a `Fleet`'s methods, so that a wrong one rejects with `InvalidOptionError`. */
+import { checkArgument, is, type OptionRule } from '../../kernel/options.ts';
+import type { Fleet } from './types.ts';
+
+type Method = { [K in keyof Fleet]: Fleet[K] extends (...args: never[]) => unknown ? K : never }[keyof Fleet];
+
+const text = is.string;
+const maybeText = is.optional(is.nullable(is.string));
+const options = is.optional(is.object);
+const run = is.rule('a run number or a ledger name, as a string', (value) => typeof value === 'string' && !value.includes('\0'));
+const count = is.number(-Infinity);
+const request = is.shape({
+  scope: is.required(text),
+  level: is.required(is.oneOf('FROZEN', 'REDUCING', 'HALTED', 'KILLED')),
+  reason: is.required(text),
+  key: maybeText,
+});
+
+/** In the order of the parameters. */
+const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
+  halt: { request },
+  resumeHalt: { id: text, reason: text, key: maybeText },
+  raised: { run, changed: is.object },
+  thaw: { scope: text, key: maybeText },
+  halts: {},
+  operators: { key: maybeText },
+  setOperators: { authority: is.shape({ signers: is.required(is.listOf(is.object)), resumeNeeds: is.required(count) }), key: maybeText },
+  drill: {},
+  prepare: { request: is.object },
+  start: { prepared: is.object, options },
+  resume: { run, limits: is.object, options },
+  metrics: { run },
+  read: { run },
+  verify: { run, options },
+  verifyAll: { against: maybeText },
+  prove: { run, entry: count },
+  replay: { run },
+  fork: { run, entry: count },
+  explain: { run, subject: text },
+  deadLetters: { run },
+  settleDeadLetter: { run, key: text, action: is.oneOf('retry', 'drop') },
+  evidence: { run, commits: is.listOf(text) },
+  keepReport: { run, page: text },
+  reportOf: { run },
+  list: {},
+  review: { run, decision: is.object },
+  land: { run, tasks: is.listOf(text), options },
+  publish: { run, text: is.object, options },
+  drop: { run, options: is.object },
+  prune: { options: is.object },
+};
+
+export function withCheckedArguments(fleet: Fleet): Fleet {
+  const methods = Object.entries(RULES).map(([name, rules]) => {
+    const method = fleet[name as Method] as (...args: readonly unknown[]) => Promise<unknown>;
+    const checked = async (...args: readonly unknown[]): Promise<unknown> => {
+      for (const [i, [parameter, rule]] of Object.entries(rules).entries()) checkArgument(name, parameter, args[i], rule);
+      return method(...args);
+    };
+    return [name, checked];
+  });
+  return { ...fleet, ...(Object.fromEntries(methods) as Partial<Fleet>) };
+}
