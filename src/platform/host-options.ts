@@ -113,6 +113,22 @@ const RULE = is.shape<HostRule>({
   reason: is.string,
 });
 
+const ACTIVITY_RULES: OptionRules<ActivitiesOptions> = {
+    table: is.object,
+    exec: is.anything,
+    blobs: is.object,
+    pure: is.object,
+    atOnce: is.recordOf(is.rule('a number of at least 1', (value) => typeof value === 'number' && value >= 1)),
+    now: is.function,
+    graceMs: is.number(0),
+  };
+const ACTIVITIES = is.shape<ActivitiesOptions>(ACTIVITY_RULES);
+
+/** Further fields are allowed: a run passes an object that has more. */
+function knownActivityOptions(given: object): object {
+  return Object.fromEntries(Object.entries(given).filter(([key]) => Object.hasOwn(ACTIVITY_RULES, key)));
+}
+
 const RULES: OptionRules<HostOptions> = {
   realm: is.anything, // `openHost` checks these three itself
   name: is.anything,
@@ -124,15 +140,7 @@ const RULES: OptionRules<HostOptions> = {
   peers: is.oneOf('machine', 'none'),
   bus: is.object,
   contracts: is.listOf(aContract),
-  activities: is.shape<ActivitiesOptions>({
-    table: is.object,
-    exec: is.anything,
-    blobs: is.object,
-    pure: is.object,
-    atOnce: is.recordOf(is.rule('a number of at least 1', (value) => typeof value === 'number' && value >= 1)),
-    now: is.function,
-    graceMs: is.number(0),
-  }),
+  activities: (value, name) => is.object(value, name) ?? ACTIVITIES(knownActivityOptions(value as object), name),
   rules: is.listOf(RULE, 0, 1000),
   policy: is.nullable(is.function),
   wrapGate: is.function,

@@ -79,7 +79,12 @@ export type { HostOptions, HostPlan, HostRule, OpenHost };
 
 /** The audience that reaches every host of a realm. Only for ephemeral messages: a durable message goes to one host. */
 export function allHosts(realm: string): string {
-  checkArgument('allHosts', 'realm', realm, is.rule('1 to 64 letters, digits, _ or -', (value) => typeof value === 'string' && isToken(value)));
+  checkArgument(
+    'allHosts',
+    'realm',
+    realm,
+    is.rule('1 to 64 letters, digits, _ or -', (value) => typeof value === 'string' && isToken(value)),
+  );
   return subjectOf(realm, 'group', 'hosts');
 }
 
@@ -360,7 +365,8 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
   } catch (error) {
     await closeAll();
     const { code } = (error ?? {}) as NodeJS.ErrnoException;
-    if (code === 'ENOSPC' || code === 'EDQUOT') throw new StorageError(`${owner} cannot open: ${messageOf(error)}`, { cause: error });
+    if (code === 'ENOSPC' || code === 'EDQUOT')
+      throw new StorageError(`${owner} cannot open: ${messageOf(error)}`, { cause: error });
     throw error;
   }
 }

@@ -24,7 +24,10 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   thaw: { scope: text, key: maybeText },
   halts: {},
   operators: { key: maybeText },
-  setOperators: { authority: is.shape({ signers: is.required(is.listOf(is.object)), resumeNeeds: is.required(count) }), key: maybeText },
+  setOperators: {
+    authority: is.shape({ signers: is.required(is.listOf(is.object)), resumeNeeds: is.required(count) }),
+    key: maybeText,
+  },
   drill: {},
   prepare: { request: is.object },
   start: { prepared: is.object, options },

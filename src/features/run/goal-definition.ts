@@ -29,15 +29,19 @@ export function defineGoal(definition: GoalDefinition): Goal {
 
 /** Like `defineGoal`, for a value of unknown shape. It also accepts a `Goal`, with `says` and `unasked`. */
 export function goalFrom(value: unknown): Goal {
-  if (!isObject(value)) throw new InvalidOptionError(`a goal must be an object with name, description and plan, not ${shown(value)}`);
+  if (!isObject(value))
+    throw new InvalidOptionError(`a goal must be an object with name, description and plan, not ${shown(value)}`);
   const { name, plan } = value;
   const says = value.description ?? value.says;
   const unasked = value.runByDefault ?? value.unasked ?? false;
   if (typeof name !== 'string' || !NAME.test(name))
     throw new InvalidOptionError(`a goal's name must be 1 to 64 letters, digits, ".", "_" or "-", not ${shown(name)}`);
   if (typeof says !== 'string' || says === '' || says.length > DESCRIPTION_MAX)
-    throw new InvalidOptionError(`goal ${name}: description must be a string of 1 to ${DESCRIPTION_MAX} characters, not ${shown(says)}`);
-  if (typeof unasked !== 'boolean') throw new InvalidOptionError(`goal ${name}: runByDefault must be a boolean, not ${shown(unasked)}`);
+    throw new InvalidOptionError(
+      `goal ${name}: description must be a string of 1 to ${DESCRIPTION_MAX} characters, not ${shown(says)}`,
+    );
+  if (typeof unasked !== 'boolean')
+    throw new InvalidOptionError(`goal ${name}: runByDefault must be a boolean, not ${shown(unasked)}`);
   if (typeof plan !== 'function') throw new InvalidOptionError(`goal ${name}: plan must be a function, not ${shown(plan)}`);
   return {
     name,
@@ -55,7 +59,8 @@ export function goalFrom(value: unknown): Goal {
 
 /** Returns a validated copy of what `plan()` returned, with defaults. Throws a TypeError that names the invalid field. */
 export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'says'>, argument: GoalScene['argument']): GoalPlan {
-  if (!isObject(value)) throw new InvalidOptionError(`plan() must return an object such as { probes, agents }, not ${shown(value)}`);
+  if (!isObject(value))
+    throw new InvalidOptionError(`plan() must return an object such as { probes, agents }, not ${shown(value)}`);
   const { name, says } = goal;
   return {
     probes: specs<work.ProbeSpec>(value, 'probes', work.ProbeSpec, () => ({
@@ -99,7 +104,9 @@ function specs<T>(plan: Fields, list: string, schema: { readonly properties: obj
     if (!isObject(given)) throw new InvalidOptionError(`${at} must be an object, not ${shown(given)}`);
     const unknown = Object.keys(given).find((key) => !Object.hasOwn(schema.properties, key));
     if (unknown !== undefined)
-      throw new InvalidOptionError(`${at} has the unknown field "${unknown}" (known: ${Object.keys(schema.properties).join(', ')})`);
+      throw new InvalidOptionError(
+        `${at} has the unknown field "${unknown}" (known: ${Object.keys(schema.properties).join(', ')})`,
+      );
     const fields = [...Object.entries(defaults(given)), ...Object.entries(given)].filter(([, field]) => field !== undefined);
     const spec = Object.fromEntries(fields);
     const [error] = checking().Errors(schema, spec)[1];

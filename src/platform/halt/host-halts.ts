@@ -2,7 +2,7 @@
 import type { Host } from '../../host/index.ts';
 import type { Halt } from '../../ports/index.ts';
 import { withAncestors } from '../../protocol/halt-order.ts';
-import { watchHalts } from '../../runtime/embedded/halt/watch.ts';
+import { type HaltWatch, watchHalts } from '../../runtime/embedded/halt/watch.ts';
 import { hostId } from '../host-address.ts';
 import type { HostCommands } from '../host-commands.ts';
 
@@ -26,9 +26,11 @@ interface Watched {
 export class HostHalts {
   #isBlind = false;
   #isStopped = false;
+  #watch: HaltWatch | null = null;
 
   /** Withdraws the lease at once when the host has to stop. Otherwise a retry could start in the rest of the lease. */
   gate(port: Halt): Halt {
+    port.onRecord(() => this.#watch?.look()); // notes what is running before the host's next turn cancels it
     return { ...port, lease: () => (this.#isBlind || this.#isStopped ? null : port.lease()) };
   }
 
@@ -51,7 +53,11 @@ export class HostHalts {
         sees: () => void (this.#isBlind = false),
       },
     );
-    return () => watch.close();
+    this.#watch = watch;
+    return () => {
+      this.#watch = null;
+      return watch.close();
+    };
   }
 
   /** For a halt that can write nothing at all. With no record to lift it in, it lasts until the host is opened again. */

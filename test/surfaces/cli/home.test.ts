@@ -258,7 +258,11 @@ describe('memory', () => {
   test('an open encrypted memory answers only to its passphrase', async () => {
     const memory = await keep(openMemory({ home, passphrase: 'open sesame' }));
     await memory.learn({ text: 'the vault is in room 12' });
-    for (const [key, code] of [['', 1], ['wrong', 1], ['open sesame', 0]]) {
+    for (const [key, code] of [
+      ['', 1],
+      ['wrong', 1],
+      ['open sesame', 0],
+    ]) {
       vi.stubEnv('SKEIN_MEMORY_KEY', key);
       const answer = await skein('memory', 'recall', 'vault').finally(() => vi.unstubAllEnvs());
       expect([answer.code, JSON.stringify(answer).includes('room 12')]).toEqual([code, code === 0]);
@@ -270,7 +274,10 @@ describe('memory', () => {
     [{ config: { syncEvry: 5 } }, 'did you mean "syncEvery"?'],
     [{ host: '../out' }, '"host" must be'],
   ])('openMemory refuses %j before it writes anything', async (wrong, message) => {
-    await expect(openMemory({ home, ...wrong })).rejects.toMatchObject({ code: 'invalid-option', message: expect.stringContaining(message) });
+    await expect(openMemory({ home, ...wrong })).rejects.toMatchObject({
+      code: 'invalid-option',
+      message: expect.stringContaining(message),
+    });
     expect(existsSync(home)).toBe(false);
   });
 

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import type { Agent } from '../../../features/flow/open.ts';
 import type { Fuzzed } from '../../../features/flow/fuzz.ts';
 import { decideEdition, type FlowReading, readFlows } from '../../../features/flow/inspect.ts';
-import { homeOf, isHomeNamed } from '../../shared/home.ts';
+import { homeOf } from '../../shared/home.ts';
 import { attentionOfFlow } from '../home/overview.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
@@ -27,8 +27,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!ACTIONS.includes(action))
     return wrong(`unknown flow command "${action}"${hint(action, ACTIONS)}`, `skein flow [${ACTIONS.join('|')}] [flow]`);
   if (action === 'fuzz') return fuzz(name, flags, surface, json);
-  // Where no state directory is named, none means no flows.
-  const found = homeOf(flags, surface, { create: !isHomeNamed(flags, surface) });
+  // A directory without state has no flows, and the answer names the directory.
+  const found = homeOf(flags, surface, { create: true });
   if (!found.ok) return fail(surface, json, found.problem);
   const home = found.value;
   const { flows, unreadable } = readFlows(home);
@@ -180,7 +180,7 @@ export function documentOf({ name, pid, asOf, status, letters }: FlowReading): o
 // ---- on a terminal ----------------------------------------------------------------------------------------------------
 
 const count = (value: number): string => value.toLocaleString('en-US');
-const sum = (agents: readonly AgentStatus[], what: 'done' | 'failed' | 'waiting' | 'running'): number =>
+const sum = (agents: readonly AgentStatus[], what: 'done' | 'failed' | 'waiting' | 'running' | 'suspended' | 'awaitingApproval'): number =>
   agents.reduce((all, agent) => all + agent[what], 0);
 
 /** `2 a1b2c3d4` is called 2; the rest tells one text from another. */
@@ -211,7 +211,7 @@ function rowOf(name: string, agents: readonly AgentStatus[], dead: number, time:
   return [
     { text: clean(name), tone: 'strong' },
     { text: count(sum(agents, 'done')) },
-    { text: count(sum(agents, 'waiting') + sum(agents, 'running')), tone: 'dim' },
+    { text: count(sum(agents, 'waiting') + sum(agents, 'running') + sum(agents, 'suspended') + sum(agents, 'awaitingApproval')), tone: 'dim' },
     { text: count(failed), tone: 'dim' },
     { text: count(dead), tone: dead > 0 ? 'alarm' : 'dim' },
     { text: time.p95 === null ? '-' : `${formatDuration(time.p95)}${target}`, tone: isLate ? 'alarm' : 'dim' },

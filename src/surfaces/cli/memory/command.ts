@@ -60,8 +60,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const wrong = usage(`unknown memory command "${action}"${hint(action, known)}`, 'skein help memory');
     return fail(surface, json, wrong.problem);
   }
-  // A typo in a named directory must not look like an empty memory, unless the command is one that creates it.
-  const found = homeOf(flags, surface, { create: isHomeNamed(flags, surface) && [...BEGIN, 'sync', 'serve'].includes(action) });
+  // A named directory without state has no memories, and `forget --all` says that it deleted none.
+  const found = homeOf(flags, surface, { create: isHomeNamed(flags, surface) && (action !== 'forget' || flags.on('all')) });
   if (!found.ok) return fail(surface, json, found.problem);
   const say: Say = (document, lines) => {
     emit(surface, json, document, lines);

@@ -73,5 +73,7 @@ export function openError({ options, stored }: Target, action: string): MemoryRe
 }
 
 function served(stored: StoredMemory | null): Promise<MemoryAccess | null> {
-  return stored === null || stored.pid === null ? Promise.resolve(null) : connectMemory(stored.store, process.env.SKEIN_MEMORY_KEY ?? '');
+  return stored === null || stored.pid === null
+    ? Promise.resolve(null)
+    : connectMemory(stored.store, process.env.SKEIN_MEMORY_KEY ?? '');
 }
