@@ -1,6 +1,6 @@
 """An agent in Python: drafts a refund for a ticket, asks another agent for the amount, and emits the refund."""
 
-from skein_worker import Context, NonRetryableError, serve
+from skein import Context, NonRetryableError, serve
 
 
 def triage(ticket: dict[str, str], ctx: Context) -> None:

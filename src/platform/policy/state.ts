@@ -19,6 +19,8 @@ import { type PolicyEntry, readPolicyLedger } from './ledger.ts';
 import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';
 
+export { NewerPolicyFormatError, PolicyFiles };
+
 export interface PolicyState {
   readonly active: string | null;
   readonly previous: string | null;

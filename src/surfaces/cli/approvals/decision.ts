@@ -1,7 +1,6 @@
 /** `skein approve` and `skein reject` for the messages of a fleet. */
 import { resolve } from 'node:path';
 import { type Decided, openDecider } from '../../../features/flow/approval-store.ts';
-import type { ApprovalDecision } from '../../../features/flow/core/approvals.ts';
 import { shellWord } from '../../../kernel/shell-quote.ts';
 import type { Problem } from '../../../platform/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -11,7 +10,7 @@ import { homeWords, type Selection } from './selection.ts';
 
 /** Exits 0 when every decision is durable. */
 export async function decideMessages(
-  decision: ApprovalDecision['decision'],
+  decision: 'approve' | 'reject',
   { home, flows, unreadable, named }: Selection,
   flags: Parsed,
   surface: Surface,

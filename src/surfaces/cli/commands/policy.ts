@@ -12,7 +12,7 @@ import type {
   PolicyCase,
   Problem,
 } from '../../../platform/index.ts';
-import { NewerPolicyFormatError, PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
+import { NewerPolicyFormatError, PolicyFiles } from '../../../platform/policy/state.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { openState } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';

@@ -5,7 +5,7 @@ import sys
 import threading
 import time
 
-from skein_worker import NonRetryableError, RequestError, serve
+from skein import NonRetryableError, RequestError, serve
 
 together = threading.Barrier(3)
 

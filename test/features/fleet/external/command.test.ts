@@ -73,8 +73,8 @@ describe('command()', { timeout: 60_000 }, () => {
 describe.each([
   ['command', command],
   ['worker', worker],
-])('%s() leaves no process', { timeout: 60_000 }, (name, make) => {
-  it('after close', async () => {
+])('%s()', { timeout: 60_000 }, (name, make) => {
+  it('leaves no process after close', async () => {
     const file = join(scratch(), 'pids');
     const app = await open({ agents: [agent('slow', { inputs: [Job] }, make(stubborn(file)))] });
     await app.send(Job, { text: '' });
@@ -83,7 +83,7 @@ describe.each([
     expect(pids.filter(isRunning)).toEqual([]);
   });
 
-  it('after kill -9 of the fleet', async () => {
+  it('leaves no process after kill -9 of the fleet', async () => {
     const directory = scratch();
     const file = join(directory, 'pids');
     const words = [join(import.meta.dirname, 'killed-fleet.ts'), name, join(directory, '.skein'), ...stubborn(file)];
