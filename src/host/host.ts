@@ -156,11 +156,6 @@ export class Host {
     return this.#incarnation;
   }
 
-  /** Always 0: the number of idempotency keys has no limit. */
-  get keysPermille(): number {
-    return 0;
-  }
-
   /** Reads the halt record, then its own, rebuilds the rooms and goes on. `done` is called once. */
   open(done: (error: Error | null) => void): void {
     assert(this.#phase === 'closed', `host ${this.#options.host} is already ${this.#phase}`);
@@ -655,6 +650,7 @@ export class Host {
     const life = this.#life;
     const failed = (failure: unknown): void => {
       this.#phase = 'failed';
+      this.#sequence = this.#durable; // closing must not wait for a commit that was never issued
       done(asError(failure));
     };
     let rooms: readonly Room[];
