@@ -57,6 +57,7 @@ export function fleet<S extends readonly unknown[] = []>(options: FleetOptions<S
     offers,
     outputs: distinct([...leaving, ...outputs]),
     timetables,
+    retention: shared.retention,
   };
   const definition: FleetDefinition = {
     ...parts,

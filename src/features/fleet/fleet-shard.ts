@@ -51,7 +51,7 @@ export class FleetShard implements RemoteCalls {
   }
 
   async #open(): Promise<Shard> {
-    const { name, offers } = this.#definition;
+    const { name, offers, retention } = this.#definition;
     const { offer, openShard } = await import('../shards/index.ts');
     return openShard({
       home: this.#home,
@@ -60,6 +60,7 @@ export class FleetShard implements RemoteCalls {
       concurrency: SERVED_MAX,
       growth: { helpersMax: 0 },
       haltScopes: [`agent/${name}`],
+      ...(retention === undefined ? {} : { retention }),
     });
   }
 

@@ -49,6 +49,8 @@ export interface FleetDefinition {
   /** The contracts that it publishes to subscribers. */
   readonly outputs: readonly Contract[];
   /** @internal */
+  readonly retention: Retention | undefined;
+  /** @internal */
   readonly timetables: readonly Timetable[];
   /** @internal The fleet as a flow, on any implementation of its services. Does no I/O. */
   compose(services: FleetServices): ComposedFleet;
