@@ -56,6 +56,6 @@ it('lists, retries and explains a dead letter', async () => {
   expect(await succeeds(project, shell('skein dlq retry'), { env })).toMatch(/"done": "noted"[^]*"findings": \[\]/);
   expect(await succeeds(project, shop)).toBe('acme owes 1500 cents\n');
   const { steps } = JSON.parse(await succeeds(project, 'skein explain "$ID"', { env }));
-  const decisions = steps.flatMap(({ what }) => /agent (\w+).*(gave_up|said)/.exec(what)?.slice(1).join(' ') ?? []);
-  expect(decisions).toEqual(['bill gave_up', 'bill said']);
+  const decisions = steps.flatMap(({ what }) => /agent (\w+) (gave up|completed)/.exec(what)?.slice(1).join(' ') ?? []);
+  expect(decisions).toEqual(['bill gave up', 'bill completed']);
 });

@@ -15,8 +15,7 @@ import {
   type SimulationResult,
   SimNetwork,
 } from '../../../src/runtime/simulation/index.ts';
-import { changed } from '../../runtime/simulation/spine/planted.ts';
-import { type Data, of, Place, Till } from './simulated.ts';
+import { changed, type Data, of, Place, Till } from './simulated.ts';
 
 const SEEDS = Math.max(3, Math.ceil(Number(process.env['SKEIN_SEEDS'] ?? 300) / 100)); // one of each kind of storm
 const [COUNT, ITEMS] = [600, 40];

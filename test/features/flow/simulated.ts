@@ -3,6 +3,10 @@ import { host as own } from '../../../src/contracts/index.ts';
 import { type Contract, defineContract, Type } from '../../../src/protocol/index.ts';
 import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../src/ports/index.ts';
 import { SimHost, type SimHostOptions } from '../../../src/runtime/simulation/index.ts';
+import { changed as changedRoom } from '../../runtime/simulation/spine/planted.ts';
+
+/** The flow actor with a planted bug. */
+export const changed: typeof changedRoom = (room, parts) => ({ ...changedRoom(room, parts), coldTables: room.coldTables ?? [] });
 
 const Data = Type.Object({ item: Type.String(), n: Type.Integer(), by: Type.String() }, { additionalProperties: false });
 export type Data = { readonly item: string; readonly n: number; readonly by: string };

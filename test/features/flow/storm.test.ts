@@ -16,8 +16,7 @@ import {
   type Simulation,
   type SimulationResult,
 } from '../../../src/runtime/simulation/index.ts';
-import { changed } from '../../runtime/simulation/spine/planted.ts';
-import { type Data, of, Place, Till } from './simulated.ts';
+import { changed, type Data, of, Place, Till } from './simulated.ts';
 
 const SEEDS = Math.ceil(Number(process.env['SKEIN_SEEDS'] ?? 300) / 15);
 const COUNT = 24;
@@ -131,7 +130,7 @@ it.each<[string, string, (room: Room) => Room]>([
         handle: (next) => (input, context, out) =>
           next(input, context, {
             ...out,
-            put: (table, key, value) => (table === 'item' && value === null ? undefined : out.put(table, key, value)),
+            put: (table, key, value) => (['item', 'payload'].includes(table) && value === null ? undefined : out.put(table, key, value)),
           }),
       }),
   ],

@@ -62,6 +62,8 @@ export class ItemRecord {
   /** `suspended`: until a wait ends. `approval`: until an operator decides. `resumed`: the next run continues the attempt. */
   wait: 'suspended' | 'approval' | 'resumed' | undefined = undefined;
   spends: number | undefined = undefined;
+  /** What its runs have spent, for the ledger. */
+  usage: { readonly tokens: number; readonly usd: number } | undefined = undefined;
   /** The id under which its result is stored. */
   resultId: Id | undefined = undefined;
   caller: Caller | undefined = undefined;

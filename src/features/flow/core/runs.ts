@@ -4,7 +4,7 @@ import type { Activity, ColdEffects, Context, Outcome, Tried } from '../../../po
 import type { Refusal } from '../../../protocol/index.ts';
 import { nextRetry } from '../../../structures/index.ts';
 import { OUTPUT_AGENT } from './approvals.ts';
-import { Budgets } from './budgets.ts';
+import { Budgets, type Spend } from './budgets.ts';
 import { Editions } from './editions.ts';
 import type { Item } from './items.ts';
 import type { Line } from './line.ts';
@@ -127,8 +127,11 @@ export class Runs {
   report(report: Report, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { now } = context;
-    if (report.do === 'spend') return this.budgets.spend(report.key.slice(0, report.key.indexOf('/')), report.spend, now, out);
     const item = work.items.get(report.key);
+    if (report.do === 'spend') {
+      if (item !== undefined) this.#addUsage(item, report.spend);
+      return this.budgets.spend(report.key.slice(0, report.key.indexOf('/')), report.spend, now, out);
+    }
     if (item?.record.running !== true || item.record.run !== report.run) return;
     if (item.record.cancelled === true || this.#inherited.has(item)) return;
     switch (report.do) {
@@ -221,6 +224,12 @@ export class Runs {
     }
   }
 
+  #addUsage(item: Item, { tokens = 0, usd = 0 }: Spend): void {
+    const before = item.record.usage ?? { tokens: 0, usd: 0 };
+    item.record.usage = { tokens: before.tokens + tokens, usd: Math.round((before.usd + usd) * 1e9) / 1e9 };
+    this.#work.items.save(item);
+  }
+
   /** Returns whether the other handlers have to wait for a suspect. */
   #startSuspect(context: Context, out: ColdEffects): boolean {
     const work = this.#work;
@@ -300,6 +309,7 @@ export class Runs {
     const body: Record<string, Json> = { agent, took, message: item.id, said, tries: item.failures + 1 };
     if (emitted.length > said.length) body['said_count'] = emitted.length;
     if (edition !== undefined) body['edition'] = edition;
+    if (item.record.usage !== undefined) body['usage'] = item.record.usage;
     if (done.steps !== undefined) body['steps'] = done.steps;
     if (done.results !== undefined) body['results'] = done.results;
     out.audit({ kind: 'decision', body });

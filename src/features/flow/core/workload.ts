@@ -327,7 +327,8 @@ export class Workload {
     const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
     const more = { correlation, causation: correlation, approvals, idempotencyKey };
     out.bury(makeEnvelope(this.contracts.get(type)!, data, { ...spoken, ...more }), refusal, item?.record.tries ?? []);
-    out.audit({ kind: 'decision', body: { agent, took: type, message: id, gave_up: refusal.reason, detail: refusal.detail } });
+    const body = { agent, took: type, message: id, gave_up: refusal.reason, detail: refusal.detail };
+    out.audit({ kind: 'decision', body: item?.record.usage === undefined ? body : { ...body, usage: item.record.usage } });
   }
 
   remove(item: Item, out: ColdEffects): void {

@@ -1,0 +1,29 @@
+/** Flows on a real host in a temporary state directory, closed after each test. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { onTestFinished } from 'vitest';
+import { type Flow, type FlowOptions, openFlow } from '../../../src/features/flow/index.ts';
+
+export function flowHome(): { home: string; open: (options: Omit<FlowOptions, 'name'>) => Promise<Flow> } {
+  const home = mkdtempSync(join(tmpdir(), 'skein-durable-'));
+  const flows: Flow[] = [];
+  onTestFinished(async () => {
+    await Promise.all(flows.map((flow) => flow.close()));
+    rmSync(home, { recursive: true, force: true });
+  });
+  return {
+    home,
+    async open(options) {
+      flows.push(await openFlow({ name: 'test', home, ...options }));
+      return flows.at(-1)!;
+    },
+  };
+}
+
+/** Resolves once this many handlers of the flow are suspended. */
+export async function suspended(flow: Flow, count = 1): Promise<void> {
+  // oxlint-disable-next-line no-await-in-loop -- polling
+  while ((await flow.status()).agents.reduce((sum, one) => sum + one.suspended, 0) !== count) await sleep(2);
+}
