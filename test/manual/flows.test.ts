@@ -46,7 +46,7 @@ it('halts a running flow from another process, and resumes it without losing a m
 });
 
 it('lists, retries and explains a dead letter', async () => {
-  const broken = shop.text.replace('  remember(', "  if (order.cents === 300) throw new Error('no ink');\n  remember(");
+  const broken = shop.text.replace('  setState(', "  if (order.cents === 300) throw new Error('no ink');\n  setState(");
   const project = scratchProject({ git: true, files: { 'broken.ts': broken } });
   expect(await succeeds(project, 'node broken.ts')).toBe('acme owes 1200 cents\n');
   const { letters } = JSON.parse(await succeeds(project, 'skein dlq --run host/flow/shop'));

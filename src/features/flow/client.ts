@@ -105,7 +105,7 @@ export class FlowClient {
       const name = isContract(signal) ? signal.type : signal;
       checkArgument('signal', 'id', id, anId);
       checkArgument('signal', 'signal', name, aName);
-      checkArgument('signal', 'key', key, is.optional(is.text));
+      checkArgument('signal', 'key', key, is.optional(is.string));
       const spoken = key === undefined ? CONTROL : { ...CONTROL, idempotencyKey: boundedKey(`${id}/${key}`) };
       const what = `the signal ${name}`;
       const value = acceptPayload(data, what, isContract(signal) ? signal : this.#signalContracts.get(name));
@@ -226,7 +226,7 @@ export class FlowClient {
 
   async #send(given: Contract, data: unknown, key: string | undefined, id: Id): Promise<Id> {
     checkArgument('send', 'contract', given, aContract);
-    checkArgument('send', 'key', key, is.optional(is.text));
+    checkArgument('send', 'key', key, is.optional(is.string));
     if (this.#isStopping) throw closing();
     const { type } = given;
     // The host refuses a gated contract with the reason of its gate.

@@ -6,6 +6,8 @@ import { loadPayload, storePayload } from './payloads.ts';
 
 const SNAPSHOT_CHARS_MAX = 512; // up to here a patch saves nothing
 const PARTS_MAX = 64; // all are read for each message
+const PROBE_CHARS = 64;
+const NO_MIDDLE = { from: 0, to: 0, at: 0 };
 
 export interface StoredState {
   /** The JSON text of the state, or null if there is none. */
@@ -24,8 +26,8 @@ export async function readState(blobs: Blobs, parts: readonly StatePart[], what:
     const stored = 'value' in part ? JSON.stringify(part.value) : part.text;
     // oxlint-disable-next-line no-await-in-loop -- each part builds on the one before
     const added = typeof stored === 'string' ? stored : ((await loadPayload(blobs, stored, what)) as string);
-    const { head = 0, tail = 0 } = 'value' in part ? {} : part;
-    text = text.slice(0, head) + added + text.slice(text.length - tail);
+    const { head = 0, tail = 0, middle: { from, to, at } = NO_MIDDLE } = 'value' in part ? {} : part;
+    text = text.slice(0, head) + added.slice(0, at) + text.slice(from, to) + added.slice(at) + text.slice(text.length - tail);
     chars += added.length;
   }
   return { text, parts: parts.length, chars };
@@ -36,21 +38,31 @@ export async function stateChange(blobs: Blobs, before: StoredState, state: Json
   const text = JSON.stringify(state);
   if (before.text !== null && text.length > SNAPSHOT_CHARS_MAX && before.parts < PARTS_MAX) {
     const { head, tail } = sharedEnds(before.text, text);
-    const added = text.slice(head, text.length - tail);
+    const changed = text.slice(head, text.length - tail);
+    const middle = sharedMiddle(before.text.slice(0, before.text.length - tail), head, changed);
+    const added = changed.slice(0, middle.at) + changed.slice(middle.at + middle.to - middle.from);
     if (before.chars + added.length < 2 * text.length)
-      return { index: before.parts, part: { text: await storePayload(blobs, added, what), head, tail } };
+      return { index: before.parts, part: { text: await storePayload(blobs, added, what), head, tail, middle } };
   }
   return { index: 0, part: { text: await storePayload(blobs, text, what) } };
 }
 
-/** The lengths of the common prefix and suffix. Neither splits a surrogate pair. */
+/** The lengths of the common prefix and suffix. */
 function sharedEnds(a: string, b: string): { readonly head: number; readonly tail: number } {
   const most = Math.min(a.length, b.length);
-  const isLowSurrogate = (at: number): boolean => (b.charCodeAt(at) & 0xfc00) === 0xdc00;
   let [head, tail] = [0, 0];
   while (head < most && a.charCodeAt(head) === b.charCodeAt(head)) head += 1;
-  if (isLowSurrogate(head)) head -= 1;
   while (head + tail < most && a.charCodeAt(a.length - 1 - tail) === b.charCodeAt(b.length - 1 - tail)) tail += 1;
-  if (isLowSurrogate(b.length - tail)) tail -= 1;
   return { head, tail };
+}
+
+/** A stretch of `old`, after `start`, that `changed` has too: the history between a counter and an appended entry, for example. */
+function sharedMiddle(old: string, start: number, changed: string): typeof NO_MIDDLE {
+  let from = (start + old.length) >> 1;
+  let to = from + PROBE_CHARS;
+  let at = to > old.length ? -1 : changed.indexOf(old.slice(from, to));
+  if (at < 0) return NO_MIDDLE;
+  while (to < old.length && old.charCodeAt(to) === changed.charCodeAt(at + to - from)) to += 1;
+  for (; from > start && old.charCodeAt(from - 1) === changed.charCodeAt(at - 1); at--) from -= 1;
+  return { from, to, at };
 }

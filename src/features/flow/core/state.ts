@@ -12,8 +12,15 @@ export const STATEFUL_TABLE = 'stateful';
 export type StatePart =
   /** A snapshot that was migrated from record version 1. */
   | { readonly value: Json }
-  /** `text` is JSON text as a stored payload. A patch keeps `head` characters from the start of the text before it, and `tail` from the end. */
-  | { readonly text: Json; readonly head?: number; readonly tail?: number };
+  | {
+      /** JSON text, or what a patch adds to it, as a stored payload. */
+      readonly text: Json;
+      /** A patch keeps this many characters from the start and from the end of the text before it. */
+      readonly head?: number;
+      readonly tail?: number;
+      /** It also keeps the characters from `from` up to `to`, and inserts them into `text` at `at`. */
+      readonly middle?: { readonly from: number; readonly to: number; readonly at: number };
+    };
 
 /** Writes `part` at `index` and deletes the parts after it. Without a part it deletes all. */
 export interface StateChange {

@@ -1,0 +1,22 @@
+/** A program whose message `poison` kills it, beside messages that take longer. Prints the outcome once all are finished. */
+import { appendFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { agent, openFlow } from '../../../src/features/flow/open.ts';
+import { defineContract, Type } from '../../../src/protocol/index.ts';
+
+const home = process.argv[2]!;
+const Job = defineContract('test.event.job.v1', Type.String());
+let isPoisoned = false;
+const worker = agent('worker', { inputs: [Job], maxAttempts: 2 }, async (job, ctx) => {
+  await ctx.step('paid', () => appendFileSync(join(home, 'steps'), `${job}\n`));
+  isPoisoned ||= job === 'poison';
+  await sleep(100);
+  if (isPoisoned) process.kill(process.pid, 'SIGKILL');
+});
+const flow = await openFlow({ name: 'test', home, inputs: [Job], agents: [worker] });
+await Promise.all(['a', 'poison', 'b'].map((job) => flow.send(Job, job, job)));
+await flow.settled();
+const letters = (await flow.deadLetters()).map(({ bytes, detail }) => [JSON.parse(bytes!).data, detail]);
+console.log(JSON.stringify({ letters, done: (await flow.status()).agents[0]!.done }));
+await flow.close();
