@@ -128,8 +128,12 @@ export class FlowClient {
 
   settled(): Promise<void> {
     return this.guard(async () => {
-      // Asked as a message, so that it comes after the gated messages that agents have emitted.
-      await this.#until(async () => ((await this.#port.say(contracts.LookIntent, {})) as { open: number }).open === 0);
+      // Asked as a message, so that it comes after the gated messages that earlier turns have emitted.
+      const isSettled = async (gatedBefore: number): Promise<boolean> => {
+        const { open, gated } = (await this.#port.say(contracts.LookIntent, {})) as { open: number; gated: number };
+        return open === 0 && (gated === gatedBefore || isSettled(gated));
+      };
+      await this.#until(() => isSettled(0));
       await this.#outputs.add(() => {});
     });
   }

@@ -79,10 +79,13 @@ export interface FlowDefinition<O extends readonly Contract[] = readonly Contrac
 export interface FlowOptions<O extends readonly Contract[] = readonly Contract[]>
   extends
     FlowDefinition<O>,
-    Pick<HostOptions, 'home' | 'rules' | 'policy' | 'onAlert' | 'halts' | 'scopes' | 'idempotencyKeysMax'> {
+    Pick<HostOptions, 'home' | 'rules' | 'policy' | 'onAlert' | 'halts' | 'scopes' | 'idempotencyKeysMax' | 'retention'> {
   /** Called once for each message that a policy holds for approval. */
   readonly onApproval?: (request: ApprovalRequest) => void;
-  /** Called if the flow stops for good, for example on a full disk. Pending and later calls reject. Default: a process warning. */
+  /** 
+   * Called if the flow stops for good; pending and later calls reject. With it, a full disk stops the flow. Without it, calls reject
+   * until there is space again, and other failures are process warnings.
+   */
   readonly onFailed?: (error: Error) => void;
 }
 

@@ -9,6 +9,7 @@ import { type HostOptions, openHost, type OpenHost } from '../../platform/open-h
 import { StoreError } from '../../ports/index.ts';
 import type { Contract } from '../../protocol/index.ts';
 import { type Blobs, fileBlobs, Metrics } from '../../runtime/embedded/index.ts';
+import { aRetention } from '../../runtime/embedded/store/retention.ts';
 import { type ApprovalOptions, setUpApprovals } from './approval-setup.ts';
 import type { FlowClient } from './client.ts';
 import { WHOLE } from './core/index.ts';
@@ -50,6 +51,7 @@ const HOST_RULES: OptionRules<Omit<FlowOptions, keyof FlowDefinition>> = {
   halts: is.object,
   scopes: is.listOf(is.text),
   idempotencyKeysMax: is.integer(1),
+  retention: aRetention,
   onApproval: is.function,
   onFailed: is.function,
 };
@@ -81,6 +83,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
   const options = given as unknown as FlowOptions;
   const { name, slo, rules = [], onApproval } = options;
   const { fleet, restriction, telemetry: metrics = new Metrics() } = internals;
+  const { directory } = given as Pick<HostOptions, 'directory'>;
   const address = hostAddress(FLOW_REALM, name);
   const description = describeFlow({ ...options, ...internals }, address);
   const { agents, takes: inputs, says: outputs } = description.plan;
@@ -92,7 +95,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
     outputs,
     fleet: fleet !== undefined,
     restriction,
-    onApproval,
+    onApproval, directory
   });
   metrics.gauges(approvals.gauges);
   metrics.gauges(function* () {
@@ -119,7 +122,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
   );
   const onFailed = guarded(`onFailed of flow ${name}`, options.onFailed);
   const onAlert = guarded(`onAlert of flow ${name}`, options.onAlert);
-  const passed = [...Object.keys(UNDECLARED), 'home', 'policy', 'halts', 'scopes', 'idempotencyKeysMax'];
+  const passed = [...Object.keys(UNDECLARED), 'home', 'policy', 'halts', 'scopes', 'idempotencyKeysMax', 'retention'];
   const plan = Object.fromEntries(Object.entries(options).filter(([key, value]) => passed.includes(key) && value !== undefined));
   opening.promise.catch(() => {});
   try {
@@ -132,9 +135,11 @@ export async function openFlowWith<O extends readonly Contract[]>(
       activities: { table: engine.activities, atOnce: description.atOnce },
       rules: [{ kind: 'effect', name: 'flow.*' }, ...rules],
       telemetry: metrics,
+      activityScopes: agents.flatMap(({ name: who, scopes }) => [`agent/${who}`, ...scopes]),
+      waitsForSpace: options.onFailed === undefined,
       wrapGate(gate, home) {
         // The first call that knows the state directory, which is a temporary one without `home`.
-        blobs = fileBlobs(join((plan['directory'] as string | undefined) ?? join(home, 'hosts', basename(address)), 'blobs'));
+        blobs = fileBlobs(join(directory ?? join(home, 'hosts', basename(address)), 'blobs'));
         return approvals.wrapGate(gate, home);
       },
       screen: approvals.screen,

@@ -149,6 +149,7 @@ class HandlerRun {
       blobOf(message.data) === null
         ? copyJson(message.data, message.type)
         : await loadPayload(this.#blobs, JSON.parse(canonicalJson(message.data)) as Json, message.type);
+    if (blobOf(message.data) !== null) this.#checkInput(data);
     const ctx = this.#context(data, state, runtime);
     const end = await this.#execution.run(() => this.#agent.handler(data as never, ctx as never));
     if (!this.#execution.hasSettled || this.#operations.running > 0) this.#signal.abandon();
@@ -157,6 +158,13 @@ class HandlerRun {
     if (end.is !== 'suspended') throw new InterruptedError(`a step could not be stored: ${messageOf(end.error)}`);
     if (this.#flow === undefined) throw new Error(`the handler waits for a ${end.outcome.waiting[0]!.kind} that never ended`);
     return { ...end.outcome, spends: this.#spends };
+  }
+
+  /** The host cannot check the part of a message that is in a blob. */
+  #checkInput(data: Json): void {
+    const contract = this.#plan.takes.find(({ type }) => type === this.#payload.message.type);
+    if (contract === undefined || contract.check(data)) return;
+    throw asFinal(new InvalidDataError(`${contract.type} violates its contract: ${contract.explain(data).join('; ')}`));
   }
 
   get #stateName(): string {

@@ -160,7 +160,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | number | bo
 
   #receive(envelope: Envelope, context: Context, out: ColdEffects): void {
     const { type, source } = envelope;
-    if (type === flow.LookIntent.type) return out.answer({ open: this.#work.items.size });
+    if (type === flow.LookIntent.type) return out.answer({ open: this.#work.items.size, gated: this.#runs.gatedSent });
     if (type === flow.ApproveIntent.type) return this.#approve(envelope.data as ApprovalDecision, context, out);
     if (!COMMAND_TYPES.has(type)) return this.#take(envelope, context, out);
     if (source === this.#options.address) return this.#command(envelope, context, out);

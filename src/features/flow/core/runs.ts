@@ -28,6 +28,8 @@ export class Runs {
   readonly states: States = new States();
   /** The flow is closing: nothing starts. */
   isStopped = false;
+  /** Counts the gated messages that were emitted. Each is in no queue until the host's next turn. */
+  gatedSent = 0;
   readonly #work: Workload;
   /** Items whose run began before the actor was loaded. The host restarts their activities, which do not call the handler. */
   readonly #inherited = new Set<Item>();
@@ -320,9 +322,10 @@ export class Runs {
     for (const { type, data, held } of emitted) {
       const contract = work.contracts.get(type)!;
       // It passes the host's gate, which allows it, trims it or makes it a dead letter, and comes back.
-      if (contract.risk === 'gated')
+      if (contract.risk === 'gated') {
+        this.gatedSent += 1;
         out.send({ contract, data, audience: address, subject: agent, correlation, causation: correlation });
-      else {
+      } else {
         const message = { id: context.nextId(), type, data, source, time: now, correlation, causation: item.id, approvals: [] };
         work.route(message, { from: agent, isHeld: held === true }, context, out);
       }
