@@ -197,6 +197,7 @@ export type { Room, RoomInput, Context, Effects, Draft } from './ports/index.ts'
 export type { Envelope } from './protocol/index.ts';
 export type { StoredRecord, Activity, Outcome as ActivityOutcome } from './ports/index.ts';
 export type { ColdRoom, ColdRoomInput, ColdEffects, RecordsInput, RecordQuery } from './ports/index.ts';
+export type { Retention } from './runtime/embedded/store/retention.ts';
 
 // # Policy
 export { loadPolicy, policyFiles, activatePolicy, openGate, type LoadedPolicy } from './platform/policy/policy.ts';
