@@ -30,7 +30,7 @@ it('the starter runs outside git, responds to an incident, and survives the kill
     expect(code, stdout + stderr).toBe(exitCode);
     return JSON.parse(stdout);
   };
-  const states = async () => (await readShards(home)).shards.map(({ name, state }) => `${name} ${state}`);
+  const states = async () => (await run('skein fleet status')).shards.map(({ name, state }) => `${name} ${state}`);
   const [init, spawn, spawnStandby, status, retire] = blockOf(page, { language: 'sh' }).text.trim().split('\n');
   await run(init);
   const spawned = (await run(spawn)).shards;
@@ -48,7 +48,7 @@ it('the starter runs outside git, responds to an incident, and survives the kill
   expect((await run('skein fleet retire preventiv', 2)).what).toContain('did you mean');
 
   process.kill(spawned.find(({ name }) => name === 'preventive').pid, 'SIGKILL');
-  while (!(await states()).includes('preventive-2 active')) await after(200);
+  while (!(await states()).includes('preventive-2 active')) await after(1000);
   expect(await states()).toContain('preventive stopped');
   await run(`${spawn} preventive`);
   expect(await states()).toContain('preventive standby');
