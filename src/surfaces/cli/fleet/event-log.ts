@@ -1,4 +1,4 @@
-/** The output of `skein up`: one line per event, for a person or as JSON. It holds no data of any message. */
+/** The output of `skein up`: one line per event, for a person or as JSON. */
 import type { FleetDefinition, FleetEvent } from '../../../features/fleet/index.ts';
 import type { Problem } from '../../../platform/index.ts';
 import { styleOf, type Surface } from '../../shared/surface.ts';
