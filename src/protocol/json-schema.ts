@@ -185,7 +185,16 @@ export function shapeFault(part: SchemaObject): string | null {
   return null;
 }
 
-export const COUNTS: readonly string[] = ['minLength', 'maxLength', 'minItems', 'maxItems', 'minProperties', 'maxProperties', 'minContains', 'maxContains'];
+export const COUNTS: readonly string[] = [
+  'minLength',
+  'maxLength',
+  'minItems',
+  'maxItems',
+  'minProperties',
+  'maxProperties',
+  'minContains',
+  'maxContains',
+];
 export const NUMBERS: readonly string[] = ['minimum', 'maximum', 'exclusiveMinimum', 'exclusiveMaximum'];
 const WORDS = ['pattern', 'format', '$ref', '$anchor', '$id'];
 const TYPES = ['null', 'boolean', 'integer', 'number', 'string', 'array', 'object'];

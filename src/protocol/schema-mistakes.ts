@@ -52,7 +52,8 @@ function invalidValue(keyword: string, value: unknown): string | null {
   if ((TEXTS.has(keyword) || keyword === 'type') && isBuiltSchema(value)) return `"${keyword}" is not a field; ${WRAP_FIELDS}`;
   const fault = shapeFault({ [keyword]: value });
   if (fault !== null) return fault;
-  const patterns = keyword === 'pattern' ? [value as string] : keyword === 'patternProperties' ? Object.keys(value as object) : [];
+  const patterns =
+    keyword === 'pattern' ? [value as string] : keyword === 'patternProperties' ? Object.keys(value as object) : [];
   const broken = patterns.find((pattern) => !isPattern(pattern));
   return broken === undefined ? null : `${describeValue(broken)} is not a regular expression (with the u flag)`;
 }

@@ -131,7 +131,9 @@ const WHOLE: Shape = {
 const INTEGER: Shape = {
   bytesMin: 1,
   write: (value, to) =>
-    Number.isSafeInteger(value) ? to.signed(value as number) : to.refuse('a number is not an integer within ±(2^53 - 1), as its contract requires'),
+    Number.isSafeInteger(value)
+      ? to.signed(value as number)
+      : to.refuse('a number is not an integer within ±(2^53 - 1), as its contract requires'),
   read: (from) => from.signed(),
 };
 

@@ -3,7 +3,19 @@
  * makes it fail, or come to something else the second time, as the fewest messages that show it. The same seed is the same messages.
  * Nothing is said, kept or sent; an agent that asks outside would ask again and again.
  */
-import { canonicalJson, checkArgument, checkOptions, idSource, InvalidOptionError, is, type Json, messageOf, type Random, seededRandom, TIMER_MS_MAX } from '../../kernel/index.ts';
+import {
+  canonicalJson,
+  checkArgument,
+  checkOptions,
+  idSource,
+  InvalidOptionError,
+  is,
+  type Json,
+  messageOf,
+  type Random,
+  seededRandom,
+  TIMER_MS_MAX,
+} from '../../kernel/index.ts';
 import type { FlowMessage, Said } from './core/index.ts';
 import { type Contract, isContract, sampleDocuments } from '../../protocol/index.ts';
 import type { Agent } from './agent.ts';
@@ -43,10 +55,7 @@ type Row = readonly FlowMessage[];
  * @example
  * const { findings } = await fuzzAgent(bill, { seed: '1', messages: 2000 });
  */
-export async function fuzzAgent(
-  agent: Agent,
-  options: { readonly seed: string; readonly messages: number },
-): Promise<Fuzzed> {
+export async function fuzzAgent(agent: Agent, options: { readonly seed: string; readonly messages: number }): Promise<Fuzzed> {
   checkArgument('fuzzAgent', 'agent', agent, anAgent);
   checkOptions('fuzzAgent', options, { seed: aSeed, messages: is.required(is.integer(0)) });
   const { seed, messages } = options;

@@ -129,12 +129,7 @@ async function moveToBlob(blobs: Blobs, { value, what, contract }: Payload): Pro
 }
 
 /** Keeps the smallest fields while there is room, and then the small fields of the objects among the others. */
-function split(
-  object: Fields,
-  keys: readonly string[],
-  room: { left: number },
-  depth = 0,
-): { kept: Fields; moved: Fields } {
+function split(object: Fields, keys: readonly string[], room: { left: number }, depth = 0): { kept: Fields; moved: Fields } {
   const kept: Record<string, Json> = {};
   const moved: Record<string, Json> = {};
   const sized = Object.entries(object).map(([key, value]) => {

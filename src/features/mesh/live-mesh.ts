@@ -422,7 +422,9 @@ export class LiveMesh {
     this.#parts.hosts.kill(agents);
     const killed = new Set(agents);
     this.jobs(true, Infinity)
-      .then((open) => Promise.all(open.flatMap(({ job, agent }) => (agent !== null && killed.has(agent) ? this.cancel(job) : []))))
+      .then((open) =>
+        Promise.all(open.flatMap(({ job, agent }) => (agent !== null && killed.has(agent) ? this.cancel(job) : []))),
+      )
       .catch(() => {}); // the mesh was closed or its store failed, which ends the jobs too
   }
 

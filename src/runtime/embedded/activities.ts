@@ -128,7 +128,10 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
       const key = keyOf(request);
       const earlier = live.get(key);
       if (earlier?.decided === null)
-        assert(false, `activity ${request.name} of ${request.room}/${request.key} is already running with fence ${request.fence}`);
+        assert(
+          false,
+          `activity ${request.name} of ${request.room}/${request.key} is already running with fence ${request.fence}`,
+        );
       const attempt: Attempt = { request, done, abort: new AbortController(), disarm: () => {}, decided: null, successor: null };
       live.set(key, attempt);
       if (earlier === undefined) admit(attempt);

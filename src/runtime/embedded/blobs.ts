@@ -55,7 +55,9 @@ export function readBlobSync(directory: string, ref: BlobRef): Buffer {
 function verified(path: string, ref: BlobRef, bytes: Buffer): Buffer {
   const found = hashOf(bytes);
   if (found === ref.sha256) return bytes;
-  throw new StorageError(`blob ${path} is corrupt: its bytes hash to ${found}; restore it from a backup`, { code: 'blob-damaged' });
+  throw new StorageError(`blob ${path} is corrupt: its bytes hash to ${found}; restore it from a backup`, {
+    code: 'blob-damaged',
+  });
 }
 
 function unreadable(path: string, cause: unknown): never {

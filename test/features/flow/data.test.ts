@@ -101,14 +101,24 @@ describe('a flow', () => {
   });
 
   it('has its large outputs after a backup is restored', async () => {
-    const options = { inputs: [In], outputs: [Out], agents: [agent('echo', { inputs: [In], outputs: [Out] }, (data, { emit }) => emit(Out, data))] };
-    const [original, restored, file] = ['original', 'restored', 'backup'].map((name) => join(home, name)) as [string, string, string];
+    const options = {
+      inputs: [In],
+      outputs: [Out],
+      agents: [agent('echo', { inputs: [In], outputs: [Out] }, (data, { emit }) => emit(Out, data))],
+    };
+    const [original, restored, file] = ['original', 'restored', 'backup'].map((name) => join(home, name)) as [
+      string,
+      string,
+      string,
+    ];
     await open({ ...options, home: original });
     await flow.send(In, LARGE);
     await flow.settled();
     await flow.close();
     expect(await backUp(home, { home: original, file, passphrase: null, version: '0', onStep() {} })).toMatchObject({ ok: true });
-    expect(await restore(home, { home: restored, file, passphrase: null, replace: false, onStep() {} })).toMatchObject({ ok: true });
+    expect(await restore(home, { home: restored, file, passphrase: null, replace: false, onStep() {} })).toMatchObject({
+      ok: true,
+    });
     await open({ ...options, home: restored });
     expect((await flow.outputs()).map(({ message }) => message.data === LARGE)).toEqual([true]);
   });

@@ -43,7 +43,9 @@ export class Operations {
     const timeout = setTimeout(
       () =>
         timer.reject(
-          new TimeoutError(`operation ${operation} reported no result within ${Math.round(within / 1000)} s; check: skein status mesh`),
+          new TimeoutError(
+            `operation ${operation} reported no result within ${Math.round(within / 1000)} s; check: skein status mesh`,
+          ),
         ),
       Math.min(within, TIMER_MS_MAX),
     );

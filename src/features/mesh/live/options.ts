@@ -16,7 +16,11 @@ const MESH: OptionRules<MeshOptions> = {
   limits: is.shape<ProgramLimits>({
     agentsMax: is.nullable(is.integer(1)),
     costMax: is.nullable(is.number(0)),
-    allowances: is.shape({ all: is.required(is.object), each: is.required(is.object), agents: is.required(is.listOf(is.object)) }),
+    allowances: is.shape({
+      all: is.required(is.object),
+      each: is.required(is.object),
+      agents: is.required(is.listOf(is.object)),
+    }),
   }),
   tell: is.nullable(is.string),
   place: is.path,
@@ -43,7 +47,8 @@ export const aNumber: OptionRule = is.rule('a number', (value) => typeof value =
 
 export const anAgentList: OptionRule = is.rule(
   'a list of agent numbers',
-  (value) => value instanceof Uint32Array || (Array.isArray(value) && value.length <= AGENTS_MAX && value.every(Number.isInteger)),
+  (value) =>
+    value instanceof Uint32Array || (Array.isArray(value) && value.length <= AGENTS_MAX && value.every(Number.isInteger)),
 );
 
 export function checkMeshOptions(options: MeshOptions): void {

@@ -1,0 +1,15 @@
+import { describe, expect, it } from 'vitest';
+import { canMountSmallDisk, runProgram } from './run.ts';
+import { OPENERS } from './subjects.ts';
+
+describe.skipIf(!canMountSmallDisk())('a full disk (needs mount namespaces)', () => {
+  it.each(Object.keys(OPENERS).filter((name) => OPENERS[name]!.storesNothing !== true))(
+    'rejects the calls of %s, which opens again later',
+    (subject) => {
+      const { crashes, broken, rejections } = runProgram('full-disk', subject);
+      expect([...crashes, ...broken]).toEqual([]);
+      // `openFleet` reports failures as values, and may fit a halt into files that it already has.
+      if (subject !== 'openFleet') expect(rejections.join('\n')).toMatch(/full|no space/i);
+    },
+  );
+});

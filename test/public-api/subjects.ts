@@ -1,0 +1,239 @@
+/** A valid call of every public function, and of the methods of what they open. The tests derive hostile calls from these. */
+import { execFileSync } from 'node:child_process';
+import { PassThrough } from 'node:stream';
+import * as skein from '../../src/index.ts';
+import { Guarded } from './hostile.ts';
+
+const { agent, defineContract, Type } = skein;
+
+type Example = readonly unknown[];
+
+/** A function that opens something, whose methods are found by reflection. */
+export interface Opener {
+  readonly example: (home: string) => Example;
+  /** Valid calls. The first must still succeed after all hostile ones. Other methods get hostile values in three positions. */
+  readonly methods: Readonly<Record<string, Example>>;
+  /** Methods that are not called, with the reason. */
+  readonly omitted?: Readonly<Record<string, string>>;
+  /** Starts what the function needs. */
+  readonly before?: () => Promise<unknown>;
+  readonly storesNothing?: true;
+  /** The object with the methods, if the function does not return it directly. */
+  readonly unwrap?: (returned: never, home: string) => unknown;
+}
+
+const guarded = (value: unknown) => new Guarded(value);
+const noop = () => {};
+
+export const Note = defineContract('note', Type.Object({ key: Type.Unknown(), body: Type.Unknown() }), { orderingKey: 'key' });
+export const Anything = defineContract('anything', Type.Unknown());
+const note = { key: 'a', body: { text: 'b' } };
+const echo = agent('echo', { inputs: [Note], outputs: [Anything] }, ({ body }, ctx) => {
+  ctx.remember(null);
+  ctx.emit(Anything, body);
+});
+
+const keeper = (): skein.Room => ({
+  name: 'keeper',
+  recordVersion: 1,
+  contracts: [Note],
+  load: noop,
+  handle(input, _, out) {
+    if (input.kind === 'message') out.put('note', 'last', input.envelope.data as never);
+  },
+  query: () => 'answer',
+});
+
+const FLOW_METHODS = {
+  send: [Note, note, 'key'],
+  tell: [Note, note],
+  outputs: [0],
+  retry: ['letter'],
+  signal: ['0'.repeat(32), Anything, note],
+  result: ['0'.repeat(32), { timeoutMs: 10 }],
+  call: [Note, note, { timeoutMs: 10 }],
+};
+
+export const OPENERS: Readonly<Record<string, Opener>> = {
+  openFlow: {
+    example: (home) => [
+      {
+        name: 'desk',
+        home,
+        inputs: [Note],
+        outputs: [Anything],
+        agents: [echo],
+        slo: { p95: 100, until: Anything },
+        scopes: ['desk'],
+        rules: [{ kind: 'effect', name: 'other' }],
+        idempotencyKeysMax: 10_000,
+        onOutput: noop,
+        onAlert: noop,
+      },
+    ],
+    methods: FLOW_METHODS,
+  },
+  fleet: {
+    example: () => [
+      {
+        name: 'desk',
+        agents: [echo],
+        budget: { tokens: 1000, perMs: 1000 },
+        schedules: [{ cron: '0 0 1 1 *', timeZone: 'UTC', contract: Note, data: note }],
+      },
+    ],
+    unwrap: (definition: skein.FleetDefinition, home) => definition.open({ home }),
+    methods: { ...FLOW_METHODS, subscribe: [{ name: 'reader', contracts: [Anything] }, noop] },
+  },
+  connectFleet: {
+    before: () => skein.fleet({ name: 'desk', agents: [echo] }).open({ home: '.skein' }),
+    example: () => [guarded({ home: '.skein', name: 'desk', timeoutMs: 5000 })],
+    methods: { ...FLOW_METHODS, subscribe: [{ name: 'reader', contracts: [Anything] }, noop] },
+    storesNothing: true,
+  },
+  openHost: {
+    example: (home) => [
+      {
+        realm: 'shop',
+        name: 'till',
+        home,
+        rooms: [keeper],
+        label: 'till',
+        contracts: [Note],
+        scopes: ['till'],
+        rules: [{ kind: 'effect', name: 'other' }],
+        activities: { table: { other: async () => null }, atOnce: { other: 1 } },
+        idempotencyKeysMax: 10_000,
+        onCommitted: noop,
+        onAlert: noop,
+      },
+    ],
+    methods: {
+      say: [Note, note, { idempotencyKey: 'key', ttl: 60_000, priority: 1, subject: 'subject' }],
+      ask: ['keeper', null],
+      read: ['keeper', { table: 'note', keys: ['last'] }],
+      adopt: ['agent:shop/a'],
+    },
+  },
+  openMemory: {
+    example: (home) => [{ home, agent: 'agent:memory/a', host: 'a', config: {}, onResolved: noop, idempotencyKeysMax: 10_000 }],
+    methods: {
+      learn: [{ text: 'the cache is cold', tags: ['cache'] }],
+      recall: [{ text: 'cache', limit: 5 }],
+      buildContext: [{ tokens: 100, text: 'cache' }],
+      say: [Note, note],
+      federate: ['project', ['agent:memory/b']],
+    },
+  },
+  openShard: {
+    example: (home) => [
+      { home, name: 'app', work: { copy: ({ input }: { input: unknown }) => input }, concurrency: 2, onChange: noop },
+    ],
+    methods: { share: ['api', { status: 'ok' }], need: ['copy', { n: 1 }, { key: 'key' }] },
+    omitted: { spawn: 'starts a program' },
+  },
+  openMesh: {
+    // Guarded as a whole, because the default is 30,000 agents.
+    example: (home) => [
+      guarded({ agents: 60, hosts: 1, measured: false, home, work: 'none', programs: {}, limits: { agentsMax: 1 } }),
+    ],
+    methods: {
+      status: [],
+      broadcast: ['text', { priority: 1, windowMs: 50 }],
+      ask: ['text', { sample: 2, where: {} }],
+      delegate: ['text', { minutes: 1 }],
+      operate: [{ action: 'reset', target: 'mesh' }],
+      traffic: ['answers', guarded(1), 0],
+      measure: [guarded(0)],
+      listen: [guarded(0)],
+      fail: [guarded(7), 'exit'],
+    },
+  },
+  openModels: {
+    example: () => [
+      guarded({ servers: [new URL(process.env.OWN_SERVER!)], host: '127.0.0.1', port: 0, atOnce: 1, lookMs: 5000 }),
+    ],
+    methods: { servers: [] },
+    storesNothing: true,
+  },
+  openFleet: {
+    example(home) {
+      execFileSync('git', ['init', '-q', home]);
+      execFileSync('git', [
+        '-C',
+        home,
+        '-c',
+        'user.name=test',
+        '-c',
+        'user.email=test@example.invalid',
+        'commit',
+        '-qm',
+        'Start',
+        '--allow-empty',
+      ]);
+      return [home, { home: `${home}/.skein` }];
+    },
+    unwrap: (opened: skein.Outcome<skein.Fleet>) => (opened.ok ? opened.value : Promise.reject(new Error(opened.problem.what))),
+    methods: { list: [], halt: [{ scope: 'run/1', reason: 'test' }], prune: [{ keep: 1, days: 1, dryRun: true }] },
+    omitted: { prepare: 'looks for agent programs', start: 'starts agent programs', publish: 'pushes', drill: 'starts programs' },
+  },
+};
+
+const stream = () => ({ readable: new PassThrough().end(), writable: new PassThrough().resume() });
+
+/** Functions that open nothing. */
+export const FUNCTIONS: Readonly<Record<string, () => Example>> = {
+  defineContract: () => [
+    'a',
+    { type: 'object', properties: { a: { type: 'number' } } },
+    { orderingKey: 'a', result: true, ttlMax: 5 },
+  ],
+  agent: () => [
+    'a',
+    { inputs: [Note], outputs: [Anything], memory: {}, timeoutMs: 5, slo: { p95: 5 }, scopes: ['a'] },
+    noop,
+    { canary: { version: '2', handler: noop, share: 5 } },
+  ],
+  replayFlow: () => [{ home: 'absent', name: 'desk', agents: [echo] }],
+  fuzzAgent: () => [echo, { seed: '1', messages: guarded(1) }],
+  syncOverStream: () => [guarded(stream()), { home: 'synced' }, ['agent'], 'serves'],
+  sharing: () => [{ home: 'absent' }],
+  // These four only define a handler. Nothing is started or requested.
+  command: () => [['absent'], { cwd: '.', env: { NAME: 'value' } }],
+  worker: () => [['absent'], { cwd: '.', env: { NAME: 'value' } }],
+  http: () => [process.env.OWN_SERVER, { headers: { name: 'value' } }],
+  a2a: () => [process.env.OWN_SERVER, { headers: { name: 'value' } }],
+  aiUsage: () => [
+    { inputTokens: 1, outputTokens: 1 },
+    { inputPerMillion: 1, outputPerMillion: 1 },
+  ],
+  simulateFleet: () => [skein.fleet({ name: 'desk', agents: [echo] }), guarded({ seed: 1, seeds: 1 }), noop],
+  hostAddress: () => ['shop', 'till'],
+  allHosts: () => ['shop'],
+  loadPolicy: () => ['absent', 0],
+  policyFiles: () => ['absent'],
+  activatePolicy: () => [{}, skein.policyFiles('absent'), {}],
+  openGate: () => [skein.policyFiles('absent')],
+  defineGoal: () => [{ name: 'a', description: 'b', plan: noop }],
+};
+
+/** Deprecated helpers of the command line that are not called, with the reason. The others get inert values. */
+export const OMITTED: Readonly<Record<string, string>> = {
+  followHalts: 'connects to another machine',
+  serveLeases: 'listens for other machines',
+  workFor: 'connects to another machine',
+  endFollowing: 'signals a process',
+  callMesh: 'connects to a socket',
+  meshIsLive: 'looks for a socket',
+  serveMesh: 'listens on a socket',
+  examineMachine: 'starts programs',
+  examinePlan: 'starts programs',
+  programsFor: 'looks for agent programs',
+  swarmOf: 'prepares workers on other machines',
+  rehearse: 'runs for minutes',
+  simulateSeed: 'runs for minutes',
+  shrinkSeed: 'runs for minutes',
+};
+
+export const UNKNOWN_CALL: Example = [null, null, null];
+export const INERT_CALL: Example = [guarded(null), guarded(null), guarded(null)];
