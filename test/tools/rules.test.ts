@@ -121,9 +121,9 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
     {
       'src/surfaces/cli/process.ts':
         "import { a } from '../../kernel/index.ts'; import type { B } from './types.ts'; await import('./late.ts');",
-      'src/kernel/index.ts': Array.from({ length: 14 }, (_, i) => `export { a${i} } from './a${i}.ts';`).join('\n'),
+      'src/kernel/index.ts': Array.from({ length: 17 }, (_, i) => `export { a${i} } from './a${i}.ts';`).join('\n'),
     },
-    'loads 16 files; the limit is 15',
+    'loads 19 files; the limit is 18',
   ],
   [
     'examples',

@@ -29,8 +29,9 @@ export function exportsOf(path: string): readonly Export[] {
 
 function declarationsOf(path: string, name: string): readonly ts.Statement[] {
   const { statements } = parse(path);
-  const specifier = statements.flatMap(specifiersOf).find((each) => each.name.text === name);
-  const from = specifier?.parent.parent.moduleSpecifier;
+  // A name may be imported first and exported by a separate statement.
+  const specifier = [...statements.flatMap(importsOf), ...statements.flatMap(specifiersOf)].find((each) => each.name.text === name);
+  const from = specifier === undefined ? undefined : ts.findAncestor(specifier, isModuleStatement)?.moduleSpecifier;
   const original = specifier?.propertyName?.text ?? name;
   if (from === undefined) return statements.filter((statement) => declaredNames(statement).includes(original));
   const target = (from as ts.StringLiteral).text;
@@ -40,6 +41,15 @@ function declarationsOf(path: string, name: string): readonly ts.Statement[] {
 function specifiersOf(statement: ts.Statement): readonly ts.ExportSpecifier[] {
   const clause = ts.isExportDeclaration(statement) ? statement.exportClause : undefined;
   return clause !== undefined && ts.isNamedExports(clause) ? clause.elements : [];
+}
+
+function importsOf(statement: ts.Statement): readonly ts.ImportSpecifier[] {
+  const bindings = ts.isImportDeclaration(statement) ? statement.importClause?.namedBindings : undefined;
+  return bindings !== undefined && ts.isNamedImports(bindings) ? bindings.elements : [];
+}
+
+function isModuleStatement(node: ts.Node): node is ts.ImportDeclaration | ts.ExportDeclaration {
+  return ts.isImportDeclaration(node) || ts.isExportDeclaration(node);
 }
 
 function declaredNames(statement: ts.Statement): readonly (string | undefined)[] {

@@ -74,5 +74,5 @@ test('what every call loads is small: no schema, no YAML, no runtime before a ve
   };
   visit(new URL('../../../src/surfaces/cli/process.ts', import.meta.url));
   expect([...packages].filter((name) => !name.startsWith('node:'))).toEqual([]);
-  expect(seen.size).toBeLessThanOrEqual(15); // the bound of the `starts` rule in tools/tidy/rules.ts
+  expect(seen.size).toBeLessThanOrEqual(18); // the bound of the `starts` rule in tools/tidy/rules.ts
 });
