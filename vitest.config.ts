@@ -11,7 +11,7 @@ process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'node-compile-cache');
 const SLOW = [
   'examples/{ai-sdk,support-desk}/fleet.test.ts',
   'test/public-api/{full-disk,hostile-values}.test.ts',
-  'test/features/fleet/{calls,external/*}.test.ts',
+  'test/features/fleet/{calls,client,memory,schedules,external/*}.test.ts',
   'test/features/flow/{approvals,data,retention}.test.ts',
   'test/runtime/store/prune.test.ts',
   'test/features/shards/{halts,requests}.test.ts',

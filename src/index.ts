@@ -17,8 +17,9 @@ export {
 } from './contracts/index.ts';
 export type { ContractOptions, ContractTerms, DataOf, ResultOf, Validator, StandardSchema } from './protocol/index.ts';
 export type {
-/** Any JSON value. */
-Json } from './kernel/index.ts';
+  /** Any JSON value. */
+  Json,
+} from './kernel/index.ts';
 
 // # Fleets
 export { fleet } from './features/fleet/definition.ts';

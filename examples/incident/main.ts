@@ -100,7 +100,11 @@ const measuring = setInterval(() => {
   health.wellLooks = now === 'healthy' ? health.wellLooks + 1 : 0;
   if (!isSure || now === health.status) return;
   health.status = now;
-  screen.say('infrastructure', `measures ${p95.toFixed(0)} ms at p95: ${SERVICE} is ${now}`, now === 'healthy' ? 'good' : 'alarm');
+  screen.say(
+    'infrastructure',
+    `measures ${p95.toFixed(0)} ms at p95: ${SERVICE} is ${now}`,
+    now === 'healthy' ? 'good' : 'alarm',
+  );
   void infrastructure.share(SERVICE, { status: now, p95_ms: Math.round(p95) }, { type: 'health_node', scope: APPLICATION });
 }, LOOK_MS);
 

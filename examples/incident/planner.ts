@@ -9,7 +9,13 @@ import { TIMING } from './timing.ts';
 /** What it tells whoever started it, to be shown. */
 export type Told =
   | { readonly is: 'open' }
-  | { readonly is: 'plan'; readonly state: ServiceState; readonly workers: number; readonly fence: number; readonly isRecalled: boolean }
+  | {
+      readonly is: 'plan';
+      readonly state: ServiceState;
+      readonly workers: number;
+      readonly fence: number;
+      readonly isRecalled: boolean;
+    }
   | { readonly is: 'started'; readonly workers: number };
 
 const BUSY_SHARE = 0.7; // of a worker's time: above it requests begin to wait for each other

@@ -6,7 +6,17 @@ import { flightKey, type InFlight } from './in-flight.ts';
 import type { Message } from './inputs.ts';
 import type { Pending } from './pending.ts';
 import { queryProblem } from '../ports/cold-records.ts';
-import type { Activity, ActivityRequest, AuditEntry, ColdEffects, Draft, LedgerDraft, RecordWrite, StoreQuery, Tried } from '../ports/index.ts';
+import type {
+  Activity,
+  ActivityRequest,
+  AuditEntry,
+  ColdEffects,
+  Draft,
+  LedgerDraft,
+  RecordWrite,
+  StoreQuery,
+  Tried,
+} from '../ports/index.ts';
 
 export const RECORD_BYTES_MAX: number = 256 * 1024; // a quarter of a frame: four records still travel together
 const OWN_RECORD_CHARS_MAX = 48 * 1024 * 1024; // the largest message, written as text inside a dead letter

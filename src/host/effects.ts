@@ -100,7 +100,8 @@ export class EffectAdapter {
       const flight = inFlight(at, this.#request(order.room, order.key, order.activity, order.causation));
       this.#take(at, flight);
       put(batch, at, canonicalRequest(flight.request, order.payload));
-      if (order.activity.kind !== 'pure') batch.auditText('activity.intent', stateText(flight.request, 'intended', null, null), nextId(), order.causation, now);
+      if (order.activity.kind !== 'pure')
+        batch.auditText('activity.intent', stateText(flight.request, 'intended', null, null), nextId(), order.causation, now);
       actions.push(() => this.#start(flight));
     }
     return actions;
@@ -118,7 +119,13 @@ export class EffectAdapter {
     const { journal } = this.#options;
     const text = journal === undefined ? null : canonicalJson(outcome);
     const digest = text === null ? null : (journal?.digest?.(text) ?? sha256Hex(text));
-    batch.auditText('activity.outcome', stateText(request, outcome.status, flight.decision, digest), nextId(), request.causation, now);
+    batch.auditText(
+      'activity.outcome',
+      stateText(request, outcome.status, flight.decision, digest),
+      nextId(),
+      request.causation,
+      now,
+    );
     return true;
   }
 
@@ -267,7 +274,16 @@ function effectScopes({ room, scopes }: ActivityRequest): string[] {
 }
 
 function inFlight(at: string, request: ActivityRequest): InFlight {
-  return { request, at, attemptKey: attemptKey(at, request.fence), outcome: null, started: false, prevented: null, decision: null, successor: null };
+  return {
+    request,
+    at,
+    attemptKey: attemptKey(at, request.fence),
+    outcome: null,
+    started: false,
+    prevented: null,
+    decision: null,
+    successor: null,
+  };
 }
 
 function attemptKey(at: string, fence: number): string {
@@ -279,7 +295,12 @@ function put(batch: Batch, at: string, text: string): void {
 }
 
 /** The ledger body of an intent or an outcome as canonical JSON, written out because every activity has two. */
-export function stateText(request: ActivityRequest, status: string, decision: Decision | null, outcomeHash: string | null): string {
+export function stateText(
+  request: ActivityRequest,
+  status: string,
+  decision: Decision | null,
+  outcomeHash: string | null,
+): string {
   const text = canonicalJson;
   const trims = decision?.verdict === 'trim' ? (decision.trims ?? []) : [];
   return (

@@ -400,22 +400,25 @@ describe('a host', () => {
     expect(bench.started).toEqual([]);
   });
 
-  it.each(['in the discarded turn', 'later'])('keeps an unrelated activity, which ends %s, when a message makes its room fail', (when) => {
-    bench.react = (input, out) => {
-      if (input.kind !== 'message') return;
-      if ((input.envelope.data as { what: string }).what === 'poison') throw new Error('cannot');
-      start(out, 'once');
-    };
-    bench.host.deliver(bench.order('go'));
-    bench.settle();
-    const end = (): void => bench.started[0]!.done({ status: 'done', value: null });
-    if (when !== 'later') end();
-    bench.host.deliver(bench.order('poison'));
-    bench.settle();
-    if (when === 'later') end();
-    bench.settle();
-    expect([bench.heard.at(-1), bench.cancelled, bench.started.length]).toEqual(['job done', [], 1]);
-  });
+  it.each(['in the discarded turn', 'later'])(
+    'keeps an unrelated activity, which ends %s, when a message makes its room fail',
+    (when) => {
+      bench.react = (input, out) => {
+        if (input.kind !== 'message') return;
+        if ((input.envelope.data as { what: string }).what === 'poison') throw new Error('cannot');
+        start(out, 'once');
+      };
+      bench.host.deliver(bench.order('go'));
+      bench.settle();
+      const end = (): void => bench.started[0]!.done({ status: 'done', value: null });
+      if (when !== 'later') end();
+      bench.host.deliver(bench.order('poison'));
+      bench.settle();
+      if (when === 'later') end();
+      bench.settle();
+      expect([bench.heard.at(-1), bench.cancelled, bench.started.length]).toEqual(['job done', [], 1]);
+    },
+  );
 
   it('finds the input whose effects fail only at the commit, among others of the same turn', () => {
     bench.react = (input, out) => {

@@ -3,7 +3,16 @@ import type { host } from '../contracts/index.ts';
 import type { Alert } from '../governance/index.ts';
 import type { Acknowledge, Delivered } from '../host/index.ts';
 import type { Json } from '../kernel/index.ts';
-import type { Bus, Directory, Membership, QueryAnswer, QueryRequest, RecordQuery, Register, StoredRecord } from '../ports/index.ts';
+import type {
+  Bus,
+  Directory,
+  Membership,
+  QueryAnswer,
+  QueryRequest,
+  RecordQuery,
+  Register,
+  StoredRecord,
+} from '../ports/index.ts';
 import type { Contract, Envelope, Spoken } from '../protocol/index.ts';
 import type { Member } from './membership.ts';
 

@@ -114,14 +114,14 @@ const RULE = is.shape<HostRule>({
 });
 
 const ACTIVITY_RULES: OptionRules<ActivitiesOptions> = {
-    table: is.object,
-    exec: is.anything,
-    blobs: is.object,
-    pure: is.object,
-    atOnce: is.recordOf(is.rule('a number of at least 1', (value) => typeof value === 'number' && value >= 1)),
-    now: is.function,
-    graceMs: is.number(0),
-  };
+  table: is.object,
+  exec: is.anything,
+  blobs: is.object,
+  pure: is.object,
+  atOnce: is.recordOf(is.rule('a number of at least 1', (value) => typeof value === 'number' && value >= 1)),
+  now: is.function,
+  graceMs: is.number(0),
+};
 const ACTIVITIES = is.shape<ActivitiesOptions>(ACTIVITY_RULES);
 
 /** Further fields are allowed: a run passes an object that has more. */

@@ -18,7 +18,9 @@ it.each([
   expect(stdout).toBe(expected);
 });
 
-it('the starter runs outside git, responds to an incident, and survives the kill of a shard with a standby', async ({ annotate }) => {
+it('the starter runs outside git, responds to an incident, and survives the kill of a shard with a standby', async ({
+  annotate,
+}) => {
   await annotate('starts four shards in processes of their own, and waits for a lease to expire');
   const project = scratchProject({ env: { FREE_PERCENT_MIN: '101' } }); // no disk has that much space
   const home = `${project.directory}/.skein`;
@@ -53,5 +55,7 @@ it('the starter runs outside git, responds to an incident, and survives the kill
   await run(`${spawn} preventive`);
   expect(await states()).toContain('preventive standby');
   await run(retire);
-  expect(await states()).toEqual(['application', 'infrastructure', 'preventive', 'preventive-2'].map((name) => `${name} retired`));
+  expect(await states()).toEqual(
+    ['application', 'infrastructure', 'preventive', 'preventive-2'].map((name) => `${name} retired`),
+  );
 }, 180_000);

@@ -30,7 +30,9 @@ export function exportsOf(path: string): readonly Export[] {
 function declarationsOf(path: string, name: string): readonly ts.Statement[] {
   const { statements } = parse(path);
   // A name may be imported first and exported by a separate statement.
-  const specifier = [...statements.flatMap(importsOf), ...statements.flatMap(specifiersOf)].find((each) => each.name.text === name);
+  const specifier = [...statements.flatMap(importsOf), ...statements.flatMap(specifiersOf)].find(
+    (each) => each.name.text === name,
+  );
   const from = specifier === undefined ? undefined : ts.findAncestor(specifier, isModuleStatement)?.moduleSpecifier;
   const original = specifier?.propertyName?.text ?? name;
   if (from === undefined) return statements.filter((statement) => declaredNames(statement).includes(original));

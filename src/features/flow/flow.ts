@@ -82,7 +82,7 @@ export interface FlowOptions<O extends readonly Contract[] = readonly Contract[]
     Pick<HostOptions, 'home' | 'rules' | 'policy' | 'onAlert' | 'halts' | 'scopes' | 'idempotencyKeysMax' | 'retention'> {
   /** Called once for each message that a policy holds for approval. */
   readonly onApproval?: (request: ApprovalRequest) => void;
-  /** 
+  /**
    * Called if the flow stops for good; pending and later calls reject. With it, a full disk stops the flow. Without it, calls reject
    * until there is space again, and other failures are process warnings.
    */

@@ -95,7 +95,8 @@ export async function openFlowWith<O extends readonly Contract[]>(
     outputs,
     fleet: fleet !== undefined,
     restriction,
-    onApproval, directory
+    onApproval,
+    directory,
   });
   metrics.gauges(approvals.gauges);
   metrics.gauges(function* () {

@@ -6,7 +6,8 @@ import {
   InvalidDataError,
   type Json,
   messageOf,
-  sha256Hex, SkeinError,
+  sha256Hex,
+  SkeinError,
 } from '../../kernel/index.ts';
 import { aContract, blobOf, type Contract } from '../../protocol/index.ts';
 import { ActivityError, InterruptedError } from '../../runtime/embedded/activity.ts';

@@ -189,7 +189,8 @@ export function agentsOf({ agents, reviewer }: Pick<work.RunSpec, 'agents' | 're
 }
 
 export function unknownRun(run: string): { readonly ok: false; readonly problem: Problem } {
-  if (run.startsWith('host/')) return refuse('usage', `there is no ledger ${run} in this state directory`, [], 'skein verify --all');
+  if (run.startsWith('host/'))
+    return refuse('usage', `there is no ledger ${run} in this state directory`, [], 'skein verify --all');
   return refuse('usage', `there is no run ${run} in this repository`, [], 'skein runs');
 }
 

@@ -106,14 +106,7 @@ function updatesOf({ records }: StoreReading): number {
 async function readingOf(home: string, { realm, host, owner, records }: StoreReading): Promise<ShardReading | null> {
   const rows = (name: string): unknown[] => records.flatMap(({ table, value }) => (table === name ? [JSON.parse(value)] : []));
   const [stored] = rows(fleet.SHARD_TABLE) as fleet.ShardRecord[];
-  const {
-    name = host,
-    kind = 'domain',
-    scope = {},
-    capabilities = [],
-    role,
-    origin,
-  }: Partial<fleet.ShardRecord> = stored ?? {};
+  const { name = host, kind = 'domain', scope = {}, capabilities = [], role, origin }: Partial<fleet.ShardRecord> = stored ?? {};
   if (origin !== undefined && owner === null) return null;
   const answer = owner === null ? null : await askHost(storeOf(home, host), { verb: 'shard-status' });
   const live = typeof answer === 'object' && answer?.ok === true ? (answer['status'] as Omit<FleetView, 'shards'>) : null;

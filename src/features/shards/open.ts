@@ -110,7 +110,17 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
   const resign = standForLeader(host, JSON.stringify([home, realm, nats]));
   const parts = { host, outcomes, state, values, activation, helpers, callbacks, closing, retired: retired.promise, resign };
   const shard: Shard = new Shard(name, parts);
-  opened.resolve({ shard, handlers, activation, state, values, register: host.register!, leaseMs, closed: closing.signal, running });
+  opened.resolve({
+    shard,
+    handlers,
+    activation,
+    state,
+    values,
+    register: host.register!,
+    leaseMs,
+    closed: closing.signal,
+    running,
+  });
   await activation.start();
   return shard;
 }

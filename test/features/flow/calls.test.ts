@@ -22,7 +22,11 @@ it('joins a fan-out that is larger than the queue, in order and within its concu
   });
   const outer = agent('outer', { offers: [Outer], concurrency: 1 }, async ({ n }, ctx) => {
     runs += 1;
-    const halves = await ctx.callAll(Inner, range(n).map((each) => ({ n: each })), { concurrency: 20 });
+    const halves = await ctx.callAll(
+      Inner,
+      range(n).map((each) => ({ n: each })),
+      { concurrency: 20 },
+    );
     expect([halves, await ctx.callAll(Inner, [])]).toEqual([range(n).map((each) => each / 2), []]);
     return (await Promise.all([ctx.call(Inner, { n: 2 }), ctx.call(Inner, { n: 4 })])).reduce((a, b) => a + b);
   });
@@ -83,13 +87,19 @@ it('cancels queued, running and suspended work with everything that it has calle
     await once(ctx.signal, 'abort');
     return n;
   });
-  const outer = agent('outer', { offers: [Outer] }, async ({ n }, ctx) => (n === 0 ? (await ctx.callAll(Inner, [{ n: 0 }, { n: 1 }])).length : n));
+  const outer = agent('outer', { offers: [Outer] }, async ({ n }, ctx) =>
+    n === 0 ? (await ctx.callAll(Inner, [{ n: 0 }, { n: 1 }])).length : n,
+  );
   const flow = await flowHome().open({ outputs: [Out], agents: [outer, inner] });
   const [first, queued, last] = await Promise.all([0, 1, 2].map((n) => flow.send(Outer, { key: 'a', n })));
   const signal = await started.promise;
   await suspended(flow, 2);
   await expect(flow.result(first!.id, { timeoutMs: 1 })).rejects.toMatchObject({ code: 'timeout' });
-  expect([await flow.cancel(queued!.id), await flow.cancel(first!.id), await flow.cancel(first!.id)]).toEqual([true, true, false]);
+  expect([await flow.cancel(queued!.id), await flow.cancel(first!.id), await flow.cancel(first!.id)]).toEqual([
+    true,
+    true,
+    false,
+  ]);
   await expect(flow.result(first!.id)).rejects.toMatchObject({ code: 'cancelled' });
   expect([await flow.result(last!.id), signal.reason.code]).toEqual([2, 'cancelled']);
   await flow.settled();
@@ -113,7 +123,8 @@ it('pauses a producer while the next queue is full, and takes any number of emit
 it('spaces attempts by the rate limit, also across a restart', async () => {
   const { open } = flowHome();
   const starts: number[] = [];
-  const limited = (perMs: number) => agent('limited', { offers: [Outer], rateLimit: { max: 1, perMs } }, (_, { now }) => starts.push(now));
+  const limited = (perMs: number) =>
+    agent('limited', { offers: [Outer], rateLimit: { max: 1, perMs } }, (_, { now }) => starts.push(now));
   const fast = await open({ agents: [limited(20)] });
   await Promise.all(range(4).map((n) => fast.call(Outer, { n })));
   expect(starts.slice(1).filter((at, n) => at - starts[n]! < 20)).toEqual([]);
@@ -179,7 +190,10 @@ it('keeps the newest outputs and expires results', async () => {
   const first = await open({ outputs: [Out], agents: [echo], keepOutputs: 4 });
   const sent = await Promise.all(range(6).map((n) => first.send(Outer, { key: 'a', n })));
   await first.settled();
-  expect([(await first.outputs(0, 3)).map(({ number }) => number), (await first.status()).outputs]).toEqual([[3, 4, 5], { first: 3, last: 6 }]);
+  expect([(await first.outputs(0, 3)).map(({ number }) => number), (await first.status()).outputs]).toEqual([
+    [3, 4, 5],
+    { first: 3, last: 6 },
+  ]);
   await first.close();
   const second = await open({ outputs: [Out], agents: [echo], keepOutputs: 1, keepResultsMs: 1 });
   await expect.poll(() => second.result(sent[5]!.id).catch(({ code }) => code)).toBe('not-found');

@@ -85,7 +85,13 @@ class Shop implements Scenario {
         yield { at: 'asking', wait: random.below(60) };
         if (edition === EDITION && !isGood) return { status: 'failed', retryable: data.n % 2 === 0, detail: 'cannot count' };
         const count = countOf(stateOf) + 1;
-        return { status: 'done', value: { said: [{ type: Billed.type, data: { ...data, by: `${count}` } }], state: { index: 0, part: { value: count } } } };
+        return {
+          status: 'done',
+          value: {
+            said: [{ type: Billed.type, data: { ...data, by: `${count}` } }],
+            state: { index: 0, part: { value: count } },
+          },
+        };
       },
     };
   }

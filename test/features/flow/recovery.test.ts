@@ -15,11 +15,16 @@ it('makes a message that kills the process a dead letter, and finishes its neigh
   await annotate('starts a real process until it survives');
   const { home } = flowHome();
   const run = () =>
-    spawnSync(process.execPath, ['--conditions=skein-source', join(import.meta.dirname, 'poison.ts'), home], { encoding: 'utf8' });
+    spawnSync(process.execPath, ['--conditions=skein-source', join(import.meta.dirname, 'poison.ts'), home], {
+      encoding: 'utf8',
+    });
   let [last, crashes] = [run(), 0];
   for (; last.signal === 'SIGKILL' && crashes < 8; last = run()) crashes += 1;
   expect(last.stderr).toBe('');
-  expect(JSON.parse(last.stdout)).toEqual({ letters: [['poison', expect.stringContaining('the process ended 2 times')]], done: 2 });
+  expect(JSON.parse(last.stdout)).toEqual({
+    letters: [['poison', expect.stringContaining('the process ended 2 times')]],
+    done: 2,
+  });
   expect(readFileSync(join(home, 'steps'), 'utf8').trim().split('\n').toSorted()).toEqual(['a', 'b', 'poison']);
 }, 120_000);
 
@@ -47,7 +52,15 @@ it('resumes the running and queued messages, the state and the outputs of record
     const id = String(n).repeat(32);
     return { id, type, data: { key: 'a', n }, source: 'host:flow/x', time: 1, correlation: id, causation: null, approvals: [] };
   };
-  const item = (n: number, running: boolean) => ({ agent: 'sum', order: n, message: message(n), at: 1, tries: [], running, from: 1 });
+  const item = (n: number, running: boolean) => ({
+    agent: 'sum',
+    order: n,
+    message: message(n),
+    at: 1,
+    tries: [],
+    running,
+    from: 1,
+  });
   const released: Room = {
     name: 'flow',
     recordVersion: 1,
@@ -58,7 +71,14 @@ it('resumes the running and queued messages, the state and the outputs of record
       out.put('memory', 'sum/"a"', 100);
       out.put('said', '000000000007', { number: 7, message: message(7, Sum.type) });
       const payload = { message: message(1), memory: 100, now, attempt: 1 };
-      out.perform(`sum/${message(1).id}`, { name: 'flow.sum', kind: 'idempotent', payload, fence: 1, attempt: 1, deadline: now + 30_000 });
+      out.perform(`sum/${message(1).id}`, {
+        name: 'flow.sum',
+        kind: 'idempotent',
+        payload,
+        fence: 1,
+        attempt: 1,
+        deadline: now + 30_000,
+      });
     },
     query: () => null,
   };

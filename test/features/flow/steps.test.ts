@@ -26,7 +26,9 @@ it('runs a stored step once across retries, waits and a restart, with the same t
   });
   const first = await open({ agents: [worker] });
   const { id } = await first.send(Job, { n: 1, key: 'a' });
-  await expect.poll(() => first.host.read('flow', { table: 'wait', prefix: '', limit: 1 })).toMatchObject([{ value: { kind: 'signal' } }]);
+  await expect
+    .poll(() => first.host.read('flow', { table: 'wait', prefix: '', limit: 1 }))
+    .toMatchObject([{ value: { kind: 'signal' } }]);
   await first.close();
   const second = await open({ agents: [worker] });
   expect(await second.signal(id, Answer, { yes: true })).toBe(true);
@@ -34,7 +36,9 @@ it('runs a stored step once across retries, waits and a restart, with the same t
   expect(ran).toEqual(['first', 'void', ran[2], ran[2]]);
   expect([...seen]).toEqual([expect.stringMatching(/^\[{"n":1,"key":"a"},{"z":0\.\d+,"a":19\.99},null,.*-4\w{3}-[89ab]/)]);
   expect(await second.signal(id, Answer, { yes: true })).toBe(false);
-  const left = await Promise.all(['step', 'payload', 'wait', 'item'].map((table) => second.host.read('flow', { table, prefix: '', limit: 1 })));
+  const left = await Promise.all(
+    ['step', 'payload', 'wait', 'item'].map((table) => second.host.read('flow', { table, prefix: '', limit: 1 })),
+  );
   expect(left.flat()).toEqual([]);
 });
 
@@ -111,7 +115,10 @@ it('keeps early signals in order, passes them to a later stage, and returns null
 it('lets a sleep win a race against a running step, and aborts the step', async () => {
   const aborted = Promise.withResolvers<unknown>();
   const worker = agent('worker', { offers: [Job] }, (_, ctx) =>
-    Promise.race([ctx.step('slow', async ({ signal }) => aborted.resolve(await once(signal, 'abort'))), ctx.sleep(5).then(() => 'late')]),
+    Promise.race([
+      ctx.step('slow', async ({ signal }) => aborted.resolve(await once(signal, 'abort'))),
+      ctx.sleep(5).then(() => 'late'),
+    ]),
   );
   const flow = await flowHome().open({ agents: [worker] });
   expect(await flow.call(Job, { n: 0 })).toBe('late');
@@ -173,7 +180,9 @@ it('calls an at-most-once handler once although it waits, and counts spending on
 
 it('carries large inputs, steps, signals, state and results', async () => {
   const text = '😀"'.repeat(100_000);
-  const Big = defineContract('test.intent.big.v1', Type.Object({ key: Type.String(), text: Type.String() }), { orderingKey: 'key' });
+  const Big = defineContract('test.intent.big.v1', Type.Object({ key: Type.String(), text: Type.String() }), {
+    orderingKey: 'key',
+  });
   const worker = agent('worker', { offers: [Big], state: '' }, async (data, ctx) => {
     const stored = await ctx.step('copy', () => data.text);
     ctx.setState(ctx.state + stored);

@@ -37,30 +37,49 @@ async function storm(seed: number, plant: (room: Room) => Room = (room) => room)
     await ctx.sleep(n % 3);
     return n * 2;
   });
-  const order = agent('order', { offers: [Order], outputs: [Done], state: 0, concurrency: 2, maxAttempts: 50 }, async ({ key, n }, ctx) => {
-    const step = async (value: number): Promise<number> => {
-      const name = `${n}/${value}`;
-      const result = await ctx.step('work', () => {
-        if (stored.has(name)) repeated.resolve(violations.push(`repeated: step ${name}`));
-        if (random.chance(0.1)) throw new Error('try again');
-        return value;
-      });
-      if (result !== value) violations.push(`mixed up: step ${name} returned ${result}`);
-      stored.add(name);
-      return result;
-    };
-    const [a, b] = await Promise.all([step(1), step(2)]);
-    const branches = [3, 4].map(async (value) => ctx.call(Price, { key: 'one', n: await ctx.call(Price, { key: `k${value}`, n: value }) }));
-    const prices = [...(await Promise.all(branches)), ...(await ctx.callAll(Price, [5, 6, 7].map((one) => ({ key, n: one })), { concurrency: 2 }))];
-    const signal = await ctx.waitForSignal('go');
-    await ctx.waitForSignal('never', { timeoutMs: 30 });
-    ctx.setState(ctx.state + 1);
-    ctx.emit(Done, { key, n: ctx.state + 1 });
-    return [a, b, ...prices, signal, await step(8)];
-  });
+  const order = agent(
+    'order',
+    { offers: [Order], outputs: [Done], state: 0, concurrency: 2, maxAttempts: 50 },
+    async ({ key, n }, ctx) => {
+      const step = async (value: number): Promise<number> => {
+        const name = `${n}/${value}`;
+        const result = await ctx.step('work', () => {
+          if (stored.has(name)) repeated.resolve(violations.push(`repeated: step ${name}`));
+          if (random.chance(0.1)) throw new Error('try again');
+          return value;
+        });
+        if (result !== value) violations.push(`mixed up: step ${name} returned ${result}`);
+        stored.add(name);
+        return result;
+      };
+      const [a, b] = await Promise.all([step(1), step(2)]);
+      const branches = [3, 4].map(async (value) =>
+        ctx.call(Price, { key: 'one', n: await ctx.call(Price, { key: `k${value}`, n: value }) }),
+      );
+      const prices = [
+        ...(await Promise.all(branches)),
+        ...(await ctx.callAll(
+          Price,
+          [5, 6, 7].map((one) => ({ key, n: one })),
+          { concurrency: 2 },
+        )),
+      ];
+      const signal = await ctx.waitForSignal('go');
+      await ctx.waitForSignal('never', { timeoutMs: 30 });
+      ctx.setState(ctx.state + 1);
+      ctx.emit(Done, { key, n: ctx.state + 1 });
+      return [a, b, ...prices, signal, await step(8)];
+    },
+  );
   const description = describeFlow({ name: 'storm', agents: [order, price], outputs: [Done] }, ADDRESS);
   const delayMsMax = [0, 5, 50][seed % 3]!;
-  const store = new SimStore({ timeline, realm: 'flow', host: ADDRESS.slice(-12), random: random.stream('store'), commitDelayMax: () => 1 + delayMsMax });
+  const store = new SimStore({
+    timeline,
+    realm: 'flow',
+    host: ADDRESS.slice(-12),
+    random: random.stream('store'),
+    commitDelayMax: () => 1 + delayMsMax,
+  });
   const machine: Machine = {
     ...{ scheduler, seed, store, delayMsMax, random: random.stream('machine'), address: ADDRESS, home: '', rules: [] },
     oscillator: new Oscillator(timeline, 0),
@@ -98,20 +117,26 @@ async function storm(seed: number, plant: (room: Room) => Room = (room) => room)
         await pause();
         const isCancelled = n % 3 === seed % 3 && n < 3;
         await attempt((client) => (isCancelled ? client.cancel(id) : client.signal(id, 'go', n, 'once')));
-        const result = await attempt((client) => client.result(id)).catch((error) => (error.code === 'cancelled' ? 'cancelled' : error.message));
+        const result = await attempt((client) => client.result(id)).catch((error) =>
+          error.code === 'cancelled' ? 'cancelled' : error.message,
+        );
         const expected = isCancelled ? 'cancelled' : [1, 2, 12, 16, 10, 12, 14, n, 8];
         if (JSON.stringify(result) !== JSON.stringify(expected)) violations.push(`result: ${n} gave ${JSON.stringify(result)}`);
         return isCancelled ? [] : [`k${n % 3}`];
       }),
     );
     await attempt((client) => client.settled());
-    const outputs = (await attempt((client) => client.outputs())).map(({ message }) => Object.values(message.data as object).join(' '));
+    const outputs = (await attempt((client) => client.outputs())).map(({ message }) =>
+      Object.values(message.data as object).join(' '),
+    );
     const counted = results.flat().map((key, at, keys) => `${key} ${keys.slice(0, at + 1).filter((one) => one === key).length}`);
     if (outputs.toSorted().join() !== counted.toSorted().join()) violations.push(`outputs: ${outputs.join()}`);
     const left = store.records().filter(({ table }) => ['item', 'payload', 'step', 'wait', 'dead'].includes(table));
     if (left.length > 0) violations.push(`left over: ${left.map(({ table, key }) => `${table} ${key}`).join()}`);
   };
-  await scheduler.run(scheduler.drive('the storm', Promise.race([scenario(), repeated.promise]))).catch((error) => violations.push(`stuck: ${error.message}`));
+  await scheduler
+    .run(scheduler.drive('the storm', Promise.race([scenario(), repeated.promise])))
+    .catch((error) => violations.push(`stuck: ${error.message}`));
   return { violations, crashes };
 }
 
@@ -126,8 +151,16 @@ it('no stored step runs again, and every call, wait and cancellation ends once, 
 });
 
 it.each([
-  ['the length of its step logs', 'repeated', (table: string, value: any) => (table === 'item' && value !== null ? { ...value, log: undefined } : value)],
-  ['who has made a call', 'stuck', (table: string, value: any) => (table === 'item' && value !== null ? { ...value, caller: undefined } : value)],
+  [
+    'the length of its step logs',
+    'repeated',
+    (table: string, value: any) => (table === 'item' && value !== null ? { ...value, log: undefined } : value),
+  ],
+  [
+    'who has made a call',
+    'stuck',
+    (table: string, value: any) => (table === 'item' && value !== null ? { ...value, caller: undefined } : value),
+  ],
   ['its waits', 'stuck', (table: string, value: any) => (table === 'wait' ? null : value)],
 ])('a flow that forgets %s in a crash is found out', async (_, checker, tamper) => {
   const plant = (room: Room): Room =>

@@ -130,7 +130,8 @@ it.each<[string, string, (room: Room) => Room]>([
         handle: (next) => (input, context, out) =>
           next(input, context, {
             ...out,
-            put: (table, key, value) => (['item', 'payload'].includes(table) && value === null ? undefined : out.put(table, key, value)),
+            put: (table, key, value) =>
+              ['item', 'payload'].includes(table) && value === null ? undefined : out.put(table, key, value),
           }),
       }),
   ],

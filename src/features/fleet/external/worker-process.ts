@@ -3,7 +3,7 @@ import { messageOf, PAYLOAD_BYTES_MAX } from '../../../kernel/index.ts';
 import type { Contract } from '../../../protocol/index.ts';
 import { type AgentContext, NonRetryableError } from '../../flow/index.ts';
 import { excerpt } from './answer.ts';
-import type { Exit, Program, ProgramSpec } from './io/index.ts';
+import type { Exit, Program, ProgramSpec } from '../io/index.ts';
 import { startProgram } from './programs.ts';
 import { type Line, WorkerAttempt } from './worker-attempt.ts';
 

@@ -61,7 +61,7 @@ export class RecordReader {
     const nextTable = first('AND room = ? AND "table" > ?');
     const nextRoom = first('AND room > ?');
     const tables: TableName[] = [];
-    for (let row = first('').get(this.#realm, this.#host); row !== undefined; ) {
+    for (let row = first('').get(this.#realm, this.#host); row !== undefined;) {
       const [room, table] = [String(row['room']), String(row['table'])];
       tables.push([room, table]);
       row = nextTable.get(this.#realm, this.#host, room, table) ?? nextRoom.get(this.#realm, this.#host, room);

@@ -11,78 +11,81 @@ const FOLD_PAGES = 128;
 const TURNS = 150;
 const TEXT = 'x'.repeat(4000); // a page each
 
-it.each([0, Infinity])('is folded beside the commits, and a power cut leaves all that was synced (inline below %d ms)', async (inlineSyncMsMax) => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-log-'));
-  const place = (name: string): string => join(directory, name);
-  const [path, wal] = [place('store.db'), place('store.db-wal')];
-  const random = seededRandom('power cuts');
-  const database = openForWriting(path);
-  database.exec('CREATE TABLE row (n INTEGER PRIMARY KEY, text TEXT)');
-  const insert = database.prepare('INSERT INTO row VALUES (?, ?)');
-  let isSyncing = false; // the file
-  let settle: (() => void) | null = null;
-  let settled = 0;
-  let settledBefore = 0;
-  const log = new WriteAheadLog(database, path, {
-    foldPages: FOLD_PAGES,
-    inlineSyncMsMax,
-    syncFile: (file, done) => {
-      isSyncing = true;
-      fdatasyncSync(file);
-      settle = () => done(null);
-    },
-  });
-  /** What is there when the disk has this file and this log. */
-  const found = (file: string, itsLog: string): number => {
-    copyFileSync(file, place('cut.db'));
-    copyFileSync(itsLog, place('cut.db-wal'));
-    const cut = new DatabaseSync(place('cut.db'));
-    cut.exec('PRAGMA synchronous = OFF');
-    expect(cut.prepare('PRAGMA integrity_check').get()).toEqual({ integrity_check: 'ok' });
-    const { n } = cut.prepare('SELECT count(*) AS n FROM row').get() as { n: number };
-    cut.close();
-    return n;
-  };
-  const salt = (): string => readFileSync(wal).subarray(16, 24).toString('hex'); // new each time the log starts over
-  copyFileSync(path, place('synced.db'));
-  let restarts = 0;
-  let n = 0;
-  const write = (): void => {
-    const before = salt();
-    copyFileSync(path, place('before.db'));
-    insert.run(++n, TEXT);
-    log.wrote(0, TEXT.length);
-    if (salt() === before) return;
-    expect(isSyncing, 'the log starts over while the file is being synced').toBe(false);
-    expect(settled, 'the log starts over though the file was never synced').toBeGreaterThan(settledBefore);
-    settledBefore = settled;
-    copyFileSync(place('before.db'), place('synced.db'));
-    restarts += 1;
-  };
-  for (let turn = 0; turn < TURNS; turn++) {
-    write();
-    copyFileSync(wal, place('synced.db-wal'));
-    const acknowledged = n;
-    const synced = new Promise<void>((resolve, reject) => log.sync((error) => (error === null ? resolve() : reject(error))));
-    if (random.chance(0.3)) write();
-    await synced;
-    expect(found(place('synced.db'), wal), 'nothing of the file was synced since').toBe(n);
-    expect(found(path, place('synced.db-wal')), 'all of the file is on the disk, and of the log what was synced').toBe(
-      acknowledged,
-    );
-    if (settle !== null && random.chance(0.5)) {
-      const end = settle as () => void;
-      settle = null;
-      isSyncing = false;
-      end();
-      settled += 1;
+it.each([0, Infinity])(
+  'is folded beside the commits, and a power cut leaves all that was synced (inline below %d ms)',
+  async (inlineSyncMsMax) => {
+    const directory = mkdtempSync(join(tmpdir(), 'skein-log-'));
+    const place = (name: string): string => join(directory, name);
+    const [path, wal] = [place('store.db'), place('store.db-wal')];
+    const random = seededRandom('power cuts');
+    const database = openForWriting(path);
+    database.exec('CREATE TABLE row (n INTEGER PRIMARY KEY, text TEXT)');
+    const insert = database.prepare('INSERT INTO row VALUES (?, ?)');
+    let isSyncing = false; // the file
+    let settle: (() => void) | null = null;
+    let settled = 0;
+    let settledBefore = 0;
+    const log = new WriteAheadLog(database, path, {
+      foldPages: FOLD_PAGES,
+      inlineSyncMsMax,
+      syncFile: (file, done) => {
+        isSyncing = true;
+        fdatasyncSync(file);
+        settle = () => done(null);
+      },
+    });
+    /** What is there when the disk has this file and this log. */
+    const found = (file: string, itsLog: string): number => {
+      copyFileSync(file, place('cut.db'));
+      copyFileSync(itsLog, place('cut.db-wal'));
+      const cut = new DatabaseSync(place('cut.db'));
+      cut.exec('PRAGMA synchronous = OFF');
+      expect(cut.prepare('PRAGMA integrity_check').get()).toEqual({ integrity_check: 'ok' });
+      const { n } = cut.prepare('SELECT count(*) AS n FROM row').get() as { n: number };
+      cut.close();
+      return n;
+    };
+    const salt = (): string => readFileSync(wal).subarray(16, 24).toString('hex'); // new each time the log starts over
+    copyFileSync(path, place('synced.db'));
+    let restarts = 0;
+    let n = 0;
+    const write = (): void => {
+      const before = salt();
+      copyFileSync(path, place('before.db'));
+      insert.run(++n, TEXT);
+      log.wrote(0, TEXT.length);
+      if (salt() === before) return;
+      expect(isSyncing, 'the log starts over while the file is being synced').toBe(false);
+      expect(settled, 'the log starts over though the file was never synced').toBeGreaterThan(settledBefore);
+      settledBefore = settled;
+      copyFileSync(place('before.db'), place('synced.db'));
+      restarts += 1;
+    };
+    for (let turn = 0; turn < TURNS; turn++) {
+      write();
+      copyFileSync(wal, place('synced.db-wal'));
+      const acknowledged = n;
+      const synced = new Promise<void>((resolve, reject) => log.sync((error) => (error === null ? resolve() : reject(error))));
+      if (random.chance(0.3)) write();
+      await synced;
+      expect(found(place('synced.db'), wal), 'nothing of the file was synced since').toBe(n);
+      expect(found(path, place('synced.db-wal')), 'all of the file is on the disk, and of the log what was synced').toBe(
+        acknowledged,
+      );
+      if (settle !== null && random.chance(0.5)) {
+        const end = settle as () => void;
+        settle = null;
+        isSyncing = false;
+        end();
+        settled += 1;
+      }
     }
-  }
-  expect([restarts > 2, settled > 4]).toEqual([true, true]);
-  expect(statSync(wal).size).toBeLessThan(FOLD_PAGES * 8 * 4096);
-  log.close();
-  rmSync(directory, { recursive: true });
-});
+    expect([restarts > 2, settled > 4]).toEqual([true, true]);
+    expect(statSync(wal).size).toBeLessThan(FOLD_PAGES * 8 * 4096);
+    log.close();
+    rmSync(directory, { recursive: true });
+  },
+);
 
 it('does not pass for empty while a reader keeps what was deleted in it', () => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-log-'));

@@ -151,7 +151,11 @@ async function replay(
     const text = flags.text(end);
     if (text !== null) range[end] = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
     if (Number.isNaN(range[end]))
-      return fail(surface, json, usage(`--${end} takes an ISO 8601 time, not "${text}"`, `${example} --${end} 2026-01-31T12:00Z`).problem);
+      return fail(
+        surface,
+        json,
+        usage(`--${end} takes an ISO 8601 time, not "${text}"`, `${example} --${end} 2026-01-31T12:00Z`).problem,
+      );
   }
   if (range.from > range.to) return fail(surface, json, usage('--from is later than --to', example).problem);
   const again = await replayFlow({ home, name, agents: chosen, next, ...range });
@@ -180,8 +184,10 @@ export function documentOf({ name, pid, asOf, status, letters }: FlowReading): o
 // ---- on a terminal ----------------------------------------------------------------------------------------------------
 
 const count = (value: number): string => value.toLocaleString('en-US');
-const sum = (agents: readonly AgentStatus[], what: 'done' | 'failed' | 'waiting' | 'running' | 'suspended' | 'awaitingApproval'): number =>
-  agents.reduce((all, agent) => all + agent[what], 0);
+const sum = (
+  agents: readonly AgentStatus[],
+  what: 'done' | 'failed' | 'waiting' | 'running' | 'suspended' | 'awaitingApproval',
+): number => agents.reduce((all, agent) => all + agent[what], 0);
 
 /** `2 a1b2c3d4` is called 2; the rest tells one text from another. */
 function editionOf({ edition }: Release): string {
@@ -211,7 +217,10 @@ function rowOf(name: string, agents: readonly AgentStatus[], dead: number, time:
   return [
     { text: clean(name), tone: 'strong' },
     { text: count(sum(agents, 'done')) },
-    { text: count(sum(agents, 'waiting') + sum(agents, 'running') + sum(agents, 'suspended') + sum(agents, 'awaitingApproval')), tone: 'dim' },
+    {
+      text: count(sum(agents, 'waiting') + sum(agents, 'running') + sum(agents, 'suspended') + sum(agents, 'awaitingApproval')),
+      tone: 'dim',
+    },
     { text: count(failed), tone: 'dim' },
     { text: count(dead), tone: dead > 0 ? 'alarm' : 'dim' },
     { text: time.p95 === null ? '-' : `${formatDuration(time.p95)}${target}`, tone: isLate ? 'alarm' : 'dim' },

@@ -70,7 +70,9 @@ export const FLEET: Commands = {
     usage: '<id>',
     argumentsMax: 1,
     summary: 'Cancel a message of a running fleet',
-    description: ['Aborts its handler, or removes it from the queue. Exits with 1 if the message has already ended or is unknown.'],
+    description: [
+      'Aborts its handler, or removes it from the queue. Exits with 1 if the message has already ended or is unknown.',
+    ],
     flags: RUNNING_FLEET,
     examples: [['skein cancel 4f1c09d2a7b34e6f8a5d0c1b2e3f4a5b', 'Cancel a message by the id that skein send printed']],
     guide: 'guides/fleets.md',
