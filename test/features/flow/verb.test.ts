@@ -83,7 +83,7 @@ it('agents meet what their contracts allow and nobody thought of, and fail with 
     agents: [
       {
         agent: 'average',
-        findings: [{ what: expect.stringContaining('/rate: must be integer') as unknown, messages: [{ data }, {}] }],
+        findings: [{ what: expect.stringContaining('/rate is Infinity') as unknown, messages: [{ data }, {}] }],
       },
       {
         agent: 'dice',

@@ -164,7 +164,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | number | bo
     if (type === flow.ApproveIntent.type) return this.#approve(envelope.data as ApprovalDecision, context, out);
     if (!COMMAND_TYPES.has(type)) return this.#take(envelope, context, out);
     if (source === this.#options.address) return this.#command(envelope, context, out);
-    return out.answer({ refused: `${source} may not send ${type}: that requires access to the host's state directory` });
+    const action = type === flow.DecideIntent.type ? 'promote or roll back a canary' : `send ${type}`;
+    return out.answer({ refused: `${source} may not ${action}: that requires access to the host's state directory` });
   }
 
   #command({ type, data }: Envelope, context: Context, out: ColdEffects): void {
