@@ -50,6 +50,8 @@ export interface HostOptions {
   readonly wrapGate?: (gate: Gate, home: string) => Gate;
   /** @internal A further check of each incoming message, before it is journaled. */
   readonly screen?: (envelope: Envelope) => Refusal | null;
+  /** @internal Commits on one thread together with the other hosts that ask for it. */
+  readonly sharedThread?: true;
   /** An open halt record to use instead of `<home>/halt.db`. The caller then acknowledges halts and closes the record. */
   readonly halts?: HaltRegister;
   /** Halt scopes that stop this host, in addition to `global`, `host/<realm>/<name>` and `host/<id>`. */
@@ -144,6 +146,7 @@ const RULES: OptionRules<HostOptions> = {
   rules: is.listOf(RULE, 0, 1000),
   policy: is.nullable(is.function),
   wrapGate: is.function,
+  sharedThread: is.oneOf(true),
   screen: is.function,
   halts: is.object,
   scopes: is.listOf(is.string),

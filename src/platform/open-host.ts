@@ -180,6 +180,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       host: id,
       ...(isJournaled ? { journal: plan.record === true ? 'full' : 'contracts' } : { erases: true }),
       ...witness,
+      ...(plan.sharedThread === true ? { sharedThread: true } : {}),
     });
     const keyHolder = (): Operator => openHome({ home, operatorSeed: join(home, 'operator.seed') });
     // With the key of this home as its authority, or a halt by rule could not be written before a person wrote one.

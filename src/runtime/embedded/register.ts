@@ -3,11 +3,13 @@
  * (`BEGIN IMMEDIATE`, synced), taken without waiting for the lock: a process whose competitor holds it goes on with its work and
  * tries again. Deleted keys stay as tombstones, so that watchers hear of them and no revision is given twice.
  */
+import { statSync } from 'node:fs';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import type { Register, RegisterChange, Registered, Swapped } from '../../ports/index.ts';
 import { assertFits, RegisterError } from '../../ports/register.ts';
 import { fullJitter } from '../../structures/retry.ts';
 import { checkFileFormat } from './format-version.ts';
+import { joinInterval } from './shared-interval.ts';
 import { codeOf, shareDurably, SQLITE_BUSY } from './transaction.ts';
 
 const APPLICATION_ID = 0x536b5267; // "SkRg"
@@ -47,15 +49,15 @@ export class SqliteRegister implements Register {
   readonly #write: StatementSync;
   readonly #next: StatementSync;
   readonly #changes: StatementSync;
-  readonly #version: StatementSync;
+  readonly #changedKeys: StatementSync;
+  readonly #stopPolling: () => void;
   #pending: Pending[] = [];
   readonly #watchers = new Set<Watcher>();
   #scheduled = false;
   #busySince: number | null = null;
   #failures = 0;
   #created = 0;
-  #looking: NodeJS.Timeout | null = null;
-  #seenVersion = -1;
+  #hasMissed = false;
   #closed = false;
 
   /** Throws `RegisterError` when the file cannot be used. */
@@ -73,7 +75,9 @@ export class SqliteRegister implements Register {
       this.#changes = prepare(
         'SELECT key, value, revision FROM entry WHERE realm = ? AND revision > ? AND substr(key, 1, length(?)) = ? ORDER BY revision',
       );
-      this.#version = prepare('PRAGMA data_version');
+      this.#changedKeys = prepare('SELECT realm, key, revision FROM entry WHERE revision > ? ORDER BY revision');
+      const file = `register ${statSync(path).ino} ${path}`;
+      this.#stopPolling = joinInterval<SqliteRegister>(file, LOOK_MS, this, (registers) => this.#poller(registers));
     } catch (cause) {
       throw registerError(path, cause);
     }
@@ -118,7 +122,6 @@ export class SqliteRegister implements Register {
     const watcher: Watcher = { prefix, onChange, seen: 0 };
     this.#watchers.add(watcher);
     const first = setImmediate(() => this.#look(watcher));
-    this.#lookLater();
     return () => {
       clearImmediate(first);
       this.#watchers.delete(watcher);
@@ -134,7 +137,7 @@ export class SqliteRegister implements Register {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    if (this.#looking !== null) clearTimeout(this.#looking);
+    this.#stopPolling();
     this.#watchers.clear();
     this.#failAll(new RegisterError('unavailable', `the coordination store ${this.#path} was closed`));
     this.#database.close();
@@ -214,19 +217,27 @@ export class SqliteRegister implements Register {
     return room;
   }
 
-  #lookLater(): void {
-    if (this.#looking !== null || this.#closed) return;
-    this.#looking = setTimeout(() => {
-      this.#looking = null;
-      if (this.#watchers.size === 0) return;
-      this.#lookLater();
-      // Grows when another connection commits; a few microseconds instead of a query for each watcher.
-      const version = Number(this.#version.get()!['data_version']);
-      if (version === this.#seenVersion) return;
-      this.#seenVersion = version;
-      for (const watcher of this.#watchers) this.#look(watcher);
-    }, LOOK_MS);
-    this.#looking.unref();
+  /** For all open registers of one file in this thread: one query tells them which keys have changed. */
+  #poller(registers: ReadonlySet<SqliteRegister>): () => void {
+    let seen = Number(this.#next.get()!['revision']) - 1;
+    return () => {
+      const [oldest] = registers;
+      let changed: readonly { readonly realm: string; readonly key: string; readonly revision: number }[];
+      try {
+        changed = oldest!.#changedKeys.all(seen) as unknown as typeof changed;
+      } catch {
+        return; // locked for the moment, by a recovery of the file
+      }
+      seen = changed.at(-1)?.revision ?? seen;
+      for (const register of registers) {
+        const hasMissed = register.#hasMissed;
+        if (changed.length === 0 && !hasMissed) continue;
+        register.#hasMissed = false;
+        for (const watcher of register.#watchers)
+          if (hasMissed || changed.some(({ realm, key }) => realm === register.#realm && key.startsWith(watcher.prefix)))
+            register.#look(watcher);
+      }
+    };
   }
 
   #look(watcher: Watcher): void {
@@ -237,7 +248,7 @@ export class SqliteRegister implements Register {
     try {
       rows = this.#changes.all(this.#realm, watcher.seen, prefix, prefix) as unknown as readonly RegisterChange[];
     } catch {
-      this.#seenVersion = -1; // locked for the moment, by a recovery of the file: it looks again
+      this.#hasMissed = true; // locked for the moment, by a recovery of the file: it looks again
       return;
     }
     for (const { key, value, revision } of rows) {

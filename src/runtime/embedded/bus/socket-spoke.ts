@@ -13,6 +13,7 @@ import {
   PRESSURED_ABOVE,
   type Refusal,
 } from '../../../protocol/index.ts';
+import { sharedInterval } from '../shared-interval.ts';
 import { fullJitter } from '../../../structures/index.ts';
 import { Answers, cutStalled, isFromPool, type SocketBusOptions } from './socket-bus.ts';
 import type { Line, Outgoing } from './socket-frames.ts';
@@ -60,7 +61,7 @@ export class SocketSpoke implements Bus, Membership {
   #failures = 0;
   #retry: NodeJS.Timeout | null = null;
   #reporting = false;
-  readonly #sweeping: NodeJS.Timeout;
+  readonly #stopSweeping: () => void;
   #closed = false;
 
   constructor(options: SocketSpokeOptions) {
@@ -69,12 +70,11 @@ export class SocketSpoke implements Bus, Membership {
     this.#trust = new SocketTrust(options, options.direct !== true);
     this.#outgoing = this.#trust.outgoing(options.onUndelivered);
     this.#connect();
-    this.#sweeping = setInterval(() => {
+    this.#stopSweeping = sharedInterval(SWEEP_MS, () => {
       const now = options.now();
       for (const { exchange } of this.#locals.values()) if (exchange.expiry < now) exchange.sweep(now);
       if (this.#link !== null) cutStalled(this.#link, this.#outgoing, now);
-    }, SWEEP_MS);
-    this.#sweeping.unref();
+    });
   }
 
   get connected(): boolean {
@@ -157,7 +157,7 @@ export class SocketSpoke implements Bus, Membership {
   /** Answers what the hub has not acknowledged, in order: whoever goes on in its place sends it again. */
   close(): readonly Envelope[] {
     this.#closed = true;
-    clearInterval(this.#sweeping);
+    this.#stopSweeping();
     if (this.#retry !== null) clearTimeout(this.#retry);
     this.#socket?.destroy();
     return this.#outgoing.left().filter(isMessage);
@@ -178,13 +178,12 @@ export class SocketSpoke implements Bus, Membership {
         answers.owe(envelopes);
       },
     });
-    const tending = setInterval(() => connection.tend(), SWEEP_MS);
-    tending.unref();
+    const stopTending = sharedInterval(SWEEP_MS, () => connection.tend());
     let absent = false;
     socket.on('connect', () => connection.begin());
     socket.on('error', ({ code }: NodeJS.ErrnoException) => (absent = code === 'ECONNREFUSED' || code === 'ENOENT')); // `close` follows
     socket.on('close', () => {
-      clearInterval(tending);
+      stopTending();
       answers.end();
       const hangs = socket.bytesRead === 0 && performance.now() - began >= HANDSHAKE_LIFE;
       if (!this.#closed && (absent || hangs)) this.#options.onUnreachable?.();

@@ -6,6 +6,7 @@
  */
 import type { Clock, Halt, HaltRecord } from '../../../ports/index.ts';
 import { haltId, type HaltLog, type HaltOrder, LeaseKeeper } from '../../../protocol/index.ts';
+import { HALT_POLL_MS, pollHaltRecord } from './poll.ts';
 import type { HaltRegister } from './register.ts';
 
 const LOOK_COUNTS_MS = 1; // a turn of 64 messages looks once; a halt is that much later for it
@@ -24,11 +25,14 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
   let told = 0;
   const keeper = new LeaseKeeper();
   let lookedAt = -Infinity;
+  /** What the last look found; null if it failed, or if the record has changed since. */
+  let current: HaltLog | null = null;
 
   /** Tells of what is new. */
   const look = (): void => {
     const now = clock.monotonic();
     if (now - lookedAt < LOOK_COUNTS_MS) return;
+    current = null;
     const log = register.read();
     keeper.answered(keeper.question(now - register.heardAgo), log);
     for (const order of log.orders.slice(told)) {
@@ -36,6 +40,7 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
       for (const listen of listeners) listen(recordOf(order, log));
     }
     lookedAt = now;
+    current = log;
   };
   const tryLook = (): void => {
     try {
@@ -44,8 +49,18 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
       // the lease before goes on until it is over: longer is not permitted to who cannot see the record
     }
   };
-  const looking = setInterval(() => (register.isOpen ? tryLook() : clearInterval(looking)), LOOK_MS);
-  looking.unref();
+  let polledAt = -Infinity;
+  const stopPolling = pollHaltRecord(register.path, {
+    register: () => register,
+    polled(hasNews, at) {
+      if (hasNews) current = null;
+      if (at - polledAt < LOOK_MS - HALT_POLL_MS / 2) return;
+      polledAt = at;
+      if (!register.isOpen) stopPolling();
+      else if (current === null) tryLook();
+      else keeper.answered(keeper.question(clock.monotonic()), current);
+    },
+  });
 
   return {
     read(done) {

@@ -145,6 +145,10 @@ export class HaltRegister {
     }
   }
 
+  get path(): string {
+    return this.#path;
+  }
+
   get isOpen(): boolean {
     return this.#database.isOpen;
   }

@@ -8,6 +8,7 @@ import { haltId } from '../../../protocol/halt-order.ts';
 import { LEASE_LIFE } from '../../../protocol/lease-keeper.ts';
 import type { ProcessIdentity } from '../process-identity.ts';
 import { isHaltPending } from './pending.ts';
+import { HALT_POLL_MS, pollHaltRecord } from './poll.ts';
 import { type Answers, concerns, HaltRegister } from './register.ts';
 
 export interface HaltWatchSettings {
@@ -51,7 +52,6 @@ export interface HaltWatchActs {
   sees?(): void;
 }
 
-const LOOK_MS = 25; // a look without news reads one counter: 10 us
 const STOPPED_MS_MAX = 1000; // a group that was killed is gone in a few; what is not is told by name
 
 export interface HaltWatch {
@@ -69,6 +69,7 @@ export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): Ha
   let register: HaltRegister | null = null;
   let readAt = performance.now();
   let blind = false;
+  let hasFailed = false;
   let seen = 0;
 
   const hear = (log: readonly HaltInForce[]): void => {
@@ -123,7 +124,9 @@ export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): Ha
         seen = log.epoch;
       }
       if (stopping.length > 0) acknowledge(register);
+      hasFailed = false;
     } catch (error) {
+      hasFailed = true;
       // What lies in the place of a record that was removed knows nothing of what is halted.
       if (register?.isInPlace !== false) {
         register?.close();
@@ -140,13 +143,21 @@ export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): Ha
   };
 
   look();
-  const timer = setInterval(look, LOOK_MS);
+  const stopPolling = pollHaltRecord(path, {
+    register: () => register,
+    polled(hasNews, at) {
+      if (hasNews || blind || hasFailed || stopping.length > 0) look();
+      else readAt = at;
+    },
+  });
+  const keepAlive = setInterval(() => {}, 2 ** 30); // whoever has entered the record stays to answer
   return {
     look,
     async close() {
       // oxlint-disable-next-line no-await-in-loop -- one look after another, for a second at most
-      while (owes()) await new Promise((resolve) => void setTimeout(resolve, LOOK_MS));
-      clearInterval(timer);
+      while (owes()) await new Promise((resolve) => void setTimeout(resolve, HALT_POLL_MS));
+      stopPolling();
+      clearInterval(keepAlive);
       try {
         if (register?.isInPlace === true) register.leave(who, settings.process);
       } catch {
