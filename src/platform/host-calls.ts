@@ -33,6 +33,7 @@ const HEADERS = [
   ['subject', aString],
   ['audience', aString],
   ['idempotencyKey', aString],
+  ['priority', is.optional(is.oneOf(0, 1, 2, 3))],
   ['time', is.optional(is.number(0))],
   ['approvals', is.optional(is.listOf(is.string))],
 ] as const;

@@ -73,6 +73,7 @@ import type { OpenHost } from './host-handle.ts';
 import { Residence } from './residence.ts';
 import { HostAlerts } from './host-alerts.ts';
 
+const anAgent = is.matching(/^.{1,255}$/s, 'an address of at most 255 characters');
 const FULL_MS = 1; // a host whose inbox is full has turns enough to work on meanwhile
 
 export type { HostOptions, HostPlan, HostRule, OpenHost };
@@ -345,12 +346,12 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       register: member?.register ?? null,
       directory: places,
       async adopt(agent, left) {
-        checkArgument('adopt', 'agent', agent, is.text);
+        checkArgument('adopt', 'agent', agent, anAgent);
         checkArgument('adopt', 'left', left, is.optional(is.nullable(is.object)));
         return residence?.adopt(agent, left ?? null) ?? alone();
       },
       async release(agent) {
-        checkArgument('release', 'agent', agent, is.text);
+        checkArgument('release', 'agent', agent, anAgent);
         member?.stopSpeakingFor(agent);
         return residence?.release(agent) ?? alone();
       },

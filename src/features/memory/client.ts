@@ -1,7 +1,7 @@
 /** The client API of an open memory. Each method sends an intent or a query to the `memory` actor. */
 import { randomBytes } from 'node:crypto';
 import { host as hosts, memory, memorySync } from '../../contracts/index.ts';
-import { base64, fromBase64, hex, type Id, type Json, TimeoutError } from '../../kernel/index.ts';
+import { base64, checkArgument, fromBase64, hex, type Id, is, type Json, TimeoutError } from '../../kernel/index.ts';
 import {
   type FederationView,
   type MemoryConfig,
@@ -28,6 +28,11 @@ import type { Met } from './sharing.ts';
 const ANSWER_MS = 30_000;
 const SETTLING_MS = 5;
 const DELIVERED_MS = 5000;
+
+const aReplica = is.rule(
+  "a memory's identity",
+  (value) => (value as Partial<MemoryIdentity> | null | undefined)?.keys?.publicKey instanceof Uint8Array,
+);
 
 /** How a scope is replicated: the replication factor, write strategy, partitioning, and the region that it must stay in. */
 export type Placing = memory.Placing & { readonly region?: string };
@@ -121,6 +126,7 @@ export class Memory {
 
   /** The memory with this id, or null if there is none or it was erased. */
   get(id: string): memory.EngramRecord | null {
+    checkArgument('get', 'id', id, is.string);
     return structuredClone(this.#records.get(`${memory.ENGRAM_TABLE}/${id}`) ?? null) as memory.EngramRecord | null;
   }
 
@@ -141,12 +147,14 @@ export class Memory {
 
   /** The memory's shared document as a Yjs V2 update, or null if it has none. */
   document(id: string): Uint8Array | null {
+    checkArgument('document', 'id', id, is.string);
     const { document = null } = (this.#records.get(`${memory.ENGRAM_TABLE}/${id}`) ?? {}) as Partial<memory.EngramRecord>;
     return document === null ? null : fromBase64(document);
   }
 
   /** Stores this agent's full state of the document. Concurrent edits are merged on every replica. */
   async write(id: string, document: Uint8Array): Promise<void> {
+    checkArgument('write', 'document', document, is.rule('a Uint8Array', (value) => value instanceof Uint8Array));
     await this.revise(id, { document: base64(document) });
   }
 
@@ -211,6 +219,7 @@ export class Memory {
     trust: memory.TrustRules = { model: 'uniform', trust: 1000 },
     placing: Placing = {},
   ): Promise<{ readonly id: string; readonly scope: string }> {
+    checkArgument('federate', 'agents', agents, is.listOf(is.string));
     const members = agents.map((agent) => ({ agent, role: 'member', trust: 1000 }) as const);
     const { id, scope } = await this.#request(memory.FederateIntent, { name, members, trust, ...placing });
     return { id: id!, scope: scope! };
@@ -261,6 +270,7 @@ export class Memory {
     to: string,
     more: { readonly permission?: 'read' | 'write'; readonly transform?: memory.Transform } = {},
   ): Promise<void> {
+    checkArgument('share', 'ids', ids, is.listOf(is.string));
     await this.#request(memory.ShareIntent, { ids: [...ids], with: to, permission: 'read', ...more });
   }
 
@@ -271,7 +281,9 @@ export class Memory {
   }
 
   /** Accepts an offer. `trust` is the weight given to the sender, from 0 to 1000. */
-  async accept({ share, from }: Pick<Offer, 'share' | 'from'>, trust: number): Promise<void> {
+  async accept(offer: Pick<Offer, 'share' | 'from'>, trust: number): Promise<void> {
+    checkArgument('accept', 'offer', offer, is.object);
+    const { share, from } = offer;
     await this.#request(memory.AcceptShareIntent, { share, from, trust });
   }
 
@@ -346,11 +358,12 @@ export class Memory {
   }
 
   /** Sets the other replicas of a scope and how it is replicated. Each replica must make the same call. */
-  replicate(
+  async replicate(
     scope: string,
     replicas: readonly (Pick<MemoryIdentity, 'address' | 'keys'> & { readonly region?: string })[],
     placing: Placing = {},
   ): Promise<memory.MemoryAnswer> {
+    checkArgument('replicate', 'replicas', replicas, is.listOf(aReplica));
     const all = replicas.map(({ address, keys, region = null }) => ({ host: address, key: hex(keys.publicKey), region }));
     return this.govern(memory.ReplicateIntent, { scope, replicas: all, ...placing });
   }
@@ -387,12 +400,16 @@ export class Memory {
   }
 
   /** Syncs one scope with a peer and returns the outcome. */
-  sync(scope: string, peer: string): Promise<memorySync.Synced> {
+  async sync(scope: string, peer: string): Promise<memorySync.Synced> {
+    checkArgument('sync', 'scope', scope, is.string);
+    checkArgument('sync', 'peer', peer, is.string);
     return this.#requestEvent(memorySync.SyncIntent, { scope, peer }, () => `sync ${peer} ${scope}`);
   }
 
   /** Routes messages for the peer's agent to that peer. */
-  async meet({ address: host, agent }: Pick<Met, 'address' | 'agent'>): Promise<void> {
+  async meet(peer: Pick<Met, 'address' | 'agent'>): Promise<void> {
+    checkArgument('meet', 'peer', peer, is.object);
+    const { address: host, agent } = peer;
     if (agent !== this.agent) await this.#request(memory.MeetIntent, { agent, host }, this.#host.address);
   }
 

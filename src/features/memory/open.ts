@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { memory } from '../../contracts/index.ts';
-import type { Json } from '../../kernel/index.ts';
+import { type Json, messageOf, StorageError } from '../../kernel/index.ts';
 import { type CustomFold, type MemoryConfig, MemoryRoom, type Value, YJS } from './core/index.ts';
 import { ruleGate } from '../../host/index.ts';
 import type { Gate, RecordWrite } from '../../ports/index.ts';
@@ -47,7 +47,10 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const options = checkedMemoryOptions(given);
   const { home, realm = MEMORY_REALM, config = {}, peers = 'none' } = options;
   const agent = agentOf(options);
-  const identity = await memoryIdentity(options);
+  const identity = await memoryIdentity(options).catch((cause: unknown) => {
+    if (!['ENOSPC', 'EDQUOT'].includes((cause as NodeJS.ErrnoException).code ?? '')) throw cause;
+    throw new StorageError(`the memory in ${home} cannot open: ${messageOf(cause)}`, { cause });
+  });
   const { crypto } = await openCrypto();
   const keys = encryptionKeys(options);
   const passphrase = options.passphrase ?? process.env.SKEIN_MEMORY_KEY ?? '';

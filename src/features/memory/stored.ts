@@ -1,9 +1,11 @@
 /** The memories of a state directory, with and without a host name, found without opening them. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { listHosts } from '../../platform/home-hosts.ts';
+import { memory } from '../../contracts/index.ts';
+import { listHosts, type StoredHost } from '../../platform/home-hosts.ts';
 import { hostId } from '../../platform/host-address.ts';
-import { hasMemory } from './location.ts';
+import { readStore } from '../../runtime/embedded/store/reading.ts';
+import { hasMemory, MEMORY_REALM } from './location.ts';
 
 export interface StoredMemory {
   /** The `host` option that opens it; null for the memory without one. */
@@ -25,13 +27,19 @@ export function listMemories(home: string): readonly StoredMemory[] {
   const names = [...(unnamed === null ? [] : [unnamed]), ...hostNames(home)];
   const { hosts } = listHosts(home);
   return names.flatMap((name) =>
-    hosts
-      .filter(({ realm, id }) => id === hostId(realm, name))
+    hostsOf(name, hosts)
       .map(({ realm, label, store, pid }) => {
         const isEncrypted = existsSync(join(directory, `${name}.keys`));
         return { host: name === unnamed ? null : name, realm, ledger: label, store, pid, isEncrypted };
       }),
   );
+}
+
+/** Another realm can have a host of the same name that is not a memory, such as the shard of a fleet. */
+function hostsOf(name: string, hosts: readonly StoredHost[]): readonly StoredHost[] {
+  const named = hosts.filter(({ realm, id }) => id === hostId(realm, name));
+  if (named.length === 1) return named;
+  return named.filter(({ realm, store }) => realm === MEMORY_REALM || readStore(store, [[memory.MEMORY_ROOM, 'scope']]).records.length > 0);
 }
 
 /** The names of the memories that were opened with `host`: each has a signing key, in its directory or among its encrypted keys. */

@@ -51,5 +51,5 @@ async function scopesIfUnmatched(site: Site, { scope, answers }: HaltReport): Pr
     `host/${realm}/${id}`,
   ]);
   if (withAncestors(stored).includes(scope)) return null;
-  return [...known].filter((one) => !/^room\/|^host\/(?:[^/]+\/)?[\da-f]{12}$/.test(one));
+  return [...known].filter((one) => !/^(?:room|run)\/|^host\/(?:[^/]+\/)?[\da-f]{12}$/.test(one));
 }

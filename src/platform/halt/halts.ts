@@ -89,8 +89,9 @@ export class Halts {
       const roles = [...new Set(signers.map(({ role }) => role))].filter((role) => role !== HALTS_ONLY);
       const told = { id: haltId(epoch), scope, level, reason, by, durableMs: Math.round(durableMs) };
       const unreached = unreachedBy(scope, present, register.acknowledged(epoch));
+      const named = answers.map((answer) => withHostName(answer, present));
       const missed = unreached.length === 0 ? {} : { unreached };
-      return { ok: true, value: { ...told, acknowledgedMs, answers, fenced, resumeNeeds, roles, ...missed } };
+      return { ok: true, value: { ...told, acknowledgedMs, answers: named, fenced, resumeNeeds, roles, ...missed } };
     });
   }
 
@@ -316,6 +317,15 @@ export function accountFor(
     silent: counted.filter(({ who }) => acks.every((ack) => ack.who !== who)),
     gone: asked.filter((one) => !counted.includes(one)),
   };
+}
+
+/** The record tells hosts apart by realm and name. In a report, `who` has only the name, as programs expect, and `host` has both. */
+function withHostName(answer: HaltAnswer, present: readonly Present[]): HaltAnswer {
+  const [, realm, name] = /^host ([\w-]+)\/(.+)$/s.exec(answer.who) ?? [];
+  const host = `host/${realm}/${name}`;
+  if (!present.some(({ who, scopes }) => who === answer.who && scopes.includes(host))) return answer;
+  const who = `host ${name}`;
+  return { ...answer, who, host, left: answer.left.map((one) => (one === answer.who ? who : one)) };
 }
 
 /** The network peers of the halted hosts that are not here, unless the halt names only one host, run or mesh. */

@@ -31,6 +31,8 @@ export interface HaltRow {
 export interface HaltAnswer {
   /** `warden run/12`, `mesh` */
   readonly who: string;
+  /** For a fleet, flow, shard or other host that is not a run: its name in `skein verify --all`. */
+  readonly host?: string;
   readonly acknowledged: boolean;
   readonly stopped: readonly string[];
   /** Names of what may still be running. */

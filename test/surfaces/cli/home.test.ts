@@ -78,7 +78,7 @@ describe('halt', () => {
       const { seen, hang } = await flowOf('desk');
       await hang();
       const report = await skein('halt', target);
-      expect(report).toMatchObject({ code: 0, everybody: true, answers: [{ who: 'host flow/desk', left: [] }] });
+      expect(report).toMatchObject({ code: 0, everybody: true, answers: [{ who: 'host desk', host: 'host/flow/desk', left: [] }] });
       expect(report.answers[0].stopped).toHaveLength(1);
       expect(seen).toMatchObject({ started: 1, aborted: 1 });
     },
@@ -112,7 +112,7 @@ describe('halt', () => {
 
   test('hosts of two realms with one name both answer', async () => {
     for (const realm of ['a', 'b']) await keep(openHost({ realm, name: 'same', home, rooms: [], peers: 'none' }));
-    expect((await skein('halt')).answers.map(({ who }) => who).toSorted()).toEqual(['host a/same', 'host b/same']);
+    expect((await skein('halt')).answers.map(({ host }) => host).toSorted()).toEqual(['host/a/same', 'host/b/same']);
   });
 
   test('a mistyped --home halts nothing and creates nothing', async () => {
@@ -253,6 +253,14 @@ describe('memory', () => {
       code: 2,
       what: expect.stringContaining('did you mean one?'),
     });
+  });
+
+  test("a fleet's memory is not confused with its shard of the same name", async () => {
+    await keep(openHost({ realm: 'fleet', name: 'fleet-desk', home, rooms: [], peers: 'none' }));
+    await keep(openMemory({ home, host: 'fleet-desk' }));
+    expect((await skein('status')).memories).toMatchObject([{ ledger: 'host/memory/fleet-desk' }]);
+    expect(await skein('memory', 'learn', 'kettles are blue')).toMatchObject({ code: 0, host: 'fleet-desk', scope: 'universal' });
+    expect((await skein('memory', 'recall', 'kettles', '--host', 'desk')).found).toHaveLength(1);
   });
 
   test('an open encrypted memory answers only to its passphrase', async () => {

@@ -166,11 +166,11 @@ function reportText(report: HaltReport, style: Style): string[] {
       : `run skein halt --home ${name}`;
     lines.push(style.paint('alarm', clean(`  not stopped: ${name}: ${remedy}`)));
   }
-  for (const { who, acknowledged, stopped, left, detail } of answers) {
+  for (const { who, host, acknowledged, stopped, left, detail } of answers) {
     const said = acknowledged ? `acknowledged, ${detail}` : style.paint('alarm', detail);
     const names = stopped.length === 0 ? ', nothing to stop' : `, stopped ${stopped.slice(0, NAMES_MAX).map(labelOf).join(', ')}`;
     const more = stopped.length > NAMES_MAX ? ` and ${stopped.length - NAMES_MAX} more` : '';
-    lines.push(`  ${clean(participantName(who))}  ${said}${acknowledged ? names : ''}${more}`);
+    lines.push(`  ${clean(host ?? participantName(who))}  ${said}${acknowledged ? names : ''}${more}`);
     for (const name of left) lines.push(`    ${style.paint('alarm', 'did not stop')}  ${clean(name)}`);
   }
   if (fenced > 0) lines.push(`killed ${plural(fenced, 'process group')} of hosts that did not answer`);
