@@ -157,7 +157,7 @@ describe('a flow', () => {
     if (!fleet.ok) throw new Error(fleet.problem.what);
     const halted = await fleet.value.halt({ scope: 'agent/wait', level: 'HALTED', reason: 'test', key: null });
     if (!halted.ok) throw new Error(halted.problem.what);
-    expect(halted.value.answers).toMatchObject([{ who: 'host flow/shop', left: [] }]);
+    expect(halted.value.answers).toMatchObject([{ who: 'host shop', left: [] }]);
     await flow.tell(Asked, { item: 'b', n: 2 });
     expect([ended, await flow.said(), (await flow.status()).open]).toEqual([1, [], 2]);
     await fleet.value.resumeHalt(halted.value.id, 'test', null);
