@@ -19,7 +19,7 @@ const room = () => ({
     if (input.kind !== 'message') return;
     const { items } = input.envelope.data;
     if (items[0] === 'act')
-      out.perform('one', { name: 'notes.act', kind: 'idempotent', payload: null, timeoutMs: 5000, fence: 1 });
+      out.perform('one', { name: 'notes.act', kind: 'idempotent', payload: null, fence: 1, attempt: 1, deadline: null });
     out.put('count', 'last', items.length);
     out.answer(items.length);
   },
