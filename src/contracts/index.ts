@@ -13,3 +13,4 @@ export * as tradingLegacy from './trading-legacy.ts';
 export * as host from './host.ts';
 export * as work from './work.ts';
 export { catalogue, CATALOGUE, RELEASED_EDITIONS } from './catalogue.ts';
+export { HOST_ROOM } from './host.ts';

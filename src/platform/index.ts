@@ -1,9 +1,9 @@
 /** What every feature builds on: opening a host, membership, dead letters, halts and policy. */
-export { operatorKey, Halts, openHome } from './halt/halts.ts';
+export { operatorKey, Halts, openHome, isHomeBusy } from './halt/halts.ts';
 export type { Left } from './residence.ts';
 export { type KeptRecords, openKeptRecords } from './kept-records.ts';
 export { allHosts, CannotStart, type HostOptions, type HostPlan, type HostRule, openHost, type OpenHost } from './open-host.ts';
-export { hostAddress } from './host-address.ts';
+export { hostAddress, hostId } from './host-address.ts';
 export { endFollowing, followHalts, type FollowRequest, isFollowing, serveLeases } from './halt/leases.ts';
 export {
   activatePolicy,
@@ -43,7 +43,12 @@ export { commitOnce } from './new-store.ts';
 export { OWN_CODE, VERSION, seeing, surveyor, type Surveyed, viewOf } from './sandbox-paths.ts';
 export { StagedAgents, watchRun } from './halt/halt-watch.ts';
 export { healthOf, type HostHealth, listHosts, type StoredHost } from './home-hosts.ts';
-export { askHost, changeStored } from './host-commands.ts';
+export { askHost, changeStored, type HostCommands } from './host-commands.ts';
 export { isAlive, type ProcessIdentity, identityOf } from '../runtime/embedded/process-identity.ts';
 export { prometheusRules } from '../governance/alerts.ts';
 export { drill } from './halt/drill.ts';
+export { loadRestriction, type Vocabulary } from './policy/restriction.ts';
+export { guarded } from './callbacks.ts';
+export { withoutNulls } from './host-options.ts';
+export { NewerPolicyFormatError, PolicyFiles } from './policy/state.ts';
+export { type RecordedDecision, readDecisions } from './host-decisions.ts';

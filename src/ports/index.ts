@@ -12,7 +12,17 @@ export {
   type StoredRecord,
   type Tried,
 } from './room.ts';
-export { type ColdEffects, type ColdRoom, type ColdRoomInput, type RecordQuery, type RecordsInput } from './cold-records.ts';
+export {
+  type ColdEffects,
+  type ColdRoom,
+  type ColdRoomInput,
+  type RecordQuery,
+  type RecordsInput,
+  queryProblem,
+  compareKeys,
+  isInRange,
+  READ_RECORDS_MAX,
+} from './cold-records.ts';
 export { type Clock } from './clock.ts';
 export {
   type Commit,
@@ -50,3 +60,13 @@ export { type Keys, KeysError } from './keys.ts';
 export { type Journal, type JournalClass, type JournaledCommit, type JournaledLife, type JournalInput } from './journal.ts';
 export { type Action, approvalText, type Decision, type Gate, readApproval, type Trimmed } from './gate.ts';
 export { type Halt, type HaltRecord, type HaltState, type Observed, type PermissionLease } from './halt.ts';
+export {
+  type CommitsPage,
+  type History,
+  handlerRequests,
+  type MentionsPage,
+  type PlacedInput,
+  type PrunePlan,
+  type HistoryDone,
+  type PruneRecord,
+} from './history.ts';

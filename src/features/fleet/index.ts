@@ -11,3 +11,4 @@ export type { RemoteCalls } from './remote-calls.ts';
 export { ClockReport, type Schedule, type Timetable } from './schedules.ts';
 export { consume, type SubscribeOptions, type Subscriber } from './subscriptions.ts';
 export type { FleetDefinition, FleetEvent, FleetOptions, OpenFleetOptions, RunningFleet } from './types.ts';
+export { compareUnderFaults, type Comparison, generateInputs, type SimulatedInput } from './testing/compare.ts';

@@ -14,15 +14,35 @@ export {
   NonRetryableError,
   openFlow,
   type Turn,
+  type HostInternals,
 } from './open.ts';
-export type { Handler } from './agent.ts';
+export { type Handler, anAgent } from './agent.ts';
 export type { AgentContext, AgentRuntime, CallAllOptions, SignalOptions, Step, StepOptions } from './context.ts';
 export type { Budget, BudgetStatus, FlowEvent, RateLimit, Spend } from './core/index.ts';
-export { describeFlow, type FlowDescription, type FlowEngine, type FlowInternals } from './describe.ts';
+export {
+  describeFlow,
+  type FlowDescription,
+  type FlowEngine,
+  type FlowInternals,
+  DEFINITION_RULES,
+  guarded,
+} from './describe.ts';
 export { DeadlockError } from './failures.ts';
 export type { Drained, DrainOptions, FlowDefinition, MessageId, Receipt, ResultOptions } from './flow.ts';
 export { openFlowWith } from './open.ts';
 export type { FlowPort } from './port.ts';
 export { fuzzAgent, type Fuzzed, type FuzzFinding } from './fuzz.ts';
-export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow } from './replay.ts';
-export { decideEdition, type EditionDecided, type FlowReading, readFlows } from './inspect.ts';
+export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow, replayWith, type ReplayFlowOptions } from './replay.ts';
+export { decideEdition, type EditionDecided, type FlowReading, readFlows, FLOW_REALM } from './inspect.ts';
+export { acceptPayload } from './payloads.ts';
+export { type ApprovalSetup, setUpApprovals } from './approval-setup.ts';
+export { readApprovers, signDecision } from './approval-signature.ts';
+export {
+  type ApprovalRequest,
+  waitingIn,
+  type Decided,
+  openDecider,
+  findApproval,
+  type FlowApprovals,
+  readApprovals,
+} from './approval-store.ts';

@@ -26,7 +26,17 @@ export type {
 } from './types.ts';
 export { RunWatch } from './watch.ts';
 export { viewOf } from './projection.ts';
-export { bodyOf, changedOutcomes, gapsOf, logsIn, stepOf, uncovered, unsound, isOfEarlierVersion } from './evidence/records.ts';
+export {
+  bodyOf,
+  changedOutcomes,
+  gapsOf,
+  logsIn,
+  stepOf,
+  uncovered,
+  unsound,
+  isOfEarlierVersion,
+  hashOfOutcome,
+} from './evidence/records.ts';
 export { asUser } from './delivery/as-user.ts';
 export { haveRecords, inheritedOf, unfounded, verifyRun } from './evidence/receipts.ts';
 export { rebuiltRun } from './evidence/rebuilt-run.ts';

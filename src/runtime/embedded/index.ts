@@ -6,7 +6,7 @@ export { type AgentNeeds, agentActivity, type LoopDetector } from './agents/acti
 export { Meter } from './agents/meter.ts';
 export { isInstalled, modelNote, type ModelWish } from './agents/model/choice.ts';
 export { type AgentAnswer, agentsOnPath, type AgentWish, findOnPath, loginOf, resolveAgent } from './agents/presets/presets.ts';
-export { type Blobs, fileBlobs, blobPath } from './blobs.ts';
+export { type Blobs, fileBlobs, blobPath, readBlobSync } from './blobs.ts';
 export { type BusOptions, inProcessBus } from './bus/in-process-bus.ts';
 export { callAt, type ClockOptions, embeddedClock } from './clock.ts';
 export {
@@ -84,6 +84,7 @@ export {
   type ReadSources,
   type ReviewerKey,
   verifyReview,
+  NewerPolicyFormatError,
 } from './policy/files.ts';
 export { connectWarden, type WardenClient, type WardenOptions } from './warden/client.ts';
 export { cleanUp as cleanWardenRecord } from './warden/record.ts';
@@ -154,7 +155,7 @@ export { makeHome } from './home.ts';
 export { type Readiness, serveHealth, type HealthServer, answerHealth, isAskedHere, listen } from './health-server.ts';
 export { PureThread } from './pure.ts';
 export { SqliteRegister, type SqliteRegisterOptions } from './register.ts';
-export { SqliteQuery, type SqliteQueryOptions } from './query.ts';
+export { SqliteQuery, type SqliteQueryOptions, checkIndexFormat } from './query.ts';
 export { MachineBus, type MachineBusOptions } from './bus/machine-bus.ts';
 export { Members, type MembersOptions, type SharedRegister } from './members.ts';
 export { type Lines, PeerBus, type PeerBusOptions } from './bus/peer-bus.ts';
@@ -221,3 +222,11 @@ export { removeTree } from './repository/remove-tree.ts';
 export { compileCache } from './compile-cache.ts';
 export { lineSplitter } from './agents/lines.ts';
 export { retryAfterMs } from './retry-after.ts';
+export { aRetention, type Retention, awaitPruning, ledgerLengthOf, LIVE_BLOB_AGE_MS_MIN, hostPruner } from './store/retention.ts';
+export { primitives } from './halt/register.ts';
+export { fromHistory, SqliteHistory, onPruneThread } from './store/history.ts';
+export type { SweptBlobs } from './store/prune-blobs.ts';
+export { canShrink, pruneClosed, rebuildStore } from './store/prune-closed.ts';
+export { readLedgerName } from './store/ledger-name.ts';
+export { readEntryRange } from './store/entries.ts';
+export { NewerFormatError } from './format-version.ts';

@@ -58,7 +58,7 @@ export {
   money,
 } from './terminal.ts';
 export { authorityOf, hasToken } from './token.ts';
-export { homeOf, openState } from './home.ts';
+export { homeOf, openState, isHomeNamed } from './home.ts';
 export { hint } from './nearest.ts';
 export {
   iso,

@@ -1,7 +1,27 @@
 /** The actor `flow`: agents that exchange messages under contracts, each message handled once. */
-export { OUTPUT_AGENT } from './approvals.ts';
+export {
+  OUTPUT_AGENT,
+  APPROVAL_TABLE,
+  type ApprovalDecision,
+  type ApprovalRecord,
+  type ApprovalState,
+  HELD_SUFFIX,
+  isHeld,
+  messageHash,
+  approvalId,
+  decisionEntry,
+  findUndecidable,
+} from './approvals.ts';
 export { OUTPUT_TABLE, outputKey, type OutputRange, RESULT_TABLE, type ResultRecord, type SaidOutside } from './archive.ts';
-export { type Budget, type BudgetStatus, findInvalidBudget, findInvalidSpend, type Spend } from './budgets.ts';
+export {
+  type Budget,
+  type BudgetStatus,
+  findInvalidBudget,
+  findInvalidSpend,
+  type Spend,
+  BUDGET_TABLE,
+  budgetStatus,
+} from './budgets.ts';
 export { type Decided, decideRelease, type Release, type Tally } from './canary.ts';
 export { EVENT_TABLE, type FlowEvent } from './events.ts';
 export { type FlowQuestion, FlowRoom } from './flow-room.ts';
