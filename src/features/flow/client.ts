@@ -16,6 +16,7 @@ import {
   type ResultRecord,
   type SaidOutside,
 } from './core/index.ts';
+import { namesSignal } from './core/waits.ts';
 import { errorFrom } from './failures.ts';
 import { aName } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
@@ -108,7 +109,10 @@ export class FlowClient {
       checkArgument('signal', 'key', key, is.optional(is.string));
       const spoken = key === undefined ? CONTROL : { ...CONTROL, idempotencyKey: boundedKey(`${id}/${key}`) };
       const what = `the signal ${name}`;
-      const value = acceptPayload(data, what, isContract(signal) ? signal : this.#signalContracts.get(name));
+      const named = isContract(signal)
+        ? [signal]
+        : [...this.#signalContracts.values()].filter(({ type }) => namesSignal(name, type));
+      const value = acceptPayload(data, what, named.length === 1 ? named[0] : undefined);
       const stored =
         staysInline(value) && this.#sends.isIdle
           ? value

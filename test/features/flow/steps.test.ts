@@ -196,3 +196,13 @@ it('carries large inputs, steps, signals, state and results', async () => {
     expect(JSON.stringify(await flow.result(id)) === JSON.stringify([state, text, text])).toBe(true);
   }
 });
+
+it('takes a signal by the short name of its contract, and checks its data', async () => {
+  const worker = agent('worker', { offers: [Job] }, (_, ctx) => ctx.waitForSignal(Answer));
+  const flow = await flowHome().open({ agents: [worker] });
+  const { id } = await flow.send(Job, { n: 0 });
+  await suspended(flow);
+  await expect(flow.signal(id, 'answer', { yes: 1 })).rejects.toMatchObject({ code: 'invalid-data' });
+  await flow.signal(id, 'answer', { yes: true });
+  expect(await flow.result(id)).toEqual({ yes: true });
+});

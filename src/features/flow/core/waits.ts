@@ -65,7 +65,7 @@ export class Waits {
     let isOpen = false;
     for (const item of this.#items.causedBy(id)) {
       isOpen ||= item.record.cancelled === undefined;
-      const wait = this.#waits.get(item.key)?.find((one) => one.kind === 'signal' && one.name === name);
+      const wait = this.#waits.get(item.key)?.find((one) => one.kind === 'signal' && namesSignal(name, one.name));
       if (wait === undefined) continue;
       this.#finish(item, wait, { value: data }, out);
       return 'taken';
@@ -129,7 +129,7 @@ export class Waits {
 
   #take(id: string, name: string, out: Effects): Signal | null {
     const early = this.#early.get(id) ?? [];
-    const index = early.findIndex((one) => one.name === name);
+    const index = early.findIndex((one) => namesSignal(one.name, name));
     if (index < 0) return null;
     const signal = early.splice(index, 1)[0]!;
     if (early.length === 0) this.#early.delete(id);
@@ -142,6 +142,11 @@ export class Waits {
     for (const signal of this.#early.get(id) ?? []) out.put(SIGNAL_TABLE, signalKey(signal), null);
     this.#early.delete(id);
   }
+}
+
+/** Whether `sent` is `awaited`, or the name in that contract type: `answer` for `shop.event.answer.v1`. */
+export function namesSignal(sent: string, awaited: string): boolean {
+  return sent === awaited || sent === /^[^.]+\.[^.]+\.([^.]+)\.v\d+$/.exec(awaited)?.[1];
 }
 
 /** Padded, so that waits are loaded in the order in which they began. */
