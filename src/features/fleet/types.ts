@@ -3,7 +3,7 @@ import type { Alert } from '../../governance/index.ts';
 import type { Contract } from '../../protocol/index.ts';
 import type { Retention } from '../../runtime/embedded/store/retention.ts';
 import type { Agent, Flow, FlowOptions, FlowReplayed } from '../flow/index.ts';
-import type { ApprovalRequest } from '../flow/approval-setup.ts';
+import type { ApprovalRequest } from '../flow/index.ts';
 import type { FlowEvent } from '../flow/core/index.ts';
 import type { ReplayFlowOptions } from '../flow/replay.ts';
 import type { Memory } from '../memory/index.ts';

@@ -15,7 +15,7 @@ import { readEngram } from './io/index.ts';
 import { MEMORY_REALM } from './location.ts';
 import { memoryTable } from './activities.ts';
 import { CannotStart, openHost, type OpenHost } from '../../platform/open-host.ts';
-import { gateInForce } from '../../platform/policy/gate.ts';
+import { gateInForce } from '../../platform/policy/policy.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
 import { memoryCommands } from './remote.ts';
 import { agentOf } from './names.ts';
