@@ -1,12 +1,12 @@
 /**
  * Whether a halt covers a shard. The host enforces halts on handlers by itself; this lets the shard also stop offering and
- * commissioning work. All shards of a process share one connection and one timer for each halt record.
+ * commissioning work. All shards of a process share one connection for each halt record.
  */
 import { join } from 'node:path';
 import { type HaltLog, LEASE_LIFE } from '../../protocol/index.ts';
+import { pollHaltRecord } from '../../runtime/embedded/halt/poll.ts';
 import { HaltRecordError, HaltRegister } from '../../runtime/embedded/index.ts';
 
-const LOOK_MS = 25; // as often as a host looks, so that a shard has stopped about when its host acknowledges the halt
 const UNREADABLE = -1;
 
 export interface HaltState {
@@ -18,7 +18,7 @@ export interface HaltState {
 interface Watched {
   readonly register: HaltRegister;
   readonly listeners: Set<() => void>;
-  readonly timer: NodeJS.Timeout;
+  readonly stop: () => void;
 }
 
 const watched = new Map<string, Watched>();
@@ -28,14 +28,14 @@ export function watchHaltState(home: string, scopes: readonly string[], onChange
   const path = join(home, 'halt.db');
   const known = watched.get(path);
   const record = known?.register.isInPlace === true ? known : watch(path);
-  const { register, listeners, timer } = record;
+  const { register, listeners, stop } = record;
   const listener = (): void => onChange();
   listeners.add(listener);
   return {
     isHalted: () => logOf(register)?.inForce(['global', ...scopes]).length !== 0,
     close() {
       if (!listeners.delete(listener) || listeners.size > 0) return;
-      clearInterval(timer);
+      stop();
       register.close();
       if (watched.get(path) === record) watched.delete(path);
     },
@@ -52,7 +52,8 @@ function watch(path: string): Watched {
     seen = epoch;
     for (const listener of listeners) listener();
   };
-  const record = { register, listeners, timer: setInterval(look, LOOK_MS).unref() };
+  const stop = pollHaltRecord(path, { register: () => register, polled: (hasNews) => void (hasNews && look()) });
+  const record = { register, listeners, stop };
   watched.set(path, record);
   return record;
 }
