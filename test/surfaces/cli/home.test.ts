@@ -78,7 +78,11 @@ describe('halt', () => {
       const { seen, hang } = await flowOf('desk');
       await hang();
       const report = await skein('halt', target);
-      expect(report).toMatchObject({ code: 0, everybody: true, answers: [{ who: 'host desk', host: 'host/flow/desk', left: [] }] });
+      expect(report).toMatchObject({
+        code: 0,
+        everybody: true,
+        answers: [{ who: 'host desk', host: 'host/flow/desk', left: [] }],
+      });
       expect(report.answers[0].stopped).toHaveLength(1);
       expect(seen).toMatchObject({ started: 1, aborted: 1 });
     },
@@ -99,6 +103,7 @@ describe('halt', () => {
     const { flow } = await flowOf('later');
     await flow.send(Job, { does: 'nothing' });
     expect((await flow.status()).agents[0]).toMatchObject({ done: 0 });
+    expect(await skein('resume')).toMatchObject({ code: 4, next: expect.stringMatching(/^skein resume halt\/\d$/) });
     expect((await skein('resume', 'halt/5', '--yes')).over).toBe(true);
     await flow.settled();
   });

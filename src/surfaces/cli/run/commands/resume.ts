@@ -5,7 +5,7 @@ import { portOf, settingsOf } from '../../config/config.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { endText, isOfMesh, keyOf, mayHaveRuns, rowText, runGoesOn, waitsFor } from '../../halt/halting.ts';
 import { raisedText, refusalToLoosen } from '../../confirmation.ts';
-import { endOf } from '../../../shared/summary.ts';
+import { endOf, haltWords } from '../../../shared/summary.ts';
 import { superviseRun, watchOn } from '../supervise.ts';
 import { openState } from '../../../shared/home.ts';
 import { chosenRun, emit, type ExitCode, fail, skeinFile, type Surface, wantsJson } from '../../../shared/surface.ts';
@@ -30,7 +30,13 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const port = portOf(flags);
   if (!port.ok) return fail(surface, json, port.problem);
   const run = await chosenRun(fleet, flags.words[0]);
-  if (!run.ok) return fail(surface, json, run.problem);
+  if (!run.ok) {
+    // Without a run, the user probably means a halt.
+    const halts = await fleet.halts();
+    const rows = halts.ok ? halts.value : [];
+    const next = rows.map(endOf).find((command) => command !== '') ?? run.problem.next;
+    return fail(surface, json, { ...run.problem, details: rows.map(haltWords), next });
+  }
   if (flags.all('limit').length > 0) {
     const read = await fleet.read(run.value);
     const meant = read.ok
