@@ -3,7 +3,7 @@ import { host } from '../contracts/index.ts';
 import { assert, assertCanonical, canonicalJson, type Id, type Json, type Millis } from '../kernel/index.ts';
 import type { Envelope, Refusal } from '../protocol/index.ts';
 import { flightKey, type InFlight } from './in-flight.ts';
-import type { Message } from './inputs.ts';
+import type { Message } from './message.ts';
 import type { Pending } from './pending.ts';
 import { queryProblem } from '../ports/cold-records.ts';
 import type {

@@ -13,6 +13,7 @@ import { READ_RECORDS_MAX } from '../ports/cold-records.ts';
 import type { StoredWrite, StoreQuery } from '../ports/index.ts';
 import { hashKey, type KeySecret } from '../structures/index.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
+import { Lookup, Slot } from './key-lookup.ts';
 import { type Kept, KeyCache } from './key-cache.ts';
 
 export const SKEW: Millis = 2000;
@@ -43,46 +44,6 @@ interface State {
   readonly sweptTo: string;
   /** Until when there are keys of an early version, which stored the sender's key without sender and audience. */
   readonly bareUntil: Millis;
-}
-
-/** One key while messages depend on it. All of them share it, so each sees what an earlier one did. */
-class Slot {
-  readonly name: string;
-  /** Undefined while it is being looked up. */
-  kept: Kept | null | undefined;
-  /** Handled and not yet durable: a sender must not forget its copy. */
-  isPending = false;
-  users = 0;
-
-  constructor(name: string, kept: Kept | null | undefined) {
-    this.name = name;
-    this.kept = kept;
-  }
-}
-
-/** The key of one message, from `lookUp` until `release`. */
-export class Lookup {
-  readonly deed: string;
-  readonly slot: Slot;
-  readonly bare: Slot | null;
-
-  constructor(deed: string, slot: Slot, bare: Slot | null) {
-    this.deed = deed;
-    this.slot = slot;
-    this.bare = bare;
-  }
-
-  get isReady(): boolean {
-    return this.slot.kept !== undefined && (this.bare === null || this.bare.kept !== undefined);
-  }
-
-  /** The earlier message with this key, as far as it is known. */
-  earlier(now: Millis): { readonly result: Json; readonly isDurable: boolean } | null {
-    const slot = this.bare === null || counts(this.slot.kept, now) ? this.slot : this.bare;
-    if (!counts(slot.kept, now)) return null;
-    const { result } = slot.kept!;
-    return { result: result === null ? null : (JSON.parse(result) as Json), isDurable: !slot.isPending };
-  }
 }
 
 export class Dedupe {

@@ -8,7 +8,7 @@ import type { Envelope, Refusal } from '../protocol/index.ts';
 import { type Admission, decisionText, type Gated } from './admission.ts';
 import { type Batch, canonicalMessage, HOST_RECORD_VERSION, type Send } from './batch.ts';
 import type { DeadLetters } from './dead-letters.ts';
-import { Message } from './inputs.ts';
+import { Message } from './message.ts';
 import type { HostOptions } from './options.ts';
 import type { Pending } from './pending.ts';
 import type { Peers } from './peers.ts';

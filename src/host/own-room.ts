@@ -11,7 +11,7 @@ import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
 import type { DeadLetters } from './dead-letters.ts';
 import type { Dedupe } from './dedupe.ts';
 import type { Delivery } from './delivery.ts';
-import { Message } from './inputs.ts';
+import { Message } from './message.ts';
 import type { HostOptions } from './options.ts';
 import type { Ended } from './outbox.ts';
 import type { Peers } from './peers.ts';

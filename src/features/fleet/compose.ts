@@ -1,22 +1,9 @@
 /** Expresses a fleet as a flow: the user's agents, the system agents, and the additions to their context. Does no I/O. */
-import type { FlowInternals } from '../flow/describe.ts';
-import type { FlowOptions } from '../flow/index.ts';
 import { agentAddress, partitionHost } from './names.ts';
-import { Learn, memoryAgent, memoryMethods, type RecallStore } from './recall.ts';
-import { callAgent, callMethods, type RemoteCalls } from './remote-calls.ts';
+import { Learn, memoryAgent, memoryMethods } from './recall.ts';
+import { callAgent, callMethods } from './remote-calls.ts';
 import { ClockReport, scheduleAgent } from './schedules.ts';
-import type { FleetDefinition, FleetOptions, SharedFlowOptions } from './types.ts';
-
-/** What a fleet needs beside its flow. */
-export interface FleetServices {
-  readonly memory: RecallStore;
-  readonly remote: RemoteCalls;
-}
-
-export interface ComposedFleet {
-  readonly options: Omit<FlowOptions, 'home'>;
-  readonly internals: FlowInternals;
-}
+import type { ComposedFleet, FleetDefinition, FleetOptions, FleetServices, SharedFlowOptions } from './types.ts';
 
 interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay'> {
   readonly policy: FleetOptions['policy'];

@@ -2,7 +2,7 @@
 export { describeFleetApi } from './asyncapi.ts';
 export { isFleet } from './brand.ts';
 export { connectFleet, type ConnectOptions, type FleetClient } from './client.ts';
-export type { ComposedFleet, FleetServices } from './compose.ts';
+export type { ComposedFleet, FleetServices } from './types.ts';
 export { findFleet, FleetConnection } from './connection.ts';
 export { fleet } from './definition.ts';
 export { type HealthServer, type Readiness, serveFleetHealth } from './health.ts';

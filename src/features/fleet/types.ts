@@ -2,13 +2,14 @@
 import type { Alert } from '../../governance/index.ts';
 import type { Contract } from '../../protocol/index.ts';
 import type { Retention } from '../../runtime/embedded/store/retention.ts';
-import type { Agent, Flow, FlowOptions, FlowReplayed } from '../flow/index.ts';
-import type { ApprovalRequest } from '../flow/index.ts';
+import type { Agent, ApprovalRequest, Flow, FlowOptions, FlowReplayed } from '../flow/index.ts';
+import type { FlowInternals } from '../flow/describe.ts';
 import type { FlowEvent } from '../flow/core/index.ts';
 import type { ReplayFlowOptions } from '../flow/replay.ts';
 import type { Memory } from '../memory/index.ts';
-import type { ComposedFleet, FleetServices } from './compose.ts';
 import type { Readiness } from './health.ts';
+import type { RecallStore } from './recall.ts';
+import type { RemoteCalls } from './remote-calls.ts';
 import type { Schedule, Timetable } from './schedules.ts';
 import type { SubscribeOptions, Subscriber } from './subscriptions.ts';
 
@@ -101,4 +102,15 @@ export interface RunningFleet extends Omit<Flow, 'tell' | 'said'> {
   metrics(): Promise<string>;
   /** Whether the fleet takes work, and if not, why. */
   readiness(): Promise<Readiness>;
+}
+
+/** What a fleet needs beside its flow. */
+export interface FleetServices {
+  readonly memory: RecallStore;
+  readonly remote: RemoteCalls;
+}
+
+export interface ComposedFleet {
+  readonly options: Omit<FlowOptions, 'home'>;
+  readonly internals: FlowInternals;
 }

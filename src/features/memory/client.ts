@@ -154,7 +154,12 @@ export class Memory {
 
   /** Stores this agent's full state of the document. Concurrent edits are merged on every replica. */
   async write(id: string, document: Uint8Array): Promise<void> {
-    checkArgument('write', 'document', document, is.rule('a Uint8Array', (value) => value instanceof Uint8Array));
+    checkArgument(
+      'write',
+      'document',
+      document,
+      is.rule('a Uint8Array', (value) => value instanceof Uint8Array),
+    );
     await this.revise(id, { document: base64(document) });
   }
 

@@ -27,11 +27,10 @@ export function listMemories(home: string): readonly StoredMemory[] {
   const names = [...(unnamed === null ? [] : [unnamed]), ...hostNames(home)];
   const { hosts } = listHosts(home);
   return names.flatMap((name) =>
-    hostsOf(name, hosts)
-      .map(({ realm, label, store, pid }) => {
-        const isEncrypted = existsSync(join(directory, `${name}.keys`));
-        return { host: name === unnamed ? null : name, realm, ledger: label, store, pid, isEncrypted };
-      }),
+    hostsOf(name, hosts).map(({ realm, label, store, pid }) => {
+      const isEncrypted = existsSync(join(directory, `${name}.keys`));
+      return { host: name === unnamed ? null : name, realm, ledger: label, store, pid, isEncrypted };
+    }),
   );
 }
 
@@ -39,7 +38,9 @@ export function listMemories(home: string): readonly StoredMemory[] {
 function hostsOf(name: string, hosts: readonly StoredHost[]): readonly StoredHost[] {
   const named = hosts.filter(({ realm, id }) => id === hostId(realm, name));
   if (named.length === 1) return named;
-  return named.filter(({ realm, store }) => realm === MEMORY_REALM || readStore(store, [[memory.MEMORY_ROOM, 'scope']]).records.length > 0);
+  return named.filter(
+    ({ realm, store }) => realm === MEMORY_REALM || readStore(store, [[memory.MEMORY_ROOM, 'scope']]).records.length > 0,
+  );
 }
 
 /** The names of the memories that were opened with `host`: each has a signing key, in its directory or among its encrypted keys. */

@@ -6,8 +6,7 @@ import { isHaltScope } from '../../protocol/index.ts';
 import { ActivityError } from '../../runtime/embedded/index.ts';
 import { leaseOf } from './leases.ts';
 import type { ShardSettings } from './options.ts';
-import type { Shard } from './shard.ts';
-import type { ShardOptions } from './types.ts';
+import type { Shard, ShardOptions } from './types.ts';
 
 const PLACE_WAIT_MS = 5000; // for the previous helper of the same name to close
 

@@ -4,7 +4,7 @@ export { readShards, retireShard, type ShardReading, type ShardsReading } from '
 export { capabilityOf, offer } from './offer.ts';
 export { openShard } from './open.ts';
 export { settingsOf as checkShardOptions } from './options.ts';
-export { Shard } from './shard.ts';
+export type { Shard } from './types.ts';
 export { SharedStateLimitError } from './shared-state.ts';
 export type {
   Entity,

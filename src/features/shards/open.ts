@@ -16,9 +16,9 @@ import { Helpers } from './autoscaling.ts';
 import { standForLeader } from './leases.ts';
 import { settingsOf } from './options.ts';
 import { Outcomes } from './outcomes.ts';
-import { Shard } from './shard.ts';
+import { OpenShard } from './shard.ts';
 import { SharedState } from './shared-state.ts';
-import type { ShardOptions } from './types.ts';
+import type { Shard, ShardOptions } from './types.ts';
 import { Values } from './values.ts';
 import { abortCancelled, runWork, type WorkContext } from './work.ts';
 
@@ -110,7 +110,7 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
   host.bus.join(host.address, room.group);
   const resign = standForLeader(host, JSON.stringify([home, realm, nats]));
   const parts = { host, outcomes, state, values, activation, helpers, callbacks, closing, retired: retired.promise, resign };
-  const shard: Shard = new Shard(name, parts);
+  const shard: Shard = new OpenShard(name, parts);
   opened.resolve({
     shard,
     handlers,

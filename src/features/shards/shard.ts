@@ -26,7 +26,16 @@ import { capabilityOf, received } from './offer.ts';
 import { aCapability, anEntityType, anId, FILTER_RULES, HEALTH_RULES, NEED_RULES, SHARE_RULES } from './options.ts';
 import type { Outcomes } from './outcomes.ts';
 import { SCOPE_FIELD, type SharedState, SharedStateLimitError } from './shared-state.ts';
-import type { Entity, EntityFilter, HealthOptions, NeedAnswer, NeedFailureCode, NeedOptions, ShareOptions } from './types.ts';
+import type {
+  Entity,
+  EntityFilter,
+  HealthOptions,
+  NeedAnswer,
+  NeedFailureCode,
+  NeedOptions,
+  Shard,
+  ShareOptions,
+} from './types.ts';
 import { jsonOf, type Values } from './values.ts';
 
 const WITHIN_MS = 10 * 60_000;
@@ -59,13 +68,9 @@ interface AskAnswer {
   readonly message?: string;
 }
 
-/** An open shard, returned by `openShard`. */
-export class Shard {
-  /** The name that it was opened with. */
+export class OpenShard implements Shard {
   readonly name: string;
-  /** The address of its host, as `by` and `from` report it. */
   readonly address: string;
-  /** Resolves when the shard has stopped, whether the program, a command or autoscaling stopped it. */
   readonly closed: Promise<void>;
   readonly #parts: ShardParts;
   readonly #closed = Promise.withResolvers<void>();
@@ -78,20 +83,10 @@ export class Shard {
     void parts.retired.then(() => this.#leave());
   }
 
-  /** False while the shard is halted, a standby, or closed. */
   get active(): boolean {
     return this.#parts.activation.isActive;
   }
 
-  /**
-   * Requests a contract or a named capability from the best available shard, possibly this one. While this shard or all capable
-   * ones are halted, the request waits until its deadline. Input and result are JSON of at most 16 MiB, and are copied.
-   *
-   * @throws InvalidOptionError, InvalidDataError or PayloadTooLargeError for bad arguments, and CancelledError if `signal` aborts.
-   * @example
-   * const answer = await shard.need(Quote, { text: 'two chairs' }, { key: 'ticket-7' });
-   * if (answer.ok) console.log(answer.result.amount);
-   */
   need<T, R, I = never>(contract: Contract<T, R, I>, input: NoInfer<T | I>, options?: NeedOptions): Promise<NeedAnswer<R>>;
   need(capability: string, input?: unknown, options?: NeedOptions): Promise<NeedAnswer>;
   async need(what: Contract | string, input: unknown = null, options: NeedOptions = {}): Promise<NeedAnswer> {
@@ -129,12 +124,6 @@ export class Shard {
     }
   }
 
-  /**
-   * Updates fields of a shared entity, and resolves when the update is durable. Null deletes a field or the entity.
-   *
-   * @param options - The entity's type and scope, or only its type.
-   * @throws InvalidDataError if a value is not JSON, SharedStateLimitError over the limits, and ClosedError.
-   */
   async share(
     entity: string,
     changes: Readonly<Record<string, Json>> | null,
@@ -157,24 +146,15 @@ export class Shard {
     if (refused !== undefined) throw new SharedStateLimitError(refused);
   }
 
-  /** This shard's copy of an entity, or null. */
   entity(id: string): Entity | null {
     return this.#parts.state.entity(id);
   }
 
-  /** This shard's copies of the entities that match, sorted by id. */
   entities(filter: EntityFilter = {}): Entity[] {
     checkOptions<EntityFilter>('entities', filter, FILTER_RULES);
     return this.#parts.state.entities(filter);
   }
 
-  /**
-   * Calls the listener after each durable update of an entity that matches the filter, or matched it before the update. Returns a
-   * function that ends the subscription. What the listener throws goes to `onError`.
-   *
-   * @example
-   * shard.subscribe({ scope: { domain: 'application' } }, ({ id, values }) => console.log(id, values));
-   */
   subscribe(filter: EntityFilter, listener: (entity: Entity) => unknown): () => void {
     checkOptions<EntityFilter>('subscribe', filter, FILTER_RULES);
     checkArgument('subscribe', 'listener', listener, is.function);
@@ -182,7 +162,6 @@ export class Shard {
     return state.subscribe(filter, (entity) => void callbacks.call('a subscriber', () => listener(entity)));
   }
 
-  /** Shares the status of a component as an entity of type `health_node`. Throws as `share` does. */
   async reportHealth(id: string, status: HealthStatus, options: HealthOptions = {}): Promise<void> {
     checkArgument('reportHealth', 'status', status, is.oneOf('healthy', 'degraded', 'down', 'unknown'));
     checkOptions<HealthOptions>('reportHealth', options, HEALTH_RULES);
@@ -194,17 +173,14 @@ export class Shard {
     await this.share(id, changes, { type, ...(scope === undefined ? {} : { scope }) });
   }
 
-  /** The health graph as this shard knows it: every component, with the status of its dependencies rolled up. */
   health(): readonly HealthNode[] {
     return this.#parts.state.health();
   }
 
-  /** This shard's state and totals, and the shards that it can see. */
   async status(): Promise<FleetView> {
     return structuredClone((await this.#parts.host.ask(fleet.FLEET_ROOM, null)) as FleetView);
   }
 
-  /** Stops gracefully: retires its helpers, lets running handlers finish, and hands its other work to other shards. */
   async retire(reason = 'retired by the program'): Promise<void> {
     checkArgument('retire', 'reason', reason, is.matching(/^.{1,200}$/s, `1 to ${REASON_CHARS_MAX} characters`));
     if (!this.#isClosing) {
@@ -214,7 +190,6 @@ export class Shard {
     await this.closed;
   }
 
-  /** Stops immediately. Its work is reassigned when its lease expires; its own requests resume when it is reopened. */
   close(): Promise<void> {
     if (!this.#isClosing) void this.#close();
     return this.closed;

@@ -3,8 +3,15 @@ import type { fleet } from '../../contracts/index.ts';
 import type { Json } from '../../kernel/index.ts';
 import type { HostOptions } from '../../platform/open-host.ts';
 import type { Contract } from '../../protocol/index.ts';
-import type { AccessRequirement, FleetTiming, GrowthRules, PeerGrant } from './core/index.ts';
-import type { Shard } from './shard.ts';
+import type {
+  AccessRequirement,
+  FleetTiming,
+  FleetView,
+  GrowthRules,
+  HealthNode,
+  HealthStatus,
+  PeerGrant,
+} from './core/index.ts';
 
 /** The argument of a shard's handler. */
 export interface ShardWork {
@@ -177,4 +184,56 @@ export interface HealthOptions {
   readonly dependsOn?: readonly string[];
   /** Labels by which shards subscribe to it. Default: it keeps its labels. */
   readonly scope?: fleet.Scope;
+}
+
+/** An open shard, returned by `openShard`. */
+export interface Shard {
+  /** The name that it was opened with. */
+  readonly name: string;
+  /** The address of its host, as `by` and `from` report it. */
+  readonly address: string;
+  /** Resolves when the shard has stopped, whether the program, a command or autoscaling stopped it. */
+  readonly closed: Promise<void>;
+  /** False while the shard is halted, a standby, or closed. */
+  readonly active: boolean;
+  /**
+   * Requests a contract or a named capability from the best available shard, possibly this one. While this shard or all capable
+   * ones are halted, the request waits until its deadline. Input and result are JSON of at most 16 MiB, and are copied.
+   *
+   * @throws InvalidOptionError, InvalidDataError or PayloadTooLargeError for bad arguments, and CancelledError if `signal` aborts.
+   * @example
+   * const answer = await shard.need(Quote, { text: 'two chairs' }, { key: 'ticket-7' });
+   * if (answer.ok) console.log(answer.result.amount);
+   */
+  need<T, R, I = never>(contract: Contract<T, R, I>, input: NoInfer<T | I>, options?: NeedOptions): Promise<NeedAnswer<R>>;
+  need(capability: string, input?: unknown, options?: NeedOptions): Promise<NeedAnswer>;
+  /**
+   * Updates fields of a shared entity, and resolves when the update is durable. Null deletes a field or the entity.
+   *
+   * @param options - The entity's type and scope, or only its type.
+   * @throws InvalidDataError if a value is not JSON, SharedStateLimitError over the limits, and ClosedError.
+   */
+  share(entity: string, changes: Readonly<Record<string, Json>> | null, options?: string | ShareOptions): Promise<void>;
+  /** This shard's copy of an entity, or null. */
+  entity(id: string): Entity | null;
+  /** This shard's copies of the entities that match, sorted by id. */
+  entities(filter?: EntityFilter): Entity[];
+  /**
+   * Calls the listener after each durable update of an entity that matches the filter, or matched it before the update. Returns a
+   * function that ends the subscription. What the listener throws goes to `onError`.
+   *
+   * @example
+   * shard.subscribe({ scope: { domain: 'application' } }, ({ id, values }) => console.log(id, values));
+   */
+  subscribe(filter: EntityFilter, listener: (entity: Entity) => unknown): () => void;
+  /** Shares the status of a component as an entity of type `health_node`. Throws as `share` does. */
+  reportHealth(id: string, status: HealthStatus, options?: HealthOptions): Promise<void>;
+  /** The health graph as this shard knows it: every component, with the status of its dependencies rolled up. */
+  health(): readonly HealthNode[];
+  /** This shard's state and totals, and the shards that it can see. */
+  status(): Promise<FleetView>;
+  /** Stops gracefully: retires its helpers, lets running handlers finish, and hands its other work to other shards. */
+  retire(reason?: string): Promise<void>;
+  /** Stops immediately. Its work is reassigned when its lease expires; its own requests resume when it is reopened. */
+  close(): Promise<void>;
 }

@@ -8,9 +8,8 @@ import { ActivityError, InterruptedError } from '../../runtime/embedded/index.ts
 import type { Activation } from './activation.ts';
 import { underClaim } from './claims.ts';
 import { orReject } from './offer.ts';
-import type { Shard } from './shard.ts';
 import { covers, type SharedState, type Versions } from './shared-state.ts';
-import type { WorkHandler } from './types.ts';
+import type { Shard, WorkHandler } from './types.ts';
 import { jsonOf, type Values } from './values.ts';
 
 const HEARD_MS = 3000; // for an update whose author has died since: it comes when the author is back, and may conflict

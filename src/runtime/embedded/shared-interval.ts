@@ -15,7 +15,12 @@ export function sharedInterval(ms: number, run: () => void): () => void {
 }
 
 /** Joins the group named `key`, which has one timer while it has members. `makeTick` is called for its first member. */
-export function joinInterval<M>(key: string, ms: number, member: M, makeTick: (members: ReadonlySet<M>) => () => void): () => void {
+export function joinInterval<M>(
+  key: string,
+  ms: number,
+  member: M,
+  makeTick: (members: ReadonlySet<M>) => () => void,
+): () => void {
   const byKey = groups.get(setInterval) ?? new Map<string, Group>();
   groups.set(setInterval, byKey);
   let group = byKey.get(key);

@@ -5,7 +5,10 @@
 import { canonicalJson, type Json, type Millis, sha256Hex } from '../../../kernel/index.ts';
 import type { Effects } from '../../../ports/index.ts';
 import type { Refusal } from '../../../protocol/index.ts';
+import type { ApprovalDecision, ApprovalState } from './approval-decision.ts';
 import type { FlowMessage } from './speech.ts';
+
+export type { ApprovalDecision, ApprovalState } from './approval-decision.ts';
 
 export const APPROVAL_TABLE = 'approval';
 
@@ -17,24 +20,6 @@ export const HELD_SUFFIX = '/held';
 
 const ID_DIGITS = 16;
 
-/** An operator's signed decision about one message. */
-export interface ApprovalDecision {
-  /** The id of the message. */
-  readonly message: string;
-  /** The SHA-256 of the message, in hex. */
-  readonly hash: string;
-  readonly decision: 'approve' | 'reject';
-  /** Who decided. */
-  readonly by: string;
-  readonly comment: string;
-  /** When it was signed, in milliseconds since the epoch. */
-  readonly at: number;
-  /** The operator's Ed25519 public key, in hex. */
-  readonly publicKey: string;
-  /** The signature over all other fields, in hex. */
-  readonly signature: string;
-}
-
 /** The stored form of a request. Its key is the id of the message. */
 export interface ApprovalRecord {
   readonly id: string;
@@ -45,11 +30,6 @@ export interface ApprovalRecord {
   /** The text of the `@approval` annotations. */
   readonly reason: string;
   readonly at: Millis;
-  readonly decision: ApprovalDecision | null;
-}
-
-/** What the gate needs to know about a message for which approval was requested. */
-export interface ApprovalState {
   readonly decision: ApprovalDecision | null;
 }
 

@@ -4,7 +4,9 @@
  */
 import type { Json, Millis } from '../../../kernel/index.ts';
 import type { Effects } from '../../../ports/index.ts';
-import { WHOLE } from './plan.ts';
+import { type Budget, WHOLE } from './plan.ts';
+
+export type { Budget } from './plan.ts';
 
 export const BUDGET_TABLE = 'budget';
 
@@ -14,16 +16,6 @@ export const BUDGET_TIMER = '#budget';
 const NANO = 1e9; // amounts are summed as whole nanodollars, so that ten times 0.1 is exactly 1
 const SPEND_MAX = 1e15; // keeps every sum finite
 const WINDOW_MS_MIN = 10;
-
-/** Limits on what handlers report with `ctx.spend`. Set `tokens`, `usd` or both. */
-export interface Budget {
-  /** The maximum number of tokens. */
-  readonly tokens?: number;
-  /** The maximum cost in US dollars. */
-  readonly usd?: number;
-  /** The length of the window that the limits apply to, in milliseconds. Default: they apply to the total. */
-  readonly perMs?: number;
-}
 
 /** What a handler has used. */
 export interface Spend {

@@ -4,7 +4,6 @@
  */
 import type { Contract } from '../../../protocol/index.ts';
 import type { RetryPolicy } from '../../../structures/index.ts';
-import type { Budget } from './budgets.ts';
 import type { RateLimit } from './rate.ts';
 
 export interface FlowAgent {
@@ -133,6 +132,16 @@ export function consumersOf(agents: readonly FlowAgent[]): ReadonlyMap<string, {
 }
 
 export const FLOW_ROOM = 'flow';
+
+/** Limits on what handlers report with `ctx.spend`. Set `tokens`, `usd` or both. */
+export interface Budget {
+  /** The maximum number of tokens. */
+  readonly tokens?: number;
+  /** The maximum cost in US dollars. */
+  readonly usd?: number;
+  /** The length of the window that the limits apply to, in milliseconds. Default: they apply to the total. */
+  readonly perMs?: number;
+}
 
 /** Stands among the agents where something is measured for all of them. */
 export const WHOLE = 'flow';

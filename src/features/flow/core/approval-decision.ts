@@ -1,0 +1,24 @@
+/** An operator's decision about a held message. */
+
+/** An operator's signed decision about one message. */
+export interface ApprovalDecision {
+  /** The id of the message. */
+  readonly message: string;
+  /** The SHA-256 of the message, in hex. */
+  readonly hash: string;
+  readonly decision: 'approve' | 'reject';
+  /** Who decided. */
+  readonly by: string;
+  readonly comment: string;
+  /** When it was signed, in milliseconds since the epoch. */
+  readonly at: number;
+  /** The operator's Ed25519 public key, in hex. */
+  readonly publicKey: string;
+  /** The signature over all other fields, in hex. */
+  readonly signature: string;
+}
+
+/** What the gate needs to know about a message for which approval was requested. */
+export interface ApprovalState {
+  readonly decision: ApprovalDecision | null;
+}
