@@ -13,8 +13,8 @@ import { READ_RECORDS_MAX } from '../ports/cold-records.ts';
 import type { StoredWrite, StoreQuery } from '../ports/index.ts';
 import { hashKey, type KeySecret } from '../structures/index.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
-import { Lookup, Slot } from './key-lookup.ts';
 import { type Kept, KeyCache } from './key-cache.ts';
+import { counts, Lookup, Slot } from './key-lookup.ts';
 
 export const SKEW: Millis = 2000;
 export const KEYS_TABLE = 'seen';
@@ -252,10 +252,6 @@ function digits(words: readonly number[]): string {
     }
   }
   return String.fromCharCode(...codes);
-}
-
-function counts(kept: Kept | null | undefined, now: Millis): boolean {
-  return kept !== null && kept !== undefined && kept.until > now;
 }
 
 function keptIn(text: string): Kept {

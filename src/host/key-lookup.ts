@@ -1,4 +1,5 @@
 /** The state of an idempotency key while messages depend on it. */
+import type { Json, Millis } from '../kernel/index.ts';
 import type { Kept } from './key-cache.ts';
 
 /** One key while messages depend on it. All of them share it, so each sees what an earlier one did. */
@@ -39,4 +40,8 @@ export class Lookup {
     const { result } = slot.kept!;
     return { result: result === null ? null : (JSON.parse(result) as Json), isDurable: !slot.isPending };
   }
+}
+
+export function counts(kept: Kept | null | undefined, now: Millis): boolean {
+  return kept !== null && kept !== undefined && kept.until > now;
 }
