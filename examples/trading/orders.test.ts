@@ -103,7 +103,10 @@ it('a fill whose approval does not come is an alarm, and one whose approval is o
     cover('late', 12_000),
   ]) {
     // oxlint-disable-next-line no-await-in-loop -- what it remembers goes on
-    const done = await watch.run({ message: { type, data } as never, memory: memory as never, now: at, attempt: 1 }, io);
+    const done = await watch.run(
+      { message: { type, data, approvals: [] } as never, memory: memory as never, now: at, attempt: 1 },
+      io,
+    );
     memory = done.memory;
     alarms.push(...done.said.map((one) => (one.data as { alert_id: string }).alert_id));
   }

@@ -101,7 +101,9 @@ describe.each([{}, { passphrase: 'correct horse' }])('a host on SQLite with %j',
     expect([loaded, await read.promise]).toEqual([['open/x'], { kind: 'records', key: 'resume', records }]);
     expect(await host.read('cold', { table: 'done', prefix: '', limit: 10 })).toEqual(records);
     await expect(host.read('cold', { table: 'done', prefix: '', limit: 0 })).rejects.toThrow(/`limit` must be/);
-    await expect(host.read('nobody', { table: 'done', keys: [] })).rejects.toThrow(/no actor named nobody/);
+    await expect(host.read('nobody', { table: 'done', keys: [] })).rejects.toThrow(
+      /"room" must be one of "host", "cold", got "nobody"/,
+    );
     await host.close();
     await expect(host.read('cold', { table: 'done', keys: ['x'] })).rejects.toMatchObject({ code: 'closed' });
   });

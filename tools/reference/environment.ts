@@ -110,6 +110,17 @@ export const SECTIONS: readonly Section[] = [
     ],
   },
   {
+    title: 'Set for the command agents of a fleet',
+    introduction: "See [External agents](../guides/external-agents.md). `SKEIN_AGENT` is the agent's name there.",
+    variables: [
+      ['SKEIN_CONTRACT', "The type of the message's contract"],
+      ['SKEIN_MESSAGE_ID', 'The id of the message'],
+      ['SKEIN_CORRELATION_ID', 'The id that the message shares with those that caused it'],
+      ['SKEIN_IDEMPOTENCY_KEY', 'A key that is the same for every attempt'],
+      ['SKEIN_ATTEMPT', 'The number of the attempt, from 1'],
+    ],
+  },
+  {
     title: 'Set for goal programs',
     introduction: 'See [Goals](../guides/goals.md).',
     variables: [
