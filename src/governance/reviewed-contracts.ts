@@ -29,7 +29,7 @@ export function readContract(json: unknown): ReadContract {
     const { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 } = terms;
     const said = { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 };
     const known = Object.fromEntries(Object.entries(said).filter(([, value]) => value !== undefined));
-    const contract = restoreContract(type, jsonSchema as Parameters<typeof restoreContract>[1], known);
+    const contract = restoreContract(type, jsonSchema, known);
     contract.check(null); // compiles it
     return { ok: true, contract };
   } catch (error) {

@@ -203,7 +203,6 @@ export class EffectAdapter {
   }
 
   #start(flight: InFlight): void {
-    const { request } = flight;
     if (this.#inFlight.get(flight.at) !== flight) return; // replaced meanwhile
     if (flight.started || flight.outcome !== null) return;
     if (flight.prevented !== null) return this.#settle(flight, flight.prevented);

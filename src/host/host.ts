@@ -469,7 +469,7 @@ export class Host {
     for (let i = buried; i < batch.buried.length; i++) this.#intake.buryOwn(batch.buried[i]!, now, batch);
     if (ids === null) return;
     const keep = input.kind === 'message' ? this.#admission.target(input.envelope.type)?.contract.journal : 'full';
-    this.#options.journal?.record({ room, input: input as RoomInput, at: now, causation, ids }, keep ?? 'full');
+    this.#options.journal?.record({ room, input, at: now, causation, ids }, keep ?? 'full');
   }
 
   #requestReads(batch: Batch): void {

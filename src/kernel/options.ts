@@ -1,4 +1,5 @@
 /** Validates the options and arguments of public functions. An error names the function, the option and the value. */
+/* oxlint-disable typescript/no-unnecessary-type-parameters -- `T` makes the compiler demand a rule for each option */
 import { editDistance } from './edit-distance.ts';
 import { InvalidOptionError, messageOf } from './errors.ts';
 

@@ -103,7 +103,7 @@ test('callbacks that throw become warnings, and a permit that throws denies', as
   expect(act).not.toHaveBeenCalled();
   expect(
     warned.mock.calls
-      .map(([text]) => text)
+      .map(([text]) => String(text))
       .filter((text) => text.includes('boom'))
       .toSorted(),
   ).toEqual(['onCommitted of host demo/one threw: boom', 'telemetry of host demo/one threw: boom']);
@@ -112,7 +112,7 @@ test('callbacks that throw become warnings, and a permit that throws denies', as
 test('without onFailed, a store that fails for good rejects the waiting call and later ones', async () => {
   const warned = warnings();
   let isFull = false;
-  const full = (done) => setImmediate(done, new StoreError('full', 'the disk is full'), null);
+  const full = (done) => setImmediate(() => done(new StoreError('full', 'the disk is full'), null));
   const seal = (store) =>
     new Proxy(store, {
       get(target, key) {

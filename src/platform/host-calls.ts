@@ -114,7 +114,7 @@ export class HostCalls {
           if (delivered.ok) this.#unanswered.add(reject);
           else answer(delivered.refusal, delivered.result);
         } catch (error) {
-          reject(error as Error);
+          reject(error);
         }
       };
       offer(OFFERS_MAX);

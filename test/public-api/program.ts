@@ -148,7 +148,7 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
   /** Handlers that throw, return or hand over each hostile value, and a listener that throws. */
   async handlers() {
     const uses: Record<string, (ctx: Methods, value: unknown) => unknown> = {
-      throws: (_, value) => Promise.reject(value as Error),
+      throws: (_, value) => Promise.reject(value),
       returns: (_, value) => value,
       emits: (ctx, value) => ctx.emit!(Anything, value),
       remembers: (ctx, value) => ctx.remember!(value),

@@ -212,9 +212,9 @@ async function finishLocked(site: BackupSite): Promise<void> {
 
 function readSays({ says, parts }: Archive): BackupSays {
   const read = says as unknown as BackupSays;
-  const format = Number(/^skein\.backup\.v(\d+)$/.exec(String(read.schema))?.[1]);
+  const format = Number(/^skein\.backup\.v(\d+)$/.exec(String(says['schema']))?.[1]);
   if (format > 1) throw new Refused('refused', `the backup has format ${format}, this version reads 1`, [], NEWER);
-  if (read.schema !== 'skein.backup.v1') throw new ArchiveError(`unsupported backup format: ${String(read.schema)}`);
+  if (read.schema !== 'skein.backup.v1') throw new ArchiveError(`unsupported backup format: ${String(says['schema'])}`);
   if (!isWhole(read)) throw new ArchiveError('its manifest is invalid');
   const stranger = parts.find(
     ({ path }) => path !== BUNDLE && path !== KEYS && [null, 'soft', 'secret'].includes(partKind(path)),

@@ -92,6 +92,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
   }
   const running = flow;
   for (const timetable of definition.timetables) void runTimetable(running, timetable, stopping.signal);
+  // oxlint-disable-next-line typescript/unbound-method -- a fleet omits the deprecated names
   const { tell: _tell, said: _said, ...methods } = running;
   return {
     ...methods,

@@ -133,7 +133,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
           client.onCommitted(writes, loaded);
           if (report === undefined) return;
           for (const { room: actor, table, value } of writes)
-            if (actor === FLOW_ROOM && table === EVENT_TABLE) report(JSON.parse(value!) as Json as unknown as FlowEvent);
+            if (actor === FLOW_ROOM && table === EVENT_TABLE) report(JSON.parse(value!));
         },
         end: (error) => client.end(error),
         release: () => activities.release(),

@@ -33,7 +33,7 @@ export function offlineBlobs(stored: Pick<Blobs, 'get'> | undefined): Blobs {
   return {
     put(content) {
       const bytes = Buffer.from(content as string);
-      const sha256 = sha256Hex(content as string);
+      const sha256 = sha256Hex(content);
       kept.set(sha256, bytes);
       return Promise.resolve({ sha256, bytes: bytes.length });
     },

@@ -162,7 +162,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
     throw error;
   }
   opening.resolve(host);
-  return handleOf(name, host, engine, approvals.pending) as Flow<O[number]>;
+  return handleOf(name, host, engine, approvals.pending);
 }
 
 const UNDECLARED: OptionRules = Object.fromEntries(

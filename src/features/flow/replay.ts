@@ -123,7 +123,7 @@ export async function replayWith(
       { ...payload, ...edition },
       { ...services, idempotencyKey, signal: new AbortController().signal, blobs },
     ).then(
-      (outcome) => decisionsOf(outcome as Said),
+      (outcome) => decisionsOf(outcome),
       (error: unknown) => ({ threw: messageOf(error) }),
     );
     const [expected, actual] = [canonicalJson(decisionsOf(said)), canonicalJson(again)];

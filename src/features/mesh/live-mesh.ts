@@ -563,11 +563,13 @@ export class LiveMesh {
     } catch (error) {
       throw new StorageError(`cannot save the state of the mesh's agents: ${messageOf(error)}`, { cause: error });
     } finally {
-      await root.close().finally(async () => {
+      try {
+        await root.close();
+      } finally {
         await running.close();
         await hosts.close();
         clean();
-      });
+      }
     }
   }
 

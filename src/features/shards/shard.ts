@@ -270,5 +270,5 @@ function sayable(key: string): string {
 
 function depthOf(value: Json): number {
   if (typeof value !== 'object' || value === null) return 0;
-  return 1 + Object.values(value).reduce<number>((most, each) => Math.max(most, depthOf(each as Json)), 0);
+  return 1 + Object.values(value).reduce<number>((most, each) => Math.max(most, depthOf(each)), 0);
 }

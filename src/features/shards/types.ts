@@ -103,7 +103,7 @@ export interface ShardOptions {
   /** Called whenever the shard may start to act: after it opens, takes over its role, or is resumed. Run sensors and timers here. */
   readonly onActive?: (activation: ShardActivation) => unknown;
   /** Called when any shard, including this one, updates an entity. */
-  readonly onChange?: (entity: Entity) => void;
+  readonly onChange?: (entity: Entity) => unknown;
   /** Called when an alert of the shard's host fires or resolves. */
   readonly onAlert?: HostOptions['onAlert'];
   /** Receives what a callback throws, and the storage failure that closes the shard. Default: a process warning. */

@@ -36,7 +36,7 @@ describe('fleet() names the mistake', () => {
     [{ schedules: [daily, daily] }, /two schedules are called/],
     [{ schedules: [{ ...daily, contract: Reply }] }, /is scheduled, but no agent receives it/],
   ])('%j', ([options, message]) => {
-    expect(() => fleet({ name: 'desk', agents, ...options })).toThrow(message);
+    expect(() => fleet({ name: 'desk', agents, ...(options as object) })).toThrow(message);
   });
 });
 

@@ -59,7 +59,7 @@ describe('a flow', () => {
   it('keeps any JSON value as state, under any ordering key and idempotency key', async () => {
     const keys = [19.99, null, '', '\0', '\ud800', '\ud801', '__proto__', { a: [1] }, 'k'.repeat(5000)];
     const seen: string[] = [];
-    const keeper = agent('keeper', { inputs: [Keyed], memory: {} as unknown }, ({ body }, ctx) => {
+    const keeper = agent('keeper', { inputs: [Keyed], memory: {} }, ({ body }, ctx) => {
       if (body === 'read') seen.push(canonicalJson(ctx.memory));
       else ctx.remember(body);
     });

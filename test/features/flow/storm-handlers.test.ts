@@ -81,11 +81,24 @@ async function storm(seed: number, plant: (room: Room) => Room = (room) => room)
     commitDelayMax: () => 1 + delayMsMax,
   });
   const machine: Machine = {
-    ...{ scheduler, seed, store, delayMsMax, random: random.stream('machine'), address: ADDRESS, home: '', rules: [] },
+    scheduler,
+    seed,
+    store,
+    delayMsMax,
+    random: random.stream('machine'),
+    address: ADDRESS,
+    home: '',
+    rules: [],
     oscillator: new Oscillator(timeline, 0),
     blobs: offlineBlobs(undefined),
-    description: { ...description, rooms: description.rooms.map((make) => () => plant(make())) },
-    approvals: { wrapGate: (gate: unknown) => gate, commands: () => ({}) } as never,
+    description: {
+      ...description,
+      rooms: description.rooms.map((make) => () => plant(make())),
+    },
+    approvals: {
+      wrapGate: (gate: unknown) => gate,
+      commands: () => ({}),
+    } as never,
     onCommitted() {},
     onFailed: (error) => void violations.push(`failed: ${error.message}`),
   };
@@ -154,14 +167,14 @@ it.each([
   [
     'the length of its step logs',
     'repeated',
-    (table: string, value: any) => (table === 'item' && value !== null ? { ...value, log: undefined } : value),
+    (table: string, value: object | null) => (table === 'item' && value !== null ? { ...value, log: undefined } : value),
   ],
   [
     'who has made a call',
     'stuck',
-    (table: string, value: any) => (table === 'item' && value !== null ? { ...value, caller: undefined } : value),
+    (table: string, value: object | null) => (table === 'item' && value !== null ? { ...value, caller: undefined } : value),
   ],
-  ['its waits', 'stuck', (table: string, value: any) => (table === 'wait' ? null : value)],
+  ['its waits', 'stuck', (table: string, value: object | null) => (table === 'wait' ? null : value)],
 ])('a flow that forgets %s in a crash is found out', async (_, checker, tamper) => {
   const plant = (room: Room): Room =>
     changed(room, {

@@ -14,7 +14,7 @@ export function useShards() {
   let open: Shard[] = [];
   const fixture = {
     home: '',
-    async shard(name: string, options: Partial<ShardOptions> = {}): Promise<Shard> {
+    async shard(this: void, name: string, options: Partial<ShardOptions> = {}): Promise<Shard> {
       const opened = await openShard({ home: fixture.home, name, timing: TIMING, growth: { helpersMax: 0 }, ...options });
       open.push(opened);
       return opened;

@@ -56,7 +56,7 @@ export class States {
 
   /** `count`: the number of parts that are stored now. */
   change(owner: string, { index, part }: StateChange, count: number, out: Effects): void {
-    out.put(STATE_TABLE, stateKey(owner, index), (part ?? null) as Json);
+    out.put(STATE_TABLE, stateKey(owner, index), part ?? null);
     for (let stale = index + 1; stale < count; stale++) out.put(STATE_TABLE, stateKey(owner, stale), null);
     const agent = owner.slice(0, owner.indexOf('/'));
     if (this.#stateful.has(agent)) return;
