@@ -56,7 +56,12 @@ export async function order(level: Level, flags: Parsed, surface: Surface): Prom
   const sound =
     report.unreached === undefined && report.answers.every(({ acknowledged, left }) => acknowledged && left.length === 0);
   emit(surface, json, { schema: 'skein.halt.v1', ...report, everybody: sound }, (style) => reportText(report, style));
-  return sound && report.unknown === undefined ? 0 : 1;
+  return sound && !isMismatch(report) ? 0 : 1;
+}
+
+/** Only running programs declare a label such as `venue/x`, so while nothing runs it cannot be called wrong. */
+function isMismatch({ scope, unknown }: HaltReport): boolean {
+  return unknown !== undefined && (unknown.length > 0 || !/^(?:venue|strategy|symbol|client)\//.test(scope));
 }
 
 /** An agent of a stopped flow is a match too: the halt keeps it from starting. */
