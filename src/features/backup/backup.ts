@@ -147,7 +147,7 @@ class Backup {
     const { home, witness } = this.#places;
     const found = partsIn(home);
     // First: a witness that has seen more than a ledger holds would say that its end was cut.
-    if (existsSync(witness)) this.#witnessed = readWitness(this.#stage('witness/seen.db'))!.logs.map(({ name }) => name);
+    if (existsSync(witness)) this.#witnessed = readWitness(this.#stage('witness/seen.db'))?.logs.map(({ name }) => name) ?? [];
     const { stores } = storesOf(
       this.#places,
       readdirSync(home).includes('runs') ? readdirSync(join(home, 'runs')).filter(isRun) : [],

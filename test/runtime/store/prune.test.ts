@@ -1,5 +1,5 @@
 /** Blocks, their index and pruning, on a real store file that the test drives step by step. */
-import { cpSync, mkdtempSync, rmSync, statSync } from 'node:fs';
+import { cpSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createHash } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -342,4 +342,12 @@ it('refuses a witness of a newer format, for reading and for writing', () => {
   database.close();
   for (const use of [() => readWitness(witness), () => new WitnessFile(witness), () => open()])
     expect(use).toThrow(/witness format 99, this version reads 1: use a newer Skein$/);
+});
+
+it('takes a witness whose tables are still being created for none', () => {
+  const file = join(directory, 'new.db');
+  writeFileSync(file, '');
+  expect(readWitness(file)).toBeNull();
+  new WitnessFile(file).close();
+  expect(readWitness(file)).toEqual({ logs: [], splits: [], fleet: null });
 });

@@ -136,6 +136,8 @@ export function readWitness(path: string): WitnessReading | null {
   if (statSync(path, { throwIfNoEntry: false }) === undefined) return null;
   return readFrom(path, (database) => {
     checkFormat(database, path);
+    // The file exists before the transaction that creates its tables has committed.
+    if (database.prepare('SELECT 1 FROM sqlite_schema').get() === undefined) return null;
     const fleet = database.prepare('SELECT note FROM fleet').get();
     return {
       logs: database.prepare('SELECT origin, name, note FROM log ORDER BY name').all() as unknown as WitnessReading['logs'],
