@@ -1,6 +1,6 @@
 import { agent, defineContract, fleet, Type } from 'skein';
 
-const ticket = Type.Object({ id: Type.String(), text: Type.String({ maxLength: 4096 }) });
+const ticket = Type.Object({ id: Type.String(), text: Type.String({ minLength: 1, maxLength: 4096 }) });
 const refund = Type.Object({ id: Type.String(), amount: Type.Number() });
 const Ticket = defineContract('shop.event.ticket.v1', ticket);
 const Quote = defineContract('shop.intent.quote.v1', Type.Object({ reports: Type.Integer() }), { result: Type.Number() });

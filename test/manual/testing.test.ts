@@ -37,3 +37,19 @@ it('skein simulate reports a handler that is not deterministic, and a bad input 
   const bad = await scratch.run(sh(`echo '{"data":{"user":1}}' >> in.jsonl; skein simulate fleet.ts --input in.jsonl`));
   expect([bad.code, JSON.parse(bad.stdout).what]).toEqual([2, expect.stringContaining('in.jsonl:3:')]);
 });
+
+it('skein simulate sends what a fleet offers beside its inputs, and compares the results', async () => {
+  const scratch = project();
+  const source = `import { agent, defineContract, fleet, Type } from 'skein';
+const Tick = defineContract('tick', Type.Object({}));
+const Roll = defineContract('roll', Type.Object({}), { result: Type.Number() });
+const agents = [agent('clock', { inputs: [Tick] }, () => {}), agent('dice', { offers: [Roll] }, () => Math.random())];
+export default fleet({ name: 'dice', agents });`;
+  writeFileSync(join(scratch.directory, 'dice.ts'), source);
+  const found = await scratch.run(sh('skein simulate dice.ts --messages 2 --seeds 1'));
+  expect(found.code, found.stderr).toBe(1);
+  expect(JSON.parse(found.stdout).failures[0].differences).toEqual([
+    expect.stringMatching(/^missing result: input 2 .*roll/),
+    expect.stringMatching(/^unexpected result: input 2 .*roll/),
+  ]);
+});

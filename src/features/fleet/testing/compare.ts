@@ -13,6 +13,8 @@ export interface SimulatedInput {
 /** How a run ended. The lists are sorted, because concurrent work may finish in any order. */
 export interface Ending {
   readonly outputs: readonly string[];
+  /** What the agents that offer a contract answered to the inputs. */
+  readonly results: readonly string[];
   readonly deadLetters: readonly string[];
   readonly approvals: number;
   /** Messages that still wait, for a signal or a budget. */
@@ -37,7 +39,7 @@ const HORIZON_MS = 31 * 86_400_000;
 /** Valid documents for the fleet's inputs and offers. Empty if their schemas give none. */
 export function generateInputs({ inputs, offers }: FleetDefinition, count: number): readonly SimulatedInput[] {
   const random = seededRandom('fleet inputs');
-  const pools = [...inputs, ...(inputs.length === 0 ? offers : [])]
+  const pools = [...new Set([...inputs, ...offers])]
     .map((contract) => ({ contract, documents: sampleDocuments(contract.schema, SAMPLES).filter(contract.check) }))
     .filter(({ documents }) => documents.length > 0);
   return Array.from({ length: pools.length === 0 ? 0 : count }, (_, i) => {
@@ -53,7 +55,7 @@ export async function compareUnderFaults(
 ): Promise<Comparison> {
   // The number of ticks depends on how long a run takes, which faults change.
   const unscheduled: FleetDefinition = { ...definition, timetables: [] };
-  const scenario = (app: SimulatedFleet): Promise<Ending> => play(app, inputs);
+  const scenario = (app: SimulatedFleet): Promise<Ending> => play(app, inputs, definition.offers);
   const expected = (await simulateFleet(unscheduled, { seed, faults: false }, scenario))[0]!.value;
   const runs = await simulateFleet(unscheduled, { seed, seeds }, scenario);
   return {
@@ -69,16 +71,28 @@ export async function compareUnderFaults(
 }
 
 /** One input at a time, so that a correct fleet ends the same under any timing. Every approval is granted. */
-async function play(app: SimulatedFleet, inputs: readonly SimulatedInput[]): Promise<Ending> {
+async function play(app: SimulatedFleet, inputs: readonly SimulatedInput[], offers: readonly Contract[]): Promise<Ending> {
   let approvals = 0;
+  const results: string[] = [];
+  const unanswered = new Map<string, string>();
   const runUntilIdle = async (): Promise<void> => {
     for (await app.idle(); (await app.approvals()).length > 0; await app.idle()) {
       await app.approve((await app.approvals())[0]!.id);
       approvals += 1;
     }
+    // As they arrive, because results expire.
+    for (const [id, label] of unanswered) {
+      if (await app.isPending(id)) continue;
+      unanswered.delete(id);
+      await app.result(id).then(
+        (result) => results.push(`${label} ${canonicalJson(result as Json)}`),
+        () => {}, // a failure is compared as a dead letter
+      );
+    }
   };
-  for (const { contract, data } of inputs) {
-    await app.send(contract, data);
+  for (const [index, { contract, data }] of inputs.entries()) {
+    const { id } = await app.send(contract, data);
+    if (offers.some(({ type }) => type === contract.type)) unanswered.set(id, `input ${index + 1} (${contract.type})`);
     await runUntilIdle();
   }
   const open = async (): Promise<number> => (await app.status()).open;
@@ -89,7 +103,13 @@ async function play(app: SimulatedFleet, inputs: readonly SimulatedInput[]): Pro
     after = page.at(-1)!.number;
   }
   const deadLetters = (await app.deadLetters()).map(({ type, reason, detail }) => `${type} (${reason}): ${detail}`);
-  return { outputs: outputs.toSorted(), deadLetters: deadLetters.toSorted(), approvals, waiting: await open() };
+  return {
+    outputs: outputs.toSorted(),
+    results: results.toSorted(),
+    deadLetters: deadLetters.toSorted(),
+    approvals,
+    waiting: await open(),
+  };
 }
 
 function differencesOf(expected: Ending, actual: Ending): string[] {
@@ -99,6 +119,7 @@ function differencesOf(expected: Ending, actual: Ending): string[] {
   ];
   return [
     ...lists('output', expected.outputs, actual.outputs),
+    ...lists('result', expected.results, actual.results),
     ...lists('dead letter', expected.deadLetters, actual.deadLetters),
     ...(['approvals', 'waiting'] as const).flatMap((key) =>
       expected[key] === actual[key] ? [] : `${key}: ${actual[key]} instead of ${expected[key]}`,

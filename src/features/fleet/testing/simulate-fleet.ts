@@ -88,6 +88,7 @@ function handleOf(world: World): SimulatedFleet {
     signal: (id: string, signal: string, data?: unknown, key = newKey()) =>
       deliver('signal', (client) => client.signal(id, signal, data, key)),
     result: (id: string) => ask('result', (client) => client.result(id)),
+    isPending: (id: string) => ask('isPending', (client) => client.isPending(id)),
     cancel: (id: string) => ask('cancel', (client) => client.cancel(id)),
     settled: () => ask('settled', (client) => client.settled()),
     status: () => ask('status', (client) => client.status()),

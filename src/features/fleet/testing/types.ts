@@ -51,6 +51,8 @@ export interface SimulatedFleet extends Pick<Flow<Contract>, Shared> {
   readonly now: number;
   /** The result of an input, as `Flow.result` but without a timeout. */
   result<R = unknown>(id: string): Promise<R>;
+  /** Whether an input is still open, so that `result` would wait. */
+  isPending(id: string): Promise<boolean>;
   /** Lets this many virtual milliseconds pass. */
   advance(ms: number): Promise<void>;
   /** Runs until nothing is due within 15 virtual seconds, so that only long sleeps, signals and approvals are still awaited. */

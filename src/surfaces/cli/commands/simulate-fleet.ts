@@ -19,6 +19,7 @@ import { loadFleet } from '../fleet/load.ts';
 const DEFAULTS = { seed: 1, seeds: 20, messages: 10 } as const;
 const BUILT_IN_ONLY = ['hosts', 'agents', 'storm', 'without', 'only', 'codec', 'trace'];
 const SHOWN_MAX = 5;
+const CAUSE = 'every run starts empty, so a clock, a random number or an outside call makes runs differ, also inside a step';
 const HELP = 'skein help simulate';
 
 export async function simulateUserFleet(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -56,15 +57,20 @@ function describe(
     ...lines.slice(0, SHOWN_MAX).map((line) => `  ${clean(line)}`),
     ...(lines.length > SHOWN_MAX ? [`  and ${lines.length - SHOWN_MAX} more; --json lists all`] : []),
   ];
-  const { outputs, approvals, deadLetters, waiting } = expected;
-  const counts = [plural(outputs.length, 'output'), plural(approvals, 'approval'), plural(deadLetters.length, 'dead letter')];
+  const { outputs, results, approvals, deadLetters, waiting } = expected;
+  const counts = [
+    plural(outputs.length, 'output'),
+    plural(results.length, 'result'),
+    plural(approvals, 'approval'),
+    plural(deadLetters.length, 'dead letter'),
+  ];
   const faults = `${plural(seeds, 'seed')}, ${plural(crashes, 'crash', 'crashes')}, ${plural(duplicates, 'duplicate')}`;
   const [first] = failures;
   return [
     `without faults: ${plural(inputs, 'input')} gave ${counts.join(', ')}${waiting === 0 ? '' : `, and ${waiting} still waiting`}`,
     ...listed(deadLetters),
     `with faults (${faults}): ${first === undefined ? 'the same results every time' : `${plural(failures.length, 'seed')} ended differently`}`,
-    ...(first === undefined ? [] : [...listed(first.differences), `next: ${again(first.seed)}`]),
+    ...(first === undefined ? [] : [...listed(first.differences), CAUSE, `next: ${again(first.seed)}`]),
   ];
 }
 
