@@ -108,3 +108,22 @@ test('a subscription that fell behind the log is told which outputs it missed', 
   await expect(consumed(app, { name: 'slow' })).rejects.toThrow(/outputs 1 to 4 were deleted/);
   expect(await consumed(app, { name: 'slow', from: 'earliest' })).toEqual(['c']);
 });
+
+test('a signal contract is reached by the name in its type, early or late, and its data is checked', async () => {
+  const Confirm = defineContract('confirm', Type.Boolean());
+  const asker = agent('asker', { offers: [Echo] }, async (data, ctx) => {
+    if (data.text === 'early') await ctx.waitForSignal('go');
+    return ctx.waitForSignal(Confirm);
+  });
+  const { app, client } = await connected(fleet({ name: 'asks', agents: [asker] }));
+  const late = await client.send(Echo, { text: 'late' });
+  await expect.poll(async () => (await app.status()).agents[0].suspended).toBe(1);
+  await expect(client.signal(late.id, 'confirm', 'yes')).rejects.toThrow(InvalidDataError);
+  await client.signal(late.id, 'confirm', false);
+  expect(await client.result(late.id)).toBe(false);
+
+  const early = await client.send(Echo, { text: 'early' });
+  await client.signal(early.id, 'confirm', true);
+  await client.signal(early.id, 'go', true);
+  expect(await client.result(early.id)).toBe(true);
+});

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { FleetMemory } from '../../../src/features/fleet/fleet-memory.ts';
 import { fleet } from '../../../src/features/fleet/index.ts';
 import { partitionDirectory } from '../../../src/features/fleet/names.ts';
+import { listMemories } from '../../../src/features/memory/stored.ts';
 import { agent, defineContract, NonRetryableError, Type } from '../../../src/index.ts';
 import { newHome, opened } from './running-fleets.ts';
 
@@ -98,4 +99,10 @@ test('a replay recalls what was recorded and reports a changed handler', async (
   expect(await fleet({ name: 'notes', agents: [finder] }).replay({ home })).toMatchObject({ messages: 1, differing: 0 });
   const counter = agent('finder', { offers: [Find] }, async (query, ctx) => (await ctx.recall(query.text)).length);
   expect(await fleet({ name: 'notes', agents: [counter] }).replay({ home })).toMatchObject({ differing: 1 });
+});
+
+test('the shard of a fleet is not taken for its memory, which has the same name', async () => {
+  const app = await opened(fleet({ name: 'notes', agents: [finder] }));
+  await app.call(Find, { text: 'a' });
+  expect(listMemories(app.home)).toMatchObject([{ host: 'fleet-notes', realm: 'memory' }]);
 });

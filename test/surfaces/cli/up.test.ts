@@ -12,6 +12,7 @@ import { version } from './lib/version.js';
 const Job = defineContract('work.intent.job.v1', Type.Object({ kind: Type.String() }));
 const worker = agent('worker', { offers: [Job], maxAttempts: 2 }, async ({ kind }, ctx) => {
   if (kind === 'fail') throw new Error('out of ink');
+  if (kind === 'stray') void Promise.reject(new Error('nobody awaits me'));
   if (kind === 'wait') return [await ctx.waitForSignal('go'), version];
   if (kind === 'busy') console.error('busy now');
   while (kind === 'busy' && !existsSync('release')) await sleep(20);
@@ -48,7 +49,7 @@ test('a file that cannot be run gets an error that names the cause and the remed
     ['nothing.ts', 4, /there is no file .*nothing.ts.*skein init --fleet/],
     ['named.ts', 2, /has no default export.*export default app/],
     ['other.js', 2, /is an object, not the result of fleet\(\)/],
-    ['throws.ts', 2, /must be .*lower-case.*throws.ts:14/],
+    ['throws.ts', 2, /must be .*lower-case.*throws.ts:15/],
     ['needs.ts', 2, /npm install no-such-package/],
     ['--listen http', 2, /--listen takes a port/],
   ])
@@ -62,6 +63,8 @@ test('it serves health, logs failures, refuses a second copy, and drains on a si
   const statusOf = async (path) => (await fetch(url + path)).status;
   expect([await statusOf('/healthz'), await statusOf('/readyz')]).toEqual([200, 200]);
   expect((await documentOf(project, 'skein up', 1)).what).toMatch(/the fleet work is already up/);
+  expect((await documentOf(project, job('stray', '--wait'))).result).toBe(1);
+  await first.waitFor(/"unhandled-rejection".*nobody awaits me/);
   expect((await documentOf(project, job('fail', '--wait'), 1)).what).toContain('out of ink');
   expect((await documentOf(project, `skein send job '{"kind":1}'`, 2)).what).toContain('/kind');
   expect((await documentOf(project, 'skein send jobs', 2)).what).toContain('did you mean job');

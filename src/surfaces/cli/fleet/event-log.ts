@@ -17,6 +17,7 @@ type ProcessEvent =
   | { readonly kind: 'reload-failed'; readonly problem: Problem }
   | { readonly kind: 'draining'; readonly signal: string; readonly timeoutMs: number }
   | { readonly kind: 'stopped'; readonly unfinished: number }
+  | { readonly kind: 'unhandled-rejection'; readonly detail: string; readonly stack: string | null }
   | { readonly kind: 'aborted' };
 
 export type EventLog = (event: FleetEvent | ProcessEvent) => void;
@@ -71,6 +72,8 @@ function lineOf(event: Parameters<EventLog>[0]): Line | null {
           );
     case 'aborted':
       return line('warn', 'stopped without draining; unfinished messages resume at the next start');
+    case 'unhandled-rejection':
+      return line('error', `a promise that nothing awaits was rejected: ${event.detail}`);
     case 'crashed':
       return line('error', event.detail);
     case 'output':

@@ -20,7 +20,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const isOpen = await connection.request({ op: 'signal', id: id.value, name, data: data.value, token: randomUUID() });
     if (isOpen !== true) return notOpen(id.value, fleet);
     emit(surface, json, { schema: 'skein.signalled.v1', fleet, id: id.value, name }, () => [
-      `delivered ${clean(name)} to ${id.value}`,
+      `stored the signal ${clean(name)} for ${id.value}`,
     ]);
     return 0;
   });

@@ -32,10 +32,15 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const health = address.value === null ? null : await serve(address.value, supervisor);
   if (health?.ok === false) return refused(health.problem);
   const stopListening = surface.onSignal((signal) => supervisor.stop(signal));
+  // By default Node would end the process, and with it every agent, for one handler's missing `await`.
+  const onRejection = (error: unknown): void =>
+    log({ kind: 'unhandled-rejection', detail: messageOf(error), stack: error instanceof Error ? (error.stack ?? null) : null });
+  process.on('unhandledRejection', onRejection);
   try {
     const started = await supervisor.start(loaded.value, { watch: flags.on('watch'), url: health?.value.address ?? null });
     return started.ok ? await supervisor.ended : refused(started.problem);
   } finally {
+    process.off('unhandledRejection', onRejection);
     stopListening();
     await health?.value.close();
   }
