@@ -15,8 +15,8 @@ test('the quick start is the hello example, and answers the terminal and a clien
     documentOf(project, blockOf(page, { containing: 'skein send greet' }).text),
     project.run(blockOf(page, { file: 'client.ts' })),
   ]);
-  expect(sent.result).toMatch(/^(Hello|Hi), Ada!$/);
-  expect(called.stdout, called.stderr).toMatch(/^(Hello|Hi), Grace!\n$/);
+  expect(sent.result).toBe('Hello, Ada!');
+  expect(called.stdout, called.stderr).toBe('Hello, Grace!\n');
   await running.stop();
 });
 
