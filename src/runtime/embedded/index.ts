@@ -230,3 +230,4 @@ export { canShrink, pruneClosed, rebuildStore } from './store/prune-closed.ts';
 export { readLedgerName } from './store/ledger-name.ts';
 export { readEntryRange } from './store/entries.ts';
 export { NewerFormatError } from './format-version.ts';
+export { pollHaltRecord } from './halt/poll.ts';

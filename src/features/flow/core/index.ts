@@ -52,3 +52,4 @@ export {
   type StoredError,
 } from './steps.ts';
 export { type FlowRoomOptions } from './workload.ts';
+export { namesSignal } from './waits.ts';
