@@ -37,7 +37,6 @@ import type {
   HaltRecord,
   RecordQuery,
   Room,
-  RoomInput,
   StoredRecord,
   StoredWrite,
   StoreQuery,

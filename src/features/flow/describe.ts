@@ -1,5 +1,5 @@
 /** A flow apart from its host: its checked options, its actor, and how to connect its handlers and callers to a host. */
-import { checkOptions, InvalidOptionError, is, type Json, messageOf, type OptionRules } from '../../kernel/index.ts';
+import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../../kernel/index.ts';
 import { CannotStart } from '../../platform/open-host.ts';
 import type { RecordWrite, Room } from '../../ports/index.ts';
 import { aContract, type Contract, isHaltScope } from '../../protocol/index.ts';

@@ -11,7 +11,6 @@ import { fileBlobs } from '../../runtime/embedded/blobs.ts';
 import { fromHistory, SqliteHistory } from '../../runtime/embedded/store/history.ts';
 import type { Agent } from './agent.ts';
 import { eitherName } from './aliases.ts';
-import type { Said } from './core/index.ts';
 import { FLOW_REALM } from './inspect.ts';
 import { decisionsOf } from './recording.ts';
 import { completionsIn } from './replay-journal.ts';

@@ -99,7 +99,7 @@ async function play(app: SimulatedFleet, inputs: readonly SimulatedInput[], offe
   for (const end = app.now + HORIZON_MS; app.now < end && (await open()) > 0; await runUntilIdle()) await app.advance(STEP_MS);
   const outputs: string[] = [];
   for (let after = 0, page = await app.outputs(0, PAGE); page.length > 0; page = await app.outputs(after, PAGE)) {
-    outputs.push(...page.map(({ message }) => `${message.type} ${canonicalJson(message.data as Json)}`));
+    outputs.push(...page.map(({ message }) => `${message.type} ${canonicalJson(message.data)}`));
     after = page.at(-1)!.number;
   }
   const deadLetters = (await app.deadLetters()).map(({ type, reason, detail }) => `${type} (${reason}): ${detail}`);

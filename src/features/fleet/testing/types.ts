@@ -1,5 +1,4 @@
 /** The options and the handle of a simulated fleet. */
-import type { Contract } from '../../../protocol/index.ts';
 import type { Flow } from '../../flow/index.ts';
 
 /** Which faults a simulation injects. */
@@ -46,7 +45,7 @@ type Shared = 'send' | 'call' | 'signal' | 'cancel' | 'settled' | 'status' | 'ou
  * A fleet in virtual time, with the methods of a running fleet. Time passes only while you await one of them. A call that is cut off
  * by a crash is repeated with the same key, as a real caller would.
  */
-export interface SimulatedFleet extends Pick<Flow<Contract>, Shared> {
+export interface SimulatedFleet extends Pick<Flow, Shared> {
   /** The virtual time, in milliseconds since the epoch. */
   readonly now: number;
   /** The result of an input, as `Flow.result` but without a timeout. */
