@@ -1,6 +1,7 @@
 /** Rebuilds the inputs of past runs from a flow's journal, so that their handlers can run again without a host. */
 import type { Json } from '../../kernel/index.ts';
 import type { RecordWrite } from '../../ports/index.ts';
+import type { Blobs } from '../../runtime/embedded/index.ts';
 import {
   type AgentPayload,
   FLOW_ROOM,
@@ -11,6 +12,7 @@ import {
   STEP_TABLE,
   type StepEntry,
 } from './core/index.ts';
+import { readState } from './state-text.ts';
 
 /** Holds the step logs of the open items and the current states. */
 export class Recording {
@@ -43,11 +45,13 @@ export function isCompletion(value: unknown): value is Said {
   return typeof value === 'object' && value !== null && 'said' in value;
 }
 
-/** What two runs have to agree on. */
-export function decisionsOf({ said, staged, state, memory, result }: Said): Json {
+/** What two runs have to agree on. The state counts as a value: its stored text also depends on the order of keys. */
+export async function decisionsOf(outcome: Said, { stateParts = [] }: AgentPayload, blobs: Blobs): Promise<Json> {
+  const { said, staged, state, memory, result } = outcome;
   const emitted = said.map(({ type, data }) => ({ type, data }));
-  const text = state?.part !== undefined && 'text' in state.part ? state.part.text : null;
-  const kept = state === undefined ? (memory === undefined ? {} : { memory }) : { state: text };
+  const parts = state?.part === undefined ? [] : [...stateParts.slice(0, state.index), state.part];
+  const { text } = await readState(blobs, parts, 'the state');
+  const kept = state === undefined ? (memory === undefined ? {} : { memory }) : { state: JSON.parse(text ?? 'null') as Json };
   return { said: emitted, ...(staged === undefined ? {} : { staged }), ...kept, ...(result === undefined ? {} : { result }) };
 }
 

@@ -12,6 +12,7 @@ import { fromHistory, SqliteHistory } from '../../runtime/embedded/store/history
 import type { Agent } from './agent.ts';
 import { eitherName } from './aliases.ts';
 import { FLOW_REALM } from './inspect.ts';
+import { offlineBlobs } from './offline.ts';
 import { decisionsOf } from './recording.ts';
 import { completionsIn } from './replay-journal.ts';
 import type { RunIo } from './run-handler.ts';
@@ -105,7 +106,7 @@ export async function replayWith(
   const next = eitherName('replayFlow', options, 'canary', 'next') ?? false;
   const directory = join(home, 'hosts', hostAddress(FLOW_REALM, name).split('/')[1]!);
   const history = new SqliteHistory(join(directory, 'store.db'));
-  const blobs = fileBlobs(join(directory, 'blobs'));
+  const files = fileBlobs(join(directory, 'blobs'));
   const known = new Map(agents.map((each) => [each.plan.name, each]));
   const prunedBefore = await fromHistory<number>((done) => history.prunedBefore(done));
   const sum = { messages: 0, before: '', after: '', differing: 0, missing: 0 };
@@ -118,14 +119,15 @@ export async function replayWith(
     const { agent, payload, idempotencyKey, said } = completion;
     const { plan, run } = known.get(agent)!;
     const edition = next && plan.next !== undefined ? { edition: plan.next.edition } : {};
+    const blobs = offlineBlobs(files);
     const again = await run(
       { ...payload, ...edition },
       { ...services, idempotencyKey, signal: new AbortController().signal, blobs },
     ).then(
-      (outcome) => decisionsOf(outcome),
+      (outcome) => decisionsOf(outcome, payload, blobs),
       (error: unknown) => ({ threw: messageOf(error) }),
     );
-    const [expected, actual] = [canonicalJson(decisionsOf(said)), canonicalJson(again)];
+    const [expected, actual] = [canonicalJson(await decisionsOf(said, payload, blobs)), canonicalJson(again)];
     sum.messages += 1;
     sum.before = sha256Hex(sum.before + expected);
     sum.after = sha256Hex(sum.after + actual);

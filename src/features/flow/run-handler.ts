@@ -41,8 +41,8 @@ export type AnyHandler = (data: never, ctx: never) => unknown;
 export interface RunIo {
   readonly idempotencyKey: string;
   readonly signal: AbortSignal;
-  /** Without a host: where stored payloads are read. */
-  readonly blobs?: Pick<Blobs, 'get'>;
+  /** Where large values are read and put when there is no flow. Default: in memory. */
+  readonly blobs?: Blobs;
   /** Without a host: a step that has no stored result runs. Otherwise that is an error. */
   readonly dry?: boolean;
   /** Without a host: as in `FlowServices`. */
@@ -121,7 +121,7 @@ class HandlerRun {
     this.#payload = payload;
     this.#io = io;
     this.#flow = flow;
-    this.#blobs = flow?.blobs ?? offlineBlobs(io.blobs);
+    this.#blobs = flow?.blobs ?? io.blobs ?? offlineBlobs(undefined);
     this.#link = flow?.link ?? offlineLink(payload.steps ?? []);
     // An at-most-once handler must not be run again from the top, so it waits in memory.
     this.#execution = new Execution(this.#link, signal, flow === undefined || agent.plan.kind !== 'once');

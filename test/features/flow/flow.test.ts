@@ -248,6 +248,17 @@ describe('a flow', () => {
     ]);
   });
 
+  it.each([1, 1000, 100_000])('replays a state of %i characters as a value, whatever the order of its keys', async (chars) => {
+    const keep = (make: (n: number, text: string) => object) =>
+      agent('keep', { inputs: [Asked], outputs: [Billed] }, ({ n }, ctx) => ctx.remember(make(n, 'x'.repeat(chars)) as never));
+    const flow = await open({ agents: [keep((n, text) => ({ n, text }))] });
+    for (const n of [1, 2, 3]) await flow.send(Asked, { item: 'a', n });
+    await flow.settled();
+    const replay = (make: Parameters<typeof keep>[0]) => replayFlow({ home, name: 'shop', agents: [keep(make)] });
+    expect(await replay((n, text) => ({ text, n }))).toMatchObject({ messages: 3, differing: 0 });
+    expect(await replay((n, text) => ({ n: n + 1, text }))).toMatchObject({ messages: 3, differing: 3 });
+  });
+
   it('rolls a next edition back that fails, loses nothing by it, and tries it again only when its text has changed', async () => {
     const called: string[] = [];
     const count = (next: { edition: string; handler: (data: { item: string; n: number }) => unknown }) =>
