@@ -178,7 +178,9 @@ export class SocketSpoke implements Bus, Membership {
         answers.owe(envelopes);
       },
     });
-    const stopTending = sharedInterval(SWEEP_MS, () => connection.tend());
+    const stopTending = sharedInterval(SWEEP_MS, () => {
+      if (!this.#closed) connection.tend(); // the keys are wiped on closing, before the socket reports its end
+    });
     let absent = false;
     socket.on('connect', () => connection.begin());
     socket.on('error', ({ code }: NodeJS.ErrnoException) => (absent = code === 'ECONNREFUSED' || code === 'ENOENT')); // `close` follows
