@@ -69,7 +69,7 @@ const CONFIG: OptionRules<MemoryConfig> = {
   askFor: duration,
   handler: is.boolean,
   quota: is.shape({ operations: is.rule('a number', isNumber), bytes: is.rule('a number', isNumber) }),
-  retention: duration,
+  retention: is.rule('a number of milliseconds', (value) => typeof value === 'number' && !Number.isNaN(value)),
   evictAfter: duration,
   voters: is.listOf(is.text),
   quorum: is.integer(1),
