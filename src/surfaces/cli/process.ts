@@ -5,6 +5,8 @@ import type { OpenFleet } from '../../features/repo/index.ts';
 import { main } from './main.ts';
 import type { Surface, Terminal } from '../shared/surface.ts';
 
+const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+
 function terminal(stream: NodeJS.WriteStream): Terminal {
   // A reader that went away (`skein run | head`) ends the output, not the run.
   stream.on('error', (error: NodeJS.ErrnoException) => {
@@ -51,11 +53,12 @@ export function processSurface(openFleet?: OpenFleet): Surface {
       return () => clearInterval(timer);
     },
     onSignal: (listener) => {
-      const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
-      for (const signal of signals) process.on(signal, listener);
-      return () => {
-        for (const signal of signals) process.off(signal, listener);
-      };
+      for (const signal of STOP_SIGNALS) process.on(signal, listener);
+      // Deferred, so that a command that returns now hands over to `start` without a moment in which a signal kills the process.
+      return () =>
+        void setImmediate(() => {
+          for (const signal of STOP_SIGNALS) process.off(signal, listener);
+        });
     },
   };
 }
@@ -65,6 +68,7 @@ export async function start(openFleet?: OpenFleet): Promise<void> {
   const surface = processSurface(openFleet);
   if (['run', 'resume'].includes(process.argv[2] ?? '')) (await import('./run/young-generation.ts')).limitYoungGeneration();
   const code = await main(process.argv.slice(2), surface);
+  for (const signal of STOP_SIGNALS) process.on(signal, () => process.exit(code));
   // What is still open then (a reader of a socket, a worker) must not keep a finished command alive.
   for (const stream of [process.stdout, process.stderr]) await new Promise((resolve) => stream.write('', resolve));
   process.exit(code);

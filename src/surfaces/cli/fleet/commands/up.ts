@@ -41,8 +41,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     return started.ok ? await supervisor.ended : refused(started.problem);
   } finally {
     process.off('unhandledRejection', onRejection);
-    stopListening();
     await health?.value.close();
+    stopListening();
   }
 }
 
