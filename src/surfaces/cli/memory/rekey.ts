@@ -1,0 +1,15 @@
+/** `skein memory rekey`: re-encrypts the store. */
+import { type MemoryOptions, rekeyMemory } from '../../../features/memory/index.ts';
+import type { ExitCode } from '../../shared/surface.ts';
+import type { Say } from './output.ts';
+
+/** New keys for everything that is sealed on this disk; old copies of the store are worth nothing with them. */
+export async function rekey(options: MemoryOptions, say: Say): Promise<ExitCode> {
+  const next = process.env.SKEIN_MEMORY_NEW_KEY ?? '';
+  await rekeyMemory(options, next === '' ? null : next);
+  return say({ schema: 'skein.memory-rekeyed.v1', home: options.home, passphrase: next !== '' }, () => [
+    next === ''
+      ? 're-encrypted the memory with new keys'
+      : 're-encrypted the memory with new keys: set SKEIN_MEMORY_KEY to the new passphrase',
+  ]);
+}

@@ -1,0 +1,73 @@
+/** `skein memory share | accept`: gives a copy of a memory to a scope or an agent, and accepts what others offer. */
+import type { MemoryAccess } from '../../../features/memory/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { memory } from '../../../contracts/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import type { ExitCode } from '../../shared/surface.ts';
+import type { Say } from './output.ts';
+import { beside, clean, symbol } from '../../shared/terminal.ts';
+import { done, ID, nameOf, noId, noMemory, refused, scopeOf } from './outcomes.ts';
+
+export async function share(opened: MemoryAccess, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  const [scope, other] = [await scopeOf(opened, flags), flags.text('with')];
+  if (typeof scope === 'object' && scope !== null) return scope;
+  const id = words[0];
+  if (id === undefined || (scope === null) === (other === null)) {
+    return usage(
+      'skein memory share requires a memory id and either --scope or --with',
+      'skein memory share ID --scope universal, or --with agent:REALM/NAME',
+    );
+  }
+  if (!ID.test(id)) return noId(id);
+  const redact = flags.all('redact');
+  const answer =
+    scope !== null
+      ? await opened.say(memory.PromoteIntent, { id, scope })
+      : await opened.say(memory.ShareIntent, {
+          ids: [id],
+          with: other!,
+          permission: 'read',
+          ...(redact.length === 0 ? {} : { transform: { redact: [...redact], personal: true } }),
+        });
+  if (!answer.ok) return answer.reason === 'not-found' && answer.message.includes(id) ? noMemory(id) : refused(answer);
+  const to = scope ?? other!;
+  return done(
+    say({ schema: 'skein.memory-shared.v1', id, with: to, copy: answer.id ?? null }, (style) => [
+      `${symbol(style, 'landed')} ${scope === null ? 'offered a copy to' : 'copied to'} ${to}`,
+    ]),
+  );
+}
+
+/** Without words what others offer, else takes one of them. */
+export async function accept(
+  opened: MemoryAccess,
+  words: readonly string[],
+  flags: Parsed,
+  say: Say,
+): Promise<Outcome<ExitCode>> {
+  const offers = await opened.offers();
+  if (words.length === 0) {
+    return done(
+      say({ schema: 'skein.memory-offers.v1', offers }, (style) =>
+        offers.length === 0
+          ? ['no pending offers']
+          : offers.flatMap(({ from, engrams }, i) => [
+              ...engrams.flatMap(({ text }) => beside(style, `${style.paint('strong', String(i + 1))}  `, 3, clean(text), 6)),
+              style.paint('dim', `   from ${nameOf(from)}: skein memory accept ${i + 1} --confidence 80`),
+            ]),
+      ),
+    );
+  }
+  const offer = offers[Number(words[0]) - 1];
+  if (offer === undefined) return usage(`there is no offer ${words[0]}`, 'skein memory accept');
+  const percent = Number(flags.text('confidence') ?? 100);
+  if (!(percent >= 0 && percent <= 100))
+    return usage('--confidence must be from 0 to 100', 'skein memory accept 1 --confidence 80');
+  await opened.accept(offer, Math.round(percent * 10));
+  const { share: id, from } = offer;
+  return done(
+    say({ schema: 'skein.memory-accepted.v1', share: id, from, confidence: percent }, (style) => [
+      `${symbol(style, 'landed')} accepted, recorded as reported by ${nameOf(from)}`,
+    ]),
+  );
+}

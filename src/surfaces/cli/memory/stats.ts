@@ -1,0 +1,95 @@
+/** `skein memory stats | scopes`: what a memory holds, and the state of its syncs. */
+import { isOfAnother, type MemoryAccess } from '../../../features/memory/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import { iso } from '../../shared/summary.ts';
+import type { ExitCode } from '../../shared/surface.ts';
+import type { Say } from './output.ts';
+import { bytes, type Cell, clean, plural, symbol, table } from '../../shared/terminal.ts';
+import { formatDuration } from '../../../kernel/duration.ts';
+import { done } from './outcomes.ts';
+
+export async function stats(
+  opened: MemoryAccess,
+  _words: readonly string[],
+  _flags: Parsed,
+  say: Say,
+): Promise<Outcome<ExitCode>> {
+  const found = await opened.stats();
+  const offers = (await opened.offers()).length;
+  const { health, peers } = found;
+  return done(
+    say(
+      {
+        schema: 'skein.memory-stats.v1',
+        ...found,
+        offers,
+        peers: peers.map((each) => ({ ...each, equalAt: iso(each.equalAt), since: iso(each.since) })),
+      },
+      (style) => [
+        `${plural(found.engrams, 'memory', 'memories')} by ${plural(found.authors, 'author')} in ${plural(found.scopes.length, 'scope')}, ${bytes(found.bytes)} of signed operations`,
+        found.contested === 0
+          ? 'no open conflicts'
+          : style.paint(
+              'conflict',
+              `${symbol(style, 'conflict')} ${plural(found.contested, 'open conflict')}: skein memory conflicts`,
+            ),
+        ...(offers === 0 ? [] : [`${plural(offers, 'offer')} pending: skein memory accept`]),
+        ...(peers.length === 0 ? [style.paint('dim', 'no other replicas; to add one: skein memory sync DIRECTORY')] : []),
+        ...table(
+          style,
+          peers.map((each): Cell[] => [
+            { text: each.peer.slice(each.peer.indexOf('/') + 1) },
+            { text: each.scope, tone: 'dim' },
+            {
+              text: each.equalAt === 0 ? 'never synced' : `synced ${formatDuration(Date.now() - each.equalAt)} ago`,
+              tone: 'dim',
+            },
+            { text: `${each.received} in, ${each.sent} out`, tone: 'dim' },
+            { text: clean(each.detail), tone: 'alarm' },
+          ]),
+          [4, 1],
+          0,
+        ),
+        ...found.troubles.map(({ who, what, scope }) => style.paint('alarm', clean(`${who} ${what} (${scope})`))),
+        ...(health.status === 'unhealthy' && peers.some(({ detail }) => detail !== '')
+          ? [style.paint('alarm', health.reason)]
+          : []),
+      ],
+    ),
+  );
+}
+
+export async function scopes(
+  opened: MemoryAccess,
+  _words: readonly string[],
+  _flags: Parsed,
+  say: Say,
+): Promise<Outcome<ExitCode>> {
+  const { scopes: all, peers } = await opened.stats();
+  const sealed = new Map((await opened.federations()).map((each) => [`collective/${each.id}`, each]));
+  const rows = all.map((each) => ({
+    ...each,
+    sealed: sealed.get(each.name)?.sealed ?? false,
+    readable: sealed.get(each.name)?.readable ?? true,
+    holders: peers.filter(({ scope }) => scope === each.name).map(({ peer }) => peer),
+  }));
+  const others = rows.filter(({ name }) => isOfAnother(opened.agent, name));
+  return done(
+    say({ schema: 'skein.memory-scopes.v1', scopes: rows }, (style) => [
+      ...table(
+        style,
+        rows.map(({ name, engrams, conflicts: open, holders, sealed: isSealed, readable }): Cell[] => [
+          { text: name },
+          { text: readable ? plural(engrams, 'memory', 'memories') : 'relay only', tone: 'dim' },
+          { text: isSealed ? 'encrypted' : '', tone: 'dim' },
+          { text: open === 0 ? '' : plural(open, 'conflict'), tone: 'conflict' },
+          { text: holders.length === 0 ? 'local only' : `also on ${plural(holders.length, 'other host')}`, tone: 'dim' },
+        ]),
+        [0],
+        0,
+      ),
+      ...others.map(({ name }) => `${name} is another agent's private scope; to remove it: skein memory forget --scope ${name}`),
+    ]),
+  );
+}

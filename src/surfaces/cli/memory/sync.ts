@@ -1,0 +1,113 @@
+/** `skein memory sync`: exchanges operations with another replica. */
+import { spawn } from 'node:child_process';
+import { existsSync, statSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { type Duplex, duplexPair } from 'node:stream';
+import {
+  type MemoryAccess,
+  type MemoryOptions,
+  sharing,
+  type Sharing,
+  type StreamSync,
+  syncOverStream,
+} from '../../../features/memory/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { emit, type ExitCode, fail, type Surface } from '../../shared/surface.ts';
+import { bytes, type Cell, clean, plural, symbol, table } from '../../shared/terminal.ts';
+import { decided } from './conflicts.ts';
+import { naming } from './serve.ts';
+
+export async function sync(
+  options: MemoryOptions,
+  words: readonly string[],
+  flags: Parsed,
+  surface: Surface,
+  json: boolean,
+): Promise<ExitCode> {
+  const [where] = words;
+  if (where === undefined) {
+    const next = "skein memory sync ../other-clone, or 'ssh host skein memory serve --home /path/.skein'";
+    return fail(surface, json, usage('skein memory sync requires a directory or a command', next).problem);
+  }
+  const directory = resolve(surface.cwd, where);
+  const isDirectory = existsSync(directory) && statSync(directory).isDirectory();
+  if (!isDirectory && !where.includes(' ')) {
+    return fail(
+      surface,
+      json,
+      usage(`${where} is neither a directory nor a command`, 'skein memory sync ../other-clone').problem,
+    );
+  }
+  const scope = flags.text('scope');
+  const shared = sharing(options);
+  // `universal` and `agent` by their names, a federation by the one that people gave it.
+  const called = (name: string): boolean => name.split(/[/|]/)[0] === scope || name.includes(`/${scope}~`);
+  const wanted: Sharing =
+    scope === null || scope.includes('/')
+      ? naming(shared, scope)
+      : (peer) => {
+          const all = shared(peer);
+          const everybody = scope === 'universal' && !all.only ? [scope] : []; // also where nothing of it is here yet
+          return { ...all, scopes: [...new Set([...everybody, ...all.scopes.filter(called)])], only: true };
+        };
+  const hook = flags.text('on-conflict');
+  let said = '';
+  let settled = 0;
+  const settles = async (opened: MemoryAccess): Promise<boolean> => {
+    const before = settled;
+    // oxlint-disable-next-line no-await-in-loop -- one question after another
+    if (hook !== null) for (const each of await opened.conflicts()) if (await decided(opened, each, hook)) settled += 1;
+    return settled > before;
+  };
+  let result: StreamSync;
+  try {
+    if (isDirectory) {
+      const other = { home: existsSync(join(directory, '.git')) ? join(directory, '.skein') : directory };
+      const [near, far] = duplexPair();
+      const both = (stream: Duplex) => ({ readable: stream, writable: stream });
+      const serving = syncOverStream(both(far), other, naming(sharing(other), scope), 'serves');
+      [result] = await Promise.all([syncOverStream(both(near), options, wanted, 'asks', settles), serving]);
+    } else {
+      const child = spawn('/bin/sh', ['-c', where], { stdio: ['pipe', 'pipe', 'pipe'] });
+      child.stderr.on('data', (chunk: Buffer) => (said = (said + chunk.toString()).slice(-2000)));
+      const stream = { readable: child.stdout, writable: child.stdin };
+      result = await syncOverStream(stream, options, wanted, 'asks', settles).catch((error: unknown) => {
+        child.kill();
+        throw error;
+      });
+    }
+  } catch (error) {
+    const details = said.trim() === '' ? [] : said.trim().split('\n').slice(-3);
+    const what = `sync with ${where} failed: ${(error as Error).message}`;
+    return fail(surface, json, {
+      kind: 'missing',
+      what,
+      details,
+      next: 'check the peer, then run the sync again; it resumes where it stopped',
+    });
+  }
+  const { results, peer, agent, sentBytes, receivedBytes } = result;
+  if (results.length === 0 && scope !== null) {
+    return fail(surface, json, usage(`neither replica shares a scope ${scope} with the other`, 'skein memory scopes').problem);
+  }
+  emit(surface, json, { schema: 'skein.memory-synced.v1', where, peer, sentBytes, receivedBytes, scopes: results }, (style) => [
+    ...table(
+      style,
+      results.map((each): Cell[] => [
+        { text: symbol(style, each.detail === '' ? 'landed' : 'refused'), tone: each.detail === '' ? 'plain' : 'alarm' },
+        { text: each.scope },
+        { text: each.received + each.sent === 0 ? 'up to date' : `${each.received} in, ${each.sent} out`, tone: 'dim' },
+        { text: each.conflicts === 0 ? '' : plural(each.conflicts, 'conflict'), tone: 'conflict' },
+        { text: clean(each.detail), tone: 'alarm' },
+      ]),
+      [4, 1],
+      0,
+    ),
+    style.paint('dim', `${bytes(sentBytes)} sent, ${bytes(receivedBytes)} received`),
+    ...(results.length > 0
+      ? []
+      : [`the replicas have no scope in common; to send a copy: skein memory share ID --with ${clean(agent)}`]),
+    ...(results.some((each) => each.conflicts > 0) ? ['to list the conflicts: skein memory conflicts'] : []),
+  ]);
+  return results.every(({ detail }) => detail === '') ? 0 : 1;
+}
