@@ -70,3 +70,4 @@ export {
   type HistoryDone,
   type PruneRecord,
 } from './history.ts';
+export { eachRecord, type KeyedValue, type RecordSource } from './record-source.ts';

@@ -1,0 +1,49 @@
+/** Reads a memory's committed records from its store on demand, so that no copy of them is kept in RAM. */
+import { memory } from '../../contracts/index.ts';
+import type { Json } from '../../kernel/index.ts';
+import { isKey } from '../../ports/cold-records.ts';
+import { eachRecord, type KeyedValue, type RecordSource, type StoredWrite, type StoreQuery } from '../../ports/index.ts';
+
+/** The records of the `memory` actor, decrypted and parsed. They can still be read after the memory is closed. */
+export class MemoryRecords implements RecordSource {
+  readonly #read: (query: StoreQuery) => readonly StoredWrite[];
+  readonly #decode: (stored: readonly StoredWrite[]) => readonly StoredWrite[];
+
+  /** `decode` leaves out the records that cannot be read. */
+  constructor(
+    read: (query: StoreQuery) => readonly StoredWrite[],
+    decode: (stored: readonly StoredWrite[]) => readonly StoredWrite[],
+  ) {
+    this.#read = read;
+    this.#decode = decode;
+  }
+
+  get(table: string, key: string): Json | null {
+    if (!isKey(key)) return null;
+    const [record] = this.#decode(this.#read({ room: memory.MEMORY_ROOM, table, keys: [key] }));
+    return record === undefined ? null : (JSON.parse(record.value) as Json);
+  }
+
+  scan(table: string, { prefix = '', after, limit }: Parameters<RecordSource['scan']>[1]): readonly KeyedValue[] {
+    const page: KeyedValue[] = [];
+    // Unreadable records are left out, and a short page would read as the last one.
+    for (let from = after; page.length < limit;) {
+      const wanted = limit - page.length;
+      const range = { prefix, limit: wanted, ...(from === undefined ? {} : { after: from }) };
+      const stored = this.#read({ room: memory.MEMORY_ROOM, table, ...range });
+      for (const { key, value } of this.#decode(stored)) page.push({ key, value: JSON.parse(value) as Json });
+      if (stored.length < wanted) break;
+      from = stored.at(-1)!.key;
+    }
+    return page;
+  }
+
+  engram(id: string): memory.EngramRecord | null {
+    return this.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null;
+  }
+
+  /** Every memory in the order of its id, with one page in RAM at a time. */
+  *engrams(): Generator<memory.EngramRecord, void> {
+    for (const { value } of eachRecord(this, memory.ENGRAM_TABLE)) yield value as unknown as memory.EngramRecord;
+  }
+}

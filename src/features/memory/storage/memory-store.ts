@@ -1,0 +1,58 @@
+/** The store of a memory: encrypts what the host commits, if there are keys, and gives synchronous access to what is committed. */
+import type { Commit, Opened, RecordsRead, Store, StoreError, StoreQuery, Survives, TableName } from '../../../ports/index.ts';
+import { SealedStore, type SegmentKeys, unsealed } from '../../../runtime/embedded/index.ts';
+import { type StorePlace, StoreReader } from '../../../runtime/embedded/store/store-reader.ts';
+import { segmentOf } from '../keys.ts';
+import { MemoryRecords } from '../records.ts';
+
+export class MemoryStore implements Store {
+  readonly records: MemoryRecords;
+  readonly #keys: SegmentKeys | null;
+  readonly #reader: StoreReader;
+  #store!: Store;
+
+  constructor(place: StorePlace, keys: SegmentKeys | null) {
+    this.#keys = keys;
+    this.#reader = new StoreReader(place);
+    this.records = new MemoryRecords(
+      (query) => this.#reader.read(query),
+      (stored) => (keys === null ? stored : unsealed(stored, keys, segmentOf)),
+    );
+  }
+
+  /** Sets the store that holds the records. Call it before `open`. */
+  over(file: Store): this {
+    this.#store = this.#keys === null ? file : new SealedStore(file, this.#keys, segmentOf);
+    return this;
+  }
+
+  get survives(): Survives {
+    return this.#store.survives;
+  }
+
+  /** Whether records that were written before the memory was encrypted are still in plain text. */
+  get exposed(): boolean {
+    return this.#store instanceof SealedStore && this.#store.exposed;
+  }
+
+  open(done: (error: StoreError | null, opened: Opened | null) => void, cold?: readonly TableName[]): void {
+    this.#reader.release();
+    this.#store.open((error, opened) => {
+      if (opened !== null) this.#reader.hold();
+      done(error, opened);
+    }, cold);
+  }
+
+  readRecords(queries: readonly StoreQuery[], done: RecordsRead): void {
+    this.#store.readRecords(queries, done);
+  }
+
+  commit(commit: Commit, done: (error: StoreError | null, sequence: number) => void): void {
+    this.#store.commit(commit, done);
+  }
+
+  close(done: () => void): void {
+    this.#reader.release();
+    this.#store.close(done);
+  }
+}

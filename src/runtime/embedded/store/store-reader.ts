@@ -1,0 +1,55 @@
+/** Synchronous keyed reads of a store file beside its commit thread, on a read-only connection that holds no lock between reads. */
+import { existsSync } from 'node:fs';
+import { DatabaseSync } from 'node:sqlite';
+import type { StoredWrite, StoreQuery } from '../../../ports/index.ts';
+import { storeError } from './database.ts';
+import { queryStore } from './reading.ts';
+import { RecordReader } from './record-reader.ts';
+
+const BUSY_MS = 5000;
+
+export interface StorePlace {
+  readonly path: string;
+  readonly realm: string;
+  readonly host: string;
+}
+
+export class StoreReader {
+  readonly #place: StorePlace;
+  #isHeld = false;
+  #open: { readonly database: DatabaseSync; readonly reader: RecordReader } | null = null;
+
+  constructor(place: StorePlace) {
+    this.#place = place;
+  }
+
+  /** Throws `StoreError`. A store that does not exist has no records. */
+  read(query: StoreQuery): readonly StoredWrite[] {
+    const { path } = this.#place;
+    if (!this.#isHeld) return existsSync(path) ? queryStore(path, [query])[0]! : [];
+    try {
+      if (this.#open === null) {
+        const database = new DatabaseSync(path, { readOnly: true, timeout: BUSY_MS });
+        this.#open = { database, reader: new RecordReader(database, this.#place) };
+      }
+      return this.#open.reader.read(query);
+    } catch (error) {
+      throw storeError(path, error);
+    }
+  }
+
+  /** Keeps one connection until `release`. Call it while the store is open. */
+  hold(): void {
+    this.#isHeld = true;
+  }
+
+  /**
+   * Call it before the store opens or closes: opening drops this process's file locks, and only the last connection to close
+   * removes the write-ahead log. Later reads open a connection each.
+   */
+  release(): void {
+    this.#isHeld = false;
+    this.#open?.database.close();
+    this.#open = null;
+  }
+}
