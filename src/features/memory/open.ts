@@ -9,7 +9,7 @@ import { type Json, messageOf, StorageError } from '../../kernel/index.ts';
 import { type CustomFold, type MemoryConfig, MemoryRoom, type Value, YJS } from './core/index.ts';
 import { ruleGate } from '../../host/index.ts';
 import type { Gate, RecordWrite } from '../../ports/index.ts';
-import { Metrics, openCrypto, PolicyFiles, SealedStore, SqliteQuery, type SqliteStore } from '../../runtime/embedded/index.ts';
+import { Metrics, openCrypto, PolicyFiles, SqliteQuery, type SqliteStore } from '../../runtime/embedded/index.ts';
 import { checkIndexFormat } from '../../runtime/embedded/query.ts';
 import { readEngram } from './io/index.ts';
 import { MEMORY_REALM } from './location.ts';
@@ -18,10 +18,11 @@ import { CannotStart, openHost, type OpenHost } from '../../platform/open-host.t
 import { gateInForce } from '../../platform/policy/policy.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
 import { memoryCommands } from './remote.ts';
-import { agentOf } from './names.ts';
-import { memoryIdentity, encryptionKeys, segmentOf } from './keys.ts';
+import { agentOf, idOf } from './names.ts';
+import { memoryIdentity, encryptionKeys } from './keys.ts';
 import { BUSY_MS, renew, removeIndex, whenFree } from './maintenance.ts';
 import { Memory } from './client.ts';
+import { MemoryStore } from './storage/memory-store.ts';
 
 export type { Memory, MemoryStats, Placing } from './client.ts';
 export { MemoryRefused } from './errors.ts';
@@ -62,8 +63,10 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const indexed = (): SqliteQuery => (index ??= new SqliteQuery({ read: readEngram, ...(keys === null ? { path } : {}) }));
   if (existsSync(path)) checkIndexFormat(path);
   const gate = policyOf(home);
-  let sealed: SealedStore | null = null;
-  const records = new Map<string, Json>();
+  const id = idOf(identity.address);
+  const store = new MemoryStore({ path: join(home, 'hosts', id, 'store.db'), realm, host: id }, keys);
+  const { records } = store;
+  const copy = new Map<string, Json>();
   const metrics = new Metrics();
   const opened = Promise.withResolvers<OpenHost>();
   const ready = Promise.withResolvers<Memory>();
@@ -81,11 +84,11 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       scrubbing = scrubbing.catch(() => {}).then(scrub);
       scrubbing.catch(() => {}); // `erase` reports the error
     }
-    if (loaded) records.clear();
+    if (loaded) copy.clear();
     for (const { room, table, key, value } of writes) {
       if (room !== memory.MEMORY_ROOM) continue;
-      if (value === null) records.delete(`${table}/${key}`);
-      else records.set(`${table}/${key}`, JSON.parse(value) as Json);
+      if (value === null) copy.delete(`${table}/${key}`);
+      else copy.set(`${table}/${key}`, JSON.parse(value) as Json);
     }
     indexed().apply(writes, loaded); // last, because it can fail on a full disk
   };
@@ -126,10 +129,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       unjournaled: true,
       ...(options.bus === undefined ? {} : { bus: options.bus }),
       ...(options.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: options.idempotencyKeysMax }),
-      seal: (store) => {
-        file = store;
-        return keys === null ? store : (sealed = new SealedStore(store, keys, segmentOf));
-      },
+      seal: (opening) => store.over((file = opening)),
     });
   const host = await whenFree(open, Date.now() + BUSY_MS).catch((error: unknown) => {
     index?.close();
@@ -137,9 +137,9 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   });
   opened.resolve(host);
   const settled = async (): Promise<void> => {
-    const erased = [...records.keys()].some((key) => key.startsWith(`${memory.ERASED_TABLE}/`));
-    if (!erased && sealed?.exposed !== true) return;
-    await renew(options, identity, keys, sealed?.exposed === true).catch((error: unknown) => {
+    const erased = records.scan(memory.ERASED_TABLE, { limit: 1 }).length > 0;
+    if (!erased && !store.exposed) return;
+    await renew(options, identity, keys, store.exposed).catch((error: unknown) => {
       if ((error as { code?: string }).code !== 'busy') throw error; // the process that holds the store purges it on close
     });
   };
@@ -147,7 +147,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     host,
     index: indexed(),
     metrics,
-    records,
+    ...{ records: copy, stored: records },
     plan: options,
     settled,
     scrubbed: () => scrubbing,
