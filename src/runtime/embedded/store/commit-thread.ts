@@ -42,7 +42,8 @@ function serve(data: CommitThreadData, port: MessagePort): void {
   try {
     const partition = new Partition(data);
     const { incarnation, ledgerLength } = partition;
-    say({ kind: 'opened', incarnation, ledgerLength, records: partition.records() });
+    for (const page of partition.recordPages()) say({ kind: 'page', page });
+    say({ kind: 'opened', incarnation, ledgerLength });
     const witnessing = data.witness === null ? undefined : setInterval(() => partition.showWitness(), WITNESS_MS).unref();
     let isReleased = false;
     // A shared thread outlives its stores, so it has to clean up after one that was dropped without closing.

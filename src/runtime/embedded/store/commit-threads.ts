@@ -6,6 +6,8 @@ import { compileCache } from '../compile-cache.ts';
 import type { CommitThreadData, ToCommitThread } from './messages.ts';
 
 const NO_WARNINGS = ['--disable-warning=ExperimentalWarning']; // Node 22 calls node:sqlite experimental, on the user's terminal
+// Compression buffers are freed only by a collection, which a large young generation puts off.
+const LIMITS = { maxYoungGenerationSizeMb: 6 };
 
 /** What a store uses of a `Worker`. It emits `message`, `error` and `exit`. */
 export interface CommitThread extends EventEmitter {
@@ -63,5 +65,10 @@ function startShared(): Shared {
 
 function startWorker(workerData: CommitThreadData | null): Worker {
   const entry = new URL(`./commit-thread${extname(import.meta.url)}`, import.meta.url);
-  return new Worker(entry, { workerData, execArgv: NO_WARNINGS, env: { ...process.env, ...compileCache() } });
+  return new Worker(entry, {
+    workerData,
+    resourceLimits: LIMITS,
+    execArgv: NO_WARNINGS,
+    env: { ...process.env, ...compileCache() },
+  });
 }

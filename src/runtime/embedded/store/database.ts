@@ -133,9 +133,11 @@ export function readRecords(
     : only.flatMap(([room, table]) =>
         database.prepare(`${all} AND room = ? AND "table" = ?`).all(realm, host, room, table),
       )) as unknown as readonly StoredWrite[];
-  return rows.toSorted(
-    (a, b) => compareCodeUnits(a.room, b.room) || compareCodeUnits(a.table, b.table) || compareCodeUnits(a.key, b.key),
-  );
+  return rows.toSorted(compareRecords);
+}
+
+export function compareRecords(a: StoredWrite, b: StoredWrite): number {
+  return compareCodeUnits(a.room, b.room) || compareCodeUnits(a.table, b.table) || compareCodeUnits(a.key, b.key);
 }
 
 function compareCodeUnits(a: string, b: string): number {

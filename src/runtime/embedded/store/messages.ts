@@ -40,13 +40,17 @@ export type ToCommitThread =
   | { readonly kind: 'fold'; readonly call: number }
   | { readonly kind: 'close' };
 
+/** Some records of one table. */
+export interface RecordPage {
+  readonly room: string;
+  readonly table: string;
+  readonly rows: readonly (readonly [key: string, version: number, value: string])[];
+}
+
 export type FromCommitThread =
-  | {
-      readonly kind: 'opened';
-      readonly incarnation: number;
-      readonly ledgerLength: number;
-      readonly records: readonly StoredWrite[];
-    }
+  /** All pages come before `opened`. */
+  | { readonly kind: 'page'; readonly page: RecordPage }
+  | { readonly kind: 'opened'; readonly incarnation: number; readonly ledgerLength: number }
   | { readonly kind: 'committed'; readonly buffer: ArrayBuffer }
   | { readonly kind: 'read'; readonly call: number; readonly entries: readonly LedgerEntry[] }
   | { readonly kind: 'records'; readonly call: number; readonly answers: readonly (readonly StoredWrite[])[] }

@@ -18,7 +18,7 @@ import { signerBeside } from './host-key.ts';
 import { HistoryKeeper } from './history-keeper.ts';
 import { noteOpening } from './journal.ts';
 import { writeLedgerName } from './ledger-name.ts';
-import type { CommitThreadData } from './messages.ts';
+import type { CommitThreadData, RecordPage } from './messages.ts';
 import { migrateLedger } from './migration.ts';
 import { ledgerWriter, unpack } from './packing.ts';
 import { RecordReader } from './record-reader.ts';
@@ -180,8 +180,8 @@ export class Partition {
     return this.#range.size;
   }
 
-  records(): readonly StoredWrite[] {
-    return this.#reader.allExcept(this.#data.cold ?? []);
+  recordPages(): Iterable<RecordPage> {
+    return this.#reader.pagesExcept(this.#data.cold ?? []);
   }
 
   read(queries: readonly StoreQuery[]): readonly (readonly StoredWrite[])[] {

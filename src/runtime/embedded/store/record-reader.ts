@@ -1,12 +1,13 @@
 /** Reads records of one host through the primary key, so that the cost follows what is returned and not the size of the table. */
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import type { StoredWrite, StoreQuery, TableName } from '../../../ports/index.ts';
-import { readRecords } from './database.ts';
+import type { RecordPage } from './messages.ts';
 
 const OF_HOST = 'FROM record WHERE realm = ? AND host = ?';
 const OF_TABLE = `${OF_HOST} AND room = ? AND "table" = ?`;
 /** No UTF-8 text contains this byte, so a prefix followed by it sorts after every key with that prefix. */
 const ABOVE_TEXT = Buffer.of(0xff);
+const PAGE_ROWS = 1000;
 
 interface Row {
   readonly key: string;
@@ -48,10 +49,19 @@ export class RecordReader {
     return (rows as unknown as readonly Row[]).map(({ key, version, value }) => ({ room, table, key, version, value }));
   }
 
-  /** All records except those of the `cold` tables, which are not visited. Sorted by room, table and key. */
-  allExcept(cold: readonly TableName[]): readonly StoredWrite[] {
-    const isHot = ([room, table]: TableName): boolean => !cold.some((name) => name[0] === room && name[1] === table);
-    return readRecords(this.#database, this.#realm, this.#host, cold.length === 0 ? null : this.#tables().filter(isHot));
+  /** All records except those of the `cold` tables, which are not visited. In pages, so that this thread's heap stays small. */
+  *pagesExcept(cold: readonly TableName[]): Iterable<RecordPage> {
+    const all = this.#database.prepare(`SELECT key, version, value ${OF_TABLE}`);
+    for (const [room, table] of this.#tables()) {
+      if (cold.some((name) => name[0] === room && name[1] === table)) continue;
+      let rows: [string, number, string][] = [];
+      for (const { key, version, value } of all.iterate(this.#realm, this.#host, room, table) as unknown as Iterable<Row>) {
+        if (rows.push([key, version, value]) < PAGE_ROWS) continue;
+        yield { room, table, rows };
+        rows = [];
+      }
+      if (rows.length > 0) yield { room, table, rows };
+    }
   }
 
   /** One index seek for each table. */

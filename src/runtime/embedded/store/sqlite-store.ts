@@ -10,6 +10,7 @@ import { statfs } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { assert } from '../../../kernel/index.ts';
 import type {
+  StoredWrite,
   Commit,
   Journal,
   JournalClass,
@@ -26,6 +27,7 @@ import type {
 import { StoreError } from '../../../ports/store.ts';
 import { ownIdentity } from '../process-identity.ts';
 import { type CommitThread, startCommitThread } from './commit-threads.ts';
+import { compareRecords } from './database.ts';
 import type { CommitThreadData, FromCommitThread, ToCommitThread, WitnessPlace } from './messages.ts';
 import { PendingInputs } from './journal.ts';
 import { type LedgerEnd, ledgerWriter, Packet } from './packing.ts';
@@ -93,6 +95,8 @@ export class SqliteStore implements Store, Ledger, Journal {
   #waiting: Group[] = [];
   #waitingBytes = 0;
   #spare: ArrayBuffer[] = [];
+  /** The records that have arrived while the store is opening. */
+  #loaded: StoredWrite[] = [];
   #opened: ((error: StoreError | null, opened: Opened | null) => void) | null = null;
   #closed: (() => void) | null = null;
   #isOpening = false;
@@ -279,9 +283,15 @@ export class SqliteStore implements Store, Ledger, Journal {
 
   #hear(message: FromCommitThread): void {
     switch (message.kind) {
+      case 'page': {
+        const { room, table, rows } = message.page;
+        for (const [key, version, value] of rows) this.#loaded.push({ room, table, key, version, value });
+        return;
+      }
       case 'opened': {
         this.#state = 'open';
-        const { incarnation, ledgerLength, records } = message;
+        const { incarnation, ledgerLength } = message;
+        const records = this.#loaded.toSorted(compareRecords);
         this.#ledger = { writer: ledgerWriter(this.#options, incarnation), length: ledgerLength };
         this.#settleOpen(null, { incarnation, records });
         return;
@@ -320,6 +330,7 @@ export class SqliteStore implements Store, Ledger, Journal {
   #settleOpen(error: StoreError | null, opened: Opened | null): void {
     const done = this.#opened;
     this.#opened = null;
+    this.#loaded = [];
     done?.(error, opened);
   }
 
