@@ -87,8 +87,8 @@ export class Item {
   /** Lists that the current run has staged, by position. */
   staged: Map<number, Json[]> | null = null;
 
-  constructor(id: Id, record: ItemRecord) {
-    this.key = `${record.agent}/${id}`;
+  constructor(id: Id, record: ItemRecord, key = `${record.agent}/${id}`) {
+    this.key = key;
     this.id = id;
     this.record = record;
   }
@@ -137,10 +137,12 @@ export class Items {
   /** Record version 1 kept the message in the item. `contractOf` may throw for a type that the flow no longer has. */
   load(key: string, value: Json, contractOf: (agent: string, type: string) => Contract, out: Effects): Item {
     const { message, ...stored } = value as unknown as ItemRecord & { readonly message?: FlowMessage };
-    const item = new Item(key.slice(key.indexOf('/') + 1) as Id, Object.assign(new ItemRecord(), stored));
+    const item = new Item(key.slice(key.indexOf('/') + 1) as Id, Object.assign(new ItemRecord(), stored), key);
     const { record } = item;
     const contract = contractOf(record.agent, message?.type ?? record.type);
     record.type = contract.type; // one string for all items
+    if (record.correlation === item.id) record.correlation = item.id; // likewise one string instead of three
+    if (record.resultId === item.id) record.resultId = item.id;
     if (record.tries.length === 0) record.tries = NO_TRIES;
     if (message !== undefined) this.#attach(item, message, contract, out);
     this.#order = Math.max(this.#order, record.order);

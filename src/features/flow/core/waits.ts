@@ -40,7 +40,9 @@ export class Waits {
   }
 
   loadWait(key: string, value: Json, out: Effects): void {
-    this.#add(key.slice(0, key.lastIndexOf('/')), value as unknown as Wait, out);
+    const itemKey = key.slice(0, key.lastIndexOf('/'));
+    // The item's own string: a slice would keep the whole key of the wait in memory.
+    this.#add(this.#items.get(itemKey)?.key ?? itemKey, value as unknown as Wait, out);
   }
 
   loadSignal(value: Json, now: Millis, out: Effects): void {
