@@ -1,7 +1,7 @@
 /** The client API of an open memory. Each method sends an intent or a query to the `memory` actor. */
 import { randomBytes } from 'node:crypto';
 import { host as hosts, memory, memorySync } from '../../contracts/index.ts';
-import { base64, checkArgument, fromBase64, hex, type Id, is, type Json, TimeoutError } from '../../kernel/index.ts';
+import { base64, checkArgument, fromBase64, hex, type Id, is, TimeoutError } from '../../kernel/index.ts';
 import {
   type FederationView,
   type MemoryConfig,
@@ -14,6 +14,7 @@ import {
   syncHealth,
   type Trouble,
 } from './core/index.ts';
+import { eachRecord } from '../../ports/index.ts';
 import type { Contract, Envelope } from '../../protocol/index.ts';
 import { Metrics, SqliteQuery } from '../../runtime/embedded/index.ts';
 import { type Card, cardText } from './card.ts';
@@ -23,6 +24,7 @@ import type { MemoryOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
 
 import type { MemoryIdentity } from './keys.ts';
+import type { MemoryRecords } from './records.ts';
 import type { Met } from './sharing.ts';
 
 const ANSWER_MS = 30_000;
@@ -68,7 +70,7 @@ export class Memory {
   readonly #host: OpenHost;
   readonly #index: SqliteQuery;
   readonly #metrics: Metrics;
-  readonly #records: ReadonlyMap<string, Json>;
+  readonly #records: MemoryRecords;
   readonly #waiting: Map<string, (data: unknown) => void> = new Map();
   readonly #listening = new Set<string>();
   readonly #config: Partial<MemoryConfig>;
@@ -85,7 +87,7 @@ export class Memory {
       readonly host: OpenHost;
       readonly index: SqliteQuery;
       readonly metrics: Metrics;
-      readonly records: ReadonlyMap<string, Json>;
+      readonly stored: MemoryRecords;
       readonly plan: MemoryOptions;
       /** Resolves when the erasures so far have been scrubbed from the files. */
       readonly scrubbed: () => Promise<void>;
@@ -100,7 +102,7 @@ export class Memory {
     this.#host = opened.host;
     this.#index = opened.index;
     this.#metrics = opened.metrics;
-    this.#records = opened.records;
+    this.#records = opened.stored;
     this.#config = opened.plan.config ?? {};
     this.#hooks = opened.plan;
     this.#onResolved = guarded(`onResolved of the memory of ${agent}`, opened.plan.onResolved);
@@ -127,7 +129,7 @@ export class Memory {
   /** The memory with this id, or null if there is none or it was erased. */
   get(id: string): memory.EngramRecord | null {
     checkArgument('get', 'id', id, is.string);
-    return structuredClone(this.#records.get(`${memory.ENGRAM_TABLE}/${id}`) ?? null) as memory.EngramRecord | null;
+    return this.#records.engram(id);
   }
 
   /** Records events as a new episode, or appends them to `episode`. Returns the episode's id. */
@@ -148,7 +150,7 @@ export class Memory {
   /** The memory's shared document as a Yjs V2 update, or null if it has none. */
   document(id: string): Uint8Array | null {
     checkArgument('document', 'id', id, is.string);
-    const { document = null } = (this.#records.get(`${memory.ENGRAM_TABLE}/${id}`) ?? {}) as Partial<memory.EngramRecord>;
+    const document = this.#records.engram(id)?.document ?? null;
     return document === null ? null : fromBase64(document);
   }
 
@@ -323,18 +325,14 @@ export class Memory {
 
   /** All memories on this host, including archived ones. */
   engrams(): readonly memory.EngramRecord[] {
-    return structuredClone(this.#engrams());
+    return [...this.#records.engrams()];
   }
 
   /** The ids of the archived memories that last changed before `time`, in milliseconds since the epoch. */
   async archivedBefore(time: number): Promise<readonly string[]> {
-    return this.#engrams().flatMap(({ id, archived, changed }) => (archived && changed < time ? [id] : []));
-  }
-
-  #engrams(): readonly memory.EngramRecord[] {
-    return [...this.#records.entries()]
-      .filter(([key]) => key.startsWith(`${memory.ENGRAM_TABLE}/`))
-      .map(([, value]) => value as unknown as memory.EngramRecord);
+    const ids: string[] = [];
+    for (const { id, archived, changed } of this.#records.engrams()) if (archived && changed < time) ids.push(id);
+    return ids;
   }
 
   /** The open conflicts. */
@@ -394,7 +392,7 @@ export class Memory {
     if (stays !== null && stays !== here) {
       throw new MemoryRefused('region', `${scope} is restricted to region ${stays}, but this host is in ${here ?? 'no region'}`);
     }
-    const settings = (this.#records.get(`scope/${scope}`) ?? {}) as unknown as Partial<ScopeSettings>;
+    const settings = (this.#records.get('scope', scope) ?? {}) as unknown as Partial<ScopeSettings>;
     const { replicas = [], authors: known = [] } = settings;
     const all = [...new Set([...known, ...authors])];
     const isPeer = replicas.some(({ host }) => host === address);
@@ -443,21 +441,29 @@ export class Memory {
 
   /** Counts of memories, scopes and conflicts, and the sync state. */
   async stats(): Promise<MemoryStats> {
-    const engrams = this.#engrams();
+    const counts = new Map<string, number>();
+    const authors = new Set<string>();
+    let [engrams, archived] = [0, 0];
+    for (const engram of this.#records.engrams()) {
+      counts.set(engram.scope, (counts.get(engram.scope) ?? 0) + 1);
+      authors.add(engram.author);
+      engrams += 1;
+      if (engram.archived) archived += 1;
+    }
     const [names, conflicts, peers] = [await this.scopes(), await this.conflicts(), await this.peers()];
     const scopes = names.map((name) => ({
       name,
-      engrams: engrams.filter(({ scope }) => scope === name).length,
+      engrams: counts.get(name) ?? 0,
       conflicts: conflicts.filter(({ scope }) => scope === name).length,
     }));
     let bytes = 0;
-    for (const [key, value] of this.#records) if (key.startsWith('log/')) bytes += Math.round(((value as string).length * 3) / 4);
+    for (const { value } of eachRecord(this.#records, 'log')) bytes += Math.round(((value as string).length * 3) / 4);
     return {
-      engrams: engrams.length,
+      engrams,
       contested: conflicts.length,
-      archived: engrams.filter(({ archived }) => archived).length,
+      archived,
       scopes,
-      authors: new Set(engrams.map(({ author }) => author)).size,
+      authors: authors.size,
       bytes,
       peers,
       health: syncHealth(peers, Date.now(), this.#config.syncEvery ?? 30_000),
