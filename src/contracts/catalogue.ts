@@ -139,6 +139,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
   [513, memory.ContextEvent],
   [514, memory.ConsolidateIntent],
   [515, memory.VerifyIntent],
+  [516, memory.ImportIntent],
   [520, memory.ConflictEvent],
   [521, memory.ResolveIntent],
   [522, memory.ResolvedEvent],

@@ -88,6 +88,8 @@ export interface EngramRecord {
   readonly expires: number | null;
   /** What several edit at once, all their edits merged: an update of Yjs, in base 64. */
   readonly document: string | null;
+  /** Set if it was imported: the key by which a later import recognizes it, and the author that the file named. */
+  readonly imported?: { readonly key: string; readonly author: string | null };
 }
 
 const EpisodeEvent = Type.Object({ id: Key, at: Time, text: Type.String({ minLength: 1, maxLength: 4096 }) }, closed);
@@ -161,6 +163,32 @@ export type MemoryRefusal = 'denied' | 'not-found' | 'invalid' | 'region' | 'ove
 
 export type LearnRequest = Static<typeof Learn>;
 export const LearnIntent: Contract<LearnRequest> = defineContract('memory.intent.learn.v1', Learn);
+const Import = Type.Object(
+  {
+    ...Learn.properties,
+    /** The id in the exporting memory, or a hash of the content. */
+    key: Key,
+    at: Type.Optional(Time),
+    author: Type.Optional(Who),
+    authority: Type.Optional(Permille),
+    document: Type.Optional(Bytes(196_608)),
+    origin: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
+    // Revisions add to these lists, so they can be longer than in one `learn`.
+    tags: list(Tag, 1024),
+    links: list(Link, 1024),
+    sources: list(EngramId, 1024),
+    events: list(Type.Object({ ...EpisodeEvent.properties, author: Type.Optional(Who) }, closed), 4096),
+    archived: Type.Optional(Type.Boolean()),
+    succeeded: Type.Optional(Count),
+    failed: Type.Optional(Count),
+    /** Adds `links`, `sources` and `origin` to this imported memory instead of creating one. */
+    into: Type.Optional(EngramId),
+  },
+  closed,
+);
+export type ImportRequest = Static<typeof Import>;
+/** Stores an entry of a file with its original time and state. Policies see it as a `learn`. */
+export const ImportIntent: Contract<ImportRequest> = defineContract('memory.intent.import.v1', Import);
 export const ExperienceIntent: Contract<Static<typeof Experience>> = defineContract('memory.intent.experience.v1', Experience);
 export const AttendIntent: Contract<Static<typeof Attend>> = defineContract('memory.intent.attend.v1', Attend);
 export const ReviseIntent: Contract<Static<typeof Revise>> = defineContract('memory.intent.revise.v1', Revise);
@@ -317,6 +345,18 @@ const Conflict = Type.Object(
   closed,
 );
 export type Conflict = Static<typeof Conflict>;
+
+/** A conflict as `onConflict` gets it. */
+export interface ConflictToMerge extends Conflict {
+  /** Newest first. The `text` of a fact starts with its `object` and a colon. `truncated`: many long sides did not fit. */
+  readonly sides: (ConflictSide & { readonly object: string | null; readonly truncated: boolean })[];
+}
+
+/** What `onConflict` returns to give a fact a new text and a new value. */
+export interface MergedFact {
+  readonly text: string;
+  readonly object: string;
+}
 
 /** What a person or a handler says: one side by its place, both, or words of its own. */
 const Verdict = Type.Union([

@@ -17,7 +17,7 @@ export type ConflictRule = Choice | 'escalate';
 export type ConflictRules = Readonly<Record<memory.ConflictKind, ConflictRule>>;
 
 export const DEFAULT_RULES: ConflictRules = {
-  value: 'newest',
+  value: 'fork',
   belief: 'fork',
   episodic: 'merge',
   skill: 'highest-confidence',
@@ -46,10 +46,34 @@ export interface FoundConflict {
   readonly sides: readonly (Answered & { readonly engram: string })[];
 }
 
+/** The kind of a conflict between concurrent revisions of one memory. */
 export function kindOf(type: memory.MemoryType, fact: boolean): memory.ConflictKind {
-  if (type === 'procedural') return 'skill';
   if (type === 'episodic') return 'episodic';
-  return fact ? 'belief' : 'value';
+  return fact && type !== 'procedural' ? 'belief' : 'value';
+}
+
+/** The same for facts about one subject and relation, whatever the case, spacing and Unicode form of the subject. */
+export function factKey(subject: string, relation: string): string {
+  // Upper case first, so that ß equals ss.
+  return `${subject.normalize('NFC').toUpperCase().toLowerCase().replaceAll(/\s+/g, ' ').trim()} ${relation}`;
+}
+
+/** The same for facts that give one answer for one period. */
+export function answerKey({ object, validFrom, validTo }: memory.EngramRecord): string {
+  return `${validFrom ?? ''} ${validTo ?? ''} ${object ?? ''}`;
+}
+
+/**
+ * Selects at most `limit` of `sorted` (newest first) and keeps their order. The newest of each answer is selected before any
+ * repetition, so that repeating one side cannot push the other out of a conflict.
+ */
+export function representatives<T>(sorted: readonly T[], answerOf: (each: T) => string, limit: number): readonly T[] {
+  if (sorted.length <= limit) return sorted;
+  const newest = new Map<string, T>();
+  for (const each of sorted) if (newest.size < limit && !newest.has(answerOf(each))) newest.set(answerOf(each), each);
+  const first = new Set(newest.values());
+  let spare = limit - first.size;
+  return sorted.filter((each) => first.has(each) || spare-- > 0);
 }
 
 /** Of sides that are newest first; null where there are not two. */

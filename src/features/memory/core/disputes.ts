@@ -9,15 +9,15 @@ import { type Millis, sha256Hex } from '../../../kernel/index.ts';
 import type { Effects, Outcome, StoredRecord } from '../../../ports/index.ts';
 import { mayRead, mayWrite, type ScopeSettings } from './access.ts';
 import type { MemoryConfig } from './config.ts';
-import { type FoundConflict, takenSide } from './conflicts.ts';
-import { saying } from './engram.ts';
+import { type ConflictRule, type FoundConflict, takenSide } from './conflicts.ts';
+import { customText, saying } from './engram.ts';
 import type { EngramScope } from './engram-scope.ts';
 import { type Handling, type Heard, no, on, type Part, register, type Turn } from './part.ts';
 import type { Rights } from './rights.ts';
 import type { Scopes } from './scopes.ts';
 
 export const CONFLICT_TABLE = 'conflict';
-/** Payload: the conflict. Value: a verdict, `{ ask }` to put this question to a person, or null: both sides stay. */
+/** Payload: a `ConflictToMerge`. Value: a verdict, a `MergedFact`, `{ ask }` to ask a person, or null to leave the conflict open. */
 export const CONFLICT_ACTIVITY = 'memory.on-conflict';
 
 export class Disputes implements Part {
@@ -47,8 +47,10 @@ export class Disputes implements Part {
     if (table !== CONFLICT_TABLE) return;
     const conflict = value as unknown as memory.Conflict;
     this.#open.set(key, conflict);
-    if (this.#asks(conflict.kind))
-      out.timer(`${this.name}/${key}`, Math.max(now, conflict.question?.until ?? now + this.#config.askFor));
+    if (!this.#asks(conflict.kind)) return;
+    // The conflict may have arrived while a command had the memory open, so the handler has not seen it yet.
+    const wait = this.#config.conflicts[conflict.kind] === 'escalate' ? this.#config.askFor : 0;
+    out.timer(`${this.name}/${key}`, Math.max(now, conflict.question?.until ?? now + wait));
   }
 
   conflicts(): Iterable<memory.Conflict> {
@@ -63,7 +65,7 @@ export class Disputes implements Part {
       if (this.#open.has(each.id)) continue; // a host that died looks again
       out.measure('skein_memory_conflicts_total', 1);
       const rule = this.#config.conflicts[each.kind];
-      if (rule !== 'fork' && rule !== 'escalate') {
+      if (isResolvedBy(rule, each)) {
         out.measure('skein_memory_conflicts_resolved_total', 1);
         continue;
       }
@@ -92,8 +94,9 @@ export class Disputes implements Part {
     const id = key.slice(this.name.length + 1);
     const conflict = this.#open.get(id);
     if (conflict === undefined) return this.#letGo(id, turn);
-    if (conflict.question === null) this.#contend(conflict, turn);
-    else this.#put({ ...conflict, question: null }, turn.out);
+    if (conflict.question !== null) this.#put({ ...conflict, question: null }, turn.out);
+    else if (this.#scopes.behind) turn.out.timer(key, turn.now + CATCH_UP_MS);
+    else this.#contend(conflict, turn);
   }
 
   outcome(key: string, outcome: Outcome, turn: Turn): void {
@@ -105,7 +108,7 @@ export class Disputes implements Part {
       if (value === this.#host) return this.#ask(conflict, turn);
       this.#held.delete(id);
       turn.out.timer(`${this.name}/${id}`, turn.now + this.#config.askFor);
-    } else if (memory.ResolveIntent.check({ conflict: id, verdict: value })) {
+    } else if (memory.ResolveIntent.check({ conflict: id, verdict: value }) || isMergedFact(value)) {
       this.#resolve(conflict, value as memory.Verdict, this.#host, turn);
     } else if (typeof (value as { ask?: unknown } | null)?.ask === 'string') {
       this.#question(conflict, (value as { ask: string }).ask, turn);
@@ -129,10 +132,20 @@ export class Disputes implements Part {
     const { now, out } = turn;
     if (this.#config.conflicts[conflict.kind] === 'escalate') this.#question(conflict, null, turn);
     if (!this.#config.handler) return;
+    const open = this.#open.get(conflict.id)!;
+    const { sides = [] } = [...this.#scopes.use(open.scope, out).conflicts()].find(({ id }) => id === open.id) ?? {};
+    if (sides.length === 0) return; // resolved since
+    const payload: memory.ConflictToMerge = {
+      ...open,
+      sides: sides.map((each) => {
+        const side = this.#side(each, sides.length);
+        return { ...side, object: each.object, truncated: side.text !== saying(each) };
+      }),
+    };
     out.perform(`${this.name}/${conflict.id}`, {
       name: CONFLICT_ACTIVITY,
       kind: 'idempotent',
-      payload: this.#open.get(conflict.id)!,
+      payload,
       fence: now,
       attempt: 1,
       deadline: now + this.#config.askFor,
@@ -164,7 +177,12 @@ export class Disputes implements Part {
   }
 
   /** Writes the verdict over what was seen. */
-  #resolve(conflict: memory.Conflict, verdict: memory.Verdict, by: string, { now, out }: Turn): memory.MemoryAnswer {
+  #resolve(
+    conflict: memory.Conflict,
+    verdict: memory.Verdict | memory.MergedFact,
+    by: string,
+    { now, out }: Turn,
+  ): memory.MemoryAnswer {
     const scope = this.#scopes.use(conflict.scope, out);
     const found = [...scope.conflicts()].find(({ id }) => id === conflict.id);
     if (found === undefined) return no('not-found', `conflict ${conflict.id} has already been resolved`);
@@ -184,12 +202,18 @@ export class Disputes implements Part {
     }
     const side = found.sides.find((each) => each.dot === taken?.dot);
     const winner = side?.engram ?? first!;
-    const author = taken?.author ?? by;
-    const text = (taken?.text ?? all).slice(0, memory.TEXT_CHARS_MAX);
+    // A host cannot be the author in an agent's scope, so what a handler merged is by the agent that it belongs to.
+    const author = taken?.author ?? (by === this.#host ? (this.#config.operators[0] ?? by) : by);
+    const text = taken?.text ?? all;
+    if (text.length > memory.TEXT_CHARS_MAX) {
+      const what = `the merged text would have ${text.length} characters, and the limit is ${memory.TEXT_CHARS_MAX}`;
+      return no('invalid', `${what}: choose a side, or give a shorter text`);
+    }
     const confidence = taken?.confidence ?? Math.min(...found.sides.map((each) => each.confidence));
     // A fact says what was decided, not what one side took it for.
     const objects = new Set(found.sides.flatMap(({ object: each }) => each ?? []));
-    const said = taken?.object ?? (objects.size === 0 ? null : 'text' in verdict ? verdict.text : [...objects].join(', '));
+    const given = 'object' in verdict ? verdict.object : 'text' in verdict ? verdict.text : [...objects].join(', ');
+    const said = taken?.object ?? (objects.size === 0 ? null : given);
     const object = said === null ? {} : { object: said.slice(0, OBJECT_CHARS_MAX) };
     if (engrams.size === 1 || merges) scope.resolve(winner, { author, text, confidence, ...object }, now);
     for (const id of engrams) if (id !== winner) scope.archive(id, true, now);
@@ -231,21 +255,32 @@ export class Disputes implements Part {
       scope: scope.name,
       kind,
       about: about.slice(0, 1024),
-      sides: sides.map((each) => ({
-        id: each.engram,
-        author: each.author,
-        text: saying(each).slice(0, SIDE_CHARS_MAX),
-        confidence: each.confidence,
-        at: each.at,
-        local: each.key.every((byte, i) => byte === this.#own[i]),
-      })),
+      sides: sides.map((each) => this.#side(each, sides.length)),
       question: null,
     };
+  }
+
+  #side(side: FoundConflict['sides'][number], count: number): memory.ConflictSide {
+    const { engram: id, author, confidence, at, key } = side;
+    const text = saying(side).slice(0, Math.floor(SIDES_CHARS_MAX / count));
+    return { id, author, text, confidence, at, local: key.every((byte, i) => byte === this.#own[i]) };
   }
 }
 
 const OBJECT_CHARS_MAX = 200; // as in its contract
-const SIDE_CHARS_MAX = 2048; // sixteen of them fit a record, whatever JSON makes of their characters
+const SIDES_CHARS_MAX = 2 * memory.TEXT_CHARS_MAX; // all sides together fit a record, whatever JSON makes of their characters
+const CATCH_UP_MS: Millis = 50;
+
+/** A custom rule merges the revisions of one memory, unless it fails. */
+function isResolvedBy(rule: ConflictRule, { sides }: FoundConflict): boolean {
+  if (typeof rule !== 'object') return rule !== 'fork' && rule !== 'escalate';
+  return sides.every(({ engram }) => engram === sides[0]!.engram) && customText(rule, sides) !== null;
+}
+
+export function isMergedFact(value: unknown): value is memory.MergedFact {
+  const { text, object, ...rest } = (value ?? {}) as Partial<memory.MergedFact>;
+  return object !== undefined && Object.keys(rest).length === 0 && memory.LearnIntent.check({ text, object });
+}
 
 function questionOf({ about, sides }: memory.Conflict, said: string | null, until: Millis): memory.Conflict['question'] {
   const text = said ?? `${sides.length} memories contradict each other about ${about}. Which one is correct?`;

@@ -53,6 +53,8 @@ export const ENGRAM_FIELDS: readonly FieldTerms[] = [
   /** `read`: it was shared to be known, not to be changed. */
   { name: 'permission', kind: 'lww' },
   { name: 'document', kind: { custom: YJS } },
+  /** `[key, at, author]` of an imported entry. */
+  { name: 'imported', kind: 'lww' },
 ];
 
 function maskOf(...names: readonly string[]): number {
@@ -81,10 +83,11 @@ export interface EngramDraft {
   readonly sources?: readonly string[];
   readonly events?: readonly memory.EpisodeEvent[];
   readonly document?: Uint8Array;
+  readonly imported?: readonly [key: string, at: number | null, author: string | null];
 }
 
 const SINGLE = ['type', 'author', 'text', 'subject', 'relation', 'object', 'status', 'confidence', 'authority'] as const;
-const LATER = ['validFrom', 'validTo', 'origin', 'expires', 'refines', 'permission', 'document'] as const;
+const LATER = ['validFrom', 'validTo', 'origin', 'expires', 'refines', 'permission', 'document', 'imported'] as const;
 export const CHANGES_PER_WRITE = 28; // a mask has 32 bits; what is more goes into operations of its own
 
 /** Changes of as many operations as they take; the first creates the record, if there is none yet. */
@@ -229,7 +232,8 @@ export function deriveEngram(scope: Scope, record: LocalDot, choice: Choices, re
   if (said === null) return null;
   const { view, type, answers, subject, relation, chosen, best, authority } = said;
   const others = answers.filter((each) => each !== best);
-  const text = typeof chosen === 'object' ? chosen.custom(answers) : chosen === 'merge' ? merged(answers) : best.text;
+  const combined = others.length === 0 ? best.text : combinedText(chosen, answers, best);
+  const text = combined ?? best.text;
   let [oldest, newest] = [Infinity, 0];
   for (const { items } of view.fields.values()) {
     for (const { log, sequence } of items) {
@@ -239,6 +243,7 @@ export function deriveEngram(scope: Scope, record: LocalDot, choice: Choices, re
     }
   }
   const document = documentOf(view);
+  const imported = importOf(view);
   const engram: memory.EngramRecord = {
     id: idOf(scope, record),
     scope: scope.terms.name,
@@ -252,7 +257,7 @@ export function deriveEngram(scope: Scope, record: LocalDot, choice: Choices, re
     status: statusOf(view, { text, subject, relation, object: best.object }),
     confidence: best.confidence,
     authority,
-    at: createdAt(scope, record) ?? oldest,
+    at: Math.min(imported?.at ?? Infinity, createdAt(scope, record) ?? oldest),
     changed: newest,
     validFrom: timeOrNull(shown(view, 'validFrom')),
     validTo: timeOrNull(shown(view, 'validTo')),
@@ -260,7 +265,7 @@ export function deriveEngram(scope: Scope, record: LocalDot, choice: Choices, re
       Array.isArray(each) ? [{ kind: texted(each[0] ?? ''), to: texted(each[1] ?? '') }] : [],
     ),
     sources: elements(view, 'sources').map(texted),
-    contested: chosen === 'fork' && others.length > 0,
+    contested: combined === null,
     values: others.length === 0 ? [] : [best, ...others].map((each) => saying(each)),
     archived: view.archived,
     proposed:
@@ -271,8 +276,31 @@ export function deriveEngram(scope: Scope, record: LocalDot, choice: Choices, re
     failed: whole(shown(view, 'failed'), Number.MAX_SAFE_INTEGER),
     expires: timeOrNull(shown(view, 'expires')),
     document,
+    ...(imported === null ? {} : { imported: { key: imported.key, author: imported.author } }),
   };
   return { view, answers, engram };
+}
+
+/** The text that a rule makes of several answers. Null if the conflict stays open. */
+function combinedText(chosen: Choice, answers: readonly Answered[], best: Answered): string | null {
+  if (typeof chosen === 'object') return customText(chosen, answers);
+  if (chosen === 'fork') return null;
+  return chosen === 'merge' ? merged(answers) : best.text;
+}
+
+/** Null if the function throws or returns anything but the text of a memory. */
+export function customText({ custom }: Extract<Choice, object>, answers: readonly Answered[]): string | null {
+  try {
+    const text: unknown = custom(answers.map((each) => ({ ...each, key: Uint8Array.from(each.key) })));
+    return typeof text === 'string' && text.trim() !== '' && text.length <= memory.TEXT_CHARS_MAX ? text : null;
+  } catch {
+    return null;
+  }
+}
+
+function importOf(view: RecordView): { readonly key: string; readonly at: number | null; readonly author: string | null } | null {
+  const [key, at = null, author = null] = elements(view, 'imported');
+  return typeof key === 'string' ? { key, at: timeOrNull(at), author: orNull(author) } : null;
 }
 
 /** As much of it as a record holds: what stands beside its text gives way first. Only many who write at once come that far, or somebody

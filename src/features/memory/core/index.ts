@@ -1,6 +1,6 @@
 /** The room `memory`: what agents know, written by many, signed, and the same everywhere. */
 export { type MemoryOptions, type MemoryQuestion, type MemoryReply, MemoryRoom } from './room.ts';
-export { type ScopeSettings, wholeOf } from './access.ts';
+export { ALONE, mayRead, type ScopeSettings, speakerOf, wholeName, wholeOf } from './access.ts';
 export { DEFAULTS, type MemoryConfig } from './config.ts';
 export { type Dot, type Held, type OpenedScope, openScope, Scope, type ScopeOptions, type Taken } from './scope.ts';
 export { type Change, type OpenedWriter, openWriter, ScopeWriter, type Written } from './writer.ts';
@@ -33,7 +33,8 @@ export {
   stateBytes,
 } from './checkpoint.ts';
 export { YJS } from './engram.ts';
-export { CONFLICT_ACTIVITY } from './disputes.ts';
+export { CONFLICT_ACTIVITY, isMergedFact } from './disputes.ts';
+export { type ConflictRules, rulesProblem } from './conflicts.ts';
 export { DISCOVER_ACTIVITY } from './federations.ts';
 export { REGISTER_ACTIVITY } from './part.ts';
 export { type Offer, offerKey } from './shares.ts';
