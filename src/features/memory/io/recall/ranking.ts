@@ -6,6 +6,9 @@
 import { memory } from '../../../../contracts/index.ts';
 import type { Query, QueryAnswer, QueryRequest, ReadRecord } from '../../../../ports/index.ts';
 import { effectiveConfidence, type Word } from '../../../../trust/index.ts';
+import { MemoryIndex } from './memory-index.ts';
+import { recall as searchIndex } from './search.ts';
+import { askSimilar, type Similar } from './similar.ts';
 
 type Engram = memory.EngramRecord;
 
@@ -24,11 +27,7 @@ const ASKING = new Set(
   ),
 );
 
-/** Finds by meaning what no common word joins: an index of embeddings, or a service. */
-export interface Similar {
-  /** Ids of engrams in these scopes, the most similar first. */
-  near(text: string, scopes: readonly string[], limit: number): Promise<readonly string[]>;
-}
+export type { Similar };
 
 /** How an index reads what memory puts; operations are no words. */
 export const readEngram: ReadRecord = (room, table, value) => {
@@ -55,7 +54,8 @@ interface Found {
   readonly score: number;
 }
 
-export async function recall(query: Query, asking: memory.RecallSearch, similar?: Similar): Promise<memory.Recalled> {
+export async function recall(query: Query | MemoryIndex, asking: memory.RecallSearch, similar?: Similar): Promise<memory.Recalled> {
+  if (query instanceof MemoryIndex) return searchIndex(query, asking, similar);
   const search: Search = { ...asking, alike: new Map() };
   const { request, scopes, now } = search;
   const { text: question = '', limit = 20, hops = 0, tags } = request;
@@ -68,7 +68,7 @@ export async function recall(query: Query, asking: memory.RecallSearch, similar?
   };
   const marks = tags === undefined ? {} : { marks: tags.map((tag) => `tag ${tag}`) };
   const words = [...new Set(text.toLowerCase().match(WORD))];
-  const near = similar === undefined || question === '' ? [] : await similar.near(question, scopes, limit);
+  const near = similar === undefined || question === '' ? [] : (await askSimilar(similar, question, scopes, limit)).ids;
   let fitting = await find({ text, ...marks });
   let left = fitting.filter((each) => missing(each, search) === null);
   if (left.length < limit && fitting.length === FITTING) {

@@ -1,0 +1,48 @@
+/** Compounds without a dictionary: the words of the index serve as one. */
+import { stem } from './stem.ts';
+import { LONG } from './terms.ts';
+
+const PART_MIN = 4;
+const COMPOUNDS_MAX = 500; // a part of more words than this is an affix
+
+/** The terms that have `word` as a part: `Produktionsdatenbank` for `Datenbank`. `longTerms` is separated by spaces. */
+export function compoundsWith(word: string, longTerms: string): readonly string[] {
+  if (!/^\p{L}{4,40}$/u.test(word)) return [];
+  const root = stem(word);
+  const part = root.length > PART_MIN ? root : word;
+  const start = root.slice(0, PART_MIN);
+  const found = new Set<string>();
+  for (let at = longTerms.indexOf(start); at >= 0; at = longTerms.indexOf(start, at + 1)) {
+    const head = longTerms.slice(longTerms.lastIndexOf(' ', at) + 1, at);
+    const tail = longTerms.slice(at, longTerms.indexOf(' ', at));
+    // `port` is no part of `support`, nor `cover` of `recovery`.
+    if (head.length > 0 && head.length < (word.length > PART_MIN + 1 ? 3 : PART_MIN)) continue;
+    const isInside = tail.startsWith(part) && (word.length > PART_MIN || tail.length - part.length >= 3);
+    const isLast = head !== '' && stem(head + word) === head + tail;
+    if ((isInside || isLast) && head + tail !== root) found.add(LONG + head + tail);
+  }
+  return found.size > COMPOUNDS_MAX ? [] : [...found];
+}
+
+/** The known words that `word` consists of, or none. An ending of up to two letters may be left over, as in `Datenbanken`. */
+export function splitCompound(word: string, isKnown: (part: string) => boolean, partsMax = 3): readonly string[] {
+  if (!/^\p{L}{6,48}$/u.test(word)) return [];
+  for (let length = word.length - 1; length >= PART_MIN; length--) {
+    const [head, tail] = [word.slice(0, length), word.slice(length)];
+    if (tail.length < PART_MIN) {
+      if (/^(?:e?[nrms]|e)$/.test(tail) && isKnown(head)) return [head];
+      continue;
+    }
+    if (!isKnown(head)) continue;
+    for (const rest of [tail, tail.replace(/^(?:e?[sn])(?=.{4})/, '')]) {
+      const parts = isKnown(rest) ? [rest] : partsMax > 2 ? splitCompound(rest, isKnown, partsMax - 1) : [];
+      if (parts.length > 0) return [head, ...parts];
+    }
+  }
+  // With one unknown part, the known one has to be long, so that it is no coincidence.
+  for (let length = word.length - PART_MIN; partsMax > 2 && length >= 7; length--) {
+    const part = [word.slice(0, length), word.slice(-length)].find(isKnown);
+    if (part !== undefined) return [part];
+  }
+  return [];
+}

@@ -1,0 +1,68 @@
+/** What the index keeps of a memory: its terms, and marks for what it is filtered and weighted by. */
+import { hash } from 'node:crypto';
+import { crc32 } from 'node:zlib';
+import type { memory } from '../../../../contracts/index.ts';
+import { termsOf } from './terms.ts';
+
+type Engram = memory.EngramRecord;
+
+/** Starts a term that occurs at least `FREQUENT_COUNT` times in one memory. The index stores no other frequencies. */
+export const FREQUENT = '=';
+export const FREQUENT_COUNT = 3;
+/** Starts a term that says whose memory it is or what it is about. */
+export const TOPIC = '^';
+/** The speaker of a transcript line or the heading of a note: `Ann: ...`, `postgres: ...`. */
+const LABEL = /^[^\s:]{1,32}(?: [^\s:]{1,32}){0,2}(?=: |：)/u;
+
+export interface Document {
+  readonly tokens: ReadonlySet<string>;
+  /** The number of terms, with repetitions. */
+  readonly length: number;
+}
+
+export function searchableText({ text, subject, relation, object, tags, events, values }: Engram): string {
+  const others = values.filter((value) => value !== text);
+  return [text, subject, relation, object, ...tags, ...events.map((each) => each.text), ...others].filter(Boolean).join('\n');
+}
+
+export function documentOf(engram: Engram): Document {
+  const terms = termsOf(searchableText(engram));
+  const counts = new Map<string, number>();
+  for (const term of terms) counts.set(term, (counts.get(term) ?? 0) + 1);
+  const tokens = new Set([...counts.keys(), ...marksOf(engram)]);
+  for (const [term, count] of counts) if (count >= FREQUENT_COUNT) tokens.add(FREQUENT + term);
+  const author = engram.author.slice(engram.author.indexOf('/') + 1);
+  for (const term of termsOf(`${author}\n${engram.subject ?? ''}\n${LABEL.exec(engram.text)?.[0] ?? ''}`)) tokens.add(TOPIC + term);
+  return { tokens, length: terms.length };
+}
+
+/** Changes whenever the memory has to be indexed again. */
+export function fingerprintOf(engram: Engram): number {
+  return crc32([searchableText(engram), engram.author, engram.changed, ...marksOf(engram)].join('\n')) | 0;
+}
+
+/** Equal for duplicates: memories that differ at most in case, spacing, tags and who learned them when. */
+export function contentOf({ text, subject, relation, object, events, values }: Engram): number {
+  const said = [text, subject, relation, object, ...events.map((each) => each.text), ...values.filter((value) => value !== text)];
+  const plain = said.map((each) => (each ?? '').normalize('NFC').toLowerCase().replaceAll(/\s+/g, ' ').trim());
+  return hash('sha256', plain.join('\n'), 'buffer').readIntBE(0, 6);
+}
+
+/** Marks can collide, so whoever finds a memory by one checks its record. */
+export function markOf(kind: 'scope' | 'tag' | 'link', name: string): string {
+  return `@${kind[0]}${crc32(name).toString(36)}`;
+}
+
+/** `hour` counts from the epoch. Hours, unlike days, are the same in most time zones. */
+export function hourMark(hour: number): string {
+  return `@h${hour}`;
+}
+
+function marksOf({ scope, tags, links, at }: Engram): readonly string[] {
+  return [
+    markOf('scope', scope),
+    hourMark(Math.floor(at / 3_600_000)),
+    ...tags.map((tag) => markOf('tag', tag)),
+    ...links.map(({ to }) => markOf('link', to)),
+  ];
+}

@@ -1,0 +1,25 @@
+/**
+ * Merges the ranking by words with the ranking by meaning, by weighted reciprocal rank (Cormack, Clarke and Büttcher, 2009). Scores
+ * of the two are not comparable, so only ranks count.
+ */
+
+/** The usual 60 suits long lists. With ten results it would put anything that both lists have above the best of either. */
+const RANK_OFFSET = 2;
+const AGREEMENT_DEPTH = 5;
+/** The weight of the semantic list when it disagrees with word matches that cover the whole query. */
+const DOUBTED_WEIGHT = 0.3;
+
+/**
+ * Returns the items of both lists, best first. `coverage` is the share of the query, from 0 to 1, that the best word match has.
+ *
+ * A semantic list that knows none of the best word matches is either poor or the only one that understood the query. The more of
+ * the query the words cover, the likelier it is poor, and the less it weighs.
+ */
+export function fuse<T>(byWords: readonly T[], byMeaning: readonly T[], coverage: number): readonly T[] {
+  const best = new Set(byWords.slice(0, AGREEMENT_DEPTH));
+  const agrees = byMeaning.slice(0, AGREEMENT_DEPTH).some((item) => best.has(item));
+  const weight = agrees ? 1 : Math.max(DOUBTED_WEIGHT, 1.3 - 1.5 * coverage);
+  const scores = new Map(byWords.map((item, i) => [item, 1 / (RANK_OFFSET + i + 1)]));
+  for (const [i, item] of byMeaning.entries()) scores.set(item, (scores.get(item) ?? 0) + weight / (RANK_OFFSET + i + 1));
+  return [...scores].toSorted((a, b) => b[1] - a[1]).map(([item]) => item);
+}

@@ -1,0 +1,142 @@
+/** Reads a query as keywords: what each stands for in the index, and what to try if no memory has it. */
+import { bigramsOf, chunksOf, isHangul, joined, LONG, termOf, type Word, wordsOf } from './terms.ts';
+import { allOf, anyOf } from './index-file.ts';
+
+/** They are indexed, but searched for only if the query has nothing else. */
+const STOP_WORDS = new Set(
+  `a about also am an and any are as at be been being but by can could did do does for from had happened has have he her hers him his
+  how i if in into is it its me my of on or our please she should so some than that the their them then there these they this those to
+  us was we were what when where which who whom whose why will with would you your
+  der das dem den ein eine einen ist sind und von wie wo wer zu le la les un une est et du des el los las una que
+  的 了 是 在 和 与 吗 呢 吧 啊 我 你 他 她 它 这 那 有 把 被 就 都 也 个 我们 什么 怎么 如何 为什么 哪里 哪个 在哪 什麼 怎麼 何
+  무엇 어디 언제 누구 어떻게 왜 뭐 은 는 이 가 을 를 의 에 에서 로 으로 와 과 도`.split(/\s+/),
+);
+/** Japanese particles and verb endings, as the segmenter splits them off. */
+const KANA_GRAMMAR = /^(?:\p{sc=Hira}{1,2}|.{0,2}(?:ます|ました|ません|です|でした)か?|について|ください|ている)$/u;
+const KOREAN_PARTICLE = /(?<=.)(?:에서|에게|한테|으로|부터|까지|처럼|보다|이랑|[은는이가을를의에로와과도만랑])[은는도만의]?$/;
+/** What a prefix may stop in the middle of, while the index has the stem without it. */
+const ENDINGS = ['', 'e', 'd', 'g', 'n', 't', 'y', 'ed', 'ng', 'on', 'nt', 'ing', 'ion', 'ent', 'tion'];
+
+export interface Form {
+  /** An FTS5 expression. */
+  readonly match: string;
+  /** 1 for the keyword itself, less for what only resembles it. */
+  readonly weight: number;
+}
+
+export interface Keyword {
+  /** As the query has it, in lower case. */
+  readonly text: string;
+  readonly forms: readonly Form[];
+  /** Set if it is a single word of a script with spaces: in lower case, without accents. */
+  readonly word?: string;
+  /** Searched for instead if no memory matches any form. */
+  readonly fallback?: readonly Keyword[];
+  /** It only adds to the score of other keywords, and is not reported. */
+  readonly isPhrase?: boolean;
+}
+
+let segmenter: Intl.Segmenter | undefined;
+
+export function keywordsOf(query: string): readonly Keyword[] {
+  const all = new Map<string, Keyword>();
+  const telling = new Map<string, Keyword>();
+  for (const keyword of eachKeyword(query)) {
+    const { text, word = text, forms } = keyword;
+    const key = forms[0]!.match;
+    if (!all.has(key)) all.set(key, keyword);
+    if (!telling.has(key) && !STOP_WORDS.has(word) && !KANA_GRAMMAR.test(text)) telling.set(key, keyword);
+  }
+  return [...([...telling.values()].some(({ isPhrase }) => isPhrase !== true) ? telling : all).values()];
+}
+
+export function isStopWord(word: string): boolean {
+  return STOP_WORDS.has(word);
+}
+
+export function plainKeyword(text: string, word: string): Keyword {
+  return { text, word, forms: [{ match: anyOf([termOf(word)]), weight: 1 }] };
+}
+
+function* eachKeyword(query: string): Generator<Keyword, void> {
+  for (const { text, isUnspaced, isPrefix } of chunksOf(query)) {
+    if (isUnspaced) {
+      yield* isHangul(text) ? [koreanKeyword(text)] : segmented(text);
+      continue;
+    }
+    const words = wordsOf(text).filter(({ folded }) => folded !== '');
+    if (words.length === 0) continue;
+    if (isPrefix) {
+      yield* [...words.slice(0, -1).map(wordKeyword), prefixKeyword(words.at(-1)!)];
+    } else if (words.length === 1) {
+      yield wordKeyword(words[0]!);
+    } else {
+      yield* words.map(wordKeyword);
+      yield { text: text.toLowerCase(), forms: [{ match: anyOf([termOf(joined(words))]), weight: 1 }], isPhrase: true };
+    }
+  }
+}
+
+function wordKeyword({ text, folded, parts }: Word): Keyword {
+  const whole = plainKeyword(text.toLowerCase(), folded);
+  if (parts.length > 0) {
+    const fallback = parts.filter((part) => !STOP_WORDS.has(part) && part.length > 1).map((part) => plainKeyword(part, part));
+    // `utf8` says nothing about other memories with an 8.
+    const isNumbered = parts.length === 2 && parts.some((part) => /^\d/.test(part));
+    const forms = [...whole.forms, { match: allOf(parts.map(termOf)), weight: 0.6 }];
+    return { ...whole, forms, fallback: isNumbered ? [] : fallback };
+  }
+  // Müller is also written Mueller.
+  const spelled = /[äöü]/i.test(text)
+    ? wordsOf(text.replaceAll(/[äöü]/gi, '$&e').toLowerCase())[0]!.folded
+    : folded.replaceAll(/(?<=^|[^aeiouq])([aou])e(?=[^aeiou]..)/g, '$1');
+  if (spelled === folded) return whole;
+  return { ...whole, forms: [...whole.forms, { match: anyOf([termOf(spelled)]), weight: 0.8 }] };
+}
+
+function prefixKeyword({ text, folded }: Word): Keyword {
+  const stems = ENDINGS.slice(0, folded.length < 4 ? 1 : undefined).map((ending) => termOf(folded + ending));
+  const match = `("${folded}"* OR "${LONG}${folded}"* OR ${anyOf(stems)})`;
+  return { text: `${text.toLowerCase()}*`, forms: [{ match, weight: 1 }] };
+}
+
+/** Chinese, Japanese and Thai. Memories are indexed by pairs of characters, so a word is found however they would be segmented. */
+function* segmented(run: string): Generator<Keyword, void> {
+  segmenter ??= new Intl.Segmenter('und', { granularity: 'word' });
+  const words = Array.from(segmenter.segment(run), ({ segment }) => segment);
+  for (const word of words) {
+    const bare = word.replace(/(?<=..)ー$/u, '');
+    const forms = [{ match: substring(bare), weight: words.length > 1 && bare.length === 1 ? 0.6 : 1 }];
+    const root = /^\p{sc=Han}+(?=\p{sc=Hira})/u.exec(word)?.[0]; // 食べる finds 食べました
+    if (root !== undefined) forms.push({ match: substring(root), weight: 0.6 });
+    const pairs = /^\p{sc=Han}{3,}$/u.test(word) ? bigramsOf(word) : [];
+    yield { text: word, forms, fallback: pairs.map((pair) => ({ text: pair, forms: [{ match: substring(pair), weight: 0.6 }] })) };
+  }
+  // The dictionary splits names and technical terms, whose pieces should be adjacent.
+  for (const [i, word] of words.slice(1).entries()) {
+    if ([words[i]!, word].some((each) => STOP_WORDS.has(each) || KANA_GRAMMAR.test(each))) continue;
+    yield { text: words[i] + word, forms: [{ match: substring(words[i] + word), weight: 1 }], isPhrase: true };
+  }
+  if (words.length > 1 && /^\p{sc=Hira}+$/u.test(run)) yield { text: `「${run}」`, forms: [{ match: substring(run), weight: 1 }] };
+}
+
+/** A word is followed by particles or verb endings, so ever shorter beginnings of it are tried. */
+function koreanKeyword(word: string): Keyword {
+  const bare = word.replace(KOREAN_PARTICLE, '');
+  const forms = [{ match: word.length === 1 ? anyOf([word]) : substring(word), weight: 1 }];
+  // One syllable may be left of a noun that only seems to end in a particle.
+  if (bare !== word) forms.push(bare.length === 1 ? { match: anyOf([bare]), weight: 0.5 } : { match: substring(bare), weight: 1 });
+  let shorter: Keyword[] = word.length === 1 ? [{ text: word, forms: [{ match: substring(word), weight: 0.5 }] }] : [];
+  for (let length = 2; length < Math.min(bare.length, 12); length++) {
+    const text = bare.slice(0, length);
+    shorter = [{ text, forms: [{ match: substring(text), weight: 0.8 }], fallback: shorter }];
+  }
+  const rest = bare.length < 4 ? [] : [{ text: bare.slice(-2), forms: [{ match: substring(bare.slice(-2)), weight: 0.5 }] }];
+  const isVerb = /[다요까]$/.test(bare);
+  return { text: STOP_WORDS.has(bare) ? bare : word, forms, fallback: isVerb ? shorter : [...shorter, ...rest] };
+}
+
+function substring(text: string): string {
+  const pairs = bigramsOf(text).slice(0, 64);
+  return pairs.length === 0 ? `"${text}"*` : allOf(pairs);
+}

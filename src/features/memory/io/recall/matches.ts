@@ -1,0 +1,165 @@
+/** Looks up the keywords of a query and weighs each occurrence by BM25. */
+import { compoundsWith, splitCompound } from './compounds.ts';
+import { FREQUENT, FREQUENT_COUNT, hourMark, markOf, TOPIC } from './document.ts';
+import { anyOf, type Corpus, type IndexFile, LENGTH_CLASSES, lengthOf } from './index-file.ts';
+import { isStopWord, type Keyword, keywordsOf, plainKeyword } from './keywords.ts';
+import { type Period, periodOf } from './periods.ts';
+import { termOf } from './terms.ts';
+
+const K1 = 1.2;
+const B = 0.4; // memories are short, and a longer one usually says more
+const COMPOUND_WEIGHT = 0.4;
+const SPLIT_WEIGHT = 0.7;
+/** Keywords for which compounds and topics are looked up too. A longer query has enough exact matches. */
+const EXPANDED_MAX = 48;
+const HOUR_MS = 3_600_000;
+
+/** Row ids in ascending order, each with a score. */
+export interface Postings {
+  readonly rows: readonly number[];
+  readonly scores: readonly number[];
+}
+
+export interface Match extends Postings {
+  readonly text: string;
+  /** The inverse document frequency. */
+  readonly rarity: number;
+  /** The rows that have the keyword itself. */
+  readonly exact: readonly number[];
+  readonly isPhrase: boolean;
+}
+
+export interface Matches {
+  readonly matches: readonly Match[];
+  /** The keywords that no memory has. */
+  readonly unknown: readonly string[];
+  /** The rarity of a keyword that no memory has. */
+  readonly rarityMax: number;
+  /** For each keyword that is an author's name, a subject or a label: the rows of which it is. */
+  readonly topics: readonly (readonly number[])[];
+  /** The rows that were learned in the period that the query names. */
+  readonly dated: readonly number[];
+}
+
+export interface MatchRequest {
+  readonly text: string;
+  readonly scopes: readonly string[];
+  readonly tags: readonly string[] | undefined;
+  readonly now: number;
+}
+
+/** Null if the query has no keywords. */
+export function findMatches(file: IndexFile, request: MatchRequest): Matches | null {
+  const keywords = keywordsOf(request.text);
+  return keywords.length === 0 ? null : new Lookup(file, request).run(keywords, periodOf(request.text, request.now));
+}
+
+/** An FTS5 expression for the memories that have one of the marks. */
+export function markedWith(kind: 'scope' | 'tag' | 'link', names: readonly string[]): string {
+  return anyOf(names.length === 0 ? ['@'] : names.map((name) => markOf(kind, name)));
+}
+
+/** The index of `row` in ascending `rows`, or -1. */
+export function placeOf(rows: readonly number[], row: number): number {
+  for (let low = 0, high = rows.length - 1; low <= high;) {
+    const middle = (low + high) >>> 1;
+    if (rows[middle] === row) return middle;
+    if (rows[middle]! < row) low = middle + 1;
+    else high = middle - 1;
+  }
+  return -1;
+}
+
+class Lookup {
+  readonly #file: IndexFile;
+  readonly #corpus: Corpus;
+  readonly #inScope: string;
+  readonly #filter: string;
+
+  constructor(file: IndexFile, { scopes, tags }: MatchRequest) {
+    this.#file = file;
+    this.#corpus = file.corpus(scopes);
+    this.#inScope = this.#corpus.isWhole ? '' : ` AND ${markedWith('scope', scopes)}`;
+    this.#filter = this.#inScope + (tags === undefined ? '' : ` AND ${markedWith('tag', tags)}`);
+  }
+
+  run(keywords: readonly Keyword[], period: Period | null): Matches {
+    const dated = period === null ? [] : this.#rows(hoursOf(period));
+    const dateWords = new Set(dated.length === 0 ? [] : keywordsOf(period!.text).map(({ text }) => text));
+    const matches: Match[] = [];
+    const unknown: string[] = [];
+    const topics: (readonly number[])[] = [];
+    for (const [i, keyword] of keywords.entries()) {
+      const { text, word, isPhrase } = keyword;
+      const found = this.#find(keyword, i < EXPANDED_MAX, 1);
+      const topic = word === undefined || i >= EXPANDED_MAX ? [] : this.#rows(anyOf([TOPIC + termOf(word)]));
+      matches.push(...found);
+      if (topic.length > 0) topics.push(topic);
+      if (found.length + topic.length > 0 || isPhrase === true || dateWords.has(text) || isStopWord(text)) continue;
+      if (!this.#isUntagged(keyword)) unknown.push(text);
+    }
+    if (keywords.every(({ text }) => dateWords.has(text))) {
+      matches.push({ text: period!.text, rarity: 1, ...this.#postings(dated, 1, 1), exact: dated, isPhrase: false });
+    }
+    return { matches, unknown, rarityMax: this.#rarity(0), topics, dated };
+  }
+
+  #find(keyword: Keyword, isExpanded: boolean, weight: number): readonly Match[] {
+    const { text, word, forms, fallback = [], isPhrase = false } = keyword;
+    const lists = forms.map((form) => ({ rows: this.#rows(form.match), weight: form.weight, count: 1 }));
+    const exact = lists[0]!.rows;
+    if (word !== undefined && exact.length > 0) {
+      lists.push({ rows: this.#rows(anyOf([FREQUENT + termOf(word)])), weight: 1, count: FREQUENT_COUNT });
+    }
+    const compounds = word !== undefined && isExpanded ? compoundsWith(word, this.#file.longTerms) : [];
+    if (compounds.length > 0) lists.push({ rows: this.#rows(anyOf(compounds)), weight: COMPOUND_WEIGHT, count: 1 });
+    const found = lists.filter(({ rows }) => rows.length > 0);
+    if (found.length > 0) {
+      const rarity = this.#rarity(found[0]!.rows.length);
+      const postings = found.map((list) => this.#postings(list.rows, rarity * weight * list.weight, list.count));
+      return [{ text, rarity, exact, isPhrase, ...postings.reduce(union) }];
+    }
+    const isKnown = (part: string): boolean => !isStopWord(part) && this.#rows(anyOf([termOf(part)])).length > 0;
+    const parts = word !== undefined && isExpanded && fallback.length === 0 ? splitCompound(word, isKnown) : [];
+    const others = [...fallback, ...parts.map((part) => plainKeyword(part, part))];
+    return others.flatMap((other) => this.#find(other, isExpanded, weight * SPLIT_WEIGHT));
+  }
+
+  /** Whether only the request's tags keep it from matching. */
+  #isUntagged({ forms }: Keyword): boolean {
+    return this.#filter !== this.#inScope && this.#file.rows(forms[0]!.match + this.#inScope).length > 0;
+  }
+
+  #rows(match: string): readonly number[] {
+    return this.#file.rows(match + this.#filter);
+  }
+
+  #rarity(count: number): number {
+    return Math.log(1 + (Math.max(0, this.#corpus.entries - count) + 0.5) / (count + 0.5));
+  }
+
+  #postings(rows: readonly number[], weight: number, count: number): Postings {
+    const byLength = Array.from({ length: LENGTH_CLASSES }, (_, row) => {
+      const norm = 1 - B + (B * lengthOf(row)) / this.#corpus.averageLength;
+      return (weight * count * (K1 + 1)) / (count + K1 * norm);
+    });
+    return { rows, scores: rows.map((row) => byLength[row % LENGTH_CLASSES]!) };
+  }
+}
+
+function hoursOf({ from, to }: Period): string {
+  const first = Math.floor(from / HOUR_MS);
+  return anyOf(Array.from({ length: Math.max(1, Math.ceil(to / HOUR_MS) - first) }, (_, i) => hourMark(first + i)));
+}
+
+/** A row that both have keeps its higher score. */
+function union(a: Postings, b: Postings): Postings {
+  const rows: number[] = [];
+  const scores: number[] = [];
+  for (let i = 0, j = 0; i < a.rows.length || j < b.rows.length;) {
+    const row = Math.min(a.rows[i] ?? Infinity, b.rows[j] ?? Infinity);
+    rows.push(row);
+    scores.push(Math.max(a.rows[i] === row ? a.scores[i++]! : 0, b.rows[j] === row ? b.scores[j++]! : 0));
+  }
+  return { rows, scores };
+}

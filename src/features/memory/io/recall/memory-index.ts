@@ -1,0 +1,167 @@
+/**
+ * Keeps the search index in step with the store. Commits are noted and indexed in batches. The store is the only source of truth:
+ * an index that is missing, damaged or at another position is compared with it page by page, and only what differs is indexed.
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { memory } from '../../../../contracts/index.ts';
+import type { RecordSource, RecordWrite, Store } from '../../../../ports/index.ts';
+import { NewerFormatError } from '../../../../runtime/embedded/format-version.ts';
+import { deleteIndexFile, IndexFile } from './index-file.ts';
+import { type Follower, trackPosition } from './position.ts';
+import { clearTermCache } from './terms.ts';
+
+const PAGE = 500; // memories compared in one turn of the event loop
+const NOTED_MAX = 2000;
+const DELAY_MS = 500; // after which a killed process leaves a current index behind
+/** SQLITE_ERROR (a missing table), SQLITE_CORRUPT, SQLITE_CONSTRAINT and SQLITE_NOTADB. */
+const DAMAGE = new Set([1, 11, 19, 26]);
+
+export interface MemoryIndexOptions {
+  /** Null keeps the index in RAM, where the first search builds it. */
+  readonly path: string | null;
+  readonly records: RecordSource;
+  /** Other derived data that follows the store's position. */
+  readonly followers?: readonly Follower[];
+}
+
+export class MemoryIndex implements Follower {
+  readonly #options: MemoryIndexOptions;
+  #file: IndexFile | null = null;
+  /** The store's position before and after the noted writes. */
+  #base: string | null = null;
+  #position: string | null = null;
+  readonly #noted = new Map<string, string | null>();
+  /** The last id that was compared with the store; null if the index is not being compared. */
+  #comparedUpTo: string | null = null;
+  #timer: NodeJS.Timeout | null = null;
+  #closed = false;
+
+  /** Touches no file: until this process holds the store, another one may be using the index. */
+  constructor(options: MemoryIndexOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the store that the host has to commit to. */
+  follow(store: Store): Store {
+    return trackPosition(store, [this, ...(this.#options.followers ?? [])]);
+  }
+
+  opened(position: string | null): void {
+    this.#release();
+    this.#base = this.#position = position;
+  }
+
+  committed(writes: readonly RecordWrite[], position: string): void {
+    this.#position = position;
+    if (this.#closed || (this.#options.path === null && this.#file === null)) return;
+    for (const { key, value } of writes) this.#noted.set(key, value);
+    if (this.#noted.size >= NOTED_MAX) this.#tryStep();
+    this.#schedule(DELAY_MS);
+  }
+
+  /** The committed record. */
+  engram(id: string): memory.EngramRecord | null {
+    return this.#options.records.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null;
+  }
+
+  /** Calls `search` with an index that holds every acknowledged commit. A damaged index is rebuilt first. */
+  async read<T>(search: (file: IndexFile) => T): Promise<T> {
+    for (let isRebuilt = false; ; isRebuilt = true) {
+      try {
+        // oxlint-disable-next-line no-await-in-loop -- other work runs between the pages
+        while (!this.#step()) await nextTurn();
+        return search(this.#file!);
+      } catch (error) {
+        if (isRebuilt || !isDamage(error)) throw error;
+        this.#discard();
+      }
+    }
+  }
+
+  /** Removes every trace of erased memories from the file. An index that cannot be cleaned is deleted, and rebuilt later. */
+  scrub(): void {
+    clearTermCache();
+    if (this.#closed || (this.#options.path === null && this.#file === null)) return;
+    try {
+      if (this.#step() && this.#file!.scrub()) return;
+    } catch (error) {
+      if (error instanceof NewerFormatError) throw error;
+    }
+    this.#discard();
+  }
+
+  close(): void {
+    if (this.#closed) return;
+    if (this.#options.path !== null && this.#position !== this.#base) this.#tryStep();
+    this.#closed = true;
+    this.#release();
+    clearTermCache();
+  }
+
+  /** Indexes the noted writes and compares one page, if that is needed. Returns whether the index is current. */
+  #step(): boolean {
+    if (this.#closed) throw new Error('the memory is closed');
+    try {
+      if (this.#file === null) {
+        this.#file = new IndexFile(this.#options.path);
+        this.#comparedUpTo = this.#base !== null && this.#file.position === this.#base ? null : '';
+      }
+      if (this.#comparedUpTo === null && this.#position === this.#base) return true;
+      const changes = new Map<string, memory.EngramRecord | null>();
+      for (const [id, value] of this.#noted) changes.set(id, value === null ? null : (JSON.parse(value) as memory.EngramRecord));
+      if (this.#comparedUpTo !== null) this.#comparedUpTo = this.#readPage(this.#file, this.#comparedUpTo, changes);
+      this.#file.update(changes, this.#comparedUpTo === null ? this.#position : null);
+      this.#noted.clear();
+      this.#base = this.#position;
+      return this.#comparedUpTo === null;
+    } catch (error) {
+      this.#release();
+      throw error;
+    }
+  }
+
+  /** Adds the store's next page to `changes`. Returns its last id, or null if it is the last page. */
+  #readPage(file: IndexFile, after: string, changes: Map<string, memory.EngramRecord | null>): string | null {
+    const page = this.#options.records.scan(memory.ENGRAM_TABLE, { limit: PAGE, ...(after === '' ? {} : { after }) });
+    const last = page.length < PAGE ? null : page.at(-1)!.key;
+    for (const id of file.idsBetween(after, last)) changes.set(id, null);
+    for (const { key, value } of page) changes.set(key, value as unknown as memory.EngramRecord);
+    return last;
+  }
+
+  /** Returns whether there is more to do. A failure, such as a full disk, is reported by the next search. */
+  #tryStep(): boolean {
+    try {
+      return !this.#step();
+    } catch {
+      return false;
+    }
+  }
+
+  #schedule(delay: number): void {
+    this.#timer ??= setTimeout(() => {
+      this.#timer = null;
+      if (this.#tryStep()) this.#schedule(0);
+    }, delay).unref();
+  }
+
+  #discard(): void {
+    this.#release();
+    if (this.#options.path !== null) deleteIndexFile(this.#options.path);
+  }
+
+  /** Drops the noted writes. The file's position tells the next step whether it missed any. */
+  #release(): void {
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#timer = null;
+    this.#noted.clear();
+    this.#base = this.#position;
+    const file = this.#file;
+    this.#file = null;
+    file?.close();
+  }
+}
+
+function isDamage(error: unknown): boolean {
+  return DAMAGE.has(((error as { errcode?: number }).errcode ?? 0) & 0xff);
+}

@@ -1,0 +1,47 @@
+/**
+ * Tells data that is derived from the memories whether it is current. Each commit that changes a memory also stores a position
+ * that no other commit has, in any copy of the store. An index that saved the same position has nothing to compare.
+ */
+import { randomBytes } from 'node:crypto';
+import { memory } from '../../../../contracts/index.ts';
+import type { RecordWrite, Store } from '../../../../ports/index.ts';
+
+const POSITION = { room: 'memory-index', table: 'position', key: memory.ENGRAM_TABLE, version: 1 } as const;
+
+/** Its methods must not throw. */
+export interface Follower {
+  /** The store was opened or reloaded. `position` is null if it has none yet. */
+  opened(position: string | null): void;
+  /** The writes to the table of memories, once they are durable and before the host learns of it. */
+  committed(writes: readonly RecordWrite[], position: string): void;
+}
+
+export function trackPosition(store: Store, followers: readonly Follower[]): Store {
+  let session = '';
+  let hasPosition = false;
+  return {
+    survives: store.survives,
+    open(done, cold) {
+      store.open((error, opened) => {
+        if (opened === null) return done(error, null);
+        const stored = opened.records.find(({ room }) => room === POSITION.room);
+        session = randomBytes(9).toString('base64url');
+        hasPosition = stored !== undefined;
+        for (const each of followers) each.opened(stored === undefined ? null : String(JSON.parse(stored.value)));
+        done(error, { ...opened, records: opened.records.filter((record) => record !== stored) });
+      }, cold);
+    },
+    commit(commit, done) {
+      const writes = commit.writes.filter(({ room, table }) => room === memory.MEMORY_ROOM && table === memory.ENGRAM_TABLE);
+      if (writes.length === 0 && hasPosition) return store.commit(commit, done);
+      hasPosition = true;
+      const position = `${session}.${commit.sequence}`;
+      store.commit({ ...commit, writes: [...commit.writes, { ...POSITION, value: `"${position}"` }] }, (error, sequence) => {
+        if (error === null) for (const each of followers) each.committed(writes, position);
+        done(error, sequence);
+      });
+    },
+    readRecords: (queries, done) => store.readRecords(queries, done),
+    close: (done) => store.close(done),
+  };
+}

@@ -1,0 +1,156 @@
+/**
+ * Orders the memories that match a query. Context (neighbouring memories, author and time) changes the order but never adds a
+ * memory that has none of the keywords, and never lifts one above a memory that has them all.
+ */
+import { type Entry, type IndexFile, serialOf } from './index-file.ts';
+import { type Match, type Matches, placeOf } from './matches.ts';
+
+/** By distance in the author's log: the share of a keyword's score that a memory gets from a neighbour. A reply follows its topic. */
+const NEIGHBOURS = [
+  [-1, 0.7],
+  [1, 0.5],
+  [-2, 0.5],
+  [2, 0.35],
+] as const;
+const SHARED = 0.1; // of that share, for a keyword that the memory has itself
+const NEIGHBOUR_MS = 30 * 60_000;
+const TOPIC_FACTOR = 1.5;
+const PERIOD_FACTOR = 2;
+const BATCH = 64;
+const CONTEXT_KEYWORDS_MAX = 32;
+/** Scores are sorted as integers, above the bits of the row id. */
+const ROWS = 2 ** 32;
+const SCORE_STEPS = 2 ** 19;
+const SCORE_MIDDLE = 16;
+
+/** Duplicates of one memory. */
+export interface Candidate {
+  /** The best first. */
+  readonly entries: readonly Entry[];
+  readonly score: number;
+}
+
+export class Ranking {
+  readonly #file: IndexFile;
+  readonly #matches: Matches;
+  readonly #rarest: readonly Match[];
+  /** By serial number: the score without neighbours, the factor of author and time, and the number of exact keywords. */
+  readonly #own: Float32Array;
+  readonly #factor: Float32Array;
+  readonly #exact: Uint16Array;
+  readonly #rows: number[] = [];
+  readonly #required: number;
+  readonly #entries = new Map<string, Entry | null>();
+
+  constructor(file: IndexFile, matches: Matches) {
+    this.#file = file;
+    this.#matches = matches;
+    this.#rarest = matches.matches.toSorted((a, b) => b.rarity - a.rarity).slice(0, CONTEXT_KEYWORDS_MAX);
+    const size = serialOf(file.lastRow) + 1;
+    const own = (this.#own = new Float32Array(size));
+    this.#factor = new Float32Array(size).fill(1);
+    this.#exact = new Uint16Array(size);
+    for (const { rows, scores, exact, isPhrase } of matches.matches) {
+      for (let i = 0; i < rows.length; i++) {
+        const serial = serialOf(rows[i]!);
+        if (own[serial] === 0) this.#rows.push(rows[i]!);
+        own[serial]! += scores[i]!;
+      }
+      if (!isPhrase) for (const row of exact) this.#exact[serialOf(row)]! += 1;
+    }
+    this.#required = matches.matches.filter(({ isPhrase }) => !isPhrase).length;
+    for (const rows of matches.topics) for (const row of rows) this.#factor[serialOf(row)] = TOPIC_FACTOR;
+    for (const row of matches.dated) this.#factor[serialOf(row)]! *= PERIOD_FACTOR;
+  }
+
+  /** Best first. Context is looked up for one batch at a time, so a caller that stops early pays for little of it. */
+  *candidates(): Generator<Candidate, void> {
+    const order = Float64Array.from(this.#rows, (row) => Math.floor(this.#score(row, 0) * SCORE_STEPS) * ROWS + row).toSorted();
+    const seen = new Set<number>();
+    for (let end = order.length; end > 0;) {
+      const groups = new Map<number, Entry[]>();
+      const add = (entry: Entry): void => {
+        if (seen.has(entry.row) || this.#own[serialOf(entry.row)] === 0) return;
+        seen.add(entry.row);
+        if (groups.get(entry.content)?.push(entry) === undefined) groups.set(entry.content, [entry]);
+      };
+      for (; end > 0 && groups.size < BATCH; end -= BATCH) {
+        const rows = Array.from(order.subarray(Math.max(0, end - BATCH), end), (key) => key % ROWS).toReversed();
+        for (const entry of this.#file.entriesAt(rows)) add(entry);
+      }
+      const best = (): readonly Entry[] => Array.from(groups.values(), (entries) => entries[0]!);
+      // While memories with all keywords are left, no other one may come first.
+      if (this.#required > 1 && (end <= 0 || !this.#isComplete(order[end - 1]! % ROWS))) {
+        this.#loadNeighbours(best());
+        for (const entry of best()) for (const [neighbour] of this.#neighbours(entry)) add(neighbour);
+        this.#loadNeighbours(best());
+      }
+      const scored = Array.from(groups.values(), (entries) => ({
+        entries,
+        score: this.#score(entries[0]!.row, this.#context(entries[0]!)),
+      }));
+      yield* scored.toSorted((a, b) => b.score - a.score || b.entries[0]!.changed - a.entries[0]!.changed);
+    }
+  }
+
+  /** The keywords that a memory has. */
+  keywordsAt(row: number): readonly string[] {
+    const found = this.#matches.matches.filter(({ rows }) => placeOf(rows, row) >= 0);
+    const words = found.filter(({ isPhrase }) => !isPhrase);
+    return [...new Set((words.length > 0 ? words : found).map(({ text }) => text))];
+  }
+
+  /** The share of the query that a memory has, from 0 to 1. Rare keywords count for more. */
+  coverageAt(row: number): number {
+    const { matches, unknown, rarityMax } = this.#matches;
+    let [has, all] = [0, unknown.length * rarityMax];
+    for (const { rows, rarity } of matches) {
+      all += rarity;
+      if (placeOf(rows, row) >= 0) has += rarity;
+    }
+    return has / all;
+  }
+
+  /** From 0 to 1, and from 1 to 2 for a memory that has all keywords. */
+  #score(row: number, context: number): number {
+    const score = (this.#own[serialOf(row)]! + context) * this.#factor[serialOf(row)]!;
+    return score / (score + SCORE_MIDDLE) + (this.#isComplete(row) ? 1 : 0);
+  }
+
+  #isComplete(row: number): boolean {
+    return this.#exact[serialOf(row)] === this.#required;
+  }
+
+  #context(entry: Entry): number {
+    const neighbours = this.#neighbours(entry).filter(([{ row }]) => this.#own[serialOf(row)]! > 0);
+    if (neighbours.length === 0) return 0;
+    let sum = 0;
+    for (const { rows, scores } of this.#rarest) {
+      const at = (row: number): number => scores[placeOf(rows, row)] ?? 0;
+      const lent = Math.max(...neighbours.map(([{ row }, share]) => share * at(row)));
+      sum += Math.max(lent - at(entry.row), SHARED * lent);
+    }
+    return sum;
+  }
+
+  #neighbours(entry: Entry): readonly (readonly [Entry, number])[] {
+    return NEIGHBOURS.flatMap(([distance, share]) => {
+      const other = this.#entries.get(idAt(entry.id, distance)) ?? null;
+      const isNear = other !== null && other.content !== entry.content && Math.abs(other.changed - entry.changed) <= NEIGHBOUR_MS;
+      return isNear ? [[other, share] as const] : [];
+    });
+  }
+
+  #loadNeighbours(entries: readonly Entry[]): void {
+    const ids = new Set(entries.flatMap(({ id }) => NEIGHBOURS.map(([distance]) => idAt(id, distance))));
+    const missing = [...ids].filter((id) => !this.#entries.has(id));
+    for (const id of missing) this.#entries.set(id, null);
+    for (const entry of this.#file.entriesOf(missing)) this.#entries.set(entry.id, entry);
+  }
+}
+
+/** An id is a log and a sequence number, so every replica sees the same neighbours. */
+function idAt(id: string, distance: number): string {
+  const start = id.indexOf('.') + 1;
+  return id.slice(0, start) + (Number.parseInt(id.slice(start), 36) + distance).toString(36);
+}

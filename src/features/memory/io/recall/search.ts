@@ -1,0 +1,170 @@
+/**
+ * The activity `memory.recall`: finds memories by words, meaning and links, and explains each result and what was not found. It
+ * reads committed records and writes none.
+ */
+import type { memory } from '../../../../contracts/index.ts';
+import { contentOf } from './document.ts';
+import { clipped, type Explained, listed, remembered, WHY_CHARS_MAX } from './explain.ts';
+import { fuse } from './fusion.ts';
+import type { Entry, IndexFile } from './index-file.ts';
+import { findMatches, markedWith } from './matches.ts';
+import type { MemoryIndex } from './memory-index.ts';
+import { type Candidate, Ranking } from './scoring.ts';
+import { Selection } from './selection.ts';
+import { askSimilar, type Similar, type SimilarResult } from './similar.ts';
+
+const RESULTS_MAX = 100;
+const READ_MAX = 5000; // records that are read to find results that pass the filters
+const TIED_MAX = 64; // results with the same score, among which confidence decides
+const FUSED_MIN = 30; // word matches that are compared with the semantic ranking
+const LINKED_MAX = 200;
+const NEWEST_PAGE = 128;
+const GAPS_MAX = 16;
+
+interface WordResult extends Explained {
+  readonly score: number;
+  readonly row: number;
+}
+
+export async function recall(index: MemoryIndex, search: memory.RecallSearch, similar?: Similar): Promise<memory.Recalled> {
+  const { text = '', limit = 20 } = search.request;
+  const near = similar === undefined || text.trim() === '' ? null : await askSimilar(similar, text, search.scopes, limit);
+  return index.read((file) => new Search(index, file, search).run(near ?? { ids: [], gaps: [] }));
+}
+
+class Search {
+  readonly #index: MemoryIndex;
+  readonly #file: IndexFile;
+  readonly #search: memory.RecallSearch;
+  readonly #selection: Selection;
+  #read = 0;
+
+  constructor(index: MemoryIndex, file: IndexFile, search: memory.RecallSearch) {
+    this.#index = index;
+    this.#file = file;
+    this.#search = search;
+    this.#selection = new Selection(search);
+  }
+
+  run(near: SimilarResult): memory.Recalled {
+    const { request, scopes, now } = this.#search;
+    const { text = '', limit = 20, hops = 0, tags } = request;
+    const matches = findMatches(this.#file, { text, scopes, tags, now });
+    const ranking = matches === null ? null : new Ranking(this.#file, matches);
+    const byWords = this.#select(ranking, near.ids.length === 0 ? limit : Math.max(limit, FUSED_MIN));
+    const isCut = this.#read >= READ_MAX && byWords.length < limit;
+    const coverage = byWords[0] === undefined ? 0 : (ranking?.coverageAt(byWords[0].row) ?? 0);
+    const best = (near.ids.length === 0 ? byWords : this.#fused(byWords, near.ids, coverage)).slice(0, limit);
+    const linked = this.#linked(best, hops).slice(0, Math.max(limit - best.length, Math.ceil(limit / 4)));
+    const found = [...best, ...linked].slice(0, RESULTS_MAX).map((each) => remembered(each, now));
+
+    const gaps = [...near.gaps];
+    if (matches !== null && matches.unknown.length > 0) gaps.push(`no memory matches ${listed(matches.unknown)}`);
+    for (const [reason, count] of this.#selection.rejected) {
+      gaps.push(`${count} more ${count === 1 ? 'matches but is' : 'match but are'} ${reason}`);
+    }
+    if (isCut) gaps.push(`only the best ${READ_MAX} matches were checked against the filters: add a more specific word`);
+    if (gaps.length === 0 && found.length === 0) gaps.push(this.#nothingFound());
+    return { found, gaps: gaps.slice(0, GAPS_MAX).map((gap) => clipped(gap, WHY_CHARS_MAX)) };
+  }
+
+  /** The best matches that pass the filters; without keywords, the newest memories. */
+  #select(ranking: Ranking | null, wanted: number): readonly WordResult[] {
+    const results = new Map<number, WordResult>();
+    let lowest = Infinity;
+    for (const { entries, score } of ranking?.candidates() ?? this.#newest()) {
+      const isFull = results.size >= wanted && (score < lowest || results.size >= TIED_MAX);
+      if (isFull || this.#read >= READ_MAX) break;
+      const { content, row } = entries[0]!;
+      const result = results.has(content) ? null : this.#selection.pick(this.#records(entries));
+      if (result === null) continue;
+      const why = ranking === null ? 'newest' : `matches ${listed(ranking.keywordsAt(row))}`;
+      results.set(content, { ...result, score, row, why: [why] });
+      lowest = Math.min(lowest, score);
+    }
+    return [...results.values()].toSorted(
+      (a, b) => b.score - a.score || b.confidence - a.confidence || b.engram.changed - a.engram.changed,
+    );
+  }
+
+  *#newest(): Generator<Candidate, void> {
+    const { request, scopes } = this.#search;
+    const tagged = request.tags === undefined ? null : markedWith('tag', request.tags);
+    for (let after: Entry | null = null, score = 0; ;) {
+      const page = this.#file.newest(scopes, tagged, after, NEWEST_PAGE);
+      for (const entries of Map.groupBy(page, ({ content }) => content).values()) yield { entries, score: score-- };
+      if (page.length < NEWEST_PAGE) return;
+      after = page.at(-1)!;
+    }
+  }
+
+  *#records(entries: readonly Entry[]): Generator<memory.EngramRecord | null, void> {
+    for (const { id } of entries) {
+      if (this.#read++ >= READ_MAX) return;
+      yield this.#tagged(id);
+    }
+  }
+
+  #tagged(id: string): memory.EngramRecord | null {
+    const engram = this.#index.engram(id);
+    return this.#search.request.tags?.some((tag) => engram?.tags.includes(tag)) === false ? null : engram;
+  }
+
+  #fused(byWords: readonly Explained[], near: readonly string[], coverage: number): readonly Explained[] {
+    const results = new Map(byWords.map((each) => [contentOf(each.engram), each]));
+    const wordOrder = [...results.keys()];
+    const meaningOrder = new Set<number>();
+    for (const id of near) {
+      const engram = this.#tagged(id);
+      if (engram === null || !this.#search.scopes.includes(engram.scope)) continue;
+      const content = contentOf(engram);
+      const known = results.get(content);
+      const result = known ?? this.#selection.pick([engram], false);
+      if (result === null || meaningOrder.has(content)) continue;
+      meaningOrder.add(content);
+      results.set(content, { ...result, why: [...(known?.why ?? []), 'semantically similar'] });
+    }
+    return fuse(wordOrder, [...meaningOrder], coverage).map((content) => results.get(content)!);
+  }
+
+  /** Follows links in both directions, nearest first. */
+  #linked(from: readonly Explained[], hops: number): readonly Explained[] {
+    const seen = new Set(hops === 0 ? [] : from.map(({ engram }) => contentOf(engram)));
+    const linked: Explained[] = [];
+    let edge = from;
+    for (let hop = 0; hop < hops && edge.length > 0; hop++) {
+      const start = linked.length;
+      for (const [engram, why] of this.#linksOf(edge.flatMap(({ copies }) => copies))) {
+        const result = seen.has(contentOf(engram)) ? null : this.#selection.pick([engram], false);
+        if (result === null) continue;
+        seen.add(contentOf(engram));
+        if (linked.push({ ...result, why: [why] }) >= RESULTS_MAX) return linked;
+      }
+      edge = linked.slice(start);
+    }
+    return linked;
+  }
+
+  *#linksOf(engrams: readonly memory.EngramRecord[]): Generator<readonly [memory.EngramRecord, string], void> {
+    for (const { text, links } of engrams) {
+      for (const { kind, to } of links) {
+        const target = this.#index.engram(to);
+        if (target !== null) yield [target, `is pointed to by "${clipped(text, 60)}" (${kind})`];
+      }
+    }
+    const texts = new Map(engrams.map(({ id, text }) => [id, text]));
+    const rows = this.#file.rows(`${markedWith('link', [...texts.keys()])} AND ${markedWith('scope', this.#search.scopes)}`);
+    for (const { id } of this.#file.entriesAt(rows.slice(-LINKED_MAX).toReversed())) {
+      const source = this.#index.engram(id);
+      const link = source?.links.find(({ to }) => texts.has(to));
+      if (link !== undefined) yield [source!, `points to "${clipped(texts.get(link.to)!, 60)}" (${link.kind})`];
+    }
+  }
+
+  #nothingFound(): string {
+    const { request, scopes } = this.#search;
+    const where = scopes.join(', ');
+    if (request.tags !== undefined) return `no memory in ${where} with the tag ${listed(request.tags)} matches`;
+    return this.#file.corpus(scopes).entries === 0 ? `there are no memories in ${where}` : `no memory in ${where} matches`;
+  }
+}

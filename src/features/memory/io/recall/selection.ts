@@ -1,0 +1,72 @@
+/** Decides which of the matching memories are results: applies the request's filters, merges duplicates and weighs their authors. */
+import type { memory } from '../../../../contracts/index.ts';
+import { effectiveConfidence, type Word } from '../../../../trust/index.ts';
+
+type Engram = memory.EngramRecord;
+
+const COPIES_MAX = 32; // that are read to find the authors who agree
+
+export interface Result {
+  /** Of duplicates, the one that is believed most, and then the newest. */
+  readonly engram: Engram;
+  readonly copies: readonly Engram[];
+  /** What all who say it are worth together to the caller. */
+  readonly confidence: number;
+  readonly authors: number;
+}
+
+export class Selection {
+  /** By reason: how many memories were left out. */
+  readonly rejected: Map<string, number> = new Map();
+  readonly #search: memory.RecallSearch;
+  readonly #scopes: ReadonlySet<string>;
+
+  constructor(search: memory.RecallSearch) {
+    this.#search = search;
+    this.#scopes = new Set(search.scopes);
+  }
+
+  /** One result for a memory and its duplicates, or null if the request excludes them all. */
+  pick(duplicates: Iterable<Engram | null>, isCounted = true): Result | null {
+    const words = new Map<string, Word>();
+    const copies: Engram[] = [];
+    let reason: string | null = null;
+    for (const engram of duplicates) {
+      if (engram === null || !this.#scopes.has(engram.scope)) continue;
+      const excluded = this.#exclusion(engram);
+      const word = this.#wordOf(engram);
+      const isHeard = !engram.archived || excluded === null;
+      if (isHeard && word.confidence > (words.get(word.author)?.confidence ?? -1)) words.set(word.author, word);
+      if (excluded !== null) reason ??= excluded;
+      else if (copies.push(engram) === COPIES_MAX) break;
+    }
+    if (copies.length > 0) {
+      const confidence = effectiveConfidence([...words.values()]);
+      const { confidenceMin = 0 } = this.#search.request;
+      const worth = (engram: Engram): number => effectiveConfidence([this.#wordOf(engram)]);
+      const engram = copies.reduce((best, each) => ((worth(each) - worth(best) || each.changed - best.changed) > 0 ? each : best));
+      if (confidence >= confidenceMin) return { engram, copies, confidence, authors: words.size };
+      reason = `below a confidence of ${confidenceMin}`;
+    }
+    if (reason !== null && isCounted) this.rejected.set(reason, (this.rejected.get(reason) ?? 0) + 1);
+    return null;
+  }
+
+  #exclusion(engram: Engram): string | null {
+    const { request, now } = this.#search;
+    const { validAt = now, since = 0, until = Infinity } = request;
+    if (engram.archived && request.archived !== true) return 'archived';
+    if (engram.expires !== null && engram.expires <= now) return 'expired';
+    if (request.types?.includes(engram.type) === false) return 'of another type';
+    if (request.status?.includes(engram.status) === false) return `not ${request.status.join(' or ')}`;
+    if (request.authors?.includes(engram.author) === false) return 'by another author';
+    if (engram.at < since || engram.at > until) return 'outside the time range';
+    return (engram.validFrom ?? 0) > validAt || (engram.validTo ?? Infinity) < validAt ? 'not valid at that time' : null;
+  }
+
+  /** As asserted, never above the authority of its sources, and weighed by the trust in its author. */
+  #wordOf({ author, confidence, authority }: Engram): Word {
+    const { trust } = this.#search;
+    return { author, confidence: Math.min(confidence, authority), authority, trust: trust[author] ?? trust['*'] ?? 1000 };
+  }
+}

@@ -1,0 +1,33 @@
+/** The port for semantic search. */
+import { messageOf } from '../../../../kernel/index.ts';
+
+/** Finds memories by meaning, for example in an index of embeddings. */
+export interface Similar {
+  /**
+   * Returns the ids of memories in these scopes, the most similar first, optionally with `gaps` to pass on to the caller. If it
+   * rejects, recall matches words only and says so.
+   */
+  near(text: string, scopes: readonly string[], limit: number): Promise<readonly string[] | SimilarResult>;
+}
+
+/** The result of a semantic search that has something to report. */
+export interface SimilarResult {
+  /** The most similar first. */
+  readonly ids: readonly string[];
+  /** Why the result may be incomplete. */
+  readonly gaps: readonly string[];
+}
+
+const IDS_MAX = 1000;
+
+/** Never rejects. */
+export async function askSimilar(similar: Similar, text: string, scopes: readonly string[], limit: number): Promise<SimilarResult> {
+  try {
+    const answer: unknown = await similar.near(text, scopes, limit);
+    const { ids, gaps = [] } = (Array.isArray(answer) ? { ids: answer } : (answer ?? {})) as Partial<Record<string, unknown>>;
+    if (!Array.isArray(ids) || !Array.isArray(gaps)) throw new TypeError('near() must return a list of ids');
+    return { ids: ids.filter((id): id is string => typeof id === 'string').slice(0, IDS_MAX), gaps: gaps.map(String) };
+  } catch (error) {
+    return { ids: [], gaps: [`semantic search failed (${messageOf(error).slice(0, 400)}): the results match by words only`] };
+  }
+}

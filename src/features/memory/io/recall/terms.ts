@@ -1,0 +1,138 @@
+/**
+ * Splits text into the terms of the index. Memories and queries share these rules. They do not depend on a dictionary, so an index
+ * stays valid under another version of Node. A change here needs a new `LAYOUT` in `index-file.ts`.
+ */
+import { crc32 } from 'node:zlib';
+import { stem } from './stem.ts';
+
+/** Starts the terms that are long enough to be compounds, so that they can be listed without reading the whole index. */
+export const LONG = '~';
+const TERM_CHARS_MAX = 64;
+const CACHED_MAX = 20_000;
+
+/** Scripts in which spaces do not separate words, or not from their particles. */
+const UNSPACED = String.raw`[[\p{sc=Han}\p{sc=Hira}\p{sc=Kana}ー\p{sc=Hang}\p{sc=Thai}\p{sc=Laoo}\p{sc=Khmr}\p{sc=Mymr}]--\p{P}]`;
+const LETTER = String.raw`[[\p{L}\p{N}\p{M}\p{Co}]--${UNSPACED}]`;
+const CHUNK = new RegExp(
+  String.raw`(${UNSPACED}+)|${LETTER}+(?:(?:[.'’\-]|_+)${LETTER}+)*(?:\+\+|(?<=\b[A-Za-z])#)?|\p{Extended_Pictographic}`,
+  'gv',
+);
+const PIECE = /\d+(?:\.\d+)*|\p{Lu}{2,}s(?!\p{Ll})|\p{Lu}+(?!\p{Ll})|\p{Lu}?[^\p{Lu}\d_]+/gu;
+const ACCENTS = /(?<=[\p{sc=Latn}\p{sc=Grek}\p{sc=Hebr}\p{sc=Arab}е])\p{M}+|ـ/gu;
+const LIGATURES: Readonly<Record<string, string>> = { ß: 'ss', æ: 'ae', œ: 'oe', ø: 'o', ł: 'l', đ: 'd', ı: 'i', ς: 'σ' };
+
+/** Text between spaces and punctuation: `user_service.py`, `C++`, or a run of Chinese characters. */
+export interface Chunk {
+  readonly text: string;
+  readonly isUnspaced: boolean;
+  /** It is written as `text*`. */
+  readonly isPrefix: boolean;
+}
+
+/** A word or an identifier: `getUserById` is `getuserbyid` with four parts. A plain word has no parts. */
+export interface Word {
+  readonly text: string;
+  readonly folded: string;
+  readonly parts: readonly string[];
+}
+
+const cached = new Map<string, readonly string[]>();
+
+/** The terms of a memory's text, with repetitions. */
+export function termsOf(text: string): string[] {
+  const terms: string[] = [];
+  for (const [chunk, unspaced] of normalized(text).matchAll(CHUNK)) {
+    for (const term of unspaced === undefined ? termsOfChunk(chunk) : termsOfRun(chunk)) terms.push(term);
+  }
+  return terms;
+}
+
+export function* chunksOf(given: string): Generator<Chunk, void> {
+  // Markdown emphasis is not a prefix search.
+  const text = normalized(given).replaceAll(/(?<![\p{L}\p{N}*])\*{1,3}([^\s*][^*\n]{0,200})\*{1,3}/gu, ' $1 ');
+  for (const { 0: chunk, 1: unspaced, index } of text.matchAll(CHUNK)) {
+    yield { text: chunk, isUnspaced: unspaced !== undefined, isPrefix: text[index + chunk.length] === '*' };
+  }
+}
+
+/** The words of a chunk, which dots, hyphens and apostrophes separate. The dots of a version number do not. */
+export function wordsOf(chunk: string): readonly Word[] {
+  return chunk
+    .replace(/['’](?:s|d|m|ll|re|ve)$/i, '')
+    .replace(/n['’]t$/i, 'nt')
+    .split(/['’-]|(?<!\d)\.|\.(?!\d)/)
+    .map((text) => {
+      const bare = text.replace(/^v(?=\d[\d.]*$)/i, '');
+      return { text, folded: fold(bare.replaceAll('_', '')), parts: partsOf(bare) };
+    });
+}
+
+/** The words of a chunk as one: `e-mail` is also `email`, and `user-id` is also `userId`. */
+export function joined(words: readonly Word[]): string {
+  return words.map(({ folded }) => folded).reduce((all, next) => all + (/\d$/.test(all) && /^\d/.test(next) ? '-' : '') + next);
+}
+
+export function termOf(folded: string): string {
+  if (folded.length > TERM_CHARS_MAX) return `0x${crc32(folded).toString(16)}`;
+  const stemmed = stem(folded);
+  return /^\p{L}{7,}$/u.test(stemmed) ? LONG + stemmed : stemmed;
+}
+
+/** Lower case without accents. Marks that distinguish letters, as in Devanagari or the Cyrillic `й`, stay. */
+export function fold(word: string): string {
+  const lower = word.toLowerCase();
+  if (/^[ -~]*$/.test(lower)) return lower;
+  const plain = lower.normalize('NFD').replaceAll(ACCENTS, '').normalize('NFC');
+  return plain.replaceAll(/[ßæœøłđıς]/g, (letter) => LIGATURES[letter]!);
+}
+
+/** Each pair of adjacent characters. */
+export function bigramsOf(run: string): string[] {
+  const characters = Array.from(run);
+  return characters.slice(1).map((character, i) => characters[i] + character);
+}
+
+export function isHangul(run: string): boolean {
+  return /^\p{sc=Hang}/u.test(run);
+}
+
+/** Drops the cache of analysed words, which may hold erased text. */
+export function clearTermCache(): void {
+  cached.clear();
+}
+
+function normalized(text: string): string {
+  return text.normalize('NFKC').replaceAll(/\p{Default_Ignorable_Code_Point}/gu, '');
+}
+
+/** Every character starts a term, so a prefix search finds a single one. A Korean word is also found by its first syllable. */
+function termsOfRun(run: string): readonly string[] {
+  const characters = Array.from(run);
+  return [...bigramsOf(run), isHangul(run) ? characters[0]! : characters.at(-1)!];
+}
+
+function termsOfChunk(chunk: string): readonly string[] {
+  const known = cached.get(chunk);
+  if (known !== undefined) return known;
+  const words = wordsOf(chunk);
+  const forms = words.flatMap(({ folded, parts }) => [folded, ...parts]).flatMap(withShorterVersions);
+  if (words.length > 1) forms.push(joined(words));
+  const terms = forms.filter((form) => form !== '').map(termOf);
+  if (cached.size >= CACHED_MAX) cached.clear();
+  if (chunk.length <= TERM_CHARS_MAX) cached.set(chunk, terms);
+  return terms;
+}
+
+/** `5.1.3` is also found as `5.1` and `5`. */
+function withShorterVersions(form: string): readonly string[] {
+  if (!/^\d+(?:\.\d+){1,7}$/.test(form)) return [form];
+  return form.split('.').map((_, i, numbers) => numbers.slice(0, i + 1).join('.'));
+}
+
+function partsOf(word: string): readonly string[] {
+  if (/^.[+#]/.test(word)) return []; // C++ is not C
+  const name = word.replace(/(?:\+\+|#)$/, '');
+  if (!name.includes('_') && name.split(/\d[\d.]*/).length > 3) return []; // a hash or a key
+  const parts = (name.match(PIECE) ?? []).map(fold);
+  return parts.length > 1 || name !== word ? parts : [];
+}
