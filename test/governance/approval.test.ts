@@ -103,6 +103,8 @@ describe("a program's own policy", () => {
     ['permit (principal, action, resource);', 'can only restrict'],
     ['\nforbid (', 'line 2'],
     ['missing.cedar', 'ENOENT'],
+    ['', 'has no rule'],
+    ['// forbid (principal, action, resource);\n', 'has no rule'],
   ])('refuses %s', (text, cause) => {
     expect(loadRestriction('fleet shop', text, vocabulary).problem.details.join('\n')).toContain(cause);
   });

@@ -191,6 +191,14 @@ describe('skein policy', () => {
     TestReviewer,
   ];
 
+  it('names a .cedar file without any rule when it is checked and when it is activated', async () => {
+    const { run, policy } = desk('empty', [alice, boris]);
+    writeFileSync(join(policy, 'refunds.cedar'), '// forbid (principal, action, resource);\n');
+    const notes = ['refunds.cedar has no rule, so it permits and forbids nothing'];
+    expect((await run('check')).document).toMatchObject({ notes });
+    expect((await run('activate', '--key', alice.path)).document).toMatchObject({ notes });
+  });
+
   it('checks, tests with coverage, and says which policies no case reached', async () => {
     const { run, policy } = desk('checked', []);
     expect(await run('check')).toMatchObject({

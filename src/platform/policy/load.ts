@@ -78,6 +78,7 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   problems.push(...packs.flatMap((pack) => reviewProblem(pack, now)));
   if (problems.length > 0 || !made.ok) return broken(folder, problems);
   const notes = reviewerList.length === 0 ? [`no reviewers.json: this set cannot be activated`] : [];
+  for (const name of read.sources.empty) notes.push(`${name} has no rule, so it permits and forbids nothing`);
   for (const { message } of engine.checkEntities(entities, schemaRead.json))
     notes.push(`entities.json does not match the schema: ${message}`);
   const stored = {

@@ -51,6 +51,10 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
   if (!parsed.ok)
     return invalid(parsed.problems.map(({ line, message }) => (line === null ? message : `line ${line}: ${message}`)));
   const { policies } = parsed;
+  if (policies.length === 0)
+    return invalid([
+      `${isFile ? String(source) : 'it'} has no rule, so it would restrict nothing: write one, or remove the option "policy"`,
+    ]);
   const mistakes = policies.flatMap((policy) => findMistakes(policy, vocabulary).map((mistake) => `${policy.id}: ${mistake}`));
   if (mistakes.length > 0) return invalid(mistakes);
   const schema = schemaOf(vocabulary);

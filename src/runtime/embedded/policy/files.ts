@@ -45,6 +45,8 @@ export interface Written {
 
 export interface PolicySources {
   readonly cedar: Written;
+  /** The `.cedar` files that hold nothing but comments. */
+  readonly empty: readonly string[];
   readonly schema: Written;
   readonly packs: readonly { readonly file: string; readonly toml: unknown }[];
   readonly entities: unknown;
@@ -92,7 +94,13 @@ export async function readPolicySources(folder: string): Promise<ReadSources> {
   const entities = names.includes('entities.json') ? json('entities.json') : [];
   const reviewers = names.includes('reviewers.json') ? json('reviewers.json') : [];
   if (problems.length > 0) return { ok: false, problems };
-  return { ok: true, sources: { cedar, schema, packs, entities, reviewers, cases, contracts } };
+  const empty = ending('.cedar').filter(
+    (name) =>
+      text(name)
+        .replaceAll(/\/\/.*/g, '')
+        .trim() === '',
+  );
+  return { ok: true, sources: { cedar, empty, schema, packs, entities, reviewers, cases, contracts } };
 }
 
 function written(names: readonly string[], text: (name: string) => string): Written {

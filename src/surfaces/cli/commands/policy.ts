@@ -154,18 +154,21 @@ async function change({ files, folder, json, flags, surface }: Here, subverb: st
   }
   const options = { key: resolve(surface.cwd, key), now: surface.now() };
   let report: Outcome<ActivationReport>;
+  let notes: readonly string[] = [];
   if (subverb === 'rollback') report = await rollbackPolicy(files, options);
   else {
     const loaded = await loadPolicy(folder, surface.now());
+    if (loaded.ok) ({ notes } = loaded.value);
     report = loaded.ok ? await activatePolicy(loaded.value, files, options) : loaded;
   }
   if (!report.ok) return fail(surface, json, report.problem);
   const { policy, previous, active, signed, needed, evidence } = report.value;
-  emit(surface, json, { schema: 'skein.policy-change.v1', change: subverb, ...report.value }, (style) => [
+  emit(surface, json, { schema: 'skein.policy-change.v1', change: subverb, ...report.value, notes }, (style) => [
     active
       ? `${style.paint('strong', `policy ${short(policy)}`)} is active${previous === null ? '' : `, replacing ${short(previous)}`}`
       : `${style.paint('strong', `policy ${short(policy)}`)} is proposed: ${signed.length} of ${needed} signatures`,
     `signed by ${clean(signed.join(', '))}`,
+    ...notes.map((note) => style.paint('conflict', clean(note))),
     ...(evidence === null
       ? []
       : [
