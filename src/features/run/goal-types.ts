@@ -20,6 +20,8 @@ export interface Goal {
   readonly says: string;
   /** Whether the goal is part of a run without tasks or goals: `runByDefault` in a `GoalDefinition`. */
   readonly unasked: boolean;
+  /** A goal that finds all the tasks of this one. If both are asked for, only that one is planned. */
+  readonly partOf?: Goal;
   /** Returns the programs to run. A goal that does not apply to the repository returns only `notes`. */
   plan(scene: GoalScene): Promise<GoalPlan>;
 }

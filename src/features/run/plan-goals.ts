@@ -63,6 +63,10 @@ export async function planGoalPrograms(
   };
   let all = NOTHING;
   for (const { goal, argument } of wanted) {
+    if (wanted.some((other) => other.goal === goal.partOf)) {
+      all = { ...all, notes: [...all.notes, `goal ${goal.name} is part of goal ${goal.partOf!.name}, so only that one runs`] };
+      continue;
+    }
     try {
       const plan = planFrom(await goal.plan({ ...scene, argument }), goal, argument);
       all = {

@@ -17,6 +17,7 @@ import {
   resolveAgent,
   userPath,
 } from '../../runtime/embedded/index.ts';
+import { placeholderNotes } from '../../runtime/embedded/agents/shell-line.ts';
 import { shellWord } from '../../kernel/shell-quote.ts';
 import { type ChecksConfig, detectChecks } from './io/index.ts';
 import { templateProblem } from './core/landing/commit-message.ts';
@@ -172,6 +173,7 @@ export async function prepare(io: GitIo, opened: OpenRepository, given: RunReque
   const notes = [
     ...tasks.value.notes,
     ...agents.value.flatMap((agent) => modelNote(agent) ?? []),
+    ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
     ...hiddenLoginNotes(spec, process.env),
     ...opened.notes,
     ...detected.notes,

@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { work } from '../../../contracts/index.ts';
 import { commandOf, failureText, fill, promptText, variables, type CommandValues } from './command.ts';
-import { placeholderInCode, shellLine } from './shell-line.ts';
+import { placeholderInCode, placeholderNotes, shellLine } from './shell-line.ts';
 
 const values = (over: Partial<CommandValues>): CommandValues => ({
   task: '',
@@ -172,4 +172,15 @@ describe('the message for a model', () => {
     expect(Buffer.byteLength(text)).toBeLessThan(64 * 1024);
     expect(text).toContain(`Attempt 2:\n${'new'.repeat(12_000)}`);
   });
+});
+
+test.each([
+  ['./fix.sh {id}', /\{id\} is not a placeholder.*\{task\}, \{files\}/],
+  ["./fix.sh '{id}'", /\{id\} is not/],
+  ['./fix.sh --out="log-{id}.txt" {id}', /^[^\n]*\{id\} is not[^\n]*$/],
+  ["bash -c './fix.sh {promt}'", /did you mean \{prompt\}/],
+  ['./fix.sh {TASK}', /did you mean \{task\}/],
+  ["./fix.sh {task} ${HOME} {a,b} @{u} {} | awk '/x/ {print}'", /^$/],
+])('a word in braces that is no placeholder gets a note: %s', (line, expected) => {
+  expect(placeholderNotes({ name: 'a', kind: 'shell', argv: ['sh', '-c', line] }).join('\n')).toMatch(expected);
 });

@@ -2,9 +2,12 @@
  * Replaces the placeholders in a user's shell line by quoted expansions of environment variables. No value is ever part of the text
  * that a shell parses. Where a word is itself a script (`bash -c '...'`, `eval ...`), the expansion is left to that inner shell.
  */
+import type { work } from '../../../contracts/index.ts';
+import { nearest } from '../../../kernel/options.ts';
 import { singleQuoted } from '../../../kernel/shell-quote.ts';
 
-export const PLACEHOLDER: RegExp = /\{(task|files|failure|workspace|session|prompt|scratch|usd)\}/g;
+const NAMES = ['task', 'files', 'failure', 'workspace', 'session', 'prompt', 'scratch', 'usd'];
+export const PLACEHOLDER: RegExp = new RegExp(`\\{(${NAMES.join('|')})\\}`, 'g');
 /** Values that someone other than Skein wrote. */
 const UNTRUSTED: ReadonlySet<string> = new Set(['task', 'files', 'failure', 'prompt']);
 
@@ -23,6 +26,27 @@ export function shellLine(line: string, dashed: ReadonlySet<string> = new Set())
 export function placeholderInCode(line: string): { readonly placeholder: string; readonly program: string } | null {
   const found = rewrite(atomsOf(line), new Set(), false).find(({ runBy }) => runBy !== null);
   return found === undefined ? null : { placeholder: found.atom.text, program: found.runBy! };
+}
+
+/**
+ * A note for each `{word}` in an agent's shell line that is not a placeholder. It is no error, because the program may give it a
+ * meaning. Within a longer text in single quotes, such as an awk or jq program, only a near miss counts.
+ */
+export function placeholderNotes({ name, kind, argv }: Pick<work.AgentSpec, 'name' | 'kind' | 'argv'>): string[] {
+  if (kind !== 'shell') return [];
+  const unknown = parse(atomsOf(argv.at(-1)!)).flatMap(({ words }) =>
+    words.flatMap((word) => {
+      const text = textOf(word);
+      return [...text.matchAll(/(?<![$@%^])\{([A-Za-z][\w-]*)\}/g)].flatMap(({ 0: whole, 1: inner = '' }) => {
+        if (NAMES.includes(inner)) return [];
+        const near = nearest(inner.toLowerCase(), NAMES);
+        if (near === null && whole !== text && word.some(({ quote }) => quote === "'")) return [];
+        const advice = near === null ? `the placeholders are {${NAMES.join('}, {')}}` : `did you mean {${near}}?`;
+        return [`agent ${name}: ${whole} is not a placeholder and is passed as it is; ${advice}`];
+      });
+    }),
+  );
+  return [...new Set(unknown)];
 }
 
 type Quote = '' | "'" | '"';

@@ -19,18 +19,19 @@ function plan(goal: string, says: string): GoalPlan {
 const isLinted = ({ checks }: GoalScene): boolean =>
   checks.some(({ command }) => lintCommand(command) !== null || /\b(?:eslint|oxlint|biome|standard|ruff)\b/.test(command));
 
-/** Part of a run without tasks: only what a check of the repository reports and its own tool repairs. */
-export const fixable: Goal = {
-  name: 'fixable',
-  says: 'lint findings with a safe automatic fix',
-  unasked: true,
-  plan: (scene) => Promise.resolve(isLinted(scene) ? plan('fixable', 'lint findings with a safe automatic fix') : NOTHING),
-};
-
 /** `--goal lint`. */
 export const lint: Goal = {
   name: 'lint',
   says: 'all lint findings with an automatic fix',
   unasked: false,
   plan: () => Promise.resolve(plan('lint', 'all lint findings with an automatic fix')),
+};
+
+/** Part of a run without tasks: only what a check of the repository reports and its own tool repairs. */
+export const fixable: Goal = {
+  name: 'fixable',
+  says: 'lint findings with a safe automatic fix',
+  unasked: true,
+  partOf: lint,
+  plan: (scene) => Promise.resolve(isLinted(scene) ? plan('fixable', 'lint findings with a safe automatic fix') : NOTHING),
 };
