@@ -8,13 +8,14 @@ import { plural } from '../../shared/terminal.ts';
 import { listenOf } from '../config/config.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const json = wantsJson(surface, flags.on('json'));
   const listen = listenOf(flags, 0);
-  if (!listen.ok) return fail(surface, false, listen.problem);
+  if (!listen.ok) return fail(surface, json, listen.problem);
   const publicUrl = flags.text('public-url');
   if (publicUrl !== null && !/^https?:$/.test(URL.parse(publicUrl)?.protocol ?? ''))
-    return fail(surface, false, usage(`--public-url takes an http or https URL, not "${publicUrl}"`, 'skein help a2a').problem);
+    return fail(surface, json, usage(`--public-url takes an http or https URL, not "${publicUrl}"`, 'skein help a2a').problem);
   const here = await surface.openFleet(surface.cwd);
-  if (!here.ok) return fail(surface, false, here.problem);
+  if (!here.ok) return fail(surface, json, here.problem);
   const token = surface.env['SKEIN_A2A_TOKEN'] || randomBytes(24).toString('base64url'); // no client could send an empty token
   const server = await serveA2a({
     ...listen.value,
@@ -25,9 +26,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     token,
     runFlags: flagsOfRun(flags),
   });
-  if (!server.ok) return fail(surface, false, server.problem);
+  if (!server.ok) return fail(surface, json, server.problem);
   const { url, waiting } = server.value;
-  emit(surface, wantsJson(surface, flags.on('json')), { schema: 'skein.a2a.v1', url, token, waiting }, (style) => [
+  emit(surface, json, { schema: 'skein.a2a.v1', url, token, waiting }, (style) => [
     `${style.paint('strong', url)}  token ${token}`,
     ...(waiting === 0 ? [] : [`resuming ${plural(waiting, 'unfinished task')}`]),
     style.paint('dim', 'accepting tasks until Ctrl-C; each task becomes a run with its own branch'),
