@@ -23,7 +23,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     return fail(surface, json, wrong.problem);
   }
   const word = flags.words[1];
-  if (action !== 'list' && word === undefined)
+  const isAll = flags.on('all');
+  if (isAll && (action !== 'retry' || word !== undefined))
+    return fail(surface, json, usage('--all is for retry, in place of a key', 'skein dlq retry --all').problem);
+  if (action !== 'list' && word === undefined && !isAll)
     return fail(
       surface,
       json,
@@ -35,6 +38,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const read = await sourcesOf(fleet, flags.text('run'));
   if (!read.ok) return fail(surface, json, read.problem);
   const { main, hosts, unreadable } = read.value;
+  if (isAll) return retryAll(fleet, main === null ? hosts : [main, ...hosts], unreadable, json, surface);
   if (action === 'list') {
     const letters =
       main === null
@@ -113,11 +117,44 @@ async function settle(
   const words = {
     dropped: `${key} dropped and recorded in the ledger`,
     'handed-in': `${key} resubmitted; skein dlq list --run ${run} shows it if it fails again`,
-    noted: `${key} will be retried when ${run.startsWith('host/') ? `${run} is opened again` : `the run resumes: skein resume ${run}`}`,
+    noted: `${key} will be retried when ${nextOpening(run)}`,
   } as const;
   const document = { schema: 'skein.dead-letter-done.v1', run, key, done: settled.value };
   emit(surface, json, document, () => [clean(words[settled.value])]);
   return 0;
+}
+
+/** Oldest first in each host. A letter that cannot be retried does not stop the others. */
+async function retryAll(
+  fleet: Fleet,
+  sources: readonly Source[],
+  unreadable: readonly string[],
+  json: boolean,
+  surface: Surface,
+): Promise<ExitCode> {
+  const retried: { readonly run: string; readonly key: string; readonly done: string }[] = [];
+  const failed: { readonly run: string; readonly key: string; readonly error: string }[] = [];
+  for (const { run, letters } of sources)
+    for (const { key } of letters) {
+      // oxlint-disable-next-line no-await-in-loop -- in order
+      const settled = await fleet.settleDeadLetter(run, key, 'retry');
+      if (settled.ok) retried.push({ run, key, done: settled.value });
+      else failed.push({ run, key, error: settled.problem.what });
+    }
+  const problems = [...failed.map(({ key, error }) => `${key} was not retried: ${error}`), ...unreadable];
+  const counts = [...Map.groupBy(retried, ({ run, done }) => `${run} ${done}`).values()].map((group) => {
+    const { run, done } = group[0]!;
+    return `${nameOf(run)}: ${plural(group.length, 'dead letter')} ${done === 'noted' ? `will be retried when ${nextOpening(run)}` : 'resubmitted'}`;
+  });
+  emit(surface, json, { schema: 'skein.dead-letters-retried.v1', retried, failed, unreadable }, (style) => [
+    ...(counts.length + problems.length === 0 ? ['there are no dead letters'] : counts.map(clean)),
+    ...problems.map((line) => style.paint('alarm', clean(line))),
+  ]);
+  return problems.length === 0 ? 0 : 1;
+}
+
+function nextOpening(run: string): string {
+  return run.startsWith('host/') ? `${run} is opened again` : `the run resumes: skein resume ${run}`;
 }
 
 /** A host that is no run is called as `skein verify --all` calls it. */

@@ -79,11 +79,13 @@ export const AUDIT: Commands = {
         help: 'A run, a fleet or flow, or a host as `host/REALM/NAME`',
         default: 'the newest run and all hosts',
       },
+      all: { type: 'boolean', help: 'With `retry`: every dead letter, oldest first' },
       ...HOME,
     },
     examples: [
       ['skein dlq list --run host/flow/orders', 'List the dead letters of a flow'],
       ['skein dlq retry 3f9a1c07d2b4', 'Retry one'],
+      ['skein dlq retry --all --run orders', 'Retry all of a flow'],
     ],
     guide: 'guides/dead-letters.md',
     load: () => import('../commands/dlq.ts'),
