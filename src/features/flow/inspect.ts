@@ -15,6 +15,7 @@ import { hostAddress } from '../../platform/host-address.ts';
 import { askHost, changeStored } from '../../platform/host-commands.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
+import { type FlowHalt, haltOf } from './halt-state.ts';
 
 export const FLOW_REALM = 'flow';
 
@@ -22,6 +23,8 @@ export interface FlowReading {
   readonly name: string;
   /** The process that has it open; null = nobody has. */
   readonly pid: number | null;
+  /** Null if no halt covers it, or if it is not running. */
+  readonly halt: FlowHalt | null;
   /** Host time of the last commit. */
   readonly asOf: number;
   readonly status: FlowStatus;
@@ -39,7 +42,7 @@ export function readFlows(home: string): { readonly flows: readonly FlowReading[
   for (const host of existsSync(directory) ? readdirSync(directory) : [])
     try {
       const store = join(directory, host, 'store.db');
-      const flow = existsSync(store) && lookAtStore(store)?.realm === FLOW_REALM ? readFlow(store) : null;
+      const flow = existsSync(store) && lookAtStore(store)?.realm === FLOW_REALM ? readFlow(home, store) : null;
       if (flow !== null) flows.push(flow);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
@@ -49,7 +52,7 @@ export function readFlows(home: string): { readonly flows: readonly FlowReading[
 }
 
 /** Null where it was never opened. Throws `StoreError`. */
-function readFlow(store: string): FlowReading | null {
+function readFlow(home: string, store: string): FlowReading | null {
   const { records, owner: pid, asOf } = readStore(store, TABLES);
   const own = records.filter(({ room }) => room === FLOW_ROOM).map((one) => ({ ...one, value: JSON.parse(one.value) as Json }));
   const read = readStatus(own);
@@ -60,7 +63,8 @@ function readFlow(store: string): FlowReading | null {
     const agent = basename((JSON.parse(value) as hosts.DeadLetter).audience);
     letters[agent] = (letters[agent] ?? 0) + 1;
   }
-  return { ...read, pid, asOf, letters };
+  const halt = pid === null ? null : haltOf(home, `host ${FLOW_REALM}/${read.name}`);
+  return { ...read, pid, halt, asOf, letters };
 }
 
 function storeOf(home: string, name: string): string {

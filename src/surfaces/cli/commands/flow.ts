@@ -176,9 +176,9 @@ async function replay(
   return differing === 0 ? 0 : 1;
 }
 
-export function documentOf({ name, pid, asOf, status, letters }: FlowReading): object {
+export function documentOf({ name, pid, halt, asOf, status, letters }: FlowReading): object {
   const agents = status.agents.map((agent) => ({ ...agent, dead_letters: letters[agent.name] ?? 0 }));
-  return { name, state: pid === null ? 'stored' : 'live', pid, as_of: iso(asOf), ...status, agents };
+  return { name, state: pid === null ? 'stored' : 'live', pid, halt, as_of: iso(asOf), ...status, agents };
 }
 
 // ---- on a terminal ----------------------------------------------------------------------------------------------------
@@ -201,7 +201,8 @@ function stateText({ state, share, next, now, why }: Release): string {
   return state === 'trying' ? `${share} % of the messages: ${counts}` : `${why}. ${counts}`;
 }
 
-function stateOf({ pid, asOf }: FlowReading, style: Style): string {
+function stateOf({ pid, halt, asOf }: FlowReading, style: Style): string {
+  if (halt !== null) return style.paint('alarm', `${halt}, process ${pid}`);
   return pid === null ? style.paint('dim', `not running; as of ${iso(asOf)}`) : style.paint('dim', `running, process ${pid}`);
 }
 
@@ -243,10 +244,10 @@ export function flowTable(flows: readonly FlowReading[], style: Style): string[]
     const editions = agents.flatMap(({ name, release }) =>
       release?.state === 'trying' ? [`${name} ${editionOf(release)}: ${release.share} %`] : [],
     );
-    const state = flow.pid === null ? `as of ${iso(flow.asOf).slice(0, 16).replace('T', ' ')}` : 'running';
+    const state = flow.pid === null ? `as of ${iso(flow.asOf).slice(0, 16).replace('T', ' ')}` : (flow.halt ?? 'running');
     return [
       ...rowOf(flow.name, agents, dead, whole),
-      { text: state, tone: flow.pid === null ? 'dim' : 'plain' },
+      { text: state, tone: flow.pid === null ? 'dim' : flow.halt === null ? 'plain' : 'alarm' },
       { text: clean(editions.join(', ')), tone: 'conflict' },
     ];
   });
