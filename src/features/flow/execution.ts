@@ -3,7 +3,7 @@
  * handler can only wait. Results are handed over one at a time and in log order, with the microtasks drained in between, so that
  * parallel branches start their next operations in the same order in every run.
  */
-import { type Json, NonDeterminismError } from '../../kernel/index.ts';
+import { type Json, type Millis, NonDeterminismError } from '../../kernel/index.ts';
 import type { Ending, Operation, OperationKind, StepEntry, StepRequest, Suspended } from './core/index.ts';
 import { asFinal } from './failures.ts';
 
@@ -28,11 +28,19 @@ export type RunEnd =
 /** Turns how an operation ended into what the handler gets. May throw, or return a promise. */
 export type Decode = (ending: Ending, parts: readonly Json[]) => unknown;
 
+/** Thrown by a `Decode` for a signal with invalid data. The wait starts again. */
+export class InvalidSignal extends Error {}
+
+/** `until`: the deadline that a wait had before it started again. */
+type Begin = (operation: Operation, until?: Millis) => Promise<void>;
+
 interface Started extends Operation {
+  readonly begin: Begin;
   readonly decode: Decode;
   resolve: (value: unknown) => void;
   reject: (error: unknown) => void;
   state: 'open' | 'awaited' | 'ended';
+  until?: Millis | undefined;
 }
 
 type Ended = Extract<StepEntry, { is: 'ended' }>;
@@ -128,9 +136,9 @@ export class Execution {
   }
 
   /** Starts the handler's next operation. `begin` is called unless the log has it already. */
-  start(kind: OperationKind, name: string, begin: (operation: Operation) => Promise<void>, decode: Decode): Promise<unknown> {
+  start(kind: OperationKind, name: string, begin: Begin, decode: Decode): Promise<unknown> {
     const at = this.started.length;
-    const started: Started = { at, kind, name, decode, resolve: ignore, reject: ignore, state: 'open' };
+    const started: Started = { at, kind, name, begin, decode, resolve: ignore, reject: ignore, state: 'open' };
     const settle = (resolve: Started['resolve'], reject: Started['reject']): void => {
       started.resolve = resolve;
       started.reject = reject;
@@ -273,17 +281,30 @@ export class Execution {
       how(value);
       this.#scheduleTick();
     };
+    const fail = (error: unknown): void => {
+      if (!(error instanceof InvalidSignal)) return settle(started.reject, error);
+      // An earlier version of the handler accepted the signal, and has acted on it.
+      if ([...this.#stored.keys()].some((at) => at >= this.started.length))
+        return settle(started.reject, asFinal(error.cause as Error));
+      this.#isDelivering = false;
+      if (this.#end === null) this.#waitAgain(started, entry, error.message);
+    };
     try {
       const value = started.decode(entry, this.#parts.get(entry.at) ?? NO_PARTS);
       if (!(value instanceof Promise)) return settle(started.resolve, value);
       this.#isDelivering = true;
-      value.then(
-        (loaded) => settle(started.resolve, loaded),
-        (error: unknown) => settle(started.reject, error),
-      );
+      value.then((loaded) => settle(started.resolve, loaded), fail);
     } catch (error) {
-      settle(started.reject, error);
+      fail(error);
     }
+  }
+
+  #waitAgain(started: Started, entry: Ended, discarded: string): void {
+    const { at, kind, name } = started;
+    started.until ??= entry.until;
+    this.send({ do: 'forget', at, discarded });
+    this.hold(started.begin({ at, kind, name }, started.until)).catch(this.#lose);
+    this.#scheduleTick();
   }
 }
 

@@ -6,6 +6,7 @@ import {
   InvalidOptionError,
   is,
   type Json,
+  messageOf,
   type OptionRule,
   seededRandom,
   sha256Hex,
@@ -15,12 +16,13 @@ import type { Blobs } from '../../runtime/embedded/index.ts';
 import { nextRetry, type RetryPolicy } from '../../structures/index.ts';
 import type { CallAllOptions, SignalOptions, Step, StepOptions } from './context.ts';
 import type { Ending, Operation } from './core/index.ts';
-import type { Execution } from './execution.ts';
+import { type Execution, InvalidSignal } from './execution.ts';
 import { asFinal, errorFrom, isFinal, storedError } from './failures.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import type { RunSignal } from './run-signal.ts';
 
 const NAME_CHARS_MAX = 200;
+const DETAIL_CHARS_MAX = 1_000;
 const WAIT_MS_MAX = 1e13; // three centuries
 const CALL_CONCURRENCY = 256;
 const STAGED_ITEMS_MAX = 256;
@@ -126,7 +128,7 @@ export class Operations {
       try {
         return contract === null || contract.check(data) ? data : contract.parse(data, what);
       } catch (error) {
-        throw asFinal(error as Error);
+        throw new InvalidSignal(messageOf(error).slice(0, DETAIL_CHARS_MAX).toWellFormed(), { cause: error });
       }
     };
     const ms = waitMs(options.timeoutMs ?? Infinity);
@@ -201,7 +203,8 @@ export class Operations {
     return execution.start(
       kind,
       name,
-      (operation) => Promise.resolve(execution.send({ do: 'wait', ...operation, ...when })),
+      (operation, until) =>
+        Promise.resolve(execution.send({ do: 'wait', ...operation, ...(until === undefined ? when : { ms: null, until }) })),
       decode,
     );
   }

@@ -20,6 +20,8 @@ export function formatFlowDecision(body: Body): string | null {
   if (typeof body['signal'] === 'string') return `message ${message} received the signal ${body['signal']}`;
   if (typeof body['cancelled'] === 'number') return `message ${message} was cancelled`;
   if (typeof agent !== 'string') return null;
+  if (typeof body['discarded'] === 'string')
+    return `agent ${agent} discarded a signal (message ${message}): ${body['discarded']}`;
   if (Array.isArray(body['on'])) return `agent ${agent} waits for ${body['on'].join(', ')} (message ${message})`;
   const subject = `${String(took)} (message ${message})`;
   if (typeof body['gave_up'] === 'string')

@@ -7,7 +7,7 @@ const RING = 1_024; // more than one commit usually has
 
 /** Something that happened to a message. `failed` is one attempt, `waiting` a sleep, signal or call, `paused` a halt or an approval. */
 export interface FlowEvent {
-  readonly kind: 'completed' | 'failed' | 'dead-letter' | 'waiting' | 'paused' | 'cancelled';
+  readonly kind: 'completed' | 'failed' | 'dead-letter' | 'waiting' | 'paused' | 'cancelled' | 'signal-discarded';
   readonly agent: string;
   /** The id of the message. */
   readonly id: Id;

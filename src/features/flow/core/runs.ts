@@ -38,6 +38,9 @@ export class Runs {
   /** Running at-most-once handlers that have made a call. They keep their slot, so backpressure could starve their callees. */
   readonly #blocking = new Set<Item>();
 
+  /** Items whose last run was held by a halt. They are tried again while it lasts, and only the first time is an event. */
+  readonly #paused = new WeakSet<Item>();
+
   constructor(work: Workload) {
     const { agents, budget = null } = work.options;
     this.#work = work;
@@ -152,6 +155,10 @@ export class Runs {
         return void item.staged.set(report.at, list);
       }
       case 'forget':
+        if (report.discarded !== undefined) {
+          out.audit({ kind: 'decision', body: { agent: item.record.agent, message: item.id, discarded: report.discarded } });
+          work.event(item, 'signal-discarded', report.discarded, out);
+        }
         return work.items.append(item, { is: 'forgotten', at: report.at }, out);
     }
   }
@@ -165,6 +172,7 @@ export class Runs {
     const line = work.lineOf(item);
     const staged = item.takeStaged(EMITTED) as unknown as Emitted[];
     const wasInherited = this.#inherited.delete(item);
+    const wasPaused = this.#paused.delete(item);
     item.staged = null;
     record.running = false;
     work.items.save(item);
@@ -220,7 +228,8 @@ export class Runs {
         const waits = !isSpent && refusal.reason === 'halted' && work.contracts.get(record.type)!.risk !== 'gated';
         line.end(key, waits ? 'halted' : 'unclear', now);
         if (!waits) return failed(refusal, refusal.reason !== 'overloaded');
-        work.event(item, 'paused', refusal.detail, out);
+        if (!wasPaused) work.event(item, 'paused', refusal.detail, out);
+        this.#paused.add(item);
         return work.requeue(item);
       }
     }

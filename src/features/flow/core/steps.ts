@@ -34,10 +34,11 @@ export interface Ending {
 
 export type StepEntry =
   | (Operation & { readonly is: 'begun' })
-  | (Operation & Ending & { readonly is: 'ended' })
+  /** `until`: the deadline of a wait that a signal ended. */
+  | (Operation & Ending & { readonly is: 'ended'; readonly until?: Millis })
   /** One result of a `callAll`. */
   | { readonly is: 'part'; readonly at: number; readonly index: number; readonly value: Json }
-  /** A failed step that the next attempt runs again. */
+  /** A failed step that the next attempt runs again, or a wait that starts again because its signal was invalid. */
   | { readonly is: 'forgotten'; readonly at: number };
 
 export type StepRequest =
@@ -47,8 +48,16 @@ export type StepRequest =
   | (Operation & { readonly do: 'call'; readonly concurrency: number })
   /** Part of a list that may be too long for one message. The actor keeps it in memory until the list is used. */
   | { readonly do: 'stage'; readonly at: number; readonly list: readonly Json[] }
-  | { readonly do: 'forget'; readonly at: number }
+  /** `discarded`: why the signal that ended this wait is invalid. */
+  | { readonly do: 'forget'; readonly at: number; readonly discarded?: string }
   | { readonly do: 'spend'; readonly spend: Spend };
+
+/** The names of the signals of one message. */
+export interface SignalState {
+  /** Sent, and not received yet. */
+  readonly kept: readonly string[];
+  readonly awaited: readonly string[];
+}
 
 /** A request with the item and the run that it comes from. */
 export type Report = StepRequest & { readonly key: string; readonly run: number };

@@ -181,8 +181,10 @@ export class Workload {
     this.items.save(item);
   }
 
-  endOperation(item: Item, { at, kind, name }: Operation, ending: Ending, out: Effects): void {
-    this.items.append(item, { is: 'ended', at, kind, name, ...ending }, out);
+  endOperation(item: Item, operation: Operation & { readonly until?: Millis | null }, ending: Ending, out: Effects): void {
+    const { at, kind, name, until } = operation;
+    const deadline = until == null || ending.value === undefined ? {} : { until };
+    this.items.append(item, { is: 'ended', at, kind, name, ...ending, ...deadline }, out);
     if (item.record.wait !== 'suspended') return;
     this.#wake(item);
     item.record.wait = 'resumed';

@@ -89,7 +89,7 @@ function lineOf(event: Parameters<EventLog>[0]): Line | null {
     }
     default: {
       const { kind, agent, type, correlation, attempt, detail } = event;
-      const level = kind === 'dead-letter' ? 'error' : kind === 'failed' || kind === 'paused' ? 'warn' : 'info';
+      const level = kind === 'dead-letter' ? 'error' : ['failed', 'paused', 'signal-discarded'].includes(kind) ? 'warn' : 'info';
       if (level === 'info' && agent.startsWith('skein-')) return null;
       const what =
         kind === 'failed' ? `failed attempt ${attempt}` : kind === 'dead-letter' ? 'is a dead letter (skein dlq)' : kind;
