@@ -24,8 +24,12 @@ export interface ConnectOptions {
 export interface FleetClient {
   /** The fleet's name. */
   readonly name: string;
-  /** Sends a message and resolves once it is durable. A repeated idempotency `key` returns the id of the first message. */
-  send<T, I = never>(contract: Contract<T, unknown, I>, data: NoInfer<T | I>, key?: string): Promise<{ readonly id: string }>;
+  /** Sends a message and resolves once it is durable. A repeated idempotency `key` returns the id of the first message, with `conflict` if that had different data. */
+  send<T, I = never>(
+    contract: Contract<T, unknown, I>,
+    data: NoInfer<T | I>,
+    key?: string,
+  ): Promise<{ readonly id: string; readonly conflict?: true }>;
   /** Sends a request to the agent that offers the contract, and resolves with its result. */
   call<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string): Promise<R>;
   /** Waits for the result of a message. Rejects with `MessageFailedError`, `CancelledError` or `TimeoutError`. */

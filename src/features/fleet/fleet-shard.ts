@@ -1,9 +1,10 @@
 /** A fleet as one shard of its state directory: it serves what the agents offer, and asks other shards for what they do not. */
 import { once } from 'node:events';
-import { CancelledError, ClosedError } from '../../kernel/index.ts';
+import { CancelledError, ClosedError, isId } from '../../kernel/index.ts';
 import type { Contract } from '../../protocol/index.ts';
 import { InterruptedError } from '../../runtime/embedded/index.ts';
-import { type Flow, NonRetryableError } from '../flow/index.ts';
+import type { FlowClient } from '../flow/client.ts';
+import { NonRetryableError } from '../flow/index.ts';
 import type { NeedAnswer, Shard, ShardWork } from '../shards/index.ts';
 import { unlessAborted } from './abort.ts';
 import { shardName } from './names.ts';
@@ -16,12 +17,12 @@ const SERVED_MAX = 256; // requests of other shards in flight; each waits for a 
 export class FleetShard implements RemoteCalls {
   readonly #home: string;
   readonly #definition: FleetDefinition;
-  readonly #flow: Promise<Flow>;
+  readonly #flow: Promise<FlowClient>;
   readonly #stopping: AbortSignal;
   #opening: Promise<Shard> | null = null;
 
   /** Once `stopping` is aborted, calls stop waiting. They stay open, and the next start finds them under their keys. */
-  constructor(home: string, definition: FleetDefinition, flow: Promise<Flow>, stopping: AbortSignal) {
+  constructor(home: string, definition: FleetDefinition, flow: Promise<FlowClient>, stopping: AbortSignal) {
     this.#home = home;
     this.#definition = definition;
     this.#flow = flow;
@@ -72,12 +73,13 @@ export class FleetShard implements RemoteCalls {
     return shard.need(capabilityOf({ type }), data, { ...options, signal: onlyCancellation(signal) });
   }
 
-  async #serve(contract: Contract, request: unknown, { idempotencyKey, signal }: ShardWork): Promise<unknown> {
+  async #serve(contract: Contract, request: unknown, { idempotencyKey, correlation, signal }: ShardWork): Promise<unknown> {
     const flow = await this.#flow;
     let id: string | null = null;
     try {
-      ({ id } = await flow.send(contract, request, `shard/${idempotencyKey}`));
-      return await flow.result(id, { signal });
+      const cause = correlation !== null && isId(correlation) ? correlation : null; // `skein explain` follows it
+      ({ id } = await flow.send(contract, request, `shard/${idempotencyKey}`, cause));
+      return await flow.result(id, signal);
     } catch (error) {
       if (id !== null && signal.reason instanceof CancelledError) await flow.cancel(id);
       // The shard closes next. Failing now would spend one of the request's tries.

@@ -3,6 +3,7 @@ import { setMaxListeners } from 'node:events';
 import { checkOptions, ClosedError, is } from '../../kernel/index.ts';
 import { StoreError } from '../../ports/store.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
+import type { FlowClient } from '../flow/client.ts';
 import { guarded } from '../flow/describe.ts';
 import type { Flow } from '../flow/index.ts';
 import { openFlowWith } from '../flow/open.ts';
@@ -31,7 +32,8 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
   setMaxListeners(0, stopping.signal);
   const opened = Promise.withResolvers<Flow>();
   const memory = new FleetMemory(home, name);
-  const shard = new FleetShard(home, definition, opened.promise, stopping.signal);
+  const client = Promise.withResolvers<FlowClient>();
+  const shard = new FleetShard(home, definition, client.promise, stopping.signal);
   const log = new LocalOutputLog(
     opened.promise,
     definition.outputs.map(({ type }) => type),
@@ -79,6 +81,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
       {
         ...internals,
         onEvent: how.onEvent,
+        onOpened: client.resolve,
         telemetry,
         rooms: [() => new CursorRoom()],
         commands: () => ({ fleet: (request) => server.answer(request) }),

@@ -16,8 +16,10 @@ import {
   type ResultRecord,
   type SaidOutside,
 } from './core/index.ts';
+import { idInReceipt, isReceiptForOther } from './core/receipt.ts';
 import { namesSignal } from './core/waits.ts';
 import { errorFrom } from './failures.ts';
+import type { Receipt } from './flow.ts';
 import { aName } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { type FlowPort, readAll } from './port.ts';
@@ -64,8 +66,9 @@ export class FlowClient {
     );
   }
 
-  send(contract: Contract, data: unknown, key?: string): Promise<{ readonly id: Id }> {
-    return this.guard(async () => ({ id: await this.#send(contract, data, key, this.#port.newId()) }));
+  /** `causation`: the message in another host that asked for this one. */
+  send(contract: Contract, data: unknown, key?: string, causation: Id | null = null): Promise<Receipt> {
+    return this.guard(() => this.#send(contract, data, key, this.#port.newId(), causation));
   }
 
   call(contract: Contract, data: unknown, key?: string): Promise<unknown> {
@@ -73,7 +76,7 @@ export class FlowClient {
       const id = this.#port.newId();
       const { last, stop } = this.#watch(id);
       try {
-        const first = await this.#send(contract, data, key, id);
+        const { id: first } = await this.#send(contract, data, key, id, null);
         return await (first === id ? this.#valueOf(id, await last) : this.result(first));
       } finally {
         stop();
@@ -232,7 +235,7 @@ export class FlowClient {
     }
   }
 
-  async #send(given: Contract, data: unknown, key: string | undefined, id: Id): Promise<Id> {
+  async #send(given: Contract, data: unknown, key: string | undefined, id: Id, causation: Id | null): Promise<Receipt> {
     checkArgument('send', 'contract', given, aContract);
     checkArgument('send', 'key', key, is.optional(is.string));
     if (this.#isStopping) throw closing();
@@ -241,7 +244,8 @@ export class FlowClient {
     const contract = given.risk === 'gated' ? given : this.#input(type);
     const value = acceptPayload(data, type, contract);
     const field = contract.idempotency === 'id' ? undefined : (value as Readonly<Record<string, Json>>)[contract.idempotency];
-    const spoken = { id, idempotencyKey: boundedKey(key ?? (field === undefined ? id : `${type}/${JSON.stringify(field)}`)) };
+    const idempotencyKey = boundedKey(key ?? (field === undefined ? id : `${type}/${JSON.stringify(field)}`));
+    const spoken = { id, idempotencyKey, causation };
     const isPlain = staysInline(value, contract) && this.#sends.isIdle;
     const stored = isPlain ? value : await this.#sends.add(() => storePayload(this.#port.blobs, value, type, contract));
     if (this.#isStopping) throw closing();
@@ -252,7 +256,11 @@ export class FlowClient {
     );
     const refused = (answer as { readonly refused?: string } | null)?.refused;
     if (refused !== undefined) throw new InvalidDataError(refused);
-    return typeof answer === 'string' ? (answer as Id) : id;
+    if (typeof answer !== 'string') return { id };
+    const first = idInReceipt(answer);
+    if (first === id || !isReceiptForOther(answer, type, stored)) return { id: first };
+    process.emitWarning(`a ${type} was ignored: message ${first} has its idempotency key, but different data`, 'SkeinWarning');
+    return { id: first, conflict: true };
   }
 
   #input(type: string): Contract {

@@ -22,6 +22,8 @@ export type MessageId<R = unknown> = Id & { readonly '~result'?: R };
 export interface Receipt<R = unknown> {
   /** The id for `result`, `signal`, `cancel` and `skein explain`. A repeated idempotency key gives the id of the first message. */
   readonly id: MessageId<R>;
+  /** Present if the idempotency key belongs to an earlier message with different data. The new data was not sent. */
+  readonly conflict?: true;
 }
 
 /** The options of `result`. Neither stops the message itself. */
@@ -95,7 +97,8 @@ export interface Flow<O extends Contract = Contract> {
   readonly host: OpenHost;
   /**
    * Sends a copy of the data and resolves once it is durable. Waits while a queue is three quarters full. A repeated idempotency
-   * `key` is ignored; the default is the contract's `idempotency` field, or a random key.
+   * `key` is ignored, with a process warning and `conflict` if the data differs. The default key is the contract's `idempotency` field,
+   * or a random one.
    *
    * @throws InvalidDataError if the data violates the contract, or the contract is neither an input nor offered.
    */

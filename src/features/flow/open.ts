@@ -39,6 +39,8 @@ const STOP_MS = 2_000; // a host that cannot commit must not keep the flow from 
 export interface HostInternals extends Partial<Pick<HostOptions, 'rooms' | 'commands' | 'onCommitted'>> {
   readonly telemetry?: Metrics;
   readonly restriction?: ApprovalOptions['restriction'];
+  /** Called once the flow is open. */
+  readonly onOpened?: (client: FlowClient) => void;
 }
 
 const aTimeout = is.rule('a number of milliseconds or Infinity', (value) => typeof value === 'number' && value >= 0);
@@ -162,6 +164,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
     throw error;
   }
   opening.resolve(host);
+  internals.onOpened?.(engine.client);
   return handleOf(name, host, engine, approvals.pending);
 }
 

@@ -33,7 +33,7 @@ it('joins a fan-out that is larger than the queue, in order and within its concu
   const flow = await flowHome().open({ agents: [outer, inner] });
   const { id } = await flow.send(Outer, { n: 300 }, 'job');
   expect([await flow.result(id), [...correlations], most <= 20, runs <= 5]).toEqual([3, [id], true, true]);
-  expect([await flow.send(Outer, { n: 1 }, 'job'), await flow.call(Outer, { n: 1 }, 'job')]).toEqual([{ id }, 3]);
+  expect([await flow.send(Outer, { n: 300 }, 'job'), await flow.call(Outer, { n: 300 }, 'job')]).toEqual([{ id }, 3]);
 });
 
 it('rejects a call whose callee fails or returns an invalid result, and cancels the rest of a fan-out', async () => {

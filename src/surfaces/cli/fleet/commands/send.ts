@@ -1,5 +1,6 @@
 /** `skein send`: sends one message to a running fleet, and can wait for its result. */
 import { randomUUID } from 'node:crypto';
+import type { Receipt } from '../../../../features/flow/flow.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
@@ -15,7 +16,11 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     if (!type.ok) return type.problem;
     const key = flags.text('key');
     const request = { op: 'send', type: type.value, data: data.value, token: randomUUID() } as const;
-    const { id } = await connection.request<{ id: string }>(key === null ? request : { ...request, key });
+    const { id, conflict } = await connection.request<Receipt>(key === null ? request : { ...request, key });
+    if (conflict === true) {
+      const what = `nothing was sent: message ${id} has the same idempotency key, but different data`;
+      return { kind: 'refused', what, details: [], next: `send it with another --key, or see the first: skein explain ${id}` };
+    }
     const sent = { schema: 'skein.sent.v1', fleet, type: type.value, id };
     if (!flags.on('wait')) {
       emit(surface, json, sent, () => [id]);
