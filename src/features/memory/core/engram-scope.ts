@@ -8,7 +8,16 @@ import type { StoredRecord } from '../../../ports/index.ts';
 import type { KeyPair } from '../../../protocol/index.ts';
 import { compareStamps, type HybridStamp, LargeMap } from '../../../structures/index.ts';
 import { Backlog } from './backlog.ts';
-import { conflictOf, type ConflictRules, type FoundConflict, kindOf, overlap } from './conflicts.ts';
+import {
+  answerKey,
+  conflictOf,
+  type ConflictRules,
+  factKey,
+  type FoundConflict,
+  kindOf,
+  overlap,
+  representatives,
+} from './conflicts.ts';
 import { ScopeLogs } from './durable.ts';
 import {
   type Answered,
@@ -74,7 +83,8 @@ interface Followed {
 
 /** Records that answer one question. */
 interface Group {
-  readonly all: Set<LocalDot>;
+  /** With the `answerKey` of each. */
+  readonly all: Map<LocalDot, string>;
   /** Those that are weighed: the same on every replica, the newest first. */
   newest: readonly LocalDot[];
 }
@@ -134,6 +144,15 @@ export class EngramScope {
 
   conflicts(): Iterable<FoundConflict> {
     return this.#conflicts.values();
+  }
+
+  /** The facts that give the same answer as one of these, including those that a conflict has no room to list. */
+  repetitionsOf(ids: readonly string[]): readonly string[] {
+    const records = ids.flatMap((id) => dotOfId(this.scope, id) ?? []);
+    const group = this.#grouped.get(records[0] ?? -1) ?? '';
+    const all = group.startsWith('facts ') ? this.#groups.get(group)?.all : undefined;
+    const answers = new Set(records.map((record) => all?.get(record)));
+    return [...(all ?? [])].flatMap(([record, answer]) => (answers.has(answer) ? [idOf(this.scope, record)] : []));
   }
 
   read(id: string): memory.EngramRecord | null {
@@ -349,7 +368,7 @@ export class EngramScope {
     }
     if (group === undefined) found.engrams.set(record, derived?.engram ?? null);
     else {
-      this.#enter(group, record);
+      this.#enter(group, record, answerKey(derived!.engram));
       this.#unsettle(group).add(record);
     }
   }
@@ -432,7 +451,9 @@ export class EngramScope {
     const group = this.#grouped.get(record);
     if (group === undefined) return engram;
     const conflict = this.#conflicts.get(group);
-    if (conflict?.sides.some((each) => each.engram === engram.id) === true && this.#choice(conflict.kind) === 'fork') {
+    const rule = conflict === undefined ? null : this.#choice(conflict.kind);
+    const staysOpen = rule === 'fork' || typeof rule === 'object'; // a custom rule only merges revisions of one memory
+    if (staysOpen && conflict?.sides.some((each) => each.engram === engram.id) === true) {
       return { ...engram, contested: true, values: conflict.sides.map(saying) };
     }
     const chosen = this.#chosen.get(group);
@@ -493,7 +514,8 @@ export class EngramScope {
       ? members.filter(({ engram }) => !members.some(({ improves }) => improves === engram.id)) // versions that nobody improved
       : members.filter((a) => members.some((b) => a !== b && a.answer.object !== b.answer.object && overlap(a.engram, b.engram)));
     const sides = conflicting.map(({ answer, engram }) => ({ ...answer, engram: engram.id })).toSorted(newestFirst);
-    const found = conflictOf(this.scope, skill ? 'skill' : 'belief', group.slice(6), sides);
+    const { subject = '', relation = '' } = members[0]?.engram ?? {};
+    const found = conflictOf(this.scope, skill ? 'skill' : 'belief', skill ? group.slice(6) : `${subject} ${relation}`, sides);
     this.#chosen.delete(group);
     const rule = this.#choice(skill ? 'skill' : 'belief');
     if (skill || (found !== null && (rule === 'newest' || rule === 'highest-confidence'))) {
@@ -523,16 +545,17 @@ export class EngramScope {
     if (archived) return undefined; // put away: it answers nothing any more
     if (type === 'procedural') return `skill ${refines(view)?.first ?? id}`;
     if (subject === null || relation === null || object === null || !this.#rules.functional.has(relation)) return undefined;
-    return `facts ${subject} ${relation}`;
+    return `facts ${factKey(subject, relation)}`;
   }
 
-  #enter(group: string, record: LocalDot): void {
+  #enter(group: string, record: LocalDot, answer: string): void {
     this.#grouped.set(record, group);
-    const known = this.#groups.get(group) ?? { all: new Set(), newest: [] };
-    if (known.all.has(record)) return;
+    const known: Group = this.#groups.get(group) ?? { all: new Map(), newest: [] };
+    const before = known.all.get(record);
+    if (before === answer) return;
     this.#groups.set(group, known);
-    known.all.add(record);
-    known.newest = this.#newestOf([...known.newest, record]);
+    known.all.set(record, answer);
+    known.newest = this.#newestOf(before === undefined ? [...known.newest, record] : [...known.all.keys()], known);
   }
 
   #leave(group: string, record: LocalDot): void {
@@ -541,13 +564,13 @@ export class EngramScope {
     if (known === undefined) return;
     known.all.delete(record);
     if (known.all.size === 0) this.#groups.delete(group);
-    else if (known.newest.includes(record)) known.newest = this.#newestOf([...known.all]);
+    else if (known.newest.includes(record)) known.newest = this.#newestOf([...known.all.keys()], known);
   }
 
-  #newestOf(records: readonly LocalDot[]): readonly LocalDot[] {
+  #newestOf(records: readonly LocalDot[], { all }: Group): readonly LocalDot[] {
     const dated = records.map((record) => ({ record, at: createdAt(this.scope, record) ?? 0, id: idOf(this.scope, record) }));
     const sorted = dated.toSorted((a, b) => b.at - a.at || (a.id < b.id ? -1 : 1));
-    return sorted.slice(0, GROUP_MAX).map(({ record }) => record);
+    return representatives(sorted, ({ record }) => all.get(record)!, GROUP_MAX).map(({ record }) => record);
   }
 }
 

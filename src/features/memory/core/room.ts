@@ -21,6 +21,7 @@ import { Disputes } from './disputes.ts';
 import { Engrams } from './engrams.ts';
 import { Federations, type FederationView } from './federations.ts';
 import { KeyBoxes } from './group-keys.ts';
+import { Imports } from './imports.ts';
 import type { Handling, Part, Turn } from './part.ts';
 import { Primaries } from './primaries.ts';
 import { Recalls } from './recalls.ts';
@@ -148,6 +149,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
       this.#syncs,
       this.#replicas,
       new Consolidation(this.#scopes, engrams),
+      new Imports(this.#scopes, engrams),
       this.#shares,
       new Speech(engrams, federations),
       new Certificates(this.#scopes, full, primitives, keys),
