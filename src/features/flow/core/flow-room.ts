@@ -16,11 +16,12 @@ import { EVENT_TABLE } from './events.ts';
 import { type Item, ITEM_TABLE, messageFrom, PAYLOAD_TABLE } from './items.ts';
 import { FLOW_ROOM, misfits } from './plan.ts';
 import { Rate, RATE_TABLE } from './rate.ts';
+import { receiptOf } from './receipt.ts';
 import { Runs } from './runs.ts';
 import type { FlowMessage } from './speech.ts';
 import { STATE_TABLE, STATEFUL_TABLE } from './state.ts';
 import { type FlowStatus, type Outline, outlineOf, placesLeft, statusOf } from './status.ts';
-import { type Report, STEP_TABLE } from './steps.ts';
+import { type Report, type SignalState, STEP_TABLE } from './steps.ts';
 import { SIGNAL_TABLE, WAIT_TABLE } from './waits.ts';
 import { type FlowRoomOptions, Workload } from './workload.ts';
 
@@ -45,9 +46,10 @@ export type FlowQuestion =
   /** How many handlers are running. */
   | { readonly ask: 'running' }
   /** Whether the result of this input is still to come. */
-  | { readonly ask: 'pending'; readonly id: string };
+  | { readonly ask: 'pending'; readonly id: string }
+  | { readonly ask: 'signals'; readonly id: string };
 
-export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | number | boolean> {
+export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | SignalState | number | boolean> {
   readonly name: string = FLOW_ROOM;
   readonly recordVersion = 2;
   readonly contracts: readonly Contract[];
@@ -112,7 +114,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | number | bo
     this.#work.items.flush(out);
   }
 
-  query(question: FlowQuestion): FlowStatus | number | boolean {
+  query(question: FlowQuestion): FlowStatus | SignalState | number | boolean {
     const { lines, items, counters, approvals, archive } = this.#work;
     switch (question.ask) {
       case 'capacity':
@@ -123,6 +125,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | number | bo
         return this.#runs.count;
       case 'pending':
         return [...items.causedBy(question.id)].some(({ record }) => record.resultId === question.id);
+      case 'signals':
+        return this.#work.waits.describe(question.id);
       case 'status':
         return statusOf(this.#outline, {
           queues: lines,
@@ -220,7 +224,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | number | bo
     const source = from !== undefined && only === undefined && namesSenders === true ? work.sourceOf(from) : envelope.source;
     const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals };
     if (only === undefined) {
-      if (!isOwn) out.answer(id); // a duplicate gets the same answer, and so the id of the first
+      if (!isOwn) out.answer(envelope.idempotencyKey === id ? id : receiptOf(id, type, data as Json)); // a duplicate gets the same answer, and so the id of the first
       return work.route(message, { from, resultId: isOwn ? undefined : id }, context, out);
     }
     if (work.lines.has(only)) return work.route(message, { only, resultId: resultIdOf(envelope) }, context, out);

@@ -2,7 +2,7 @@
 import { type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
 import type { Effects } from '../../../ports/index.ts';
 import type { Item, Items } from './items.ts';
-import type { Ending, Operation } from './steps.ts';
+import type { Ending, Operation, SignalState } from './steps.ts';
 
 export const WAIT_TABLE = 'wait';
 export const SIGNAL_TABLE = 'signal';
@@ -79,6 +79,15 @@ export class Waits {
     this.#keep(signal);
     out.put(SIGNAL_TABLE, signalKey(signal), signal);
     return 'taken';
+  }
+
+  /** The signals that were sent to `id` and not received yet, and those that its handlers wait for. */
+  describe(id: string): SignalState {
+    const awaited = [...this.#items.causedBy(id)].flatMap(({ key }) => this.#waits.get(key) ?? []);
+    return {
+      kept: [...new Set(this.#early.get(id)?.map(({ name }) => name))],
+      awaited: [...new Set(awaited.flatMap(({ kind, name }) => (kind === 'signal' ? [name] : [])))],
+    };
   }
 
   /** Handles a timer if it is one of these. Returns the item whose wait has ended. */
