@@ -133,5 +133,7 @@ function cpuRow({ name, ratioMax }: Workload, rounds: readonly Round[]): Measure
 
 function memoryRows({ name }: Workload, rounds: readonly Round[]): Measurement[] {
   const samples = rounds.flatMap(({ skein }) => (skein.peakBytes === null ? [] : [skein.peakBytes / 2 ** 20]));
-  return samples.length === 0 ? [] : [{ name: `Peak memory of the largest process, ${name}`, unit: 'MiB', samples }];
+  return samples.length === 0
+    ? []
+    : [{ name: `Peak memory of the largest process, ${name}`, unit: 'MiB', samples, target: { value: 250 } }];
 }
