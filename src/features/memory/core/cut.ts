@@ -1,7 +1,7 @@
 /**
  * Cutting logs: what every member holds and what is superseded need not be kept. Of the operations before a frontier that all
  * acknowledged, only those with something live stay, as rows without their neighbours. What they say can then no longer be checked by the chain,
- * so it is taken from the own store, or from somebody who signs for the whole state (`checkpoint`).
+ * so it is taken from the own store, or from a peer's snapshot (`cut-merge`).
  *
  *   log    ○ ● ○ ○ ● ○ ○ ┊ ● ○ ●      ● live    ┊ stable, and a signature ends there
  *   cut      ●     ●     ┊ ● ○ ●      the last one before the line stays too, without its words: the next ones count from its stamp
@@ -15,9 +15,9 @@
 import { assert } from '../../../kernel/index.ts';
 import { LargeMap } from '../../../structures/index.ts';
 import { dotOf, type LocalDot } from './live-record.ts';
-import { ByteReader, ByteWriter } from './lanes.ts';
+import { ByteReader, type ByteWriter } from './lanes.ts';
 import { type Log, type Mark, type Rows, SIGNATURE_BYTES, use } from './log.ts';
-import { AUTHOR_BYTES, EPOCH_MAX, KINDS, OperationReader, SEQUENCE_MAX } from './operation.ts';
+import { AUTHOR_BYTES, EPOCH_MAX, KINDS, type LogName, OperationReader, SEQUENCE_MAX } from './operation.ts';
 import type { Scope } from './scope.ts';
 
 const ALL = 0xffff_ffff;
@@ -178,39 +178,91 @@ export class Cut {
   }
 }
 
-/** What of a log stands for the operations that were cut. */
-export function writeCut(to: ByteWriter, scope: Scope, log: Log): void {
+/** An operation that stays in front of a cut. */
+export interface Row {
+  readonly sequence: number;
+  /** Its items that no operation in front of the cut supersedes. */
+  readonly mask: number;
+  readonly ms: number;
+  readonly count: number;
+  /** The first eight bytes of the chain after it. */
+  readonly low: number;
+  readonly high: number;
+  /** Whether the payload is replaced by its hash. */
+  readonly stripped: boolean;
+  /** Header and payload. */
+  readonly bytes: Uint8Array;
+}
+
+/** The compacted part of a log, independent of any scope. */
+export interface CutLog {
+  readonly name: LogName;
+  /** The author's signature at the cut. */
+  readonly mark: Mark;
+  /** The logs that the compacted operations named, in order. */
+  readonly named: readonly LogName[];
+  /** Ascending. The last operation in front of the cut is always among them. */
+  readonly rows: readonly Row[];
+}
+
+/** An operation that the log still holds, as a row. The bytes are a view of the log's. */
+export function rowOf(log: Log, sequence: number, mask: number): Row {
+  const row = log.row(sequence);
+  return {
+    sequence,
+    mask,
+    ms: log.ms[row]!,
+    count: log.counts[row]!,
+    low: log.lows[row]!,
+    high: log.highs[row]!,
+    stripped: log.stripped.has(sequence),
+    bytes: log.bytes.subarray(log.starts[row], log.starts[row + 1]),
+  };
+}
+
+/** The compacted part of a log. Valid until the log changes. */
+export function cutOf(scope: Scope, log: Log): CutLog {
   const [mark] = log.marks;
   assert(log.base > 0 && mark?.length === log.base, 'the log has not been compacted');
-  to.raw(log.name.author);
-  for (const number of [log.name.epoch, log.base]) to.whole(number);
+  return {
+    name: log.name,
+    mark,
+    named: log.logs.slice(1, log.keptNames + 1).map((index) => scope.logs[index]!.name),
+    rows: Array.from(log.kept, (sequence, i) => rowOf(log, sequence, log.keptMasks[i]!)),
+  };
+}
+
+/** What of a log stands for the operations that were cut. */
+export function writeCut(to: ByteWriter, scope: Scope, log: Log): void {
+  const { name, mark, named, rows } = cutOf(scope, log);
+  to.raw(name.author);
+  for (const number of [name.epoch, mark.length]) to.whole(number);
   to.raw(mark.chain);
   to.raw(mark.signature);
-  to.whole(log.keptNames);
-  for (const index of log.logs.slice(1, log.keptNames + 1)) {
-    const { author, epoch } = scope.logs[index]!.name;
+  to.whole(named.length);
+  for (const { author, epoch } of named) {
     to.raw(author);
     to.whole(epoch);
   }
-  to.whole(log.kept.length);
+  to.whole(rows.length);
   let last = 0;
-  for (const [row, sequence] of log.kept.entries()) {
-    for (const number of [sequence - last, log.keptMasks[row]!, log.ms[row]!, log.counts[row]!]) to.whole(number);
+  for (const { sequence, mask, ms, count, low, high, stripped, bytes } of rows) {
+    for (const number of [sequence - last, mask, ms, count, low >>> 0, high >>> 0]) to.whole(number);
     last = sequence;
-    to.whole(log.lows[row]! >>> 0);
-    to.whole(log.highs[row]! >>> 0);
-    to.byte(log.stripped.has(sequence) ? 1 : 0);
-    const bytes = log.bytes.subarray(log.starts[row], log.starts[row + 1]);
+    to.byte(stripped ? 1 : 0);
     to.whole(bytes.length);
     to.raw(bytes);
   }
 }
 
-/**
- * Gives an empty log its beginning. That the author signed this length and chain is checked; what the rows hold is believed, so they
- * come from the own store or are checked against a checkpoint. All cut logs of a scope first, then `fold.clear`, then what follows them.
- */
+/** Reads a cut log from the scope's own store. All cut logs first, then `fold.clear`, then what follows them. */
 export function readCut(from: ByteReader, scope: Scope): Log | null {
+  const cut = parseCut(from, scope);
+  return cut === null ? null : beginCut(cut, scope);
+}
+
+/** Null where the bytes are not a well-formed cut log of this scope. The rows are views of the reader's bytes. */
+export function parseCut(from: ByteReader, { keys }: Scope): CutLog | null {
   const author = from.raw(AUTHOR_BYTES).slice();
   const [epoch, base] = [from.whole(), from.whole()];
   const chain = from.raw(32).slice();
@@ -218,49 +270,67 @@ export function readCut(from: ByteReader, scope: Scope): Log | null {
   const names = from.whole();
   if (from.bad || epoch > EPOCH_MAX || base === 0 || base > SEQUENCE_MAX || names > from.end - from.at) return null;
   const named = Array.from({ length: names }, () => ({ author: from.raw(AUTHOR_BYTES).slice(), epoch: from.whole() }));
-  const count = from.whole();
-  if (from.bad || count === 0 || count > from.end - from.at) return null;
-  const [kept, masks] = [new Uint32Array(count), new Uint32Array(count)];
-  const rows = { ms: new Float64Array(count + 8), counts: new Uint16Array(count + 8) };
-  const chains = { lows: new Int32Array(count + 8), highs: new Int32Array(count + 8) };
-  const starts = new Uint32Array(count + 9);
-  const bytes = new ByteWriter();
-  const stripped: number[] = [];
+  const length = from.whole();
+  if (from.bad || length === 0 || length > from.end - from.at || named.some((each) => each.epoch > EPOCH_MAX)) return null;
+  const rows: Row[] = [];
   const operation = new OperationReader();
   let sequence = 0;
-  for (let row = 0; row < count; row++) {
+  while (rows.length < length) {
     const by = from.whole();
     sequence += by;
-    if ((row > 0 && by === 0) || sequence >= base) return null;
-    kept[row] = sequence;
-    masks[row] = from.whole();
-    rows.ms[row] = from.whole();
-    rows.counts[row] = from.whole();
-    chains.lows[row] = from.whole() | 0;
-    chains.highs[row] = from.whole() | 0;
-    const erased = from.byte() === 1;
-    const raw = from.raw(from.whole());
-    const reader = new ByteReader(raw);
-    if (from.bad || !operation.header(reader, 0, -1, Infinity)) return null;
-    if (erased) stripped.push(sequence);
-    if (erased ? raw.length - reader.at !== 32 : !operation.walk(reader) || reader.at !== raw.length) return null;
-    if (operation.sealed !== (scope.keys !== null && operation.payloadLength > 0)) return null;
-    if (operation.sealed && !erased) scope.keys!.used.add(operation.key);
-    // A name in a header of its own means the same as in the table: numbers were given in the order of the whole log.
-    bytes.raw(raw);
-    starts[row + 1] = bytes.at;
+    if ((rows.length > 0 && by === 0) || sequence >= base) return null;
+    const [mask, ms, count, low, high] = [from.whole() >>> 0, from.whole(), from.whole(), from.whole() | 0, from.whole() | 0];
+    const stripped = from.byte() === 1;
+    const bytes = from.raw(from.whole());
+    const reader = new ByteReader(bytes);
+    if (from.bad || !operation.header(reader, 0, -1, Infinity) || !namesAtMost(operation, names)) return null;
+    if (stripped ? bytes.length - reader.at !== 32 : !operation.walk(reader) || reader.at !== bytes.length) return null;
+    if (operation.sealed !== (keys !== null && operation.payloadLength > 0)) return null;
+    if (operation.sealed && !stripped) keys!.used.add(operation.key);
+    rows.push({ sequence, mask, ms, count, low, high, stripped, bytes });
   }
-  if (kept[count - 1] !== base - 1) return null;
-  const log = scope.ensure({ author, epoch });
-  if (log.length > 0) return null;
-  const stamp = { ms: rows.ms[count - 1]!, count: rows.counts[count - 1]! };
-  if (!log.begin({ length: base, chain, signature }, stamp)) return null;
-  Object.assign(log, { ...rows, ...chains, starts, bytes: bytes.taken(), kept, keptMasks: masks, keptNames: names });
-  use(log.usage, count, bytes.at);
-  for (const each of stripped) log.stripped.add(each);
-  for (const each of stripped) log.erasing.add(each);
-  for (const name of named) {
-    const { index } = scope.ensure(name);
+  return sequence === base - 1 ? { name: { author, epoch }, mark: { length: base, chain, signature }, named, rows } : null;
+}
+
+/** Whether an operation refers only to its own log and to the first `names` logs that its log named. */
+function namesAtMost({ recordLog, supersedes, sources }: OperationReader, names: number): boolean {
+  for (let i = 0; i < supersedes.length; i += 3) if (supersedes[i]! > names) return false;
+  for (let i = 0; i < sources.length; i += 2) if (sources[i]! > names) return false;
+  return recordLog <= names;
+}
+
+/** Gives an empty log its beginning. Null unless the author signed this length and chain; the rows are not checked here. */
+export function beginCut({ name, mark, named, rows }: CutLog, scope: Scope): Log | null {
+  const log = scope.ensure(name);
+  if (log.length > 0 || !log.begin(mark, rows.at(-1)!)) return null;
+  const { length } = rows;
+  const size = rows.reduce((sum, { bytes }) => sum + bytes.length, 0);
+  log.bytes = new Uint8Array(size);
+  log.starts = new Uint32Array(length + 9);
+  log.ms = new Float64Array(length + 8);
+  log.counts = new Uint16Array(length + 8);
+  log.lows = new Int32Array(length + 8);
+  log.highs = new Int32Array(length + 8);
+  log.kept = new Uint32Array(length);
+  log.keptMasks = new Uint32Array(length);
+  log.keptNames = named.length;
+  for (const [i, row] of rows.entries()) {
+    log.bytes.set(row.bytes, log.starts[i]);
+    log.starts[i + 1] = log.starts[i]! + row.bytes.length;
+    log.ms[i] = row.ms;
+    log.counts[i] = row.count;
+    log.lows[i] = row.low;
+    log.highs[i] = row.high;
+    log.kept[i] = row.sequence;
+    log.keptMasks[i] = row.mask;
+    if (!row.stripped) continue;
+    log.stripped.add(row.sequence);
+    log.erasing.add(row.sequence);
+  }
+  use(log.usage, length, size);
+  // A name in a row's header means the same as in this table: numbers were given in the order of the whole log.
+  for (const each of named) {
+    const { index } = scope.ensure(each);
     const number = log.logs.push(index) - 1;
     if (!log.numbers.has(index)) log.numbers.set(index, number);
   }

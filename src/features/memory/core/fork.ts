@@ -66,6 +66,18 @@ export function checkFork(proof: Uint8Array, scope: Uint8Array, primitives: Cryp
   return holds(first, name, before, at, a, primitives) && holds(first, name, before, at, b, primitives) ? { name, at } : null;
 }
 
+/** For each branch of a checked proof, the first four bytes of the chain after its first operation, as `Log.lowAt` has them. */
+export function branchesOf(proof: Uint8Array, primitives: Crypto): readonly number[] {
+  const from = new ByteReader(proof, AUTHOR_BYTES);
+  from.whole(); // epoch
+  from.whole(); // sequence
+  const before = from.raw(32);
+  return [readBranch(from)!, readBranch(from)!].map(({ headers: [header], hashes: [hash] }) => {
+    const chain = step(before, header!, 0, header!.length, hash!, primitives);
+    return new DataView(chain.buffer, chain.byteOffset).getInt32(0);
+  });
+}
+
 /** Whether the author signed the end of this branch. */
 function holds(first: Uint8Array, name: LogName, before: Uint8Array, at: number, branch: Branch, primitives: Crypto): boolean {
   let chain = before;

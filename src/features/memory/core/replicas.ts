@@ -13,13 +13,14 @@ import type { MemoryConfig } from './config.ts';
 import { Cut } from './cut.ts';
 import { dotOfId } from './engram.ts';
 import { DOT_LOG } from './live-record.ts';
+import { isRepaired } from './fork-repair.ts';
 import { ByteReader, withWriter } from './lanes.ts';
 import type { Log } from './log.ts';
 import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
 import type { Scopes } from './scopes.ts';
 import type { SyncResult } from './session.ts';
 import { placed } from './placement.ts';
-import { Arrival, Snapshot } from './snapshot.ts';
+import { SNAPSHOT_TABLE, SnapshotTransfers, type Transfer } from './snapshot-transfers.ts';
 import type { Syncs } from './syncs.ts';
 
 const SOON: Millis = 20;
@@ -30,8 +31,6 @@ const CUT_STEP = 400; // read in well under a millisecond
 const DAY: Millis = 86_400_000;
 const HEADS_MAX = 4000; // of one message
 const TOLD_MAX = 16; // scopes whose heads are told in one turn, or fewer with many replicas
-const SNAPSHOT_BYTES = 65_536; // written and read in half a millisecond
-const BEGIN_STEP = 400; // operations that are folded, or what costs as much
 /** By host and scope. */
 const HELD_TABLE = 'held';
 const HELD_BYTES_MAX = 180_000; // in base 64 below what a record may have; whoever has more logs meets his peers often
@@ -82,12 +81,7 @@ export class Replicas implements Part {
   readonly #cutting: Set<string> = new Set();
   /** How many operations are cut at once, where the usual number of them was not enough. */
   readonly #portions: Map<string, number> = new Map();
-  readonly #snapshots: Map<string, Snapshot> = new Map();
-  /** By host and scope: a snapshot that he sends; by scope: one that is here and takes its place. */
-  readonly #coming: Map<string, Arrival> = new Map();
-  /** When a snapshot was asked for: one at a time is enough. */
-  readonly #begged: Map<string, Millis> = new Map();
-  readonly #arrived: Map<string, { readonly turn: { at: Turn }; readonly steps: Generator<number, void> }> = new Map();
+  readonly #transfers: SnapshotTransfers;
   /** By peer, scope and log: what he says to have and is not here. */
   readonly #claimed: Map<string, Claim> = new Map();
   /** Troubles that were written down. */
@@ -107,13 +101,21 @@ export class Replicas implements Part {
     this.#scopes = scopes;
     this.#config = config;
     this.#syncs = syncs;
+    this.#transfers = new SnapshotTransfers(`${this.name}/snapshot`, scopes, config.quota, {
+      replaced: (peer, name, turn) => {
+        this.#equal.delete(name); // its logs have other places now
+        this.#cuts.delete(name);
+        this.#syncs.beginAgain(peer, name, turn);
+      },
+      released: (name, { now, out }) => this.#cutSoon(name, now, out),
+    });
     syncs.ended = (peer, result, turn) => this.#ended(peer, result, turn);
   }
 
   get handles(): readonly Handling[] {
     return [
-      on(memory.SnapshotIntent, (data, heard) => this.#giveSnapshot(data, heard)),
-      on(memory.SnapshotEvent, (data, heard) => this.#takeSnapshot(data, heard)),
+      on(memory.SnapshotIntent, (data, heard) => this.#transfers.give(data, heard)),
+      on(memory.SnapshotEvent, (data, heard) => this.#transfers.take(data, heard)),
       on(memory.HeadsState, (data, heard) => this.#compareHeads(data, heard)),
       on(memory.AwaitIntent, (data, heard) => this.#await(data, heard)),
     ];
@@ -123,7 +125,8 @@ export class Replicas implements Part {
     if (table === 'scope') {
       out.timer(`${this.name}/heads`, now + this.#config.syncEvery);
       this.#cutSoon(key, now, out);
-    } else if (table === HELD_TABLE) {
+    } else if (table === SNAPSHOT_TABLE) this.#transfers.load(value);
+    else if (table === HELD_TABLE) {
       const [host = '', name = ''] = key.split(' ');
       const logs = this.#scopes.get(name)?.scope.logs ?? [];
       const lengths = new Map<string, number>();
@@ -138,11 +141,22 @@ export class Replicas implements Part {
 
   /** Whether logs are being cut or put in place of others, or will be in a moment. */
   get busy(): boolean {
-    return this.#cuts.size + this.#arrived.size > 0;
+    return this.#cuts.size > 0 || this.merging;
+  }
+
+  /** Whether a snapshot is being merged: readers do not see all of it yet, and the store still holds the logs that it replaces. */
+  get merging(): boolean {
+    return this.#transfers.merging;
+  }
+
+  transfers(): readonly Transfer[] {
+    return this.#transfers.list();
   }
 
   /** Something was written or came: old operations may be cut. */
-  moved(scope: string, { now, out }: Turn): void {
+  moved(scope: string, turn: Turn): void {
+    const { now, out } = turn;
+    this.#transfers.moved(scope, turn);
     if (!this.#watching && this.#syncs.peersOf(scope).length > 0) {
       this.#watching = true;
       out.timer(`${this.name}/heads`, now + this.#config.syncEvery);
@@ -189,7 +203,7 @@ export class Replicas implements Part {
   timer(key: string, turn: Turn): void {
     const [, what, ...rest] = key.split('/');
     if (what === 'cut') this.#cut(rest.join('/'), key, turn);
-    else if (what === 'begin') this.#goOn(rest.join('/'), key, turn);
+    else if (what === 'snapshot') this.#transfers.timer(key, turn);
     else if (what === 'barrier') {
       const barrier = this.#barriers.get(key);
       this.#barriers.delete(key);
@@ -204,7 +218,6 @@ export class Replicas implements Part {
       }
       if (this.#toTell.length > 0) return turn.out.timer(key, turn.now + 1);
       this.#toTell = null;
-      this.#snapshots.clear();
       this.#lookForTroubles(turn);
       turn.out.timer(key, turn.now + this.#config.syncEvery);
     }
@@ -218,13 +231,12 @@ export class Replicas implements Part {
       if (claim.peer === peer && claim.scope === name && began >= claim.since) claim.barren += 1;
     }
     if (outcome === 'unequal') {
-      if (!scope.behind) return this.#tellHeads([peer], name, turn);
-      if (this.#arrived.has(name) || turn.now - (this.#begged.get(name) ?? 0) < PATIENCE) return;
-      this.#begged.set(name, turn.now);
-      out.send({ contract: memory.SnapshotIntent, data: { scope: name, part: 0 }, audience: peer, subject: name });
+      if (scope.behind) this.#transfers.fetch(peer, name, turn);
+      else this.#tellHeads([peer], name, turn);
+      scope.behind = false;
       return;
     }
-    scope.behind = false;
+    this.#transfers.equal(peer, name, turn);
     this.#evicted.delete(`${peer} ${name}`);
     this.#hold(peer, name, lengths, turn);
     for (const [key, barrier] of this.#barriers) {
@@ -325,6 +337,7 @@ export class Replicas implements Part {
 
   #cut(name: string, key: string, turn: Turn): void {
     const { now, out } = turn;
+    if (this.#transfers.pins(name)) return void this.#cuts.delete(name);
     const scope = this.#scopes.get(name)?.scope;
     let cut = this.#cuts.get(name) ?? null;
     if (cut === null && scope !== undefined) {
@@ -348,85 +361,8 @@ export class Replicas implements Part {
       this.#cuts.set(name, null);
       out.timer(key, now + SOON);
     }
-    this.#snapshots.delete(name);
     out.measure('skein_memory_cut_operations_total', cut.dropped);
     this.#scopes.use(name, out);
-  }
-
-  #giveSnapshot({ scope: name, part }: { readonly scope: string; readonly part: number }, { envelope, out }: Heard): null {
-    const peer = envelope.source;
-    const scope = this.#scopes.get(name)?.scope;
-    if (scope === undefined || mayHold(peer, name, this.#scopes.settings(name)) !== 'yes') return null;
-    if (!scope.logs.some(({ base }) => base > 0)) return null;
-    const snapshot = this.#snapshots.get(name) ?? new Snapshot(scope);
-    this.#snapshots.set(name, snapshot);
-    const { bytes, last } = snapshot.part(part * SNAPSHOT_BYTES, SNAPSHOT_BYTES);
-    const of = part + (last ? 1 : 2); // how many there are is known with the last one
-    const data = { scope: name, part, of, bytes: base64(bytes) };
-    out.send({ contract: memory.SnapshotEvent, data, audience: peer, subject: name });
-    return null;
-  }
-
-  #takeSnapshot(
-    {
-      scope: name,
-      part,
-      of,
-      bytes,
-    }: { readonly scope: string; readonly part: number; readonly of: number; readonly bytes: string },
-    heard: Heard,
-  ): null {
-    const { envelope, out } = heard;
-    const peer = envelope.source;
-    const key = `${peer} ${name}`;
-    const piece = fromBase64(bytes);
-    const asked = this.#scopes.get(name)?.scope.behind === true && mayHold(peer, name, this.#scopes.settings(name)) === 'yes';
-    const most = this.#config.quota.bytes / SNAPSHOT_BYTES; // who has no end is not listened to for ever
-    if (!asked || this.#arrived.has(name) || part > most || piece === null) return null;
-    const arrival = part === 0 ? new Arrival(this.#scopes.arriving(name)) : this.#coming.get(key);
-    if (arrival?.parts !== part) return null;
-    this.#coming.set(key, arrival);
-    if (!arrival.take(piece)) {
-      this.#coming.delete(key);
-      return null;
-    }
-    if (arrival.parts < of) {
-      out.send({ contract: memory.SnapshotIntent, data: { scope: name, part: arrival.parts }, audience: peer, subject: name });
-      return null;
-    }
-    this.#coming.delete(key);
-    const turn = { at: heard };
-    this.#arrived.set(name, { turn, steps: this.#begin(name, peer, arrival, turn) });
-    out.timer(`${this.name}/begin/${name}`, heard.now);
-    return null;
-  }
-
-  /** What arrived becomes the scope. `turn`: the one in which a step is done. */
-  *#begin(name: string, peer: string, arrival: Arrival, turn: { readonly at: Turn }): Generator<number, void> {
-    const older = this.#scopes.get(name)?.scope ?? null;
-    const { now } = turn.at;
-    if (!(yield* arrival.finish(older, now, (key, value) => turn.at.out.put('log', key, value)))) return;
-    const before = this.#scopes.replace(name, arrival.scope, turn.at);
-    this.#equal.delete(name); // its logs have other places now
-    this.#cuts.delete(name);
-    this.#syncs.beginAgain(peer, name, turn.at);
-    for (const _ of this.#scopes.tidy(before, (table, key, value) => turn.at.out.put(table, key, value))) yield 2;
-  }
-
-  #goOn(name: string, key: string, turn: Turn): void {
-    const arrived = this.#arrived.get(name);
-    if (arrived === undefined) return;
-    arrived.turn.at = turn;
-    for (let left = BEGIN_STEP; left > 0;) {
-      const { done, value } = arrived.steps.next();
-      if (done === true) {
-        this.#arrived.delete(name);
-        this.#begged.delete(name);
-        return;
-      }
-      left -= value;
-    }
-    turn.out.timer(key, turn.now + 1);
   }
 
   // Heads go from host to host: who gives one peer less than another is found by what the two say.
@@ -490,11 +426,11 @@ export class Replicas implements Part {
   }
 
   troubles(): readonly Trouble[] {
-    const found: Trouble[] = [];
+    const found: Trouble[] = [...this.#transfers.refusals()];
     const withheld = new Map<string, number>();
     for (const { peer, scope, log, length, barren } of this.#claimed.values()) {
       // Who was thrown out since has more of his own, and nobody takes it.
-      if (barren < BARREN_MAX || mayHold(peer, scope, this.#scopes.settings(scope)) !== 'yes') continue;
+      if (barren < BARREN_MAX || this.#transfers.awaits(scope) || mayHold(peer, scope, this.#scopes.settings(scope)) !== 'yes') continue;
       const key = `${peer} ${scope}`;
       withheld.set(key, (withheld.get(key) ?? 0) + length - this.#lengthOf(scope, log));
     }
@@ -516,7 +452,9 @@ export class Replicas implements Part {
           what: 'exceeded its quota: further writes are rejected',
         });
       }
-      for (const { name: log, frozenAt } of scope.forks.keys()) {
+      for (const forked of scope.forks.keys()) {
+        if (isRepaired(scope, forked)) continue;
+        const { name: log, frozenAt } = forked;
         const what = `signed two histories: operation ${frozenAt} and all later ones are ignored`;
         found.push({ kind: 'forked', scope: name, who: this.#nameOf(hex(log.author), name), what });
       }

@@ -43,6 +43,8 @@ export interface ScopeOptions {
   readonly quota?: Quota;
   /** What counts no longer is taken out of the state by `refold`, and much that counts at last by `release`; by default at once. */
   readonly stepwise?: boolean;
+  /** Random bits, drawn anew at each opening. They keep the epochs of a replica apart from those of its copies. */
+  readonly epochSeed?: number | undefined;
   /** Whether this author may have a log here; asked once a log. By default everybody may. */
   readonly admits?: (name: LogName) => boolean;
 }
@@ -93,6 +95,8 @@ export class Scope {
   readonly declined: Map<string, { readonly log: LogName; readonly reason: 'quota' | 'not-admitted' }> = new Map();
   /** Somebody cut operations that are not here: a snapshot is needed. */
   behind = false;
+  /** How many erase operations came or were written since the scope was loaded. */
+  erasures = 0;
   readonly #erasers: ReadonlySet<string>;
   readonly #named: Map<string, Log> = new Map();
   readonly #tagged: Map<number, Log[]> = new Map();
@@ -122,7 +126,7 @@ export class Scope {
   }
 
   mayErase(author: Uint8Array, target: Uint8Array): boolean {
-    return equalBytes(author, target) || this.#erasers.has(hex(author));
+    return this.terms.erasers === undefined || equalBytes(author, target) || this.#erasers.has(hex(author));
   }
 
   dotOf(local: LocalDot): Dot {
@@ -172,7 +176,7 @@ export class Scope {
     }
     const log = known ?? this.#log(segment.name);
     if (segment.from > log.length) return refused('gap');
-    if (segment.from < log.base) return this.#takeBehind(segment, log, now) ?? refused('bytes');
+    if (segment.from < log.base) return this.#takeBehind(segment, log, now, stored) ?? refused('bytes');
     const overlap = Math.min(segment.count, log.length - segment.from);
     if (overlap > 0) {
       const parted = this.#compare(log, segment, overlap);
@@ -183,7 +187,7 @@ export class Scope {
         return { ok: true, added: 0, forked: false };
       }
     }
-    if (this.isOver(log, SPARE)) return this.#decline(segment.name, 'quota');
+    if (!stored && this.isOver(log, SPARE)) return this.#decline(segment.name, 'quota');
     const appended = log.append(segment, overlap);
     if ('refused' in appended) {
       this.#settle(now, most); // what overlapped may have brought words that were missing
@@ -200,6 +204,7 @@ export class Scope {
       if (!log.numbers.has(index)) log.numbers.set(index, number);
     }
     for (const sequence of appended.erases) this.#foresee(log, sequence);
+    this.erasures += appended.erases.length;
     this.headMoved(log);
     this.#waiting.set(log, 'early');
     this.#settle(now, most);
@@ -220,13 +225,13 @@ export class Scope {
   }
 
   /** Of a segment that begins where the log was cut: what follows the cut. What was cut is settled. */
-  #takeBehind(segment: Segment, log: Log, now: number): Taken | null {
+  #takeBehind(segment: Segment, log: Log, now: number, stored: boolean): Taken | null {
     const cut = log.base - segment.from;
     if (cut >= segment.count) return { ok: true, added: 0, forked: false };
     const offsets = segmentOffsets(segment, { ms: 0, count: -1 }, cut);
     if (offsets === null) return null;
     const { count, bytes } = segment;
-    return this.take({ ...segment, from: log.base, count: count - cut, bytes: bytes.subarray(offsets.at(-1)) }, now);
+    return this.take({ ...segment, from: log.base, count: count - cut, bytes: bytes.subarray(offsets.at(-1)) }, now, stored);
   }
 
   /** `limit` answers differently from now on. O(logs), and where something no longer counts, see `refold`. */
@@ -329,7 +334,8 @@ export class Scope {
     const operation = this.#operation;
     log.read(sequence, operation);
     const unlock = (target: Log, at: number): void => {
-      if (this.mayErase(log.name.author, target.name.author)) target.erasing.add(at);
+      const counts = sequence < log.limit || equalBytes(log.name.author, target.name.author); // not after a revocation
+      if (counts && this.mayErase(log.name.author, target.name.author)) target.erasing.add(at);
     };
     if (operation.creationMask !== 0) unlock(this.logs[log.logs[operation.recordLog]!]!, operation.recordSeq);
     for (let i = 0; i < operation.supersedes.length; i += 3) {

@@ -1,107 +1,200 @@
 /**
- * How a replica begins that missed operations which others cut: with the cut logs of one that holds the scope, and then with what it has
- * itself and nobody cut. Both ends do it a log at a time: the new scope is put together and stored beside the old one, which is read and
- * written until the new one takes its place.
+ * A snapshot is the compacted part of all logs of a scope. A replica needs one when it lacks operations that a peer has compacted. It
+ * merges the snapshot with its own logs (`cut-merge`) into a new scope, which is built and stored beside the old one; the old one is
+ * read and written until the new one replaces it.
  *
- *   a snapshot   how many cut logs · each: length of its bytes, and these (`cut`) · how many logs there are · each: 8 bytes, operations
+ *   a snapshot   number of cut logs · each: its length in bytes, and the bytes (`cut`) · number of entries · each: 8 bytes, a number
+ *   an entry     a log and its length, or a checksum of the cut logs and `CHECKSUM`
  */
-import { concat, hex, type Millis } from '../../../kernel/index.ts';
-import { readCut, writeCut } from './cut.ts';
-import type { PutLog } from './durable.ts';
-import type { EngramScope } from './engram-scope.ts';
+import { concat, equalBytes, hex, type Millis } from '../../../kernel/index.ts';
+import { beginCut, type CutLog, cutOf, parseCut, writeCut } from './cut.ts';
+import { checkCut, dropsPayload, mergeCut } from './cut-merge.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';
 import type { Log } from './log.ts';
+import type { LogName } from './operation.ts';
 import type { Scope } from './scope.ts';
 
+export const PART_BYTES = 65_536; // written and read in half a millisecond
 const PIECE_BYTES = 16_384;
+const CHECKSUM = 2 ** 40; // no log is so long
 /** What a step costs, in operations that are folded. */
 const [FOLDED, TAKEN, STORED] = [1, 200, 400];
+const NOTHING = new Uint8Array(0);
 
-/** What is given to newcomers: written as far as somebody asked. Worth nothing any more when the scope is cut again. */
+/** Writes a snapshot as far as it is asked for. The scope must not be compacted meanwhile, or the checksum may not match. */
 export class Snapshot {
-  readonly #to: ByteWriter = new ByteWriter();
-  readonly #writes: Generator<void, void>;
-  #whole = false;
+  readonly #scope: Scope;
+  #pieces: Generator<Uint8Array, void>;
+  /** The bytes from `#offset` on that are written already. */
+  #window: Uint8Array = NOTHING;
+  #offset = 0;
 
   constructor(scope: Scope) {
-    this.#writes = write(this.#to, scope);
+    this.#scope = scope;
+    this.#pieces = write(scope);
   }
 
-  /** Bytes from a place on, and whether these are the last. */
-  part(from: number, bytesMax: number): { readonly bytes: Uint8Array; readonly last: boolean } {
-    while (!this.#whole && this.#to.at < from + bytesMax) this.#whole = this.#writes.next().done === true;
-    const end = Math.min(this.#to.at, from + bytesMax);
-    return { bytes: this.#to.bytes.subarray(Math.min(from, end), end), last: this.#whole && end === this.#to.at };
+  part(number: number): { readonly bytes: Uint8Array; readonly last: boolean } {
+    const from = number * PART_BYTES;
+    if (from < this.#offset) [this.#pieces, this.#window, this.#offset] = [write(this.#scope), NOTHING, 0];
+    for (;;) {
+      const passed = Math.min(from - this.#offset, this.#window.length);
+      this.#window = this.#window.subarray(passed);
+      this.#offset += passed;
+      if (this.#window.length > PART_BYTES) return { bytes: this.#window.subarray(0, PART_BYTES), last: false };
+      const { done, value } = this.#pieces.next();
+      if (done === true) return { bytes: this.#window, last: true };
+      this.#window = concat(this.#window, value);
+    }
   }
 }
 
-function* write(to: ByteWriter, scope: Scope): Generator<void, void> {
-  const cut = scope.logs.filter(({ base }) => base > 0);
-  to.whole(cut.length);
+function* write(scope: Scope): Generator<Uint8Array, void> {
+  // The same order after a restart, so that a transfer can resume.
+  const cut = scope.logs.filter(({ base }) => base > 0).toSorted((a, b) => a.low - b.low || a.high - b.high);
+  let checksum: Uint8Array = new Uint8Array(8);
+  yield numberBytes(cut.length);
   for (const log of cut) {
     const one = new ByteWriter();
     writeCut(one, scope, log);
-    to.whole(one.at);
-    to.raw(one.bytes.subarray(0, one.at));
-    yield;
+    const bytes = one.bytes.subarray(0, one.at);
+    checksum = checksumAfter(checksum, bytes, scope);
+    yield concat(numberBytes(bytes.length), bytes);
   }
-  to.whole(scope.logs.length);
+  const to = new ByteWriter();
+  to.whole(scope.logs.length + 1);
   for (const { first, signed } of scope.logs) {
     to.raw(first.subarray(0, 8));
     to.whole(signed);
   }
+  to.raw(checksum);
+  to.whole(CHECKSUM);
+  yield to.taken();
 }
 
-/** A scope that takes a snapshot as it comes. */
-export class Arrival {
-  readonly scope: EngramScope;
-  /** How many parts came. */
-  parts = 0;
-  #rest: Uint8Array = new Uint8Array(0);
-  #logs: number | null = null;
-
-  constructor(scope: EngramScope) {
-    this.scope = scope;
+/**
+ * Null where the parts are not one whole snapshot. `resumed`: they came in more than one transfer, so that only the checksum shows that
+ * they belong together; older peers send none. Yields what each step costs.
+ */
+export function* readSnapshot(
+  parts: readonly Uint8Array[],
+  scope: Scope,
+  resumed: boolean,
+): Generator<number, readonly CutLog[] | null> {
+  const from = new ByteReader(joined(parts));
+  const cuts: CutLog[] = [];
+  let checksum: Uint8Array = new Uint8Array(8);
+  for (let left = from.whole(); left > 0; left--) {
+    const bytes = from.raw(from.whole());
+    const cut = parseCut(new ByteReader(bytes), scope);
+    if (cut === null) return null;
+    cuts.push(cut);
+    checksum = checksumAfter(checksum, bytes, scope);
+    yield cut.rows.length * FOLDED;
   }
+  let matches = !resumed;
+  for (let left = from.whole(); left > 0 && !from.bad; left--) {
+    const bytes = from.raw(8);
+    if (from.whole() === CHECKSUM) matches = equalBytes(bytes, checksum);
+  }
+  return matches && !from.bad && from.at === from.end ? cuts : null;
+}
 
-  /** False where these bytes are none. */
-  take(part: Uint8Array): boolean {
-    this.parts += 1;
-    const from = new ByteReader(concat(this.#rest, part));
-    this.#logs ??= from.whole();
-    for (let at = from.at; ; at = from.at) {
-      this.#rest = from.bytes.subarray(at);
-      if (this.#logs === 0) return true;
-      const bytes = from.raw(from.whole());
-      if (from.bad) return true; // the rest of it comes with the next part
-      if (readCut(new ByteReader(bytes), this.scope.scope) === null) return false;
-      this.#logs -= 1;
+export interface Merged {
+  /** `unchanged`: the snapshot has nothing that is missing here. `forged`: it contradicts a signature. */
+  readonly outcome: 'merged' | 'unchanged' | 'forged';
+  /** Logs of which the peer compacted another history than the one here. They stay as they are. */
+  readonly forked: readonly LogName[];
+  /** Whether the old scope, or the snapshot, holds a payload that may have been erased. */
+  readonly erased: boolean;
+}
+
+/**
+ * Fills the empty scope `into` with the merge of `older` and a snapshot. `older` may be written between the steps, but not compacted.
+ * If the outcome is `merged`, `into` lacks nothing at the moment of the return. `store` saves one changed log of `into`.
+ */
+export function* mergeSnapshot(
+  cuts: readonly CutLog[],
+  older: Scope,
+  into: Scope,
+  now: Millis,
+  store: () => void,
+): Generator<number, Merged> {
+  const forked: LogName[] = [];
+  const ended = (outcome: Merged['outcome'], erased = false): Merged => ({ outcome, forked, erased });
+  const taken: CutLog[] = [];
+  for (const cut of admitted(cuts, older)) {
+    const verdict = checkCut(cut, older);
+    if (verdict === 'forged') return ended('forged');
+    if (verdict === 'forked') forked.push(cut.name);
+    else taken.push(cut);
+    yield cut.rows.length * FOLDED;
+  }
+  if (taken.every(({ name, mark }) => mark.length <= (older.log(name)?.length ?? 0))) return ended('unchanged');
+  let erased = false;
+  for (const cut of taken) {
+    const [merged, log] = [mergeCut(cut, older), older.log(cut.name)];
+    erased ||= log !== null && (dropsPayload(log, merged) || log.stripped.size > 0);
+    if (beginCut(merged, into) === null) return ended('forged');
+    yield TAKEN;
+  }
+  for (const log of older.logs) {
+    if (log.base === 0 || (into.log(log.name)?.length ?? 0) > 0) continue;
+    beginCut(cutOf(older, log), into);
+    yield TAKEN;
+  }
+  for (into.foldAgain(); into.refold(1);) yield FOLDED;
+  // Until a whole pass finds nothing to do: whatever is written during a step is taken by the next pass.
+  for (let busy = true; busy;) {
+    busy = false;
+    for (const log of older.logs) {
+      const start = into.log(log.name)?.length ?? 0;
+      if (start >= log.signed) continue;
+      if (!copySegments(log, start, into, now)) return ended('forged');
+      busy = true;
+      yield TAKEN;
+    }
+    if (!busy) for (const proof of older.forks.values()) into.takeFork(proof, now);
+    for (; into.changed.size > 0; yield STORED) {
+      store();
+      busy = true;
     }
   }
+  return ended('merged', erased || into.erasures > 0);
+}
 
-  /** Folds what came, adds what only `older` has, and stores it. False where the bytes were no snapshot, or `older` cut what the other
-   *  replica never had. Yields what each step costs; after the last one nothing is missing. */
-  *finish(older: Scope | null, now: Millis, put: PutLog): Generator<number, boolean> {
-    const { scope, logs } = this.scope;
-    const lengths = new Map<string, number>();
-    const from = new ByteReader(this.#rest);
-    for (let left = from.whole(); left > 0 && !from.bad; left--) lengths.set(hex(from.raw(8)), from.whole());
-    if (this.#logs !== 0 || from.bad || from.at !== from.end) return false;
-    const has = ({ tag }: Log): number => lengths.get(tag) ?? 0;
-    if (older?.logs.some((log) => log.base > has(log)) === true) return false;
-    for (scope.foldAgain(); scope.refold(1);) yield FOLDED;
-    const refused = new Set<Log>();
-    for (let more = true; more;) {
-      more = false;
-      for (const log of older?.logs ?? []) {
-        const start = Math.max(log.base, scope.log(log.name)?.length ?? 0);
-        if (start >= log.signed || refused.has(log)) continue;
-        for (const segment of log.segments(start, PIECE_BYTES)) if (!scope.take(segment, now, true).ok) refused.add(log);
-        more = true;
-        yield TAKEN;
-      }
-      for (; scope.changed.size > 0; yield STORED) logs.save(put, 1);
+function copySegments(log: Log, start: number, into: Scope, now: Millis): boolean {
+  return log.segments(start, PIECE_BYTES).every((segment) => into.take(segment, now, true).ok);
+}
+
+/** The cut logs whose operations the scope would take one by one: those of admitted authors, and those that such logs refer to. */
+function admitted(cuts: readonly CutLog[], scope: Scope): ReadonlySet<CutLog> {
+  const keyOf = ({ author, epoch }: LogName): string => `${hex(author)}/${epoch}`;
+  const byName = new Map(cuts.map((cut) => [keyOf(cut.name), cut]));
+  const all = new Set(cuts.filter(({ name }) => scope.log(name) !== null || scope.options.admits?.(name) !== false));
+  for (const { named } of all) {
+    for (const name of named) {
+      const cut = byName.get(keyOf(name));
+      if (cut !== undefined) all.add(cut);
     }
-    return true;
   }
+  return all;
+}
+
+function checksumAfter(checksum: Uint8Array, bytes: Uint8Array, { options }: Scope): Uint8Array {
+  return options.crypto.hash(concat(checksum, bytes)).slice(0, 8);
+}
+
+function numberBytes(value: number): Uint8Array {
+  const to = new ByteWriter();
+  to.whole(value);
+  return to.taken();
+}
+
+/** Like `concat`, for more parts than a call can have arguments. */
+function joined(parts: readonly Uint8Array[]): Uint8Array {
+  const to = new ByteWriter();
+  to.reserve(parts.reduce((sum, { length }) => sum + length, 0));
+  for (const part of parts) to.raw(part);
+  return to.bytes.subarray(0, to.at);
 }

@@ -24,6 +24,11 @@ import type { Scope } from './scope.ts';
 import type { FieldKind } from './terms.ts';
 import { readValue, skipValue, type Value, valueProblem, writeValue } from './value.ts';
 
+/** Above the epochs that are Unix times, with room to count in both directions. */
+const RANDOM_EPOCHS = { from: 2 ** 31 + 2 ** 24, count: 2 ** 31 - 2 ** 25 };
+const LOG_BYTES_MAX = 65_536; // what is done to a whole log, such as storing it anew, takes half a millisecond
+const LOG_OPERATIONS_MAX = 2000; // a whole log may travel as one segment, and every peer takes one of 2,048 operations
+
 export type Change =
   | { readonly field: string; readonly set: Value }
   | { readonly field: string; readonly add: Value }
@@ -50,6 +55,20 @@ export function openWriter(scope: Scope, keys: KeyPair, epoch: number): OpenedWr
     return { ok: false, reason: 'epoch-used', message };
   }
   return { ok: true, writer: new ScopeWriter(scope, keys, epoch) };
+}
+
+/**
+ * A writer in an epoch that no other holder of these keys uses. A copied directory has the same keys, logs and clock as its original,
+ * so only chance can tell the two apart: epochs count down from the scope's `epochSeed`. Without a seed they count up from the time.
+ */
+export function nextWriter(scope: Scope, keys: KeyPair, now: number): ScopeWriter {
+  const used = new Set<number>();
+  for (const { name } of scope.logs) if (equalBytes(name.author, keys.publicKey)) used.add(name.epoch);
+  const { epochSeed } = scope.options;
+  let epoch = epochSeed === undefined ? Math.floor(now / 1000) : RANDOM_EPOCHS.from + (epochSeed % RANDOM_EPOCHS.count);
+  if (epochSeed === undefined) for (const each of used) epoch = Math.max(epoch, each + 1);
+  else while (used.has(epoch)) epoch -= 1;
+  return new ScopeWriter(scope, keys, epoch);
 }
 
 interface LiveChange {
@@ -85,6 +104,12 @@ export class ScopeWriter {
   /** Bytes that its epoch has. */
   get size(): number {
     return this.#log.end;
+  }
+
+  /** Whether the next write belongs in a new epoch. */
+  get spent(): boolean {
+    const { end, length, frozenAt } = this.#log;
+    return end >= LOG_BYTES_MAX || length >= LOG_OPERATIONS_MAX || frozenAt !== null;
   }
 
   create(changes: readonly Change[], now: number, sources: readonly LocalDot[] = []): Written {
@@ -229,6 +254,7 @@ export class ScopeWriter {
     to.raw(said);
     log.write(to.bytes.subarray(0, to.at), payload, stamp);
     use(log.usage, 1, to.at);
+    if (kind === 'erase') this.#scope.erasures += 1;
     assert(log.folded === sequence, 'an own operation counts at once');
     this.#scope.fold.next(log);
     return { ok: true, record: record ?? dot, dot };

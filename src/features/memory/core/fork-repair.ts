@@ -1,0 +1,112 @@
+/**
+ * Repairs the fork that two copies of one replica caused by writing in the same epoch. The forked log stays frozen. Each holder of the
+ * author's key signs its own branch again as a new log, whose epoch follows from the branch. So every replica can tell whether a branch
+ * was repaired, and two holders of one branch write the same log. Memories that began in the branch get new ids.
+ *
+ * A fork is not repaired if another log refers to an operation behind it, because nothing says which branch is meant, and a repair could
+ * bring back a deleted memory. Nor is it in an encrypted scope, whose payloads are bound to their place.
+ */
+import { equalBytes } from '../../../kernel/index.ts';
+import type { KeyPair } from '../../../protocol/index.ts';
+import { branchesOf, claimedFork } from './fork.ts';
+import { ByteWriter } from './lanes.ts';
+import { firstOf, headStatement, type Log, type Segment, step } from './log.ts';
+import { KINDS, type LogName, OperationReader, writeHeader } from './operation.ts';
+import type { Scope } from './scope.ts';
+
+/**
+ * Repairs the branches that these keys signed, and drops the frozen payloads of all repaired branches, which no erasure would reach.
+ * Returns how many operations were signed again.
+ */
+export function repairForks(scope: Scope, keys: KeyPair, now: number): number {
+  let operations = 0;
+  for (const log of scope.forks.keys()) {
+    const at = log.frozenAt!;
+    if (log.signed <= at || !isRepairable(scope, log)) continue;
+    const name = repairedName(log, log.lowAt(at));
+    const repaired = (): number => Math.min(log.signed, at + (scope.log(name)?.length ?? 0));
+    if (repaired() < log.signed && equalBytes(log.name.author, keys.publicKey) && !isReferredTo(scope, log)) {
+      const taken = scope.take(signedAgain(scope, log, name, keys), now, true);
+      if (taken.ok) operations += taken.added;
+    }
+    const copied = Array.from({ length: repaired() - at }, (_, i) => at + i).filter((each) => log.payload(each).length > 0);
+    for (const each of copied) log.erasing.add(each);
+    log.strip(...copied);
+  }
+  return operations;
+}
+
+/** Whether all known branches of a forked log count again. */
+export function isRepaired(scope: Scope, log: Log): boolean {
+  if (!isRepairable(scope, log)) return false;
+  const at = log.frozenAt!;
+  const branches = [...branchesOf(scope.forks.get(log)!, scope.options.crypto), ...(log.signed > at ? [log.lowAt(at)] : [])];
+  return branches.every((each) => (scope.log(repairedName(log, each))?.length ?? 0) > 0) && !isReferredTo(scope, log);
+}
+
+/** A log that was compacted beyond the fork is frozen later, and its branch counts already. */
+function isRepairable(scope: Scope, log: Log): boolean {
+  return scope.keys === null && claimedFork(scope.forks.get(log)!).at === log.frozenAt;
+}
+
+/** These epochs lie below those of ordinary writers. */
+function repairedName({ name }: Log, branch: number): LogName {
+  return { author: name.author, epoch: branch >>> 2 };
+}
+
+function isReferredTo(scope: Scope, forked: Log): boolean {
+  const operation = new OperationReader();
+  for (const log of scope.logs) {
+    if (log === forked || !log.numbers.has(forked.index)) continue;
+    const isFrozen = (number: number, sequence: number): boolean => log.logs[number] === forked.index && sequence >= forked.frozenAt!;
+    for (let sequence = 0; sequence < log.length; sequence++) {
+      if (log.row(sequence) === -1) continue;
+      log.read(sequence, operation);
+      const { creates, recordLog, recordSeq, supersedes } = operation;
+      if (!creates && isFrozen(recordLog, recordSeq)) return true;
+      for (let i = 0; i < supersedes.length; i += 3) if (isFrozen(supersedes[i]!, supersedes[i + 1]!)) return true;
+    }
+  }
+  return false;
+}
+
+/** The frozen operations as a log of their own, with the same stamps and payloads. */
+function signedAgain(scope: Scope, log: Log, name: LogName, keys: KeyPair): Segment {
+  const { crypto: primitives } = scope.options;
+  const at = log.frozenAt!;
+  const first = firstOf(name, scope.hash, primitives);
+  /** The logs that the new one names, from its number 1 on. */
+  const others: Log[] = [];
+  const place = (number: number, sequence: number): readonly [number, number] => {
+    const target = scope.logs[log.logs[number]!]!;
+    if (target === log && sequence >= at) return [0, sequence - at];
+    return [others.indexOf(target) + 1 || others.push(target), sequence];
+  };
+  const to = new ByteWriter();
+  const operation = new OperationReader();
+  const stripped: number[] = [];
+  let [chain, before, named] = [first, log.stamp(-1), 1];
+  for (let sequence = at; sequence < log.signed; sequence++) {
+    log.read(sequence, operation);
+    const { creates, recordLog, recordSeq, creationMask: mask, supersedes, sources, changes } = operation;
+    const record = creates ? null : place(recordLog, recordSeq);
+    const parts = {
+      kind: KINDS[operation.kind]!,
+      record: record === null ? null : { log: record[0], seq: record[1], mask },
+      supersedes: supersedes.flatMap((each, i) => (i % 3 === 0 ? [...place(each, supersedes[i + 1]!), supersedes[i + 2]!] : [])),
+      sources: sources.flatMap((each, i) => (i % 2 === 0 ? place(each, sources[i + 1]!) : [])),
+      fields: [...operation.fields.subarray(0, changes)],
+      actions: [...operation.actions.subarray(0, changes)],
+    };
+    const [start, stamp] = [to.at, log.stamp(sequence)];
+    const firstMention = (number: number): LogName | null => (number < named ? null : others[(named += 1) - 2]!.name);
+    writeHeader(to, parts, stamp, before, operation.payloadLength, firstMention);
+    chain = step(chain, to.bytes, start, to.at, log.payloadHash(sequence), primitives);
+    to.raw(log.payload(sequence));
+    if (log.stripped.has(sequence)) stripped.push(sequence - at);
+    before = stamp;
+  }
+  const count = log.signed - at;
+  const signature = primitives.sign(keys.secretKey, headStatement(first, count, chain, before.ms, before.count));
+  return { name, from: 0, count, stripped, bytes: to.taken(), signature };
+}

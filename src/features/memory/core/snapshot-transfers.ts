@@ -1,0 +1,359 @@
+/**
+ * Sends snapshots to peers and fetches theirs. The receiver asks for one part after the other and asks again for a part that was lost.
+ * It stores the parts as they come (`snapshot`), so that an interrupted transfer resumes, also after a restart.
+ */
+import { memory } from '../../../contracts/index.ts';
+import { base64, fromBase64, hex, type Json, type Millis } from '../../../kernel/index.ts';
+import { mayHold } from './access.ts';
+import type { Data, Heard, Turn } from './part.ts';
+import type { Quota } from './scope.ts';
+import type { Scopes } from './scopes.ts';
+import { mergeSnapshot, PART_BYTES, readSnapshot, Snapshot } from './snapshot.ts';
+
+export const SNAPSHOT_TABLE = 'snapshot';
+const TICK: Millis = 2000; // also the shortest wait for a part
+const WAIT_MAX: Millis = 16_000;
+const PATIENCE: Millis = 30_000; // for a silent peer, and before a refused snapshot is fetched again
+const ATTEMPTS_MAX = 3; // the parts do not fit together if the peer compacted or erased between two of them
+const MERGE_STEP = 2000; // operations that are folded in one turn, or what costs as much
+
+/** A snapshot on its way between this host and a peer. */
+export interface Transfer {
+  readonly peer: string;
+  readonly scope: string;
+  readonly phase: 'sending' | 'receiving' | 'merging';
+  /** Of the snapshot, so far. */
+  readonly bytes: number;
+  /** Grows for as long as the transfer makes progress. */
+  readonly steps: number;
+}
+
+/** Why a peer's snapshot was not taken, or not all of it. */
+export interface Refusal {
+  readonly kind: 'withheld' | 'over-quota' | 'forked';
+  readonly scope: string;
+  readonly who: string;
+  readonly what: string;
+}
+
+export interface TransferListener {
+  /** The merge of a scope and this peer's snapshot has replaced the scope. */
+  replaced(peer: string, scope: string, turn: Turn): void;
+  /** A transfer no longer keeps the scope from being compacted. */
+  released(scope: string, turn: Turn): void;
+}
+
+interface Upload {
+  readonly peer: string;
+  readonly scope: string;
+  readonly snapshot: Snapshot;
+  askedAt: Millis;
+  bytes: number;
+  steps: number;
+  complete: boolean;
+}
+
+interface Download {
+  readonly peer: string;
+  readonly parts: Uint8Array[];
+  readonly attempt: number;
+  /** `Scope.erasures` when it began. The stored parts may hold what is erased later. */
+  readonly erasures: number;
+  /** How many parts are in the store. */
+  stored: number;
+  resumed: boolean;
+  /** Null while it is paused. */
+  request: { askedAt: Millis; heardAt: Millis; wait: Millis } | null;
+  /** Once all parts are here. */
+  merge: { readonly steps: Generator<number, void>; readonly turn: { at: Turn }; done: number } | null;
+}
+
+interface StoredPart {
+  readonly scope: string;
+  readonly peer: string;
+  readonly part: number;
+  readonly bytes: string;
+}
+
+export class SnapshotTransfers {
+  readonly #timer: string;
+  readonly #scopes: Scopes;
+  readonly #quota: Quota;
+  readonly #listener: TransferListener;
+  /** By peer and scope. */
+  readonly #uploads: Map<string, Upload> = new Map();
+  /** By scope: one at a time. */
+  readonly #downloads: Map<string, Download> = new Map();
+  /** By peer and scope: snapshots that did not make the two equal. */
+  readonly #fruitless: Map<string, { readonly at: Millis; readonly refusal: Refusal | null }> = new Map();
+  #ticking = false;
+
+  /** `timer`: the prefix of its timers. */
+  constructor(timer: string, scopes: Scopes, quota: Quota, listener: TransferListener) {
+    this.#timer = timer;
+    this.#scopes = scopes;
+    this.#quota = quota;
+    this.#listener = listener;
+  }
+
+  /** Takes a record of `SNAPSHOT_TABLE`. They come in the order of their keys. */
+  load(value: Json): void {
+    const { scope, peer, part, bytes } = value as unknown as StoredPart;
+    const download = this.#downloads.get(scope) ?? this.#begin(peer, scope, 1);
+    download.parts.push(fromBase64(bytes) ?? new Uint8Array(0));
+    download.stored = part + 1;
+    download.resumed = true;
+  }
+
+  get merging(): boolean {
+    return [...this.#downloads.values()].some(({ merge }) => merge !== null);
+  }
+
+  list(): readonly Transfer[] {
+    const all = [...this.#uploads.values()].map(({ peer, scope, bytes, steps }): Transfer => {
+      return { peer, scope, phase: 'sending', bytes, steps };
+    });
+    for (const [scope, { peer, parts, request, merge }] of this.#downloads) {
+      if (request === null) continue;
+      const bytes = parts.reduce((sum, { length }) => sum + length, 0);
+      all.push({ peer, scope, phase: merge === null ? 'receiving' : 'merging', bytes, steps: parts.length + (merge?.done ?? 0) });
+    }
+    return all;
+  }
+
+  refusals(): readonly Refusal[] {
+    return [...this.#fruitless.values()].flatMap(({ refusal }) => refusal ?? []);
+  }
+
+  /** Whether a snapshot of the scope is being fetched or merged. */
+  awaits(name: string): boolean {
+    return (this.#downloads.get(name)?.request ?? null) !== null;
+  }
+
+  /** Whether the scope must not be compacted now, because its cuts are being read. */
+  pins(name: string): boolean {
+    if ((this.#downloads.get(name)?.merge ?? null) !== null) return true;
+    return [...this.#uploads.values()].some(({ scope, complete }) => scope === name && !complete);
+  }
+
+  /** The peer has compacted operations that are missing here. */
+  fetch(peer: string, name: string, turn: Turn): void {
+    const { now } = turn;
+    if (this.awaits(name) || now - (this.#fruitless.get(`${peer} ${name}`)?.at ?? -Infinity) < PATIENCE) return;
+    if (this.#downloads.get(name)?.peer !== peer) this.#discard(name, turn);
+    this.#resume(name, this.#downloads.get(name) ?? this.#begin(peer, name, 1), turn);
+  }
+
+  /** This host and the peer hold the same operations, so neither needs a snapshot. */
+  equal(peer: string, name: string, turn: Turn): void {
+    this.#fruitless.delete(`${peer} ${name}`);
+    if (this.#uploads.delete(`${peer} ${name}`)) this.#listener.released(name, turn);
+    const download = this.#downloads.get(name);
+    if (download?.peer === peer && download.merge === null) this.#discard(name, turn);
+  }
+
+  /** Operations came or were written. An erasure also removes the stored parts; a running transfer goes on without storing any. */
+  moved(name: string, turn: Turn): void {
+    const download = this.#downloads.get(name);
+    if (download === undefined || download.stored === 0 || download.erasures === this.#erasuresOf(name)) return;
+    if (download.request === null) this.#discard(name, turn);
+    else {
+      this.#unstore(name, download, turn);
+      this.#scrub(name, turn);
+    }
+  }
+
+  give({ scope: name, part }: Data<typeof memory.SnapshotIntent>, heard: Heard): null {
+    const peer = heard.envelope.source;
+    const scope = this.#mayHold(peer, name) ? this.#scopes.get(name)?.scope : undefined;
+    if (scope === undefined) return null;
+    const key = `${peer} ${name}`;
+    let upload = this.#uploads.get(key);
+    if (upload === undefined || part === 0) {
+      const steps = upload?.steps ?? 0;
+      upload = { peer, scope: name, snapshot: new Snapshot(scope), askedAt: 0, bytes: 0, steps, complete: false };
+      this.#uploads.set(key, upload);
+    }
+    const { bytes, last } = upload.snapshot.part(part);
+    upload.askedAt = heard.now;
+    upload.steps += 1;
+    if (bytes.length > 0) upload.bytes = part * PART_BYTES + bytes.length;
+    const of = part + (last ? 1 : 2); // the number of parts is known only with the last one
+    const data = { scope: name, part, of, bytes: base64(bytes) };
+    heard.out.send({ contract: memory.SnapshotEvent, data, audience: peer, subject: name });
+    const completes = last && !upload.complete;
+    upload.complete = last;
+    if (completes) this.#listener.released(name, heard);
+    this.#tick(heard);
+    return null;
+  }
+
+  take({ scope: name, part, of, bytes }: Data<typeof memory.SnapshotEvent>, heard: Heard): null {
+    const { envelope, now, out } = heard;
+    const peer = envelope.source;
+    const download = this.#downloads.get(name);
+    const piece = fromBase64(bytes);
+    if (download?.peer !== peer || download.request === null || download.merge !== null) return null;
+    if (part !== download.parts.length || piece === null || !this.#mayHold(peer, name)) return null;
+    if (part * PART_BYTES > this.#bytesMax(name)) {
+      this.#discard(name, heard);
+      const what = `holds more than the ${this.#bytesMax(name)} bytes that the quota allows for this scope: raise config.quota`;
+      this.#refuse(peer, name, now, { kind: 'over-quota', what });
+      return null;
+    }
+    download.parts.push(piece);
+    download.request.heardAt = now;
+    download.request.wait = Math.max(TICK, download.request.wait / 2);
+    if (download.parts.length >= of) {
+      const turn = { at: heard };
+      download.merge = { steps: this.#merge(name, download, turn), turn, done: 0 };
+      out.timer(`${this.#timer}/merge/${name}`, now);
+      return null;
+    }
+    if (download.stored === part && download.erasures === this.#erasuresOf(name)) {
+      out.put(SNAPSHOT_TABLE, partKey(name, part), { scope: name, peer, part, bytes } satisfies StoredPart);
+      download.stored += 1;
+    }
+    this.#ask(name, download, heard);
+    return null;
+  }
+
+  timer(key: string, turn: Turn): void {
+    if (key !== this.#timer) return this.#mergeOn(key.slice(`${this.#timer}/merge/`.length), key, turn);
+    this.#ticking = false;
+    const { now } = turn;
+    for (const [each, { scope, askedAt }] of this.#uploads) {
+      if (now - askedAt < PATIENCE) continue;
+      this.#uploads.delete(each);
+      this.#listener.released(scope, turn);
+    }
+    for (const [name, download] of this.#downloads) {
+      const { request, merge } = download;
+      if (request === null) continue;
+      // During the merge, the request for a part beyond the end tells the peer that this host is still at work.
+      if (merge !== null) this.#ask(name, download, turn);
+      else if (now - request.heardAt >= 2 * PATIENCE) Object.assign(download, { request: null, resumed: download.parts.length > 0 });
+      else if (now - request.askedAt >= request.wait) {
+        request.wait = Math.min(WAIT_MAX, request.wait * 2);
+        this.#ask(name, download, turn);
+      }
+    }
+    if (this.list().length > 0) this.#tick(turn);
+  }
+
+  #tick({ now, out }: Turn): void {
+    if (!this.#ticking) out.timer(this.#timer, now + TICK);
+    this.#ticking = true;
+  }
+
+  #begin(peer: string, name: string, attempt: number): Download {
+    const erasures = this.#erasuresOf(name);
+    const download = { peer, parts: [], attempt, erasures, stored: 0, resumed: false, request: null, merge: null };
+    this.#downloads.set(name, download);
+    return download;
+  }
+
+  #resume(name: string, download: Download, turn: Turn): void {
+    download.request = { askedAt: turn.now, heardAt: turn.now, wait: TICK };
+    this.#ask(name, download, turn);
+    this.#tick(turn);
+  }
+
+  #ask(name: string, { peer, parts, request }: Download, { now, out }: Turn): void {
+    request!.askedAt = now;
+    out.send({ contract: memory.SnapshotIntent, data: { scope: name, part: parts.length }, audience: peer, subject: name });
+  }
+
+  #mergeOn(name: string, key: string, turn: Turn): void {
+    const merge = this.#downloads.get(name)?.merge ?? null;
+    if (merge === null) return;
+    merge.turn.at = turn;
+    merge.done += 1;
+    for (let left = MERGE_STEP; left > 0;) {
+      const { done, value } = merge.steps.next();
+      if (done === true) return this.#listener.released(name, turn);
+      left -= value;
+    }
+    turn.out.timer(key, turn.now + 1);
+  }
+
+  /** `turn.at` is the turn in which the current step runs. */
+  *#merge(name: string, download: Download, turn: { readonly at: Turn }): Generator<number, void> {
+    const { peer, parts, resumed, attempt } = download;
+    const older = this.#scopes.get(name)!.scope;
+    const cuts = yield* readSnapshot(parts, older, resumed);
+    if (cuts === null) {
+      this.#discard(name, turn.at);
+      if (attempt < ATTEMPTS_MAX) this.#resume(name, this.#begin(peer, name, attempt + 1), turn.at);
+      else this.#refuse(peer, name, turn.at.now, { kind: 'withheld', what: 'sent a damaged snapshot' });
+      return;
+    }
+    const next = this.#scopes.arriving(name);
+    const put = (key: string, value: string | null): void => turn.at.out.put('log', key, value);
+    const { outcome, forked, erased } = yield* mergeSnapshot(cuts, older, next.scope, turn.at.now, () => next.logs.save(put, 1));
+    if (outcome === 'forged') {
+      this.#refuse(peer, name, turn.at.now, { kind: 'withheld', what: 'sent a snapshot that contradicts what its authors signed' });
+    } else if (forked.length > 0) {
+      const what = `compacted another history of ${forked.length} of the logs than this replica holds: they cannot be merged`;
+      this.#refuse(peer, name, turn.at.now, { kind: 'forked', what });
+    } else if (outcome === 'unchanged') this.#refuse(peer, name, turn.at.now, null);
+    else this.#fruitless.delete(`${peer} ${name}`);
+    if (outcome !== 'merged') {
+      for (const _ of next.logs.forget((key) => put(key, null))) yield 2;
+      return this.#discard(name, turn.at);
+    }
+    const before = this.#scopes.replace(name, next, turn.at);
+    this.#listener.replaced(peer, name, turn.at);
+    this.#unstore(name, download, turn.at);
+    if (erased) this.#scrub(name, turn.at); // in case the host stops before the end
+    for (const _ of this.#scopes.tidy(before, (table, key, value) => turn.at.out.put(table, key, value))) yield 2;
+    if (erased) {
+      while (next.behind) yield MERGE_STEP; // until readers have lost the erased memories too
+      this.#scrub(name, turn.at);
+    }
+    this.#downloads.delete(name);
+  }
+
+  #refuse(peer: string, scope: string, at: Millis, why: Pick<Refusal, 'kind' | 'what'> | null): void {
+    this.#fruitless.set(`${peer} ${scope}`, { at, refusal: why === null ? null : { ...why, scope, who: peer } });
+  }
+
+  /** Ends a download whose parts are of no use. They may hold text that was erased since. */
+  #discard(name: string, turn: Turn): void {
+    const download = this.#downloads.get(name);
+    if (download !== undefined && download.stored > 0) {
+      this.#unstore(name, download, turn);
+      this.#scrub(name, turn);
+    }
+    this.#downloads.delete(name);
+  }
+
+  #unstore(name: string, download: Download, { out }: Turn): void {
+    for (let part = 0; part < download.stored; part++) out.put(SNAPSHOT_TABLE, partKey(name, part), null);
+    download.stored = 0;
+  }
+
+  /** Asks the owner of the store to remove deleted records from its files. */
+  #scrub(name: string, { out }: Turn): void {
+    out.put(memory.ERASED_TABLE, hex(this.#scopes.get(name)!.scope.hash.subarray(0, 8)), name);
+  }
+
+  #erasuresOf(name: string): number {
+    return this.#scopes.get(name)?.scope.erasures ?? 0;
+  }
+
+  #mayHold(peer: string, name: string): boolean {
+    return mayHold(peer, name, this.#scopes.settings(name)) === 'yes';
+  }
+
+  /** The quota is per author. A row takes up to 32 bytes more than its operation, and an author may exceed the quota to erase. */
+  #bytesMax(name: string): number {
+    const { replicas, authors = [], members, former } = this.#scopes.settings(name);
+    const writers = 1 + replicas.length + authors.length + (members?.length ?? 0) + former.length;
+    return 2 * writers * (this.#quota.bytes + 32 * this.#quota.operations);
+  }
+}
+
+function partKey(name: string, part: number): string {
+  return `${name} ${part.toString(16).padStart(8, '0')}`;
+}
