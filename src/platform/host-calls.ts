@@ -35,6 +35,7 @@ const HEADERS = [
   ['idempotencyKey', aString],
   ['priority', is.optional(is.oneOf(0, 1, 2, 3))],
   ['time', is.optional(is.number(0))],
+  ['ttl', is.optional(is.rule('a number of milliseconds', (value) => typeof value === 'number'))],
   ['approvals', is.optional(is.listOf(is.string))],
 ] as const;
 

@@ -6,10 +6,13 @@
  *         │ what comes to a is answered `moved`, and kept by its sender            │ and is sent here
  */
 import { host as own } from '../contracts/index.ts';
+import { checkArgument, is } from '../kernel/index.ts';
 import type { Directory, Placement } from '../ports/index.ts';
 import type { Left, OpenHost } from './host-handle.ts';
 
 export type { Left };
+
+const anAgent = is.matching(/^agent:/, 'an address such as agent:<realm>/<path>');
 
 export class Residence {
   readonly #host: Pick<OpenHost, 'address' | 'say' | 'ask'>;
@@ -22,6 +25,7 @@ export class Residence {
 
   /** Rejects when the agent is somewhere else and `left` does not say that it was let go there, or when it was moved meanwhile. */
   async adopt(agent: string, left: Left | null): Promise<void> {
+    checkArgument('adopt', 'agent', agent, anAgent);
     const { address } = this.#host;
     const found = await this.#find(agent);
     const epoch = found?.epoch ?? 0;
@@ -47,6 +51,7 @@ export class Residence {
   }
 
   async release(agent: string): Promise<Left> {
+    checkArgument('release', 'agent', agent, anAgent);
     await this.#host.say(own.ReleaseAgent, { agent });
     const handled: own.Handled[] = [];
     for (let more = 1; more > 0;) {

@@ -9,6 +9,11 @@ const maybeText = is.optional(is.nullable(is.string));
 const options = is.optional(is.object);
 const run = is.rule('a run number or a ledger name, as a string', (value) => typeof value === 'string' && !value.includes('\0'));
 const count = is.number(-Infinity);
+const amount = is.optional(is.rule('a number', (value) => typeof value === 'number'));
+const pruning: OptionRule = (value, name) => {
+  const { keep, days } = (value ?? {}) as { readonly keep?: unknown; readonly days?: unknown };
+  return is.object(value, name) ?? amount(keep, `${name}.keep`) ?? amount(days, `${name}.days`);
+};
 const request = is.shape({
   scope: is.required(text),
   level: is.required(is.oneOf('FROZEN', 'REDUCING', 'HALTED', 'KILLED')),
@@ -50,7 +55,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   land: { run, tasks: is.listOf(text), options },
   publish: { run, text: is.object, options },
   drop: { run, options: is.object },
-  prune: { options: is.object },
+  prune: { options: pruning },
 };
 
 export function withCheckedArguments(fleet: Fleet): Fleet {
@@ -58,7 +63,8 @@ export function withCheckedArguments(fleet: Fleet): Fleet {
     const method = fleet[name as Method] as (...args: readonly unknown[]) => Promise<unknown>;
     const checked = async (...args: readonly unknown[]): Promise<unknown> => {
       for (const [i, [parameter, rule]] of Object.entries(rules).entries()) checkArgument(name, parameter, args[i], rule);
-      return method(...args);
+      // Where null stands for none, so does a missing argument.
+      return method(...Object.values(rules).map((rule, i) => (rule === maybeText ? (args[i] ?? null) : args[i])));
     };
     return [name, checked];
   });

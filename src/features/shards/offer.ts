@@ -31,7 +31,10 @@ export function offer<T, R>(
 }
 
 /** The capability name of a contract, as `status` shows it: `shop_intent_quote_v1` for `shop.intent.quote.v1`. */
-export function capabilityOf({ type }: Pick<Contract, 'type'>): string {
+export function capabilityOf(contract: Pick<Contract, 'type'>): string {
+  checkArgument('capabilityOf', 'contract', contract, is.object);
+  const { type } = contract;
+  checkArgument('capabilityOf', 'contract.type', type, is.string);
   const name = type.replaceAll('-', '__').replaceAll('.', '_');
   if (name.length <= NAME_CHARS_MAX) return name;
   return `${name.slice(0, NAME_CHARS_MAX - DIGEST_CHARS - 1)}_${sha256Hex(type).slice(0, DIGEST_CHARS)}`;
