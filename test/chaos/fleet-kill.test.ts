@@ -33,10 +33,14 @@ it(
       }
     };
 
+    const acknowledgements = () => readFileSync(log, 'utf8').split('acknowledged ').length;
     for (let kill = 0; kill < KILLS; kill++) {
+      const before = acknowledgements();
       const child = start('load');
       const exited = once(child, 'exit');
       await Promise.race([once(child.stdout, 'data'), exited]);
+      // Every other process gets some work done however slow the machine is. The rest may die while they recover.
+      if (kill % 2 === 0) while (child.exitCode === null && acknowledgements() < before + 5) await sleep(10);
       await sleep(random.below(500));
       child.kill('SIGKILL');
       expect((await exited)[1]).toBe('SIGKILL');

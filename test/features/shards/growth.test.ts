@@ -27,11 +27,13 @@ async function watched(work: Readonly<Record<string, WorkHandler>>, fullMs: numb
     for (const { kind, capabilities } of shards) seen.add([kind, ...capabilities].join(' '));
     names = shards.map(({ name }) => name);
   };
-  const looking = setInterval(() => void look(), 20);
+  let looked = Promise.resolve();
+  const looking = setInterval(() => void (looked = looked.then(look)), 20);
   const alone = async (): Promise<void> => {
     await until(() => names.length === 1);
     clearInterval(looking);
     expect(names).toEqual(['app']);
+    await looked; // closing would reject it
     await app.close();
   };
   return { app, seen, alone };

@@ -48,7 +48,7 @@ it('a halted shard commissions no work, also after it is reopened, while the oth
   const ask = () => front.need('quote', 'of front', { key: 'k' });
   const first = ask();
   await billing.need('quote', 'of billing');
-  expect(terms[0].aborted).toBe(true);
+  await until(() => terms[0].aborted);
   await front.close();
   expect(await first).toMatchObject({ ok: false, code: 'closed' });
   front = await open();

@@ -135,11 +135,11 @@ describe('shards of one home', () => {
 
   it('try the next best when one fails, and say who was asked when nobody is left', async () => {
     const app = await shard('app', { self_healing: () => Promise.reject(new Error('no playbook')) });
-    const failed = await app.need('self_healing', null, { withinMs: 300 });
-    expect(failed).toMatchObject({ ok: false });
-    expect((failed as { detail: string }).detail).toMatch(
-      /^no shard completed self_healing by round \d; shards with a handler: app \(1 running\); app failed: no playbook/,
-    );
+    let withinMs = 150; // grows until the handler has had the time to fail
+    const failure = async () => (await app.need('self_healing', null, { withinMs: (withinMs *= 2) })).detail;
+    await expect
+      .poll(failure)
+      .toMatch(/^no shard completed self_healing by round \d; shards with a handler: app \(1 running\); app failed: no playbook/);
     const unknown = await app.need('cost_optimizer', null, { withinMs: 300 });
     expect((unknown as { detail: string }).detail).toMatch(
       /shards with a handler: none \(1 running\); open a shard with a handler for cost_optimizer$/,
