@@ -3,6 +3,8 @@ import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, copyJson, is, TimeoutError, TIMER_MS_MAX } from '../../kernel/index.ts';
 import { aContract, type Contract, isContract } from '../../protocol/index.ts';
 import type { FlowStatus } from '../flow/core/index.ts';
+import type { Receipt } from '../flow/flow.ts';
+import { warnOfConflict } from '../flow/key-conflict.ts';
 import { findFleet, FleetConnection } from './connection.ts';
 import { aFleetName, stateDirectory } from './names.ts';
 import { subscribe, type SubscribeOptions, type Subscriber } from './subscriptions.ts';
@@ -66,7 +68,9 @@ export async function connectFleet(options: ConnectOptions = {}): Promise<FleetC
       checkArgument('send', 'contract', contract, aContract);
       checkArgument('send', 'key', key, is.optional(is.string));
       const request = { op: 'send', type: contract.type, data: copyJson(data, contract.type), token: randomUUID() } as const;
-      return connection.request(key === undefined ? request : { ...request, key });
+      const receipt = await connection.request<Receipt>(key === undefined ? request : { ...request, key });
+      if (receipt.conflict === true) warnOfConflict(contract.type, receipt.id);
+      return receipt;
     },
     call: async (contract, data, key) => (await client.result((await client.send(contract, data, key)).id)) as never,
     async result(id, how = {}) {

@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { InvalidOptionError, SkeinError } from '../../kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index.ts';
+import { FLOW_ROOM } from '../flow/core/index.ts';
 import type { Flow, FlowOutput } from '../flow/index.ts';
 import type { OutputLog } from './subscriptions.ts';
 import type { FleetDefinition } from './types.ts';
@@ -54,6 +55,8 @@ export class CommandServer {
         return flow.result(request.id, { signal });
       case 'signal':
         return flow.signal(request.id, request.name, request.data, request.token);
+      case 'signals':
+        return flow.host.ask(FLOW_ROOM, { ask: 'signals', id: request.id });
       case 'cancel':
         return flow.cancel(request.id);
       case 'start':

@@ -13,6 +13,8 @@ import {
   TimeoutError,
 } from '../../kernel/index.ts';
 
+export type { SignalState } from '../flow/core/steps.ts';
+
 /** A larger request does not fit the socket. It is passed as a file in this folder of the fleet's directory. */
 export const INLINE_BYTES_MAX = 60_000;
 export const REQUEST_FOLDER = 'requests';
@@ -21,7 +23,7 @@ export const REQUEST_FOLDER = 'requests';
 export type FleetRequest =
   | { readonly op: 'describe' | 'status' }
   | { readonly op: 'send'; readonly type: string; readonly data: unknown; readonly key?: string; readonly token: string }
-  | { readonly op: 'result' | 'cancel'; readonly id: string }
+  | { readonly op: 'result' | 'cancel' | 'signals'; readonly id: string }
   | { readonly op: 'signal'; readonly id: string; readonly name: string; readonly data: unknown; readonly token: string }
   | { readonly op: 'start'; readonly name: string; readonly from?: 'earliest' | 'latest' }
   | { readonly op: 'read'; readonly after: number; readonly wait: boolean }

@@ -20,6 +20,7 @@ import { idInReceipt, isReceiptForOther } from './core/receipt.ts';
 import { namesSignal } from './core/waits.ts';
 import { errorFrom } from './failures.ts';
 import type { Receipt } from './flow.ts';
+import { warnOfConflict } from './key-conflict.ts';
 import { aName } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { type FlowPort, readAll } from './port.ts';
@@ -259,7 +260,7 @@ export class FlowClient {
     if (typeof answer !== 'string') return { id };
     const first = idInReceipt(answer);
     if (first === id || !isReceiptForOther(answer, type, stored)) return { id: first };
-    process.emitWarning(`a ${type} was ignored: message ${first} has its idempotency key, but different data`, 'SkeinWarning');
+    warnOfConflict(type, first);
     return { id: first, conflict: true };
   }
 

@@ -20,7 +20,7 @@ import type { OpenHost } from '../../platform/open-host.ts';
 import { type Contract, isContract } from '../../protocol/index.ts';
 import type { Activation } from './activation.ts';
 import type { Callbacks } from './callbacks.ts';
-import { ENTITY_CHARS_MAX, type FleetView, HEALTH_NODE, type HealthNode, type HealthStatus } from './core/index.ts';
+import { checksumOf, ENTITY_CHARS_MAX, type FleetView, HEALTH_NODE, type HealthNode, type HealthStatus } from './core/index.ts';
 import type { Helpers } from './autoscaling.ts';
 import { capabilityOf, received } from './offer.ts';
 import { aCapability, anEntityType, anId, FILTER_RULES, HEALTH_RULES, NEED_RULES, SHARE_RULES } from './options.ts';
@@ -66,6 +66,7 @@ interface AskAnswer {
   readonly refused?: string;
   readonly code?: NeedFailureCode;
   readonly message?: string;
+  readonly checksum?: string;
 }
 
 export class OpenShard implements Shard {
@@ -243,7 +244,12 @@ export class OpenShard implements Shard {
     if (answer === undefined) return { refused: this.#pendingDetail };
     if (answer.message === id) return answer;
     if (answer.id === undefined) return this.#ask(asked, `after ${answer.message}`);
-    return this.#parts.outcomes.isReleased(answer.id) ? this.#ask(asked, `after ${answer.id}`) : answer;
+    if (this.#parts.outcomes.isReleased(answer.id)) return this.#ask(asked, `after ${answer.id}`);
+    if (answer.checksum !== undefined && answer.checksum !== checksumOf(asked)) {
+      const why = `request ${answer.id} has its idempotency key, but a different capability, entity or input`;
+      process.emitWarning(`a request for ${asked.need_type} gets the answer to another: ${why}`, 'SkeinWarning');
+    }
+    return answer;
   }
 
   async #leave(): Promise<void> {

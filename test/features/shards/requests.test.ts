@@ -1,7 +1,7 @@
 /** Typed requests, cancellation, values, options, access rules and shared state, on real hosts. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { NonRetryableError } from '../../../src/features/flow/index.ts';
 import { capabilityOf, offer, openShard } from '../../../src/features/shards/index.ts';
 import { CancelledError, InvalidOptionError } from '../../../src/kernel/index.ts';
@@ -174,4 +174,13 @@ it('rolls health up along dependencies that different shards report, also in a c
   ]);
   await infrastructure.reportHealth('db', 'healthy');
   await until(() => graph().includes('web healthy degraded api'));
+});
+
+it.each([1, 100_000])('warns when a key is reused for a different input of %i characters', async (length) => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const app = await shard('app', { work: { first: ({ input }) => input[0] } });
+  const ask = async (letter) => (await app.need('first', letter.repeat(length), { key: 'k' })).result;
+  expect([await ask('a'), await ask('a'), warn.mock.calls]).toEqual(['a', 'a', []]);
+  expect([await ask('b'), warn.mock.calls]).toEqual(['a', [[expect.stringContaining('idempotency key'), 'SkeinWarning']]]);
 });

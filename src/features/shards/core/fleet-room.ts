@@ -17,6 +17,7 @@ import { Entities } from './entities.ts';
 import { HeartbeatPace } from './heartbeat-pace.ts';
 import { GROWTH, type GrowthRules, MetaLoop } from './meta-loop.ts';
 import { Needs } from './needs.ts';
+import { checksumOf } from './request-checksum.ts';
 import { canDo, Roster } from './roster.ts';
 import { FLEET_TIMING, type FleetTiming, type Turn } from './turn.ts';
 
@@ -247,7 +248,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
           this.#retiresAt === null
             ? this.#needs.ask(data as fleet.Asked, turn)
             : { refused: `${this.#options.name} is retiring`, code: 'closed' };
-        return turn.out.answer({ ...answer, message: id });
+        return turn.out.answer({ ...answer, message: id, checksum: checksumOf(data as fleet.Asked) });
       }
       default:
         return this.#retire((data as { readonly reason: string }).reason, turn);

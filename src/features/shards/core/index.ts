@@ -4,4 +4,5 @@ export { ENTITY_CHARS_MAX } from './entities.ts';
 export { type FleetRoomOptions, FleetRoom, type FleetView } from './fleet-room.ts';
 export { HEALTH_NODE, type HealthNode, type HealthStatus, rollUpHealth } from './health.ts';
 export { GROWTH, type GrowthRules } from './meta-loop.ts';
+export { checksumOf } from './request-checksum.ts';
 export { FLEET_TIMING, type FleetTiming, type Turn } from './turn.ts';

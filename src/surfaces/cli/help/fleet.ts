@@ -59,7 +59,7 @@ export const FLEET: Commands = {
     argumentsMax: 3,
     summary: 'Deliver a signal to a message of a running fleet',
     description: [
-      'Resolves `ctx.waitForSignal` in the handler of the message. The name is that of the signal, or the name or type of its contract. A signal that nothing waits for yet is kept, so a misspelled name is no error.',
+      'Resolves `ctx.waitForSignal` in the handler of the message. The name is that of the signal, or the name or type of its contract. A signal that nothing waits for yet is kept, with a warning that names what the message waits for.',
     ],
     flags: RUNNING_FLEET,
     examples: [[`skein signal 4f1c09d2a7b34e6f8a5d0c1b2e3f4a5b answer '"yes"'`, 'Answer a waiting handler']],

@@ -1,9 +1,11 @@
 /** `skein signal`: answers a `ctx.waitForSignal` in a running fleet. */
 import { randomUUID } from 'node:crypto';
+import type { SignalState } from '../../../../features/fleet/wire.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
+import { hint } from '../../../shared/nearest.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
-import { jsonArgument, messageId, notOpen, withFleet } from '../running-fleet.ts';
+import { jsonArgument, messageId, nameOf, notOpen, withFleet } from '../running-fleet.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
@@ -19,9 +21,18 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const fleet = connection.fleet.name;
     const isOpen = await connection.request({ op: 'signal', id: id.value, name, data: data.value, token: randomUUID() });
     if (isOpen !== true) return notOpen(id.value, fleet);
-    emit(surface, json, { schema: 'skein.signalled.v1', fleet, id: id.value, name }, () => [
-      `stored the signal ${clean(name)} for ${id.value}`,
-    ]);
+    const { kept, awaited } = await connection.request<SignalState>({ op: 'signals', id: id.value });
+    const warning = kept.includes(name) ? notAwaited(name, awaited) : null;
+    const document = { schema: 'skein.signalled.v1', fleet, id: id.value, name, received: warning === null, awaited };
+    emit(surface, json, document, () => [`stored the signal ${clean(name)} for ${id.value}`]);
+    if (warning !== null) surface.stderr.write(`skein: ${clean(warning)}\n`);
     return 0;
   });
+}
+
+function notAwaited(name: string, awaited: readonly string[]): string {
+  const kept = `no handler waits for "${name}" yet, so the signal is kept until one does`;
+  if (awaited.length === 0) return kept;
+  const names = awaited.flatMap((one) => (/\.v\d+$/.test(one) && one.split('.').length === 4 ? [nameOf(one), one] : [one]));
+  return `${kept}; the message waits for ${awaited.join(', ')}${hint(name, names)}`;
 }

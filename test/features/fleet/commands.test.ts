@@ -1,0 +1,116 @@
+/** What the commands for a running fleet report when things do not go as their caller meant. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
+import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
+import { suspended } from '../flow/fixture.ts';
+import { newHome, opened } from './running-fleets.ts';
+
+const Ask = defineContract('ask', Type.Unknown());
+const Answer = defineContract('desk.event.answer.v1', Type.Boolean());
+const desk = (handler) => fleet({ name: 'desk', agents: [agent('clerk', { offers: [Ask] }, handler)] });
+
+async function skein({ home }, args: string[], isTTY = false) {
+  const written = { out: '', err: '' };
+  const stream = (name) => ({ write: (text) => void (written[name] += text), isTTY, columns: 200, rows: 24, colors: 1 });
+  const code = await main([...args, '--home', home], { ...processSurface(), stdout: stream('out'), stderr: stream('err') });
+  return { code, ...written, document: isTTY ? null : JSON.parse(written.out) };
+}
+
+test('signal says when nothing waits for its name, and what the message waits for', async () => {
+  const app = await opened(desk((_, ctx) => ctx.waitForSignal(Answer)));
+  const { id } = await app.send(Ask, {});
+  await suspended(app);
+  const misspelled = await skein(app, ['signal', id, 'answr', 'true']);
+  expect(misspelled).toMatchObject({ code: 0, document: { received: false, awaited: [Answer.type] } });
+  expect(misspelled.err).toMatch(/no handler waits for "answr".*did you mean answer/);
+  expect(await skein(app, ['signal', id, 'answer', 'true'])).toMatchObject({ code: 0, err: '', document: { received: true } });
+});
+
+test.each([
+  ['small', ''],
+  ['large', 'x'.repeat(100_000)],
+])('an idempotency key that is reused with different %s data is reported, also after a restart', async (_, text) => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const definition = desk(({ n }) => n);
+  const first = await opened(definition);
+  const { id } = await first.send(Ask, { n: 1, text }, 'key');
+  await first.close();
+  const app = await opened(definition, { home: first.home });
+  expect(await app.send(Ask, { text, n: 1 }, 'key')).toEqual({ id });
+  expect(warn).not.toHaveBeenCalled();
+
+  expect(await app.send(Ask, { n: 1, text: `${text}y` }, 'key')).toEqual({ id, conflict: true });
+  expect(await app.call(Ask, { n: 2, text }, 'key')).toBe(1);
+  expect(warn.mock.calls.filter(([message]) => message.includes(id))).toHaveLength(2);
+  const { code, document } = await skein(app, ['send', 'ask', '{"n":3}', '--key', 'key']);
+  expect([code, document.what]).toEqual([1, expect.stringContaining('different data')]);
+});
+
+test.each([
+  ['agent/desk', 'halted'],
+  ['global', 'halted'],
+  ['agent/clerk', 'partly halted'],
+])('status shows a halt of %s in the row of the fleet', async (scope, state) => {
+  const app = await opened(desk(() => {}));
+  const row = async () => (await skein(app, ['status'], true)).out.split('\n').find((line) => /^\s*desk\s/.test(line));
+  expect(await row()).toMatch(/running\s*$/);
+  expect((await skein(app, ['halt', scope])).code).toBe(0);
+  expect(await row()).toMatch(new RegExp(`  ${state}\\s*$`));
+  expect((await skein(app, ['flow', 'show', 'desk'])).document.halt).toBe(state);
+});
+
+test('a message that a halt holds is reported as paused once, however often it is tried', async () => {
+  const events = [];
+  const app = await opened(
+    desk(() => 1),
+    { onEvent: ({ kind }) => void events.push(kind) },
+  );
+  await skein(app, ['halt', 'agent/desk']);
+  const { id } = await app.send(Ask, {});
+  const runs = async () => (await app.host.read('flow', { table: 'item', prefix: '', limit: 1 }))[0].value.run;
+  await expect.poll(runs).toBeGreaterThan(1);
+  await skein(app, ['resume', 'halt/1', '--reason', 'checked', '--yes']);
+  await app.result(id);
+  expect(events.filter((kind) => kind === 'paused')).toHaveLength(1);
+});
+
+test('dlq retry --all retries every dead letter, of a running fleet and of a stopped one', async () => {
+  let isBroken = true;
+  const done = [];
+  const definition = desk((n) => {
+    if (isBroken) throw new NonRetryableError('broken');
+    done.push(n);
+  });
+  const first = await opened(definition);
+  await Promise.all([1, 2, 3].map((n) => first.send(Ask, n)));
+  await first.settled();
+  expect((await skein(first, ['dlq', 'drop', '--all'])).code).toBe(2);
+  const retried = (how) => ({ code: 0, document: { retried: [1, 2, 3].map(() => ({ done: how })), failed: [] } });
+  expect(await skein(first, ['dlq', 'retry', '--all'])).toMatchObject(retried('handed-in'));
+  await expect.poll(async () => (await first.status()).agents[0].given_up).toBe(6);
+  await first.close();
+
+  expect(await skein(first, ['dlq', 'retry', '--all', '--run', 'desk'])).toMatchObject(retried('noted'));
+  isBroken = false;
+  const second = await opened(definition, { home: first.home });
+  await expect.poll(() => done.toSorted((a, b) => a - b)).toEqual([1, 2, 3]);
+  await second.settled();
+  expect((await skein(second, ['dlq', 'retry', '--all'], true)).out).toContain('there are no dead letters');
+});
+
+test('explain shows the steps of the fleet that served a call, and not those of other callers', async () => {
+  const Quote = defineContract('shop.intent.quote.v1', Type.String());
+  const home = newHome();
+  const quote = agent('quote', { offers: [Quote] }, (item, ctx) => ctx.step(`price of ${item}`, () => 4));
+  await opened(fleet({ name: 'pricing', agents: [quote] }), { home });
+  const app = await opened(
+    desk((item, ctx) => ctx.call(Quote, item)),
+    { home },
+  );
+  const { id } = await app.send(Ask, 'tea');
+  await Promise.all([app.result(id), app.call(Ask, 'coffee')]);
+  const { out } = await skein(app, ['explain', id]);
+  expect(out).toContain('step price of tea returned 4');
+  expect(out).not.toContain('coffee');
+});
