@@ -123,6 +123,7 @@ const ACTIVITY_RULES: OptionRules<ActivitiesOptions> = {
   atOnce: is.recordOf(is.rule('a number of at least 1', (value) => typeof value === 'number' && value >= 1)),
   now: is.function,
   graceMs: is.number(0),
+  resultBytesMax: is.integer(1),
 };
 const ACTIVITIES = is.shape<ActivitiesOptions>(ACTIVITY_RULES);
 

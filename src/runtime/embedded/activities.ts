@@ -31,6 +31,8 @@ export interface ActivitiesOptions {
   /** Host time, for deadlines. */
   readonly now?: () => Millis;
   readonly graceMs?: number;
+  /** The largest result, in bytes of JSON. Default: 1 MiB. */
+  readonly resultBytesMax?: number;
 }
 
 interface Attempt {
@@ -112,7 +114,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     // The function's first part runs in its own turn: a host that starts ten of them goes on handling in between.
     const settled = new Promise((resolve) => setImmediate(resolve))
       .then(() => (attempt.decided === null ? perform(request.payload, io) : null))
-      .then((value) => outcomeOf(request.name, value), failureOf);
+      .then((value) => outcomeOf(request.name, value, options.resultBytesMax), failureOf);
     let grace: NodeJS.Timeout | undefined;
     const givenUp = new Promise<null>((resolve) => {
       const wait = (): void => void (grace = setTimeout(resolve, options.graceMs ?? GRACE_MS, null));
@@ -167,12 +169,12 @@ function crowded(name: string): Outcome {
   return { status: 'refused', refusal: { reason: 'overloaded', detail } };
 }
 
-function outcomeOf(name: string, value: unknown): Outcome {
+function outcomeOf(name: string, value: unknown, bytesMax = OUTCOME_BYTES_MAX): Outcome {
   try {
     const copy = copyJson(value ?? null, `the result of ${name}`);
     const bytes = Buffer.byteLength(JSON.stringify(copy));
-    if (bytes <= OUTCOME_BYTES_MAX) return { status: 'done', value: copy };
-    const detail = `${name} returned ${bytes} bytes of JSON, the limit is ${OUTCOME_BYTES_MAX}: store large data in a blob`;
+    if (bytes <= bytesMax) return { status: 'done', value: copy };
+    const detail = `${name} returned ${bytes} bytes of JSON, the limit is ${bytesMax}: store large data in a blob`;
     return { status: 'failed', retryable: false, detail };
   } catch (error) {
     return failureOf(error);
