@@ -58,6 +58,7 @@ const LONG = [
   'test/features/shards/growth.test.ts',
   'test/runtime/bus/{crowd,hosts}.test.ts',
   'test/runtime/nats/{bus,halt,hosts,members,register,storm}.test.ts',
+  'test/{runtime/postgres,cluster}/**/*.test.ts',
   'test/surfaces/a2a/{a2a-work,a2a}.test.ts',
   'test/surfaces/console/console.test.ts',
   'test/surfaces/mcp/mcp.test.ts',

@@ -38,6 +38,7 @@ const SHOWN_MAX = 5; // of one kind: the next ones say the same
 export const EXTRAS: readonly { readonly gives: string; readonly packages: readonly string[] }[] = [
   { gives: 'model: agents', packages: ['ai', '@ai-sdk/openai-compatible'] },
   { gives: 'hosts on multiple machines', packages: ['@nats-io/jetstream', '@nats-io/transport-node'] },
+  { gives: 'fleets on PostgreSQL', packages: ['pg'] },
   { gives: 'skein mcp', packages: ['@modelcontextprotocol/server'] },
   { gives: 'skein a2a', packages: ['@a2a-js/sdk', 'express'] },
   { gives: '--goal codemod', packages: ['@ast-grep/napi'] },

@@ -1,0 +1,139 @@
+/** A pool of connections to the PostgreSQL server that accepts writes. Every method rejects with `StoreError`. */
+import type { ConnectionOptions } from 'node:tls';
+import type * as Pg from 'pg';
+import { StoreError } from '../../ports/index.ts';
+import { type ServerAddress, serverAddresses } from './address.ts';
+import { databaseError } from './errors.ts';
+
+const CONNECT_MS = 5000;
+const QUERY_MS = 30_000;
+const IDLE_TRANSACTION_MS = 5000; // a paused process must not keep its locks from its successor
+const CONNECTIONS = 10;
+
+export interface DatabaseOptions {
+  /** `postgres://user:password@host:5432/database`. Several `host:port` may be separated by commas. */
+  readonly url: string;
+  /** Called for each new connection, so that renewed certificates are used. Default: what the URL says. */
+  readonly tls?: () => ConnectionOptions;
+  /** How long to wait for the answer to a query. */
+  readonly queryMs?: number;
+  /** The size of the pool. */
+  readonly connections?: number;
+}
+
+export interface Queryable {
+  /** `bigint` columns arrive as strings. Without `values`, `text` may hold several statements and no rows are returned for them. */
+  query<Row = Record<string, unknown>>(text: string, values?: readonly unknown[]): Promise<Row[]>;
+}
+
+export class Database implements Queryable {
+  readonly #pool: Pg.Pool;
+  readonly #servers: readonly ServerAddress[];
+  readonly #writable = new WeakSet<Pg.PoolClient>();
+  /** The server that new connections go to. */
+  #current = 0;
+
+  private constructor(pg: typeof Pg, { url, tls, queryMs = QUERY_MS, connections = CONNECTIONS }: DatabaseOptions) {
+    this.#servers = serverAddresses(url);
+    const configure = (): Pg.ClientConfig => ({
+      connectionString: this.#servers[this.#current]!.url,
+      fallback_application_name: 'skein',
+      connectionTimeoutMillis: CONNECT_MS,
+      query_timeout: queryMs,
+      idle_in_transaction_session_timeout: IDLE_TRANSACTION_MS,
+      keepAlive: true,
+      ...(tls === undefined ? {} : { ssl: tls() }),
+    });
+    class Client extends pg.Client {
+      constructor() {
+        super(configure());
+        this.on('error', () => {}); // the next query reports it
+      }
+    }
+    this.#pool = new pg.Pool({ Client, max: connections }).on('error', () => {}); // an idle connection was lost
+  }
+
+  /** Resolves once a server has answered. */
+  static async open(options: DatabaseOptions): Promise<Database> {
+    const pg = await import('pg').catch((cause: unknown) => {
+      throw new StoreError('failed', 'storing data in PostgreSQL requires an optional package: run npm install pg', { cause });
+    });
+    const database = new Database(pg, options);
+    try {
+      await database.query('SELECT 1');
+      return database;
+    } catch (error) {
+      await database.close();
+      throw error;
+    }
+  }
+
+  /** For messages; without the credentials. */
+  get name(): string {
+    return this.#servers[this.#current]!.name;
+  }
+
+  query<Row = Record<string, unknown>>(text: string, values?: readonly unknown[]): Promise<Row[]> {
+    return this.#withConnection((connection) => connection.query<Row>(text, values));
+  }
+
+  /** Rolls back if `work` rejects. After an error with the code `busy` the transaction may have been committed. */
+  transaction<T>(work: (transaction: Queryable) => Promise<T>): Promise<T> {
+    return this.#withConnection(async (connection) => {
+      await connection.query('BEGIN');
+      const result = await work(connection);
+      await connection.query('COMMIT');
+      return result;
+    });
+  }
+
+  close(): Promise<void> {
+    return this.#pool.end();
+  }
+
+  /** A connection on which something failed is closed, which also rolls back its transaction. */
+  async #withConnection<T>(use: (connection: Queryable) => Promise<T>): Promise<T> {
+    const client = await this.#connect();
+    const query = async <Row>(text: string, values?: readonly unknown[]): Promise<Row[]> => {
+      try {
+        return ((await client.query(text, values as unknown[])).rows as Row[] | undefined) ?? [];
+      } catch (error) {
+        throw databaseError(this.name, error);
+      }
+    };
+    try {
+      const result = await use({ query });
+      client.release();
+      return result;
+    } catch (error) {
+      client.release(true);
+      throw error;
+    }
+  }
+
+  async #connect(triesLeft: number = this.#servers.length): Promise<Pg.PoolClient> {
+    const [tried, name] = [this.#current, this.name];
+    try {
+      return await this.#checkedWritable(await this.#pool.connect());
+    } catch (cause) {
+      const error = databaseError(name, cause);
+      if (!error.retryable) throw error;
+      if (this.#current === tried) this.#current = (tried + 1) % this.#servers.length;
+      if (triesLeft === 1) throw error;
+      return this.#connect(triesLeft - 1);
+    }
+  }
+
+  async #checkedWritable(client: Pg.PoolClient): Promise<Pg.PoolClient> {
+    if (this.#writable.has(client)) return client;
+    try {
+      const { rows } = await client.query<{ standby: boolean }>('SELECT pg_is_in_recovery() AS standby');
+      if (rows[0]!.standby) throw new StoreError('busy', `PostgreSQL at ${this.name} is a standby: add the primary to the URL`);
+    } catch (error) {
+      client.release(true);
+      throw error;
+    }
+    this.#writable.add(client);
+    return client;
+  }
+}

@@ -1,0 +1,46 @@
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { Database, migrate } from '../../../src/runtime/postgres/index.ts';
+import { freePort } from '../nats/server.ts';
+import { hasPostgres, PASSWORD, usePostgres } from './server.ts';
+
+async function open(url) {
+  const database = await Database.open({ url });
+  onTestFinished(() => database.close());
+  return database;
+}
+
+describe.skipIf(!hasPostgres)('with PostgreSQL, a database', () => {
+  const server = usePostgres();
+
+  it('names the cause of a failed connection, without the password', async () => {
+    const url = await server().createDatabase();
+    for (const [wrong, code, message] of [
+      [url.replace(PASSWORD, `${PASSWORD}x`), 'failed', /refused the login/],
+      [`${url}x`, 'failed', /no such database/],
+      [url.replace(/:\d+\//, `:${await freePort()}/`), 'busy', /127\.0\.0\.1:\d+\/test1 cannot be reached/],
+      [url.replace(PASSWORD, `${PASSWORD}/`), 'invalid-option', /percent-encoded/],
+      [url.replace('postgres', 'mysql'), 'invalid-option', /not a valid PostgreSQL URL/],
+    ]) {
+      const error = await Database.open({ url: wrong }).catch((thrown) => thrown);
+      expect([error.code, error.message]).toEqual([code, expect.stringMatching(message)]);
+      expect(error.message).not.toContain(PASSWORD);
+    }
+  });
+
+  it('uses the server of a list that answers, and connects again after a restart', async () => {
+    const database = await open((await server().createDatabase()).replace('@', `@127.0.0.1:${await freePort()},`));
+    await server().kill();
+    await expect(database.query('SELECT 1')).rejects.toMatchObject({ code: 'busy' });
+    await server().run();
+    expect(await database.query('SELECT $1::int AS n', [7])).toEqual([{ n: 7 }]);
+  });
+
+  it('applies each migration once when nodes start together, rolls back a failed one, and refuses newer tables', async () => {
+    const database = await open(await server().createDatabase());
+    const steps = ['CREATE TABLE skein.thing (n integer)', 'INSERT INTO skein.thing VALUES (1)'];
+    await Promise.all([1, 2, 3].map(() => migrate(database, 'things', steps)));
+    await expect(migrate(database, 'things', [...steps, steps[1], 'nonsense'])).rejects.toThrow(/syntax error/);
+    expect(await database.query('SELECT n FROM skein.thing')).toEqual([{ n: 1 }]);
+    await expect(migrate(database, 'things', steps.slice(0, 1))).rejects.toThrow(/version 2.*use a newer Skein/);
+  });
+});
