@@ -57,7 +57,7 @@ const LONG = [
   'test/features/run/perf/responsive.test.ts',
   'test/features/shards/growth.test.ts',
   'test/runtime/bus/{crowd,hosts}.test.ts',
-  'test/runtime/nats/{bus,halt,hosts,members,register,storm}.test.ts',
+  'test/runtime/nats/{bus,deployments,halt,hosts,members,register,storm}.test.ts',
   'test/{runtime/postgres,cluster}/**/*.test.ts',
   'test/surfaces/a2a/{a2a-work,a2a}.test.ts',
   'test/surfaces/console/console.test.ts',

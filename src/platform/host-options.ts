@@ -104,6 +104,8 @@ const NATS = is.shape<NatsPlace>({
   user: is.string,
   password: is.string,
   tls: is.shape({ ca: is.path, certificate: is.path, key: is.path }),
+  creds: is.path,
+  nkey: is.path,
   copies: is.integer(1, 5),
 });
 

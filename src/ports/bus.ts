@@ -29,11 +29,12 @@ export interface NatsPlace {
   readonly token?: string;
   readonly user?: string;
   readonly password?: string;
+  /** The path of a `.creds` file, with a user's JWT and seed. It is read again for each reconnection. */
+  readonly creds?: string;
+  /** The path of a file with a user's NKey seed (`SU…`). It is read again for each reconnection. */
+  readonly nkey?: string;
   /** Paths of PEM files. Without `ca`, the system's certificate authorities are used. */
   readonly tls?: { readonly ca?: string; readonly certificate?: string; readonly key?: string };
-  /**
-   * Replicas of the coordination store, set by the first host of a realm. Default: 1. With more than one, some server versions
-   * let two hosts win the same compare-and-swap.
-   */
+  /** Replicas of the coordination store, set by the first host of a realm. Default: 1. */
   readonly copies?: 1 | 3 | 5;
 }

@@ -3,7 +3,9 @@
  * away and when it is back; what that means for lines and for the register is theirs. The two packages that speak to a server are
  * loaded here, by the first who asks for one: nobody else needs them.
  */
+import { readFileSync } from 'node:fs';
 import type { JetStreamClient, JetStreamManager } from '@nats-io/jetstream';
+import type * as Transport from '@nats-io/transport-node';
 import type { ConnectionOptions, NatsConnection } from '@nats-io/transport-node';
 import { type NatsPlace, RegisterError } from '../../ports/index.ts';
 
@@ -15,8 +17,7 @@ const RETRY_MS = 100;
 const JITTER_MS = 400; // hosts of a machine do not all come back in the same moment
 const PACKAGES = '@nats-io/transport-node@3.4.0 @nats-io/jetstream@3.4.0';
 
-interface Packages {
-  readonly connect: (options: ConnectionOptions) => Promise<NatsConnection>;
+interface Packages extends Pick<typeof Transport, 'connect' | 'credsAuthenticator' | 'nkeyAuthenticator'> {
   readonly jetstream: (connection: NatsConnection, options: { timeout: number }) => JetStreamClient;
   readonly jetstreamManager: (connection: NatsConnection, options: { timeout: number }) => Promise<JetStreamManager>;
 }
@@ -49,9 +50,11 @@ export class NatsClient {
 
   /** Rejects with `RegisterError` and what to do. */
   static async open(place: string | NatsPlace): Promise<NatsClient> {
-    const { options, name, copies } = readPlace(typeof place === 'string' ? { servers: place } : place);
-    const { connect, jetstream, jetstreamManager } = await loadPackages();
-    const connection = await connect(options).catch((cause: unknown) => {
+    const given = typeof place === 'string' ? { servers: place } : place;
+    const { options, name, copies } = readPlace(given);
+    const packages = await loadPackages();
+    const { connect, jetstream, jetstreamManager } = packages;
+    const connection = await connect({ ...options, ...keyLogin(given, packages) }).catch((cause: unknown) => {
       const why = `cannot connect to the NATS server at ${name} (${wordsOf(cause)}): start one with "nats-server -js", or check the address and credentials`;
       throw new RegisterError('unavailable', why, { cause });
     });
@@ -141,13 +144,29 @@ function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; rea
   return { options, name: servers.join(', '), copies: place.copies ?? 1 };
 }
 
+function keyLogin({ creds, nkey }: NatsPlace, packages: Packages): Pick<ConnectionOptions, 'authenticator'> {
+  const path = creds ?? nkey;
+  if (path === undefined) return {};
+  if (creds !== undefined && nkey !== undefined)
+    throw new RegisterError('failed', 'pass either `creds` or `nkey` for NATS, not both');
+  const read = (): Uint8Array => Buffer.from(`${readFileSync(path, 'utf8').trim()}${creds === undefined ? '' : '\n'}`);
+  const authenticator = (creds === undefined ? packages.nkeyAuthenticator : packages.credsAuthenticator)(read);
+  try {
+    authenticator('trial');
+  } catch (cause) {
+    const what = creds === undefined ? 'an NKey seed' : 'NATS credentials';
+    throw new RegisterError('failed', `cannot read ${what} from ${path}: ${wordsOf(cause)}`, { cause });
+  }
+  return { authenticator };
+}
+
 async function loadPackages(): Promise<Packages> {
   try {
-    const [{ connect }, { jetstream, jetstreamManager }] = await Promise.all([
+    const [transport, { jetstream, jetstreamManager }] = await Promise.all([
       import('@nats-io/transport-node'),
       import('@nats-io/jetstream'),
     ]);
-    return { connect, jetstream, jetstreamManager };
+    return { ...transport, jetstream, jetstreamManager };
   } catch (cause) {
     const why = `connecting to NATS requires two optional packages: run npm install ${PACKAGES}`;
     throw new RegisterError('unavailable', why, { cause });

@@ -5,6 +5,7 @@
  * are and no more. A deleted key stays as a record without a value, so that no revision is given twice and watchers hear of it.
  */
 import { randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { ConsumerMessages, JsMsg, StoredMsg } from '@nats-io/jetstream';
 import { concat, fromUtf8, hex, utf8 } from '../../kernel/index.ts';
 import {
@@ -17,6 +18,7 @@ import {
 } from '../../ports/index.ts';
 import type { Crypto } from '../../protocol/index.ts';
 import { type NatsClient, wordsOf } from './client.ts';
+import { codeOf, ensureStream, FULL, WRITE_IN_FLIGHT, WRONG_REVISION } from './stream.ts';
 
 const KEYS_MAX = 262_144; // as on one machine: eight for each agent of a mesh of 30,000
 const PENDING_MAX = 4096; // a turn's worth of a whole mesh; beyond it a caller is told to come again
@@ -26,9 +28,8 @@ const LOOK_MS = 5000; // a watch that hears nothing for so long asks whether it 
 const REFRESH_MS = 10_000; // a large register takes a second or two
 const RETRY_MS = 250;
 const NONCE_BYTES = 24;
-const WRONG_REVISION = 10071;
-const FULL = 10077;
-const NAME_TAKEN = 10058;
+const CONTENDED_MS = 10_000; // for so long a write is repeated while other writes get in its way
+const BACKOFF_MS = 10;
 
 export interface NatsRegisterOptions {
   readonly client: NatsClient;
@@ -70,6 +71,9 @@ export class NatsRegister implements Register {
   #seen = 0;
   #pending = 0;
   #closed = false;
+  #isReplicated = false;
+  /** The last write to a replicated stream: this host's own would only make each other fail. */
+  #writing: Promise<unknown> = Promise.resolve();
 
   /** Can be used at once: what is asked of it waits for the first answer of the server. */
   constructor(options: NatsRegisterOptions) {
@@ -168,14 +172,10 @@ export class NatsRegister implements Register {
       num_replicas: client.copies,
       allow_direct: false, // a copy that lags would answer reads
     };
-    await client.streams.streams.add(config).catch((error: unknown) => {
-      if (codeOf(error) !== NAME_TAKEN) throw error; // it was made with other settings, which count
-    });
+    this.#isReplicated = (await ensureStream(client, config)) > 1;
     // The one record that lies open: who the others belong to.
     const subject = `${this.#subject}owner`;
-    await client.records.publish(subject, utf8(owner), { expect: { lastSubjectSequence: 0 } }).catch((error: unknown) => {
-      if (codeOf(error) !== WRONG_REVISION) throw error;
-    });
+    await this.#publish(subject, utf8(owner), 0);
     const found = await this.#last(subject);
     const theirs = found === null ? owner : (fromUtf8(found.data) ?? '');
     if (theirs === owner) return;
@@ -193,18 +193,55 @@ export class NatsRegister implements Register {
       try {
         const lastSubjectSequence = expected === 0 ? (last?.revision ?? 0) : expected;
         // oxlint-disable-next-line no-await-in-loop -- the next try depends on it
-        const { seq } = await this.#options.client.records.publish(subject, sealed, { expect: { lastSubjectSequence } });
-        return { ok: true, revision: seq };
+        const revision = await this.#publish(subject, sealed, lastSubjectSequence);
+        if (revision !== null) return { ok: true, revision };
       } catch (error) {
         // oxlint-disable-next-line no-await-in-loop -- as above
         if (codeOf(error) === FULL && tries === 0 && (await this.#makeRoom())) continue;
-        if (codeOf(error) !== WRONG_REVISION) throw error;
+        throw error;
       }
       // oxlint-disable-next-line no-await-in-loop -- as above
       last = await this.#get(key);
       if (expected !== 0) return { ok: false, current: registeredOf(key, last) };
     }
     throw new RegisterError('unavailable', `${key} was deleted ${SWAPS_MAX} times during this write: try again later`);
+  }
+
+  /** Writes if the subject is at the `expected` revision, and returns the new one; otherwise null. */
+  #publish(subject: string, data: Uint8Array, expected: number): Promise<number | null> {
+    const until = Date.now() + CONTENDED_MS;
+    if (!this.#isReplicated) return this.#publishUntil(subject, data, expected, until);
+    const published = this.#writing.then(() => this.#publishUntil(subject, data, expected, until));
+    this.#writing = published.catch(() => {});
+    return published;
+  }
+
+  /**
+   * Some server versions check a subject's revision only before they replicate a write, so that two racing writes both succeed. The
+   * sequence of the whole stream is checked when the write is applied, so a replicated write also requires that one to be unchanged.
+   */
+  async #publishUntil(subject: string, data: Uint8Array, expected: number, until: number): Promise<number | null> {
+    const { records, streams, name } = this.#options.client;
+    while (!this.#closed && Date.now() < until) {
+      const whole = this.#isReplicated ? (await streams.streams.info(this.#stream)).state.last_seq : null;
+      if (whole !== null && ((await this.#last(subject))?.seq ?? 0) !== expected) return null;
+      // A server may ignore an expected sequence of 0, but it stores only one message with the same id.
+      const condition =
+        whole === null
+          ? { expect: { lastSubjectSequence: expected } }
+          : whole === 0
+            ? { msgID: 'first' }
+            : { expect: { lastSequence: whole } };
+      try {
+        const { seq, duplicate } = await records.publish(subject, data, condition);
+        if (!duplicate) return seq;
+      } catch (error) {
+        if (codeOf(error) === WRONG_REVISION && whole === null) return null;
+        if (codeOf(error) !== WRONG_REVISION && codeOf(error) !== WRITE_IN_FLIGHT) throw error;
+      }
+      await sleep(Math.random() * BACKOFF_MS);
+    }
+    throw new RegisterError('unavailable', `the coordination store at ${name} is busy with other writes: try again later`);
   }
 
   /** Takes out records of deleted keys, which watchers heard of long ago; the newest stays, because a watch waits for it. */
@@ -320,7 +357,7 @@ export class NatsRegister implements Register {
     if (cause instanceof RegisterError) return cause;
     const { name } = this.#options.client;
     if (codeOf(cause) === FULL)
-      return new RegisterError('full', `the coordination store at ${name} has reached its key limit: delete some keys`, {
+      return new RegisterError('full', `the coordination store at ${name} has reached its key or size limit: delete some keys`, {
         cause,
       });
     return new RegisterError(
@@ -335,10 +372,4 @@ export class NatsRegister implements Register {
 
 function registeredOf(key: string, stored: Stored | null): Registered | null {
   return stored === null || stored.value === null ? null : { key, value: stored.value, revision: stored.revision };
-}
-
-/** The number that JetStream gives its refusals; 0: it is none. */
-function codeOf(cause: unknown): number {
-  const code = (cause as { code?: unknown } | null)?.code;
-  return typeof code === 'number' ? code : 0;
 }

@@ -13,18 +13,33 @@ export const hasNats: boolean = spawnSync('nats-server', ['--version']).status =
 export class NatsServer {
   readonly port: number;
   readonly #directory: string;
-  readonly #authorization: string;
+  readonly #settings: string;
   #process: ChildProcess | null = null;
 
-  private constructor(port: number, directory: string, authorization: string) {
-    this.#authorization = authorization;
+  private constructor(port: number, directory: string, settings: string) {
+    this.#settings = settings;
     this.port = port;
     this.#directory = directory;
   }
 
   /** `authorization`: whom it lets in, in the words of its configuration. */
   static async start(authorization: string = `token: "${TOKEN}"`): Promise<NatsServer> {
-    const server = new NatsServer(await freePort(), mkdtempSync(join(tmpdir(), 'skein-nats-')), authorization);
+    return NatsServer.configured(`authorization { ${authorization} }`);
+  }
+
+  /** Servers that form one JetStream cluster. They may still be electing a leader. */
+  static async cluster(size: number): Promise<NatsServer[]> {
+    const ports = await Promise.all(Array.from({ length: size }, freePort));
+    const routes = ports.map((port) => `"nats://127.0.0.1:${port}"`).join(', ');
+    const cluster = (port: number): string => `cluster { name: c, listen: "127.0.0.1:${port}", routes: [${routes}] }`;
+    return Promise.all(
+      ports.map((port) => NatsServer.configured(`server_name: n${port}\nauthorization { token: "${TOKEN}" }\n${cluster(port)}`)),
+    );
+  }
+
+  /** `settings`: lines of its configuration file. */
+  static async configured(settings: string): Promise<NatsServer> {
+    const server = new NatsServer(await freePort(), mkdtempSync(join(tmpdir(), 'skein-nats-')), settings);
     await server.run();
     return server;
   }
@@ -38,7 +53,7 @@ export class NatsServer {
   async run(): Promise<void> {
     const file = join(this.#directory, 'server.conf');
     const store = `{ store_dir: "${this.#directory}/store", max_memory_store: 64MB, max_file_store: 256MB }`;
-    writeFileSync(file, `listen: "127.0.0.1:${this.port}"\nauthorization { ${this.#authorization} }\njetstream ${store}\n`);
+    writeFileSync(file, `listen: "127.0.0.1:${this.port}"\n${this.#settings}\njetstream ${store}\n`);
     this.#process = spawn('nats-server', ['-c', file], { stdio: 'ignore' });
     while (!(await answers(this.port))) await after(5);
   }
