@@ -6,6 +6,7 @@ import type { Bus, Gate, Membership, NatsPlace, Permit, RecordWrite, Room, Store
 import { aContract, type Contract, type Envelope, type Refusal } from '../protocol/index.ts';
 import type { ActivitiesOptions, HaltRegister, MachineBus, SqliteStore } from '../runtime/embedded/index.ts';
 import { aRetention, type Retention } from '../runtime/embedded/store/retention.ts';
+import type { HostBackend } from './host-backend.ts';
 import type { HostCommands } from './host-commands.ts';
 import type { OpenHost } from './host-handle.ts';
 
@@ -50,6 +51,8 @@ export interface HostOptions {
   readonly wrapGate?: (gate: Gate, home: string) => Gate;
   /** @internal A further check of each incoming message, before it is journaled. */
   readonly screen?: (envelope: Envelope) => Refusal | null;
+  /** @internal Keeps the host's data elsewhere than in its directory. */
+  readonly backend?: HostBackend;
   /** @internal Commits on one thread together with the other hosts that ask for it. */
   readonly sharedThread?: true;
   /** An open halt record to use instead of `<home>/halt.db`. The caller then acknowledges halts and closes the record. */
@@ -149,6 +152,7 @@ const RULES: OptionRules<HostOptions> = {
   rules: is.listOf(RULE, 0, 1000),
   policy: is.nullable(is.function),
   wrapGate: is.function,
+  backend: is.object,
   sharedThread: is.oneOf(true),
   screen: is.function,
   halts: is.object,

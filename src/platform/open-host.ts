@@ -171,18 +171,22 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     const keys = keysOf(plan.passphrase, directory, id);
     const seal = plan.seal ?? ((file: SqliteStore): Store => (keys === null ? file : new SealedStore(file, keys, segmentOf)));
     const isJournaled = plan.unjournaled !== true && keys === null;
-    const clock = embeddedClock({ floor: committedAt(path) });
+    const { backend } = plan;
+    const clock = embeddedClock({ floor: (await backend?.committedAt(realm, id)) ?? committedAt(path) });
     // What lies in a place of its own is nobody's to answer for, unless its label says where it is found.
     const isFound = plan.home !== undefined && (plan.directory === undefined || plan.label !== undefined);
     const witness = !isFound ? {} : { witness: { path: witnessOf(home), name: plan.label ?? `host/${realm}/${name}` } };
-    const store = new SqliteStore({
-      path,
-      realm,
-      host: id,
-      ...(isJournaled ? { journal: plan.record === true ? 'full' : 'contracts' } : { erases: true }),
-      ...witness,
-      ...(plan.sharedThread === true ? { sharedThread: true } : {}),
-    });
+    const journaling = isJournaled ? ({ journal: plan.record === true ? 'full' : 'contracts' } as const) : null;
+    const store =
+      backend?.store({ realm, host: id, name, ...journaling }) ??
+      new SqliteStore({
+        path,
+        realm,
+        host: id,
+        ...(journaling ?? { erases: true }),
+        ...witness,
+        ...(plan.sharedThread === true ? { sharedThread: true } : {}),
+      });
     const keyHolder = (): Operator => openHome({ home, operatorSeed: join(home, 'operator.seed') });
     // With the key of this home as its authority, or a halt by rule could not be written before a person wrote one.
     const halts = plan.halts ?? new HaltRegister({ path: join(home, 'halt.db'), authority: keyHolder().alone });
@@ -230,18 +234,25 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       realm,
       host: id,
       rooms,
-      store: seal(store),
+      store: store instanceof SqliteStore ? seal(store) : store,
       ...(isJournaled ? { journal: store } : {}),
       clock,
       bus,
       ...(places === null ? {} : { directory: places }),
-      activities: embeddedActivities({ table: {}, exec: direct, blobs: fileBlobs(join(directory, 'blobs')), ...plan.activities }),
+      activities: embeddedActivities({
+        table: {},
+        exec: direct,
+        blobs: backend?.blobs ?? fileBlobs(join(directory, 'blobs')),
+        ...plan.activities,
+      }),
       telemetry,
       gate: plan.wrapGate?.(gate, home) ?? gate,
       halt: hostHalts.gate(halt),
       observe: rules.observe,
       // What is sealed nobody else can have changed, and its ledger says nothing that could be read here.
-      ...(keys === null && plan.seal === undefined ? { witnessed: (letter) => readBurial(path, letter) as Json } : {}),
+      ...(keys === null && plan.seal === undefined && backend === undefined
+        ? { witnessed: (letter) => readBurial(path, letter) as Json }
+        : {}),
       scopes,
       // What came over a line was read from a frame; what a program says here is held to the same limits, but for the size of the whole.
       verify: (envelope, again) =>
@@ -306,14 +317,14 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       },
     });
     opened.push(() => alerts.close());
-    const pruner = hostPruner(path, (entry) => host.audit(entry), plan.retention);
-    opened.push(() => pruner.close());
+    const pruner = backend === undefined ? hostPruner(path, (entry) => host.audit(entry), plan.retention) : null;
+    opened.push(() => pruner?.close());
     if (plan.home !== undefined) {
       // Where there can be no socket its letters wait until it is closed.
       const commands: HostCommands = {
         ...letterCommands(spoken.say),
         ...hostHalts.commands(host),
-        ...pruner.commands,
+        ...pruner?.commands,
         metrics: async () => ({
           ok: true,
           measured: metrics.read(),
@@ -322,8 +333,8 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
         }),
         ...plan.commands?.(spoken.say),
       };
-      const served = await serveCommands(path, commands).catch(() => null);
-      opened.push(() => served?.close());
+      const served = backend === undefined ? await serveCommands(path, commands).catch(() => null) : null;
+      opened.push(backend?.serve?.(commands) ?? (() => served?.close()));
     }
     const residence = places === null ? null : new Residence(spoken, places);
     await residence?.lookBack();

@@ -38,7 +38,8 @@ export function mayImport(from: string, to: string): boolean {
   const [layer, name = '', part] = from.split('/');
   const [toLayer, toName = '', toPart] = to.split('/');
   const isBelowPlatform = SERVICES.includes(to) || toLayer === 'runtime';
-  if (layer === 'runtime') return to === 'host';
+  // PostgreSQL stores commits in the embedded store's encoding.
+  if (layer === 'runtime') return to === 'host' || (name === 'postgres' && to === 'runtime/embedded');
   if (layer === 'platform') return isBelowPlatform;
   if (layer === 'surfaces') {
     if (toLayer === 'surfaces') return (SURFACE_IMPORTS[name] ?? ['shared']).includes(toName);

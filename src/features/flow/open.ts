@@ -36,7 +36,7 @@ const DRAIN_MS = 30_000;
 const STOP_MS = 2_000; // a host that cannot commit must not keep the flow from closing
 
 /** What `fleet()` adds to the host of a flow. */
-export interface HostInternals extends Partial<Pick<HostOptions, 'rooms' | 'commands' | 'onCommitted'>> {
+export interface HostInternals extends Partial<Pick<HostOptions, 'rooms' | 'commands' | 'onCommitted' | 'backend'>> {
   readonly telemetry?: Metrics;
   readonly restriction?: ApprovalOptions['restriction'];
   /** Called once the flow is open. */
@@ -84,7 +84,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
   checkOptions('openFlow', given, { ...DEFINITION_RULES, ...HOST_RULES, ...UNDECLARED });
   const options = given as unknown as FlowOptions;
   const { name, slo, rules = [], onApproval } = options;
-  const { fleet, restriction, telemetry: metrics = new Metrics() } = internals;
+  const { fleet, restriction, backend, telemetry: metrics = new Metrics() } = internals;
   const { directory } = given as Pick<HostOptions, 'directory'>;
   const address = hostAddress(FLOW_REALM, name);
   const description = describeFlow({ ...options, ...internals }, address);
@@ -132,6 +132,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
     host = await openHost({
       ...plan,
       ...(onAlert === undefined ? {} : { onAlert }),
+      ...(backend === undefined ? {} : { backend, peers: 'none' }),
       realm: FLOW_REALM,
       name,
       rooms: [...description.rooms, ...(internals.rooms ?? [])],
@@ -142,7 +143,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
       waitsForSpace: options.onFailed === undefined,
       wrapGate(gate, home) {
         // The first call that knows the state directory, which is a temporary one without `home`.
-        blobs = fileBlobs(join(directory ?? join(home, 'hosts', basename(address)), 'blobs'));
+        blobs = backend?.blobs ?? fileBlobs(join(directory ?? join(home, 'hosts', basename(address)), 'blobs'));
         return approvals.wrapGate(gate, home);
       },
       screen: approvals.screen,

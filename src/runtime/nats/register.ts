@@ -17,6 +17,7 @@ import {
   type Swapped,
 } from '../../ports/index.ts';
 import type { Crypto } from '../../protocol/index.ts';
+import { fullJitter } from '../../structures/retry.ts';
 import { type NatsClient, wordsOf } from './client.ts';
 import { codeOf, ensureStream, FULL, WRITE_IN_FLIGHT, WRONG_REVISION } from './stream.ts';
 
@@ -29,7 +30,6 @@ const REFRESH_MS = 10_000; // a large register takes a second or two
 const RETRY_MS = 250;
 const NONCE_BYTES = 24;
 const CONTENDED_MS = 10_000; // for so long a write is repeated while other writes get in its way
-const BACKOFF_MS = 10;
 
 export interface NatsRegisterOptions {
   readonly client: NatsClient;
@@ -222,7 +222,7 @@ export class NatsRegister implements Register {
    */
   async #publishUntil(subject: string, data: Uint8Array, expected: number, until: number): Promise<number | null> {
     const { records, streams, name } = this.#options.client;
-    while (!this.#closed && Date.now() < until) {
+    for (let failures = 1; !this.#closed && Date.now() < until; failures++) {
       const whole = this.#isReplicated ? (await streams.streams.info(this.#stream)).state.last_seq : null;
       if (whole !== null && ((await this.#last(subject))?.seq ?? 0) !== expected) return null;
       // A server may ignore an expected sequence of 0, but it stores only one message with the same id.
@@ -239,7 +239,7 @@ export class NatsRegister implements Register {
         if (codeOf(error) === WRONG_REVISION && whole === null) return null;
         if (codeOf(error) !== WRONG_REVISION && codeOf(error) !== WRITE_IN_FLIGHT) throw error;
       }
-      await sleep(Math.random() * BACKOFF_MS);
+      await sleep(fullJitter(failures, 5, 50, Math.random()));
     }
     throw new RegisterError('unavailable', `the coordination store at ${name} is busy with other writes: try again later`);
   }

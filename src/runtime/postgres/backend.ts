@@ -1,0 +1,38 @@
+/** Puts a host's data in PostgreSQL instead of its directory. */
+import type { Blobs } from '../embedded/index.ts';
+import { postgresBlobs } from './blobs.ts';
+import { PostgresStore } from './store.ts';
+import { migrateStore } from './store-tables.ts';
+import type { LogicalHost } from './tenure.ts';
+
+export interface PostgresBackendOptions extends Pick<LogicalHost, 'database' | 'mayOpen'> {
+  /** Hosts with the same owner share their blobs. */
+  readonly owner: string;
+  /** Abort it when this process has lost the host, so that nothing waits for the database any longer. */
+  readonly lost: AbortSignal;
+}
+
+export interface PostgresBackend {
+  readonly blobs: Blobs;
+  store(host: Omit<LogicalHost, 'database' | 'mayOpen'>): PostgresStore;
+  /** The time of the host's last commit, on the clock of the process that made it; 0 if it is new. */
+  committedAt(realm: string, host: string): Promise<number>;
+}
+
+/** The `backend` option of `openHost`. */
+export function postgresBackend({ owner, lost, ...shared }: PostgresBackendOptions): PostgresBackend {
+  const { database } = shared;
+  return {
+    blobs: postgresBlobs(database, owner, lost),
+    store(host) {
+      const store = new PostgresStore({ ...host, ...shared });
+      lost.addEventListener('abort', () => store.abandon(), { once: true });
+      return store;
+    },
+    async committedAt(realm, host) {
+      await migrateStore(database);
+      const query = 'SELECT committed_at FROM skein.host WHERE realm = $1 AND host = $2';
+      return Number((await database.query<{ committed_at: string }>(query, [realm, host]))[0]?.committed_at ?? 0);
+    },
+  };
+}

@@ -1,0 +1,36 @@
+/** Blobs as rows named by their SHA-256. */
+import { hash } from 'node:crypto';
+import { messageOf, StorageError } from '../../kernel/index.ts';
+import type { Blobs } from '../embedded/index.ts';
+import type { Database } from './database.ts';
+import { despiteOutage } from './outage.ts';
+
+/** The blobs of one `owner`, such as a fleet. A call waits for an unavailable database until `giveUp` is aborted. */
+export function postgresBlobs(database: Database, owner: string, giveUp: AbortSignal): Blobs {
+  const query = <Row>(text: string, ...values: unknown[]): Promise<Row[]> =>
+    despiteOutage(() => database.query<Row>(text, [owner, ...values]), giveUp).catch((cause: unknown) => {
+      throw new StorageError(`a blob of ${owner} cannot be stored or read: ${messageOf(cause)}`, { cause });
+    });
+  return {
+    async put(content) {
+      const bytes = Buffer.from(content);
+      const sha256 = hash('sha256', bytes);
+      // The time tells a sweep for unused blobs that it was just used.
+      await query(
+        'INSERT INTO skein.blob VALUES ($1, $2, $3) ON CONFLICT (owner, sha256) DO UPDATE SET used_at = now()',
+        sha256,
+        bytes,
+      );
+      return { sha256, bytes: bytes.length };
+    },
+    async get({ sha256 }) {
+      const [row] = await query<{ content: Buffer }>('SELECT content FROM skein.blob WHERE owner = $1 AND sha256 = $2', sha256);
+      if (row !== undefined && hash('sha256', row.content) === sha256) return row.content;
+      const [state, code] = row === undefined ? (['missing', 'blob-missing'] as const) : (['corrupt', 'blob-damaged'] as const);
+      throw new StorageError(
+        `blob ${sha256} of ${owner} is ${state} in PostgreSQL at ${database.name}: restore it from a backup`,
+        { code },
+      );
+    },
+  };
+}

@@ -1,0 +1,19 @@
+/** Waits out a restart or failover of the database. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { StoreError } from '../../ports/index.ts';
+import { fullJitter } from '../../structures/retry.ts';
+
+const [FIRST_MS, LONGEST_MS] = [20, 500];
+
+/** Repeats `attempt` while the database is unavailable. Once `giveUp` is aborted, rejects with the last error instead. */
+export async function despiteOutage<T>(attempt: () => Promise<T>, giveUp: AbortSignal): Promise<T> {
+  for (let failures = 1; ; failures++) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (!(error instanceof StoreError) || error.code !== 'busy') throw error;
+      const waitMs = fullJitter(failures, FIRST_MS, LONGEST_MS, Math.random());
+      await sleep(waitMs, undefined, { signal: giveUp }).catch(() => Promise.reject(error));
+    }
+  }
+}

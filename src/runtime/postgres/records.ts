@@ -1,0 +1,77 @@
+/** Reads the records and ledger entries of one logical host through their primary keys. */
+import type { LedgerEntry, StoredWrite, StoreQuery, TableName } from '../../ports/index.ts';
+import { compareRecords } from '../embedded/store/database.ts';
+import type { Queryable } from './database.ts';
+
+const OF_TABLE = 'SELECT key, version, value FROM skein.record WHERE host = $1 AND room = $2 AND "table" = $3';
+const ENTRIES = 'SELECT index, header, body_hash, body, leaf, nodes FROM skein.ledger_entry WHERE host = $1';
+/** One index seek for each table. */
+const TABLES = `WITH RECURSIVE found AS (
+    (SELECT room, "table" FROM skein.record WHERE host = $1 ORDER BY room, "table" LIMIT 1)
+    UNION ALL SELECT next.* FROM found, LATERAL (
+      SELECT room, "table" FROM skein.record WHERE host = $1 AND (room, "table") > (found.room, found."table")
+      ORDER BY room, "table" LIMIT 1) next
+  ) SELECT * FROM found`;
+/** No UTF-8 text contains this byte, so a prefix followed by it sorts after every key with that prefix. */
+const ABOVE_TEXT = Buffer.of(0xff);
+const PAGE = 2000;
+
+interface RecordRow {
+  readonly key: Buffer;
+  readonly version: number;
+  readonly value: string;
+}
+
+interface EntryRow extends Omit<LedgerEntry, 'index' | 'bodyHash'> {
+  readonly index: string;
+  readonly body_hash: Buffer;
+}
+
+/** `host` is the id of its row in `skein.host`. */
+export async function readRecords(from: Queryable, host: number, query: StoreQuery): Promise<StoredWrite[]> {
+  const { room, table } = query;
+  const select = async (condition: string, ...values: unknown[]): Promise<StoredWrite[]> => {
+    const rows = await from.query<RecordRow>(`${OF_TABLE} AND ${condition}`, [host, room, table, ...values]);
+    return rows.map(({ key, version, value }) => ({ room, table, key: key.toString(), version, value }));
+  };
+  if ('keys' in query) {
+    const keys = query.keys.map((key) => Buffer.from(key));
+    const found = new Map((await select('key = ANY($4::bytea[])', keys)).map((record) => [record.key, record]));
+    return query.keys.flatMap((key) => found.get(key) ?? []);
+  }
+  const prefix = Buffer.from(query.prefix);
+  const next = query.after === undefined ? prefix : Buffer.from(`${query.after}\0`);
+  const start = Buffer.compare(next, prefix) > 0 ? next : prefix;
+  return select('key >= $4 AND key < $5 ORDER BY key LIMIT $6', start, Buffer.concat([prefix, ABOVE_TEXT]), query.limit);
+}
+
+/** All records except those of the `cold` tables, which are not visited. Sorted as `Opened` has them. */
+export async function readActiveRecords(from: Queryable, host: number, cold: readonly TableName[]): Promise<StoredWrite[]> {
+  const records: StoredWrite[] = [];
+  for (const { room, table } of await from.query<{ room: string; table: string }>(TABLES, [host])) {
+    if (cold.some((name) => name[0] === room && name[1] === table)) continue;
+    for (let position = {}; ; position = { after: records.at(-1)!.key }) {
+      const page = await readRecords(from, host, { room, table, prefix: '', limit: PAGE, ...position });
+      records.push(...page);
+      if (page.length < PAGE) break;
+    }
+  }
+  return records.toSorted(compareRecords);
+}
+
+/** At most `count` entries from `index` on, or the entries with these indexes; in order. */
+export async function readLedger(
+  from: Queryable,
+  host: number,
+  which: { readonly index: number; readonly count: number } | readonly number[],
+): Promise<LedgerEntry[]> {
+  const [condition, ...values] =
+    'count' in which ? ['index >= $2 AND index < $3', which.index, which.index + which.count] : ['index = ANY($2)', which];
+  const rows = await from.query<EntryRow>(`${ENTRIES} AND ${condition} ORDER BY index`, [host, ...values]);
+  return rows.map(({ index, body_hash: bodyHash, body, ...row }) => ({
+    ...row,
+    index: Number(index),
+    bodyHash,
+    body: body && new Uint8Array(body),
+  }));
+}

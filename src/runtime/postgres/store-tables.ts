@@ -1,0 +1,38 @@
+/** The tables of the logical hosts. They are internal: the documented interface for SQL is the views. */
+import type { Database } from './database.ts';
+import { migrate } from './migrate.ts';
+
+// No foreign keys: each would cost a lookup for every row of a commit. Keys are bytes, because `text` cannot hold U+0000.
+const STEPS = [
+  `CREATE TABLE skein.host (
+    id integer GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+    realm text NOT NULL, host text NOT NULL, name text NOT NULL,
+    incarnation bigint NOT NULL DEFAULT 0, holder text,
+    commit_sequence bigint NOT NULL DEFAULT 0, committed_at bigint NOT NULL DEFAULT 0,
+    ledger_length bigint NOT NULL DEFAULT 0, ledger_root bytea NOT NULL,
+    UNIQUE (realm, host)
+  ) WITH (fillfactor = 20);
+  CREATE TABLE skein.record (
+    host integer NOT NULL, room text COLLATE "C" NOT NULL, "table" text COLLATE "C" NOT NULL, key bytea NOT NULL,
+    version integer NOT NULL, value text NOT NULL,
+    PRIMARY KEY (host, room, "table", key)
+  ) WITH (fillfactor = 80);
+  CREATE TABLE skein.ledger_entry (
+    host integer NOT NULL, index bigint NOT NULL,
+    header bytea NOT NULL, body_hash bytea NOT NULL, body bytea, leaf bytea NOT NULL, nodes bytea NOT NULL,
+    PRIMARY KEY (host, index)
+  );
+  CREATE TABLE skein.journal (
+    host integer NOT NULL, incarnation bigint NOT NULL, sequence bigint NOT NULL, class smallint NOT NULL,
+    inputs bytea NOT NULL, writes bytea NOT NULL,
+    PRIMARY KEY (host, incarnation, sequence, class)
+  );
+  CREATE TABLE skein.blob (
+    owner text NOT NULL, sha256 text NOT NULL, content bytea NOT NULL, used_at timestamptz NOT NULL DEFAULT now(),
+    PRIMARY KEY (owner, sha256)
+  )`,
+];
+
+export function migrateStore(database: Database): Promise<void> {
+  return migrate(database, 'store', STEPS);
+}

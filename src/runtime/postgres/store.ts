@@ -1,0 +1,192 @@
+/** The store of one logical host in PostgreSQL. While the database is unavailable, commits and reads wait instead of failing. */
+import { hash, randomUUID } from 'node:crypto';
+import { setMaxListeners } from 'node:events';
+import { assert } from '../../kernel/index.ts';
+import {
+  type Commit,
+  type Journal,
+  type JournalClass,
+  type JournalInput,
+  type Ledger,
+  type LedgerEntry,
+  type Opened,
+  type RecordsRead,
+  type Store,
+  StoreError,
+  type StoreQuery,
+  type Survives,
+  type TableName,
+} from '../../ports/index.ts';
+import { PendingInputs } from '../embedded/store/journal.ts';
+import { COMMIT_GROUP, CommitGroup, type Tenure } from './commit-group.ts';
+import { databaseError } from './errors.ts';
+import { despiteOutage } from './outage.ts';
+import { readActiveRecords, readLedger, readRecords } from './records.ts';
+import { migrateStore } from './store-tables.ts';
+import { beginTenure, type LogicalHost } from './tenure.ts';
+
+const CLOSING_MS = 5000; // for so long `close` waits for an unavailable database
+
+type CommitDone = (error: StoreError | null, sequence: number) => void;
+
+/** The state from one `open` to the next. */
+interface Session {
+  readonly tenure: Tenure;
+  readonly inputs: PendingInputs;
+  readonly waiting: { readonly group: CommitGroup; readonly dones: CommitDone[] }[];
+  readonly ended: AbortController;
+  nextSequence: number;
+  writing: Promise<void> | null;
+  failure: StoreError | null;
+}
+
+export class PostgresStore implements Store, Ledger, Journal {
+  readonly survives: Survives = 'node-loss';
+  readonly #options: LogicalHost;
+  readonly #holder = randomUUID();
+  #session: Session | null = null;
+  /** Opening and closing happen one after the other. */
+  #changing: Promise<unknown> = Promise.resolve();
+
+  constructor(options: LogicalHost) {
+    this.#options = options;
+  }
+
+  open(done: (error: StoreError | null, opened: Opened | null) => void, cold: readonly TableName[] = []): void {
+    const { database } = this.#options;
+    const opening = this.#changing.then(async () => {
+      await this.#finishWriting();
+      await migrateStore(database);
+      const tenure = await beginTenure(this.#options, this.#holder);
+      const records = await readActiveRecords(database, tenure.id, cold);
+      const ended = new AbortController();
+      setMaxListeners(0, ended.signal);
+      this.#session = { tenure, inputs: new PendingInputs(), waiting: [], ended, nextSequence: 1, writing: null, failure: null };
+      return { incarnation: tenure.incarnation, records };
+    });
+    this.#changing = this.#answer(opening, done, null);
+  }
+
+  record(input: JournalInput, keep: JournalClass): void {
+    const { journal } = this.#options;
+    if (journal !== undefined) this.#session?.inputs.add(input, journal === 'full' ? 'full' : keep);
+  }
+
+  digest(text: string): string {
+    return hash('sha256', text);
+  }
+
+  commit(commit: Commit, done: CommitDone): void {
+    const session = this.#session;
+    assert(session !== null, `commit ${commit.sequence} to ${this.#name}, which is not open`);
+    const { tenure, waiting, inputs, failure } = session;
+    if (failure !== null) return void setImmediate(done, failure, commit.sequence);
+    assert(
+      commit.sequence === session.nextSequence,
+      `commit ${commit.sequence} to ${this.#name}, expected ${session.nextSequence}`,
+    );
+    session.nextSequence += 1;
+    if (waiting.at(-1)?.group.isFull !== false) waiting.push({ group: new CommitGroup(tenure, commit.sequence), dones: [] });
+    const { group, dones } = waiting.at(-1)!;
+    group.add(commit, this.#options.journal === undefined ? undefined : inputs.take());
+    dones.push(done);
+    session.writing ??= this.#writeAll(session);
+  }
+
+  readRecords(queries: readonly StoreQuery[], done: RecordsRead): void {
+    const { database } = this.#options;
+    const reading = this.#reading((host) => Promise.all(queries.map((query) => readRecords(database, host, query))));
+    void this.#answer(reading, done, []);
+  }
+
+  read(index: number, count: number, done: (error: StoreError | null, entries: readonly LedgerEntry[]) => void): void {
+    assert(Number.isInteger(count) && count >= 1 && count <= 1000, `a ledger read must be for 1 to 1000 entries, not ${count}`);
+    const reading = this.#reading((host) => readLedger(this.#options.database, host, { index, count }));
+    void this.#answer(reading, done, []);
+  }
+
+  close(done: () => void): void {
+    const { database, realm, host } = this.#options;
+    const closing = this.#changing.then(async () => {
+      await this.#finishWriting();
+      this.#session = null;
+      const release = 'UPDATE skein.host SET holder = NULL WHERE realm = $1 AND host = $2 AND holder = $3';
+      await database.query(release, [realm, host, this.#holder]);
+    });
+    // A holder that could not be cleared is fenced by the next one.
+    this.#changing = this.#answer(closing, () => done(), undefined);
+  }
+
+  /** Stops waiting for the database, and fails every commit that was not sent yet: for a holder that has lost its lease. */
+  abandon(): void {
+    if (this.#session === null) return;
+    this.#session.failure ??= new StoreError('failed', `${this.#name} was given up by this process`);
+    this.#session.ended.abort();
+  }
+
+  get #name(): string {
+    const { realm, name, database } = this.#options;
+    return `${realm}/${name} in PostgreSQL at ${database.name}`;
+  }
+
+  async #reading<T>(read: (host: number) => Promise<T>): Promise<T> {
+    const session = this.#session;
+    if (session === null) throw new StoreError('failed', `${this.#name} is closed: open it`);
+    if (session.failure !== null) throw session.failure;
+    return despiteOutage(() => read(session.tenure.id), session.ended.signal);
+  }
+
+  /** Calls back outside the promise, so that what the caller throws is not swallowed. */
+  #answer<T, F>(work: Promise<T>, done: (error: StoreError | null, value: T | F) => void, fallback: F): Promise<void> {
+    return work.then(
+      (value) => process.nextTick(done, null, value),
+      (error: unknown) => process.nextTick(done, databaseError(this.#options.database.name, error), fallback),
+    );
+  }
+
+  async #finishWriting(): Promise<void> {
+    const session = this.#session;
+    if (session === null) return;
+    const late = setTimeout(() => session.ended.abort(), CLOSING_MS);
+    await session.writing;
+    clearTimeout(late);
+    session.failure ??= new StoreError('failed', `${this.#name} is closed: open it`);
+    session.ended.abort();
+  }
+
+  async #writeAll(session: Session): Promise<void> {
+    await Promise.resolve(); // commits of the same turn share a statement
+    for (let next = session.waiting.shift(); next !== undefined; next = session.waiting.shift()) {
+      const { group, dones } = next;
+      const error: StoreError | null = session.failure ?? (await this.#write(session, group));
+      session.failure ??= error;
+      process.nextTick(() => dones.forEach((done, index) => done(error, group.first + index)));
+    }
+    session.writing = null;
+  }
+
+  async #write({ tenure, ended }: Session, group: CommitGroup): Promise<StoreError | null> {
+    const { database } = this.#options;
+    const values = group.seal();
+    const attempt = async (): Promise<StoreError | null> =>
+      (await database.query(COMMIT_GROUP, values)).length === 1 ? null : this.#settle(tenure, group);
+    return despiteOutage(attempt, ended.signal).catch((error: unknown) => databaseError(database.name, error));
+  }
+
+  /** Finds out why a statement wrote nothing. Null: an earlier attempt was committed, and its reply was lost. */
+  async #settle({ id, incarnation, holder }: Tenure, { first, last }: CommitGroup): Promise<StoreError | null> {
+    // A write, because only a write waits until a synchronous standby has what is read here.
+    const [row] = await this.#options.database.query<{ incarnation: string; holder: string | null; commit_sequence: string }>(
+      'UPDATE skein.host SET holder = holder WHERE id = $1 RETURNING incarnation, holder, commit_sequence',
+      [id],
+    );
+    const isOurs = Number(row?.incarnation) === incarnation && row!.holder === holder;
+    if (isOurs && Number(row!.commit_sequence) === last) return null;
+    if (!isOurs && Number(row?.incarnation) >= incarnation)
+      return new StoreError('failed', `${this.#name} was taken over by another process: this one must stop`);
+    return new StoreError(
+      'corrupt',
+      `${this.#name} lacks commits up to ${first - 1}, which were acknowledged: the database was restored, or an asynchronous standby was promoted`,
+    );
+  }
+}

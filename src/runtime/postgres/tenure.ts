@@ -1,0 +1,86 @@
+/** Takes over a logical host: raises its incarnation, which fences every earlier holder, and continues its ledger. */
+import { equalBytes } from '../../kernel/index.ts';
+import { StoreError } from '../../ports/index.ts';
+import { ledgerNodes } from '../../protocol/index.ts';
+import { emptyMerkleRoot, merklePeaks, MerkleRange } from '../../structures/index.ts';
+import { sha256 } from '../embedded/crypto/sha256.ts';
+import { ledgerWriter } from '../embedded/store/packing.ts';
+import type { Tenure } from './commit-group.ts';
+import type { Database, Queryable } from './database.ts';
+import { readLedger } from './records.ts';
+
+export interface LogicalHost {
+  readonly database: Database;
+  readonly realm: string;
+  /** 12 hexadecimal digits. */
+  readonly host: string;
+  /** For people. */
+  readonly name: string;
+  /** Inputs and writes are journaled; `full` keeps all of them, `contracts` as each contract says. Default: no journal. */
+  readonly journal?: 'contracts' | 'full';
+  /**
+   * Decides in the opening transaction whether this process may have the host, for example by checking its lease. It is asked again
+   * for every reopening. Default: only if no other holder has it open.
+   */
+  readonly mayOpen?: (transaction: Queryable) => Promise<boolean>;
+}
+
+interface HostRow {
+  readonly id: number;
+  readonly incarnation: string;
+  readonly holder: string | null;
+  readonly commit_sequence: string;
+  readonly ledger_length: string;
+  readonly ledger_root: Buffer;
+}
+
+export function beginTenure(options: LogicalHost, holder: string): Promise<Tenure> {
+  const { database, realm, host, name, journal, mayOpen } = options;
+  return database.transaction(async (transaction) => {
+    const [setting] = await transaction.query<{ value: string }>("SELECT current_setting('synchronous_commit') AS value");
+    if (setting!.value === 'off')
+      throw new StoreError(
+        'failed',
+        `PostgreSQL at ${database.name} has synchronous_commit off, so a crash would lose acknowledged work: turn it on for this user`,
+      );
+    // The update changes nothing; it locks and returns the row that exists.
+    const [row] = (await transaction.query<HostRow>(
+      `INSERT INTO skein.host (realm, host, name, ledger_root) VALUES ($1, $2, $3, $4)
+       ON CONFLICT (realm, host) DO UPDATE SET name = skein.host.name RETURNING *`,
+      [realm, host, name, Buffer.from(emptyMerkleRoot(sha256))],
+    )) as [HostRow];
+    if (!((await mayOpen?.(transaction)) ?? (row.holder === null || row.holder === holder)))
+      throw new StoreError('busy', `${realm}/${name} in PostgreSQL at ${database.name} is held by another process`);
+    const { id } = row;
+    const incarnation = Number(row.incarnation) + 1;
+    const range = await resumedLedger(transaction, row, `${realm}/${name}`);
+    const advance = 'UPDATE skein.host SET incarnation = $2, holder = $3, commit_sequence = 0 WHERE id = $1';
+    await transaction.query(advance, [id, incarnation, holder]);
+    if (journal !== undefined) {
+      const opening = incarnation === 1 ? { records: [] } : { follows: [incarnation - 1, Number(row.commit_sequence)] };
+      const values = [id, incarnation, Buffer.from(JSON.stringify(opening))];
+      await transaction.query("INSERT INTO skein.journal VALUES ($1, $2, 0, 0, $3, '')", values);
+    }
+    return { id, incarnation, holder, range, ledger: { writer: ledgerWriter(options, incarnation), length: range.size } };
+  });
+}
+
+/** It must be the log that the host's row names: appending to a shortened ledger would hide the cut. */
+async function resumedLedger(from: Queryable, row: HostRow, name: string): Promise<MerkleRange> {
+  const length = Number(row.ledger_length);
+  const needed: number[] = [];
+  merklePeaks(length, (level, index) => {
+    needed.push((index + 1) * 2 ** level - 1);
+    return new Uint8Array(0);
+  });
+  const entries = new Map((await readLedger(from, row.id, [...needed, length])).map((entry) => [entry.index, entry]));
+  if (entries.size === needed.length && !entries.has(length)) {
+    const nodes = ledgerNodes((index) => entries.get(index)!);
+    const range = new MerkleRange(sha256, length, merklePeaks(length, nodes));
+    if (equalBytes(range.root(), row.ledger_root)) return range;
+  }
+  throw new StoreError(
+    'corrupt',
+    `the ledger of ${name} is not the one of ${length} entries that was committed: keep the database as evidence and run skein verify`,
+  );
+}

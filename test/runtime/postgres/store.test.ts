@@ -1,0 +1,125 @@
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { openFlowWith } from '../../../src/features/flow/open.ts';
+import { agent, defineContract, Type } from '../../../src/index.ts';
+import { Database, postgresBackend, PostgresStore } from '../../../src/runtime/postgres/index.ts';
+import { recordsConformance } from '../../ports/records.ts';
+import { storeConformance } from '../../ports/store.ts';
+import { relayTo } from './relay.ts';
+import { hasPostgres, usePostgres } from './server.ts';
+
+const open = (store) => promisify(store.open.bind(store))();
+const close = (store) => new Promise((resolve) => store.close(resolve));
+const newHost = () => ({ realm: 'test', host: randomBytes(6).toString('hex'), name: 'orders' });
+
+function commit(store, sequence) {
+  const writes = [{ room: 'work', table: 'item', key: `k${sequence}`, version: 1, value: '1' }];
+  const entries = [{ kind: 'decision', id: '1'.repeat(32), causation: null, time: 1, body: '{}' }];
+  return promisify(store.commit.bind(store))({ sequence, writes, entries });
+}
+
+describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
+  const server = usePostgres();
+  let url;
+  let database;
+  beforeAll(async () => void (database = await Database.open({ url: (url = await server().createDatabase()) })));
+  afterAll(() => database.close());
+
+  const bench = () => {
+    const place = newHost();
+    const stores = [];
+    const crash = (store) => {
+      store.abandon();
+      return close(store);
+    };
+    const takeOver = 'UPDATE skein.host SET incarnation = incarnation + 1, holder = NULL WHERE host = $1';
+    return {
+      store: () => stores[stores.push(new PostgresStore({ database, ...place })) - 1],
+      crash,
+      async worst(store) {
+        await server().kill();
+        await server().run();
+        await crash(store);
+      },
+      breakNextCommit: () => database.query(takeOver, [place.host]),
+      wait: (promise) => promise,
+      dispose: () => Promise.all(stores.map(crash)),
+    };
+  };
+  storeConformance('a logical host', bench);
+  recordsConformance('a logical host', bench);
+
+  it('a former holder commits nothing, and cannot reopen without the lease', async () => {
+    const place = { database, ...newHost() };
+    let lease = 'old';
+    const [old, next] = ['old', 'next'].map((who) => new PostgresStore({ ...place, mayOpen: async () => lease === who }));
+    await open(old);
+    await commit(old, 1);
+    lease = 'next';
+    await open(next);
+    await expect(commit(old, 2)).rejects.toThrow(/taken over by another process/);
+    await expect(open(old)).rejects.toMatchObject({ code: 'busy' });
+    await close(old);
+    await commit(next, 1);
+    expect((await open(next)).records.map(({ key }) => key)).toEqual(['k1']);
+  });
+
+  it('a commit whose reply was lost is acknowledged and stored once, and one during a restart waits', async () => {
+    const relay = await relayTo(server().port);
+    const behind = await Database.open({ url: url.replace(/:\d+\//, `:${relay.port}/`) });
+    onTestFinished(() => behind.close());
+    const store = new PostgresStore({ database: behind, ...newHost() });
+    await open(store);
+    relay.repliesToLose = 1;
+    expect([await commit(store, 1), relay.repliesToLose]).toEqual([1, 0]);
+    await server().kill();
+    const waiting = commit(store, 2);
+    await server().run();
+    expect(await waiting).toBe(2);
+    expect(await promisify(store.read.bind(store))(0, 10)).toHaveLength(2);
+  });
+
+  it('a database that has lost acknowledged commits or ledger entries is reported', async () => {
+    const place = newHost();
+    const store = new PostgresStore({ database, ...place });
+    await open(store);
+    await commit(store, 1);
+    const [{ id }] = await database.query('UPDATE skein.host SET commit_sequence = 0 WHERE host = $1 RETURNING id', [place.host]);
+    await expect(commit(store, 2)).rejects.toThrow(/asynchronous standby/);
+    await database.query('DELETE FROM skein.ledger_entry WHERE host = $1', [id]);
+    await expect(open(store)).rejects.toMatchObject({ code: 'corrupt' });
+  });
+
+  it('a flow continues on a machine with an empty disk, with its steps, large payloads and keys', async () => {
+    const Order = defineContract('order', Type.Object({ text: Type.String() }));
+    let steps = 0;
+    const waiting = Promise.withResolvers();
+    const bill = agent('bill', { inputs: [Order] }, async ({ text }, ctx) => {
+      const step = await ctx.step('count', () => (steps += 1));
+      waiting.resolve();
+      return [step, text.length, await ctx.waitForSignal('go')];
+    });
+    const start = async () => {
+      const home = mkdtempSync(join(tmpdir(), 'skein-node-'));
+      const backend = postgresBackend({ database, owner: 'shop', lost: new AbortController().signal });
+      const flow = await openFlowWith({ name: 'shop', home, inputs: [Order], agents: [bill] }, { backend });
+      onTestFinished(() => flow.close().then(() => rmSync(home, { recursive: true })));
+      return { flow, home };
+    };
+    const order = { text: '\0é'.repeat(500_000) };
+    const first = await start();
+    const { id } = await first.flow.send(Order, order, 'order-1');
+    await waiting.promise;
+    await first.flow.close();
+    expect(readdirSync(first.home, { recursive: true }).filter((path) => /store\.db|blobs/.test(path))).toEqual([]);
+
+    const { flow } = await start();
+    expect(await flow.send(Order, order, 'order-1')).toMatchObject({ id });
+    await flow.signal(id, 'go', 19.99);
+    expect(await flow.result(id)).toEqual([1, 1_000_000, 19.99]);
+  });
+});
