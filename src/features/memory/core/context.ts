@@ -1,62 +1,113 @@
 /**
- * What an agent is given to think with: the most that fits into so many tokens. What it attends to comes first, then skills, then
- * what it knows, then what happened; each by rank. A memory is whole or not there, and says who said it and how sure that is.
+ * Builds prompt text from memories within a token budget. Attended notes come first, then skills, facts and episodes, each by rank.
+ * Every line says who said it and how sure that is. A memory is whole, unless it is larger than the whole budget.
  */
 import type { memory } from '../../../contracts/index.ts';
+import { utf8Length } from '../../../protocol/limits.ts';
 
 const BYTES_PER_TOKEN = 3; // prose has four to five, code three: rather a little less than too much
+const EXCERPT_BYTES_MIN = 160; // a shorter one says too little
+const EXCERPTS_PER_BUDGET = 3;
+const KEYWORD_CHARS = 5; // enough of a word to find its other forms
 
 const SECTIONS = [
-  { title: 'Now', types: ['instant'] },
-  { title: 'How to', types: ['procedural'] },
-  { title: 'Known', types: ['semantic'] },
-  { title: 'Happened', types: ['episodic'] },
+  { title: 'Now', type: 'instant' },
+  { title: 'How to', type: 'procedural' },
+  { title: 'Known', type: 'semantic' },
+  { title: 'Happened', type: 'episodic' },
 ] as const;
 
-interface Line {
+interface Item {
   readonly id: string;
   readonly type: memory.MemoryType;
   readonly text: string;
+  /** Its author, status and confidence. */
+  readonly notes: readonly string[];
+  /** Why it was found, with the matching words in quotes. */
+  readonly why: string;
 }
 
-/** `attended` newest first, `found` best first. */
+/** `attended` newest first, `found` best first. `gaps` are passed on. */
 export function buildContext(
   tokens: number,
   attended: readonly memory.EngramRecord[],
   found: readonly memory.Remembered[],
+  gaps: readonly string[] = [],
 ): memory.BuiltContext {
-  const lines: Line[] = attended.map(({ id, type, text }) => ({ id, type, text: `- ${text}\n` }));
-  for (const each of found) {
-    if (lines.some(({ id }) => id === each.id)) continue;
-    const { id, type, text, author, from = author, status, confidence, contested } = each;
-    const doubt = contested ? '; contested' : '';
-    lines.push({ id, type, text: `- ${text} (${from}, ${status}, ${Math.round(confidence / 10)} %${doubt})\n` });
-  }
-  let bytes = tokens * BYTES_PER_TOKEN;
-  const kept = new Map<string, Line[]>();
+  const budget = tokens * BYTES_PER_TOKEN;
+  const kept = new Map<string, { readonly id: string; readonly line: string }[]>();
+  let bytes = budget;
   let left = 0;
-  for (const line of lines) {
-    const { title } = SECTIONS.find(({ types }) => (types as readonly string[]).includes(line.type))!;
-    const cost = sizeOf(line.text) + (kept.has(title) ? 0 : sizeOf(`${title}\n`));
-    if (cost > bytes) {
+  for (const item of distinctItems(attended, found)) {
+    const { title } = SECTIONS.find(({ type }) => type === item.type)!;
+    const heading = kept.has(title) ? 0 : title.length + 1;
+    const whole = lineOf(item.text, item.notes);
+    const line = utf8Length(whole) + title.length + 1 > budget ? excerptLine(item, bytes - heading, budget) : whole;
+    if (line === null || utf8Length(line) + heading > bytes) {
       left += 1;
       continue;
     }
-    bytes -= cost;
-    kept.set(title, [...(kept.get(title) ?? []), line]);
+    bytes -= utf8Length(line) + heading;
+    kept.set(title, [...(kept.get(title) ?? []), { id: item.id, line }]);
   }
   const sections = SECTIONS.flatMap(({ title }) => (kept.has(title) ? [{ title, lines: kept.get(title)! }] : []));
-  const text = sections.map((each) => `${each.title}\n${each.lines.map((line) => line.text).join('')}`).join('');
-  const engrams = sections.flatMap((each) => each.lines.map(({ id }) => id));
-  return { text, tokens: Math.ceil(sizeOf(text) / BYTES_PER_TOKEN), engrams, left };
+  const text = sections.map(({ title, lines }) => `${title}\n${lines.map(({ line }) => line).join('')}`).join('');
+  const engrams = sections.flatMap(({ lines }) => lines.map(({ id }) => id));
+  const reasons = text === '' && left > 0 ? [`no matching memory fits into ${tokens} tokens`, ...gaps].slice(0, 16) : [...gaps];
+  const size = Math.ceil(utf8Length(text) / BYTES_PER_TOKEN);
+  return { text, tokens: size, engrams, left, ...(reasons.length === 0 ? {} : { gaps: reasons }) };
 }
 
-/** Bytes of UTF-8. */
-function sizeOf(text: string): number {
-  let size = 0;
-  for (const character of text) {
-    const code = character.codePointAt(0)!;
-    size += code < 0x80 ? 1 : code < 0x800 ? 2 : code < 0x1_0000 ? 3 : 4;
+function distinctItems(attended: readonly memory.EngramRecord[], found: readonly memory.Remembered[]): readonly Item[] {
+  const items: Item[] = attended.map(({ id, type, text }) => ({ id, type, text, notes: [], why: '' }));
+  for (const { id, type, text, author, from = author, status, confidence, contested, why } of found) {
+    const source = `${from}, ${status}, ${Math.round(confidence / 10)} %`;
+    items.push({ id, type, text, why, notes: contested ? [source, 'contested'] : [source] });
   }
-  return size;
+  const ids = new Set<string>();
+  const texts = new Set<string>();
+  return items.filter(({ id, text }) => {
+    const plain = text.toLowerCase().replaceAll(/\s+/g, ' ').trim();
+    if (ids.has(id) || texts.has(plain)) return false;
+    ids.add(id);
+    texts.add(plain);
+    return true;
+  });
+}
+
+function lineOf(text: string, notes: readonly string[]): string {
+  return notes.length === 0 ? `- ${text}\n` : `- ${text} (${notes.join('; ')})\n`;
+}
+
+/** The passage with the most matching words, or null if `room` bytes are too few. It leaves room for other memories. */
+function excerptLine({ id, text, notes, why }: Item, room: number, budget: number): string | null {
+  const all = [...notes, `excerpt of ${id}`];
+  const share = Math.max(EXCERPT_BYTES_MIN, Math.floor(budget / EXCERPTS_PER_BUDGET));
+  const bytes = Math.min(share, room - utf8Length(lineOf('……', all)));
+  if (bytes < EXCERPT_BYTES_MIN) return null;
+  const span = Math.floor((bytes * text.length) / utf8Length(text));
+  const passage = Math.min(Math.max(0, text.length - span), Math.max(0, bestPassage(text, why, span) - Math.floor(span / 8)));
+  const start = /[\udc00-\udfff]/.test(text[passage]!) ? passage + 1 : passage;
+  let excerpt = '';
+  let size = 0;
+  for (const character of text.slice(start)) {
+    if ((size += utf8Length(character)) > bytes) break;
+    excerpt += character;
+  }
+  return lineOf(`${start > 0 ? '…' : ''}${excerpt}${start + excerpt.length < text.length ? '…' : ''}`, all);
+}
+
+/** Where the most different keywords occur within three quarters of `span` characters. */
+function bestPassage(text: string, why: string, span: number): number {
+  const lower = text.toLowerCase();
+  const keywords = Array.from(why.matchAll(/"([^"*]+)\*?"/g), ([, word]) => word!.slice(0, KEYWORD_CHARS));
+  let best = { at: 0, count: 0 };
+  for (const keyword of keywords) {
+    for (let at = lower.indexOf(keyword); at >= 0; at = lower.indexOf(keyword, at + Math.ceil(span / 8))) {
+      const passage = lower.slice(at, at + Math.floor(span * 0.75));
+      const count = keywords.filter((each) => passage.includes(each)).length;
+      if (count > best.count) best = { at, count };
+    }
+  }
+  return best.at;
 }

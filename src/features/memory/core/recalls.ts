@@ -18,6 +18,7 @@ const PATIENCE: Millis = 30_000;
 const CONTEXT_FOUND = 100;
 const GAPS_MAX = 16; // as the contract has it
 const GAP_CHARS_MAX = 512;
+const CAUSE_CHARS_MAX = 400;
 
 interface Asked {
   readonly heard: Pick<Heard, 'speaker' | 'envelope'>;
@@ -79,13 +80,8 @@ export class Recalls implements Part {
     if (asked === undefined) return;
     this.#asked.delete(key);
     if (outcome.status !== 'done' || !memory.RecalledEvent.check(outcome.value)) {
-      const why =
-        outcome.status === 'done'
-          ? 'the index returned an invalid result'
-          : outcome.status === 'refused'
-            ? outcome.refusal.detail
-            : outcome.status;
-      this.#reply(asked, { found: [], gaps: [`the memory search failed (${why}): retry, or use a shorter query`] }, out);
+      const cause = causeOf(outcome).slice(0, CAUSE_CHARS_MAX).toWellFormed();
+      this.#reply(asked, { found: [], gaps: [`the memory search failed (${cause}): retry`] }, out);
       return;
     }
     const { speaker } = asked.heard;
@@ -173,6 +169,12 @@ export class Recalls implements Part {
       return;
     }
     const attended = this.#engrams.attended(wholeName('instance', speaker));
-    out.send({ contract: memory.ContextEvent, data: buildContext(tokens, attended, recalled.found), ...to });
+    out.send({ contract: memory.ContextEvent, data: buildContext(tokens, attended, recalled.found, recalled.gaps), ...to });
   }
+}
+
+function causeOf(outcome: Outcome): string {
+  if (outcome.status === 'done') return 'the index returned an invalid result';
+  if (outcome.status === 'refused') return outcome.refusal.detail;
+  return outcome.status === 'failed' ? outcome.detail : outcome.status;
 }

@@ -1,57 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { memory } from '../../../../contracts/index.ts';
-import { canonicalJson } from '../../../../kernel/index.ts';
-import { SqliteQuery } from '../../../../runtime/embedded/query.ts';
-import { readEngram, recall } from './ranking.ts';
+import { memory } from '../../../src/contracts/index.ts';
+import { engram, HOUR, NOW, searchIn } from './recall-index.ts';
 
-const NOW = 1_800_000_000_000;
-const HOUR = 3_600_000;
-
-function engram(n: number, text: string, more: Partial<memory.EngramRecord> = {}): memory.EngramRecord {
-  const nothing = {
-    subject: null,
-    relation: null,
-    object: null,
-    validFrom: null,
-    validTo: null,
-    origin: null,
-    expires: null,
-    document: null,
-  };
-  const none = { tags: [], links: [], sources: [], values: [], events: [], succeeded: 0, failed: 0 };
-  const time = { at: NOW - HOUR * n, changed: NOW - HOUR * n };
-  return {
-    ...nothing,
-    ...none,
-    ...time,
-    id: `${n.toString(16).padStart(16, '0')}.0`,
-    scope: 'agent/ann',
-    type: 'semantic',
-    text,
-    author: 'agent:a/ann',
-    status: 'observed',
-    confidence: 800,
-    authority: 1000,
-    contested: false,
-    archived: false,
-    proposed: false,
-    ...more,
-  };
-}
-
-function indexed(...engrams: readonly memory.EngramRecord[]) {
-  const query = new SqliteQuery({ read: readEngram });
-  const writes = engrams.map((each) => ({
-    room: 'memory',
-    table: 'engram',
-    key: each.id,
-    version: 1,
-    value: canonicalJson(each),
-  }));
-  query.apply([...writes, { room: 'memory', table: 'log', key: 'x', version: 1, value: '"parser"' }], true);
-  return async (request: memory.RecallRequest, more: Partial<memory.RecallSearch> = {}) =>
-    recall(query, { request, scopes: ['agent/ann'], trust: { '*': 1000 }, now: NOW, ...more });
-}
+const indexed = (...engrams: readonly memory.EngramRecord[]) => searchIn(engrams);
 
 describe('what is remembered', () => {
   const parser = engram(1, 'the parser hangs on nested quotes');
@@ -126,13 +77,10 @@ describe('what is remembered', () => {
   it('counts for more where independent agents say it, and not where one says it twice', async () => {
     const said = (n: number, author: string) => engram(n, 'the parser is slow', { author, confidence: 500 });
     const alone = indexed(said(1, 'agent:a/ann'), said(2, 'agent:a/ann'));
-    expect((await alone({ text: 'parser' })).found.map(({ confidence }) => confidence)).toEqual([500, 500]);
+    expect((await alone({ text: 'parser' })).found.map(({ confidence }) => confidence)).toEqual([500]);
     const both = indexed(said(1, 'agent:a/ann'), said(2, 'agent:a/bob'));
     const { found } = await both({ text: 'parser', confidenceMin: 600 });
-    expect(found.map(({ confidence, why }) => [confidence, why.split(' · ')[1]])).toEqual([
-      [750, '2 agents agree'],
-      [750, '2 agents agree'],
-    ]);
+    expect(found.map(({ confidence, why }) => [confidence, why.split(' · ')[1]])).toEqual([[750, '2 agents agree']]);
   });
 
   it('is only what the speaker may see, is still true, and was not put away', async () => {
@@ -140,20 +88,17 @@ describe('what is remembered', () => {
     const old = engram(6, 'the parser was slow', { validTo: NOW - HOUR });
     const away = engram(7, 'the parser has no owner', { archived: true });
     const ask = indexed(hidden, old, away);
-    expect((await ask({ text: 'parser' })).gaps).toEqual([
-      '1 more matches but is not valid at that time',
+    expect((await ask({ text: 'parser' })).gaps.toSorted()).toEqual([
       '1 more matches but is archived',
+      '1 more matches but is not valid at that time',
     ]);
     expect((await ask({ text: 'parser', validAt: NOW - 2 * HOUR, archived: true })).found).toHaveLength(2);
   });
 
   it('also comes by meaning, where something that knows it was plugged in', async () => {
-    const query = new SqliteQuery({ read: readEngram });
-    const value = canonicalJson(parser);
-    query.apply([{ room: 'memory', table: 'engram', key: parser.id, version: 1, value }], true);
-    const search = { request: { text: 'grammar' }, scopes: ['agent/ann'], trust: {}, now: NOW };
-    expect((await recall(query, search)).found).toEqual([]);
-    const { found } = await recall(query, search, { near: async () => [parser.id] });
+    const ask = indexed(parser);
+    expect((await ask({ text: 'grammar' })).found).toEqual([]);
+    const { found } = await ask({ text: 'grammar' }, {}, { near: async () => [parser.id] });
     expect(found.map(({ why }) => why)).toEqual(['semantically similar · observed · 60 minutes ago']);
   });
 

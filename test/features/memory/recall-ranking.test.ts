@@ -1,0 +1,150 @@
+/** The order of results: rare and common words, context, duplicates and the fusion with a semantic search. */
+import { describe, expect, it } from 'vitest';
+import { engram, HOUR, NOW, searchIn, sequence } from './recall-index.ts';
+
+const texts = ({ found }) => found.map(({ text }) => text);
+const many = (count: number, text: (i: number) => string, more = {}) =>
+  Array.from({ length: count }, (_, i) => engram(i + 1, text(i), more));
+
+/** Unrelated notes that an agent wrote in one go. */
+const NOTES = [
+  'the build needs Node 24',
+  'staging is reset on Mondays',
+  'the deploy script is in tools/release.sh',
+  'timeout of the linter is two minutes',
+  'deploy keys are rotated yearly',
+  'never edit generated files',
+  'the API returns 429 above 100 requests a second',
+  'Postgres runs on port 5433 in CI',
+  'use pnpm, not npm',
+  'the flaky test is in the payment module',
+  'when the registry is slow, which happens on most Friday afternoons and after each of its upgrades, a deploy can hit its timeout',
+  'logs are kept for a month',
+];
+
+it('finds the one memory with all words where each word is common', async () => {
+  const others = many(4100, (i) => `${i % 2 === 0 ? 'build' : 'timeout'} note ${i}`);
+  const ask = searchIn([...others, engram(9999, 'the build timeout is ten minutes, as it has always been')]);
+  expect(texts(await ask({ text: 'build timeout' }))[0]).toMatch(/^the build timeout/);
+});
+
+it('prefers a rare word, and a page that repeats the word to one that mentions it', async () => {
+  const filler = 'other words go here '.repeat(50);
+  const pages = [engram(30, `${filler} kafka`), engram(31, `${filler} kafka kafka kafka`)];
+  const ask = searchIn([...many(20, (i) => `the cache ${i}`), ...pages]);
+  expect(texts(await ask({ text: 'kafka cache', limit: 2 }))).toEqual([pages[1]!.text, pages[0]!.text]);
+});
+
+describe('context', () => {
+  it('adds no neighbour that lacks the words', async () => {
+    const ask = searchIn(sequence(NOTES));
+    expect(texts(await ask({ text: 'postgres port' }))).toEqual([NOTES[7]]);
+    expect(texts(await ask({ text: 'which node version does the build need' }))).toEqual([NOTES[0]]);
+  });
+
+  it('keeps a long memory with all words above short neighbours that have them between them', async () => {
+    expect(texts(await searchIn(sequence(NOTES))({ text: 'deploy timeout' }))[0]).toBe(NOTES[10]);
+  });
+
+  it('ranks each note first for any two of its rarer words', async () => {
+    const ask = searchIn(sequence(NOTES));
+    for (const note of NOTES) {
+      const words = note.match(/\b(?!when)[a-z]{4,}\b/gi)!;
+      expect(texts(await ask({ text: `${words[0]} ${words.at(-1)} kubernetes` }))[0]).toBe(note);
+    }
+  });
+
+  it('ranks a reply by the entry before it, unless hours lie between them', async () => {
+    const log = sequence(['why is the importer slow', 'the fix was an index on orders', 'a', 'b', 'c', 'a fix for the logo']);
+    const rank = async (engrams) => texts(await searchIn(engrams)({ text: 'importer fix' })).filter((text) => /fix/.test(text));
+    expect(await rank(log)).toEqual([log[1]!.text, log[5]!.text]);
+    expect(await rank(log.with(0, { ...log[0]!, changed: NOW - 9 * HOUR }))).toEqual([log[5]!.text, log[1]!.text]);
+  });
+
+  it('prefers the author that the query names, without returning all their memories', async () => {
+    const ben = { author: 'agent:a/ben' };
+    const ask = searchIn([engram(1, 'the cache is warm'), engram(2, 'the cache is cold', ben), engram(3, 'port 80', ben)]);
+    const answer = await ask({ text: 'what did Ben say about the cache' });
+    expect(texts(answer)).toEqual(['the cache is cold', 'the cache is warm']);
+    expect(answer.gaps).toEqual(['no memory matches "say"']);
+  });
+
+  it('prefers the time that the query names', async () => {
+    const today = new Date(NOW);
+    const at = (date: Date) => ({ at: date.getTime(), changed: date.getTime() });
+    const yesterday = engram(2, 'deploy two', at(new Date(today.getFullYear(), today.getMonth(), today.getDate() - 1, 12)));
+    const ask = searchIn([engram(0, 'deploy one'), yesterday, engram(3, 'deploy three', at(new Date(2025, 2, 7, 12)))]);
+    expect(await ask({ text: 'deploy yesterday', limit: 1 })).toMatchObject({ found: [{ text: 'deploy two' }], gaps: [] });
+    expect(texts(await ask({ text: 'what happened yesterday' }))).toEqual(['deploy two']);
+    for (const date of ['in March 2025', 'on 7 March 2025', 'March 7th, 2025', '2025-03-07']) {
+      expect(texts(await ask({ text: `deploy ${date}`, limit: 1 }))).toEqual(['deploy three']);
+    }
+  });
+});
+
+describe('duplicates', () => {
+  const copies = many(600, (i) => (i % 2 === 0 ? 'Bo likes tea' : 'bo  likes TEA '));
+
+  it.each(['Bo tea', ''])('appear once and crowd nothing out of "%s"', async (text) => {
+    const answer = await searchIn([...copies, engram(900, 'Bo must never get tea with milk')])({ text, limit: 2 });
+    expect(texts(answer)).toEqual(['Bo likes tea', 'Bo must never get tea with milk']);
+  });
+
+  it('are represented by one that passes the filters', async () => {
+    const theirs = engram(900, 'Bo likes tea', { author: 'agent:a/ben' });
+    const { found, gaps } = await searchIn([...copies, theirs])({ text: 'tea', authors: [theirs.author] });
+    expect([found.map(({ id }) => id), gaps]).toEqual([[theirs.id], []]);
+  });
+
+  it('are not episodes with one title and different events', async () => {
+    const episode = (n: number) => engram(n, 'deploy', { events: [{ id: 'e', at: NOW, text: `step ${n}` }] });
+    expect((await searchIn([episode(1), episode(2)])({ text: 'deploy' })).found).toHaveLength(2);
+  });
+});
+
+it('is not crowded by other scopes or tags', async () => {
+  const mine = engram(900, 'the cache of this project is cold', { tags: ['ci'] });
+  const ask = searchIn([...many(300, (i) => `cache ${i} secret`, { scope: 'agent/bob' }), engram(901, 'cache'), mine]);
+  expect(texts(await ask({ text: 'cache', tags: ['ci'] }))).toEqual([mine.text]);
+  expect(texts(await ask({ tags: ['ci'] }))).toEqual([mine.text]);
+  expect(await ask({ text: 'secret' })).toEqual({ found: [], gaps: ['no memory matches "secret"'] });
+});
+
+describe('with a semantic search', () => {
+  const matching = many(20, (i) => `cache eviction ${i}`);
+  const others = Array.from({ length: 20 }, (_, i) => engram(100 + i, `unrelated ${i}`));
+  const ask = (text: string, near) => searchIn([...matching, ...others])({ text, limit: 10 }, {}, { near });
+  const ids = (engrams) => engrams.map(({ id }) => id);
+
+  it('keeps the best word matches when it returns noise', async () => {
+    const { found } = await ask('cache eviction', async () => ids(others));
+    expect(ids(found).slice(0, 6)).toEqual(ids(matching.slice(0, 6)));
+    expect(ids(found)).toContain(others[0]!.id);
+  });
+
+  it('leads when the words cover little of the query', async () => {
+    const { found } = await ask('what makes the cache sluggish at dawn', async () => ids(others.slice(0, 5)));
+    expect(found[0]!.id).toBe(others[0]!.id);
+    expect(ids(found)).toEqual(expect.arrayContaining(ids(others.slice(0, 5))));
+  });
+
+  it('puts first what both find', async () => {
+    const { found } = await ask('cache eviction', async () => ids([matching[3], others[0]]));
+    expect(found[0]).toMatchObject({ id: matching[3]!.id, why: expect.stringContaining('"eviction" · semantically similar') });
+  });
+
+  it('returns nothing that the caller may not see or has filtered out', async () => {
+    const hidden = [engram(1, 'a', { scope: 'agent/bob', tags: ['x'] }), engram(2, 'b', { archived: true, tags: ['x'] }), engram(3, 'c')];
+    const answer = await searchIn(hidden)({ text: 'query', tags: ['x'] }, {}, { near: async () => [...ids(hidden), 'no such id'] });
+    expect(answer.found).toEqual([]);
+  });
+
+  it.each([
+    [() => Promise.reject(new Error('connection refused')), /^semantic search failed \(connection refused\)/],
+    [async () => 'nonsense', /must return a list of ids/],
+    [async () => ({ ids: [], gaps: ['3 are not embedded'] }), /^3 are not embedded$/],
+  ])('falls back to words and says so (%#)', async (near, gap) => {
+    const { found, gaps } = await ask('cache', near);
+    expect([found.length, gaps]).toEqual([10, [expect.stringMatching(gap)]]);
+  });
+});
