@@ -112,16 +112,26 @@ export async function rememberRuns(repository: string): Promise<number> {
   const { home } = placesOf(repository);
   const { lastRun } = await rememberedFacts(repository);
   const runs = (await finishedRuns(repository, lastRun)).filter(({ view }) => factsOf(view).length > 0);
-  if (runs.length === 0) return 0;
+  if (runs.length === 0) {
+    await markLearned(home, lastRun);
+    return 0;
+  }
   const { openMemory } = await import('../memory/open.ts');
   const opened = await openMemory({ home, agent: SPEAKER, brief: true });
   try {
     // oxlint-disable-next-line no-await-in-loop -- later runs correct earlier ones
     for (const { run, view } of runs) await remember(opened, run, factsOf(view));
+    await markLearned(home, Number(runs.at(-1)!.run));
     return runs.length;
   } finally {
     await opened.close();
   }
+}
+
+/** Otherwise erasing the memories of the newest run would make it look as if it had not been learned from. */
+async function markLearned(home: string, run: number): Promise<void> {
+  if (run <= Number(await readFile(forgottenIn(home), 'utf8').catch(() => '0'))) return;
+  await writeFile(forgottenIn(home), String(run));
 }
 
 async function remember(opened: Memory, run: string, facts: readonly RunFact[]): Promise<void> {
