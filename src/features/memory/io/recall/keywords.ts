@@ -80,11 +80,13 @@ function* eachKeyword(query: string): Generator<Keyword, void> {
 function wordKeyword({ text, folded, parts }: Word): Keyword {
   const whole = plainKeyword(text.toLowerCase(), folded);
   if (parts.length > 0) {
-    const fallback = parts.filter((part) => !STOP_WORDS.has(part) && part.length > 1).map((part) => plainKeyword(part, part));
+    const spelledOut = { match: allOf(parts.map(termOf)), weight: 0.6 };
     // `utf8` says nothing about other memories with an 8.
-    const isNumbered = parts.length === 2 && parts.some((part) => /^\d/.test(part));
-    const forms = [...whole.forms, { match: allOf(parts.map(termOf)), weight: 0.6 }];
-    return { ...whole, forms, fallback: isNumbered ? [] : fallback };
+    if (parts.length === 2 && parts.some((part) => /^\d/.test(part))) {
+      return { ...whole, fallback: [{ text: whole.text, forms: [spelledOut] }] };
+    }
+    const fallback = parts.filter((part) => !STOP_WORDS.has(part) && part.length > 1).map((part) => plainKeyword(part, part));
+    return { ...whole, forms: [...whole.forms, spelledOut], fallback };
   }
   // Müller is also written Mueller.
   const spelled = /[äöü]/i.test(text)
