@@ -2,16 +2,17 @@
  * Opens a memory: a host with the `memory` actor, its search index and its encryption. On disk, `<home>/memory/` holds the host
  * name, the keys and the index, and `<home>/hosts/<id>/store.db` the records.
  */
+import { randomInt } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { memory } from '../../contracts/index.ts';
-import { type Json, messageOf, StorageError } from '../../kernel/index.ts';
+import { messageOf, StorageError } from '../../kernel/index.ts';
 import { type CustomFold, type MemoryConfig, MemoryRoom, type Value, YJS } from './core/index.ts';
 import { ruleGate } from '../../host/index.ts';
 import type { Gate, RecordWrite } from '../../ports/index.ts';
-import { Metrics, openCrypto, PolicyFiles, SqliteQuery, type SqliteStore } from '../../runtime/embedded/index.ts';
-import { checkIndexFormat } from '../../runtime/embedded/query.ts';
-import { readEngram } from './io/index.ts';
+import { Metrics, openCrypto, PolicyFiles, type SqliteStore } from '../../runtime/embedded/index.ts';
+import { checkIndexFormat } from './io/recall/index-file.ts';
+import { MemoryIndex } from './io/recall/memory-index.ts';
 import { MEMORY_REALM } from './location.ts';
 import { memoryTable } from './activities.ts';
 import { CannotStart, openHost, type OpenHost } from '../../platform/open-host.ts';
@@ -58,15 +59,12 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   // The index contains plain text, so an encrypted memory keeps it in RAM only.
   const path = join(home, 'memory', `${identity.name}.index`);
   if (keys !== null) removeIndex(path);
-  // Opened lazily: until this process holds the store, another one may be using the index.
-  let index: SqliteQuery | null = null;
-  const indexed = (): SqliteQuery => (index ??= new SqliteQuery({ read: readEngram, ...(keys === null ? { path } : {}) }));
   if (existsSync(path)) checkIndexFormat(path);
   const gate = policyOf(home);
   const id = idOf(identity.address);
   const store = new MemoryStore({ path: join(home, 'hosts', id, 'store.db'), realm, host: id }, keys);
   const { records } = store;
-  const copy = new Map<string, Json>();
+  const index = new MemoryIndex({ path: keys === null ? path : null, records });
   const metrics = new Metrics();
   const opened = Promise.withResolvers<OpenHost>();
   const ready = Promise.withResolvers<Memory>();
@@ -75,7 +73,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   let due = false; // a pending scrub also covers later erasures
   const scrub = async (): Promise<void> => {
     due = false;
-    indexed().scrub();
+    index.scrub();
     await new Promise<void>((resolve, reject) => file!.scrub((error) => (error === null ? resolve() : reject(error))));
   };
   const committed = (writes: readonly RecordWrite[], loaded: boolean): void => {
@@ -84,13 +82,6 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       scrubbing = scrubbing.catch(() => {}).then(scrub);
       scrubbing.catch(() => {}); // `erase` reports the error
     }
-    if (loaded) copy.clear();
-    for (const { room, table, key, value } of writes) {
-      if (room !== memory.MEMORY_ROOM) continue;
-      if (value === null) copy.delete(`${table}/${key}`);
-      else copy.set(`${table}/${key}`, JSON.parse(value) as Json);
-    }
-    indexed().apply(writes, loaded); // last, because it can fail on a full disk
   };
   const room = (): MemoryRoom => {
     const { address: host, keys: author, secret } = identity;
@@ -105,6 +96,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       keys: author,
       host,
       secret,
+      epochSeed: randomInt(2 ** 32),
       gate,
       config: { ...own, ...config },
       folds: foldsOf(options),
@@ -120,7 +112,8 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       rules: [{ kind: 'effect', name: `${memory.MEMORY_ROOM}.*` }],
       policy: () => gate,
       activities: {
-        table: memoryTable({ ...options, index: indexed, register: async () => (await opened.promise).register }),
+        table: memoryTable({ ...options, index: () => index, register: async () => (await opened.promise).register }),
+        resultBytesMax: 16 * 1024 * 1024, // a recall returns up to 100 memories of 16,384 characters
       },
       onCommitted: committed,
       ...(options.onFailed === undefined ? {} : { onFailed: options.onFailed, waitsForSpace: true }),
@@ -129,10 +122,10 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       unjournaled: true,
       ...(options.bus === undefined ? {} : { bus: options.bus }),
       ...(options.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: options.idempotencyKeysMax }),
-      seal: (opening) => store.over((file = opening)),
+      seal: (opening) => index.follow(store.over((file = opening))),
     });
   const host = await whenFree(open, Date.now() + BUSY_MS).catch((error: unknown) => {
-    index?.close();
+    index.close();
     throw error;
   });
   opened.resolve(host);
@@ -145,9 +138,9 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   };
   const remembered = new Memory(identity, agent, {
     host,
-    index: indexed(),
+    index,
     metrics,
-    ...{ records: copy, stored: records },
+    stored: records,
     plan: options,
     settled,
     scrubbed: () => scrubbing,

@@ -45,7 +45,7 @@ import { SUPERSEDES_MAX } from './operation.ts';
 import type { Scope } from './scope.ts';
 import type { Value } from './value.ts';
 import { liveItems } from './view.ts';
-import { type Change, openWriter, type ScopeWriter, type Written } from './writer.ts';
+import { type Change, nextWriter, type ScopeWriter, type Written } from './writer.ts';
 
 export interface ScopeRules extends Reading {
   readonly conflicts: ConflictRules;
@@ -62,7 +62,6 @@ export interface Refreshed {
   readonly closed: readonly string[];
 }
 
-const LOG_BYTES_MAX = 65_536; // what is done to a whole log, such as storing it anew, takes half a millisecond; then a new epoch begins
 const TEXT_CHARS = 2048; // read and written down in the time of one more engram
 const SAID_MAX = 32; // of what one input writes so many are shown at once, the rest soon
 const GROUP_MAX = 16; // answers to one question that are weighed against each other: a conflict names no more
@@ -406,14 +405,9 @@ export class EngramScope {
   }
 
   #open(now: Millis): ScopeWriter {
-    if (this.#writer !== null && this.#writer.size < LOG_BYTES_MAX) return this.#writer;
+    if (this.#writer?.spent === false) return this.#writer;
     this.#writer?.sign();
-    // Above every epoch of this key that is known here, and above those that a restored backup forgot.
-    const own = this.scope.logs.filter(({ name }) => name.author.every((byte, i) => byte === this.#keys.publicKey[i]));
-    const epoch = Math.max(Math.floor(now / 1000), ...own.map(({ name }) => name.epoch + 1));
-    const opened = openWriter(this.scope, this.#keys, epoch);
-    if (!opened.ok) throw new Error(opened.message);
-    return (this.#writer = opened.writer);
+    return (this.#writer = nextWriter(this.scope, this.#keys, now));
   }
 
   #each(id: string, write: (record: LocalDot, writer: ScopeWriter) => Written, now: Millis): Written {

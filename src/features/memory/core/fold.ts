@@ -126,6 +126,19 @@ export class Fold {
     };
     if (creationMask !== 0) one(recordLog, recordSeq, creationMask);
     for (let i = 0; i < supersedes.length; i += 3) one(supersedes[i]!, supersedes[i + 1]!, supersedes[i + 2]!);
+    // The operations that led here from a live one may be gone, and `operationsOf` must still find the rows that this one supersedes.
+    const dot = dotOf(log.index, sequence);
+    const isBare = supersedes.length > 0 && log.keptMasks[log.row(sequence)] === 0;
+    if (record !== null && isBare && record.bare?.includes(dot) !== true) (record.bare ??= []).push(dot);
+  }
+
+  /** The log has just been cut. What is live does not change. */
+  noteCut(log: Log): void {
+    for (const [i, sequence] of log.kept.entries()) {
+      if (log.keptMasks[i] !== 0) continue;
+      log.read(sequence, this.#operation);
+      if (this.#operation.supersedes.length > 0) this.#supersede(log, sequence);
+    }
   }
 
   /** What is known of the record that this dot created, or will create; to be read. */

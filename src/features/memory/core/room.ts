@@ -29,6 +29,7 @@ import { Replicas, type Trouble } from './replicas.ts';
 import { Rights } from './rights.ts';
 import { Scopes } from './scopes.ts';
 import { type Offer, offerKey, Shares } from './shares.ts';
+import type { Transfer } from './snapshot-transfers.ts';
 import { Speech } from './speech.ts';
 import { type PeerState, Syncs } from './syncs.ts';
 import { TrustBook } from './trust-book.ts';
@@ -42,6 +43,8 @@ export interface MemoryOptions {
   readonly host: string;
   /** The same on all hosts of a realm, and known to nobody else. */
   readonly secret?: Uint8Array;
+  /** A random 32-bit number, drawn anew for each room. Without it, copies of one store that write in the same second fork. */
+  readonly epochSeed?: number;
   /** The policy of who owns this host, asked about each intent and scope. */
   readonly gate?: Gate;
   readonly config?: Partial<MemoryConfig>;
@@ -56,6 +59,8 @@ export type MemoryQuestion =
   /** Who cannot be believed, or takes too much: at most a hundred. */
   | { readonly ask: 'troubles' }
   | { readonly ask: 'federations' }
+  /** Snapshots that are being sent, received or merged. */
+  | { readonly ask: 'transfers' }
   /** What goes on by itself: readers do not know everything yet, or see what is being erased, or logs are being cut. */
   | { readonly ask: 'busy' }
   /** A checkpoint of this scope, or how it stands to one of elsewhere. O(memories): for who loads the records into a room of his own. */
@@ -73,6 +78,7 @@ export type MemoryReply =
   | readonly PeerState[]
   | readonly Offer[]
   | readonly Trouble[]
+  | readonly Transfer[]
   | readonly FederationView[];
 
 const PAGE = 100;
@@ -103,6 +109,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     keys,
     host,
     secret = utf8('no scope has another replica'),
+    epochSeed,
     gate,
     config = {},
     folds = new Map(),
@@ -123,6 +130,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
       keys,
       secret,
       boxes,
+      epochSeed,
       residents: full.operators.filter((each) => each.startsWith('agent:')),
       voters: full.voters,
       quota: full.quota,
@@ -194,7 +202,9 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
   query(question: MemoryQuestion): MemoryReply {
     if (question.ask === 'engram') return this.#scopes.of(question.id)?.read(question.id) ?? null;
     if (question.ask === 'troubles') return this.#replicas.troubles().slice(0, PAGE);
+    if (question.ask === 'transfers') return this.#replicas.transfers().slice(0, PAGE);
     if (question.ask === 'checkpoint') return this.#checkpoint(question.scope, question.of);
+    if (question.ask === 'busy' && this.#replicas.merging) return 'showing';
     if (question.ask === 'busy')
       return this.#scopes.behind || this.#engrams.erasing ? 'showing' : this.#replicas.busy ? 'cutting' : null;
     if (question.ask === 'federations') return this.#federations.views().slice(0, PAGE);

@@ -42,6 +42,8 @@ export interface ScopesOptions {
   /** Known to all replicas and to nobody else: whoever knows it can make sketches lie. */
   readonly secret: Uint8Array;
   readonly boxes: KeyBoxes;
+  /** See `ScopeOptions.epochSeed`. */
+  readonly epochSeed?: number | undefined;
   /** Agents that are known to live on this host. */
   readonly residents: readonly string[];
   /** Keys of hosts that certify what is universal. */
@@ -150,6 +152,11 @@ export class Scopes {
     return damaged;
   }
 
+  /** Signs what is written on this host. */
+  get keys(): KeyPair {
+    return this.#options.keys;
+  }
+
   /** Whether this host can merge what several write in a field of this fold. */
   folds(name: string): boolean {
     return this.#options.folds.has(name);
@@ -239,6 +246,9 @@ export class Scopes {
     scope.scope.relimit(now); // somebody may have left since
     this.#dirty.delete(before);
     this.#early.delete(before);
+    this.#erased.delete(before);
+    this.#restored.delete(before);
+    this.#restored.add(scope); // conflicts that the snapshot ended are closed once all of it is shown
     this.#dirty.add(scope);
     for (const log of scope.scope.logs) this.#heard(log, name);
     return before;
@@ -337,7 +347,7 @@ export class Scopes {
 
   /** `generation`: null for the one that is stored. */
   #make(name: string, generation: number | null): EngramScope {
-    const { crypto: primitives, keys, secret, rules, quota, folds } = this.#options;
+    const { crypto: primitives, keys, secret, rules, quota, folds, epochSeed } = this.#options;
     const { sealed } = this.settings(name);
     const terms = termsOf(name, sealed);
     const salt = new DataView(
@@ -349,6 +359,7 @@ export class Scopes {
       quota,
       salt: [salt.getInt32(0), salt.getInt32(4)],
       stepwise: true,
+      epochSeed,
       folds,
       ...(isLocal(name) ? { cells: 1 } : {}),
       ...(sealed ? { keys: this.keysOf(name) } : {}),
