@@ -1,11 +1,12 @@
 /** Operations on a memory's files that do not open it: reading, deleting, rekeying and purging erased records. */
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { memory } from '../../contracts/index.ts';
 import type { Json } from '../../kernel/index.ts';
 import { recordsOf } from './core/index.ts';
-import type { StoredWrite } from '../../ports/index.ts';
+import { type StoredWrite, StoreError } from '../../ports/index.ts';
 import { masterOf, openCrypto, readStore, renewStore, SegmentKeys, unsealed, witnessOf } from '../../runtime/embedded/index.ts';
+import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
 import { hasMemory, MEMORY_REALM } from './location.ts';
 import { forgetLedger } from '../../platform/witness.ts';
 import type { MemoryOptions } from './options.ts';
@@ -17,10 +18,21 @@ import { hostNames } from './stored.ts';
 export const BUSY_MS = 10_000; // another command normally holds the memory for less than a second
 const BUSY_AGAIN_MS = 50;
 
-/** Deletes a memory and its keys. Close it first. Other replicas, and the other memories of the state directory, keep their data. */
+/** Up to which run the runs have been learned from. It outlasts every memory, so that they are not learned again. */
+const RUNS_MARK = 'runs-forgotten';
+
+/**
+ * Deletes a memory and its keys. Other replicas, and the other memories of the state directory, keep their data.
+ *
+ * @throws MemoryRefused with the reason `unavailable` if the memory is open. Nothing is deleted then.
+ */
 export function forgetMemory(options: MemoryOptions): void {
   const { home, host, realm = MEMORY_REALM } = options;
   if (!isStored(options)) return;
+  const pid = holderOf(options);
+  if (pid !== null) {
+    throw new MemoryRefused('unavailable', `cannot delete the memory in ${home}: process ${pid} has it open; close it first`);
+  }
   const name = nameOf(options);
   rmSync(join(home, 'hosts', idOf(addressOf(options))), { recursive: true, force: true });
   forgetLedger(witnessOf(home), `host/${realm}/${name}`);
@@ -28,8 +40,32 @@ export function forgetMemory(options: MemoryOptions): void {
   for (const secret of [`${name}.keys`, join(host ?? '', 'author.seed')].map((file) => join(directory, file)))
     if (existsSync(secret)) shred(secret);
   removeIndex(join(directory, `${name}.index`));
+  rmSync(join(directory, `${name}.pending`), { recursive: true, force: true }); // what a fleet has not yet stored
   if (host === undefined) rmSync(join(directory, 'host'));
-  if (!hasMemory(home) && hostNames(home).length === 0) rmSync(directory, { recursive: true, force: true });
+  if (hasMemory(home) || hostNames(home).length > 0) return;
+  const all = existsSync(join(directory, RUNS_MARK)) ? readdirSync(directory).filter((file) => file !== RUNS_MARK) : [''];
+  for (const file of all) rmSync(join(directory, file), { recursive: true, force: true });
+}
+
+/** The process that has the memory open. A damaged store has none, so that it can still be deleted. */
+function holderOf(options: MemoryOptions): number | null {
+  const path = join(options.home, 'hosts', idOf(addressOf(options)), 'store.db');
+  try {
+    const opened = existsSync(path) ? lookAtStore(path)?.opened : null;
+    return opened?.alive === true ? opened.pid : null;
+  } catch (error) {
+    if (error instanceof StoreError && error.code !== 'busy') return null;
+    throw error;
+  }
+}
+
+/** Before the keys are read: reading them can encrypt the signing key, and the program that closes the memory can replace them. */
+function whenClosed(options: MemoryOptions): Promise<void> {
+  const check = async (): Promise<void> => {
+    const pid = isStored(options) ? holderOf(options) : null;
+    if (pid !== null) throw new StoreError('busy', `the memory in ${options.home} is in use by process ${pid}: close it first`);
+  };
+  return whenFree(check, Date.now() + BUSY_MS);
 }
 
 function isStored({ home, host }: MemoryOptions): boolean {
@@ -38,6 +74,7 @@ function isStored({ home, host }: MemoryOptions): boolean {
 
 /** Re-encrypts a memory under new keys, and changes its passphrase unless `passphrase` is null. Close it first. */
 export async function rekeyMemory(options: MemoryOptions, passphrase: string | null): Promise<void> {
+  await whenClosed(options);
   const identity = await memoryIdentity(options);
   const keys = encryptionKeys(options);
   if (keys === null)
@@ -59,6 +96,7 @@ export async function dropScope(options: MemoryOptions, scope: string): Promise<
       'invalid',
       `${scope} is not another agent's private scope: erase its memories individually with skein memory forget ID`,
     );
+  await whenClosed(options);
   const identity = await memoryIdentity(options);
   const { crypto } = await openCrypto();
   const records = committedRecords(options);

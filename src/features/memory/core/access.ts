@@ -95,6 +95,17 @@ export function mayWrite(speaker: Speaker, scope: string, settings: ScopeSetting
   return settings.members.some(({ agent, role }) => agent === speaker.name && WRITES.has(role));
 }
 
+/** Who may withdraw or erase a memory: its author, a leader of the federation, and the operator of this host. */
+export function owns(speaker: Speaker, author: string, { members }: ScopeSettings): boolean {
+  const leads = members?.some(({ agent, role }) => agent === speaker.name && role === 'leader') ?? false;
+  return author === speaker.name || leads || speaker.operator;
+}
+
+/** Of a scope that the host holds. */
+export function hostMayWrite(host: string, { members }: ScopeSettings): boolean {
+  return members === null || members.some((each) => each.host === host && WRITES.has(each.role));
+}
+
 /** Whether a host may hold a scope: it is listed, or a member lives there, and its region is the right one. */
 export function mayHold(host: string, scope: string, { replicas, region, members }: ScopeSettings): 'yes' | 'no' | 'region' {
   if (isLocal(scope)) return 'no';

@@ -7,6 +7,7 @@ import { mayWrite, wholeName } from './access.ts';
 import { LargeMap } from '../../../structures/index.ts';
 import { gistOf } from './engram.ts';
 import type { Engrams } from './engrams.ts';
+import { CONSOLIDATED } from './erased-copies.ts';
 import { type Data, type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
 import type { Scopes } from './scopes.ts';
 
@@ -111,7 +112,7 @@ export class Consolidation implements Part {
     const sources = all.map(({ id }) => id);
     const fact = { text, subject, relation, object, validFrom, validTo };
     const links = all.flatMap((each) => each.links).slice(0, 64); // as many as anybody may say at once; the sources have the rest
-    const said = { type: 'semantic', ...fact, tags, links, confidence, sources } as const;
+    const said = { type: 'semantic', ...fact, tags, links, confidence, sources, origin: name + CONSOLIDATED } as const;
     const learned = this.#engrams.learn(heard, name, said);
     return learned.ok ? learned.id! : null;
   }

@@ -3,21 +3,23 @@
  * whether what somebody said holds. Who speaks is stamped by the host; a memory never has more authority than what it follows from.
  */
 import { memory } from '../../../contracts/index.ts';
-import { fromBase64, type Json, type Millis } from '../../../kernel/index.ts';
+import { fromBase64, type Millis } from '../../../kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../ports/index.ts';
 import { authorityOf } from '../../../trust/index.ts';
-import { isLocal, mayRead, mayWrite, type Speaker, wholeName, wholeOf } from './access.ts';
+import { isLocal, mayRead, mayWrite, owns, type Speaker, wholeName, wholeOf } from './access.ts';
 import type { MemoryConfig } from './config.ts';
-import { type EngramDraft, gistOf, wordsOf, YJS } from './engram.ts';
-import type { EngramScope } from './engram-scope.ts';
+import { type EngramDraft, wordsOf, YJS } from './engram.ts';
+import type { EngramScope, Refreshed } from './engram-scope.ts';
+import { tombstoneOf } from './erased-records.ts';
+import { Erasures } from './erasures.ts';
 import { type Data, type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
 import { partOf } from './placement.ts';
+import { redact, sharedForm } from './redact.ts';
 import type { Rights } from './rights.ts';
 import type { Scopes } from './scopes.ts';
 import type { Written } from './writer.ts';
 
 const KEEP: Millis = 600_000;
-const DOOMED_TABLE = 'doomed';
 const INSTANT_MAX = 64; // what one instance attends to at once; a person holds seven
 
 /** As it comes: which instance speaks was looked at already. */
@@ -26,14 +28,13 @@ type Said = Omit<EngramDraft, 'author' | 'document'> & { readonly instance?: str
 export class Engrams implements Part {
   readonly name = 'engram';
   readonly rights: Rights;
+  readonly erasures: Erasures;
   readonly #scopes: Scopes;
   readonly #config: MemoryConfig;
   readonly #host: string;
   readonly #writerOf: (scope: string, now: Millis) => string | null;
   /** Instant memories of each instance, oldest first. */
   readonly #instants: Map<string, string[]> = new Map();
-  /** What is to be erased, and for whom. */
-  readonly #doomed: Map<string, Speaker> = new Map();
 
   constructor(
     scopes: Scopes,
@@ -43,6 +44,7 @@ export class Engrams implements Part {
     writerOf: (scope: string, now: Millis) => string | null,
   ) {
     this.rights = rights;
+    this.erasures = new Erasures(scopes, rights, host);
     this.#scopes = scopes;
     this.#config = config;
     this.#host = host;
@@ -51,7 +53,7 @@ export class Engrams implements Part {
 
   /** Something is still to be erased. */
   get erasing(): boolean {
-    return this.#doomed.size > 0;
+    return this.erasures.busy;
   }
 
   get handles(): readonly Handling[] {
@@ -83,31 +85,25 @@ export class Engrams implements Part {
     ];
   }
 
-  load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
-    if (table === DOOMED_TABLE) {
-      this.#doomed.set(key, value as unknown as Speaker);
-      out.timer(`${this.name}/${key}`, now);
-    }
+  load(record: StoredRecord, now: Millis, out: Effects): void {
+    const { table, value } = record;
+    this.erasures.load(record, now, out);
     if (table !== memory.ENGRAM_TABLE) return;
     const { id, scope, expires } = value as unknown as memory.EngramRecord;
     if (expires !== null) this.#expect(id, scope, Math.max(now, expires), out);
   }
 
+  changed(refreshed: Pick<Refreshed, 'engrams' | 'gone'>, turn: Turn | null): void {
+    this.erasures.changed(refreshed, turn);
+  }
+
   timer(key: string, turn: Turn): void {
+    if (this.erasures.timer(key, turn)) return;
     const { now, out } = turn;
     const id = key.slice(this.name.length + 1);
     const scope = this.#scopes.of(id);
-    const speaker = this.#doomed.get(id);
-    if (speaker !== undefined) {
-      this.#doomed.delete(id);
-      out.put(DOOMED_TABLE, id, null);
-      const sources = scope?.read(id)?.sources ?? [];
-      if (scope !== null) this.#scopes.use(scope.name, out).erase(id, now);
-      this.#eraseSources(sources, speaker, turn);
-      return;
-    }
     if (scope === null) return;
-    this.#scopes.use(scope.name, out).retract(id, now);
+    if (tombstoneOf(scope, id) === null) this.#scopes.use(scope.name, out).retract(id, now);
     const left = (this.#instants.get(scope.name) ?? []).filter((each) => each !== id);
     if (left.length === 0) this.#instants.delete(scope.name);
     else this.#instants.set(scope.name, left);
@@ -217,44 +213,31 @@ export class Engrams implements Part {
     const { speaker } = heard;
     const engram = this.readable(id, speaker);
     if (engram === null) return no('not-found', `there is no memory ${id} that ${speaker.name} may read`);
-    if (!this.#owns(engram, speaker)) {
+    if (!owns(speaker, engram.author, this.#scopes.settings(engram.scope))) {
       return no('denied', `${id} belongs to ${engram.author}: learn your own version, or ask a federation leader`);
     }
     return this.#change(id, heard, write, {});
   }
 
-  #owns({ author, scope }: memory.EngramRecord, speaker: Speaker): boolean {
-    const { members } = this.#scopes.settings(scope);
-    const leads = members?.some(({ agent, role }) => agent === speaker.name && role === 'leader') ?? false;
-    return author === speaker.name || leads || speaker.operator;
-  }
-
-  #erase({ id, reason = '' }: Data<typeof memory.EraseIntent>, heard: Heard): memory.MemoryAnswer {
-    const { speaker, now, out } = heard;
-    const sources = this.readable(id, speaker)?.sources ?? [];
-    const answer = this.#own(id, heard, (scope) => {
-      out.audit({ kind: 'decision', body: { memory: 'erased', id, by: speaker.name, reason } });
-      return scope.erase(id, now);
-    });
-    if (!answer.ok) return answer;
-    const kept = this.#eraseSources(sources, speaker, heard);
-    return kept.length === 0 ? answer : { ...answer, kept };
-  }
-
-  /** What a memory was consolidated from says the same and goes too, each in a turn of its own. Answers with those that stay, because
-   *  they are in use or of somebody else. */
-  #eraseSources(sources: readonly string[], speaker: Speaker, { now, out }: Turn): readonly string[] {
-    const older = sources.flatMap((each) => this.readable(each, speaker) ?? []);
-    if (sources.length < 2 || new Set(older.map(gistOf)).size !== 1) return [];
-    const goes = older.filter(
-      (each) => each.archived && this.#owns(each, speaker) && !this.#scopes.get(each.scope)!.isSource(each.id),
-    );
-    for (const { id } of goes) {
-      this.#doomed.set(id, speaker);
-      out.put(DOOMED_TABLE, id, speaker as unknown as Json);
-      out.timer(`${this.name}/${id}`, now);
+  /** Also a memory that was withdrawn, whose text is still in the log. */
+  #erase({ id, reason = '', copies = true }: Data<typeof memory.EraseIntent>, heard: Heard): memory.MemoryAnswer {
+    const { speaker, out } = heard;
+    const scope = this.#open(id, speaker);
+    const engram = scope?.read(id) ?? null;
+    if (scope === null || (engram === null && !(copies && this.erasures.hasRemains(scope, id)))) {
+      return no('not-found', `there is no memory ${id} that ${speaker.name} may read`);
     }
-    return older.filter((each) => !goes.includes(each)).map(({ id }) => id);
+    const author = engram?.author ?? (scope.wasSaidBy(id, speaker.name) ? speaker.name : 'another agent');
+    if (!owns(speaker, author, this.#scopes.settings(scope.name))) {
+      return no('denied', `${id} belongs to ${author}: ask its author or a federation leader to erase it`);
+    }
+    const refused = this.#refuse(speaker, scope.name, heard);
+    if (refused !== null) return refused;
+    const { written, kept } = this.erasures.begin(scope.name, id, copies, speaker, heard);
+    const answer = answerOf(scope, written);
+    if (!answer.ok) return answer;
+    out.audit({ kind: 'decision', body: { memory: 'erased', id, by: speaker.name, reason } });
+    return kept.length === 0 ? answer : { ...answer, kept };
   }
 
   #experience(
@@ -284,7 +267,7 @@ export class Engrams implements Part {
   }
 
   /** A copy with its origin, never a move: logs and rights belong to a scope. */
-  #promote({ id, scope }: Data<typeof memory.PromoteIntent>, heard: Heard): memory.MemoryAnswer {
+  #promote({ id, scope, transform }: Data<typeof memory.PromoteIntent>, heard: Heard): memory.MemoryAnswer {
     const from = this.readable(id, heard.speaker);
     if (from === null) return no('not-found', `there is no memory ${id} that ${heard.speaker.name} may read`);
     const denied = this.rights.refusal(heard, from.scope);
@@ -296,7 +279,7 @@ export class Engrams implements Part {
       heard.out.audit({ kind: 'decision', body: { memory: 'region-refused', id, scope: to, region, by: heard.speaker.name } });
       return no('region', `${id} is restricted to region ${region}, but ${to} may be replicated outside it`);
     }
-    return this.learn(heard, to, copyOf(from));
+    return this.learn(heard, to, copyOf(transform === undefined ? from : redacted(from, transform)));
   }
 
   #refine({ skill, ...said }: Data<typeof memory.RefineIntent>, heard: Heard): memory.MemoryAnswer {
@@ -346,6 +329,11 @@ export function copyOf(from: memory.EngramRecord): Said {
   const kept = type === 'instant' ? 'semantic' : type;
   const said = { type: kept, text, subject, relation, object, confidence, validFrom, validTo, tags, links, events };
   return { ...said, ...(document === null ? {} : { document }), origin, sources: [id] };
+}
+
+function redacted(from: memory.EngramRecord, transform: memory.Transform): memory.EngramRecord {
+  const { document = null, ...rest } = redact(sharedForm(from), transform);
+  return { ...from, ...rest, scope: isLocal(from.scope) ? from.scope : rest.scope, document };
 }
 
 export function answerOf(scope: EngramScope, written: Written): memory.MemoryAnswer {

@@ -1,7 +1,9 @@
-/** What leaves with a shared memory, and what does not. The original stays as it is; what goes is a memory of its own. */
-import type { memory } from '../../../contracts/index.ts';
+/** Removes words, personal data and fields from a copy of a memory. The original stays as it is. */
+import { memory } from '../../../contracts/index.ts';
 
 const GONE = '[redacted]';
+/** Used where the long marker would make a field exceed its limit. */
+const GONE_SHORT = '█';
 /** Each form is bounded, so that no text takes longer than its length. */
 const PERSONAL = [
   /[\p{L}\p{N}._%+-]{1,64}@[\p{L}\p{N}.-]{1,255}/gu, // e-mail
@@ -9,49 +11,111 @@ const PERSONAL = [
   /\b(?:[0-9a-f]{1,4}:){3,7}[0-9a-f]{1,4}\b/gi,
   /(?:\+|\b)\d[\d ()./-]{6,22}\d\b/g, // telephone, cards, accounts
 ];
+const IGNORED = /[\p{M}\p{Default_Ignorable_Code_Point}]/gu;
+
+type Span = readonly [start: number, end: number];
+
+/** A text in the form in which it is compared, with the span of the original that each of its code units stands for. */
+interface Folded {
+  readonly text: string;
+  readonly starts: readonly number[];
+  readonly ends: readonly number[];
+}
+
+/** What of a memory others may know. */
+export function sharedForm(engram: memory.EngramRecord): memory.SharedEngram {
+  const { id, scope, type, text, subject, relation, object, author, status, confidence, authority, document } = engram;
+  const { validFrom, validTo, tags, links, events } = engram;
+  const said = { type, text, subject, relation, object, author, status, confidence, authority, validFrom, validTo };
+  const more = { tags: [...tags], links: [...links], events: [...events], ...(document === null ? {} : { document }) };
+  return { id, scope: scope.startsWith('instance/') ? 'instance' : scope, ...said, ...more };
+}
 
 export function redact(
   engram: memory.SharedEngram,
   { drop = [], redact: words = [], personal = false }: memory.Transform,
 ): memory.SharedEngram {
-  const clean = (text: string): string => {
-    let out = text;
-    for (const word of words) out = without(out, word);
-    if (personal) for (const form of PERSONAL) out = out.replace(form, GONE);
-    return out;
+  const wanted = words.map((word) => ({ word, folded: fold(word).text.trim() }));
+  const replaces = words.length > 0 || personal;
+  const clean = (text: string, limit: number): string => {
+    const spans = replaces ? spansIn(text, wanted, personal) : [];
+    const marked = replaced(text, spans, GONE);
+    return marked.length <= limit ? marked : replaced(text, spans, GONE_SHORT);
   };
-  const orNull = (field: 'subject' | 'relation' | 'object'): string | null => {
+  const orNull = (field: 'subject' | 'relation' | 'object', limit: number): string | null => {
     const value = engram[field];
-    return value === null || drop.includes(field) ? null : clean(value).slice(0, 200);
+    return value === null || drop.includes(field) ? null : clean(value, limit);
   };
+  // Not for personal data: the key in a federation's name can look like a telephone number.
+  const names = (text: string): boolean => spansIn(text, wanted, false).length > 0;
   const { document, ...rest } = engram;
-  const whole = words.length === 0 && !personal && !drop.includes('document');
+  const { scope, author, tags, links = [], events = [] } = engram;
   return {
     ...rest,
-    ...(document !== undefined && whole ? { document } : {}),
-    text: clean(engram.text).slice(0, 16_384),
-    subject: orNull('subject'),
-    relation: orNull('relation'),
-    object: orNull('object'),
-    tags: drop.includes('tags') ? [] : engram.tags.map((tag) => clean(tag).slice(0, 128)),
-    links: drop.includes('links') ? [] : (engram.links ?? []),
-    events: drop.includes('events')
-      ? []
-      : (engram.events ?? []).map(({ id, at, text }) => ({ id: clean(id).slice(0, 128), at, text: clean(text).slice(0, 4096) })),
-    author: drop.includes('author') ? 'nobody' : engram.author,
+    ...(document !== undefined && !replaces && !drop.includes('document') ? { document } : {}),
+    scope: names(scope) ? /^[a-z]+/.exec(scope)![0] : scope,
+    text: clean(engram.text, memory.TEXT_CHARS_MAX),
+    subject: orNull('subject', 200),
+    relation: orNull('relation', 128),
+    object: orNull('object', 200),
+    tags: drop.includes('tags') ? [] : tags.map((tag) => clean(tag, 128)),
+    links: drop.includes('links') ? [] : links.map(({ kind, to }) => ({ kind: clean(kind, 128), to })),
+    events: drop.includes('events') ? [] : events.map(({ id, at, text }) => ({ id: clean(id, 128), at, text: clean(text, 4096) })),
+    author: drop.includes('author') || names(author) ? 'nobody' : author,
   };
 }
 
-/** Case aside, wherever it stands. */
-function without(text: string, word: string): string {
-  const [low, wanted] = [text.toLowerCase(), word.toLowerCase()];
-  // Where lower case is longer than the text, positions would not fit: then nothing of the text may stay.
-  if (low.length !== text.length) return low.includes(wanted) ? GONE : text;
-  let out = '';
-  let at = 0;
-  for (let next = low.indexOf(wanted); next !== -1; next = low.indexOf(wanted, at)) {
-    out += text.slice(at, next) + GONE;
-    at = next + wanted.length;
+/** Everything is found in the original, so that one replacement cannot hide another match. */
+function spansIn(text: string, wanted: readonly { word: string; folded: string }[], personal: boolean): readonly Span[] {
+  const { text: plain, starts, ends } = fold(text);
+  const spans: Span[] = [];
+  const add = (at: number, length: number): void => void spans.push([starts[at]!, ends[at + length - 1]!]);
+  for (const { word, folded } of wanted) {
+    if (folded === '') for (const at of positions(text, word)) spans.push([at, at + word.length]);
+    else for (const at of positions(plain, folded)) add(at, folded.length);
+  }
+  for (const form of personal ? PERSONAL : []) for (const found of plain.matchAll(form)) add(found.index, found[0].length);
+  return spans.toSorted((a, b) => a[0] - b[0]);
+}
+
+function* positions(text: string, part: string): Iterable<number> {
+  for (let at = text.indexOf(part); at !== -1 && part !== ''; at = text.indexOf(part, at + 1)) yield at;
+}
+
+function replaced(text: string, spans: readonly Span[], marker: string): string {
+  let [out, at] = ['', 0];
+  for (const [start, end] of spans) {
+    if (start >= at) out += text.slice(at, start) + marker;
+    at = Math.max(at, end);
   }
   return out + text.slice(at);
+}
+
+/** Ignores case, accents, compatibility forms, invisible characters, the style of quotes and dashes, and the amount of space. */
+function fold(original: string): Folded {
+  const units: string[] = [];
+  const starts: number[] = [];
+  const ends: number[] = [];
+  let at = 0;
+  for (const character of original) {
+    const plain = foldCharacter(character);
+    const end = at + character.length;
+    if (plain === '' || (plain === ' ' && units.at(-1) === ' ')) ends.fill(end, -1);
+    else {
+      for (const unit of plain.split('')) {
+        units.push(unit);
+        starts.push(at);
+        ends.push(end);
+      }
+    }
+    at = end;
+  }
+  return { text: units.join(''), starts, ends };
+}
+
+function foldCharacter(character: string): string {
+  if (character > ' ' && character <= '~') return character.toLowerCase();
+  // Through upper case, so that ß equals ss, and both forms of sigma are equal.
+  const plain = character.normalize('NFKD').toLowerCase().toUpperCase().toLowerCase().replaceAll(IGNORED, '');
+  return plain.replaceAll(/\s/g, ' ').replaceAll(/[‘’ʼ]/g, "'").replaceAll(/[“”]/g, '"').replaceAll(/\p{Pd}/gu, '-');
 }

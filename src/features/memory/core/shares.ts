@@ -2,7 +2,8 @@
  * One agent gives memories to another one: as they are, or with parts left out. What arrives is an offer; accepted, it is a memory of
  * the receiver's own that says whose word it is, with no more authority than he gives that word. Nothing is shared from a scope that
  * stays in a region. What is taken back or erased before the other one accepted it is offered no more; so each memory goes in a
- * message of its own, which this host forgets as long as nobody took it.
+ * message of its own, which this host forgets as long as nobody took it. An erasure also reaches accepted copies: its notice is
+ * repeated until the recipient confirms it.
  */
 import { memory } from '../../../contracts/index.ts';
 import { canonicalJson, type Millis } from '../../../kernel/index.ts';
@@ -10,7 +11,7 @@ import type { Effects, StoredRecord } from '../../../ports/index.ts';
 import type { Engrams } from './engrams.ts';
 import type { Federations } from './federations.ts';
 import { type Data, type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
-import { redact } from './redact.ts';
+import { redact, sharedForm } from './redact.ts';
 import type { Scopes } from './scopes.ts';
 import { unreachable } from './speech.ts';
 
@@ -19,17 +20,23 @@ export const SHARE_TABLE = 'share';
 const GIVEN_TABLE = 'given';
 const GIVEN = 'given ';
 const OFFER_KEPT: Millis = 7 * 86_400_000;
-const GIVEN_KEPT: Millis = OFFER_KEPT + 86_400_000; // an offer is on its way for a day at most
+const NOTICE_EVERY: Millis = 12 * 3_600_000; // a message is on its way for a day at most
+/** Notices are shares with these names, which a host of an earlier release ignores. */
+const [ERASED, CONFIRMED] = ['erased', 'erasure-confirmed'];
 const OFFERS_MAX = 1024; // beyond it the sender is told to come again
 const OFFER_CHARS_MAX = 196_608; // below what a record holds
 const TOO_LARGE = `the share exceeds ${OFFER_CHARS_MAX} characters: share fewer memories, or without their documents`;
 
 export type Offer = Data<typeof memory.SharedEvent>;
 
-interface Given extends Pick<Offer, 'share' | 'from' | 'with'> {
+type Given = Pick<Offer, 'share' | 'from' | 'with'> & {
   readonly id: string;
   readonly audience: string;
-}
+  /** The end of the memory no longer withdraws the offer. */
+  readonly isFinal?: boolean;
+  /** When the notice of its erasure was last sent. */
+  readonly noticeAt?: Millis;
+};
 
 export function offerKey({ from, share }: Pick<Offer, 'from' | 'share'>): string {
   return `${from} ${share}`;
@@ -48,6 +55,7 @@ export class Shares implements Part {
     this.#scopes = scopes;
     this.#engrams = engrams;
     this.#federations = federations;
+    engrams.erasures.onErased = (id, turn) => this.#erased(id, turn);
   }
 
   offers(): Iterable<Offer> {
@@ -63,33 +71,61 @@ export class Shares implements Part {
   }
 
   load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
-    if (table === GIVEN_TABLE) this.#give(value as unknown as Given, now, out);
+    if (table === GIVEN_TABLE) this.#note(value as unknown as Given, now, out);
     if (table !== SHARE_TABLE) return;
     this.#offers.set(key, value as unknown as Offer);
     out.timer(`${this.name}/${key}`, now + OFFER_KEPT);
   }
 
-  timer(key: string, { out }: { readonly out: Effects }): void {
+  timer(key: string, turn: Turn): void {
     const what = key.slice(this.name.length + 1);
-    if (!what.startsWith(GIVEN)) return this.#drop(what, out);
+    if (!what.startsWith(GIVEN)) return this.#drop(what, turn.out);
     const [id = '', share] = what.slice(GIVEN.length).split(' ');
-    for (const each of this.#given.get(id) ?? []) if (each.share === share) this.#forget(each, out);
+    for (const each of this.#given.get(id) ?? []) if (each.share === share) this.#sendNotice(each, turn);
   }
 
   changed({ gone }: { readonly gone: readonly string[] }, turn: Turn | null): void {
     if (turn === null) return;
-    for (const given of gone.flatMap((id) => this.#given.get(id) ?? [])) {
-      const { id, audience, share, from, with: to } = given;
-      const data: Offer = { share, from, with: to, permission: 'read', engrams: [], gone: [id] };
-      turn.out.send({ contract: memory.SharedEvent, data, audience, subject: share, revokes: `${share} ${id}` });
-      this.#forget(given, turn.out);
-    }
+    for (const given of gone.flatMap((id) => this.#given.get(id) ?? [])) if (given.isFinal !== true) this.#withdraw(given, turn);
   }
 
-  #give(given: Given, now: Millis, out: Effects): void {
-    const { id, share } = given;
-    this.#given.set(id, [...(this.#given.get(id) ?? []), given]);
-    out.timer(`${this.name}/${GIVEN}${id} ${share}`, now + GIVEN_KEPT);
+  #erased(id: string, turn: Turn): readonly string[] {
+    const all = this.#given.get(id) ?? [];
+    for (const given of all) if (given.noticeAt === undefined) this.#sendNotice(this.#withdraw(given, turn), turn);
+    return all.map((each) => each.with);
+  }
+
+  #withdraw(given: Given, turn: Turn): Given {
+    const { id, audience, share, from, with: to } = given;
+    const data = notice(share, from, to, [id]);
+    turn.out.send({ contract: memory.SharedEvent, data, audience, subject: share, revokes: `${share} ${id}` });
+    return this.#store({ ...given, isFinal: true }, turn);
+  }
+
+  #sendNotice(given: Given, turn: Turn): void {
+    const { id, audience, share, from, with: to, noticeAt } = given;
+    const keyAt = (time: Millis): string => `${ERASED} ${share} ${id} ${time}`;
+    turn.out.send({
+      contract: memory.SharedEvent,
+      data: notice(ERASED, from, to, [id]),
+      audience,
+      subject: share,
+      idempotencyKey: keyAt(turn.now),
+      ...(noticeAt === undefined ? {} : { revokes: keyAt(noticeAt) }),
+    });
+    this.#store({ ...given, noticeAt: turn.now }, turn);
+  }
+
+  #store(given: Given, { now, out }: Turn): Given {
+    this.#note(given, now, out);
+    out.put(GIVEN_TABLE, `${given.id} ${given.share}`, given);
+    return given;
+  }
+
+  #note(given: Given, now: Millis, out: Effects): void {
+    const { id, share, noticeAt } = given;
+    this.#given.set(id, [...(this.#given.get(id) ?? []).filter((each) => each.share !== share), given]);
+    if (noticeAt !== undefined) out.timer(`${this.name}/${GIVEN}${id} ${share}`, Math.max(now, noticeAt + NOTICE_EVERY));
   }
 
   #forget({ id, share }: Given, out: Effects): void {
@@ -101,7 +137,7 @@ export class Shares implements Part {
   }
 
   #share({ ids, with: to, permission, transform = {} }: Data<typeof memory.ShareIntent>, heard: Heard): memory.MemoryAnswer {
-    const { speaker, ctx, out, now } = heard;
+    const { speaker, ctx, out } = heard;
     const engrams: memory.SharedEngram[] = [];
     for (const each of ids) {
       const engram = this.#engrams.readable(each, speaker);
@@ -113,7 +149,7 @@ export class Shares implements Part {
         out.audit({ kind: 'decision', body: { memory: 'region-refused', id: each, region, with: to, by: speaker.name } });
         return no('region', `${each} is restricted to region ${region}: share it through a scope in that region`);
       }
-      engrams.push(redact(offered(engram), transform));
+      engrams.push(redact(sharedForm(engram), transform));
     }
     if (canonicalJson(engrams).length > OFFER_CHARS_MAX) return no('over-quota', TOO_LARGE);
     const audience = this.#federations.hostOf(to);
@@ -127,10 +163,8 @@ export class Shares implements Part {
       const { id, type } = engram;
       const one = { ...data, engrams: [engram] };
       out.send({ contract: memory.SharedEvent, data: one, audience, subject: share, idempotencyKey: `${share} ${id}` });
-      if (type === 'instant') continue; // its end is no reason to take it back
-      const given = { id, share, from: speaker.name, with: to, audience };
-      this.#give(given, now, out);
-      out.put(GIVEN_TABLE, `${id} ${share}`, given);
+      // The end of an instant memory is no reason to take it back.
+      this.#store({ id, share, from: speaker.name, with: to, audience, isFinal: type === 'instant' }, heard);
     }
     out.audit({
       kind: 'decision',
@@ -140,13 +174,16 @@ export class Shares implements Part {
     return { ok: true, id: share };
   }
 
-  #offered(offer: Offer, { envelope, now, out }: Heard): memory.MemoryAnswer {
+  #offered(offer: Offer, heard: Heard): memory.MemoryAnswer {
+    const { envelope, now, out } = heard;
     const { source } = envelope;
     if (!this.#federations.speaksFor(source, offer.from)) return no('denied', `${source} may not act for ${offer.from}`);
     const key = offerKey(offer);
     const { gone } = offer;
     if (gone !== undefined) {
-      this.#takeBack(key, gone, out);
+      if (offer.share === ERASED) this.#eraseCopies(offer, gone, heard);
+      else if (offer.share === CONFIRMED) this.#confirmed(offer.from, gone, out);
+      else this.#takeBack(key, gone, out);
       return { ok: true };
     }
     const known = this.#offers.get(key);
@@ -159,6 +196,22 @@ export class Shares implements Part {
     out.put(SHARE_TABLE, key, all);
     out.timer(`${this.name}/${key}`, now + OFFER_KEPT);
     return { ok: true };
+  }
+
+  #eraseCopies({ from, with: to }: Offer, ids: readonly string[], heard: Heard): void {
+    const { envelope, out } = heard;
+    for (const [key, offer] of this.#offers) {
+      if (offer.from === from && offer.engrams.some(({ id }) => ids.includes(id))) this.#takeBack(key, ids, out);
+    }
+    for (const id of ids) this.#engrams.erasures.eraseAccepted(from, id, heard);
+    out.put(memory.ERASED_TABLE, SHARE_TABLE, 'offers'); // the write-ahead log may hold an offer that has expired
+    out.send({ contract: memory.SharedEvent, data: notice(CONFIRMED, to, from, ids), audience: envelope.source, subject: from });
+  }
+
+  #confirmed(by: string, ids: readonly string[], out: Effects): void {
+    for (const given of ids.flatMap((id) => this.#given.get(id) ?? [])) {
+      if (given.with === by && given.noticeAt !== undefined) this.#forget(given, out);
+    }
   }
 
   #takeBack(key: string, gone: readonly string[], out: Effects): void {
@@ -202,11 +255,6 @@ export class Shares implements Part {
   }
 }
 
-/** What of a memory others may know. */
-function offered(engram: memory.EngramRecord): memory.SharedEngram {
-  const { id, scope, type, text, subject, relation, object, author, status, confidence, authority, document } = engram;
-  const { validFrom, validTo, tags, links, events } = engram;
-  const said = { type, text, subject, relation, object, author, status, confidence, authority, validFrom, validTo };
-  const more = { tags: [...tags], links: [...links], events: [...events], ...(document === null ? {} : { document }) };
-  return { id, scope: scope.startsWith('instance/') ? 'instance' : scope, ...said, ...more };
+function notice(share: string, from: string, to: string, gone: readonly string[]): Offer {
+  return { share, from, with: to, permission: 'read', engrams: [], gone: [...gone] };
 }

@@ -26,7 +26,7 @@ export interface ScopeTerms {
   readonly deleteWins?: boolean;
   /** Payloads are for those who were given a key: see `group-keys`. */
   readonly sealed?: boolean;
-  /** Keys that may erase what others wrote; everybody may erase what is their own. */
+  /** The only keys that may erase what others wrote. By default every key that may write: it can delete any record anyway. */
   readonly erasers?: readonly Uint8Array[];
   /** `hybrid-clock` and nothing else: see `termsProblem`. */
   readonly timestampSource?: string;

@@ -1,0 +1,88 @@
+/** Finds the copies of a memory, and the memories that name it as a source, so that an erasure can reach them. */
+import type { memory } from '../../../contracts/index.ts';
+import type { Effects, StoredRecord } from '../../../ports/index.ts';
+
+/** Withdrawn copies. They have no engram record any more, but their text is still in the log. */
+const COPY_TABLE = 'copy';
+/** Ends the origin of a memory that repeats the text of all its sources. */
+export const CONSOLIDATED = '#consolidated';
+/** The kind of link from a merged memory to a side of the conflict whose text it includes. */
+export const MERGED_FROM = 'merged-from';
+const COPIED = /(?:^|#)([0-9a-f]{16}\.[0-9a-z]{1,7})$/;
+
+export type Lineage = {
+  readonly origin: string | null;
+  /** The memories whose text it holds. */
+  readonly originals: readonly string[];
+  readonly sources: readonly string[];
+};
+
+export class Copies {
+  readonly #lineages: Map<string, Lineage> = new Map();
+  /** By original or source. */
+  readonly #followers: Map<string, Set<string>> = new Map();
+  readonly #withdrawn: Set<string> = new Set();
+
+  load({ table, key, value }: StoredRecord): void {
+    if (table !== COPY_TABLE) return;
+    this.#withdrawn.add(key);
+    this.#add(key, value as Lineage);
+  }
+
+  /** Returns the originals that were not known before. */
+  note(engram: memory.EngramRecord): readonly string[] {
+    const { id, origin, sources } = engram;
+    if (origin === null && sources.length === 0) return [];
+    const known = this.#lineages.get(id)?.originals ?? [];
+    const added = originalsOf(engram).filter((each) => !known.includes(each));
+    this.#add(id, { origin, originals: [...known, ...added], sources });
+    return added;
+  }
+
+  withdrawn(id: string, out: Effects): void {
+    const lineage = this.#lineages.get(id);
+    if (lineage === undefined || this.#withdrawn.has(id)) return;
+    if (lineage.originals.length === 0) return this.remove(id, out);
+    this.#withdrawn.add(id);
+    out.put(COPY_TABLE, id, lineage);
+  }
+
+  remove(id: string, out: Effects): void {
+    const { originals = [], sources = [] } = this.#lineages.get(id) ?? {};
+    for (const each of [...originals, ...sources]) {
+      const followers = this.#followers.get(each);
+      followers?.delete(id);
+      if (followers?.size === 0) this.#followers.delete(each);
+    }
+    this.#lineages.delete(id);
+    if (this.#withdrawn.delete(id)) out.put(COPY_TABLE, id, null);
+  }
+
+  followersOf(id: string): readonly (readonly [string, Lineage])[] {
+    return [...(this.#followers.get(id) ?? [])].flatMap((each) => {
+      const lineage = this.#lineages.get(each);
+      return lineage === undefined ? [] : [[each, lineage] as const];
+    });
+  }
+
+  #add(id: string, lineage: Lineage): void {
+    this.#lineages.set(id, lineage);
+    for (const each of [...lineage.originals, ...lineage.sources]) {
+      this.#followers.set(each, (this.#followers.get(each) ?? new Set<string>()).add(id));
+    }
+  }
+}
+
+export function isConsolidated({ origin }: memory.EngramRecord): boolean {
+  return origin?.endsWith(CONSOLIDATED) === true;
+}
+
+export function mergedInto({ links, sources }: memory.EngramRecord): readonly string[] {
+  return links.flatMap(({ kind, to }) => (kind === MERGED_FROM && sources.includes(to) ? [to] : []));
+}
+
+function originalsOf(engram: memory.EngramRecord): readonly string[] {
+  if (isConsolidated(engram)) return engram.sources;
+  const copied = COPIED.exec(engram.origin ?? '')?.[1];
+  return [...(copied === undefined ? [] : [copied]), ...mergedInto(engram)];
+}

@@ -1,0 +1,50 @@
+/**
+ * What the log says about a record that was withdrawn or erased. A withdrawal is one delete operation. An erasure that also applies
+ * to copies adds a second one, which supersedes only the first. That tombstone survives compaction, and earlier releases accept it.
+ */
+import type { Millis } from '../../../kernel/index.ts';
+import { dotOfId } from './engram.ts';
+import type { EngramScope } from './engram-scope.ts';
+import { DOT_LOG, type LocalDot } from './live-record.ts';
+import type { Log } from './log.ts';
+import { KINDS, OperationReader } from './operation.ts';
+import type { Scope } from './scope.ts';
+import type { Written } from './writer.ts';
+
+const operation = new OperationReader();
+
+/** Null if the record is live or unknown. */
+export function tombstoneOf({ scope }: EngramScope, id: string): 'withdrawn' | 'erased' | null {
+  const record = dotOfId(scope, id);
+  if (record === null || scope.fold.isUnchanged(record)) return null;
+  const live = scope.fold.record(record)?.live ?? [];
+  let found: 'withdrawn' | null = null;
+  for (let i = 0; i < live.length; i += 2) {
+    readHeader(scope, live[i]!);
+    if (KINDS[operation.kind] !== 'delete') continue;
+    if (operation.creationMask === 0) return 'erased';
+    found = 'withdrawn';
+  }
+  return found;
+}
+
+/** Whether an operation of the record has a payload that no known erasure covers. */
+export function holdsText({ scope }: EngramScope, id: string): boolean {
+  const record = dotOfId(scope, id);
+  if (record === null) return false;
+  return scope.fold.operationsOf(record).some((dot) => {
+    const log = readHeader(scope, dot);
+    return operation.payloadLength > 0 && !log.stripped.has(dot % DOT_LOG) && !log.erasing.has(dot % DOT_LOG);
+  });
+}
+
+export function eraseWithCopies(scope: EngramScope, id: string, now: Millis): Written {
+  if (tombstoneOf(scope, id) === null) scope.retract(id, now);
+  return scope.erase(id, now);
+}
+
+function readHeader(scope: Scope, dot: LocalDot): Log {
+  const log = scope.logs[Math.floor(dot / DOT_LOG)]!;
+  log.read(dot % DOT_LOG, operation);
+  return log;
+}

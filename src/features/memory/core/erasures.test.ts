@@ -1,0 +1,71 @@
+import { expect, it } from 'vitest';
+import { MemoryNet } from '../../../../test/fixtures/memory-net.ts';
+import { memory } from '../../../contracts/index.ts';
+
+const DAY = 86_400_000;
+const text = 'customer Zorblaxian pays late';
+const idOf = (answer: unknown): string => (answer as { id: string }).id;
+const holding = (net: MemoryNet) =>
+  net.hosts.map((host) =>
+    [...host.records.values()].some((each) => (each.text + Buffer.from(each.text, 'base64').toString()).includes('Zorblaxian')),
+  );
+
+/** `ann` leads it on host 0, and `bob` is a member on host 1. */
+function federation(config = {}) {
+  const net = new MemoryNet(2, config);
+  const [ann, bob] = net.hosts;
+  const members = [{ agent: 'agent:test/bob', role: 'member', trust: 1000 } as const];
+  const id = idOf(ann!.say('ann', memory.FederateIntent, { name: 'alpha', members, trust: { model: 'uniform', trust: 1000 } }));
+  net.run(100);
+  bob!.say('bob', memory.JoinIntent, { federation: id, role: 'member', via: ann!.address });
+  net.run(2000);
+  return { net, ann: ann!, bob: bob!, id, scope: `collective/${id}` };
+}
+
+it("lets a leader erase a member's memory everywhere, and not a member the leader's", () => {
+  const { net, ann, bob, scope } = federation();
+  const own = idOf(ann.say('ann', memory.LearnIntent, { text: 'stays', scope }));
+  const id = idOf(bob.say('bob', memory.LearnIntent, { text, scope }));
+  net.run(2000);
+  bob.say('bob', memory.PromoteIntent, { id, scope: 'agent' });
+  expect(holding(net)).toEqual([true, true]);
+  expect(bob.say('bob', memory.EraseIntent, { id: own })).toMatchObject({ reason: 'denied' });
+  expect(ann.say('ann', memory.EraseIntent, { id })).toMatchObject({ ok: true });
+  net.run(2000);
+  expect(holding(net)).toEqual([false, false]);
+});
+
+it('reports a copy in a federation that the replica may only read', () => {
+  const { net, ann, bob, id: name, scope } = federation();
+  const id = idOf(bob.say('bob', memory.LearnIntent, { text }));
+  const copy = idOf(bob.say('bob', memory.PromoteIntent, { id, scope }));
+  net.run(2000);
+  ann.say('ann', memory.GovernIntent, { federation: name, change: { invite: 'agent:test/bob', role: 'observer', trust: 1000 } });
+  net.run(2000);
+  bob.say('bob', memory.EraseIntent, { id });
+  net.run(2000);
+  const report = [...bob.records.values()].find((each) => each.text.includes('"kept"'));
+  expect(JSON.parse(report!.text)).toMatchObject({ kept: [{ id: copy, reason: 'refused' }] });
+});
+
+it('repeats the notice to a recipient that was away for days, and stops once it is confirmed', () => {
+  const { net, ann, bob } = federation({ syncEvery: DAY / 4 });
+  const id = idOf(ann.say('ann', memory.LearnIntent, { text }));
+  const share = idOf(ann.say('ann', memory.ShareIntent, { ids: [id], with: 'agent:test/bob', permission: 'read' }));
+  net.run(2000);
+  expect(bob.say('bob', memory.AcceptShareIntent, { share, from: 'agent:test/ann', trust: 1000 })).toMatchObject({ ok: true });
+  ann.say('ann', memory.RetractIntent, { id });
+  net.run(10 * DAY);
+  expect(
+    bob.engrams().map((each) => each.text),
+    'a withdrawal leaves it',
+  ).toContain(text);
+  net.cut.add('0-1');
+  ann.say('ann', memory.EraseIntent, { id });
+  net.run(3 * DAY);
+  net.restart(0);
+  net.cut.clear();
+  net.run(DAY);
+  expect(holding(net)).toEqual([false, false]);
+  expect([...ann.records.values()].filter((each) => each.text.includes(share))).toEqual([]);
+});

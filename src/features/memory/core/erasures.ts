@@ -1,0 +1,276 @@
+/**
+ * Carries an erasure to everything that holds the memory's text: its copies, what it was consolidated from or into, and revisions
+ * written by replicas that had not heard of the erasure. Every replica does this for what it holds, one memory per turn.
+ */
+import { memory } from '../../../contracts/index.ts';
+import type { Json, Millis } from '../../../kernel/index.ts';
+import type { Effects, StoredRecord } from '../../../ports/index.ts';
+import type { Envelope } from '../../../protocol/index.ts';
+import { hostMayWrite, mayRead, owns, type Speaker, speakerOf } from './access.ts';
+import { gistOf } from './engram.ts';
+import type { EngramScope, Refreshed } from './engram-scope.ts';
+import { Copies, isConsolidated, mergedInto } from './erased-copies.ts';
+import { eraseWithCopies, holdsText, tombstoneOf } from './erased-records.ts';
+import type { Turn } from './part.ts';
+import type { Rights } from './rights.ts';
+import type { Scopes } from './scopes.ts';
+import type { Written } from './writer.ts';
+
+const TASK_TABLE = 'doomed';
+/** By the id that was asked for: the `ErasureReport`, until the caller has had time to read it. */
+export const ERASURE_TABLE = 'erasure';
+const REPORT_KEPT: Millis = 3_600_000;
+const KEPT_MAX = 400; // below what a record holds
+const TASK_TIMER = 'engram/erase ';
+const REPORT_TIMER = 'engram/report ';
+
+/** A memory that holds erased text and could not be erased. */
+export type KeptMemory = {
+  readonly id: string;
+  /**
+   * `in-use`: a duplicate that is not archived, or that another memory names as a source. `not-owned`: another agent's duplicate.
+   * `refused`: this replica may not write to its scope, or a policy forbids it.
+   */
+  readonly reason: 'in-use' | 'not-owned' | 'refused';
+  /** The cause, for people. */
+  readonly message: string;
+};
+
+export type ErasureReport = {
+  readonly copies: number;
+  readonly kept: readonly KeptMemory[];
+  readonly recipients: readonly string[];
+};
+
+/**
+ * copy: erase it with its own copies. alone: erase only it. follower: erase it if it turns out to be a consolidation. rest: erase
+ * what arrived for a record after it was erased.
+ */
+type TaskKind = 'copy' | 'alone' | 'follower' | 'rest';
+
+interface Task {
+  readonly kind: TaskKind;
+  readonly id: string;
+  readonly job: Job;
+}
+
+/** After a restart the tasks continue, but nobody waits for a report. */
+interface Job {
+  readonly speaker: Speaker;
+  /** What the erased memory said, if this host was asked to erase it. */
+  readonly gist: string | null;
+  readonly kept: Map<string, KeptMemory>;
+  readonly recipients: Set<string>;
+  copies: number;
+}
+
+export class Erasures {
+  /** Hears of each erased memory, possibly several times, and returns the agents that were given a copy. */
+  onErased: (id: string, turn: Turn) => readonly string[] = () => [];
+  readonly #scopes: Scopes;
+  readonly #rights: Rights;
+  readonly #host: Speaker;
+  readonly #copies = new Copies();
+  readonly #tasks: Map<string, Task> = new Map();
+  readonly #jobs: Map<string, Job> = new Map();
+  /** Erased here, with their copies already scheduled. */
+  readonly #handled: Set<string> = new Set();
+  /** Records whose text this host tried and failed to erase. Trying again would write without end. */
+  readonly #stuck: Set<string> = new Set();
+
+  constructor(scopes: Scopes, rights: Rights, host: string) {
+    this.#scopes = scopes;
+    this.#rights = rights;
+    this.#host = speakerOf(host, undefined, new Set([host]));
+  }
+
+  get busy(): boolean {
+    return this.#tasks.size > 0;
+  }
+
+  load(record: StoredRecord, now: Millis, out: Effects): void {
+    const { table, key, value } = record;
+    this.#copies.load(record);
+    if (table === ERASURE_TABLE) out.timer(REPORT_TIMER + key, now);
+    if (table !== TASK_TABLE) return;
+    const [id = '', kind = 'alone'] = key.split(' ');
+    this.#tasks.set(key, { kind: kind as TaskKind, id, job: jobOf(value as unknown as Speaker) });
+    out.timer(TASK_TIMER + key, now);
+  }
+
+  /** False if the timer is not one of these. */
+  timer(timer: string, turn: Turn): boolean {
+    if (timer.startsWith(REPORT_TIMER)) {
+      turn.out.put(ERASURE_TABLE, timer.slice(REPORT_TIMER.length), null);
+      return true;
+    }
+    if (!timer.startsWith(TASK_TIMER)) return false;
+    const key = timer.slice(TASK_TIMER.length);
+    const task = this.#tasks.get(key);
+    this.#tasks.delete(key);
+    turn.out.put(TASK_TABLE, key, null);
+    if (task !== undefined) this.#run(task, turn);
+    this.#report(turn);
+    return true;
+  }
+
+  changed({ engrams, gone }: Pick<Refreshed, 'engrams' | 'gone'>, turn: Turn | null): void {
+    for (const engram of engrams) {
+      const originals = this.#copies.note(engram);
+      if (turn === null || !originals.some((each) => this.#isErased(each))) continue;
+      this.#schedule('copy', engram.id, jobOf(this.#host), turn);
+    }
+    if (turn !== null) for (const id of gone) this.#gone(id, turn);
+  }
+
+  /** Whether there is anything to erase of a memory that can no longer be read. */
+  hasRemains(scope: EngramScope, id: string): boolean {
+    const tombstone = tombstoneOf(scope, id);
+    if (tombstone !== 'erased') return tombstone !== null;
+    return holdsText(scope, id) || this.#copies.followersOf(id).some(([, { originals }]) => originals.includes(id));
+  }
+
+  /** Erases a memory for a speaker who may do so. `kept` is what is known by now; the report has the rest. */
+  begin(name: string, id: string, withCopies: boolean, speaker: Speaker, turn: Turn): { written: Written; kept: string[] } {
+    const scope = this.#scopes.use(name, turn.out);
+    const engram = scope.read(id);
+    const job = jobOf(speaker, engram === null ? null : gistOf(engram));
+    const written = this.#erase(scope, id, withCopies, job, turn);
+    if (written.ok) this.#jobs.set(id, job);
+    this.#report(turn);
+    return { written, kept: [...job.kept.keys()] };
+  }
+
+  /** Erases the copies that were accepted from `agent` of its memory `id`. */
+  eraseAccepted(agent: string, id: string, turn: Turn): void {
+    for (const [copy, { origin }] of this.#copies.followersOf(id)) {
+      if (origin === `${agent}#${id}`) this.#schedule('copy', copy, jobOf(this.#host), turn);
+    }
+  }
+
+  #gone(id: string, turn: Turn): void {
+    const scope = this.#scopes.of(id);
+    if (scope === null || scope.name.startsWith('control/')) return;
+    if (tombstoneOf(scope, id) !== 'erased') return this.#copies.withdrawn(id, turn.out);
+    this.#copies.remove(id, turn.out);
+    if (this.#handled.delete(id)) return;
+    const job = jobOf(this.#host);
+    if (!this.#stuck.has(id) && this.#mayWrite(scope) && holdsText(scope, id)) this.#schedule('rest', id, job, turn);
+    this.#reachCopies(id, job, turn);
+  }
+
+  #run({ kind, id, job }: Task, turn: Turn): void {
+    const scope = this.#scopes.of(id);
+    if (scope === null) return;
+    if (kind === 'rest') {
+      if (holdsText(scope, id)) eraseWithCopies(this.#scopes.use(scope.name, turn.out), id, turn.now);
+      if (holdsText(scope, id)) this.#stuck.add(id);
+      return;
+    }
+    const tombstone = tombstoneOf(scope, id);
+    if (tombstone === 'erased' || (kind === 'alone' && tombstone !== null)) return;
+    if (kind === 'follower' && !this.#isConsolidation(scope, id, job)) return;
+    const refusal = this.#refusal(scope, job.speaker, turn);
+    const written = refusal ?? this.#erase(this.#scopes.use(scope.name, turn.out), id, kind !== 'alone', job, turn);
+    if (written.ok) job.copies += 1;
+    else job.kept.set(id, { id, reason: 'refused', message: written.message.slice(0, 400) });
+  }
+
+  #erase(scope: EngramScope, id: string, withCopies: boolean, job: Job, turn: Turn): Written {
+    const engram = scope.read(id);
+    const written = withCopies ? eraseWithCopies(scope, id, turn.now) : scope.erase(id, turn.now);
+    if (!written.ok) return written;
+    job.kept.delete(id);
+    this.#copies.remove(id, turn.out);
+    if (withCopies) {
+      this.#handled.add(id);
+      this.#reachCopies(id, job, turn);
+    }
+    for (const part of engram === null ? [] : this.#partsOf(scope, engram, job.speaker)) {
+      const kept = this.#whyKept(scope, part, job.speaker);
+      if (kept !== null) job.kept.set(part.id, kept);
+      else this.#schedule(withCopies ? 'copy' : 'alone', part.id, job, turn);
+    }
+    return written;
+  }
+
+  #reachCopies(id: string, job: Job, turn: Turn): void {
+    for (const agent of this.onErased(id, turn)) job.recipients.add(agent);
+    for (const [follower, { originals, sources }] of this.#copies.followersOf(id)) {
+      if (originals.includes(id)) this.#schedule('copy', follower, job, turn);
+      else if (sources.length > 1) this.#schedule('follower', follower, job, turn);
+    }
+  }
+
+  /** The memories that it was consolidated or merged from. */
+  #partsOf(scope: EngramScope, engram: memory.EngramRecord, speaker: Speaker): readonly memory.EngramRecord[] {
+    if (!mayRead(speaker, scope.name, this.#scopes.settings(scope.name))) return [];
+    const read = (ids: readonly string[]): readonly memory.EngramRecord[] => ids.flatMap((each) => scope.read(each) ?? []);
+    const sources = engram.sources.length < 2 ? [] : read(engram.sources);
+    const gists = new Set(sources.map(gistOf));
+    const isWhole = sources.length === engram.sources.length;
+    const isRepeated = gists.size === 1 && (isWhole || isConsolidated(engram) || gists.has(gistOf(engram)));
+    return isRepeated ? sources : read(mergedInto(engram));
+  }
+
+  #whyKept(scope: EngramScope, part: memory.EngramRecord, speaker: Speaker): KeptMemory | null {
+    const { id, author, archived } = part;
+    if (!owns(speaker, author, this.#scopes.settings(scope.name))) {
+      return { id, reason: 'not-owned', message: `it has the same text and belongs to ${author}` };
+    }
+    if (!archived) return { id, reason: 'in-use', message: 'it has the same text and is not archived' };
+    return scope.isSource(id) ? { id, reason: 'in-use', message: 'it has the same text and other memories depend on it' } : null;
+  }
+
+  /** Earlier releases did not mark what they consolidated. */
+  #isConsolidation(scope: EngramScope, id: string, { gist }: Job): boolean {
+    const engram = scope.read(id);
+    if (engram === null) return false;
+    const own = gistOf(engram);
+    let isRepeated = own === gist;
+    for (const each of engram.sources) {
+      const source = scope.read(each);
+      if (source !== null && gistOf(source) !== own) return false;
+      isRepeated ||= source !== null;
+    }
+    return isRepeated;
+  }
+
+  #refusal(scope: EngramScope, speaker: Speaker, turn: Turn): { readonly ok: false; readonly message: string } | null {
+    if (!this.#mayWrite(scope)) return { ok: false, message: `this replica may not write to ${scope.name}` };
+    const envelope = { id: turn.ctx.nextId(), type: memory.EraseIntent.type, data: {} } as Envelope;
+    return this.#rights.refusal({ ...turn, speaker, envelope }, scope.name);
+  }
+
+  #mayWrite({ name, scope }: EngramScope): boolean {
+    return hostMayWrite(this.#host.name, this.#scopes.settings(name)) && scope.keys?.mayWrite !== false;
+  }
+
+  #isErased(id: string): boolean {
+    const scope = this.#scopes.of(id);
+    return scope !== null && tombstoneOf(scope, id) === 'erased';
+  }
+
+  #schedule(kind: TaskKind, id: string, job: Job, { now, out }: Turn): void {
+    const key = `${id} ${kind}`;
+    if (this.#tasks.has(key)) return;
+    this.#tasks.set(key, { kind, id, job });
+    out.put(TASK_TABLE, key, job.speaker as unknown as Json);
+    out.timer(TASK_TIMER + key, now);
+  }
+
+  #report({ now, out }: Turn): void {
+    if (this.busy) return;
+    for (const [id, { copies, kept, recipients }] of this.#jobs) {
+      const report: ErasureReport = { copies, kept: [...kept.values()].slice(0, KEPT_MAX), recipients: [...recipients] };
+      const isEmpty = copies + kept.size + recipients.size === 0;
+      out.put(ERASURE_TABLE, id, isEmpty ? null : report);
+      if (!isEmpty) out.timer(REPORT_TIMER + id, now + REPORT_KEPT);
+    }
+    this.#jobs.clear();
+  }
+}
+
+function jobOf(speaker: Speaker, gist: string | null = null): Job {
+  return { speaker, gist, kept: new Map(), recipients: new Set(), copies: 0 };
+}
