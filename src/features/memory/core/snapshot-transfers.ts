@@ -15,7 +15,7 @@ const TICK: Millis = 2000; // also the shortest wait for a part
 const WAIT_MAX: Millis = 16_000;
 const PATIENCE: Millis = 30_000; // for a silent peer, and before a refused snapshot is fetched again
 const ATTEMPTS_MAX = 3; // the parts do not fit together if the peer compacted or erased between two of them
-const MERGE_STEP = 2000; // operations that are folded in one turn, or what costs as much
+const MERGE_STEP = 400; // operations that are folded in one turn, or what costs as much
 
 /** A snapshot on its way between this host and a peer. */
 export interface Transfer {

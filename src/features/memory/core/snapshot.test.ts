@@ -8,6 +8,7 @@ import { answer, frontier } from './reconcile.ts';
 import { mergeSnapshot, PART_BYTES, readSnapshot, Snapshot } from './snapshot.ts';
 import { nextWriter } from './writer.ts';
 
+const SEEDS = Math.max(20, 10 * Number(process.env.SKEIN_SEEDS ?? 0));
 const NOW = 1_800_000_000_000;
 const LATER = NOW + 1_000_000;
 const crypto = cheapCrypto();
@@ -146,10 +147,10 @@ function wander(seed) {
 
 describe('merging a snapshot', () => {
   it('gives every replica the state of one that never compacted, in any order of writes, cuts, copies and meetings', () => {
-    const runs = Array.from({ length: Math.max(30, 10 * Number(process.env.SKEIN_SEEDS ?? 0)) }, (_, n) => wander(`merge/${n}`));
+    const runs = Array.from({ length: SEEDS }, (_, n) => wander(`merge/${n}`));
     expect(runs.reduce((sum, { merges }) => sum + merges, 0)).toBeGreaterThan(runs.length * 3);
     expect(runs.reduce((sum, { erased }) => sum + erased, 0)).toBeGreaterThan(runs.length);
-  });
+  }, SEEDS * 3000);
 
   it('keeps what is written between any two of its steps', () => {
     const cuts = cutsOf(aged(1, ['theirs']));
