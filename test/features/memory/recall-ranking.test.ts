@@ -88,6 +88,7 @@ describe('duplicates', () => {
   it.each(['Bo tea', ''])('appear once and crowd nothing out of "%s"', async (text) => {
     const answer = await searchIn([...copies, engram(900, 'Bo must never get tea with milk')])({ text, limit: 2 });
     expect(texts(answer)).toEqual(['Bo likes tea', 'Bo must never get tea with milk']);
+    expect(answer.found.map(({ why }) => why.includes('has duplicates'))).toEqual([true, false]);
   });
 
   it('are represented by one that passes the filters', async () => {

@@ -26,7 +26,7 @@ const FINDS: Record<string, string[]> = {
   '生产环境的数据库每天凌晨备份': ['数据库', '备份', '数据库什么时候备份', '环境'],
   '使用Redis作为缓存，我的猫喜欢茶': ['redis', '缓存', '猫', '茶', '猫在哪里'],
   '本番環境のデータベースは東京にあります': ['東京', 'データベース', 'データベースはどこですか', '本番'],
-  '昨日すしを食べました。サーバを再起動': ['食べる', 'すし', 'サーバー', '起動'],
+  '昨日すしを食べました。サーバを再起動': ['食べる', 'すし', 'すしが好き', 'サーバー', '起動'],
   '데이터베이스를 서울에서 배포했습니다': ['데이터베이스', '데이터베이스가', '서울', '서울은 어디', '배포', '배포하다'],
   '집에 고양이가 있다': ['집', '집에서', '고양이', '고양이를'],
   ฐานข้อมูลสำรองทุกวัน: ['ข้อมูล', 'สำรอง'],
@@ -61,10 +61,15 @@ it.each([
 it.each([
   ['Datenbank', 'die Datenbank ist gerade sehr langsam', 'die Datenbankverbindung'],
   ['user_service.py', 'see user_service.py', 'see user_service.go and main.py'],
+  ['US region', 'the US region is slow', 'EU region'],
   ['数据库', '数据库很慢', '车库里的数据'],
   ['5.1.3', 'fixed in 5.1.3', 'fixed in 5.1.4'],
 ])('%s puts the exact match first', async (query, text, other) => {
   expect((await found([other, text], query))[0]).toBe(text);
+});
+
+it('does not report the pieces of a word that it found', async () => {
+  expect(await searchIn([engram(1, 'send an email')])({ text: 'e-mail' })).toMatchObject({ found: [{}], gaps: [] });
 });
 
 it('reads a query of thousands of words to its end', async () => {

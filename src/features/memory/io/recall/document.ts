@@ -43,9 +43,9 @@ export function fingerprintOf(engram: Engram): number {
 
 /** Equal for duplicates: memories that differ at most in case, spacing, tags and who learned them when. */
 export function contentOf({ text, subject, relation, object, events, values }: Engram): number {
-  const said = [text, subject, relation, object, ...events.map((each) => each.text), ...values.filter((value) => value !== text)];
-  const plain = said.map((each) => (each ?? '').normalize('NFC').toLowerCase().replaceAll(/\s+/g, ' ').trim());
-  return hash('sha256', plain.join('\n'), 'buffer').readIntBE(0, 6);
+  const wording = text.toLowerCase().replaceAll(/\s+/g, ' ').trim();
+  const said = [wording, subject, relation, object, ...events.map((each) => each.text), ...values.filter((each) => each !== text)];
+  return hash('sha256', said.join('\n').normalize('NFC'), 'buffer').readIntBE(0, 6);
 }
 
 /** Marks can collide, so whoever finds a memory by one checks its record. */

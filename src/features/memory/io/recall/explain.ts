@@ -9,12 +9,13 @@ export interface Explained extends Result {
   readonly why: readonly string[];
 }
 
-export function remembered({ engram, confidence, authors, why }: Explained, now: number): memory.Remembered {
+export function remembered({ engram, copies, confidence, authors, why }: Explained, now: number): memory.Remembered {
   const { id, scope, type, author, status, origin, at, contested, values } = engram;
   // An agent that accepted another's memory is the author of the copy.
   const [, from, whose] = /^(agent:[^/]*\/([^#]*))/.exec(status === 'reported' ? (origin ?? '') : '') ?? [];
   const more = [
     ...(authors > 1 ? [`${authors} agents agree`] : []),
+    ...(copies.length > authors ? ['has duplicates'] : []),
     whose === undefined ? status : `reported by ${whose}`,
     ...(contested ? [`contested: ${values.length} answers`] : []),
     ago(now - at),

@@ -9,10 +9,14 @@ const STOP_WORDS = new Set(
   us was we were what when where which who whom whose why will with would you your
   der das dem den ein eine einen ist sind und von wie wo wer zu le la les un une est et du des el los las una que
   的 了 是 在 和 与 吗 呢 吧 啊 我 你 他 她 它 这 那 有 把 被 就 都 也 个 我们 什么 怎么 如何 为什么 哪里 哪个 在哪 什麼 怎麼 何
+  から まで より など した して する ない れる いる ある あり まし でし この その これ それ どこ なに いつ なぜ だれ どう では には とは ので
+  のは でも たい こと について ください ている
   무엇 어디 언제 누구 어떻게 왜 뭐 은 는 이 가 을 를 의 에 에서 로 으로 와 과 도`.split(/\s+/),
 );
-/** Japanese particles and verb endings, as the segmenter splits them off. */
-const KANA_GRAMMAR = /^(?:\p{sc=Hira}{1,2}|.{0,2}(?:ます|ました|ません|です|でした)か?|について|ください|ている)$/u;
+/** Verb endings and single-character particles, as the segmenter splits them off. */
+const KANA_GRAMMAR = /^(?:\p{sc=Hira}|っ.|.{0,2}(?:ます|ました|ません|です|でした)か?)$/u;
+/** In capitals these are names: `US`, `IT`. */
+const ACRONYM = /^(?:US|IT|WHO|AM|DES|LA|UN|EST|ET|AS)$/;
 const KOREAN_PARTICLE = /(?<=.)(?:에서|에게|한테|으로|부터|까지|처럼|보다|이랑|[은는이가을를의에로와과도만랑])[은는도만의]?$/;
 /** What a prefix may stop in the middle of, while the index has the stem without it. */
 const ENDINGS = ['', 'e', 'd', 'g', 'n', 't', 'y', 'ed', 'ng', 'on', 'nt', 'ing', 'ion', 'ent', 'tion'];
@@ -32,6 +36,7 @@ export interface Keyword {
   readonly word?: string;
   /** Searched for instead if no memory matches any form. */
   readonly fallback?: readonly Keyword[];
+  readonly isAcronym?: boolean;
   /** It only adds to the score of other keywords, and is not reported. */
   readonly isPhrase?: boolean;
 }
@@ -42,10 +47,11 @@ export function keywordsOf(query: string): readonly Keyword[] {
   const all = new Map<string, Keyword>();
   const telling = new Map<string, Keyword>();
   for (const keyword of eachKeyword(query)) {
-    const { text, word = text, forms } = keyword;
+    const { text, word = text, forms, isAcronym = false } = keyword;
     const key = forms[0]!.match;
     if (!all.has(key)) all.set(key, keyword);
-    if (!telling.has(key) && !STOP_WORDS.has(word) && !KANA_GRAMMAR.test(text)) telling.set(key, keyword);
+    const isTelling = isAcronym || !(STOP_WORDS.has(word) || KANA_GRAMMAR.test(text));
+    if (isTelling && !telling.has(key)) telling.set(key, keyword);
   }
   return [...([...telling.values()].some(({ isPhrase }) => isPhrase !== true) ? telling : all).values()];
 }
@@ -79,6 +85,7 @@ function* eachKeyword(query: string): Generator<Keyword, void> {
 
 function wordKeyword({ text, folded, parts }: Word): Keyword {
   const whole = plainKeyword(text.toLowerCase(), folded);
+  if (ACRONYM.test(text)) return { ...whole, isAcronym: true };
   if (parts.length > 0) {
     const spelledOut = { match: allOf(parts.map(termOf)), weight: 0.6 };
     // `utf8` says nothing about other memories with an 8.
@@ -119,7 +126,8 @@ function* segmented(run: string): Generator<Keyword, void> {
     if ([words[i]!, word].some((each) => STOP_WORDS.has(each) || KANA_GRAMMAR.test(each))) continue;
     yield { text: words[i] + word, forms: [{ match: substring(words[i] + word), weight: 1 }], isPhrase: true };
   }
-  if (words.length > 1 && /^\p{sc=Hira}+$/u.test(run)) yield { text: `「${run}」`, forms: [{ match: substring(run), weight: 1 }] };
+  // A word in hiragana that the dictionary lacks would be taken for particles.
+  if (words.length > 1 && /^\p{sc=Hira}+$/u.test(run)) yield { text: run, forms: [{ match: substring(run), weight: 1 }] };
 }
 
 /** A word is followed by particles or verb endings, so ever shorter beginnings of it are tried. */

@@ -101,7 +101,9 @@ class Lookup {
     if (keywords.every(({ text }) => dateWords.has(text))) {
       matches.push({ text: period!.text, rarity: 1, ...this.#postings(dated, 1, 1), exact: dated, isPhrase: false });
     }
-    return { matches, unknown, rarityMax: this.#rarity(0), topics, dated };
+    // `e-mail` has found `email`, so its pieces are not missing.
+    const pieces = new Set(matches.flatMap(({ text, isPhrase }) => (isPhrase ? text.split(/['’.-]/) : [])));
+    return { matches, unknown: unknown.filter((text) => !pieces.has(text)), rarityMax: this.#rarity(0), topics, dated };
   }
 
   #find(keyword: Keyword, isExpanded: boolean, weight: number): readonly Match[] {
