@@ -16,7 +16,7 @@ import {
   type ResultRecord,
   type SaidOutside,
 } from './core/index.ts';
-import { idInReceipt, isReceiptForOther } from './core/receipt.ts';
+import { answerIn, isReceiptForOther } from './core/receipt.ts';
 import { namesSignal } from './core/waits.ts';
 import { errorFrom } from './failures.ts';
 import type { Receipt } from './flow.ts';
@@ -121,7 +121,10 @@ export class FlowClient {
         staysInline(value) && this.#sends.isIdle
           ? value
           : await this.#sends.add(() => storePayload(this.#port.blobs, value, what));
-      const outcome = await this.#port.say(contracts.SignalIntent, { id, name, data: stored }, spoken);
+      const receipt = (await this.#port.say(contracts.SignalIntent, { id, name, data: stored }, spoken)) as string;
+      if (isReceiptForOther(receipt, name, stored))
+        process.emitWarning(`${what} for ${id} was ignored: a different signal has its idempotency key`, 'SkeinWarning');
+      const outcome = answerIn(receipt);
       if (outcome === 'full') throw new OverloadedError(`message ${id} has too many signals that no handler has taken yet`);
       return outcome === 'taken';
     });
@@ -258,7 +261,7 @@ export class FlowClient {
     const refused = (answer as { readonly refused?: string } | null)?.refused;
     if (refused !== undefined) throw new InvalidDataError(refused);
     if (typeof answer !== 'string') return { id };
-    const first = idInReceipt(answer);
+    const first = answerIn(answer) as Id;
     if (first === id || !isReceiptForOther(answer, type, stored)) return { id: first };
     warnOfConflict(type, first);
     return { id: first, conflict: true };

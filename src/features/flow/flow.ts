@@ -116,7 +116,8 @@ export interface Flow<O extends Contract = Contract> {
   call<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string): Promise<R>;
   /**
    * Sends a signal to the handlers of an input and of the messages that it caused. One `waitForSignal` receives it, now or later.
-   * Resolves once it is durable, with false if none of those messages is open. A repeated idempotency `key` is ignored.
+   * Resolves once it is durable, with false if none of those messages is open. A repeated idempotency `key` is ignored, with a
+   * process warning if the signal differs.
    */
   signal<T, I = never>(id: string, signal: Contract<T, unknown, I>, data: NoInfer<T | I>, key?: string): Promise<boolean>;
   /** The same for a signal that has only a name. `data` is any JSON; default: true. */

@@ -1,5 +1,5 @@
-/** Signals with invalid data, when the sender cannot be refused because the flow does not know their contract yet. */
-import { expect, it } from 'vitest';
+/** Signals that do not reach their handler: invalid data whose contract the flow does not know yet, and reused keys. */
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { agent, defineContract, Type } from '../../../src/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 
@@ -62,4 +62,16 @@ it('does not wait again for a signal that an earlier version of the handler has 
   const second = await open({ agents: [version(Answer)] });
   await second.signal(id, 'go');
   await expect(second.result(id)).rejects.toThrow('/yes');
+});
+
+it('warns when the idempotency key of a signal is reused for a different one', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const flow = await flowHome().open({ agents: [waiting()] });
+  const { id } = await flow.send(Job, {});
+  const signal = (yes) => flow.signal(id, Answer, { yes }, 'key');
+  expect([await signal(true), await signal(true), warn.mock.calls]).toEqual([true, true, []]);
+  await signal(false);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('a different signal has its idempotency key'), 'SkeinWarning']]);
+  expect(await flow.result(id)).toEqual({ yes: true });
 });

@@ -172,7 +172,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | SignalState
     return out.answer({ refused: `${source} may not ${action}: that requires access to the host's state directory` });
   }
 
-  #command({ type, data }: Envelope, context: Context, out: ColdEffects): void {
+  #command(envelope: Envelope, context: Context, out: ColdEffects): void {
+    const { type, data } = envelope;
     const work = this.#work;
     if (type === flow.ReportIntent.type) {
       for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
@@ -180,7 +181,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | SignalState
       const { id, name, data: value } = data as flow.Signal;
       const outcome = work.waits.signal(id, name, value as Json, out);
       if (outcome === 'taken') out.audit({ kind: 'decision', body: { message: id, signal: name } });
-      out.answer(outcome);
+      out.answer(envelope.idempotencyKey === envelope.id ? outcome : receiptOf(outcome, name, value as Json));
     } else if (type === flow.CancelIntent.type) {
       const { id } = data as flow.Cancel;
       const items = [...work.items.causedBy(id)];
