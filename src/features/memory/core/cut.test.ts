@@ -136,6 +136,24 @@ describe('a cut', () => {
     expect(scope.logs.map((log) => Buffer.from(log.bytes).toString('latin1')).join()).not.toMatch(/old words|newer/);
   });
 
+  it('lets an erasure find a superseded row, although the operations between it and the live one are gone', () => {
+    for (const reloads of [false, true]) {
+      const crypto = cheapCrypto();
+      const scope = emptyScope(crypto);
+      const [first, second] = [0, 1].map((epoch) => writerOf(scope, keysOf(crypto, 0), epoch));
+      const { record } = first.create([{ field: 'belief', set: 'first' }], NOW);
+      first.update(record, [{ field: 'belief', set: 'a secret' }], NOW);
+      first.sign();
+      cutAll(scope);
+      for (const set of ['third', 'fourth', 'fifth']) second.update(record, [{ field: 'belief', set }], NOW + 1000);
+      second.sign();
+      cutAll(scope);
+      if (reloads) scope.fold.clear();
+      second.erase(record, scope.fold.operationsOf(record), NOW + 2000);
+      expect(scope.logs.map((log) => Buffer.from(log.bytes).toString('latin1')).join()).not.toContain('a secret');
+    }
+  });
+
   it('takes it when somebody forgets what is cut here and not there', () => {
     const crypto = cheapCrypto();
     const [here, there] = [emptyScope(crypto), emptyScope(crypto)];

@@ -85,6 +85,7 @@ export class Cut {
     if (!stands || this.#scope.refolding) return;
     this.dropped = this.size;
     for (const [log, mark] of this.#ends) log.cut(mark, rows.get(log)!);
+    for (const log of this.#ends.keys()) this.#scope.fold.noteCut(log);
   }
 
   /** To the last signature that is not behind `length`. */

@@ -13,7 +13,7 @@ import type { MemoryConfig } from './config.ts';
 import { Cut } from './cut.ts';
 import { dotOfId } from './engram.ts';
 import { DOT_LOG } from './live-record.ts';
-import { isRepaired } from './fork-repair.ts';
+import { isRepaired, repairForks } from './fork-repair.ts';
 import { ByteReader, withWriter } from './lanes.ts';
 import type { Log } from './log.ts';
 import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
@@ -157,11 +157,20 @@ export class Replicas implements Part {
   moved(scope: string, turn: Turn): void {
     const { now, out } = turn;
     this.#transfers.moved(scope, turn);
+    this.#repair(scope, turn);
     if (!this.#watching && this.#syncs.peersOf(scope).length > 0) {
       this.#watching = true;
       out.timer(`${this.name}/heads`, now + this.#config.syncEvery);
     }
     this.#cutSoon(scope, now, out);
+  }
+
+  #repair(name: string, { now, out }: Turn): void {
+    const held = this.#scopes.get(name);
+    if (held === null || held.scope.forks.size === 0) return;
+    const operations = repairForks(held.scope, this.#scopes.keys, now);
+    if (operations > 0) out.audit({ kind: 'decision', body: { memory: 'fork-repaired', scope: name, operations } });
+    if (held.scope.changed.size > 0) this.#scopes.use(name, out);
   }
 
   #cutSoon(scope: string, now: Millis, out: Effects): void {
@@ -230,6 +239,7 @@ export class Replicas implements Part {
     for (const claim of this.#claimed.values()) {
       if (claim.peer === peer && claim.scope === name && began >= claim.since) claim.barren += 1;
     }
+    this.#repair(name, turn);
     if (outcome === 'unequal') {
       if (scope.behind) this.#transfers.fetch(peer, name, turn);
       else this.#tellHeads([peer], name, turn);
