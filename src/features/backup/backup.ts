@@ -230,7 +230,7 @@ class Backup {
     const there = join(this.#places.home, path);
     if (!existsSync(there)) return null; // of a run that was dropped
     if (kind === 'store') return this.#store(path, names.get(there));
-    if (path.startsWith('shard-payloads/')) return readUnlessGone(there);
+    if (/^shard-payloads\/|\.pending\//.test(path)) return readUnlessGone(there);
     const keys = this.#sealing.get(path);
     this.#isTorn ||= keys?.equals(readFileSync(there)) === false;
     return kind === 'database' ? this.#copied(path) : (keys ?? there);

@@ -63,7 +63,10 @@ export interface FlowServices {
   readonly onSignalContract: (contract: Contract) => void;
   /** Whether an emitted output of the flow needs approval. */
   readonly holds: ((agent: string, type: string, data: Json) => boolean) | undefined;
-  readonly extendContext: ((ctx: AgentContext, agent: FlowAgent) => Partial<AgentContext>) | undefined;
+  /** Tasks given to `beforeCommit` run after the handler has returned, and its completion waits for them. A replay skips them. */
+  readonly extendContext:
+    | ((ctx: AgentContext, agent: FlowAgent, beforeCommit: (task: () => Promise<void>) => void) => Partial<AgentContext>)
+    | undefined;
 }
 
 interface Definition {
@@ -110,6 +113,7 @@ class HandlerRun {
   readonly #operations: Operations;
   readonly #signal: RunSignal;
   readonly #emitted: { readonly contract: Contract; readonly data: Json }[] = [];
+  readonly #beforeCommit: (() => Promise<void>)[] = [];
   #newState: Json | undefined = undefined;
   #spends = 0;
   #draws = 0;
@@ -154,7 +158,13 @@ class HandlerRun {
     const ctx = this.#context(data, state, runtime);
     const end = await this.#execution.run(() => this.#agent.handler(data as never, ctx as never));
     if (!this.#execution.hasSettled || this.#operations.running > 0) this.#signal.abandon();
-    if (end.is === 'returned') return this.#complete(end.value, stored);
+    if (end.is === 'returned') {
+      if (this.#beforeCommit.length === 0 || this.#flow === undefined) return this.#complete(end.value, stored);
+      const outcome = await this.#complete(end.value, stored);
+      this.#io.signal.throwIfAborted();
+      await Promise.all(this.#beforeCommit.map((task) => task()));
+      return outcome;
+    }
     if (end.is === 'threw') throw end.error;
     if (end.is !== 'suspended') throw new InterruptedError(`a step could not be stored: ${messageOf(end.error)}`);
     if (this.#flow === undefined) throw new Error(`the handler waits for a ${end.outcome.waiting[0]!.kind} that never ended`);
@@ -211,7 +221,7 @@ class HandlerRun {
       },
     } as AgentContext;
     const extend = this.#flow?.extendContext ?? this.#io.extendContext;
-    return extend === undefined ? ctx : { ...ctx, ...extend(ctx, this.#plan) };
+    return extend === undefined ? ctx : { ...ctx, ...extend(ctx, this.#plan, (task) => void this.#beforeCommit.push(task)) };
   }
 
   #emit(contract: Contract, data: unknown): void {
