@@ -155,7 +155,7 @@ export { makeHome } from './home.ts';
 export { type Readiness, serveHealth, type HealthServer, answerHealth, isAskedHere, listen } from './health-server.ts';
 export { PureThread } from './pure.ts';
 export { SqliteRegister, type SqliteRegisterOptions } from './register.ts';
-export { SqliteQuery, type SqliteQueryOptions, checkIndexFormat } from './query.ts';
+export { SqliteQuery } from './query.ts';
 export { MachineBus, type MachineBusOptions } from './bus/machine-bus.ts';
 export { Members, type MembersOptions, type SharedRegister } from './members.ts';
 export { type Lines, PeerBus, type PeerBusOptions } from './bus/peer-bus.ts';
