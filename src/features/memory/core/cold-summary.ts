@@ -1,0 +1,63 @@
+/**
+ * What a host must know of a scope without loading its logs. Both tables are loaded when the memory opens, and are written in the
+ * transaction of the operations that they describe.
+ *
+ *   summary/<scope>   enough to append to the scope and to decide whether it has to be loaded
+ *   watched/<id>      names a memory that the actor acts on by itself, so that opening reads these and no others
+ */
+import type { memory } from '../../../contracts/index.ts';
+import { hex } from '../../../kernel/index.ts';
+import { compareStamps, type HybridStamp } from '../../../structures/index.ts';
+import type { Log } from './log.ts';
+
+/** Of the actor's records. Version 2 added these tables and the compact encoding of memories. */
+export const RECORD_VERSION = 2;
+export const SUMMARY_TABLE = 'summary';
+export const WATCHED_TABLE = 'watched';
+const AUTHORS_MAX = 256; // hosts of one agent; a scope with more is always loaded
+
+export interface ScopeSummary {
+  readonly scope: string;
+  /** What this host's key has used of its quota. */
+  readonly operations: number;
+  readonly bytes: number;
+  /** The newest stamp that counts. */
+  readonly stamp: HybridStamp;
+  /** For an agent's scope, the keys that wrote to it. */
+  readonly authors: readonly string[];
+  /** The scope is loaded at every opening, because only its logs tell the whole truth: it has a fork or a damaged record. */
+  readonly isEager: boolean;
+}
+
+export function emptySummary(scope: string): ScopeSummary {
+  return { scope, operations: 0, bytes: 0, stamp: { ms: 0, count: 0 }, authors: [], isEager: false };
+}
+
+/** Adds logs that are new or have changed. `before`: this host's usage in logs that are not in RAM. */
+export function withLogs(
+  summary: ScopeSummary,
+  logs: Iterable<Log>,
+  own: string,
+  before: Pick<ScopeSummary, 'operations' | 'bytes'> = { operations: 0, bytes: 0 },
+): ScopeSummary {
+  const next = { ...summary };
+  for (const log of logs) {
+    const author = hex(log.name.author);
+    const stamp = log.stamp(log.folded - 1);
+    if (compareStamps(stamp, next.stamp) > 0) next.stamp = stamp;
+    if (next.scope.startsWith('agent/') && !next.authors.includes(author)) {
+      if (next.authors.length < AUTHORS_MAX) next.authors = [...next.authors, author];
+      else next.isEager = true;
+    }
+    if (author !== own) continue;
+    next.operations = before.operations + log.usage.operations;
+    next.bytes = before.bytes + log.usage.bytes;
+  }
+  return next;
+}
+
+/** Memories that expire, define a federation, are evidence of trust, or that an erasure of another memory has to reach. */
+export function isWatched({ scope, expires, relation, origin, sources }: memory.EngramRecord): boolean {
+  if (origin !== null || sources.length > 0) return true;
+  return expires !== null || scope.startsWith('control/') || relation?.startsWith('trust:') === true;
+}

@@ -1,0 +1,125 @@
+/**
+ * How a memory's records are written to its store, below the host and above encryption. The actor and its readers see whole records.
+ *
+ *   engram, summary   {"sum":<CRC-32 of the key and the rest>,...}   a memory leaves out the fields that have their default value
+ *   seen (host)       [until, id, scope]                            the usual answer to a write; others stay as they are
+ *
+ * These records are used without their signed logs, so they carry a checksum. Records of version 1 have neither form.
+ */
+import { crc32 } from 'node:zlib';
+import { host, memory } from '../../../contracts/index.ts';
+import { KEYS_TABLE } from '../../../host/dedupe.ts';
+import type { Json } from '../../../kernel/index.ts';
+import type { RecordWrite, StoredWrite } from '../../../ports/index.ts';
+import { NewerStoreError } from '../../../ports/store.ts';
+import { RECORD_VERSION, SUMMARY_TABLE } from '../core/cold-summary.ts';
+
+type Fields = Record<string, Json | undefined>;
+
+const SUM = /^\{"sum":(\d+),/;
+const WRITTEN = /^\{"result":"\{\\"id\\":\\"([\w.]+)\\",\\"ok\\":true,\\"scope\\":\\"([^"\\]+)\\",\\"token\\":\\"\1\\"\}","until":(\d+)\}$/;
+
+/** Part of the stored format: never change a value. The order is that of canonical JSON; `undefined` has no default. */
+function defaultsOf(id: string, at: Json | undefined): Fields {
+  return {
+    archived: false,
+    at: undefined,
+    author: undefined,
+    authority: 1000,
+    changed: at,
+    confidence: 1000,
+    contested: false,
+    document: null,
+    events: [],
+    expires: null,
+    failed: 0,
+    id,
+    links: [],
+    object: null,
+    origin: null,
+    proposed: false,
+    relation: null,
+    scope: undefined,
+    sources: [],
+    status: 'observed',
+    subject: null,
+    succeeded: 0,
+    tags: [],
+    text: undefined,
+    type: 'semantic',
+    validFrom: null,
+    validTo: null,
+    values: [],
+  };
+}
+
+export function encodeRecord(write: RecordWrite): RecordWrite {
+  const { table, key, value } = write;
+  if (value === null) return write;
+  if (isKeyRecord(write)) {
+    const [, id, scope, until] = WRITTEN.exec(value) ?? [];
+    return id === undefined ? write : { ...write, value: `[${until},"${id}","${scope}"]` };
+  }
+  if (!isSummed(write)) return write;
+  const rest = (table === memory.ENGRAM_TABLE ? withoutDefaults(key, value) : value).slice(1);
+  return { ...write, value: `{"sum":${crc32(key + rest)},${rest}` };
+}
+
+/** The records as they were put, without those that fail their checksum. */
+export function decodeRecords(records: readonly StoredWrite[], onDamaged?: (record: StoredWrite) => void): StoredWrite[] {
+  return records.flatMap((record) => {
+    if (isKeyRecord(record) && record.value.startsWith('[')) {
+      const [until, id, scope] = JSON.parse(record.value) as [number, string, string];
+      return { ...record, value: JSON.stringify({ result: JSON.stringify({ id, ok: true, scope, token: id }), until }) };
+    }
+    if (!isSummed(record) || record.version > RECORD_VERSION) return record; // the host refuses a newer one
+    const value = decodeValue(record);
+    if (value !== null) return { ...record, value: JSON.stringify(value) };
+    onDamaged?.(record);
+    return [];
+  });
+}
+
+/** The value of a record of the `memory` actor, or null if it is damaged. Throws `NewerStoreError` for a newer format. */
+export function decodeValue(record: StoredWrite): Json | null {
+  const { room, table, key, version, value } = record;
+  if (version > RECORD_VERSION) {
+    throw new NewerStoreError(
+      `record ${room}/${table}/${key} has version ${version}, but this program reads up to version ${RECORD_VERSION}: open it with the newer version that wrote it`,
+    );
+  }
+  if (!isSummed(record)) return parsed(value);
+  const [start, sum] = SUM.exec(value) ?? [];
+  const rest = value.slice(start?.length);
+  if (start === undefined || crc32(key + rest) !== Number(sum)) return null;
+  const fields = JSON.parse(`{${rest}`) as Fields;
+  return (table === memory.ENGRAM_TABLE ? Object.assign(defaultsOf(key, fields['at']), fields) : fields) as Json;
+}
+
+function withoutDefaults(id: string, text: string): string {
+  const fields = JSON.parse(text) as Fields;
+  const defaults = defaultsOf(id, fields['at']);
+  const kept: Fields = {};
+  for (const [name, value] of Object.entries(fields)) {
+    const usual = defaults[name];
+    const isUsual = Array.isArray(usual) ? Array.isArray(value) && value.length === 0 : value === usual;
+    if (!isUsual) kept[name] = value;
+  }
+  return JSON.stringify(kept);
+}
+
+function isSummed({ room, table, version }: RecordWrite): boolean {
+  return room === memory.MEMORY_ROOM && version > 1 && (table === memory.ENGRAM_TABLE || table === SUMMARY_TABLE);
+}
+
+function isKeyRecord({ room, table }: RecordWrite): boolean {
+  return room === host.HOST_ROOM && table === KEYS_TABLE;
+}
+
+function parsed(text: string): Json | null {
+  try {
+    return JSON.parse(text) as Json;
+  } catch {
+    return null;
+  }
+}
