@@ -8,6 +8,7 @@ import { NonRetryableError } from '../flow/index.ts';
 import { MemoryRefused } from '../memory/errors.ts';
 import type { Memory } from '../memory/index.ts';
 import { MEMORY_REALM } from '../memory/location.ts';
+import { PendingLearns } from './fleet-memory-pending.ts';
 import { memoryHost } from './names.ts';
 import type { Caller, RecallStore } from './recall.ts';
 
@@ -16,6 +17,7 @@ const KEY_KEPT_MS = 12 * 3_600_000; // half of the time for which a memory dedup
 const SHARED = { instant: 'instance', episodic: 'universal', semantic: 'universal', procedural: 'universal' } as const;
 
 export class FleetMemory implements RecallStore {
+  readonly pending: PendingLearns;
   readonly #home: string;
   readonly #host: string;
   readonly #learning = new Set<Promise<unknown>>();
@@ -26,6 +28,7 @@ export class FleetMemory implements RecallStore {
   constructor(home: string, fleet: string) {
     this.#home = home;
     this.#host = memoryHost(fleet);
+    this.pending = new PendingLearns(home, this.#host);
   }
 
   /** Call it before any handler runs: `read` needs an existing memory to be open. */
@@ -53,7 +56,7 @@ export class FleetMemory implements RecallStore {
     return this.#memory?.get(id) ?? null;
   }
 
-  learn(request: memory.LearnRequest, caller: Caller, since: number): Promise<string> {
+  learn(request: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {
     const learning = this.#learn(request, caller, since).finally(() => this.#learning.delete(learning));
     this.#learning.add(learning);
     return learning;
@@ -74,7 +77,9 @@ export class FleetMemory implements RecallStore {
     }
   }
 
-  async #learn(request: memory.LearnRequest, { agent, correlation, idempotencyKey }: Caller, since: number): Promise<string> {
+  async #learn(given: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {
+    const { agent, correlation, idempotencyKey } = caller;
+    const request = await given;
     const opened = await this.open();
     // After a long outage the key may have expired, although the first attempt stored the memory.
     const isOld = Date.now() - since > KEY_KEPT_MS;

@@ -1,0 +1,52 @@
+/**
+ * Holds the request of a `ctx.learn` from just before its handler's commit until the memory has it. The fleet's history, which
+ * cannot be erased, then needs only the key.
+ */
+import { randomUUID } from 'node:crypto';
+import { mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import type { memory } from '../../contracts/index.ts';
+import { NonRetryableError } from '../flow/index.ts';
+
+export class PendingLearns {
+  readonly #directory: string;
+
+  constructor(home: string, host: string) {
+    this.#directory = join(home, 'memory', `${host}.pending`);
+  }
+
+  /** Durable when it resolves. */
+  async put(key: string, request: memory.LearnRequest): Promise<void> {
+    const created = await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    const path = join(this.#directory, key);
+    const beside = `${path}.${randomUUID()}`; // an earlier attempt may have committed the same key
+    try {
+      await writeFile(beside, JSON.stringify(request), { mode: 0o600, flush: true });
+      await rename(beside, path);
+    } catch (error) {
+      await rm(beside, { force: true });
+      throw error;
+    }
+    const parent = dirname(this.#directory);
+    await Promise.all([this.#directory, ...(created === undefined ? [] : [parent, dirname(parent)])].map(syncDirectory));
+  }
+
+  async get(key: string): Promise<memory.LearnRequest> {
+    const path = join(this.#directory, key);
+    try {
+      return JSON.parse(await readFile(path, 'utf8')) as memory.LearnRequest;
+    } catch (cause) {
+      if ((cause as NodeJS.ErrnoException).code !== 'ENOENT') throw cause;
+      throw new NonRetryableError(`the text to learn is gone: ${path} was deleted, for example with the memory`, { cause });
+    }
+  }
+
+  remove(key: string): Promise<void> {
+    return rm(join(this.#directory, key), { force: true });
+  }
+}
+
+async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path, 'r');
+  await directory.sync().finally(() => directory.close());
+}
