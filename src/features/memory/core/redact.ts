@@ -79,7 +79,8 @@ function spansIn(text: string, wanted: readonly { word: string; folded: string }
 }
 
 function* positions(text: string, part: string): Iterable<number> {
-  for (let at = text.indexOf(part); at !== -1 && part !== ''; at = text.indexOf(part, at + 1)) yield at;
+  if (part === '') return;
+  for (let at = text.indexOf(part); at !== -1; at = text.indexOf(part, at + 1)) yield at;
 }
 
 function replaced(text: string, spans: readonly Span[], marker: string): string {
