@@ -14,6 +14,7 @@ import { MemoryRefused } from './errors.ts';
 import { nameOf, addressOf, idOf, agentOf, isOfAnother } from './names.ts';
 import { AUTHOR, type MemoryIdentity, memoryIdentity, shred, encryptionKeys, segmentOf } from './keys.ts';
 import { hostNames } from './stored.ts';
+import { decodeRecords } from './storage/encoding.ts';
 
 export const BUSY_MS = 10_000; // another command normally holds the memory for less than a second
 const BUSY_AGAIN_MS = 50;
@@ -150,7 +151,8 @@ export function committedRecords(options: MemoryOptions): readonly StoredWrite[]
   if (!existsSync(path)) return [];
   const keys = encryptionKeys(options);
   const { records } = readStore(path);
-  return (keys === null ? records : unsealed(records, keys, segmentOf)).filter(({ room }) => room === memory.MEMORY_ROOM);
+  const own = records.filter(({ room }) => room === memory.MEMORY_ROOM);
+  return decodeRecords(keys === null ? own : unsealed(own, keys, segmentOf));
 }
 
 /** Retries `open` while another process holds the store, until the time `until`. */
