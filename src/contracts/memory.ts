@@ -9,6 +9,7 @@ import { closed, Count, Key, Permille, recordOf, Span, Time, Who, Word } from '.
 export const MEMORY_ROOM = 'memory';
 export { WHO_CHARS_MAX } from './words.ts';
 export const TEXT_CHARS_MAX = 16_384; // a memory is a sentence or a page; what is longer lives in a file
+const QUERY_CHARS_MAX = 262_144; // the whole text of a task
 export const ENGRAM_TABLE = 'engram';
 /** Scopes of which something was erased whose bytes may still be on the disk. Whoever owns the store takes the record out with them. */
 export const ERASED_TABLE = 'erased';
@@ -145,8 +146,25 @@ const Revise = Type.Object(
 const Refine = Type.Object({ skill: EngramId, instance, text: Text, ...assertion }, closed);
 const Tried = Type.Object({ skill: EngramId, instance, succeeded: Type.Boolean() }, closed);
 const One = Type.Object({ id: EngramId, instance, reason: Type.Optional(Text) }, closed);
+const Erase = Type.Object(
+  { ...One.properties, /** False frees its space and leaves its copies. Default: true. */ copies: Type.Optional(Type.Boolean()) },
+  closed,
+);
 const Archive = Type.Object({ id: EngramId, instance, archived: Type.Optional(Type.Boolean()) }, closed);
-const Promote = Type.Object({ id: EngramId, instance, scope: ScopeName }, closed);
+/** Parts of an engram that the receiver does not get to see; what is left is a memory of its own with this one as origin. */
+const Transform = Type.Object(
+  {
+    /** Fields that are left out. */
+    drop: list(Type.Enum(['subject', 'relation', 'object', 'tags', 'links', 'events', 'document', 'author']), 8),
+    /** Words that are replaced by `[redacted]`, ignoring case, accents and Unicode form. A document goes only where nothing is replaced: nobody can look into it. */
+    redact: list(Word, 256),
+    /** E-mail addresses, telephone numbers, addresses of machines and card numbers too. */
+    personal: Type.Optional(Type.Boolean()),
+  },
+  closed,
+);
+export type Transform = Static<typeof Transform>;
+const Promote = Type.Object({ id: EngramId, instance, scope: ScopeName, transform: Type.Optional(Transform) }, closed);
 
 /** What every intent of this room answers. */
 export type MemoryAnswer =
@@ -194,8 +212,8 @@ export const AttendIntent: Contract<Static<typeof Attend>> = defineContract('mem
 export const ReviseIntent: Contract<Static<typeof Revise>> = defineContract('memory.intent.revise.v1', Revise);
 export const RetractIntent: Contract<Static<typeof One>> = defineContract('memory.intent.retract.v1', One);
 export const ArchiveIntent: Contract<Static<typeof Archive>> = defineContract('memory.intent.archive.v1', Archive);
-/** Its words are gone on every replica, with those that it was consolidated from; that there was something stays provable. */
-export const EraseIntent: Contract<Static<typeof One>> = defineContract('memory.intent.erase.v1', One);
+/** Its words are gone on every replica, with its copies and what it was consolidated from; that there was something stays provable. */
+export const EraseIntent: Contract<Static<typeof Erase>> = defineContract('memory.intent.erase.v1', Erase);
 /** Copies it into a wider scope, with its origin. */
 export const PromoteIntent: Contract<Static<typeof Promote>> = defineContract('memory.intent.promote.v1', Promote);
 export const RefineIntent: Contract<Static<typeof Refine>> = defineContract('memory.intent.refine.v1', Refine);
@@ -205,7 +223,7 @@ const Recall = Type.Object(
   {
     instance,
     /** Words; without them the newest. */
-    text: Type.Optional(Type.String({ maxLength: 4096 })),
+    text: Type.Optional(Type.String({ maxLength: QUERY_CHARS_MAX })),
     scopes: list(ScopeName, 64),
     types: list(MemoryType, 4),
     status: list(Status, 5),
@@ -281,7 +299,7 @@ export const RecalledEvent: Contract<Recalled> = defineContract('memory.event.re
 });
 
 const Context = Type.Object(
-  { instance, tokens: Type.Integer({ minimum: 16, maximum: 1_000_000 }), text: Type.Optional(Type.String({ maxLength: 4096 })) },
+  { instance, tokens: Type.Integer({ minimum: 16, maximum: 1_000_000 }), text: Type.Optional(Type.String({ maxLength: QUERY_CHARS_MAX })) },
   closed,
 );
 const BuiltContext = Type.Object(
@@ -292,6 +310,8 @@ const BuiltContext = Type.Object(
     engrams: Type.Array(EngramId, { maxItems: 1000 }),
     /** Found, and did not fit. */
     left: Count,
+    /** Set if the search failed or the context is incomplete: why, for people. */
+    gaps: Type.Optional(Type.Array(Type.String({ maxLength: 512 }), { maxItems: 16 })),
   },
   closed,
 );
@@ -379,19 +399,6 @@ export const MeetIntent: Contract<{ agent: string; host: string }> = defineContr
 );
 
 const Permission = Type.Enum(['read', 'write']);
-/** Parts of an engram that the receiver does not get to see; what is left is a memory of its own with this one as origin. */
-const Transform = Type.Object(
-  {
-    /** Fields that are left out. */
-    drop: list(Type.Enum(['subject', 'relation', 'object', 'tags', 'links', 'events', 'document', 'author']), 8),
-    /** Words that are replaced by `[redacted]`, case aside. A document goes only where nothing is replaced: nobody can look into it. */
-    redact: list(Word, 256),
-    /** E-mail addresses, telephone numbers, addresses of machines and card numbers too. */
-    personal: Type.Optional(Type.Boolean()),
-  },
-  closed,
-);
-export type Transform = Static<typeof Transform>;
 const Share = Type.Object(
   {
     ids: Type.Array(EngramId, { minItems: 1, maxItems: 32 }),

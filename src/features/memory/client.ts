@@ -16,7 +16,7 @@ import {
 } from './core/index.ts';
 import { eachRecord } from '../../ports/index.ts';
 import type { Contract, Envelope } from '../../protocol/index.ts';
-import { Metrics, SqliteQuery } from '../../runtime/embedded/index.ts';
+import type { Metrics } from '../../runtime/embedded/index.ts';
 import { type Card, cardText } from './card.ts';
 import { guarded } from '../../platform/callbacks.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
@@ -68,7 +68,7 @@ export class Memory {
   readonly identity: MemoryIdentity;
   readonly agent: string;
   readonly #host: OpenHost;
-  readonly #index: SqliteQuery;
+  readonly #index: { close(): void };
   readonly #metrics: Metrics;
   readonly #records: MemoryRecords;
   readonly #waiting: Map<string, (data: unknown) => void> = new Map();
@@ -85,7 +85,7 @@ export class Memory {
     agent: string,
     opened: {
       readonly host: OpenHost;
-      readonly index: SqliteQuery;
+      readonly index: { close(): void };
       readonly metrics: Metrics;
       readonly stored: MemoryRecords;
       readonly plan: MemoryOptions;

@@ -40,6 +40,7 @@ export { REGISTER_ACTIVITY } from './part.ts';
 export { type Offer, offerKey } from './shares.ts';
 export type { FederationView } from './federations.ts';
 export { GroupKeys, KeyBoxes } from './group-keys.ts';
+export type { Transfer } from './snapshot-transfers.ts';
 export type { Trouble } from './replicas.ts';
 export { recordsOf } from './scopes.ts';
 export { type PeerState, type SyncHealth, syncHealth } from './syncs.ts';
