@@ -1,7 +1,8 @@
 /** The client API of an open memory. Each method sends an intent or a query to the `memory` actor. */
 import { randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { host as hosts, memory, memorySync } from '../../contracts/index.ts';
-import { base64, checkArgument, fromBase64, hex, type Id, is, TimeoutError } from '../../kernel/index.ts';
+import { base64, checkArgument, checkOptions, ClosedError, fromBase64, hex, type Id, is, TimeoutError, TIMER_MS_MAX } from '../../kernel/index.ts';
 import {
   type FederationView,
   type MemoryConfig,
@@ -20,21 +21,29 @@ import type { Metrics } from '../../runtime/embedded/index.ts';
 import { type Card, cardText } from './card.ts';
 import { guarded } from '../../platform/callbacks.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
-import type { MemoryOptions } from './options.ts';
+import type { CheckedOptions, MemoryOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
 
 import type { MemoryIdentity } from './keys.ts';
 import type { MemoryRecords } from './records.ts';
 import type { Met } from './sharing.ts';
+import type { MemoryEntry } from './transfer/entries.ts';
+import { type ExportOptions, type ExportResult, exportMemories, exportedEntries } from './transfer/export.ts';
+import { type ImportOptions, type ImportResult, type ImportSource, importMemories } from './transfer/import.ts';
+import { TransferStore } from './transfer/store.ts';
 
 const ANSWER_MS = 30_000;
 const SETTLING_MS = 5;
 const DELIVERED_MS = 5000;
+const DRAIN_MS = 5000;
 
 const aReplica = is.rule(
   "a memory's identity",
   (value) => (value as Partial<MemoryIdentity> | null | undefined)?.keys?.publicKey instanceof Uint8Array,
 );
+
+const aWait = is.number(0);
+const aCaller = is.shape<MemoryCaller>({ agent: is.required(is.text), correlation: is.string, idempotencyKey: is.string });
 
 /** How a scope is replicated: the replication factor, write strategy, partitioning, and the region that it must stay in. */
 export type Placing = memory.Placing & { readonly region?: string };
@@ -78,6 +87,9 @@ export class Memory {
   readonly #onResolved: (resolved: memory.Resolved) => void;
   readonly #settled: () => Promise<void>;
   readonly #scrubbed: () => Promise<void>;
+  readonly #transfers: TransferStore;
+  /** The calls of other processes that are in progress. */
+  readonly #served = new Set<Promise<unknown>>();
   #closing: Promise<void> | null = null;
 
   constructor(
@@ -88,7 +100,7 @@ export class Memory {
       readonly index: { close(): void };
       readonly metrics: Metrics;
       readonly stored: MemoryRecords;
-      readonly plan: MemoryOptions;
+      readonly plan: CheckedOptions;
       /** Resolves when the erasures so far have been scrubbed from the files. */
       readonly scrubbed: () => Promise<void>;
       /** Cleans up after the host has closed. */
@@ -106,12 +118,14 @@ export class Memory {
     this.#config = opened.plan.config ?? {};
     this.#hooks = opened.plan;
     this.#onResolved = guarded(`onResolved of the memory of ${agent}`, opened.plan.onResolved);
+    this.#transfers = new TransferStore(this.#records, this);
     this.#listenAs(agent);
   }
 
   /** Sends any memory intent as this agent and returns the raw answer, which may be a rejection. */
-  say<T>(contract: Contract<T>, data: T, agent: string = this.agent): Promise<memory.MemoryAnswer> {
-    return this.#host.say(contract, data, { source: agent }) as unknown as Promise<memory.MemoryAnswer>;
+  say<T>(contract: Contract<T>, data: T, agent: string = this.agent, idempotencyKey?: string): Promise<memory.MemoryAnswer> {
+    const headers = { source: agent, ...(idempotencyKey === undefined ? {} : { idempotencyKey }) };
+    return this.#host.say(contract, data, headers) as unknown as Promise<memory.MemoryAnswer>;
   }
 
   /** Sends an intent as the host's operator. */
@@ -121,6 +135,7 @@ export class Memory {
 
   /** Stores a memory and returns its id. `text` has at most 16,384 characters; `confidence` is 0 to 1000. */
   async learn(said: memory.LearnRequest, caller: MemoryCaller = { agent: this.agent }): Promise<string> {
+    checkArgument('learn', 'caller', caller, aCaller);
     const answer = (await this.#host.say(memory.LearnIntent, said, headersOf(caller))) as unknown as memory.MemoryAnswer;
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
     return answer.id!;
@@ -144,6 +159,7 @@ export class Memory {
 
   /** Replaces the given fields of a memory. */
   async revise(id: string, said: Omit<Asked<typeof memory.ReviseIntent>, 'id'>): Promise<void> {
+    checkArgument('revise', 'said', said, is.object);
     await this.#request(memory.ReviseIntent, { id, ...said });
   }
 
@@ -167,6 +183,7 @@ export class Memory {
 
   /** Adds a new version of a procedural memory and returns its id. It is preferred until it does worse than the old one. */
   async refine(skill: string, said: Omit<Asked<typeof memory.RefineIntent>, 'skill'>): Promise<string> {
+    checkArgument('refine', 'said', said, is.object);
     return (await this.#request(memory.RefineIntent, { skill, ...said })).id!;
   }
 
@@ -227,6 +244,7 @@ export class Memory {
     placing: Placing = {},
   ): Promise<{ readonly id: string; readonly scope: string }> {
     checkArgument('federate', 'agents', agents, is.listOf(is.string));
+    checkArgument('federate', 'placing', placing, is.object);
     const members = agents.map((agent) => ({ agent, role: 'member', trust: 1000 }) as const);
     const { id, scope } = await this.#request(memory.FederateIntent, { name, members, trust, ...placing });
     return { id: id!, scope: scope! };
@@ -255,6 +273,7 @@ export class Memory {
 
   /** Adds a member by its card (see `readCard`). A `relay` stores and forwards an encrypted scope but cannot read it. */
   async admit(federation: string, card: Card, role: memory.FederationRole = 'member'): Promise<void> {
+    checkArgument('admit', 'card', card, is.object);
     const admit = { ...card, role, trust: 1000, region: null };
     await this.#request(memory.GovernIntent, { federation, change: { admit } });
   }
@@ -266,6 +285,7 @@ export class Memory {
 
   /** Joins a federation. `via` is the address of the founder's host; without it, `config.discovery` is used. */
   async join(federation: string, via?: string): Promise<void> {
+    checkArgument('join', 'federation', federation, is.string);
     const asked = { federation, role: 'member', ...(via === undefined ? {} : { via }) } as const;
     const { accepted, reason } = await this.#requestEvent<memory.Joined>(memory.JoinIntent, asked, () => `join ${federation}`);
     if (!accepted) throw new MemoryRefused('denied', reason ?? `federation ${federation} did not admit ${this.agent}`);
@@ -278,6 +298,7 @@ export class Memory {
     more: { readonly permission?: 'read' | 'write'; readonly transform?: memory.Transform } = {},
   ): Promise<void> {
     checkArgument('share', 'ids', ids, is.listOf(is.string));
+    checkArgument('share', 'more', more, is.object);
     await this.#request(memory.ShareIntent, { ids: [...ids], with: to, permission: 'read', ...more });
   }
 
@@ -306,6 +327,7 @@ export class Memory {
 
   /** Asks another agent a question. Returns null if there is no answer within `timeout` milliseconds (default: 30,000). */
   async ask(to: string, question: string, timeout: number = ANSWER_MS): Promise<string | null> {
+    checkArgument('ask', 'timeout', timeout, aWait);
     const asked = { to, question, timeout };
     const { text } = await this.#requestEvent<memory.Heard>(memory.AskIntent, asked, ({ id = '' }) => id, timeout + ANSWER_MS);
     return text;
@@ -319,9 +341,44 @@ export class Memory {
   }
 
   /** Builds prompt text of at most `tokens` tokens, estimated at three bytes each, from the memories that best match `text`. */
-  buildContext(request: { readonly tokens: number; readonly text?: string }): Promise<memory.BuiltContext> {
-    return this.#requestEvent(memory.ContextIntent, request);
+  buildContext(request: { readonly tokens: number; readonly text?: string }, caller?: MemoryCaller): Promise<memory.BuiltContext> {
+    return this.#requestEvent(memory.ContextIntent, request, undefined, ANSWER_MS, caller);
   }
+
+  /**
+   * Imports JSON Lines, Markdown notes, a folder of notes, or entries. What the memory already has is skipped. Files are checked
+   * completely before anything is stored.
+   *
+   * @throws MemoryImportError with the file and line of each problem, and the number of entries that were stored before it.
+   * @example
+   * const { imported, skipped } = await memory.import('CLAUDE.md', { tags: ['rules'] });
+   */
+  import(source: ImportSource, options?: ImportOptions): Promise<ImportResult> {
+    return importMemories(this, this.agent, source, options);
+  }
+
+  /**
+   * Writes the memories to a new file that `import` can read. Other agents' private scopes, and encrypted or region-restricted
+   * ones, are included only if `scopes` names them.
+   *
+   * @example
+   * const { exported, withheld } = await memory.export('memories.jsonl');
+   */
+  export(path: string, options?: ExportOptions): Promise<ExportResult> {
+    return exportMemories(this, this.agent, path, options);
+  }
+
+  /** The entries that `export` would write, read page by page. */
+  entries(options?: Pick<ExportOptions, 'scopes' | 'tags'>): AsyncGenerator<MemoryEntry, void> {
+    return exportedEntries(this, this.agent, options);
+  }
+
+  /** @internal */
+  importBatch: TransferStore['importBatch'] = (...args) => this.#transfers.importBatch(...args);
+  /** @internal */
+  exportScopes: TransferStore['exportScopes'] = (...args) => this.#transfers.exportScopes(...args);
+  /** @internal */
+  exportPage: TransferStore['exportPage'] = (...args) => this.#transfers.exportPage(...args);
 
   /** All memories on this host, including archived ones. */
   engrams(): readonly memory.EngramRecord[] {
@@ -330,6 +387,7 @@ export class Memory {
 
   /** The ids of the archived memories that last changed before `time`, in milliseconds since the epoch. */
   async archivedBefore(time: number): Promise<readonly string[]> {
+    checkArgument('archivedBefore', 'time', time, is.rule('a number', (value) => typeof value === 'number' && !Number.isNaN(value)));
     const ids: string[] = [];
     for (const { id, archived, changed } of this.#records.engrams()) if (archived && changed < time) ids.push(id);
     return ids;
@@ -367,6 +425,7 @@ export class Memory {
     placing: Placing = {},
   ): Promise<memory.MemoryAnswer> {
     checkArgument('replicate', 'replicas', replicas, is.listOf(aReplica));
+    checkArgument('replicate', 'placing', placing, is.object);
     const all = replicas.map(({ address, keys, region = null }) => ({ host: address, key: hex(keys.publicKey), region }));
     return this.govern(memory.ReplicateIntent, { scope, replicas: all, ...placing });
   }
@@ -375,7 +434,8 @@ export class Memory {
    * Waits up to `within` milliseconds (default: 30,000) until `level` replicas have this memory and all earlier writes to its
    * scope. `reached` tells whether they do.
    */
-  held(id: string, level: memory.ConsistencyLevel, within: number = ANSWER_MS): Promise<memory.Reached> {
+  async held(id: string, level: memory.ConsistencyLevel, within: number = ANSWER_MS): Promise<memory.Reached> {
+    checkArgument('held', 'within', within, aWait);
     return this.#requestEvent(memory.AwaitIntent, { token: id, level, within }, undefined, within + ANSWER_MS);
   }
 
@@ -385,9 +445,13 @@ export class Memory {
    */
   async letHold(
     scope: string,
-    { address, key, region }: Pick<Met, 'address' | 'key' | 'region'>,
-    { authors = [], region: stays = null }: { readonly authors?: readonly string[]; readonly region?: string | null } = {},
+    met: Pick<Met, 'address' | 'key' | 'region'>,
+    options: { readonly authors?: readonly string[]; readonly region?: string | null } = {},
   ): Promise<void> {
+    checkArgument('letHold', 'scope', scope, is.string);
+    checkArgument('letHold', 'peer', met, is.object);
+    checkOptions('letHold', options, { authors: is.listOf(is.string), region: is.nullable(is.string) });
+    const [{ address, key, region }, { authors = [], region: stays = null }] = [met, options];
     const here = this.#config.region ?? null;
     if (stays !== null && stays !== here) {
       throw new MemoryRefused('region', `${scope} is restricted to region ${stays}, but this host is in ${here ?? 'no region'}`);
@@ -418,6 +482,7 @@ export class Memory {
 
   /** Waits up to 5 seconds for the peer to acknowledge pending messages. The rest are sent on the next connection. */
   async delivered(peer: string): Promise<void> {
+    checkArgument('delivered', 'peer', peer, is.string);
     for (const until = Date.now() + DELIVERED_MS; Date.now() < until;) {
       const question: hosts.HostQuestion = { kind: 'outbox' };
       // oxlint-disable-next-line no-await-in-loop -- polling
@@ -429,7 +494,9 @@ export class Memory {
   }
 
   /** Resolves when all received operations are visible; with `cut`, when log compaction has finished too. */
-  async settled({ cut = false }: { readonly cut?: boolean } = {}): Promise<void> {
+  async settled(options: { readonly cut?: boolean } = {}): Promise<void> {
+    checkOptions('settled', options, { cut: is.boolean });
+    const { cut = false } = options;
     for (;;) {
       // oxlint-disable-next-line no-await-in-loop -- polling
       const busy = await this.#host.ask(memory.MEMORY_ROOM, { ask: 'busy' });
@@ -483,7 +550,27 @@ export class Memory {
     return (this.#closing ??= this.#close());
   }
 
+  /** @internal Runs a call of a connection; `close` waits for it. Null if the memory closes first. */
+  async serve<T>(run: () => Promise<T>): Promise<{ readonly value: T } | null> {
+    if (this.#closing !== null) return null;
+    const call = run();
+    this.#served.add(call);
+    try {
+      return { value: await call };
+    } catch (error) {
+      if (this.#closing !== null && error instanceof ClosedError) return null;
+      throw error;
+    } finally {
+      this.#served.delete(call);
+    }
+  }
+
   async #close(): Promise<void> {
+    if (this.#served.size > 0) {
+      await Promise.race([Promise.allSettled(this.#served), sleep(DRAIN_MS, null, { ref: false })]);
+      await sleep(0); // their answers are written
+    }
+    this.#transfers.close();
     await this.#host.close();
     this.#index.close();
     await this.#settled();
@@ -519,10 +606,12 @@ export class Memory {
     within: number = ANSWER_MS,
     caller: MemoryCaller = { agent: this.agent },
   ): Promise<T> {
+    checkArgument(contract.type, 'caller', caller, aCaller);
     this.#listenAs(caller.agent);
     const id = randomBytes(16).toString('hex') as Id;
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
-    const late = setTimeout(() => reject(new TimeoutError(`${contract.type} got no answer within ${within / 1000} s`)), within);
+    const expire = (): void => reject(new TimeoutError(`${contract.type} got no answer within ${within / 1000} s`));
+    const late = setTimeout(expire, Math.min(within, TIMER_MS_MAX));
     let key = about?.({ ok: true }) ?? id;
     this.#waiting.set(key, resolve);
     try {

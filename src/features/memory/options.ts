@@ -2,11 +2,11 @@
 import type { memory } from '../../contracts/index.ts';
 import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../../kernel/index.ts';
 import { withoutNulls } from '../../platform/host-options.ts';
-import type { MemoryConfig } from './core/index.ts';
+import type { ConflictRules, MemoryConfig } from './core/index.ts';
 import type { Bus, Membership } from '../../ports/index.ts';
 import type { Envelope, Refusal } from '../../protocol/index.ts';
 import type { Similar } from './io/index.ts';
-import type { MemoryNeeds } from './activities.ts';
+import { checkedRules, guardedMerge, type MergeFunction } from './merge-functions.ts';
 
 /** The options of `openMemory`. */
 export interface MemoryOptions {
@@ -19,7 +19,7 @@ export interface MemoryOptions {
   /** A host name, for several memories in one state directory. `skein memory --host NAME` selects it. */
   readonly host?: string;
   /** Conflict rules, sync interval, discovery, quotas and retention. */
-  readonly config?: Partial<MemoryConfig>;
+  readonly config?: Partial<Omit<MemoryConfig, 'conflicts'>> & { readonly conflicts?: Partial<ConflictRules> };
   /** `machine`: sync shared scopes with the other hosts of this state directory. Default: `none`. */
   readonly peers?: 'machine' | 'none';
   readonly bus?: Bus & Membership & { verify(envelope: Envelope, again: boolean): Refusal | null };
@@ -31,17 +31,22 @@ export interface MemoryOptions {
   readonly passphrase?: string;
   /** The number of idempotency keys that are cached in memory. It does not limit writes. See `openHost`. */
   readonly idempotencyKeysMax?: number;
-  /** Called on one replica for each conflict that no rule resolves. Returns a verdict, `{ ask }` for a person, or nothing. */
-  readonly onConflict?: MemoryNeeds['onConflict'];
+  /** Called on one replica for each conflict that no rule resolves. Returns the merged text or a verdict. If it fails or returns nothing, the conflict stays open. */
+  readonly onConflict?: MergeFunction;
   /** Called when a conflict has been resolved. */
   readonly onResolved?: (resolved: memory.Resolved) => void;
   /** Answers other agents' `ask` calls. Without it, a question appears in the agent's context until it times out. */
   readonly onAsked?: (from: string, question: string) => string | Promise<string>;
   /** Called when the memory has stopped permanently, for example because its store is damaged. Default: a process warning. Later calls reject. */
   readonly onFailed?: (error: Error) => void;
-  /** @internal Open for one short task, so `skein memory` waits for it to close instead of sending it commands. */
+  /** @internal Open for one task, so a process that needs the memory to itself waits for it to close. */
   readonly brief?: boolean;
+  /** @internal Called when another process waits to open the memory. With it, `openMemory` does not wait for others. */
+  readonly onWanted?: () => void;
 }
+
+/** Options whose conflict rules are complete. */
+export type CheckedOptions = Omit<MemoryOptions, 'config'> & { readonly config?: Partial<MemoryConfig> };
 
 /** @deprecated Use `MemoryOptions`. */
 export type MemoryPlan = MemoryOptions;
@@ -55,7 +60,7 @@ const CONFIG: OptionRules<MemoryConfig> = {
     semantic: is.text,
     procedural: is.text,
   }),
-  conflicts: is.anything, // the actor checks the rules
+  conflicts: is.object, // `checkedRules` checks the rules
   functional: is.listOf(is.string),
   trust: is.object,
   ceilings: is.recordOf(is.number(0)),
@@ -93,20 +98,23 @@ const RULES: OptionRules<MemoryOptions> = {
   onAsked: is.function,
   onFailed: is.function,
   brief: is.boolean,
+  onWanted: is.function,
 };
 
 /** Returns a checked copy. @throws InvalidOptionError */
-export function checkedMemoryOptions(given: MemoryOptions, owner = 'openMemory'): MemoryOptions {
-  const options = withoutNulls(given);
-  checkOptions<MemoryOptions>(owner, options, RULES);
-  if (options.config === undefined) return options;
-  let config: Partial<MemoryConfig>;
+export function checkedMemoryOptions(given: MemoryOptions, owner = 'openMemory'): CheckedOptions {
+  const checked = withoutNulls(given);
+  checkOptions<MemoryOptions>(owner, checked, RULES);
+  const { config, onConflict, ...rest } = checked;
+  const options = { ...rest, ...(onConflict === undefined ? {} : { onConflict: guardedMerge(onConflict) }) };
+  if (config === undefined) return options;
+  const { conflicts, ...data } = withoutNulls(config, ['region', 'discovery']);
+  const rules = conflicts === undefined ? {} : { conflicts: checkedRules(owner, conflicts) };
   try {
-    config = structuredClone(withoutNulls(options.config, ['region', 'discovery']));
+    return { ...options, config: { ...structuredClone(data), ...rules } };
   } catch (cause) {
     throw new InvalidOptionError(`${owner}: "config" must be plain data (${messageOf(cause)})`, { cause });
   }
-  return { ...options, config };
 }
 
 function isNumber(value: unknown): boolean {

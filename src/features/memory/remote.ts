@@ -1,18 +1,31 @@
-/** Uses a memory that another process has open, over that host's command socket. Only the same operating system user can reach it. */
-import { createHash, timingSafeEqual } from 'node:crypto';
+/**
+ * The protocol by which other processes use an open memory, over its host's command socket. Only the same operating system user can
+ * reach it. `connection.ts` adds failover.
+ */
+import { createHash, randomUUID, timingSafeEqual } from 'node:crypto';
+import { join } from 'node:path';
 import { memory } from '../../contracts/index.ts';
 import { messageOf } from '../../kernel/index.ts';
 import { askHost, type HostCommands } from '../../platform/host-commands.ts';
 import type { Contract } from '../../protocol/index.ts';
 import type { Memory } from './client.ts';
 import { MemoryRefused } from './errors.ts';
-import { personAgent } from './names.ts';
+import { addressOf, idOf } from './names.ts';
+import type { MemoryOptions } from './options.ts';
 
-const ANSWER_MS = 120_000; // an erasure rewrites files
+const IDENTIFY_MS = 30_000; // a large memory answers once it has opened
+const ANSWER_MS = 600_000; // an erasure rewrites files
+const PART_BYTES = 45_000; // in base 64, below the socket's limit for one request
+const UPLOAD_KEPT_MS = 60_000;
 
-/** Their arguments and results are JSON. */
-const METHODS = [
+/** Their arguments and results are JSON. A call is repeated if the process ends before it answers. */
+export const METHODS = [
   'recall',
+  'buildContext',
+  'erase',
+  'importBatch',
+  'exportScopes',
+  'exportPage',
   'scopes',
   'conflicts',
   'resolve',
@@ -29,6 +42,7 @@ const METHODS = [
 
 const INTENTS: readonly Contract[] = [
   memory.LearnIntent,
+  memory.ReviseIntent,
   memory.ResolveIntent,
   memory.PromoteIntent,
   memory.ShareIntent,
@@ -38,25 +52,58 @@ const INTENTS: readonly Contract[] = [
 /** The part of a memory that `skein memory` needs. */
 export type MemoryAccess = Pick<Memory, (typeof METHODS)[number] | 'agent' | 'card' | 'say' | 'close'>;
 
-/** The serving side. Requests are made as the memory's own agent, except that the user is the author of what they teach it. */
-export function memoryCommands(ready: Promise<Memory>, scrubbed: () => Promise<void>, passphrase: string): HostCommands {
-  const call = async (method: unknown, args: readonly unknown[]): Promise<unknown> => {
-    const opened = await ready;
-    if (method === 'identify') return { agent: opened.agent, card: opened.card };
+/** The process that has a memory open. */
+export interface Holder extends Pick<Memory, 'agent' | 'card'> {
+  /** It has the memory open for one task only. */
+  readonly brief: boolean;
+}
+
+/** The result of a call. Null if the memory was closed or its process ended first: the call may or may not have been applied. */
+export type Answered = { readonly value: unknown } | null;
+
+/** Runs one call on an open memory. */
+export function callMemory(
+  opened: Memory,
+  method: unknown,
+  args: readonly unknown[],
+  scrubbed: () => Promise<void> = async () => {},
+): Promise<Answered> {
+  return opened.serve(async () => {
     const name = METHODS.find((one) => one === method);
     if (name !== undefined) return (opened[name] as (...given: readonly unknown[]) => unknown)(...args);
-    const contract = method === 'say' ? INTENTS.find(({ type }) => type === args[0]) : undefined;
+    const [type, data, agent, key] = args;
+    const contract = method === 'say' ? INTENTS.find((one) => one.type === type) : undefined;
     if (contract === undefined) throw new Error('the program that has this memory open does not support this command');
-    const answer = await opened.say(contract, args[1], contract === memory.LearnIntent ? personAgent() : opened.agent);
+    const answer = await opened.say(contract, data, agent as string, key as string);
     if (contract === memory.EraseIntent) await opened.settled().then(scrubbed);
     return answer;
+  });
+}
+
+/** The serving side. */
+export function memoryCommands(
+  ready: Promise<Memory>,
+  scrubbed: () => Promise<void>,
+  passphrase: string,
+  { brief = false, onWanted }: Pick<MemoryOptions, 'brief' | 'onWanted'> = {},
+): HostCommands {
+  const uploads = new Uploads();
+  const call = async ({ method, args, upload, part, wanted }: Readonly<Record<string, unknown>>): Promise<Answered> => {
+    const opened = await ready;
+    if (method === 'identify') {
+      if (wanted === true) onWanted?.();
+      return { value: { agent: opened.agent, card: opened.card, brief } satisfies Holder };
+    }
+    if (method === 'upload') return { value: uploads.add(String(upload), String(part)) };
+    const given = typeof upload === 'string' ? uploads.take(upload, Number(part)) : args;
+    return given === null ? null : callMemory(opened, method, Array.isArray(given) ? given : [], scrubbed);
   };
   return {
-    memory: async ({ method, args, proof }) => {
+    memory: async (request) => {
       try {
-        if (passphrase !== '' && !timingSafeEqual(digest(String(proof)), digest(proofOf(passphrase))))
+        if (passphrase !== '' && !timingSafeEqual(digest(String(request['proof'])), digest(proofOf(passphrase))))
           throw new MemoryRefused('denied', 'this memory is encrypted: set SKEIN_MEMORY_KEY to its passphrase');
-        return { ok: true, value: await call(method, Array.isArray(args) ? args : []) };
+        return { ok: true, answered: await call(request) };
       } catch (error) {
         return error instanceof MemoryRefused
           ? { ok: true, refused: { reason: error.reason, message: error.message } }
@@ -66,30 +113,72 @@ export function memoryCommands(ready: Promise<Memory>, scrubbed: () => Promise<v
   };
 }
 
-/** Null if no process serves the memory with this store. Throws `MemoryRefused` if it is encrypted with another passphrase. */
-export async function connectMemory(store: string, passphrase: string): Promise<MemoryAccess | null> {
-  const proof = proofOf(passphrase);
-  const first = await askHost(store, { verb: 'memory', method: 'identify', proof });
-  if (typeof first === 'string' || !first.ok) return null;
-  const call = async (method: string, args: readonly unknown[]): Promise<unknown> =>
-    valueOf(await askHost(store, { verb: 'memory', method, args, proof }, ANSWER_MS));
-  return {
-    ...(valueOf(first) as Pick<Memory, 'agent' | 'card'>),
-    ...(Object.fromEntries(METHODS.map((method) => [method, (...args: unknown[]) => call(method, args)])) as unknown as Pick<
-      Memory,
-      (typeof METHODS)[number]
-    >),
-    say: (contract, data) => call('say', [contract.type, data]) as Promise<memory.MemoryAnswer>,
-    close: async () => {},
-  };
+export function storeOf(options: MemoryOptions): string {
+  return join(options.home, 'hosts', idOf(addressOf(options)), 'store.db');
 }
 
-function valueOf(answer: Awaited<ReturnType<typeof askHost>>): unknown {
-  if (typeof answer === 'string') throw new MemoryRefused('unavailable', `the program that has this memory open ${answer}`);
+/**
+ * Null if no process serves the memory. `wanted` asks a brief holder to close it. Throws `MemoryRefused` if the memory is encrypted
+ * with another passphrase.
+ */
+export async function findHolder(options: MemoryOptions, wanted = false): Promise<Holder | null> {
+  const request = { verb: 'memory', method: 'identify', wanted, proof: proofFor(options) };
+  const answer = await askHost(storeOf(options), request, IDENTIFY_MS);
+  return typeof answer === 'string' || !answer.ok ? null : (resultOf(answer)!.value as Holder);
+}
+
+/** Runs one call in the process that has the memory open. */
+export async function callHolder(options: MemoryOptions, method: string, args: readonly unknown[]): Promise<Answered> {
+  const [store, proof] = [storeOf(options), proofFor(options)];
+  const ask = async (request: object): Promise<Answered> =>
+    resultOf(await askHost(store, { verb: 'memory', proof, ...request }, ANSWER_MS));
+  const given = args.slice(0, args.findLastIndex((each) => each !== undefined) + 1); // JSON would turn them into null
+  const bytes = Buffer.from(JSON.stringify(given));
+  if (bytes.length <= PART_BYTES) return ask({ method, args: given });
+  const upload = randomUUID();
+  for (let at = 0; at < bytes.length; at += PART_BYTES) {
+    // oxlint-disable-next-line no-await-in-loop -- the parts must arrive in order
+    if ((await ask({ method: 'upload', upload, part: bytes.toString('base64', at, at + PART_BYTES) })) === null) return null;
+  }
+  return ask({ method, upload, part: Math.ceil(bytes.length / PART_BYTES) });
+}
+
+/** Arguments that are too large for one request. */
+class Uploads {
+  readonly #pending = new Map<string, { readonly parts: Buffer[]; readonly expiry: NodeJS.Timeout }>();
+
+  add(id: string, part: string): number {
+    const upload = this.#pending.get(id) ?? {
+      parts: [],
+      expiry: setTimeout(() => this.#pending.delete(id), UPLOAD_KEPT_MS).unref(),
+    };
+    this.#pending.set(id, upload);
+    upload.expiry.refresh();
+    return upload.parts.push(Buffer.from(part, 'base64'));
+  }
+
+  /** Null if parts are missing, because they went to an earlier holder. */
+  take(id: string, count: number): unknown {
+    const upload = this.#pending.get(id);
+    this.#pending.delete(id);
+    clearTimeout(upload?.expiry);
+    return upload?.parts.length === count ? JSON.parse(Buffer.concat(upload.parts).toString()) : null;
+  }
+}
+
+function resultOf(answer: Awaited<ReturnType<typeof askHost>>): Answered {
+  if (typeof answer === 'string') {
+    if (/^(does not exist|cannot be reached|ended before)/.test(answer)) return null;
+    throw new MemoryRefused('unavailable', `the program that has this memory open ${answer.split(':')[0]}`);
+  }
   if (!answer.ok) throw new MemoryRefused('invalid', answer.detail);
   const refused = answer['refused'] as Pick<MemoryRefused, 'reason' | 'message'> | undefined;
   if (refused !== undefined) throw new MemoryRefused(refused.reason, refused.message);
-  return answer['value'];
+  return answer['answered'] as Answered;
+}
+
+function proofFor({ passphrase }: MemoryOptions): string {
+  return proofOf(passphrase ?? process.env.SKEIN_MEMORY_KEY ?? '');
 }
 
 function proofOf(passphrase: string): string {

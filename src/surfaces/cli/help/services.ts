@@ -19,7 +19,7 @@ const FAULTS: Readonly<Record<FaultClass, true>> = {
 export const MEMORY_AND_FLOWS: Commands = {
   memory: {
     usage:
-      '[learn | recall | sync | conflicts | resolve | share | accept | scopes | stats | gc | forget | card | encrypt | seal | revoke | rekey | checkpoint | serve] [words...]',
+      '[learn | recall | import | export | sync | conflicts | resolve | share | accept | scopes | stats | gc | forget | card | encrypt | seal | revoke | rekey | checkpoint | serve] [words...]',
     argumentsMax: 1000,
     summary: 'Store, search and synchronize shared memory',
     description: [
@@ -31,6 +31,8 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['stats', 'Show size, conflicts and replicas (default)'],
       ['learn <text>', 'Store a memory'],
       ['recall <words>', 'Search the memories'],
+      ['import <path...>', 'Import JSON Lines, Markdown notes or folders of notes; `-` reads standard input'],
+      ['export [file]', 'Write the memories as JSON Lines or Markdown, by default to standard output'],
       ['forget [id]', 'Erase one memory, the local copy of a `--scope`, or `--all`'],
       ['sync <replica>', 'Synchronize with another clone, or with a command that runs `skein memory serve`'],
       ['serve', 'Answer a `sync` over standard input and output'],
@@ -51,7 +53,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['checkpoint [checkpoint]', "Print a checkpoint of a scope, or compare with another replica's"],
     ],
     flags: {
-      tag: { type: 'string', multiple: true, value: 'TAG', help: 'learn: add this tag; recall: filter by it' },
+      tag: { type: 'string', multiple: true, value: 'TAG', help: 'learn, import: add this tag; recall, export: filter by it' },
       fact: { type: 'string', value: 'A = B', help: 'learn: a single-valued fact, so that another value causes a conflict' },
       confidence: {
         type: 'string',
@@ -80,6 +82,15 @@ export const MEMORY_AND_FLOWS: Commands = {
         value: 'CMD',
         help: 'sync: command that reads a conflict as JSON and prints a choice, as for `resolve`',
       },
+      text: { type: 'string', value: 'TEXT', help: 'resolve: the corrected text, even if it looks like a choice' },
+      format: {
+        type: 'string',
+        value: 'FORMAT',
+        choices: ['jsonl', 'markdown'],
+        help: 'import, export: `jsonl` or `markdown`',
+        default: "by the file's extension",
+      },
+      force: { type: 'boolean', help: 'export: replace the file if it exists' },
       member: { type: 'string', multiple: true, value: 'CARD', help: 'encrypt: a replica that can read the scope' },
       relay: {
         type: 'string',
@@ -99,6 +110,7 @@ export const MEMORY_AND_FLOWS: Commands = {
     examples: [
       ["skein memory learn 'The build needs Node 24' --fact 'node version = 24'", 'Store a fact'],
       ['skein memory recall node version', 'Search'],
+      ['skein memory import CLAUDE.md notes/', 'Import Markdown notes'],
       ["skein memory sync 'ssh build skein memory serve --home /srv/app/.skein'", 'Synchronize over SSH'],
     ],
     guide: 'guides/memory.md',

@@ -1,12 +1,13 @@
 /** `skein memory`: selects the memory and runs a subcommand on it. */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { dropScope, listMemories, type MemoryAccess } from '../../../features/memory/index.ts';
+import { dropScope, listMemories, type MemoryAccess, personAgent } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf, isHomeNamed } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { checkArguments } from './arguments.ts';
 import { checkpoint } from './checkpoint.ts';
 import { card, encrypt, revoke } from './encryption.ts';
 import { forgetAll } from './forget-all.ts';
@@ -24,6 +25,7 @@ import { rekey } from './rekey.ts';
 import { sync } from './sync.ts';
 import { serve } from './serve.ts';
 import { scopes, stats } from './stats.ts';
+import { transfer } from './transfer.ts';
 
 type Action = (opened: MemoryAccess, words: readonly string[], flags: Parsed, say: Say) => Promise<Outcome<ExitCode>>;
 
@@ -41,9 +43,9 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   seal: encrypt, // deprecated alias
   revoke,
 };
-const OTHERS = ['recall', 'forget', 'sync', 'serve', 'rekey', 'checkpoint'];
+const OTHERS = ['recall', 'forget', 'sync', 'serve', 'rekey', 'checkpoint', 'import', 'export'];
 /** These begin a memory where there is none. */
-const BEGIN = ['learn', 'card', 'encrypt', 'seal'];
+const BEGIN = ['learn', 'import', 'card', 'encrypt', 'seal'];
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
@@ -53,6 +55,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const wrong = usage(`unknown memory command "${action}"${hint(action, known)}`, 'skein help memory');
     return fail(surface, json, wrong.problem);
   }
+  const checked = checkArguments(action, words, flags);
+  if (!checked.ok) return fail(surface, json, checked.problem);
   // A named directory without state has no memories, and `forget --all` says that it deleted none.
   const found = homeOf(flags, surface, { create: isHomeNamed(flags, surface) && (action !== 'forget' || flags.on('all')) });
   if (!found.ok) return fail(surface, json, found.problem);
@@ -105,6 +109,7 @@ async function run(
   if (action === 'sync') return done(await sync(options, words, flags, surface, json));
   if (action === 'rekey') return done(await rekey(options, say));
   if (!creates && targets.length === 0) {
+    if (action === 'export') return { ok: false, problem: { kind: 'missing', what: `${home} has no memory`, details: [], next: '' } };
     return done(
       say({ schema: 'skein.memory-empty.v1', home }, (style) => [
         'there are no memories yet',
@@ -130,6 +135,11 @@ async function run(
         : [style.paint('dim', clean(`other memories here: ${others.join(', ')}; select one with --host`))]),
     ]);
   // The agents of a fleet share the scope `universal`, and would not see the user's private one.
+  if (action === 'import' || action === 'export') {
+    const defaultScope = isOfFleet(target) ? 'universal' : 'agent';
+    const context = { words, flags, surface, say: sayWithHost, agent: personAgent(options.realm), defaultScope };
+    return withMemory(target, (opened) => transfer(action, opened, context));
+  }
   const shared = action === 'learn' && scope === null && isOfFleet(target);
   const given: Parsed = shared ? { ...flags, text: (name) => (name === 'scope' ? 'universal' : flags.text(name)) } : flags;
   return withMemory(target, (opened) => ACTIONS[action]!(opened, words, given, sayWithHost));
@@ -140,5 +150,8 @@ async function learnFromRuns(home: string): Promise<void> {
   if (basename(home) !== '.skein' || !existsSync(join(home, 'runs'))) return;
   const stored = listMemories(home).find(({ host }) => host === null) ?? null;
   if (await isServed({ options: { home }, stored })) return;
-  await (await import('../../../features/run/index.ts')).rememberRuns(dirname(home));
+  const { rememberRuns } = await import('../../../features/run/index.ts');
+  await rememberRuns(dirname(home)).catch((error: unknown) => {
+    if ((error as { readonly code?: string }).code !== 'busy') throw error; // a program opened it meanwhile
+  });
 }

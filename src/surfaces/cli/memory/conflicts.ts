@@ -1,5 +1,6 @@
 /** `skein memory conflicts | resolve`: lists contradictions and resolves them. */
 import { spawnSync } from 'node:child_process';
+import { nearest } from '../../../kernel/index.ts';
 import type { MemoryAccess } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { memory } from '../../../contracts/index.ts';
@@ -8,15 +9,17 @@ import { iso } from '../../shared/summary.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import type { Say } from './output.ts';
 import { beside, clean, symbol, wrap } from '../../shared/terminal.ts';
-import { done, nameOf, refused } from './outcomes.ts';
+import { done, nameOf, refused, scopeOf } from './outcomes.ts';
 
 export async function conflicts(
   opened: MemoryAccess,
   _words: readonly string[],
-  _flags: Parsed,
+  flags: Parsed,
   say: Say,
 ): Promise<Outcome<ExitCode>> {
-  const open = await opened.conflicts();
+  const only = await scopeOf(opened, flags);
+  if (typeof only === 'object' && only !== null) return only;
+  const open = (await opened.conflicts()).filter(({ scope }) => only === null || scope === only || scope.startsWith(`${only}/`) || scope.startsWith(`${only}|`));
   const listed = open.map(({ question, sides, ...rest }) => ({
     ...rest,
     question: question === null ? null : { ...question, until: iso(question.until) },
@@ -49,15 +52,23 @@ export async function conflicts(
 }
 
 const TAKES = ['local', 'remote', 'newest', 'highest-confidence', 'merge', 'both'] as const;
+/** What people and scripts say for a choice that does not exist. */
+const MISTAKEN =
+  /^(ours|theirs|mine|latest|newer|older|oldest|first|second|last|left|right|all|none|neither|keep|skip|null|undefined|(keep|take|side) \S+|#\d\d?|\d\d?[.),]|\[object object\])$/;
+const DECISION_MS = 120_000;
 
 export async function settle(
   opened: MemoryAccess,
   words: readonly string[],
-  _flags: Parsed,
+  flags: Parsed,
   say: Say,
 ): Promise<Outcome<ExitCode>> {
   const [begin = '', ...rest] = words;
-  const choice = rest.join(' ');
+  const text = flags.text('text');
+  // Unquoted words are a text, unless they start with a choice.
+  const extra = text === null ? (/^\d+$/.test(rest[0] ?? '') || takeOf(rest[0] ?? '') !== undefined ? rest[1] : undefined) : rest[0];
+  if (extra !== undefined)
+    return usage(`unexpected argument "${extra}" for skein memory resolve`, `skein memory resolve ${begin} --text 'corrected text'`);
   const open = await opened.conflicts();
   const fitting = open.filter(({ id }) => begin !== '' && id.startsWith(begin));
   if (fitting.length !== 1) {
@@ -70,13 +81,8 @@ export async function settle(
     return usage(what, 'skein memory conflicts');
   }
   const conflict = fitting[0]!;
-  const verdict = verdictOf(choice, conflict);
-  if (verdict === null) {
-    return usage(
-      `choose a resolution: 1 to ${conflict.sides.length}, ${TAKES.join(', ')}, or the corrected text`,
-      `skein memory resolve ${begin} 1`,
-    );
-  }
+  const verdict = text === null || text.trim() === '' ? verdictOf(rest.join(' '), conflict) : { text };
+  if (typeof verdict === 'string') return usage(verdict, `skein memory resolve ${begin} 1, or --text 'corrected text'`);
   const answer = await opened.say(memory.ResolveIntent, { conflict: conflict.id, verdict });
   if (!answer.ok) return refused(answer);
   const document = { schema: 'skein.memory-resolved.v1', conflict: conflict.id, about: conflict.about, verdict };
@@ -87,20 +93,34 @@ export async function settle(
   );
 }
 
-/** What a person or a program says about a conflict; null where it says nothing that there is. */
-function verdictOf(choice: string, { sides }: memory.Conflict): memory.Verdict | null {
-  const side = /^[1-9][0-9]?$/.test(choice) ? Number(choice) - 1 : null;
-  if (choice === '' || (side !== null && side >= sides.length)) return null;
-  const take = TAKES.find((each) => each === choice.toLowerCase()); // questions offer `Local`
-  return side !== null ? { side } : take === undefined ? { text: choice } : { take };
+/** The verdict, or what is wrong with the choice. A word that looks like a mistaken choice is not taken for the corrected text. */
+function verdictOf(choice: string, { sides }: memory.Conflict): memory.Verdict | string {
+  const choices = `choose a resolution: 1 to ${sides.length}, ${TAKES.join(', ')}, or the corrected text`;
+  const word = choice.trim().toLowerCase();
+  const take = takeOf(word);
+  if (take !== undefined) return { take };
+  if (/^\d{1,2}$/.test(word)) return Number(word) >= 1 && Number(word) <= sides.length ? { side: Number(word) - 1 } : choices;
+  const near = nearest(word, TAKES);
+  if (near !== null) return `"${choice}" is not a choice; did you mean ${near}?`;
+  return word === '' || MISTAKEN.test(word) ? choices : { text: choice };
 }
 
-/** Asks a program: the conflict on its stdin, on its stdout what `resolve` takes, or nothing to let both stay. */
+function takeOf(word: string): (typeof TAKES)[number] | undefined {
+  return TAKES.find((each) => each === word.toLowerCase()); // questions offer `Local`
+}
+
+/** Asks a program: the conflict on its stdin, on its stdout what `resolve` takes, or nothing to leave it open. */
 export async function decided(opened: MemoryAccess, conflict: memory.Conflict, command: string): Promise<boolean> {
-  const asked = spawnSync('/bin/sh', ['-c', command], { input: JSON.stringify(conflict), encoding: 'utf8' });
-  if (asked.status !== 0)
-    throw new Error(`${command} exited with ${asked.status ?? asked.signal}: ${asked.stderr.trim().slice(-500)}`);
-  const verdict = verdictOf(asked.stdout.trim(), conflict);
-  if (verdict !== null) await opened.resolve(conflict.id, verdict);
-  return verdict !== null;
+  const input = JSON.stringify(conflict);
+  const asked = spawnSync('/bin/sh', ['-c', command], { input, encoding: 'utf8', timeout: DECISION_MS, killSignal: 'SIGKILL' });
+  const failure = (what: string): Error => new Error(`${command} ${what}; conflict ${conflict.id.slice(0, 8)} stays open`);
+  if ((asked.error as NodeJS.ErrnoException | undefined)?.code === 'ETIMEDOUT')
+    throw failure(`did not finish within ${DECISION_MS / 1000} s`);
+  if (asked.status !== 0) throw failure(`exited with ${asked.status ?? asked.signal}: ${asked.stderr.trim().slice(-500)}`);
+  const choice = asked.stdout.trim();
+  if (choice === '') return false;
+  const verdict = verdictOf(choice, conflict);
+  if (typeof verdict === 'string') throw failure(`printed "${choice}": ${verdict}`);
+  await opened.resolve(conflict.id, verdict);
+  return true;
 }

@@ -8,6 +8,8 @@ import type { Say } from './output.ts';
 import { symbol } from '../../shared/terminal.ts';
 import { done, refused, scopeOf } from './outcomes.ts';
 
+const FACT_CHARS_MAX = 200;
+
 export async function learn(opened: MemoryAccess, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
   const text = words.join(' ').trim();
   if (text === '') return usage('skein memory learn requires text', "skein memory learn 'the build needs node 24'");
@@ -19,9 +21,11 @@ export async function learn(opened: MemoryAccess, words: readonly string[], flag
   const percent = confidence === null ? null : Number(confidence);
   if (percent !== null && !(percent >= 0 && percent <= 100))
     return usage(`--confidence ${confidence} is not a percentage from 0 to 100`, '--confidence 80');
-  const fact = flags.text('fact')?.split(/\s*=\s*/);
-  if (fact !== undefined && fact.length !== 2)
-    return usage('--fact must have the form SUBJECT = VALUE, with one "="', "--fact 'default branch = main'");
+  const given = flags.text('fact');
+  const fact = given === null ? undefined : factOf(given);
+  if (fact === null) return usage('--fact must have the form SUBJECT = VALUE', "--fact 'default branch = main'");
+  if (fact?.some((part) => part.length > FACT_CHARS_MAX) === true)
+    return usage(`the subject and the value of --fact have at most ${FACT_CHARS_MAX} characters each`, 'put the details in the text');
   const scope = await scopeOf(opened, flags);
   if (typeof scope === 'object' && scope !== null) return scope;
   const answer = await opened.say(memory.LearnIntent, {
@@ -38,4 +42,12 @@ export async function learn(opened: MemoryAccess, words: readonly string[], flag
       `${symbol(style, 'landed')} remembered in ${where}  ${style.paint('dim', id)}`,
     ]),
   );
+}
+
+/** Splits at the first `=` with spaces around it, or else at the first `=`, so that both sides can contain one. */
+function factOf(text: string): readonly [subject: string, value: string] | null {
+  const spaced = text.search(/\s=\s/);
+  const at = spaced === -1 ? text.indexOf('=') : spaced + 1;
+  const [subject, value] = [text.slice(0, Math.max(0, at)).trim(), text.slice(at + 1).trim()];
+  return subject === '' || value === '' ? null : [subject, value];
 }

@@ -1,14 +1,14 @@
 /** Which memories of a state directory a command means, and how it reaches one, whether or not a program has it open. */
 import { join } from 'node:path';
 import {
-  connectMemory,
+  findHolder,
   hasMemory,
   hostNames,
   listMemories,
   type MemoryAccess,
   type MemoryOptions,
   MemoryRefused,
-  openMemory,
+  reachMemory,
   type StoredMemory,
 } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
@@ -43,11 +43,11 @@ export function isOfFleet({ options }: Target): boolean {
   return options.host?.startsWith('fleet-') === true;
 }
 
-/** Calls `use` with the running program's memory if it serves commands, and otherwise opens the memory for that time. */
+/** Calls `use` with the memory in whichever process has it open, or else opens it for that time. */
 export async function withMemory<T>({ options, stored }: Target, use: (memory: MemoryAccess) => Promise<T>): Promise<T> {
   // Opening a plain memory with a passphrase encrypts it, and its own program may not have that passphrase.
   const plain = options.host !== undefined && stored?.isEncrypted === false ? { passphrase: '' } : {};
-  const opened = (await served(stored)) ?? (await openMemory({ ...options, ...plain, brief: true }));
+  const opened = await reachMemory({ ...options, ...plain });
   try {
     return await use(opened);
   } finally {
@@ -55,8 +55,9 @@ export async function withMemory<T>({ options, stored }: Target, use: (memory: M
   }
 }
 
-export async function isServed({ stored }: Target): Promise<boolean> {
-  return (await served(stored)) !== null;
+/** Whether a program has it open. Another command does not count, because it will close it. */
+export async function isServed({ options, stored }: Target): Promise<boolean> {
+  return stored !== null && stored.pid !== null && (await findHolder(options))?.brief === false;
 }
 
 /** For what needs the memory's files to itself. */
@@ -70,10 +71,4 @@ export function openError({ options, stored }: Target, action: string): MemoryRe
     'unavailable',
     `skein memory ${action} needs exclusive access, but process ${stored?.pid} has the memory ${name} open: stop that program first`,
   );
-}
-
-function served(stored: StoredMemory | null): Promise<MemoryAccess | null> {
-  return stored === null || stored.pid === null
-    ? Promise.resolve(null)
-    : connectMemory(stored.store, process.env.SKEIN_MEMORY_KEY ?? '');
 }

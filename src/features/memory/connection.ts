@@ -1,0 +1,221 @@
+/**
+ * Uses a memory whether or not another process has it open. A call goes to the process that has it; if there is none, this one
+ * opens it and serves the others meanwhile. If that process ends during a call, the call is repeated under the same idempotency key.
+ */
+import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { memory } from '../../contracts/index.ts';
+import { checkOptions, ClosedError, copyJson, is, messageOf } from '../../kernel/index.ts';
+import { warn } from '../../platform/callbacks.ts';
+import { StoreError } from '../../ports/index.ts';
+import type { Contract } from '../../protocol/index.ts';
+import type { Memory } from './client.ts';
+import { MemoryRefused } from './errors.ts';
+import { agentOf, personAgent } from './names.ts';
+import { openMemory } from './open.ts';
+import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
+import { type Answered, callHolder, callMemory, findHolder, type Holder, type MemoryAccess, METHODS, storeOf } from './remote.ts';
+import { holderPid, isBusy, Wait } from './waiting.ts';
+
+const ATTEMPTS_MAX = 100; // each one means that a holder ended
+const HANDOVER_MS = 250; // long enough for the waiting process to open the memory
+const CLOSING_MS = 25;
+const IDLE_MS = 1000;
+
+/** The options of `connectMemory`. The process that has the memory open decides the others. */
+export type MemoryConnectionOptions = Pick<MemoryOptions, 'home' | 'host' | 'realm' | 'agent' | 'passphrase'>;
+
+/** A memory that is shared with other processes, returned by `connectMemory`. The methods are those of `Memory`. */
+export interface MemoryConnection {
+  /** The author of what is learned, and the owner of the scope `agent`. */
+  readonly agent: string;
+  /** Stores a memory exactly once and returns its id. */
+  learn(said: memory.LearnRequest): Promise<string>;
+  /** Replaces the given fields of a memory. */
+  revise: Memory['revise'];
+  /** Searches the scopes that `agent` may read. */
+  recall(request: memory.RecallRequest): Promise<memory.Recalled>;
+  /** Builds prompt text from the memories that best match `text`. */
+  buildContext(request: { readonly tokens: number; readonly text?: string }): Promise<memory.BuiltContext>;
+  /** Erases a memory with the rights of the host's operator, as `skein memory forget` does. */
+  erase: Memory['erase'];
+  /** Ends the connection. Later calls reject with `ClosedError`. */
+  close(): Promise<void>;
+}
+
+/**
+ * Connects to a memory that any number of programs and commands use at the same time, creating it if necessary. They can start and
+ * stop in any order: a call that is interrupted by the end of another process is repeated, and takes effect once.
+ *
+ * @throws InvalidOptionError if an option is unknown or has an invalid value.
+ * @throws MemoryRefused if the memory is encrypted and the passphrase is missing.
+ * @example
+ * const memory = await connectMemory({ home: '.skein' });
+ * await memory.learn({ text: 'the build needs Node 24' });
+ * await memory.close();
+ */
+export async function connectMemory(given: MemoryConnectionOptions): Promise<MemoryConnection> {
+  const any = is.anything;
+  checkOptions<MemoryConnectionOptions>('connectMemory', given, { home: any, host: any, realm: any, agent: any, passphrase: any });
+  const checked = checkedMemoryOptions(given, 'connectMemory');
+  const agent = agentOf(checked);
+  const { agent: _, ...place } = checked;
+  const access = await reachMemory(place, IDLE_MS);
+  const request = async <T>(contract: Contract<T>, data: T): Promise<string> => {
+    const answer = await access.say(contract, data, agent);
+    if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
+    return answer.id!;
+  };
+  return {
+    agent,
+    learn: (said) => request(memory.LearnIntent, said),
+    revise: async (id, said) => void (await request(memory.ReviseIntent, { id, ...said })),
+    recall: (asked) => access.recall(asked, { agent }),
+    buildContext: (asked) => access.buildContext(asked, { agent }),
+    erase: access.erase,
+    close: access.close,
+  };
+}
+
+/**
+ * Requests are made as the agent of the first holder, except that the user is the author of what they teach it. `idleMs`: a memory
+ * that this process opened is closed after this long without a call.
+ */
+export async function reachMemory(options: MemoryOptions, idleMs: number | null = null): Promise<MemoryAccess> {
+  const connection = new Connection(options, idleMs);
+  const { agent, card } = await connection.holder();
+  const methods = METHODS.map((method) => [method, (...args: unknown[]) => connection.call(method, args)]);
+  return {
+    ...(Object.fromEntries(methods) as Pick<Memory, (typeof METHODS)[number]>),
+    agent,
+    card,
+    async say(contract, data, by = contract.type === memory.LearnIntent.type ? personAgent(options.realm) : agent) {
+      const copy = copyJson(data, `${contract.type} was rejected (invalid): its data`, Infinity);
+      return (await connection.call('say', [contract.type, copy, by, randomUUID()])) as memory.MemoryAnswer;
+    },
+    close: () => connection.close(),
+  };
+}
+
+interface Link {
+  readonly holder: Holder;
+  call(method: string, args: readonly unknown[]): Promise<Answered>;
+}
+
+class Connection {
+  readonly #options: MemoryOptions;
+  readonly #idleMs: number | null;
+  /** The agent of the first holder. */
+  #agent: string | null = null;
+  #link: Promise<Link> | null = null;
+  /** Set while this process is the holder. */
+  #opened: Memory | null = null;
+  #released: Promise<unknown> = Promise.resolve();
+  #idle: NodeJS.Timeout | undefined;
+  readonly #calls = new Set<Promise<unknown>>();
+  #closing: Promise<void> | null = null;
+
+  constructor(options: MemoryOptions, idleMs: number | null) {
+    this.#options = options;
+    this.#idleMs = idleMs;
+  }
+
+  holder(): Promise<Holder> {
+    return this.#track(async () => (await this.#linked()).holder);
+  }
+
+  call(method: string, args: readonly unknown[]): Promise<unknown> {
+    return this.#track(async () => {
+      /* oxlint-disable no-await-in-loop -- sequential retries */
+      for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+        const linking = this.#linked();
+        const answered = await (await linking).call(method, args).catch((error: unknown) => {
+          if (attempt === 0 || !(error instanceof MemoryRefused) || error.reason !== 'not-found') throw error;
+          throw new MemoryRefused(error.reason, `${error.message} (an interrupted attempt of this call may have succeeded)`);
+        });
+        if (answered !== null) return answered.value;
+        if (this.#link === linking) this.#link = null;
+        await sleep(CLOSING_MS * Math.min(attempt + 1, 10));
+      }
+      /* oxlint-enable no-await-in-loop */
+      throw new MemoryRefused('unavailable', `the memory in ${this.#options.home} was closed during each of ${ATTEMPTS_MAX} attempts`);
+    });
+  }
+
+  close(): Promise<void> {
+    return (this.#closing ??= Promise.allSettled(this.#calls).then(async () => {
+      clearTimeout(this.#idle);
+      await this.#released;
+      await this.#opened?.close();
+    }));
+  }
+
+  #track<T>(run: () => Promise<T>): Promise<T> {
+    if (this.#closing !== null) return Promise.reject(new ClosedError('the connection to the memory is closed'));
+    clearTimeout(this.#idle);
+    const call = run().finally(() => {
+      this.#calls.delete(call);
+      if (this.#calls.size === 0 && this.#idleMs !== null && this.#opened !== null)
+        this.#idle = setTimeout(() => this.#release(0), this.#idleMs);
+    });
+    this.#calls.add(call);
+    return call;
+  }
+
+  #linked(): Promise<Link> {
+    return (this.#link ??= this.#connect().then(
+      (link) => {
+        this.#agent ??= link.holder.agent;
+        return link;
+      },
+      (error: unknown) => {
+        this.#link = null;
+        throw error;
+      },
+    ));
+  }
+
+  async #connect(): Promise<Link> {
+    await this.#released;
+    const options = this.#options;
+    const wait = new Wait(options);
+    /* oxlint-disable no-await-in-loop -- sequential retries */
+    for (let wanted = false; ;) {
+      const holder = await findHolder(options, wanted);
+      // A run that records its results has the memory open as an agent of its own, which is not the one that the user means.
+      wanted = holder !== null && holder.brief && this.#agent === null && holder.agent !== agentOf(options);
+      if (holder !== null && !wanted) return { holder, call: (method, args) => callHolder(options, method, args) };
+      const pid = holderPid(options);
+      const link = pid === null || pid === process.pid ? await this.#open() : null;
+      if (link !== null) return link;
+      if (await wait.pause(wanted)) continue;
+      const what = `${storeOf(options)} is in use by process ${pid ?? 'unknown'}, which does not answer commands`;
+      throw new StoreError('busy', `${what}: wait until it ends or stop it, then try again`);
+    }
+    /* oxlint-enable no-await-in-loop */
+  }
+
+  /** Null if another process was faster. */
+  async #open(): Promise<Link | null> {
+    const agent = this.#agent ?? agentOf(this.#options);
+    try {
+      const opened = await openMemory({ ...this.#options, agent, brief: true, onWanted: () => this.#release(HANDOVER_MS) });
+      this.#opened = opened;
+      return { holder: { agent, card: opened.card, brief: true }, call: (method, args) => callMemory(opened, method, args) };
+    } catch (error) {
+      if (isBusy(error)) return null;
+      throw error;
+    }
+  }
+
+  /** Closes the memory if this process holds it, and does not reopen it for `pauseMs`. */
+  #release(pauseMs: number): void {
+    const opened = this.#opened;
+    if (opened === null) return;
+    [this.#opened, this.#link] = [null, null];
+    this.#released = opened
+      .close()
+      .catch((error: unknown) => warn(`the memory in ${this.#options.home} did not close cleanly: ${messageOf(error)}`))
+      .then(() => sleep(pauseMs));
+  }
+}

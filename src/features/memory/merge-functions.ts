@@ -1,0 +1,78 @@
+/** Guards the user's merge functions. One that fails leaves the conflict open and is reported as a process warning. */
+import { runInNewContext } from 'node:vm';
+import { memory } from '../../contracts/index.ts';
+import { describeValue, InvalidOptionError, messageOf } from '../../kernel/index.ts';
+import { warn } from '../../platform/callbacks.ts';
+import { type ConflictRules, DEFAULTS, isMergedFact, rulesProblem } from './core/index.ts';
+
+const RULE_MS = 2000; // a custom rule blocks the memory while it runs
+
+/** A verdict, the merged text, a merged fact, `{ ask }` to put a question to a person, or nothing to leave the conflict open. */
+export type MergeResult = memory.Verdict | string | memory.MergedFact | { readonly ask: string } | null | undefined | void;
+/** The type of the option `onConflict`. */
+export type MergeFunction = (conflict: memory.ConflictToMerge) => MergeResult | Promise<MergeResult>;
+
+type CustomRule = Extract<ConflictRules['value'], object>['custom'];
+
+const guardedRules = new WeakSet<CustomRule>();
+
+export function guardedMerge(merge: MergeFunction): MergeFunction {
+  return async (conflict) => {
+    const { id } = conflict;
+    try {
+      const result = (await merge(conflict)) ?? null;
+      if (result === null) return null;
+      const verdict: unknown = JSON.parse(JSON.stringify(typeof result === 'string' ? { text: result } : result) ?? 'null');
+      const problem = verdictProblem(verdict, conflict);
+      if (problem === null) return verdict as MergeResult;
+      warn(`onConflict returned ${describeValue(result)}, ${problem}; conflict ${id} stays open`);
+    } catch (error) {
+      warn(`onConflict failed: ${messageOf(error)}; conflict ${id} stays open`);
+    }
+    return null;
+  };
+}
+
+/** Adds the default rules to the given ones. @throws InvalidOptionError */
+export function checkedRules(owner: string, given: Partial<ConflictRules>): ConflictRules {
+  const rules = Object.entries(given).filter(([, rule]) => (rule ?? null) !== null);
+  const problem = rulesProblem(Object.fromEntries(rules));
+  if (problem !== null) throw new InvalidOptionError(`${owner}: "config.conflicts": ${problem}`);
+  const guarded = rules.map(([kind, rule]) => [kind, typeof rule === 'object' ? { custom: guardedRule(kind, rule.custom) } : rule]);
+  return { ...DEFAULTS.conflicts, ...(Object.fromEntries(guarded) as Partial<ConflictRules>) };
+}
+
+function verdictProblem(verdict: unknown, { id, sides }: memory.ConflictToMerge): string | null {
+  const { ask, side, take, text } = (verdict ?? {}) as Readonly<Record<string, unknown>>;
+  if (typeof ask === 'string') return null;
+  if (!memory.ResolveIntent.check({ conflict: id, verdict }) && !isMergedFact(verdict))
+    return `which is not a text of 1 to ${memory.TEXT_CHARS_MAX} characters, { text, object }, { side }, { take } or { ask }`;
+  if (typeof text === 'string' && text.trim() === '') return 'whose text is blank';
+  if (typeof side === 'number' && side >= sides.length) return `but the sides are numbered 0 to ${sides.length - 1}`;
+  const isMissing = (take === 'local' || take === 'remote') && !sides.some(({ local }) => local === (take === 'local'));
+  return isMissing ? `but no side is ${take}` : null;
+}
+
+/** Interrupts a rule that does not return. It is not called again for revisions on which it failed. */
+function guardedRule(kind: string, custom: CustomRule): CustomRule {
+  if (guardedRules.has(custom)) return custom;
+  const failed = new Set<string>();
+  const rule: CustomRule = (answers) => {
+    const key = answers.map(({ dot }) => dot).join();
+    if (failed.has(key)) return '';
+    let problem: string;
+    try {
+      const text: unknown = runInNewContext('run()', { run: () => custom(answers) }, { timeout: RULE_MS });
+      if (typeof text === 'string' && text.trim() !== '' && text.length <= memory.TEXT_CHARS_MAX) return text;
+      if (text instanceof Promise) text.catch(() => {});
+      problem = `it returned ${describeValue(text)} instead of a text of 1 to ${memory.TEXT_CHARS_MAX} characters`;
+    } catch (error) {
+      problem = messageOf(error);
+    }
+    failed.add(key);
+    warn(`the custom rule for ${kind} conflicts failed: ${problem}; the conflict stays open`);
+    return '';
+  };
+  guardedRules.add(rule);
+  return rule;
+}

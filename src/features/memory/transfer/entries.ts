@@ -1,0 +1,217 @@
+/** The entry that `import` reads and `export` writes: its fields, their validation, and the conversion from a stored memory. */
+import { memory } from '../../../contracts/index.ts';
+import { describeValue, is, nearest, type OptionRule, type OptionRules, sha256Hex } from '../../../kernel/index.ts';
+
+/** One memory in an export, and one line of its JSON Lines. Only `text` is required. Times are ISO 8601, or milliseconds. */
+export interface MemoryEntry {
+  /** The id in the exporting memory. `links` and `sources` refer to it. */
+  readonly id?: string;
+  /** At most 16,384 characters. */
+  readonly text: string;
+  /** `agent` (default) and `instance` mean those of the importer. */
+  readonly scope?: string;
+  /** The instance that the scope `instance` belongs to. Default: `main`. */
+  readonly instance?: string;
+  /** Default: `semantic`. */
+  readonly type?: 'semantic' | 'procedural' | 'episodic';
+  /** The subject of a fact. */
+  readonly subject?: string;
+  /** The relation of a fact, such as `is`. */
+  readonly relation?: string;
+  /** The value of a fact. */
+  readonly object?: string;
+  /** Labels that `recall` can filter by. */
+  readonly tags?: readonly string[];
+  /** The original author. It is kept as a note: the importer signs the memory. */
+  readonly author?: string;
+  /** How it is known. Default: `observed`. */
+  readonly status?: memory.EpistemicStatus;
+  /** 0 to 1000 (default). */
+  readonly confidence?: number;
+  /** The limit that its sources put on its confidence, 0 to 1000 (default). */
+  readonly authority?: number;
+  /** When it was learned. Default: the time of the import. */
+  readonly at?: string | number;
+  /** The start of the period in which it is true. */
+  readonly validFrom?: string | number;
+  /** The end of that period. */
+  readonly validTo?: string | number;
+  /** Related memories. */
+  readonly links?: readonly memory.Link[];
+  /** The memories that it follows from. */
+  readonly sources?: readonly string[];
+  /** Where it was copied from. */
+  readonly origin?: string;
+  /** Hidden from `recall`. */
+  readonly archived?: boolean;
+  /** The events of an episode. Their times are milliseconds. */
+  readonly events?: readonly memory.EpisodeEvent[];
+  /** How often a skill worked. */
+  readonly succeeded?: number;
+  /** How often a skill failed. */
+  readonly failed?: number;
+  /** A Yjs update, in base 64. */
+  readonly document?: string;
+  /** The other concurrent revisions, if a conflict is open. Each is imported as a memory of its own. */
+  readonly otherVersions?: readonly string[];
+  /** Set if the exporting memory had imported it, so that its first source is recognized too. */
+  readonly importKey?: string;
+}
+
+/** An entry that passed validation. */
+export interface CheckedEntry {
+  /** Its id in the file, if that is a memory id. */
+  readonly id: string | null;
+  readonly request: memory.ImportRequest;
+}
+
+const MEMORY_ID = /^[0-9a-f]{16}\.[0-9a-z]{1,7}$/;
+const ISO_TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d(?::?\d\d)?)?)?$/i;
+const TIME_MAX = 253_402_300_799_999; // the end of the year 9999
+
+const text =
+  (max: number): OptionRule =>
+  (value, name) => {
+    if (typeof value !== 'string' || value === '') return is.text(value, name);
+    if (value.length > max) return `"${name}" has ${value.length} characters; the limit is ${max}`;
+    return value.isWellFormed() ? null : `"${name}" contains half of a surrogate pair`;
+  };
+const anId = is.matching(MEMORY_ID, 'a memory id');
+const aTime = is.rule('a time since 1970, such as "2026-03-01" or "2026-03-01T12:00:00Z"', (value) => timeOf(value) !== null);
+export const aTag: OptionRule = text(128);
+export const aScope: OptionRule = is.rule('agent, instance, universal or the full name of a scope', (scope) =>
+  memory.LearnIntent.check({ text: 'x', scope }),
+);
+
+const FIELDS: OptionRules<MemoryEntry> = {
+  id: is.anything,
+  text: is.required(text(memory.TEXT_CHARS_MAX)),
+  scope: aScope,
+  instance: text(128),
+  type: is.oneOf('semantic', 'procedural', 'episodic'),
+  subject: text(200),
+  relation: aTag,
+  object: text(200),
+  tags: is.listOf(aTag, 0, 1000),
+  author: text(memory.WHO_CHARS_MAX),
+  status: is.oneOf('verified', 'observed', 'inferred', 'reported', 'assumed'),
+  confidence: is.integer(0, 1000),
+  authority: is.integer(0, 1000),
+  at: aTime,
+  validFrom: aTime,
+  validTo: aTime,
+  links: is.listOf(is.shape({ kind: is.required(aTag), to: is.required(anId) }), 0, 1024),
+  sources: is.listOf(anId, 0, 1024),
+  origin: text(4096),
+  archived: is.boolean,
+  events: is.listOf(
+    is.shape({
+      id: is.required(text(128)),
+      at: is.required(is.integer(0, TIME_MAX)),
+      text: is.required(text(4096)),
+      author: text(memory.WHO_CHARS_MAX),
+    }),
+    0,
+    4096,
+  ),
+  succeeded: is.integer(0),
+  failed: is.integer(0),
+  document: is.matching(/^[A-Za-z0-9+/]{0,196608}={0,2}$/, 'base 64 of at most 196,608 characters'),
+  otherVersions: is.listOf(text(memory.TEXT_CHARS_MAX), 0, 64),
+  importKey: text(128),
+};
+const anEntry = is.shape<MemoryEntry>(FIELDS);
+
+/** The entries to store for `value`, or what is wrong with it. `warn` is told about anything that is not stored as given. */
+export function checkEntry(value: unknown, warn: (message: string) => void): readonly CheckedEntry[] | string {
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    return `an entry must be an object such as {"text": "..."}, got ${describeValue(value)}`;
+  const given = Object.entries(value).filter(([, each]) => each !== null && each !== undefined);
+  const entry = Object.fromEntries(given.filter(([name]) => Object.hasOwn(FIELDS, name))) as unknown as MemoryEntry;
+  const unknown = given.flatMap(([name]) => (Object.hasOwn(FIELDS, name) ? [] : [name]));
+  const problem = anEntry(entry, '');
+  if (problem !== null)
+    return 'text' in entry || unknown.length === 0 ? problem : `${problem}; the entry has ${unknown.map(describeValue).join(', ')}`;
+  if (entry.text.trim() === '') return '"text" is blank';
+  if (entry.relation === 'trust:holds' || entry.relation === 'trust:fails') return 'a verification cannot be imported';
+  for (const name of unknown) {
+    const near = nearest(name, Object.keys(FIELDS));
+    warn(`the unknown field ${describeValue(name)} is ignored${near === null ? '' : `; did you mean "${near}"?`}`);
+  }
+  const { id: named, importKey, otherVersions = [], at, validFrom, validTo, status, ...fields } = entry;
+  const id = typeof named === 'string' && MEMORY_ID.test(named) ? named : null;
+  if (named !== undefined && id === null) warn('an "id" that Skein did not assign is ignored');
+  if (status === 'verified') warn('a verified memory is imported as reported, because the verification was signed elsewhere');
+  if (otherVersions.length > 0) warn('concurrent revisions are imported as separate memories');
+  const times = Object.entries({ at, validFrom, validTo }).flatMap(([name, time]) => (time === undefined ? [] : [[name, timeOf(time)]]));
+  const content = {
+    ...structuredClone(fields),
+    ...Object.fromEntries(times),
+    ...(status === undefined ? {} : { status: status === 'verified' ? 'reported' : status }),
+  } as Omit<memory.ImportRequest, 'key'>;
+  const { subject: _subject, relation: _relation, object: _object, ...plain } = content;
+  const others = otherVersions.map((other) => ({ ...plain, text: other }));
+  return [
+    { id, request: { ...content, key: importKey ?? id ?? keyOf(content) } },
+    ...others.map((other) => ({ id: null, request: { ...other, key: keyOf(other) } })),
+  ];
+}
+
+type Content = Partial<Pick<memory.EngramRecord, 'type' | 'text' | 'subject' | 'relation' | 'object' | 'validFrom' | 'validTo'>>;
+
+/** The same for memories that say the same thing. */
+export function contentKey({ type = 'semantic', text: said, subject, relation, object, validFrom, validTo }: Content): string {
+  return sha256Hex(JSON.stringify([type, said, subject, relation, object, validFrom, validTo])).slice(0, 32);
+}
+
+/** In a log of a conversation, the same words at another time or by another author are another entry. */
+function keyOf(content: Omit<memory.ImportRequest, 'key'>): string {
+  const { at, author } = content;
+  const key = contentKey(content);
+  return at === undefined && author === undefined ? key : sha256Hex(JSON.stringify([key, at, author])).slice(0, 32);
+}
+
+/** Leaves out the fields that have their default value. `place`: the scope as the exporter calls it. */
+export function entryOf(record: memory.EngramRecord, place: Pick<MemoryEntry, 'scope' | 'instance'>, hasRevisions: boolean): MemoryEntry {
+  const { id, type, subject, relation, object, tags, status, confidence, authority, links, sources, origin, imported } = record;
+  const iso = (time: number | null): string | number | null => (time === null || time > TIME_MAX ? time : new Date(time).toISOString());
+  const fields = {
+    id,
+    text: record.text,
+    ...place,
+    type: type === 'semantic' ? null : type,
+    subject,
+    relation,
+    object,
+    tags,
+    author: imported?.author ?? record.author,
+    status: status === 'observed' ? null : status,
+    confidence: confidence === 1000 ? null : confidence,
+    authority: authority === 1000 ? null : authority,
+    at: iso(record.at),
+    validFrom: iso(record.validFrom),
+    validTo: iso(record.validTo),
+    links,
+    sources,
+    origin,
+    archived: record.archived || null,
+    events: record.events,
+    succeeded: record.succeeded || null,
+    failed: record.failed || null,
+    document: record.document,
+    otherVersions: hasRevisions ? record.values.slice(1).map((each) => each.slice(0, memory.TEXT_CHARS_MAX)) : null,
+    importKey: imported?.key ?? null,
+  };
+  const isSet = (each: unknown): boolean => each !== null && !(Array.isArray(each) && each.length === 0);
+  return Object.fromEntries(Object.entries(fields).filter(([, each]) => isSet(each))) as unknown as MemoryEntry;
+}
+
+/** Milliseconds since 1970, or null. A time without an offset is UTC. */
+export function timeOf(value: unknown): number | null {
+  if (typeof value === 'number') return Number.isSafeInteger(value) && value >= 0 ? value : null;
+  const [, day, clock = '00:00', zone = 'Z'] = typeof value === 'string' ? (ISO_TIME.exec(value.trim()) ?? []) : [];
+  const midnight = Date.parse(day ?? '');
+  if (Number.isNaN(midnight) || !new Date(midnight).toISOString().startsWith(day!)) return null; // 30 February
+  const time = Date.parse(`${day}T${clock}${zone.length === 3 ? `${zone}:00` : zone.toUpperCase()}`);
+  return time >= 0 ? time : null;
+}

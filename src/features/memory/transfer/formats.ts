@@ -1,0 +1,48 @@
+/** The file formats of import and export, and the list item in which a Markdown export keeps a whole entry. */
+import { extname } from 'node:path';
+import type { MemoryEntry } from './entries.ts';
+
+/** JSON Lines with one entry on each line, or Markdown notes. */
+export type TransferFormat = 'jsonl' | 'markdown';
+
+/** A value that was read, or the reason that none could be. `line` starts at 1, and is 0 for a whole file. */
+export type Read = { readonly line: number } & (
+  | { readonly value: unknown }
+  | { readonly problem: string }
+  | { readonly warning: string }
+);
+
+const FIELDS_COMMENT = /^ {2}<!-- skein (\{.*\}) -->\s*$/s;
+
+export function formatOfName(path: string): TransferFormat | null {
+  const extension = extname(path).toLowerCase();
+  if (['.jsonl', '.ndjson', '.json'].includes(extension)) return 'jsonl';
+  return ['.md', '.markdown', '.mdc', '.mdx'].includes(extension) ? 'markdown' : null;
+}
+
+/** The text as a list item, and the other fields in a comment below it. */
+export function exportedItem({ text, ...fields }: MemoryEntry): string {
+  const comment = JSON.stringify(fields).replaceAll('>', '\\u003e');
+  return `- ${text.replaceAll(/\r\n?|\n/g, '\n  ')}\n  <!-- skein ${comment} -->`;
+}
+
+/** Reads the items that `exportedItem` wrote, and blanks their lines. Their text is not parsed as Markdown, so it stays as it is. */
+export function takeExportedItems(lines: string[]): readonly Read[] {
+  const items: Read[] = [];
+  let start = -1;
+  for (const [i, line] of lines.entries()) {
+    if (line.startsWith('- ') || line === '-') start = i;
+    else if (line !== '' && !line.startsWith('  ')) start = -1;
+    const comment = start === -1 || lines[i + 1]?.startsWith('  ') === true ? undefined : FIELDS_COMMENT.exec(line)?.[1];
+    if (comment === undefined) continue;
+    const text = lines.slice(start, i).map((each) => each.slice(2));
+    try {
+      items.push({ line: start + 1, value: { ...(JSON.parse(comment) as object), text: text.join('\n') } });
+    } catch {
+      items.push({ line: i + 1, problem: 'the skein comment is not valid JSON' });
+    }
+    lines.fill('', start, i + 1);
+    start = -1;
+  }
+  return items;
+}

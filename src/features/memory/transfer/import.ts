@@ -1,0 +1,218 @@
+/** Imports files, folders, streams and entries: checks them, stores them in batches, and then connects their references. */
+import { randomUUID } from 'node:crypto';
+import { Readable } from 'node:stream';
+import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../../kernel/index.ts';
+import { aScope, aTag, type CheckedEntry, checkEntry, type MemoryEntry } from './entries.ts';
+import type { TransferFormat } from './formats.ts';
+import { isRereadable, type Located, readPath, readStream } from './sources.ts';
+import type { Stored, TransferAccess } from './store.ts';
+
+const BATCH_ENTRIES = 128;
+const BATCH_CHARS = 500_000;
+const LISTED_MAX = 20;
+
+/** The path of a file or folder, a list of such paths, a stream of a file's bytes, or entries. */
+export type ImportSource = string | readonly string[] | Readable | Iterable<MemoryEntry> | AsyncIterable<MemoryEntry>;
+
+/** The options of `import`. */
+export interface ImportOptions {
+  /** Default: by the file's extension, or else by its first character. In a folder, `markdown`. */
+  readonly format?: TransferFormat;
+  /** Stores every entry in this scope, whichever it names. */
+  readonly scope?: string;
+  /** The scope of the entries that name none. Default: `agent`. */
+  readonly defaultScope?: string;
+  /** Added to every new memory. */
+  readonly tags?: readonly string[];
+}
+
+/** What `import` did. */
+export interface ImportResult {
+  /** The number of new memories. */
+  readonly imported: number;
+  /** The number of entries that the memory already had. */
+  readonly skipped: number;
+  /** What was not stored as given, each kind with the place of its first occurrence. */
+  readonly warnings: readonly string[];
+}
+
+/** An import stopped. After the cause is fixed, the same import stores the rest without duplicates. */
+export class MemoryImportError extends SkeinError {
+  override readonly name = 'MemoryImportError';
+  /** The first twenty problems, each starting with its file and line. */
+  readonly problems: readonly string[];
+  /** The number of memories that were stored before the import stopped. */
+  readonly imported: number;
+
+  constructor(problems: readonly string[], count: number, imported: number, options: ErrorOptions = {}) {
+    const more = count > 1 ? ` (and ${count - 1} more ${count === 2 ? 'problem' : 'problems'})` : '';
+    const stored = imported === 1 ? '1 memory was' : `${imported} memories were`;
+    const state = imported === 0 && options.cause === undefined ? 'nothing was imported' : `${stored} imported before that`;
+    super('import-failed', `${problems[0]}${more}; ${state}`, options);
+    this.problems = problems;
+    this.imported = imported;
+  }
+}
+
+const aSource = is.rule('a path, a list of paths, a stream or a list of entries', (value) =>
+  typeof value === 'string'
+    ? is.path(value, '') === null
+    : typeof value === 'object' && value !== null && (Symbol.iterator in value || Symbol.asyncIterator in value),
+);
+
+export async function importMemories(
+  access: TransferAccess,
+  agent: string,
+  source: ImportSource,
+  options: ImportOptions = {},
+): Promise<ImportResult> {
+  checkArgument('import', 'source', source, aSource);
+  const rules = { format: is.oneOf('jsonl', 'markdown'), scope: aScope, defaultScope: aScope, tags: is.listOf(aTag, 0, 24) };
+  checkOptions<ImportOptions>('import', options, rules);
+  const paths = pathsOf(source);
+  if (paths === null ? Array.isArray(source) : paths.every(isRereadable)) await checkAll(read(source, options.format));
+  const run = new Import(access, agent, options);
+  try {
+    for await (const each of read(source, options.format)) await run.add(each);
+    return await run.finish();
+  } catch (cause) {
+    if (cause instanceof MemoryImportError) throw cause;
+    throw new MemoryImportError([`the import was interrupted: ${messageOf(cause)}`], 1, run.imported, { cause });
+  }
+}
+
+function pathsOf(source: ImportSource): readonly string[] | null {
+  if (typeof source === 'string') return [source];
+  return Array.isArray(source) && source.every((each) => typeof each === 'string') ? source : null;
+}
+
+/** `where` is the place as an error names it. */
+async function* read(source: ImportSource, format: TransferFormat | undefined): AsyncGenerator<Located & { where: string }, void> {
+  const paths = pathsOf(source);
+  if (paths === null && !(source instanceof Readable && !source.readableObjectMode)) {
+    let line = 0;
+    for await (const value of source as AsyncIterable<unknown>) yield { file: null, line: ++line, value, where: `entry ${line}` };
+    return;
+  }
+  for (const path of paths ?? [null]) {
+    const values = path === null ? readStream(source as Readable, format ?? null, null, null) : readPath(path, format);
+    // oxlint-disable-next-line no-await-in-loop -- one file at a time
+    for await (const each of values) {
+      const { file, line } = each;
+      yield { ...each, where: file === null ? `line ${Math.max(line, 1)}` : line === 0 ? file : `${file}:${line}` };
+    }
+  }
+}
+
+async function checkAll(values: AsyncIterable<Located & { where: string }>): Promise<void> {
+  const problems: string[] = [];
+  let count = 0;
+  for await (const each of values) {
+    const checked = 'value' in each ? checkEntry(each.value, () => {}) : 'problem' in each ? each.problem : null;
+    if (typeof checked === 'string' && ++count <= LISTED_MAX) problems.push(`${each.where}: ${checked}`);
+  }
+  if (count > 0) throw new MemoryImportError(problems, count, 0);
+}
+
+type Placed = CheckedEntry & { readonly where: string };
+type References = Pick<CheckedEntry['request'], 'links' | 'sources' | 'origin'>;
+
+class Import {
+  imported = 0;
+  #skipped = 0;
+  readonly #access: TransferAccess;
+  readonly #agent: string;
+  readonly #options: ImportOptions;
+  readonly #id = randomUUID();
+  #batch: Placed[] = [];
+  #chars = 0;
+  /** The ids here, by the ids in the source. */
+  readonly #ids = new Map<string, string>();
+  readonly #references: (References & { readonly id: string; readonly where: string })[] = [];
+  readonly #warnings = new Map<string, { readonly where: string; count: number }>();
+
+  constructor(access: TransferAccess, agent: string, options: ImportOptions) {
+    this.#access = access;
+    this.#agent = agent;
+    this.#options = options;
+  }
+
+  async add(each: Located & { readonly where: string }): Promise<void> {
+    const { where } = each;
+    if ('warning' in each) return this.#warn(where, each.warning);
+    const checked = 'value' in each ? checkEntry(each.value, (message) => this.#warn(where, message)) : each.problem;
+    if (typeof checked === 'string') {
+      await this.#flush(); // so that everything before this line is stored
+      throw new MemoryImportError([`${where}: ${checked}`], 1, this.imported);
+    }
+    const { scope, defaultScope = 'agent', tags = [] } = this.#options;
+    for (const { id, request } of checked) {
+      const placed = { scope: scope ?? request.scope ?? defaultScope, tags: [...new Set([...(request.tags ?? []), ...tags])] };
+      this.#batch.push({ id, where, request: { ...request, ...placed } });
+      this.#chars += request.text.length + (request.document?.length ?? 0);
+    }
+    if (this.#batch.length >= BATCH_ENTRIES || this.#chars >= BATCH_CHARS) await this.#flush();
+  }
+
+  async finish(): Promise<ImportResult> {
+    await this.#flush();
+    const here = (id: string): string => this.#ids.get(id) ?? id;
+    for (let i = 0; i < this.#references.length; i += BATCH_ENTRIES) {
+      const batch = this.#references.slice(i, i + BATCH_ENTRIES).map(({ id, where, links = [], sources = [], origin = '' }) => {
+        const original = this.#ids.get(originalOf(origin));
+        const references = {
+          links: links.map(({ kind, to }) => ({ kind, to: here(to) })),
+          sources: sources.map(here),
+          ...(original === undefined ? {} : { origin: original }),
+        };
+        return { id: null, where, request: { into: id, key: id, text: id, ...references } };
+      });
+      // oxlint-disable-next-line no-await-in-loop -- bounded batches
+      this.#throwIfRefused(batch, await this.#send(batch));
+    }
+    const warnings = [...this.#warnings].map(
+      ([message, { where, count }]) => `${where}: ${message}${count > 1 ? ` (${count} times)` : ''}`,
+    );
+    return { imported: this.imported, skipped: this.#skipped, warnings };
+  }
+
+  async #flush(): Promise<void> {
+    const batch = this.#batch;
+    [this.#batch, this.#chars] = [[], 0];
+    if (batch.length === 0) return;
+    const results = await this.#send(batch.map(({ id, request: { links: _links, sources: _sources, ...request } }) => ({ id, request })));
+    for (const [i, result] of results.entries()) {
+      if ('refused' in result) continue;
+      const { id, where, request } = batch[i]!;
+      if (result.state === 'new') this.imported += 1;
+      else this.#skipped += 1;
+      if (result.state === 'differs') this.#warn(where, 'the memory has another version of this entry, which is kept');
+      if (id !== null) this.#ids.set(id, result.id);
+      const { links = [], sources = [], origin = '' } = request;
+      if (links.length + sources.length > 0 || originalOf(origin) !== '')
+        this.#references.push({ id: result.id, where, links, sources, origin });
+    }
+    this.#throwIfRefused(batch, results);
+  }
+
+  #send(batch: readonly CheckedEntry[]): Promise<readonly Stored[]> {
+    return this.#access.importBatch(this.#id, this.#agent, batch);
+  }
+
+  #throwIfRefused(batch: readonly Placed[], results: readonly Stored[]): void {
+    const problems = results.flatMap((result, i) => ('refused' in result ? [`${batch[i]!.where}: ${result.refused}`] : []));
+    if (problems.length > 0) throw new MemoryImportError(problems.slice(0, LISTED_MAX), problems.length, this.imported);
+  }
+
+  #warn(where: string, message: string): void {
+    const kind = this.#warnings.size < LISTED_MAX || this.#warnings.has(message) ? message : 'there are further warnings';
+    const known = this.#warnings.get(kind) ?? { where, count: 0 };
+    known.count += 1;
+    this.#warnings.set(kind, known);
+  }
+}
+
+/** The id in the origin of a copy, or an empty string. */
+function originalOf(origin: string): string {
+  return /(?:^|#)([0-9a-f]{16}\.[0-9a-z]{1,7})$/.exec(origin)?.[1] ?? '';
+}

@@ -1,0 +1,228 @@
+/** The part of import and export that runs in the process that has the memory open. Arguments and results are JSON. */
+import { memory } from '../../../contracts/index.ts';
+import { ClosedError } from '../../../kernel/index.ts';
+import { eachRecord } from '../../../ports/index.ts';
+import type { Contract } from '../../../protocol/index.ts';
+import { ALONE, mayRead, type ScopeSettings, speakerOf, wholeName, wholeOf } from '../core/index.ts';
+import { MemoryRefused } from '../errors.ts';
+import type { MemoryRecords } from '../records.ts';
+import { type CheckedEntry, contentKey, entryOf, type MemoryEntry } from './entries.ts';
+
+const PAGE_RECORDS = 256;
+const PAGE_CHARS = 1_000_000;
+const KEYS_KEPT_MS = 10_000;
+const NO_OPERATORS: ReadonlySet<string> = new Set();
+
+/** `differs`: the memory has the entry, with other content. */
+export type Stored = { readonly id: string; readonly state: 'new' | 'known' | 'differs' } | { readonly refused: string };
+
+export interface ExportScopes {
+  /** Full names. */
+  readonly scopes: readonly string[];
+  readonly withheld: readonly { readonly scope: string; readonly reason: string }[];
+}
+
+/** What `import` and `export` need from an open memory or a connection. */
+export type TransferAccess = Pick<TransferStore, 'importBatch' | 'exportScopes' | 'exportPage'>;
+
+interface Client {
+  say<T>(contract: Contract<T>, data: T, agent: string): Promise<memory.MemoryAnswer>;
+  recall(request: memory.RecallRequest): Promise<unknown>;
+  scopes(): Promise<readonly string[]>;
+  settled(): Promise<void>;
+}
+
+export class TransferStore {
+  readonly #records: MemoryRecords;
+  readonly #client: Client;
+  /** Ids by scope and key. Built when an import starts, and dropped soon after the last one ends. */
+  readonly #known = new Map<string, string>();
+  /** The imports since whose start `#known` was built. */
+  readonly #imports = new Set<string>();
+  #expiry: NodeJS.Timeout | undefined;
+  #queue: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
+
+  constructor(records: MemoryRecords, client: Client) {
+    this.#records = records;
+    this.#client = client;
+  }
+
+  /** Stores the entries that are not here yet, so a batch can be repeated. Batches run one at a time, across all imports. */
+  importBatch(importId: string, agent: string, entries: readonly CheckedEntry[]): Promise<readonly Stored[]> {
+    const batch = this.#queue.then(async () => {
+      this.#checkOpen();
+      clearTimeout(this.#expiry);
+      try {
+        if (!this.#imports.has(importId)) await this.#index(importId);
+        return await this.#store(agent, entries);
+      } catch (error) {
+        this.#forget(); // some entries may be stored without being indexed
+        throw error;
+      } finally {
+        this.#expiry = setTimeout(() => this.#forget(), KEYS_KEPT_MS).unref();
+      }
+    });
+    this.#queue = batch.catch(() => {});
+    return batch;
+  }
+
+  /** The scopes that `agent` exports: those that it names, or else the ones that it may read and that may leave this host. */
+  async exportScopes(agent: string, named: readonly string[] | null): Promise<ExportScopes> {
+    await this.#client.settled();
+    const speaker = speakerOf(agent, undefined, NO_OPERATORS);
+    const all = [...new Set((await this.#client.scopes()).map(wholeOf))].filter((name) => !name.startsWith('control/'));
+    const wanted = named?.flatMap((name) => {
+      const found = all.filter((each) => each === wholeName(name, speaker) || each.startsWith(`collective/${name}~`));
+      if (found.length > 0 || ['agent', 'instance', 'universal'].includes(name)) return found;
+      throw new MemoryRefused('not-found', `there is no scope ${name} here; the scopes are ${all.join(', ') || 'none'}`);
+    });
+    const reasonOf = async (scope: string): Promise<string | null> => {
+      const settings = { ...ALONE, ...(this.#records.get('scope', scope) as Partial<ScopeSettings> | null) };
+      if (wanted === undefined) {
+        const instance = scope.slice(scope.lastIndexOf('/') + 1);
+        if (!mayRead({ ...speaker, instance }, scope, settings)) return 'private to other agents';
+        if (settings.sealed) return 'end-to-end encrypted';
+        if (settings.region !== null) return `restricted to region ${settings.region}`;
+      }
+      try {
+        await this.#client.recall({ scopes: [scope], limit: 1 }); // what a policy forbids to recall is not exported either
+        return null;
+      } catch (error) {
+        if (wanted === undefined && error instanceof MemoryRefused && error.reason === 'denied') return error.message;
+        throw error;
+      }
+    };
+    const [scopes, withheld]: [string[], ExportScopes['withheld'][number][]] = [[], []];
+    for (const scope of wanted ?? all) {
+      // oxlint-disable-next-line no-await-in-loop -- the memory limits concurrent searches
+      const reason = await reasonOf(scope);
+      if (reason === null) scopes.push(scope);
+      else withheld.push({ scope, reason });
+    }
+    return { scopes, withheld };
+  }
+
+  /** The next entries after the id `after`. `next` is null on the last page. */
+  async exportPage(
+    agent: string,
+    scopes: readonly string[],
+    after: string | null,
+  ): Promise<{ readonly entries: readonly MemoryEntry[]; readonly next: string | null }> {
+    this.#checkOpen();
+    const { path } = speakerOf(agent, undefined, NO_OPERATORS);
+    const page = this.#records.scan(memory.ENGRAM_TABLE, { limit: PAGE_RECORDS, ...(after === null ? {} : { after }) });
+    const entries: MemoryEntry[] = [];
+    let [chars, revised]: [number, ReadonlySet<string> | null] = [0, null];
+    for (const { key, value } of page) {
+      const record = value as unknown as memory.EngramRecord;
+      if (!scopes.includes(wholeOf(record.scope)) || !isExported(record)) continue;
+      const hasRevisions = record.contested && (record.object === null || (revised ??= this.#revisedFacts()).has(key));
+      const entry = entryOf(record, placeOf(wholeOf(record.scope), path), hasRevisions);
+      entries.push(entry);
+      chars += JSON.stringify(entry).length;
+      if (chars > PAGE_CHARS) return { entries, next: key };
+    }
+    return { entries, next: page.length < PAGE_RECORDS ? null : page.at(-1)!.key };
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#forget();
+  }
+
+  async #index(importId: string): Promise<void> {
+    await this.#client.settled();
+    this.#known.clear();
+    for (const record of this.#records.engrams()) {
+      const scope = wholeOf(record.scope);
+      this.#known.set(`${scope} ${contentKey(record)}`, record.id);
+      if (record.imported !== undefined) this.#known.set(`${scope} ${record.imported.key}`, record.id);
+    }
+    this.#imports.add(importId);
+  }
+
+  async #store(agent: string, entries: readonly CheckedEntry[]): Promise<readonly Stored[]> {
+    const pending = new Map<string, Promise<Stored>>();
+    const stored = entries.map(async ({ id, request }): Promise<Stored> => {
+      if (request.into !== undefined) return this.#link(agent, request.into, request);
+      const scope = wholeName(request.scope ?? 'agent', speakerOf(agent, request.instance, NO_OPERATORS));
+      const known = this.#find(scope, [request.key, ...(id === null ? [] : [id])]);
+      if (known !== null) return { id: known.id, state: contentKey(known) === contentKey(request) ? 'known' : 'differs' };
+      const key = `${scope} ${request.key}`;
+      const twin = pending.get(key);
+      if (twin !== undefined) return twin.then((first) => ('id' in first ? { ...first, state: 'known' } : first));
+      const creating = this.#say(agent, request);
+      pending.set(key, creating);
+      const created = await creating;
+      if ('id' in created) this.#known.set(key, created.id);
+      return created;
+    });
+    await Promise.allSettled(stored);
+    await this.#client.settled();
+    return Promise.all(stored);
+  }
+
+  #find(scope: string, keys: readonly string[]): memory.EngramRecord | null {
+    for (const key of keys) {
+      // An erased memory is not found, and an exported id may be that of a memory here.
+      const id = this.#known.get(`${scope} ${key}`) ?? (key.includes('.') ? key : null);
+      const record = id === null ? null : this.#records.engram(id);
+      if (record !== null && wholeOf(record.scope) === scope) return record;
+    }
+    return null;
+  }
+
+  /** Adds the references that an imported memory lacks. `origin` is the id of the original. */
+  async #link(agent: string, id: string, { links = [], sources = [], origin }: memory.ImportRequest): Promise<Stored> {
+    const record = this.#records.engram(id);
+    if (record?.imported === undefined || record.author !== agent) return { id, state: 'known' };
+    const original = origin === undefined ? null : this.#records.engram(origin);
+    const full = original === null || original.scope.startsWith('instance/') ? origin : `${original.scope}#${original.id}`;
+    const missing = {
+      links: links.filter(({ kind, to }) => !record.links.some((each) => each.kind === kind && each.to === to)),
+      sources: sources.filter((each) => !record.sources.includes(each)),
+      ...(full === undefined || full === record.origin ? {} : { origin: full }),
+    };
+    if (missing.links.length + missing.sources.length === 0 && missing.origin === undefined) return { id, state: 'known' };
+    return this.#say(agent, { into: id, key: record.imported.key, text: record.text, ...missing });
+  }
+
+  async #say(agent: string, request: memory.ImportRequest): Promise<Stored> {
+    const answer = await this.#client.say(memory.ImportIntent, request, agent);
+    return answer.ok ? { id: answer.id!, state: 'new' } : { refused: answer.message };
+  }
+
+  /** The facts whose open conflict is between their own revisions. The sides of other conflicts are exported as memories anyway. */
+  #revisedFacts(): ReadonlySet<string> {
+    const ids = new Set<string>();
+    for (const { value } of eachRecord(this.#records, 'conflict')) {
+      const { sides } = value as unknown as memory.Conflict;
+      if (sides.every(({ id }) => id === sides[0]!.id)) ids.add(sides[0]!.id);
+    }
+    return ids;
+  }
+
+  #forget(): void {
+    clearTimeout(this.#expiry);
+    this.#known.clear();
+    this.#imports.clear();
+  }
+
+  #checkOpen(): void {
+    if (this.#isClosed) throw new ClosedError('the memory is closed');
+  }
+}
+
+/** Short-lived notes expire, and a verification counts only with its author's signature. */
+function isExported({ type, relation }: memory.EngramRecord): boolean {
+  return type !== 'instant' && relation !== 'trust:holds' && relation !== 'trust:fails';
+}
+
+/** The exporter's own scopes get their short names, so that another user can import them. */
+function placeOf(scope: string, path: string): Pick<MemoryEntry, 'scope' | 'instance'> {
+  if (scope === `agent/${path}`) return { scope: 'agent' };
+  if (!scope.startsWith(`instance/${path}/`)) return { scope };
+  const instance = scope.slice(`instance/${path}/`.length);
+  return { scope: 'instance', ...(instance === 'main' ? {} : { instance }) };
+}

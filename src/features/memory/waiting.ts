@@ -1,0 +1,68 @@
+/** Waits for a memory that another process has open. */
+import { existsSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { StoreError } from '../../ports/index.ts';
+import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
+import type { MemoryOptions } from './options.ts';
+import { findHolder, storeOf } from './remote.ts';
+
+const HOLDER_MS = 10_000; // for one process, which may be about to close
+const TOTAL_MS = 120_000; // for a command such as a sync, or a queue of commands
+const RETRY_MS = 50;
+
+/** Retries `open` while the memory is in use, and asks a command that has it open to hand it over. */
+export async function whenAvailable<T>(open: () => Promise<T>, options: MemoryOptions): Promise<T> {
+  const wait = new Wait(options);
+  /* oxlint-disable no-await-in-loop -- sequential retries */
+  for (;;) {
+    try {
+      return await open();
+    } catch (cause) {
+      if (!isBusy(cause) || options.onWanted !== undefined) throw cause; // a connection uses the holder instead of waiting
+      const holder = await findHolder(options, true).catch(() => null);
+      if (await wait.pause(holder?.brief === true)) continue;
+      if (holder === null || holder.brief) throw cause;
+      const advice = 'To share the memory, call connectMemory instead of openMemory. For a separate one, pass another host name';
+      throw new StoreError('busy', `${cause.message}. ${advice}`, { cause });
+    }
+  }
+  /* oxlint-enable no-await-in-loop */
+}
+
+/** The time limit of one wait. It is extended while the memory changes hands or its holder is about to finish. */
+export class Wait {
+  readonly #options: MemoryOptions;
+  readonly #start = performance.now();
+  #progress = this.#start;
+  #pid: number | null = null;
+
+  constructor(options: MemoryOptions) {
+    this.#options = options;
+  }
+
+  /** Sleeps until the next attempt. False if the time is up. */
+  async pause(isHolderBrief: boolean): Promise<boolean> {
+    const [now, pid] = [performance.now(), holderPid(this.#options)];
+    if (isHolderBrief || pid !== this.#pid) this.#progress = now;
+    this.#pid = pid;
+    if (now - this.#progress > HOLDER_MS || now - this.#start > TOTAL_MS) return false;
+    await sleep(RETRY_MS);
+    return true;
+  }
+}
+
+/** The live process that has the store open, or null. */
+export function holderPid(options: MemoryOptions): number | null {
+  const store = storeOf(options);
+  try {
+    const opened = existsSync(store) ? lookAtStore(store)?.opened : null;
+    return opened?.alive === true ? opened.pid : null;
+  } catch (error) {
+    if (error instanceof StoreError) return null; // opening it reports the cause
+    throw error;
+  }
+}
+
+export function isBusy(error: unknown): error is Error {
+  return (error as { readonly code?: unknown } | null)?.code === 'busy';
+}

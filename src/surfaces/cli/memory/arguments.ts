@@ -1,0 +1,59 @@
+/** Rejects the arguments and flags that a memory subcommand would ignore. */
+import type { Outcome } from '../../../platform/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+
+/** Subcommands that are not listed take any number. */
+const ARGUMENTS_MAX: Readonly<Record<string, number>> = {
+  stats: 0,
+  scopes: 0,
+  conflicts: 0,
+  gc: 0,
+  card: 0,
+  rekey: 0,
+  serve: 0,
+  sync: 1,
+  share: 1,
+  accept: 1,
+  encrypt: 1,
+  revoke: 1,
+  checkpoint: 1,
+  export: 1,
+};
+
+/** Flags that are not listed apply to every subcommand. */
+const FLAG_USERS: Readonly<Record<string, readonly string[]>> = {
+  tag: ['learn', 'recall', 'import', 'export'],
+  fact: ['learn'],
+  confidence: ['learn', 'recall', 'accept'],
+  scope: ['learn', 'recall', 'conflicts', 'forget', 'sync', 'serve', 'share', 'revoke', 'checkpoint', 'import', 'export'],
+  limit: ['recall'],
+  hops: ['recall'],
+  days: ['recall', 'gc'],
+  archived: ['recall'],
+  with: ['share'],
+  redact: ['share'],
+  'on-conflict': ['sync'],
+  member: ['encrypt'],
+  relay: ['encrypt'],
+  all: ['forget'],
+  text: ['resolve'],
+  format: ['import', 'export'],
+  force: ['export'],
+};
+
+export function checkArguments(given: string, words: readonly string[], flags: Parsed): Outcome<null> {
+  const action = given === 'seal' ? 'encrypt' : given;
+  const extra = words[ARGUMENTS_MAX[action] ?? Infinity];
+  if (extra !== undefined) {
+    const next = action === 'sync' ? "quote a command: skein memory sync 'ssh HOST skein memory serve'" : 'skein help memory';
+    return usage(`unexpected argument "${extra}" for skein memory ${given}`, next);
+  }
+  for (const [name, users] of Object.entries(FLAG_USERS)) {
+    const isGiven = flags.on(name) || flags.text(name) !== null || flags.all(name).length > 0;
+    if (isGiven && !users.includes(action))
+      return usage(`skein memory ${given} has no flag --${name}; it is for ${users.join(', ')}`, 'skein help memory');
+  }
+  if (action === 'forget' && [words.length > 0, flags.on('all'), flags.text('scope') !== null].filter(Boolean).length > 1)
+    return usage('skein memory forget takes ids, --scope or --all, but only one of them', 'skein help memory');
+  return { ok: true, value: null };
+}

@@ -1,0 +1,88 @@
+/** `skein memory import | export`: reads and writes JSON Lines and Markdown. */
+import { relative, resolve } from 'node:path';
+import { exportMemories, importMemories, type MemoryAccess, MemoryImportError } from '../../../features/memory/index.ts';
+import { InvalidOptionError } from '../../../kernel/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import type { ExitCode, Surface } from '../../shared/surface.ts';
+import { clean, plural, symbol } from '../../shared/terminal.ts';
+import { wholeScope } from './encryption.ts';
+import { done } from './outcomes.ts';
+import type { Say } from './output.ts';
+
+export interface Transfer {
+  readonly words: readonly string[];
+  readonly flags: Parsed;
+  readonly surface: Surface;
+  readonly say: Say;
+  /** The user, who imports and exports. */
+  readonly agent: string;
+  /** Where an entry goes that names no scope. */
+  readonly defaultScope: string;
+}
+
+export async function transfer(action: string, opened: MemoryAccess, given: Transfer): Promise<Outcome<ExitCode>> {
+  const named = given.flags.text('format');
+  const format = named === 'md' ? 'markdown' : named;
+  if (format !== null && format !== 'jsonl' && format !== 'markdown')
+    return usage(`--format ${named} is not jsonl or markdown`, '--format jsonl');
+  try {
+    return await (action === 'import' ? importFiles : exportFile)(opened, given, format === null ? {} : { format });
+  } catch (error) {
+    if (error instanceof InvalidOptionError) return usage(error.message, 'skein help memory');
+    if (!(error instanceof MemoryImportError)) throw error;
+    const { message: what, problems } = error;
+    const next = /may not write/.test(what)
+      ? 'choose a scope for the entries with --scope'
+      : 'fix this and import again; entries that are already stored are skipped';
+    return { ok: false, problem: { kind: 'refused', what, details: problems.slice(1), next } };
+  }
+}
+
+type Format = { readonly format?: 'jsonl' | 'markdown' };
+
+async function importFiles(opened: MemoryAccess, given: Transfer, format: Format): Promise<Outcome<ExitCode>> {
+  const { words, flags, surface, say, agent, defaultScope } = given;
+  if (words.length === 0 || (words.length > 1 && words.includes('-')))
+    return usage('skein memory import requires files or folders, or - alone for standard input', 'skein memory import CLAUDE.md');
+  const scope = flags.text('scope');
+  const source = words[0] === '-' ? process.stdin : words.map((word) => pathOf(surface, word));
+  const options = { ...format, defaultScope, tags: flags.all('tag') };
+  const result = await importMemories(opened, agent, source, {
+    ...options,
+    ...(scope === null ? {} : { scope: await wholeScope(opened, scope) }),
+  });
+  const { imported, skipped, warnings } = result;
+  return done(
+    say({ schema: 'skein.memory-imported.v1', ...result }, (style) => [
+      `${symbol(style, 'landed')} imported ${plural(imported, 'memory', 'memories')}${skipped === 0 ? '' : `; ${skipped} already known`}`,
+      ...warnings.map((warning) => style.paint('dim', clean(warning))),
+    ]),
+  );
+}
+
+async function exportFile(opened: MemoryAccess, given: Transfer, format: Format): Promise<Outcome<ExitCode>> {
+  const { words, flags, surface, say, agent } = given;
+  const [file = '-'] = words;
+  const scope = flags.text('scope');
+  const options = { ...format, tags: flags.all('tag'), overwrite: flags.on('force'), ...(scope === null ? {} : { scopes: [scope] }) };
+  // A memory's text can contain escape sequences.
+  const print = (text: string): void => surface.stdout.write(surface.stdout.isTTY ? text.split('\n').map(clean).join('\n') : text);
+  const result = await exportMemories(opened, agent, file === '-' ? print : pathOf(surface, file), options);
+  const notes = result.withheld.map((each) => clean(`left out ${each.scope} (${each.reason}); name it with --scope to export it`));
+  if (file === '-') {
+    for (const note of notes) surface.stderr.write(`${note}\n`);
+    return done(0);
+  }
+  return done(
+    say({ schema: 'skein.memory-exported.v1', file, ...result }, (style) => [
+      `${symbol(style, 'landed')} exported ${plural(result.exported, 'memory', 'memories')} to ${clean(file)}`,
+      ...notes.map((note) => style.paint('dim', note)),
+    ]),
+  );
+}
+
+/** Stays as the user wrote it where possible, because errors show it. */
+function pathOf({ cwd }: Surface, word: string): string {
+  return relative(cwd, process.cwd()) === '' ? word : resolve(cwd, word);
+}
