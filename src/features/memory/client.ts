@@ -23,6 +23,8 @@ import { guarded } from '../../platform/callbacks.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
 import type { CheckedOptions, MemoryOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
+import { withShortText } from './io/recall/long-query.ts';
+import { type Erasure, erasureReport, forgetMemories } from './forget.ts';
 
 import type { MemoryIdentity } from './keys.ts';
 import type { MemoryRecords } from './records.ts';
@@ -197,9 +199,9 @@ export class Memory {
     await this.#request(memory.VerifyIntent, { id, holds, check });
   }
 
-  /** Copies a memory to a wider scope and returns the id of the copy, which records its origin. */
-  async promote(id: string, scope: string): Promise<string> {
-    return (await this.#request(memory.PromoteIntent, { id, scope })).id!;
+  /** Copies a memory to a wider scope, without what `transform` redacts. Returns the id of the copy, which records its origin. */
+  async promote(id: string, scope: string, transform?: memory.Transform): Promise<string> {
+    return (await this.#request(memory.PromoteIntent, { id, scope, ...(transform === undefined ? {} : { transform }) })).id!;
   }
 
   /** Hides a memory from `recall`, unless the request has `archived: true`. */
@@ -218,17 +220,19 @@ export class Memory {
   }
 
   /**
-   * Erases a memory. Returns the ids of duplicates that were kept because other memories depend on them. Other replicas erase it
-   * at the next sync, and encryption keys are rotated on `close`.
-   *
-   * The text is removed from the files only if this host wrote it. A memory written by another replica is hidden, but its text
-   * stays in the log.
+   * Erases a memory and its copies from this replica's files, and returns the ids of copies that could not be erased. Other
+   * replicas follow at the next sync, and encryption keys are rotated on `close`. `reason` stays in the ledger.
    */
   async erase(id: string, reason?: string): Promise<readonly string[]> {
-    const { kept: used = [] } = await this.#request(memory.EraseIntent, { id, ...(reason === undefined ? {} : { reason }) });
-    await this.settled();
-    await this.#scrubbed();
-    return used;
+    await this.#request(memory.EraseIntent, { id, ...(reason === undefined ? {} : { reason }) });
+    await this.settled().then(this.#scrubbed);
+    return erasureReport(this.#records, id).kept.map((each) => each.id);
+  }
+
+  /** Erases several memories as `erase` does. An id that is unknown or cannot be erased is reported and does not stop the others. */
+  forget(ids: readonly string[], reason?: string): Promise<Erasure> {
+    const finished = (): Promise<void> => this.settled().then(this.#scrubbed);
+    return forgetMemories({ records: this.#records, say: (data) => this.say(memory.EraseIntent, data), finished }, ids, reason);
   }
 
   /** Resolves an open conflict on every replica. */
@@ -337,12 +341,12 @@ export class Memory {
    * Searches by keywords and filters. Returns up to `limit` memories (default: 20), and `gaps` that explain what was not found.
    */
   recall(request: memory.RecallRequest, caller?: MemoryCaller): Promise<memory.Recalled> {
-    return this.#requestEvent(memory.RecallIntent, request, undefined, ANSWER_MS, caller);
+    return this.#requestEvent(memory.RecallIntent, withShortText(request), undefined, ANSWER_MS, caller);
   }
 
   /** Builds prompt text of at most `tokens` tokens, estimated at three bytes each, from the memories that best match `text`. */
   buildContext(request: { readonly tokens: number; readonly text?: string }, caller?: MemoryCaller): Promise<memory.BuiltContext> {
-    return this.#requestEvent(memory.ContextIntent, request, undefined, ANSWER_MS, caller);
+    return this.#requestEvent(memory.ContextIntent, withShortText(request), undefined, ANSWER_MS, caller);
   }
 
   /**

@@ -1,6 +1,8 @@
 /** Shared agent memory: learning, recall, sharing and sync. */
 export { AUTHOR, type MemoryIdentity, memoryIdentity } from './keys.ts';
 export { Memory, type MemoryStats, type Placing } from './client.ts';
+export type { KeptMemory } from './core/index.ts';
+export type { Erasure } from './forget.ts';
 export { openMemory } from './open.ts';
 export { type Sharing, sharing } from './sharing.ts';
 export { dropScope, forgetMemory, rekeyMemory, committedRecords } from './maintenance.ts';

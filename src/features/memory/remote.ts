@@ -37,6 +37,7 @@ export const METHODS = [
   'admit',
   'revoke',
   'archivedBefore',
+  'forget',
   'settled',
 ] as const;
 

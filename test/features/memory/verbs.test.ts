@@ -89,7 +89,7 @@ describe('skein memory', () => {
     expect(await a('sync', there)).toMatchObject({ code: 0 });
     expect((await a('gc', '--days', '0')).text).toContain('2 memories archived for more than 0 days erased');
     expect(await a('forget', id)).toMatchObject({ code: 0 });
-    expect((await a('stats')).text).toMatch(/3 memories by 1 author in 2 scopes/);
+    expect((await a('stats')).text).toMatch(/2 memories by 1 author in 2 scopes/);
     // What a sync of old left here of somebody else.
     expect((await a('forget', '--scope', 'agent')).text).toContain("agent is not another agent's private scope");
     const eve = await openMemory({ home: there, agent: 'agent:memory/eve' });

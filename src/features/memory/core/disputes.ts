@@ -12,6 +12,7 @@ import type { MemoryConfig } from './config.ts';
 import { type ConflictRule, type FoundConflict, takenSide } from './conflicts.ts';
 import { customText, saying } from './engram.ts';
 import type { EngramScope } from './engram-scope.ts';
+import { MERGED_FROM } from './erased-copies.ts';
 import { type Handling, type Heard, no, on, type Part, register, type Turn } from './part.ts';
 import type { Rights } from './rights.ts';
 import type { Scopes } from './scopes.ts';
@@ -216,6 +217,10 @@ export class Disputes implements Part {
     const said = taken?.object ?? (objects.size === 0 ? null : given);
     const object = said === null ? {} : { object: said.slice(0, OBJECT_CHARS_MAX) };
     if (engrams.size === 1 || merges) scope.resolve(winner, { author, text, confidence, ...object }, now);
+    // So that erasing a side reaches the text that was taken from it.
+    const quoted = found.sides.filter((each) => merges && each.engram !== winner && text.includes(each.text));
+    const links = quoted.map(({ engram: to }) => ({ kind: MERGED_FROM, to }));
+    if (links.length > 0) scope.update(winner, { author, links, sources: links.map(({ to }) => to) }, now);
     for (const id of engrams) if (id !== winner) scope.archive(id, true, now);
     // Somebody who knew nothing of this may have put it away for another one: the last word counts, and one answer always stays.
     if (engrams.size > 1) scope.archive(winner, false, now);

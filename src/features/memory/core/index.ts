@@ -32,6 +32,7 @@ export {
   makeCheckpoint,
   stateBytes,
 } from './checkpoint.ts';
+export { ERASURE_TABLE, type ErasureReport, type KeptMemory } from './erasures.ts';
 export { YJS } from './engram.ts';
 export { CONFLICT_ACTIVITY, isMergedFact } from './disputes.ts';
 export { type ConflictRules, rulesProblem } from './conflicts.ts';

@@ -33,7 +33,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['recall <words>', 'Search the memories'],
       ['import <path...>', 'Import JSON Lines, Markdown notes or folders of notes; `-` reads standard input'],
       ['export [file]', 'Write the memories as JSON Lines or Markdown, by default to standard output'],
-      ['forget [id]', 'Erase one memory, the local copy of a `--scope`, or `--all`'],
+      ['forget [id...]', 'Erase memories with their copies, the local copy of a `--scope`, or `--all`'],
       ['sync <replica>', 'Synchronize with another clone, or with a command that runs `skein memory serve`'],
       ['serve', 'Answer a `sync` over standard input and output'],
       ['conflicts', 'List memories that contradict each other'],
@@ -76,7 +76,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       },
       archived: { type: 'boolean', help: 'recall: include archived memories' },
       with: { type: 'string', value: 'AGENT', help: 'share: the recipient, as `agent:REALM/NAME`' },
-      redact: { type: 'string', multiple: true, value: 'WORD', help: 'share --with: remove this word from the copy' },
+      redact: { type: 'string', multiple: true, value: 'WORD', help: 'share: remove this word, and personal data, from the copy' },
       'on-conflict': {
         type: 'string',
         value: 'CMD',
