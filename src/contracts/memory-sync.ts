@@ -17,6 +17,8 @@ const Sync = Type.Object(
     scope: Type.Optional(ScopeName),
     /** `host:<realm>/<host>`; left out: all replicas. */
     peer: Type.Optional(Who),
+    /** Reports that a stream to `peer` was opened or closed, and starts no sync. */
+    connection: Type.Optional(Type.Enum(['opened', 'closed'])),
   },
   closed,
 );

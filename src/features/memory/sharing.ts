@@ -1,7 +1,7 @@
 /** Decides which scopes a sync offers to a peer. */
 import { type ScopeSettings, wholeOf } from './core/index.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
-import { agentOf } from './names.ts';
+import { agentOf, isOfAnother } from './names.ts';
 import { committedRecords } from './maintenance.ts';
 
 /** The peer of a sync, as it describes itself. */
@@ -15,7 +15,7 @@ export interface Met {
 }
 
 /**
- * The scopes offered to a peer. Instance scopes are never offered. A private scope goes only to the same agent or to a configured
+ * The scopes offered to a peer. Instance scopes are never offered. A private scope goes only to its own agent or to a configured
  * replica, and a federation's scopes only to its members. A relay gets nothing but its federations (`only`).
  */
 export type Sharing = (peer: Met) => {
@@ -42,7 +42,7 @@ export function sharing(given: MemoryOptions): Sharing {
     const scopes = all.filter(([name, { members, replicas }]) => {
       const [kind] = name.split('/');
       if (kind === 'instance') return false;
-      if (kind === 'agent') return !only && (agent === agentOf(options) || replicas.some(at));
+      if (kind === 'agent') return !only && ((agent === agentOf(options) && !isOfAnother(agent, name)) || replicas.some(at));
       if (kind !== 'control' && kind !== 'collective') return !only;
       return members?.some(at) === true;
     });
@@ -58,4 +58,20 @@ export function sharing(given: MemoryOptions): Sharing {
       regions: Object.fromEntries(regions) as Record<string, string>,
     };
   };
+}
+
+/** What one side of a sync offers. `isList`: the caller gave a list of scopes instead of rules. */
+export type Offered = ReturnType<Sharing> & { readonly isList?: boolean };
+
+/** The scopes of a sync, membership scopes first. Both sides compute the same list. */
+export function agreedScopes(mine: Offered & Pick<Met, 'agent'>, theirs: Offered & Pick<Met, 'agent'>): readonly string[] {
+  const wanted = mine.only ? mine.scopes : theirs.only ? theirs.scopes : [...mine.scopes, ...theirs.scopes];
+  // Asking for a private scope is not enough. It must be the scope of the agent that operates both sides, or both must name it;
+  // the lists of one operator are combined.
+  const consents = ({ scopes, isList = false, agent }: typeof mine, scope: string): boolean =>
+    scopes.includes(scope) || (mine.agent === theirs.agent && (isList || !isOfAnother(agent, scope)));
+  const isShared = (scope: string): boolean =>
+    scope.startsWith('agent/') ? consents(mine, scope) && consents(theirs, scope) : !scope.startsWith('instance/');
+  const rank = (scope: string): number => (scope.startsWith('control/') ? 0 : 1);
+  return [...new Set(wanted)].filter(isShared).toSorted((a, b) => rank(a) - rank(b) || (a < b ? -1 : 1));
 }

@@ -54,7 +54,7 @@ describe('memories in two places', () => {
     await there.close();
     // A third one hears from the first what the second one said.
     const c = temporary('c');
-    const { results } = await meetOver({ home: c }, { home: a }, [[], sharing({ home: a })]);
+    const { results } = await meetOver({ home: c, agent: ann }, { home: a, agent: ann }, [[], sharing({ home: a, agent: ann })]);
     expect(results).toMatchObject([{ scope: 'agent/ann', outcome: 'clean', conflicts: 0 }]);
   });
 

@@ -15,6 +15,9 @@
  * states. Who misses single payloads that somebody withheld asks for them; else the logs concerned are sent whole, and if the
  * states still differ it is said.
  *
+ * Sketches are salted with a shared secret, which an open memory cannot change. Peers whose salts differ send a hash of their
+ * frontiers in place of a cell, request by frontier, and compare no states.
+ *
  *   message   u8 type · scope: its number * 2, or number * 2 + 1 and its name the first time · the rest
  *             `unnamed` answers a number that is not known: the peer was started again, and names everything anew
  */
@@ -24,6 +27,7 @@ import { ByteReader, type ByteWriter, withWriter } from './lanes.ts';
 import {
   answer,
   askAgain,
+  type Compared,
   compareHeads,
   compareStates,
   cutDelta,
@@ -43,7 +47,7 @@ const TYPES = ['hello', 'hello-ack', 'ping', 'pong', 'unnamed', ...ABOUT] as con
 
 const CREDIT_BYTES = 131_072; // under way from one peer and scope: cut and sent in a millisecond
 const PIECE_BYTES = 12_288; // what is verified and folded in a millisecond
-const PIECE = { segments: 64, operations: 2048 }; // far above what an honest peer puts into one
+const PIECE = { segments: 64, operations: 16_384 }; // a stored log of 64 KiB is one segment of up to 8,000 operations
 const REQUESTS_MAX = 8192; // of one exchange; a gigabyte
 const NAMES_MAX = 65_536;
 const NAME_BYTES_MAX = 512; // twice what the name of a scope may have: they are kept
@@ -68,6 +72,8 @@ export interface SyncResult {
   readonly began: Millis;
   /** Where they are equal: how long each log of the scope was then. */
   readonly lengths: Uint32Array;
+  /** The peer has compacted operations that this replica lacks. */
+  readonly behind: boolean;
 }
 
 export interface Heard {
@@ -85,6 +91,8 @@ export interface Heard {
 /** What goes on about one scope until the two are equal. */
 interface Exchange {
   readonly began: Millis;
+  /** When it began, or last transferred something. */
+  heardAt: Millis;
   received: number;
   sent: number;
   /** How the heads began that were shown last. */
@@ -102,6 +110,7 @@ interface Exchange {
   before: number;
   requests: number;
   barren: boolean;
+  behind: boolean;
   /** Logs that did not continue what is here: their whole is asked for once. */
   whole: Uint8Array | null;
   askedWhole: boolean;
@@ -125,6 +134,8 @@ export class SyncSession {
   readonly #wordless = new Set<string>();
   /** The peer compares states too. */
   #audits = true;
+  readonly #salt: string | null;
+  #isSaltShared = true;
   #acks = 0;
   #now: Millis = 0;
   #out: Uint8Array[] = [];
@@ -132,11 +143,17 @@ export class SyncSession {
   #changed = new Set<string>();
 
   /** `scopes` answers null for what is not here and for what this peer may not have: it cannot tell one from the other. `looks`: so many
-   *  records are looked at in one call, about; with a limit `searching` tells that there is more to do. */
+   *  records are looked at in one call, about; with a limit `searching` tells that there is more to do. `salt`: a fingerprint of
+   *  the secret that salts the sketches. */
   constructor(
     scopes: (name: string) => Scope | null,
-    { ordered = true, looks = Infinity }: { readonly ordered?: boolean; readonly looks?: number } = {},
+    {
+      ordered = true,
+      looks = Infinity,
+      salt = null,
+    }: { readonly ordered?: boolean; readonly looks?: number; readonly salt?: string | null } = {},
   ) {
+    this.#salt = salt;
     this.#scopes = scopes;
     this.#ordered = ordered;
     this.#looks = looks;
@@ -156,7 +173,7 @@ export class SyncSession {
 
   /** What the side that connects says first. */
   hello(host: string): Uint8Array {
-    return text('hello', { version: VERSION, host, capabilities: CAPABILITIES });
+    return text('hello', { version: VERSION, host, capabilities: CAPABILITIES, ...this.#ownSalt() });
   }
 
   ping(now: Millis): Uint8Array {
@@ -173,7 +190,7 @@ export class SyncSession {
     const scope = this.#scopes(name);
     const known = this.#exchanges.get(name);
     if (scope === null) return [];
-    if (known !== undefined && now - known.began < LOST) {
+    if (known !== undefined && now - known.heardAt < LOST) {
       known.once = true;
       return [];
     }
@@ -208,6 +225,8 @@ export class SyncSession {
       if (body === undefined) broken = `a message of type ${type} has unreadable text`;
       else if (type === 'hello') broken = this.#welcome(body);
       else this.#audits = (body as { accepted?: readonly string[] } | null)?.accepted?.includes('states') === true;
+      const { salt = this.#salt } = (body ?? {}) as { salt?: Json };
+      this.#isSaltShared = this.#salt === null || salt === this.#salt;
     }
     if (from.bad) broken ??= `a message of type ${type} is truncated`;
     return this.#heard(roundTrip, broken);
@@ -220,13 +239,17 @@ export class SyncSession {
     return { send: this.#taken(), changed, results, roundTrip, broken };
   }
 
+  #ownSalt(): { readonly salt?: string } {
+    return this.#salt === null ? {} : { salt: this.#salt };
+  }
+
   #welcome(hello: Json): string | null {
     const { version = null, capabilities = null } = (hello ?? {}) as { version?: Json; capabilities?: Json };
     if (version !== VERSION) return `the peer uses protocol version ${JSON.stringify(version)}, but this replica uses ${VERSION}`;
     const accepted = CAPABILITIES.filter((each) => Array.isArray(capabilities) && capabilities.includes(each));
     if (!accepted.includes('heads') || !accepted.includes('suffix')) return 'the peer cannot compare heads or send suffixes';
     this.#audits = accepted.includes('states');
-    this.#out.push(text('hello-ack', { accepted }));
+    this.#out.push(text('hello-ack', { accepted, ...this.#ownSalt() }));
     return null;
   }
 
@@ -249,6 +272,8 @@ export class SyncSession {
     }
     const it = known ?? newExchange(now);
     this.#exchanges.set(name, it);
+    // Only a transfer counts: a peer that keeps starting over must not keep a broken exchange alive.
+    if (type === 'request' || type === 'response') it.heardAt = now;
     switch (type) {
       case 'heads': {
         const before = from.whole() * RIBLT_CELL_BYTES;
@@ -311,7 +336,7 @@ export class SyncSession {
 
   /** By the peer's heads: equal, or what to ask for, or not to be told yet. */
   #compare(name: string, scope: Scope, it: Exchange): void {
-    const compared = compareHeads(scope, it.cells);
+    const compared = this.#isSaltShared ? compareHeads(scope, it.cells) : compareUnsalted(scope, it.cells);
     if ((compared.ok && compared.equal) || (it.barren && it.still))
       return this.#acknowledge(name, scope, it, compared.ok && compared.equal);
     if (compared.ok) return this.#request(name, it, compared.wants);
@@ -364,7 +389,8 @@ export class SyncSession {
     if (taken.bytes) return 'the operations from the peer are malformed';
     if ((flags & LAST) === 0) return null;
     // Those that ask for the whole, or compare states, ask for what they have; and one that comes late is about another scope.
-    scope.behind ||= (flags & CUT) !== 0 && !it.askedWhole && !it.audited && it.requests > 0;
+    it.behind ||= (flags & CUT) !== 0 && !it.askedWhole && !it.audited && it.requests > 0;
+    scope.behind ||= it.behind;
     if (it.whole !== null && !it.askedWhole) {
       it.askedWhole = true;
       this.#request(name, it, it.whole);
@@ -390,7 +416,7 @@ export class SyncSession {
   #acknowledge(name: string, scope: Scope, it: Exchange, equal: boolean): void {
     this.#acks += 1;
     it.lengths = lengthsOf(scope);
-    const withState = equal && this.#audits && !scope.refolding && (it.audited || this.#acks % AUDIT_EVERY === 0);
+    const withState = equal && this.#audits && this.#isSaltShared && !scope.refolding && (it.audited || this.#acks % AUDIT_EVERY === 0);
     this.#send('ack', name, (to) => {
       to.raw(it.cells.subarray(0, ECHO_BYTES));
       to.byte(equal ? 1 : 0);
@@ -432,9 +458,9 @@ export class SyncSession {
     else this.#end(name, it, it.received > 0 && it.sent > 0 ? 'merged' : 'clean', '');
   }
 
-  #end(name: string, { received, sent, began, once, lengths }: Exchange, outcome: SyncResult['outcome'], detail: string): void {
+  #end(name: string, { received, sent, began, once, lengths, behind }: Exchange, outcome: SyncResult['outcome'], detail: string): void {
     this.#exchanges.delete(name);
-    this.#results.push({ scope: name, outcome, detail, received, sent, began, lengths });
+    this.#results.push({ scope: name, outcome, detail, received, sent, began, lengths, behind });
     const scope = once && outcome !== 'refused' ? this.#scopes(name) : null;
     if (scope === null) return;
     const next = newExchange(this.#now);
@@ -445,7 +471,7 @@ export class SyncSession {
   #showHeads(name: string, scope: Scope, it: Exchange): void {
     it.shown = null;
     it.lengths = lengthsOf(scope);
-    const cells = headCells(scope, 1);
+    const cells = this.#isSaltShared ? headCells(scope, 1) : frontierHash(scope);
     it.head = cells.subarray(0, ECHO_BYTES);
     this.#showCells(name, 0, cells);
   }
@@ -497,6 +523,15 @@ export class SyncSession {
   }
 }
 
+/** As long as a cell. */
+function frontierHash(scope: Scope): Uint8Array {
+  return scope.options.crypto.hash(frontier(scope)).slice(0, RIBLT_CELL_BYTES);
+}
+
+function compareUnsalted(scope: Scope, theirs: Uint8Array): Compared {
+  return { ok: true, equal: equalBytes(theirs, frontierHash(scope)), wants: frontier(scope) };
+}
+
 function lengthsOf({ logs }: Scope): Uint32Array {
   const lengths = new Uint32Array(logs.length);
   for (let i = 0; i < logs.length; i++) lengths[i] = logs[i]!.signed;
@@ -505,9 +540,10 @@ function lengthsOf({ logs }: Scope): Uint32Array {
 
 function newExchange(began: Millis): Exchange {
   const cells = new Uint8Array(0);
-  const not = { still: false, barren: false, askedWhole: false, audited: false, turns: false, once: false };
+  const not = { still: false, behind: false, barren: false, askedWhole: false, audited: false, turns: false, once: false };
   return {
     began,
+    heardAt: began,
     received: 0,
     sent: 0,
     before: 0,

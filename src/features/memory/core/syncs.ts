@@ -8,6 +8,7 @@ import { base64, fromBase64, type Json, type Millis } from '../../../kernel/inde
 import type { Effects, StoredRecord } from '../../../ports/index.ts';
 import { holdersOf, isLocal, mayHold, wholeName } from './access.ts';
 import type { EngramScope } from './engram-scope.ts';
+import { LATE_INTERVALS, type PeerState, syncHealth, syncMetrics } from './health.ts';
 import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
 import { placed } from './placement.ts';
 import type { Primaries } from './primaries.ts';
@@ -22,30 +23,10 @@ const SOON: Millis = 50; // what is written together goes together
 const BEGUN_MAX = 32; // syncs that are begun, or scopes that are looked at, in one turn
 const LOOKS = 5000; // records in one turn: a quarter of a millisecond
 const MESSAGE_BYTES_MAX = 196_608; // in base 64 what a string of a message may hold
-const LATE = 3; // intervals without a sync: the other one is away
+const HEALTH = 'sync/health';
+const HEALTH_LEVELS = { healthy: 0, degraded: 1, unhealthy: 2 } as const;
 
-/** How it stands between this host and a peer about one scope. */
-export interface PeerState {
-  readonly peer: string;
-  readonly scope: string;
-  readonly outcome: SyncResult['outcome'];
-  readonly detail: string;
-  /** When the two were last known to be equal; 0: never. */
-  readonly equalAt: Millis;
-  /** When this host heard first that the other one holds the scope. */
-  readonly since: Millis;
-  readonly syncs: number;
-  readonly failures: number;
-  /** Operations, since this host knows the peer. */
-  readonly received: number;
-  readonly sent: number;
-}
-
-export interface SyncHealth {
-  readonly status: 'healthy' | 'degraded' | 'unhealthy';
-  /** Empty where it is healthy. */
-  readonly reason: string;
-}
+export { type PeerState, type SyncHealth, syncHealth } from './health.ts';
 
 export class Syncs implements Part {
   readonly name = 'sync';
@@ -68,9 +49,24 @@ export class Syncs implements Part {
   #meeting = false;
   /** Hears how every sync ended. */
   ended: (peer: string, result: SyncResult, turn: Turn) => void = () => {};
+  /** Called when a stream to this peer was opened or closed: whatever was in flight is lost. */
+  reconnected: (peer: string) => void = () => {};
+  /** Peers that are reached over streams. */
+  readonly #onDemand: Set<string> = new Set();
+  /** By peer: bytes that are not yet part of a stored state. */
+  readonly #traffic: Map<string, { sent: number; received: number }> = new Map();
+  readonly #salt: string | null;
 
-  /** `primaries`: of hosts that share a register. */
-  constructor(scopes: Scopes, host: string, interval: Millis, rights: Rights, primaries: Primaries | null) {
+  /** `primaries`: of hosts that share a register. `salt`: a fingerprint of the secret that salts the sketches. */
+  constructor(
+    scopes: Scopes,
+    host: string,
+    interval: Millis,
+    rights: Rights,
+    primaries: Primaries | null,
+    salt: string | null = null,
+  ) {
+    this.#salt = salt;
     this.#primaries = primaries;
     this.rights = rights;
     this.#scopes = scopes;
@@ -81,17 +77,23 @@ export class Syncs implements Part {
   get handles(): readonly Handling[] {
     return [
       on(memorySync.SessionEvent, ({ bytes }, heard) => this.#hear(heard.envelope.source, bytes, heard)),
-      on(memorySync.SyncIntent, (data, heard) => this.#ask(data, heard)),
+      on(memorySync.SyncIntent, ({ connection, ...data }, heard) =>
+        connection === undefined ? this.#ask(data, heard) : this.#connection(data.peer, connection, heard),
+      ),
       on(memory.ReplicateIntent, (data, heard) => this.#replicate(data, heard)),
     ];
   }
 
   load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
-    if (table === PEER_TABLE) this.#peers.set(key, value as unknown as PeerState);
-    else if (table === 'scope') out.timer(`${this.name}/all`, now + SOON); // after a pause the others know more
+    if (table === PEER_TABLE) {
+      const state = value as unknown as PeerState;
+      this.#peers.set(key, state);
+      if (state.onDemand === true) this.#onDemand.add(state.peer);
+    } else if (table === 'scope') out.timer(`${this.name}/all`, now + SOON); // after a pause the others know more
   }
 
   timer(key: string, turn: Turn): void {
+    if (key === HEALTH) return this.#measureHealth(turn);
     if (key.startsWith(SEARCH)) {
       const peer = key.slice(SEARCH.length);
       const session = this.#sessions.get(peer);
@@ -102,6 +104,7 @@ export class Syncs implements Part {
       for (const scope of this.#scopes.names()) this.#moved.add(scope);
       const lag = [...this.#peers.values()].map(({ peer, scope }) => this.silence(peer, scope, turn.now));
       if (lag.length > 0) turn.out.measure('skein_memory_replication_lag_ms', Math.max(...lag));
+      this.#measureHealth(turn);
       turn.out.timer(key, turn.now + this.#interval);
     }
     for (let left = BEGUN_MAX; left > 0; left--) {
@@ -129,6 +132,39 @@ export class Syncs implements Part {
   peers(after: string, limit: number): readonly PeerState[] {
     const keys = [...this.#peers.keys()].filter((each) => each > after).toSorted();
     return keys.slice(0, limit).map((each) => this.#peers.get(each)!);
+  }
+
+  /** Counts bytes of sync traffic with a peer. */
+  count(peer: string, direction: 'sent' | 'received', bytes: number, out: Turn['out']): void {
+    out.measure(`skein_memory_${direction}_bytes_total`, bytes);
+    const traffic = this.#traffic.get(peer) ?? { sent: 0, received: 0 };
+    traffic[direction] += bytes;
+    this.#traffic.set(peer, traffic);
+  }
+
+  #measureHealth({ now, out }: Turn): void {
+    const states = [...this.#peers.values()];
+    out.measure('skein_memory_sync_health', HEALTH_LEVELS[syncHealth(states, now, this.#interval).status]);
+    out.measure('skein_memory_peers', new Set(states.map(({ peer }) => peer)).size);
+    out.measure('skein_memory_replication_lag_seconds', Math.floor(syncMetrics(states, now).replicationLagMs / 1000));
+  }
+
+  /** The session starts over with each stream. Syncs that somebody still waits for when it closes have failed. */
+  #connection(peer: string | undefined, state: 'opened' | 'closed', heard: Heard): memory.MemoryAnswer {
+    const { speaker, now } = heard;
+    if (!speaker.operator) return no('denied', `${speaker.name} may not report a connection: only an operator may`);
+    if (peer === undefined) return no('invalid', 'a connection needs a peer');
+    this.#onDemand.add(peer);
+    this.#sessions.delete(peer);
+    for (const [key, asked] of state === 'closed' ? this.#asked : []) {
+      if (!key.startsWith(`${peer} `)) continue;
+      asked.next = false;
+      const detail = 'the connection was closed before the sync finished';
+      const nothing = { received: 0, sent: 0, began: now, lengths: new Uint32Array(0), behind: false };
+      this.#record(peer, { scope: key.slice(peer.length + 1), outcome: 'unequal', detail, ...nothing }, heard);
+    }
+    this.reconnected(peer);
+    return { ok: true };
   }
 
   /** What is not said stays as it was. */
@@ -188,7 +224,7 @@ export class Syncs implements Part {
   #hear(peer: string, text: string, turn: Turn): null {
     const bytes = fromBase64(text);
     if (bytes === null) return null;
-    turn.out.measure('skein_memory_received_bytes_total', bytes.length);
+    this.count(peer, 'received', bytes.length, turn.out);
     this.#take(peer, this.#session(peer, turn).hear(bytes, turn.now), turn);
     return null;
   }
@@ -244,7 +280,7 @@ export class Syncs implements Part {
   #send(peer: string, messages: readonly Uint8Array[], out: Turn['out']): void {
     for (const bytes of messages) {
       if (bytes.length > MESSAGE_BYTES_MAX) continue; // one memory as large is refused when it is learned
-      out.measure('skein_memory_sent_bytes_total', bytes.length);
+      this.count(peer, 'sent', bytes.length, out);
       out.send({
         contract: memorySync.SessionEvent,
         data: { bytes: base64(bytes) },
@@ -263,7 +299,7 @@ export class Syncs implements Part {
         if (allowed === 'region' && !this.#elsewhere.has(key)) this.#elsewhere.set(key, false);
         return allowed === 'yes' ? (this.#scopes.get(name)?.scope ?? null) : null;
       };
-      session = new SyncSession(mine, { ordered: false, looks: LOOKS });
+      session = new SyncSession(mine, { ordered: false, looks: LOOKS, salt: this.#salt });
       this.#sessions.set(peer, session);
       this.#send(peer, [session.hello(this.#host), session.ping(now)], out);
     }
@@ -271,11 +307,20 @@ export class Syncs implements Part {
   }
 
   #ended(peer: string, result: SyncResult, turn: Turn): void {
+    this.#record(peer, result, turn);
+    this.ended(peer, result, turn);
+  }
+
+  /** Stores and measures how a sync ended, and answers those who asked for it. */
+  #record(peer: string, result: SyncResult, turn: Turn): void {
     const { scope, outcome, detail, received, sent, began } = result;
     const { out, now } = turn;
     const key = `${peer} ${scope}`;
     const known = this.#peers.get(key);
     const equal = outcome === 'clean' || outcome === 'merged';
+    const traffic = this.#traffic.get(peer);
+    this.#traffic.delete(peer);
+    const onDemand = this.#onDemand.has(peer);
     const state: PeerState = {
       peer,
       scope,
@@ -287,17 +332,22 @@ export class Syncs implements Part {
       failures: (known?.failures ?? 0) + (equal ? 0 : 1),
       received: (known?.received ?? 0) + received,
       sent: (known?.sent ?? 0) + sent,
+      receivedBytes: (known?.receivedBytes ?? 0) + (traffic?.received ?? 0),
+      sentBytes: (known?.sentBytes ?? 0) + (traffic?.sent ?? 0),
+      took: (known?.took ?? 0) + now - began,
+      onDemand,
     };
     this.#peers.set(key, state);
     const asked = this.#asked.get(key);
     // That nothing happened again is not worth a commit.
-    if (asked !== undefined || received + sent > 0 || known?.outcome !== outcome)
+    if (asked !== undefined || onDemand || received + sent > 0 || known?.outcome !== outcome)
       out.put(PEER_TABLE, key, state as unknown as Json);
     out.measure('skein_memory_syncs_total', 1);
     out.measure('skein_memory_sync_ms', now - began);
+    out.measure('skein_memory_sync_time_ms_total', now - began);
     out.measure('skein_memory_synced_operations_total', received + sent);
     if (!equal) out.measure('skein_memory_sync_failures_total', 1);
-    this.ended(peer, result, turn);
+    if (known?.outcome !== outcome) out.timer(HEALTH, now);
     if (asked === undefined) return;
     asked.received += received;
     asked.sent += sent;
@@ -333,21 +383,7 @@ export class Syncs implements Part {
    *  hosts that was heard lately. */
   writerOf(name: string, now: Millis): string | null {
     if (this.#primaries !== null) return this.#primaries.writerOf(name, now);
-    const here = (host: string): boolean => host === this.#host || this.silence(host, name, now) <= LATE * this.#interval;
+    const here = (host: string): boolean => host === this.#host || this.silence(host, name, now) <= LATE_INTERVALS * this.#interval;
     return placed(name, [...this.peersOf(name), this.#host]).find(here)!;
   }
-}
-
-/** What an operator wants to know at a glance. `interval`: how often the hosts meet. */
-export function syncHealth(peers: readonly PeerState[], now: Millis, interval: Millis): SyncHealth {
-  const late = peers.filter(
-    ({ equalAt, since, outcome }) => outcome === 'refused' || now - Math.max(equalAt, since) > LATE * interval,
-  );
-  const first = late[0];
-  if (first === undefined) return { status: 'healthy', reason: '' };
-  const since =
-    first.equalAt === 0 ? 'has never been in sync' : `was last in sync ${Math.round((now - first.equalAt) / 1000)} s ago`;
-  const why = `${first.scope} at ${first.peer} ${since}${first.detail === '' ? '' : `: ${first.detail}`}`;
-  const reason = late.length === 1 ? why : `${late.length} of ${peers.length} replicas are behind; ${why}`;
-  return { status: late.length === peers.length ? 'unhealthy' : 'degraded', reason };
 }

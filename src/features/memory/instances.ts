@@ -1,0 +1,101 @@
+/**
+ * Makes the instances of one agent replicas of each other. Each host announces itself in the coordination store that it shares with
+ * the others, and adds every host that announced the same agent to the agent's scope and to `universal`.
+ */
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { hex, messageOf } from '../../kernel/index.ts';
+import { warn } from '../../platform/callbacks.ts';
+import type { RecordSource, Register } from '../../ports/index.ts';
+import type { Memory } from './client.ts';
+import type { ScopeSettings } from './core/index.ts';
+import { MemoryRefused } from './errors.ts';
+import { idOf } from './names.ts';
+import type { MemoryOptions } from './options.ts';
+
+const PREFIX = 'memory/instance/';
+const REFRESH_MS = 1000;
+
+interface Announcement {
+  /** A hash, because the coordination store is not encrypted. */
+  readonly agent: string;
+  readonly address: string;
+  readonly key: string;
+  readonly region: string | null;
+  /** For each replicated scope, the keys of the other hosts whose operations this one holds. */
+  readonly authors: readonly (readonly string[])[];
+}
+
+/** Resolves once this host is announced. Returns the function that stops following the other instances. */
+export async function followInstances(
+  opened: Memory,
+  register: Register,
+  records: RecordSource,
+  { home, config }: MemoryOptions,
+): Promise<() => void> {
+  const { address, keys } = opened.identity;
+  const scopes = [`agent/${opened.agent.slice(opened.agent.indexOf('/') + 1)}`, 'universal'];
+  const own = {
+    agent: createHash('sha256').update(opened.agent).digest('hex'),
+    address,
+    key: hex(keys.publicKey),
+    region: config?.region ?? null,
+  };
+  let announced = '';
+  let isStopped = false;
+  let queue: Promise<void> = Promise.resolve();
+  const enqueue = (task: () => Promise<void>): Promise<void> =>
+    (queue = queue
+      .then(() => (isStopped ? undefined : task()))
+      .catch((error: unknown) => {
+        if (!isStopped) warn(`the memory of ${opened.agent} cannot sync with its other instances: ${messageOf(error)}`);
+      }));
+
+  const announce = async (): Promise<void> => {
+    const authors = scopes.map((scope) => {
+      const { replicas = [], authors: others = [] } = (records.get('scope', scope) ?? {}) as Partial<ScopeSettings>;
+      return [...new Set([...replicas.map(({ key }) => key), ...others])].toSorted();
+    });
+    const value = JSON.stringify({ ...own, authors } satisfies Announcement);
+    if (value !== announced && (await put(register, PREFIX + idOf(address), value))) announced = value;
+  };
+
+  const adopt = async (other: Announcement): Promise<void> => {
+    if (other.agent !== own.agent || other.address === address) return;
+    if (!existsSync(join(home, 'hosts', idOf(other.address)))) return; // it was deleted
+    for (const [i, scope] of scopes.entries()) {
+      // oxlint-disable-next-line no-await-in-loop -- each is one commit
+      await opened.letHold(scope, other, { authors: [other.key, ...(other.authors[i] ?? [])] }).catch((error: unknown) => {
+        // A region or a policy keeps this scope from the other instance, and the ledger records why.
+        if (!(error instanceof MemoryRefused && ['region', 'denied'].includes(error.reason))) throw error;
+      });
+    }
+  };
+
+  const unwatch = register.watch(PREFIX, ({ value }) => {
+    if (value !== null) void enqueue(() => adopt(JSON.parse(value) as Announcement));
+  });
+  // A sync with a third replica adds authors, whose operations the other instances must accept too.
+  const timer = setInterval(() => void enqueue(announce), REFRESH_MS).unref();
+  await enqueue(announce);
+  await queue; // the instances that the watch has reported meanwhile
+  return () => {
+    isStopped = true;
+    clearInterval(timer);
+    unwatch();
+  };
+}
+
+/** False if the key changed at the same time. */
+function put(register: Register, key: string, value: string): Promise<boolean> {
+  return new Promise((resolve, reject) =>
+    register.read(key, (error, entry) => {
+      if (error !== null) return reject(error);
+      if (entry?.value === value) return resolve(true);
+      register.swap(key, entry?.revision ?? 0, value, (failed, swapped) =>
+        failed === null ? resolve(swapped?.ok === true) : reject(failed),
+      );
+    }),
+  );
+}

@@ -1,0 +1,197 @@
+/**
+ * Connects a stream to a memory that is open, in this process or in another. A program that has the memory open takes calls on its
+ * command socket, and exchanges the peer's frames over a second socket that only the same user can reach.
+ */
+import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
+import { once } from 'node:events';
+import { connect, createServer, type Socket } from 'node:net';
+import { dirname, join } from 'node:path';
+import { memorySync } from '../../contracts/index.ts';
+import { messageOf, TimeoutError } from '../../kernel/index.ts';
+import { askHost, type HostCommands } from '../../platform/host-commands.ts';
+import { privateDirectory } from '../../runtime/embedded/control/server.ts';
+import { socketHome } from '../../runtime/embedded/index.ts';
+import type { Memory } from './client.ts';
+import { MemoryRefused } from './errors.ts';
+import { addressOf, idOf } from './names.ts';
+import type { MemoryOptions } from './options.ts';
+import type { FrameSink, Route, StreamBus } from './stream-bus.ts';
+import { Line } from './stream-line.ts';
+
+const VERB = 'memory-sync';
+const CALL_MS = 86_400_000; // merging a large memory takes long, and a program that dies closes the socket
+const DETECT_MS = 30_000;
+
+/** Their arguments and results are JSON. */
+const METHODS = [
+  'peers',
+  'federations',
+  'troubles',
+  'conflicts',
+  'resolve',
+  'meet',
+  'letHold',
+  'sync',
+  'settled',
+  'delivered',
+] as const;
+
+/** The part of a memory that a sync needs. */
+export type SyncedMemory = Pick<Memory, (typeof METHODS)[number]>;
+
+/** A memory with one peer connected. */
+export interface Endpoint {
+  readonly memory: SyncedMemory;
+  /** Takes a frame from the peer. */
+  receive(bytes: Uint8Array): void;
+  close(): Promise<void>;
+}
+
+/** A memory that another program has open. */
+export interface ServedMemory {
+  readonly region: string | null;
+  /** `onLost` is called if the program closes the memory or exits. */
+  connect(route: Route, sink: FrameSink, onLost: (reason: Error) => void): Promise<Endpoint>;
+}
+
+const buses: WeakMap<Memory, StreamBus> = new WeakMap();
+
+/** Makes an open memory available to `connectPeer`. */
+export function acceptStreams(opened: Memory, bus: StreamBus): void {
+  buses.set(opened, bus);
+}
+
+export async function connectPeer(opened: Memory, route: Route, sink: FrameSink): Promise<Endpoint> {
+  const connection = buses.get(opened)!.connect(route, sink);
+  const report = (state: 'opened' | 'closed'): Promise<unknown> =>
+    opened.govern(memorySync.SyncIntent, { peer: route.peer, connection: state });
+  await report('opened').catch((error: unknown) => {
+    connection.close();
+    throw error;
+  });
+  return {
+    memory: opened,
+    receive: (bytes) => connection.receive(bytes),
+    async close() {
+      connection.close();
+      await report('closed').catch(() => {}); // a closed memory has no session to end
+    },
+  };
+}
+
+/** The commands with which a program lets `skein memory sync` and `serve` use its open memory. */
+export function syncCommands(ready: Promise<Memory>, passphrase: string, region: string | null): HostCommands {
+  const call = async (method: unknown, args: readonly unknown[]): Promise<unknown> => {
+    const opened = await ready;
+    if (method === 'region') return region;
+    if (method === 'connect') return serveFrames(opened, String(args[0]), args[1] as Route);
+    const name = METHODS.find((one) => one === method);
+    if (name === undefined) throw new Error(`the program that has this memory open does not support "${String(method)}"`);
+    return (opened[name] as (...given: readonly unknown[]) => unknown)(...args);
+  };
+  return {
+    [VERB]: async ({ method, args, proof }) => {
+      try {
+        if (passphrase !== '' && !timingSafeEqual(digest(String(proof)), digest(proofOf(passphrase))))
+          throw new MemoryRefused('denied', 'this memory is encrypted: set SKEIN_MEMORY_KEY to its passphrase');
+        return { ok: true, value: await call(method, Array.isArray(args) ? args : []) };
+      } catch (error) {
+        const reason = error instanceof MemoryRefused ? error.reason : null;
+        return { ok: true, error: { message: messageOf(error), reason, isTimeout: error instanceof TimeoutError } };
+      }
+    },
+  };
+}
+
+async function serveFrames(opened: Memory, path: string, route: Route): Promise<void> {
+  const socket = connect({ path, allowHalfOpen: true });
+  await once(socket, 'connect');
+  const line = new Line({ readable: socket, writable: socket }, 0);
+  const endpoint = await connectPeer(opened, route, line).catch((error: unknown) => {
+    socket.destroy();
+    throw error;
+  });
+  line.onMessage = (bytes) => endpoint.receive(bytes);
+  const cancel = buses.get(opened)!.onClose(() => socket.destroy());
+  void line.ended
+    .then(() => endpoint.close())
+    .finally(() => {
+      cancel();
+      socket.destroy();
+    });
+}
+
+/** Null if no program serves this memory. */
+export async function findServed(options: MemoryOptions): Promise<ServedMemory | null> {
+  const store = storeOf(options);
+  const proof = proofOf(options.passphrase ?? process.env.SKEIN_MEMORY_KEY ?? '');
+  const first = await askHost(store, { verb: VERB, method: 'region', proof }, DETECT_MS);
+  if (typeof first === 'string' || !first.ok) return null;
+  const call = async (method: string, ...args: readonly unknown[]): Promise<unknown> =>
+    valueOf(await askHost(store, { verb: VERB, method, args, proof }, CALL_MS));
+  const remote = Object.fromEntries(METHODS.map((method) => [method, (...args: unknown[]) => call(method, ...args)]));
+  return {
+    region: valueOf(first) as string | null,
+    async connect(route, sink, onLost) {
+      const socket = await acceptOne((path) => call('connect', path, route));
+      const line = new Line({ readable: socket, writable: socket }, 0);
+      let isClosing = false;
+      line.onMessage = (bytes) => sink.send(bytes);
+      void line.ended.then(() => isClosing || onLost(new Error('the program that had this memory open has closed it')));
+      return {
+        memory: remote as unknown as SyncedMemory,
+        receive: (bytes) => line.send(bytes),
+        async close() {
+          isClosing = true;
+          socket.end();
+          await line.ended;
+        },
+      };
+    },
+  };
+}
+
+function storeOf(options: MemoryOptions): string {
+  return join(options.home, 'hosts', idOf(addressOf(options)), 'store.db');
+}
+
+/** Listens on a private socket until `invite` has made somebody connect to it. */
+async function acceptOne(invite: (path: string) => Promise<unknown>): Promise<Socket> {
+  const path = join(socketHome(), `${randomBytes(8).toString('hex')}.sock`);
+  privateDirectory(dirname(path));
+  const accepted = Promise.withResolvers<Socket>();
+  const server = createServer((socket) => accepted.resolve(socket.on('error', () => {})));
+  await once(server.listen(path), 'listening');
+  try {
+    await invite(path);
+    return await accepted.promise;
+  } catch (error) {
+    void accepted.promise.then((socket) => socket.destroy());
+    throw error;
+  } finally {
+    server.close();
+  }
+}
+
+interface RemoteError {
+  readonly message: string;
+  readonly reason: MemoryRefused['reason'] | null;
+  readonly isTimeout: boolean;
+}
+
+function valueOf(answer: Awaited<ReturnType<typeof askHost>>): unknown {
+  if (typeof answer === 'string') throw new MemoryRefused('unavailable', `the program that has this memory open ${answer}`);
+  if (!answer.ok) throw new Error(answer.detail);
+  const error = answer['error'] as RemoteError | undefined;
+  if (error === undefined) return answer['value'];
+  if (error.reason !== null) throw new MemoryRefused(error.reason, error.message);
+  throw error.isTimeout ? new TimeoutError(error.message) : new Error(error.message);
+}
+
+function proofOf(passphrase: string): string {
+  return digest(`skein memory sync\n${passphrase}`).toString('hex');
+}
+
+function digest(text: string): Buffer {
+  return createHash('sha256').update(text).digest();
+}

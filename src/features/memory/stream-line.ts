@@ -1,0 +1,140 @@
+/**
+ * The framing of a sync stream. Each side first sends lines of JSON, and then frames, each behind its length as a varint. A frame is a
+ * message between the two hosts, or the byte 0xff and a signal between the two ends of the stream.
+ */
+import type { Readable, Writable } from 'node:stream';
+
+const LINE_BYTES_MAX = 16_777_216; // the scopes of a memory, with the keys of their authors
+const FIRST_LINE_BYTES_MAX = 65_536;
+const FRAME_BYTES_MAX = 1_048_576;
+const PRESSED_BYTES = 4_194_304; // buffered in the stream before senders slow down
+const SIGNAL = 0xff;
+/** The position is the number on the wire. `settle` asks for `settled`, which means that all received data is stored and visible. */
+const SIGNALS = ['ready', 'done', 'heartbeat', 'settle', 'settled'] as const;
+
+export type Signal = (typeof SIGNALS)[number];
+
+/** Both directions of a connection: a socket twice, or a child process's stdout and stdin. */
+export interface ByteStream {
+  /** What the peer sends. */
+  readonly readable: Readable;
+  /** What is sent to the peer. */
+  readonly writable: Writable;
+}
+
+export class Line {
+  readonly #stream: ByteStream;
+  readonly #lines: PromiseWithResolvers<unknown>[];
+  readonly #ended: PromiseWithResolvers<Error> = Promise.withResolvers();
+  #linesRead = 0;
+  #rest: Uint8Array = new Uint8Array(0);
+  /** Bytes of frames, including their lengths. */
+  sent = 0;
+  received = 0;
+  /** Grows whenever anything arrives, even a part of a frame. */
+  chunks = 0;
+  onMessage: (bytes: Uint8Array) => void = () => {};
+  onSignal: (signal: Signal) => void = () => {};
+
+  /** `lines`: how many lines of JSON precede the frames. */
+  constructor(stream: ByteStream, lines: number) {
+    const { readable, writable } = stream;
+    this.#stream = stream;
+    this.#lines = Array.from({ length: lines }, () => Promise.withResolvers());
+    const closed = (): void => this.#ended.resolve(new Error('the peer closed the connection'));
+    writable.on('error', () => {}); // the readable side reports it too
+    for (const event of ['error', 'end', 'close']) readable.on(event, closed);
+    if (readable.readableEnded || readable.closed) closed();
+    readable.on('data', (chunk: Uint8Array) => {
+      this.chunks += 1;
+      this.#rest = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
+      if (this.#readLines()) this.#readFrames();
+    });
+  }
+
+  /** Resolves with the reason once nothing more can arrive. */
+  get ended(): Promise<Error> {
+    return this.#ended.promise;
+  }
+
+  get pressed(): boolean {
+    return this.#stream.writable.writableLength > PRESSED_BYTES;
+  }
+
+  /** Rejects if the line ends before `promise` settles. */
+  during<T>(promise: Promise<T>): Promise<T> {
+    return Promise.race([promise, this.ended.then((reason) => Promise.reject(reason))]);
+  }
+
+  /** The peer's line of JSON with this index. */
+  line(index: number): Promise<unknown> {
+    return this.during(this.#lines[index]!.promise);
+  }
+
+  sendLine(value: object): void {
+    if (this.#stream.writable.writable) this.#stream.writable.write(`${JSON.stringify(value)}\n`);
+  }
+
+  signal(signal: Signal): void {
+    this.send(Uint8Array.of(SIGNAL, SIGNALS.indexOf(signal)));
+  }
+
+  send(bytes: Uint8Array): void {
+    if (!this.#stream.writable.writable) return;
+    const length: number[] = [];
+    for (let left = bytes.length; ; left >>>= 7) {
+      length.push(left > 127 ? (left & 127) | 128 : left);
+      if (left <= 127) break;
+    }
+    this.sent += length.length + bytes.length;
+    this.#stream.writable.write(Buffer.concat([Uint8Array.from(length), bytes]));
+  }
+
+  /** Stops reading; whatever waits for the peer rejects with `reason`. */
+  abort(reason: Error): void {
+    this.#ended.resolve(reason);
+    this.#rest = new Uint8Array(0);
+    this.#stream.readable.destroy();
+  }
+
+  /** Whether all lines have been read. */
+  #readLines(): boolean {
+    for (; this.#linesRead < this.#lines.length; this.#linesRead++) {
+      const end = this.#rest.indexOf(10);
+      if (end === -1 && this.#rest.length <= (this.#linesRead === 0 ? FIRST_LINE_BYTES_MAX : LINE_BYTES_MAX)) return false;
+      try {
+        this.#lines[this.#linesRead]!.resolve(JSON.parse(Buffer.from(this.#rest.subarray(0, Math.max(0, end))).toString()));
+      } catch {
+        const start = Buffer.from(this.#rest.subarray(0, 200)).toString().trim();
+        this.abort(new Error(`the peer is not a Skein memory; it sent: ${start}`));
+        return false;
+      }
+      this.#rest = this.#rest.subarray(end + 1);
+    }
+    return true;
+  }
+
+  #readFrames(): void {
+    for (;;) {
+      const [length, at] = readLength(this.#rest);
+      if (length > FRAME_BYTES_MAX) return this.abort(new Error(`the peer sent a frame of more than ${FRAME_BYTES_MAX} bytes`));
+      if (at === 0 || this.#rest.length < at + length) return;
+      this.received += at + length;
+      const bytes = this.#rest.subarray(at, at + length);
+      this.#rest = this.#rest.subarray(at + length);
+      if (bytes[0] === SIGNAL) this.onSignal(SIGNALS[bytes[1] ?? -1] ?? 'heartbeat');
+      else if (length > 0) this.onMessage(bytes);
+    }
+  }
+}
+
+/** The length of a frame and where its bytes start; the start is 0 if the length is incomplete. */
+function readLength(bytes: Uint8Array): readonly [number, number] {
+  let length = 0;
+  for (let i = 0; i < bytes.length; i++) {
+    if (i === 4) return [Infinity, 0];
+    length += (bytes[i]! & 127) * 128 ** i;
+    if (bytes[i]! < 128) return [length, i + 1];
+  }
+  return [0, 0];
+}

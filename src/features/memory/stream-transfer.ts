@@ -1,0 +1,224 @@
+/**
+ * Drives a sync once both ends are connected. A scope is compared again for as long as new data crosses the stream or either side is
+ * still applying it, so the only time limit is on a peer that sends nothing at all.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { crc32 } from 'node:zlib';
+import type { memorySync } from '../../contracts/index.ts';
+import { messageOf, TimeoutError } from '../../kernel/index.ts';
+import { MemoryRefused } from './errors.ts';
+import { CLOUD_EVENT, type FrameSink } from './stream-bus.ts';
+import type { Endpoint } from './stream-endpoint.ts';
+import type { Line, Signal } from './stream-line.ts';
+
+const HEARTBEAT_MS = 5000;
+const SILENT_HEARTBEATS_MAX = 60; // loading a large memory blocks the peer's event loop
+const IDLE_TRIES_MAX = 4;
+const PASSES_MAX = 3; // a program that keeps writing would never let a pass end empty
+const AGAIN_MS = 50;
+const PROGRESS_MS = 100;
+
+/** How far a sync is. */
+export interface SyncProgress {
+  /** The address of the other memory. */
+  readonly peer: string;
+  /** `applying`: one side is storing and indexing what it has received. `done` is reported once, last. */
+  readonly phase: 'transferring' | 'applying' | 'done';
+  /** The scope that is being synced; null between scopes and on the serving side. */
+  readonly scope: string | null;
+  /** How many scopes are finished. The serving side knows that only at the end. */
+  readonly scopesDone: number;
+  /** How many scopes the sync covers. */
+  readonly scopes: number;
+  /** Bytes sent so far. */
+  readonly sentBytes: number;
+  /** Bytes received so far. */
+  readonly receivedBytes: number;
+}
+
+export class Transfer implements FrameSink {
+  readonly #line: Line;
+  readonly #peer: string;
+  readonly #onProgress: (progress: SyncProgress) => void;
+  readonly #ready: PromiseWithResolvers<void> = Promise.withResolvers();
+  readonly #done: PromiseWithResolvers<void> = Promise.withResolvers();
+  readonly #heartbeat: NodeJS.Timeout;
+  /** Checksums of the messages so far. A side that rejects data is sent the same bytes again, which is no progress. */
+  readonly #seen: Set<number> = new Set();
+  #endpoint: Endpoint | null = null;
+  /** Frames that wait until the peer is ready. */
+  #held: Uint8Array[] | null = [];
+  #onSettled: () => void = () => {};
+  #state: Pick<SyncProgress, 'phase' | 'scope' | 'scopesDone' | 'scopes'>;
+  #reportedAt = -Infinity;
+
+  constructor(line: Line, peer: string, onProgress: (progress: SyncProgress) => void) {
+    this.#line = line;
+    this.#peer = peer;
+    this.#onProgress = onProgress;
+    this.#state = { phase: 'transferring', scope: null, scopesDone: 0, scopes: 0 };
+    line.onSignal = (signal) => this.#hear(signal);
+    line.onMessage = (bytes) => {
+      this.#note(bytes, 0);
+      this.#endpoint?.receive(bytes);
+    };
+    let [chunks, silent] = [line.chunks, 0];
+    this.#heartbeat = setInterval(() => {
+      line.signal('heartbeat');
+      silent = line.chunks === chunks ? silent + 1 : 0;
+      ({ chunks } = line);
+      if (silent >= SILENT_HEARTBEATS_MAX)
+        line.abort(new TimeoutError(`the peer sent nothing for ${(silent * HEARTBEAT_MS) / 1000} s`));
+    }, HEARTBEAT_MS);
+  }
+
+  get pressed(): boolean {
+    return this.#line.pressed;
+  }
+
+  send(bytes: Uint8Array): void {
+    if (this.#held !== null) return void this.#held.push(bytes);
+    this.#line.send(bytes);
+    this.#note(bytes, 1);
+  }
+
+  /** Resolves when the peer is ready too. */
+  async start(endpoint: Endpoint, scopes: number): Promise<void> {
+    this.#endpoint = endpoint;
+    this.#line.signal('ready');
+    await this.#line.during(this.#ready.promise);
+    this.#report({ scopes });
+  }
+
+  /** Syncs the scopes in order. Received operations can cause new ones, such as erasures of copies, so a last pass finds nothing. */
+  async sync(scopes: readonly string[]): Promise<readonly memorySync.Synced[]> {
+    const results = new Map<string, memorySync.Synced>();
+    for (let pass = 1, isQuiet = false; pass <= PASSES_MAX && !isQuiet; pass++) {
+      const before = this.#seen.size;
+      for (const [i, scope] of scopes.entries()) {
+        const earlier = results.get(scope);
+        if (pass > 1 && earlier?.detail !== '') continue;
+        if (pass === 1) this.#report({ phase: 'transferring', scope, scopesDone: Math.max(i, this.#state.scopesDone) });
+        // oxlint-disable-next-line no-await-in-loop -- membership comes before the scopes that depend on it
+        const result = await this.#syncScope(scope);
+        if (result !== null) results.set(scope, { ...result, took: result.took + (earlier?.took ?? 0) });
+      }
+      this.#report({ phase: 'applying', scope: null, scopesDone: scopes.length });
+      // oxlint-disable-next-line no-await-in-loop
+      await this.#settleBoth();
+      isQuiet = this.#seen.size === before;
+    }
+    return [...results.values()];
+  }
+
+  /** Ends the asking side, after both sides have delivered their pending messages. */
+  async finish(): Promise<void> {
+    await this.#line.during(this.#endpoint!.memory.delivered(this.#peer));
+    this.#line.signal('done');
+    await this.#line.during(this.#done.promise);
+    this.#report({ phase: 'done' });
+  }
+
+  /** Answers the asking side until it has finished or gone. */
+  async serve(): Promise<void> {
+    const { memory } = this.#endpoint!;
+    const isComplete = await Promise.race([this.#done.promise.then(() => true), this.#line.ended.then(() => false)]);
+    if (isComplete) {
+      await Promise.race([memory.delivered(this.#peer), this.#line.ended]);
+      this.#line.signal('done');
+    }
+    const reason = await this.#line.ended;
+    await memory.settled();
+    if (isComplete) this.#report({ phase: 'done', scopesDone: this.#state.scopes });
+    else if (reason instanceof TimeoutError) throw reason;
+  }
+
+  stop(): void {
+    clearInterval(this.#heartbeat);
+  }
+
+  /** Null if the peer is not a member of the scope's federation. */
+  async #syncScope(scope: string): Promise<memorySync.Synced | null> {
+    const began = Date.now();
+    for (let idle = 1; ; idle++) {
+      const before = this.#seen.size;
+      // oxlint-disable-next-line no-await-in-loop -- sequential retries
+      const result = await this.#try(scope);
+      const isEqual = result?.outcome === 'clean' || result?.outcome === 'merged';
+      // A host that has just received a federation's membership holds its scope a few turns later.
+      const mayChange = result?.outcome === 'unequal' || (!isEqual && scope.startsWith('collective/'));
+      // oxlint-disable-next-line no-await-in-loop
+      if (mayChange) await this.#quiesce();
+      if (this.#seen.size !== before) idle = 0;
+      if (!mayChange || idle >= IDLE_TRIES_MAX) return result && { ...result, took: Math.max(0, Date.now() - began) };
+    }
+  }
+
+  async #try(scope: string): Promise<memorySync.Synced | null> {
+    try {
+      return await this.#line.during(this.#endpoint!.memory.sync(scope, this.#peer));
+    } catch (error) {
+      if (error instanceof MemoryRefused && error.reason === 'not-found') return null;
+      if (!(error instanceof TimeoutError)) throw error;
+      const nothing = { received: 0, sent: 0, conflicts: 0, took: 0 };
+      return { peer: this.#peer, scope, outcome: 'unequal', detail: 'the peer stopped answering', ...nothing };
+    }
+  }
+
+  /** Waits until both sides have applied what they received, and nothing new crosses the stream. */
+  async #quiesce(): Promise<void> {
+    for (let before = -1; before !== this.#seen.size;) {
+      before = this.#seen.size;
+      // oxlint-disable-next-line no-await-in-loop -- polling
+      await sleep(AGAIN_MS);
+      const slow = setInterval(() => this.#report({ phase: 'applying' }), 5 * PROGRESS_MS);
+      // oxlint-disable-next-line no-await-in-loop
+      await this.#settleBoth().finally(() => clearInterval(slow));
+    }
+  }
+
+  async #settleBoth(): Promise<void> {
+    const settled = new Promise<void>((resolve) => (this.#onSettled = resolve));
+    this.#line.signal('settle');
+    await this.#line.during(Promise.all([settled, this.#endpoint!.memory.settled({ cut: true })]));
+  }
+
+  #hear(signal: Signal): void {
+    if (signal === 'done') this.#done.resolve();
+    else if (signal === 'settled') this.#onSettled();
+    else if (signal === 'ready') {
+      const held = this.#held ?? [];
+      this.#held = null;
+      for (const bytes of held) this.send(bytes);
+      this.#ready.resolve();
+    } else if (signal === 'settle') {
+      this.#endpoint?.memory.settled({ cut: true }).then(
+        () => this.#line.signal('settled'),
+        (error: unknown) => this.#line.abort(new Error(messageOf(error), { cause: error })),
+      );
+    }
+  }
+
+  #note(bytes: Uint8Array, direction: number): void {
+    const content = bytes[0] === CLOUD_EVENT ? contentOf(bytes) : bytes;
+    if (content !== null) this.#seen.add(crc32(content, direction));
+    if (this.#state.phase !== 'done' && performance.now() - this.#reportedAt >= PROGRESS_MS)
+      this.#report({ phase: 'transferring' });
+  }
+
+  #report(change: Partial<SyncProgress>): void {
+    this.#state = { ...this.#state, ...change };
+    this.#reportedAt = performance.now();
+    this.#onProgress({ peer: this.#peer, ...this.#state, sentBytes: this.#line.sent, receivedBytes: this.#line.received });
+  }
+}
+
+/** The payload of a memory's event, without the id and time that differ in every repetition. Null for acknowledgements. */
+function contentOf(event: Uint8Array): string | null {
+  try {
+    const { type, data = null } = JSON.parse(Buffer.from(event).toString()) as { type?: unknown; data?: unknown };
+    return typeof type === 'string' && type.includes('memory.') ? JSON.stringify(data) : null;
+  } catch {
+    return null;
+  }
+}
