@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { memory } from '../src/contracts/index.ts';
-import { canonicalJson, type Random, seededRandom } from '../src/kernel/index.ts';
+import { type Random, seededRandom } from '../src/kernel/index.ts';
 import {
   answer,
   compareHeads,
@@ -23,8 +23,9 @@ import {
   wholeDelta,
 } from '../src/features/memory/core/index.ts';
 import type { Crypto, KeyPair } from '../src/protocol/index.ts';
-import { openCrypto, SqliteQuery } from '../src/runtime/embedded/index.ts';
-import { readEngram, recall } from '../src/features/memory/io/index.ts';
+import { openCrypto } from '../src/runtime/embedded/index.ts';
+import { recall } from '../src/features/memory/io/index.ts';
+import { indexOf } from '../test/features/memory/recall-index.ts';
 import { HybridClock } from '../src/structures/index.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import { automergePeer, loroPeer, type PeerFigures, yjsPeer } from './memory/peers.ts';
@@ -238,11 +239,10 @@ async function recallTimes(random: Random): Promise<readonly number[]> {
   const vocabulary = 20_000;
   const word = (): string => `word${Math.floor(vocabulary ** random.unit())}`;
   const directory = mkdtempSync(join(tmpdir(), 'recall-')); // a file, as people have it
-  const query = new SqliteQuery({ read: readEngram, path: join(directory, 'index') });
   const idOf = (n: number): string => `${n.toString(16).padStart(16, '0')}.0`;
   const none = { subject: null, relation: null, object: null, validFrom: null, validTo: null, origin: null, expires: null };
   const no = { sources: [], values: [], events: [], succeeded: 0, failed: 0, contested: false, archived: false, proposed: false };
-  const writes = Array.from({ length: RECORDS }, (_, n) => {
+  const engrams = Array.from({ length: RECORDS }, (_, n) => {
     const said = { text: Array.from({ length: 16 }, word).join(' '), tags: [`tag${n % 50}`], confidence: random.below(1000) };
     const links = n === 0 ? [] : [{ kind: 'follows', to: idOf(random.below(n)) }];
     const place = {
@@ -262,9 +262,9 @@ async function recallTimes(random: Random): Promise<readonly number[]> {
       at: NOW - n,
       changed: NOW - n,
     };
-    return { room: 'memory', table: 'engram', key: engram.id, version: 1, value: canonicalJson(engram) };
+    return engram as unknown as memory.EngramRecord;
   });
-  query.apply(writes, true);
+  const query = indexOf(engrams, join(directory, 'index'));
   const times: number[] = [];
   for (let i = -20; i < 400; i++) {
     const request: memory.RecallRequest = { text: `${word()} ${word()} ${word()}`, hops: 1, confidenceMin: 200, limit: 20 };

@@ -48,13 +48,11 @@ export { type Receive } from '../protocol/index.ts';
 export { assertFits, type Register, type RegisterChange, type Registered, RegisterError, type Swapped } from './register.ts';
 export { type Directory, type Placed, type Placement } from './directory.ts';
 export {
-  type Indexed,
   type Query,
   type QueryAnswer,
   QueryError,
   type QueryFilter,
   type QueryRequest,
-  type ReadRecord,
 } from './query.ts';
 export { type Keys, KeysError } from './keys.ts';
 export { type Journal, type JournalClass, type JournaledCommit, type JournaledLife, type JournalInput } from './journal.ts';

@@ -7,7 +7,7 @@ import { registerDirectory } from '../../src/host/index.ts';
 import { seededRandom } from '../../src/kernel/index.ts';
 import { SqliteQuery, SqliteRegister } from '../../src/runtime/embedded/index.ts';
 import { SimQuery, SimRegister, Timeline } from '../../src/runtime/simulation/index.ts';
-import { queryConformance, readSample } from './query.ts';
+import { queryConformance } from './query.ts';
 import { directoryConformance, type DirectoryBench } from './directory.ts';
 import { type RegisterBench, registerConformance } from './register.ts';
 
@@ -74,11 +74,11 @@ registerConformance('the simulation', simulated);
 directoryConformance('a simulated register', () => over(simulated()));
 
 queryConformance('SQLite', () => {
-  const query = new SqliteQuery({ read: readSample });
+  const query = new SqliteQuery();
   return { query, wait: (promise) => promise, dispose: () => query.close() };
 });
 
 queryConformance('the simulation', () => {
   const timeline = new Timeline();
-  return { query: new SimQuery(timeline, readSample), wait: stepping(timeline), dispose: () => {} };
+  return { query: new SimQuery(timeline), wait: stepping(timeline), dispose: () => {} };
 });

@@ -10,6 +10,7 @@ import type { Log } from './log.ts';
 import { KINDS, OperationReader } from './operation.ts';
 import { type LocalDot, DOT_LOG, dotOf, LiveRecord, type KeptRecord, type FoldedLog } from './live-record.ts';
 const ALL = 0xffff_ffff;
+const erased = new OperationReader();
 
 export interface FoldRules {
   readonly logs: readonly Log[];
@@ -276,7 +277,11 @@ export class Fold {
       if (!mayErase(log.name.author, target.name.author)) return;
       target.erasing.add(sequence);
       this.#kill(record, dotOf(target.index, sequence), ALL);
-      if (sequence >= this.#of(target.index).folded) return;
+      if (sequence >= this.#of(target.index).folded || target.row(sequence) === -1) return;
+      // An operation of another record would lose its payload only where it came first.
+      target.read(sequence, erased);
+      const of = erased.creates ? dotOf(target.index, sequence) : dotOf(target.logs[erased.recordLog]!, erased.recordSeq);
+      if (of !== recordDot) return;
       const sequences = gone.get(target);
       if (sequences === undefined) gone.set(target, [sequence]);
       else sequences.push(sequence);
