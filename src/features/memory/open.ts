@@ -24,6 +24,7 @@ import { memoryIdentity, encryptionKeys } from './keys.ts';
 import { BUSY_MS, renew, removeIndex, whenFree } from './maintenance.ts';
 import { Memory } from './client.ts';
 import { MemoryStore } from './storage/memory-store.ts';
+import { repairs } from './storage/repair.ts';
 
 export type { Memory, MemoryStats, Placing } from './client.ts';
 export { MemoryRefused } from './errors.ts';
@@ -68,6 +69,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const metrics = new Metrics();
   const opened = Promise.withResolvers<OpenHost>();
   const ready = Promise.withResolvers<Memory>();
+  store.onDamaged = repairs(home, opened.promise, metrics);
   let file: SqliteStore | null = null;
   let scrubbing: Promise<void> = Promise.resolve();
   let due = false; // a pending scrub also covers later erasures
@@ -100,6 +102,8 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       gate,
       config: { ...own, ...config },
       folds: foldsOf(options),
+      stored: records,
+      isOffline: peers === 'none' && options.bus === undefined,
     });
   };
   const open = (): Promise<OpenHost> =>

@@ -4,24 +4,23 @@ import type { Json } from '../../kernel/index.ts';
 import { isKey } from '../../ports/cold-records.ts';
 import { eachRecord, type KeyedValue, type RecordSource, type StoredWrite, type StoreQuery } from '../../ports/index.ts';
 
+/** The value of a stored record, or null if it cannot be read. */
+type Decode = (stored: StoredWrite) => Json | null;
+
 /** The records of the `memory` actor, decrypted and parsed. They can still be read after the memory is closed. */
 export class MemoryRecords implements RecordSource {
   readonly #read: (query: StoreQuery) => readonly StoredWrite[];
-  readonly #decode: (stored: readonly StoredWrite[]) => readonly StoredWrite[];
+  readonly #decode: Decode;
 
-  /** `decode` leaves out the records that cannot be read. */
-  constructor(
-    read: (query: StoreQuery) => readonly StoredWrite[],
-    decode: (stored: readonly StoredWrite[]) => readonly StoredWrite[],
-  ) {
+  constructor(read: (query: StoreQuery) => readonly StoredWrite[], decode: Decode) {
     this.#read = read;
     this.#decode = decode;
   }
 
   get(table: string, key: string): Json | null {
     if (!isKey(key)) return null;
-    const [record] = this.#decode(this.#read({ room: memory.MEMORY_ROOM, table, keys: [key] }));
-    return record === undefined ? null : (JSON.parse(record.value) as Json);
+    const [record] = this.#read({ room: memory.MEMORY_ROOM, table, keys: [key] });
+    return record === undefined ? null : this.#decode(record);
   }
 
   scan(table: string, { prefix = '', after, limit }: Parameters<RecordSource['scan']>[1]): readonly KeyedValue[] {
@@ -31,7 +30,10 @@ export class MemoryRecords implements RecordSource {
       const wanted = limit - page.length;
       const range = { prefix, limit: wanted, ...(from === undefined ? {} : { after: from }) };
       const stored = this.#read({ room: memory.MEMORY_ROOM, table, ...range });
-      for (const { key, value } of this.#decode(stored)) page.push({ key, value: JSON.parse(value) as Json });
+      for (const record of stored) {
+        const value = this.#decode(record);
+        if (value !== null) page.push({ key: record.key, value });
+      }
       if (stored.length < wanted) break;
       from = stored.at(-1)!.key;
     }

@@ -50,7 +50,12 @@ export class ScopeLogs {
   /** `generation`: how often another replica took the place of this one. */
   constructor(scope: Scope, generation = 0) {
     this.#scope = scope;
-    this.#prefix = `${prefixOf(scope, generation)}/`;
+    this.#prefix = `${prefixOf(hex(scope.hash.subarray(0, 8)), generation)}/`;
+  }
+
+  /** What the keys of its records start with. */
+  get prefix(): string {
+    return this.#prefix;
   }
 
   /** Puts what was signed, taken, erased or frozen since the last call, of so many logs; costs nothing when nothing was. */
@@ -125,7 +130,8 @@ export class ScopeLogs {
       take();
     });
     for (const [key, proof] of forks) if (!this.#scope.takeFork(proof, now)) damaged.push(key);
-    this.#scope.changed.clear();
+    // A log that lost payloads while it loaded is written again: earlier releases ignored erasures by other hosts.
+    for (const log of this.#scope.changed) if (log.rewritten.size === 0) this.#scope.changed.delete(log);
     return { operations, damaged };
   }
 
@@ -234,8 +240,8 @@ function putParts(write: (to: ByteWriter) => void, before: number, put: (part: n
 }
 
 /** With what the keys of its records begin, up to the first slash. */
-export function prefixOf({ hash }: Scope, generation: number): string {
-  return hex(hash.subarray(0, 8)) + (generation === 0 ? '' : `.${generation}`);
+export function prefixOf(scopeKey: string, generation: number): string {
+  return scopeKey + (generation === 0 ? '' : `.${generation}`);
 }
 
 function chunkOf(segment: Segment, level: number, parts: number): Chunk {

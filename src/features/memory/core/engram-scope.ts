@@ -4,7 +4,7 @@
  */
 import { memory } from '../../../contracts/index.ts';
 import type { Json, Millis } from '../../../kernel/index.ts';
-import type { StoredRecord } from '../../../ports/index.ts';
+import type { KeyedValue } from '../../../ports/index.ts';
 import type { KeyPair } from '../../../protocol/index.ts';
 import { compareStamps, type HybridStamp, LargeMap } from '../../../structures/index.ts';
 import { Backlog } from './backlog.ts';
@@ -41,6 +41,7 @@ import {
   statementOf,
 } from './engram.ts';
 import { DOT_LOG, type LocalDot } from './live-record.ts';
+import type { Log } from './log.ts';
 import { SUPERSEDES_MAX } from './operation.ts';
 import type { Scope } from './scope.ts';
 import type { Value } from './value.ts';
@@ -99,6 +100,8 @@ interface Member {
 export class EngramScope {
   readonly scope: Scope;
   readonly logs: ScopeLogs;
+  /** Whether this host may begin this log. A replica that holds only some of the stored logs has to ask the store. */
+  claims: (log: Log) => boolean = () => true;
   readonly #keys: KeyPair;
   readonly #rules: ScopeRules;
   #writer: ScopeWriter | null = null;
@@ -131,7 +134,7 @@ export class EngramScope {
 
   /** Takes the records of this scope, and the `mark` that was stored with them. Answers with keys of those that are not as they were
    *  written. */
-  load(records: readonly StoredRecord[], mark: Json | undefined, now: Millis): readonly string[] {
+  load(records: readonly KeyedValue[], mark: Json | undefined, now: Millis): readonly string[] {
     const { fold } = this.scope;
     fold.backlog = null; // what is stored was shown
     const { damaged } = this.logs.load(records, now);
@@ -304,6 +307,11 @@ export class EngramScope {
     );
   }
 
+  /** Whether the next write begins a new log. */
+  get isLogFull(): boolean {
+    return this.#writer?.spent === true;
+  }
+
   /** One signature over all that was written since the last one. */
   sign(): void {
     this.#writer?.sign();
@@ -407,7 +415,9 @@ export class EngramScope {
   #open(now: Millis): ScopeWriter {
     if (this.#writer?.spent === false) return this.#writer;
     this.#writer?.sign();
-    return (this.#writer = nextWriter(this.scope, this.#keys, now));
+    do this.#writer = nextWriter(this.scope, this.#keys, now);
+    while (!this.claims(this.scope.logs.at(-1)!));
+    return this.#writer;
   }
 
   #each(id: string, write: (record: LocalDot, writer: ScopeWriter) => Written, now: Millis): Written {

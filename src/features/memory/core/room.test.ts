@@ -234,7 +234,7 @@ describe('what was forgotten', () => {
       host.say('ann', memory.RetractIntent, { id: learned(host, 'ann', { text: `thought ${i}`, scope: 'instance' }) });
     }
     host.wait(1000);
-    expect(bytes()).toBeLessThan(1000);
+    expect(bytes()).toBeLessThan(1200);
     host.restart();
     expect(host.engram(learned(host, 'ann', { text: 'another one', scope: 'instance' }))!.text).toBe('another one');
   });

@@ -9,19 +9,23 @@
  * Causality decides before clocks, and trust is applied when a memory is read.
  */
 import { memory } from '../../../contracts/index.ts';
-import { assert, type Millis, utf8 } from '../../../kernel/index.ts';
-import type { Context, Draft, Effects, Gate, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
+import { assert, type Json, type Millis, utf8 } from '../../../kernel/index.ts';
+import type { Context, Draft, Effects, Gate, RecordSource, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
 import type { Contract, Crypto, Envelope, KeyPair } from '../../../protocol/index.ts';
-import { speakerOf } from './access.ts';
+import { holdersOf, speakerOf } from './access.ts';
 import { Certificates, certifier } from './certificates.ts';
 import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
+import { sourceOf } from './cold-source.ts';
+import { RECORD_VERSION } from './cold-summary.ts';
 import { configProblem, DEFAULTS, type MemoryConfig } from './config.ts';
 import { Consolidation } from './consolidation.ts';
 import { Disputes } from './disputes.ts';
-import { Engrams } from './engrams.ts';
+import { Engrams, isVerdict } from './engrams.ts';
 import { Federations, type FederationView } from './federations.ts';
 import { KeyBoxes } from './group-keys.ts';
 import { Imports } from './imports.ts';
+import { DeferredEffects } from './lazy-effects.ts';
+import { Loading } from './lazy-load.ts';
 import type { Handling, Part, Turn } from './part.ts';
 import { Primaries } from './primaries.ts';
 import { Recalls } from './recalls.ts';
@@ -50,6 +54,10 @@ export interface MemoryOptions {
   readonly config?: Partial<MemoryConfig>;
   /** Custom folds by their names; `YJS` merges documents. */
   readonly folds?: ReadonlyMap<string, CustomFold>;
+  /** This actor's committed records. With them, logs and memories are cold tables; without them, `load` is given everything. */
+  readonly stored?: RecordSource;
+  /** No peer is reached without a request, so replicated scopes need not be loaded either. */
+  readonly isOffline?: boolean;
 }
 
 export type MemoryQuestion =
@@ -86,7 +94,8 @@ const MORE = 'more'; // a turn of its own for what others said: taking it in is 
 
 export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> {
   readonly name: string = memory.MEMORY_ROOM;
-  readonly recordVersion = 1;
+  readonly recordVersion: number = RECORD_VERSION;
+  readonly coldTables: readonly string[];
   readonly contracts: readonly Contract[];
   readonly #scopes: Scopes;
   readonly #disputes: Disputes;
@@ -101,6 +110,10 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
   readonly #operators: ReadonlySet<string>;
   readonly #host: string;
   readonly #keys: KeyPair;
+  readonly #stored: RecordSource | undefined;
+  readonly #deferred: DeferredEffects = new DeferredEffects();
+  /** By scope: records that the parts get when it is loaded, because they would load it. */
+  readonly #withheld: Map<string, StoredRecord[]> = new Map();
   /** When the timer for more is set. */
   #due: Millis | null = null;
 
@@ -113,6 +126,8 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     gate,
     config = {},
     folds = new Map(),
+    stored,
+    isOffline = false,
   }: MemoryOptions) {
     const full = { ...DEFAULTS, ...config };
     const problem = configProblem(full);
@@ -120,6 +135,8 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     const ceiling = (author: string): number => full.ceilings[author] ?? 1000;
     const certified = certifier(full, keys.publicKey);
     const rules = { conflicts: full.conflicts, functional: new Set(full.functional), ceiling, certified };
+    this.#stored = stored;
+    this.coldTables = stored === undefined ? [] : ['log', memory.ENGRAM_TABLE];
     this.#host = host;
     this.#keys = keys;
     this.#operators = new Set([host, ...full.operators]);
@@ -136,7 +153,11 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
       quota: full.quota,
       rules,
       folds,
-    });
+      isLazy: (name, settings) =>
+        stored !== undefined && !settings.primary && (isOffline || holdersOf(name, settings).length === 0),
+      deferred: this.#deferred.out,
+      onLoaded: (name) => this.#loaded(name),
+    }, stored ?? sourceOf([]));
     this.#disputes = new Disputes(this.#scopes, full, host, keys.publicKey, rights);
     const primaries = full.arbiter === 'register' ? new Primaries(host, full.syncEvery) : null;
     this.#syncs = new Syncs(this.#scopes, host, full.syncEvery, rights, primaries);
@@ -160,6 +181,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
       new Imports(this.#scopes, engrams),
       this.#shares,
       new Speech(engrams, federations),
+      new Loading(this.#scopes, (scope, turn) => this.#replicas.moved(scope, turn)),
       new Certificates(this.#scopes, full, primitives, keys),
       ...(primaries === null ? [] : [primaries]),
     ];
@@ -170,19 +192,27 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
 
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
     const all = [...records];
-    const damaged = this.#scopes.load(all, now, out);
-    if (damaged.length > 0) out.measure('skein_memory_damaged_records_total', damaged.length);
-    const engrams: memory.EngramRecord[] = [];
-    for (const record of all) {
-      if (record.table === memory.ENGRAM_TABLE) engrams.push(record.value as unknown as memory.EngramRecord);
-      for (const part of this.#parts) part.load?.(record, now, out);
+    const stored = this.#stored ?? sourceOf(all);
+    this.#scopes.now = now;
+    const watched = this.#scopes.load(all, stored);
+    this.#deferred.drain(out);
+    const table = memory.ENGRAM_TABLE;
+    const read = watched.map((each) => ({ table, key: each.id, version: RECORD_VERSION, value: each as unknown as Json }));
+    for (const record of [...read, ...all.filter((each) => each.table !== table)]) {
+      const scope = scopeOf(record);
+      if (scope === null || this.#scopes.isLoaded(scope)) for (const part of this.#parts) part.load?.(record, now, out);
+      else this.#withheld.set(scope, [...(this.#withheld.get(scope) ?? []), record]);
     }
+    const engrams = withClaims(watched, stored);
     for (const part of this.#parts) part.changed?.({ engrams, gone: [] }, null);
+    this.#deferred.drain(out);
     this.#goOn(now, out);
   }
 
   handle(input: RoomInput, ctx: Context, out: Effects): void {
     const turn = { now: ctx.now, ctx, out: byHost(out, this.#host) };
+    this.#scopes.now = ctx.now;
+    this.#deferred.drain(turn.out);
     if (input.kind === 'message') {
       const envelope = fromHost(input.envelope);
       const { instance } = envelope.data as { readonly instance?: string };
@@ -225,6 +255,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
 
   /** What operations changed, whoever wrote them, reaches everybody who keeps a view of it. */
   #settle(turn: Turn, more: boolean): void {
+    this.#deferred.drain(turn.out);
     const all = this.#scopes.flush(turn.now, turn.out, more);
     for (const { scope, engrams, gone, opened, closed, moved, whole } of all) {
       for (const part of this.#parts) part.changed?.({ engrams, gone }, turn);
@@ -236,7 +267,14 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
       if (whole) this.#disputes.lookAgain(scope, turn);
     }
     if (all.length > 0) this.#recalls.proceed(turn);
+    this.#deferred.drain(turn.out);
     this.#goOn(turn.now, turn.out);
+  }
+
+  #loaded(scope: string): void {
+    const records = this.#withheld.get(scope) ?? [];
+    this.#withheld.delete(scope);
+    for (const record of records) for (const part of this.#parts) part.load?.(record, this.#scopes.now, this.#deferred.out);
   }
 
   #goOn(now: Millis, out: Effects): void {
@@ -255,6 +293,23 @@ function byHost(out: Effects, host: string): Effects {
     audience: audience.startsWith('agent:') ? `${host}/${audience}` : audience,
   });
   return { ...out, send: (draft) => out.send(at(draft as Draft)) };
+}
+
+/** The scope whose logs the parts need for this record, or null. */
+function scopeOf({ table, key }: StoredRecord): string | null {
+  if (table === 'held') return key.slice(key.indexOf(' ') + 1);
+  return table === 'scope' ? key : null;
+}
+
+/** Adds the memories that verdicts are about, so that weighing a verdict does not load their scope. */
+function withClaims(watched: readonly memory.EngramRecord[], stored: RecordSource): readonly memory.EngramRecord[] {
+  const engrams = new Map(watched.map((each) => [each.id, each]));
+  for (const { relation, object } of watched) {
+    if (!isVerdict(relation) || object === null || engrams.has(object)) continue;
+    const claim = stored.get(memory.ENGRAM_TABLE, object) as unknown as memory.EngramRecord | null;
+    if (claim !== null) engrams.set(object, claim);
+  }
+  return [...engrams.values()];
 }
 
 function page<T>(all: Iterable<T>, after: string, keyOf: (each: T) => string): readonly T[] {

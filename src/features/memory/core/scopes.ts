@@ -1,18 +1,21 @@
 /**
- * All scopes that this host holds: opened when they are first needed, stored in the transaction of the input that changed them, and
- * found again by the ids of their engrams. One clock stamps what is written in any of them.
+ * All scopes that this host holds: stored in the transaction of the input that changed them, and found again by the ids of their
+ * engrams. A scope's logs are loaded and verified by the first call that returns it; `holderOf` and `toCreate` do without them.
+ * One clock stamps what is written in any scope.
  */
 import type { memory } from '../../../contracts/index.ts';
 import { memory as contract } from '../../../contracts/index.ts';
-import { assert, concat, hex, type Json, type Millis, utf8 } from '../../../kernel/index.ts';
-import type { Effects, StoredRecord } from '../../../ports/index.ts';
+import { assert, concat, equalJson, hex, type Json, type Millis, utf8 } from '../../../kernel/index.ts';
+import { eachRecord, type Effects, type RecordSource, type StoredRecord } from '../../../ports/index.ts';
 import type { Crypto, KeyPair } from '../../../protocol/index.ts';
 import { HybridClock } from '../../../structures/index.ts';
 import { ALONE, counted, isLocal, mayAuthor, maySpeakFor, type ScopeSettings, wholeOf } from './access.ts';
+import { emptySummary, isWatched, type ScopeSummary, SUMMARY_TABLE, WATCHED_TABLE, withLogs } from './cold-summary.ts';
 import { prefixOf } from './durable.ts';
-import { ENGRAM_FIELDS } from './engram.ts';
+import { ENGRAM_FIELDS, type EngramDraft } from './engram.ts';
 import { EngramScope, type Refreshed, type ScopeRules } from './engram-scope.ts';
 import { GroupKeys, type KeyBoxes, readBoxed } from './group-keys.ts';
+import { LazyScope } from './lazy-scope.ts';
 import type { Log } from './log.ts';
 import { openScope, type Quota } from './scope.ts';
 import { scopeHash, type ScopeTerms } from './terms.ts';
@@ -25,6 +28,7 @@ const UNIVERSAL = 'universal';
 const PARTS_MAX = 1024; // of one scope
 const SHOWN_MAX = 16; // engrams that are derived in one turn: a millisecond where they are sealed
 const REFOLDED_MAX = 500; // operations: as long
+const TAG = /^[\da-f]{16}$/;
 const EARLY_EVERY: Millis = 1000;
 /** By scope: what of its operations readers do not know yet. */
 const UNSHOWN_TABLE = 'unshown';
@@ -52,6 +56,11 @@ export interface ScopesOptions {
   readonly rules: Omit<ScopeRules, 'speaker'>;
   /** Custom folds by their names. */
   readonly folds: ReadonlyMap<string, CustomFold>;
+  /** Whether a scope may stay in the store until an operation needs it. */
+  readonly isLazy: (name: string, settings: ScopeSettings) => boolean;
+  /** Takes the effects of loading a scope. */
+  readonly deferred: Pick<Effects, 'put' | 'measure'>;
+  readonly onLoaded: (name: string) => void;
 }
 
 type Out = Pick<Effects, 'put'>;
@@ -65,9 +74,22 @@ interface Flushed extends Refreshed {
 }
 
 export class Scopes {
+  /** The time of the current input, at which a scope is loaded. */
+  now: Millis = 0;
   readonly #options: ScopesOptions;
   readonly #own: string;
   readonly #open: Map<string, EngramScope> = new Map();
+  /** Scopes that are not loaded, and those of them that were appended to since the last `flush`. */
+  readonly #lazy: Map<string, LazyScope> = new Map();
+  readonly #appended: Set<LazyScope> = new Set();
+  /** What was appended to a scope just before it was loaded. */
+  readonly #unreported: Flushed[] = [];
+  /** As they are stored. */
+  readonly #summaries: Map<string, ScopeSummary> = new Map();
+  readonly #watched: Set<string> = new Set();
+  /** Agents and keys that `#voices` has been told of. */
+  readonly #met: Set<string> = new Set();
+  #stored: RecordSource;
   readonly #settings: Map<string, ScopeSettings> = new Map();
   readonly #shared: Set<string> = new Set();
   /** By the scope that they are parts of. */
@@ -88,68 +110,52 @@ export class Scopes {
   readonly #voices: Voices;
   readonly #clock: HybridClock = new HybridClock(AHEAD_MS_MAX);
 
-  constructor(options: ScopesOptions) {
+  constructor(options: ScopesOptions, stored: RecordSource) {
+    this.#stored = stored;
     this.#options = options;
     this.#own = hex(options.keys.publicKey);
     this.#voices = new Voices(options.voters);
-    for (const agent of options.residents) this.#voices.met(agent, this.#own);
+    for (const agent of options.residents) this.#meet(agent, this.#own);
   }
 
-  /** Rebuilds every scope from its operations. Answers with keys of records that are not as they were written. */
-  load(records: Iterable<StoredRecord>, now: Millis, out: Out): readonly string[] {
-    const logs = new Map<string, StoredRecord[]>();
+  /**
+   * Takes the records of all tables but `log` and `engram`, which are read from `stored`. Loads only the scopes that are not lazy, have
+   * unfinished work or have no summary yet. Returns the watched memories.
+   */
+  load(records: Iterable<StoredRecord>, stored: RecordSource): readonly memory.EngramRecord[] {
+    this.#stored = stored;
     const marks = new Map<string, Json>();
-    const engrams: { readonly id: string; readonly scope: string; readonly grouped: boolean }[] = [];
-    for (const record of records) {
-      const { table, key, value } = record;
+    for (const { table, key, value } of records) {
       if (table === 'scope') this.#keep(key, value as unknown as ScopeSettings);
       else if (table === UNSHOWN_TABLE) marks.set(key, value);
       else if (table === GENERATION_TABLE) this.#generations.set(key, value as number);
-      else if (table === 'log') {
-        const scope = key.slice(0, key.indexOf('/'));
-        const known = logs.get(scope);
-        if (known === undefined) logs.set(scope, [record]);
-        else known.push(record);
-      } else if (table === contract.ENGRAM_TABLE) {
-        const engram = value as unknown as memory.EngramRecord;
-        if (engram.relation === GROUP_KEY) this.hearKey(engram);
-        // Only these depend on others: the rest is as its record says.
-        const fact = engram.relation !== null && this.#options.rules.functional.has(engram.relation);
-        const apart = fact || engram.sources.length > 0;
-        const unnamed = engram.author.startsWith('key/');
-        const grouped = apart || engram.type === 'procedural' || engram.values.length > 0 || unnamed;
-        if (wholeOf(engram.scope) === UNIVERSAL) this.#voices.used(engram.author);
-        engrams.push({ id: key, scope: engram.scope, grouped });
-      }
+      else if (table === SUMMARY_TABLE) this.#summaries.set(key, value as unknown as ScopeSummary);
+      else if (table === WATCHED_TABLE) this.#watched.add(key);
     }
-    const damaged: string[] = [];
+    const watched = this.#readWatched();
+    for (const engram of watched) if (engram.relation === GROUP_KEY) this.hearKey(engram);
+    for (const { scope, authors, stamp } of this.#summaries.values()) {
+      for (const key of authors) this.#meet(wholeOf(scope), key);
+      this.#clock.receive(stamp, this.now);
+    }
+    const eager: string[] = [];
     for (const name of this.#settings.keys()) {
-      const scope = this.#opened(name);
-      const key = keyOf(scope);
-      const prefix = prefixOf(scope.scope, this.#generations.get(key) ?? 0);
-      damaged.push(...scope.load(logs.get(prefix) ?? [], marks.get(key), now));
-      logs.delete(prefix);
-      for (const log of scope.scope.logs) this.#heard(log, name);
+      const [summary, mark] = [this.#summaries.get(name), marks.get(this.#keyOf(name))];
+      this.#lazy.set(name, new LazyScope(summary ?? emptySummary(name), stored, mark));
+      if (summary?.isEager !== false || mark !== undefined || !this.#options.isLazy(name, this.settings(name))) eager.push(name);
     }
+    for (const name of eager) this.#load(name);
     this.#voices.moved = false; // what is stored was shown by all this
-    // What another generation of a scope left, or had not finished; what belongs to none is left alone.
-    const known = new Set([...this.#open.values()].map(keyOf));
-    for (const [prefix, left] of logs) {
-      if (known.has(prefix.slice(0, 16))) for (const { key } of left) out.put('log', key, null);
-    }
-    for (const { id, scope: name, grouped } of engrams) {
-      const scope = this.#open.get(name);
-      const replaced = scope !== undefined && marks.get(keyOf(scope)) === 'all' && damaged.length === 0;
-      if (scope === undefined || (!grouped && !replaced)) continue;
-      if (!scope.touch(id) && replaced) out.put(contract.ENGRAM_TABLE, id, null);
-    }
-    for (const scope of this.#open.values()) {
-      if (marks.has(keyOf(scope))) {
-        this.#dirty.add(scope); // what readers do not know yet they hear as always
-        this.#restored.add(scope);
-      } else scope.refresh();
-    }
-    return damaged;
+    return watched;
+  }
+
+  isLoaded(name: string): boolean {
+    return !this.#lazy.has(name);
+  }
+
+  /** For periodic work. A scope that is not loaded has no peers to reach, no fork and no rejected log. */
+  loaded(): readonly string[] {
+    return [...this.#settings.keys()].filter((name) => this.isLoaded(name));
   }
 
   /** Signs what is written on this host. */
@@ -179,6 +185,7 @@ export class Scopes {
     const id = scope.slice('control/'.length);
     const boxed = readBoxed(text);
     if (boxed === null) return [];
+    for (const name of this.withParts(`collective/${id}`)) this.#load(name); // only its logs say which keys they need
     const keys = this.keysOf(`collective/${id}`);
     keys.latest = Math.max(keys.latest, boxed.number);
     const key = this.#options.boxes.open(id, boxed);
@@ -202,16 +209,19 @@ export class Scopes {
   }
 
   configure(name: string, settings: ScopeSettings, now: Millis, out: Out): void {
+    for (const each of this.withParts(name)) this.#load(each); // under the settings that its records were derived with
     const before = this.settings(name);
     this.#keep(name, settings);
     out.put('scope', name, settings as unknown as Json);
     const scope = this.#opened(name);
+    this.#summarize(scope, [], out);
     if (before.former.length === 0 && settings.former.length === 0) return;
     scope.scope.relimit(now);
     this.#dirty.add(scope);
   }
 
   get(name: string): EngramScope | null {
+    this.#load(name);
     const known = this.#open.get(name);
     const whole = wholeOf(name);
     if (known !== undefined || whole === name || !this.#settings.has(whole)) return known ?? null;
@@ -228,6 +238,23 @@ export class Scopes {
     const scope = this.#opened(name);
     this.#dirty.add(scope);
     return scope;
+  }
+
+  /** Like `use`, but only to create this memory: the scope is not loaded if the memory does not depend on what it holds. */
+  toCreate(name: string, draft: EngramDraft, out: Out): EngramScope {
+    const { type, relation = null, sources = [] } = draft;
+    if (this.#dependsOnOthers({ type, relation, sources })) return this.use(name, out);
+    const isNew = !this.#settings.has(name) && !this.#open.has(name);
+    if (isNew && this.#options.isLazy(name, this.settings(name))) {
+      this.#keep(name, ALONE);
+      out.put('scope', name, ALONE as unknown as Json);
+      this.#lazy.set(name, new LazyScope(emptySummary(name), this.#stored));
+    }
+    const lazy = this.#lazy.get(name);
+    const { operations, bytes } = this.#options.quota;
+    if (lazy === undefined || lazy.summary.operations >= operations || lazy.summary.bytes >= bytes) return this.use(name, out);
+    this.#appended.add(lazy);
+    return lazy.tail((logs) => this.#make(name, null, logs));
   }
 
   /** For a snapshot of this scope, beside the one that is read. */
@@ -251,6 +278,7 @@ export class Scopes {
     this.#restored.add(scope); // conflicts that the snapshot ended are closed once all of it is shown
     this.#dirty.add(scope);
     for (const log of scope.scope.logs) this.#heard(log, name);
+    this.#summarize(scope, scope.scope.logs, out);
     return before;
   }
 
@@ -267,13 +295,27 @@ export class Scopes {
 
   /** The scope that holds this engram. */
   of(id: string): EngramScope | null {
-    return this.#open.get(this.#homes.get(id.slice(0, 16)) ?? '') ?? null;
+    const name = this.#homeOf(id) ?? '';
+    this.#load(name);
+    return this.#open.get(name) ?? null;
+  }
+
+  /** The name of the scope in which a committed memory can still be read, or null. Loads nothing. */
+  holderOf(id: string): string | null {
+    const name = this.#homeOf(id);
+    if (name === null) return null;
+    return (this.#open.get(name)?.has(id) ?? this.#stored.get(contract.ENGRAM_TABLE, id) !== null) ? name : null;
   }
 
   /** Signs and stores what was written or taken since the last call, and shows what was written here; with `more` also a portion of the
    *  rest that readers do not know yet. */
   flush(now: Millis, out: Out, more: boolean): readonly Flushed[] {
     const all: Flushed[] = [];
+    for (const lazy of this.#appended) {
+      this.#appended.delete(lazy);
+      all.push(this.#flushTail(lazy, out));
+    }
+    all.unshift(...this.#unreported.splice(0));
     const work = { left: more ? SHOWN_MAX : 0 };
     for (const scope of this.#early) {
       if (!more && scope.scope.refolding) continue; // it came at once, and goes on in turns of its own
@@ -291,11 +333,8 @@ export class Scopes {
       if (erased) this.#erased.add(scope);
       if (erased || (this.#erased.has(scope) && !scope.behind)) out.put(contract.ERASED_TABLE, keyOf(scope), scope.name);
       if (!scope.behind) this.#erased.delete(scope);
-      for (const engram of refreshed.engrams) {
-        this.#homes.set(engram.id.slice(0, 16), scope.name);
-        out.put(contract.ENGRAM_TABLE, engram.id, engram as unknown as Json);
-      }
-      for (const id of refreshed.gone) out.put(contract.ENGRAM_TABLE, id, null);
+      this.#store(refreshed, out);
+      if (moved) this.#summarize(scope, scope.scope.changed, out);
       scope.logs.save((key, value) => out.put('log', key, value));
       const mark = scope.mark();
       if (mark !== undefined) out.put(UNSHOWN_TABLE, keyOf(scope), mark);
@@ -317,7 +356,7 @@ export class Scopes {
 
   /** Readers do not know everything yet. */
   get behind(): boolean {
-    return this.#dirty.size > 0;
+    return this.#dirty.size + this.#appended.size + this.#unreported.length > 0;
   }
 
   /** When there is more to do for `flush`, whatever else happens. */
@@ -326,27 +365,171 @@ export class Scopes {
     return this.#early.size > 0 ? now + EARLY_EVERY : null;
   }
 
+  /** Verifies and folds the logs of a scope, unless it is loaded already. O(operations). */
+  #load(name: string): void {
+    const lazy = this.#lazy.get(name);
+    if (lazy === undefined) return;
+    const { deferred, onLoaded } = this.#options;
+    if (this.#appended.delete(lazy)) this.#unreported.push(this.#flushTail(lazy, deferred));
+    const scope = this.#make(name, null);
+    const records = lazy.logs(keyOf(scope));
+    const damaged = scope.load(records, lazy.mark, this.now);
+    const isReplaced = lazy.mark === 'all' && damaged.length === 0;
+    for (const engram of this.#engramsOf(scope, isReplaced)) {
+      const { id, author, values } = engram;
+      if (wholeOf(name) === UNIVERSAL) this.#voices.used(author);
+      // The others are as their records say.
+      if (!isReplaced && !this.#dependsOnOthers(engram) && values.length === 0 && !author.startsWith('key/')) continue;
+      if (!scope.touch(id) && isReplaced) deferred.put(contract.ENGRAM_TABLE, id, null);
+    }
+    // Only now, because reading the store may throw.
+    this.#lazy.delete(name);
+    this.#open.set(name, scope);
+    // What another generation of the scope left, or had not finished.
+    for (const { key } of records) if (!key.startsWith(scope.logs.prefix)) deferred.put('log', key, null);
+    if (damaged.length > 0) deferred.measure('skein_memory_damaged_records_total', damaged.length);
+    for (const log of scope.scope.logs) this.#heard(log, name);
+    this.#summarize(scope, scope.scope.logs, deferred, { ...emptySummary(name), isEager: damaged.length > 0 });
+    const isUnfinished = lazy.mark !== undefined || scope.scope.changed.size > 0 || scope.scope.early().length > 0;
+    if (lazy.mark !== undefined) this.#restored.add(scope);
+    else scope.refresh();
+    if (isUnfinished) this.#dirty.add(scope); // what readers do not know yet they hear as always
+    onLoaded(name);
+  }
+
+  /** `isReplaced`: also those of logs that the scope no longer has, which takes a scan of all memories. */
+  *#engramsOf(scope: EngramScope, isReplaced: boolean): Generator<memory.EngramRecord, void> {
+    for (const prefix of isReplaced ? [''] : scope.scope.logs.map(({ tag }) => tag)) {
+      for (const { value } of eachRecord(this.#stored, contract.ENGRAM_TABLE, prefix)) {
+        const engram = value as unknown as memory.EngramRecord;
+        if (engram.scope === scope.name) yield engram;
+      }
+    }
+  }
+
+  /** Whether what is shown of a memory depends on other memories of its scope. */
+  #dependsOnOthers({ type, relation, sources }: Pick<memory.EngramRecord, 'relation' | 'sources'> & { readonly type: string | undefined }): boolean {
+    return type === 'procedural' || sources.length > 0 || (relation !== null && this.#options.rules.functional.has(relation));
+  }
+
+  /** A scope without a summary was written before there were any, and nothing says yet which of its memories are watched. */
+  #readWatched(): readonly memory.EngramRecord[] {
+    const { deferred } = this.#options;
+    const watched: memory.EngramRecord[] = [];
+    if ([...this.#settings.keys()].some((name) => !this.#summaries.has(name))) {
+      for (const { value } of eachRecord(this.#stored, contract.ENGRAM_TABLE)) {
+        const engram = value as unknown as memory.EngramRecord;
+        if (this.#watch(engram, deferred)) watched.push(engram);
+      }
+      return watched;
+    }
+    for (const id of this.#watched) {
+      const engram = this.#stored.get(contract.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null;
+      if (engram === null) this.#unwatch(id, deferred);
+      else watched.push(engram);
+    }
+    return watched;
+  }
+
+  #watch(engram: memory.EngramRecord, out: Out): boolean {
+    const { id, scope } = engram;
+    const watches = isWatched(engram);
+    if (!watches) this.#unwatch(id, out);
+    else if (!this.#watched.has(id)) {
+      this.#watched.add(id);
+      out.put(WATCHED_TABLE, id, { scope });
+    }
+    return watches;
+  }
+
+  #unwatch(id: string, out: Out): void {
+    if (this.#watched.delete(id)) out.put(WATCHED_TABLE, id, null);
+  }
+
+  #store({ engrams, gone }: Refreshed, out: Out): void {
+    for (const engram of engrams) {
+      this.#homes.set(engram.id.slice(0, 16), engram.scope);
+      out.put(contract.ENGRAM_TABLE, engram.id, engram as unknown as Json);
+      this.#watch(engram, out);
+    }
+    for (const id of gone) {
+      out.put(contract.ENGRAM_TABLE, id, null);
+      this.#unwatch(id, out);
+    }
+  }
+
+  #flushTail(lazy: LazyScope, out: Out): Flushed {
+    const flushed = lazy.flush(this.#own, (key, value) => out.put('log', key, value));
+    const { scope, authors } = lazy.summary;
+    this.#store(flushed, out);
+    this.#putSummary(lazy.summary, out);
+    for (const key of authors) this.#meet(wholeOf(scope), key);
+    return { ...flushed, moved: false, whole: false };
+  }
+
+  #summarize({ name, scope }: EngramScope, logs: Iterable<Log>, out: Out, from = this.#summaries.get(name)): void {
+    const summary = withLogs(from ?? emptySummary(name), logs, this.#own);
+    this.#putSummary(scope.forks.size > 0 ? { ...summary, isEager: true } : summary, out);
+  }
+
+  #putSummary(summary: ScopeSummary, out: Out): void {
+    if (equalJson(summary, this.#summaries.get(summary.scope) ?? null)) return;
+    this.#summaries.set(summary.scope, summary);
+    out.put(SUMMARY_TABLE, summary.scope, summary as unknown as Json);
+  }
+
+  /** The scope of the log that an id names. A log without a readable memory takes one lookup for each scope that is not loaded. */
+  #homeOf(id: string): string | null {
+    const tag = id.slice(0, 16);
+    const known = this.#homes.get(tag);
+    if (known !== undefined || this.#lazy.size === 0 || !TAG.test(tag)) return known ?? null;
+    const [first] = this.#stored.scan(contract.ENGRAM_TABLE, { prefix: tag, limit: 1 });
+    const holds = (name: string): boolean => {
+      const key = this.#keyOf(name);
+      const prefix = `${prefixOf(key, this.#generations.get(key) ?? 0)}/${tag}/`;
+      return this.#stored.scan('log', { prefix, limit: 1 }).length > 0;
+    };
+    const name = (first?.value as unknown as memory.EngramRecord | undefined)?.scope ?? [...this.#lazy.keys()].find(holds);
+    if (name === undefined || !this.#lazy.has(name)) return null;
+    this.#homes.set(tag, name);
+    return name;
+  }
+
+  #keyOf(name: string): string {
+    return hex(scopeHash(termsOf(name), this.#options.crypto).subarray(0, 8));
+  }
+
   #heard({ tag, name: { author } }: Log, scope: string): void {
     this.#homes.set(tag, scope);
-    if (scope.startsWith('agent/')) this.#voices.met(wholeOf(scope), hex(author));
+    if (scope.startsWith('agent/')) this.#meet(wholeOf(scope), hex(author));
+  }
+
+  /** A new host of an agent can change who is shown as the author of universal memories, so these are loaded first. */
+  #meet(agent: string, key: string): void {
+    const pair = `${key} ${agent.slice(agent.indexOf('/') + 1)}`;
+    if (this.#met.has(pair)) return;
+    this.#met.add(pair);
+    for (const name of this.withParts(UNIVERSAL)) this.#load(name);
+    this.#voices.met(agent, key);
   }
 
   #keep(name: string, settings: ScopeSettings): void {
     this.#settings.set(name, settings);
-    for (const { agent, key } of settings.members ?? []) this.#voices.met(agent, key);
+    for (const { agent, key } of settings.members ?? []) this.#meet(agent, key);
     const whole = wholeOf(name);
     if (whole !== name) this.#parts.set(whole, (this.#parts.get(whole) ?? new Set()).add(name));
     if (settings.members !== null) this.#shared.add(name);
   }
 
   #opened(name: string): EngramScope {
+    this.#load(name);
     const known = this.#open.get(name) ?? this.#make(name, null);
     this.#open.set(name, known);
     return known;
   }
 
-  /** `generation`: null for the one that is stored. */
-  #make(name: string, generation: number | null): EngramScope {
+  /** `generation`: null for the one that is stored. `tail`: for a tail, the number of epochs that earlier tails have used. */
+  #make(name: string, generation: number | null, tail?: number): EngramScope {
     const { crypto: primitives, keys, secret, rules, quota, folds, epochSeed } = this.#options;
     const { sealed } = this.settings(name);
     const terms = termsOf(name, sealed);
@@ -359,9 +542,9 @@ export class Scopes {
       quota,
       salt: [salt.getInt32(0), salt.getInt32(4)],
       stepwise: true,
-      epochSeed,
+      epochSeed: epochSeed === undefined ? undefined : (epochSeed - (tail ?? 0)) >>> 0,
       folds,
-      ...(isLocal(name) ? { cells: 1 } : {}),
+      ...(isLocal(name) || tail !== undefined ? { cells: 1 } : {}),
       ...(sealed ? { keys: this.keysOf(name) } : {}),
       limit: ({ author, epoch }) => counted(hex(author), epoch, this.settings(name)),
       admits: ({ author }) => {

@@ -1,12 +1,16 @@
-/** The store of a memory: encrypts what the host commits, if there are keys, and gives synchronous access to what is committed. */
-import type { Commit, Opened, RecordsRead, Store, StoreError, StoreQuery, Survives, TableName } from '../../../ports/index.ts';
+/** The store of a memory: encodes what the host commits, encrypts it if there are keys, and gives synchronous access to what is committed. */
+import type { Json } from '../../../kernel/index.ts';
+import type { Commit, Opened, RecordsRead, Store, StoredWrite, StoreError, StoreQuery, Survives, TableName } from '../../../ports/index.ts';
 import { SealedStore, type SegmentKeys, unsealed } from '../../../runtime/embedded/index.ts';
 import { type StorePlace, StoreReader } from '../../../runtime/embedded/store/store-reader.ts';
 import { segmentOf } from '../keys.ts';
 import { MemoryRecords } from '../records.ts';
+import { decodeRecords, decodeValue, encodeRecord } from './encoding.ts';
 
 export class MemoryStore implements Store {
   readonly records: MemoryRecords;
+  /** Hears of a record that fails its checksum or cannot be decrypted. It is read as missing. */
+  onDamaged: (record: StoredWrite) => void = () => {};
   readonly #keys: SegmentKeys | null;
   readonly #reader: StoreReader;
   #store!: Store;
@@ -16,7 +20,7 @@ export class MemoryStore implements Store {
     this.#reader = new StoreReader(place);
     this.records = new MemoryRecords(
       (query) => this.#reader.read(query),
-      (stored) => (keys === null ? stored : unsealed(stored, keys, segmentOf)),
+      (stored) => this.#decode(stored),
     );
   }
 
@@ -38,21 +42,31 @@ export class MemoryStore implements Store {
   open(done: (error: StoreError | null, opened: Opened | null) => void, cold?: readonly TableName[]): void {
     this.#reader.release();
     this.#store.open((error, opened) => {
-      if (opened !== null) this.#reader.hold();
-      done(error, opened);
+      if (opened === null) return done(error, null);
+      this.#reader.hold();
+      done(null, { ...opened, records: decodeRecords(opened.records, this.onDamaged) });
     }, cold);
   }
 
   readRecords(queries: readonly StoreQuery[], done: RecordsRead): void {
-    this.#store.readRecords(queries, done);
+    this.#store.readRecords(queries, (error, answers) => {
+      done(error, answers.map((records) => decodeRecords(records, this.onDamaged)));
+    });
   }
 
   commit(commit: Commit, done: (error: StoreError | null, sequence: number) => void): void {
-    this.#store.commit(commit, done);
+    this.#store.commit({ ...commit, writes: commit.writes.map(encodeRecord) }, done);
   }
 
   close(done: () => void): void {
     this.#reader.release();
     this.#store.close(done);
+  }
+
+  #decode(stored: StoredWrite): Json | null {
+    const [record] = this.#keys === null ? [stored] : unsealed([stored], this.#keys, segmentOf);
+    const value = record === undefined ? null : decodeValue(record);
+    if (value === null) this.onDamaged(stored);
+    return value;
   }
 }

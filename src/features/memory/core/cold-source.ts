@@ -1,0 +1,38 @@
+/** A `RecordSource` over records that are all in RAM, for an actor that was given its logs and memories in `load`. */
+import type { KeyedValue, RecordSource, StoredRecord } from '../../../ports/index.ts';
+
+export function sourceOf(records: Iterable<StoredRecord>): RecordSource {
+  const tables = new Map<string, KeyedValue[]>();
+  for (const record of records) {
+    const rows = tables.get(record.table) ?? [];
+    tables.set(record.table, rows);
+    rows.push(record);
+  }
+  for (const rows of tables.values()) rows.sort(byKey);
+  return {
+    get(table, key) {
+      const rows = tables.get(table) ?? [];
+      const row = rows[firstWhere(rows, (each) => each >= key)];
+      return row?.key === key ? row.value : null;
+    },
+    scan(table, { prefix = '', after, limit }) {
+      const rows = tables.get(table) ?? [];
+      const from = firstWhere(rows, (key) => key >= prefix && (after === undefined || key > after));
+      return rows.slice(from, from + limit).filter(({ key }) => key.startsWith(prefix));
+    },
+  };
+}
+
+export function byKey(a: KeyedValue, b: KeyedValue): number {
+  return a.key < b.key ? -1 : 1;
+}
+
+function firstWhere(rows: readonly KeyedValue[], holds: (key: string) => boolean): number {
+  let [from, to] = [0, rows.length];
+  while (from < to) {
+    const middle = (from + to) >>> 1;
+    if (holds(rows[middle]!.key)) to = middle;
+    else from = middle + 1;
+  }
+  return from;
+}

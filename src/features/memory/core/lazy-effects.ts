@@ -1,0 +1,25 @@
+/** The effects of loading a scope. That can happen inside any call, even a query, so they wait here for the actor's next effects. */
+import type { Effects } from '../../../ports/index.ts';
+
+export class DeferredEffects {
+  readonly #waiting: ((out: Effects) => void)[] = [];
+  readonly out: Effects = {
+    put: (...args) => this.#defer((out) => out.put(...args)),
+    send: (draft) => this.#defer((out) => out.send(draft)),
+    timer: (...args) => this.#defer((out) => out.timer(...args)),
+    perform: (...args) => this.#defer((out) => out.perform(...args)),
+    cancel: (key) => this.#defer((out) => out.cancel(key)),
+    answer: (value) => this.#defer((out) => out.answer(value)),
+    audit: (entry) => this.#defer((out) => out.audit(entry)),
+    bury: (...args) => this.#defer((out) => out.bury(...args)),
+    measure: (...args) => this.#defer((out) => out.measure(...args)),
+  };
+
+  drain(out: Effects): void {
+    if (this.#waiting.length > 0) for (const effect of this.#waiting.splice(0)) effect(out);
+  }
+
+  #defer(effect: (out: Effects) => void): void {
+    this.#waiting.push(effect);
+  }
+}
