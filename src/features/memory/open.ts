@@ -21,7 +21,8 @@ import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
 import { memoryCommands } from './remote.ts';
 import { agentOf, idOf } from './names.ts';
 import { memoryIdentity, encryptionKeys } from './keys.ts';
-import { BUSY_MS, renew, removeIndex, whenFree } from './maintenance.ts';
+import { renew, removeIndex } from './maintenance.ts';
+import { whenAvailable } from './waiting.ts';
 import { Memory } from './client.ts';
 import { MemoryStore } from './storage/memory-store.ts';
 import { repairs } from './storage/repair.ts';
@@ -36,7 +37,7 @@ export { type Sharing, sharing } from './sharing.ts';
 
 /**
  * Opens an agent's persistent memory, creating it if necessary. Only one process can have a memory open; this waits up to 10
- * seconds for another one to close it. `skein memory` works on an open memory through its command socket.
+ * seconds for another one to close it. `connectMemory`, `skein memory` and the MCP tools work on an open memory.
  *
  * @throws InvalidOptionError if an option is unknown or has an invalid value.
  * @throws MemoryRefused if the memory is encrypted and no passphrase is given. Also rejects in the same cases as `openHost`.
@@ -121,14 +122,14 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       },
       onCommitted: committed,
       ...(options.onFailed === undefined ? {} : { onFailed: options.onFailed, waitsForSpace: true }),
-      ...(options.brief === true ? {} : { commands: () => memoryCommands(ready.promise, () => scrubbing, passphrase) }),
+      commands: () => memoryCommands(ready.promise, () => scrubbing, passphrase, options),
       telemetry: metrics,
       unjournaled: true,
       ...(options.bus === undefined ? {} : { bus: options.bus }),
       ...(options.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: options.idempotencyKeysMax }),
       seal: (opening) => index.follow(store.over((file = opening))),
     });
-  const host = await whenFree(open, Date.now() + BUSY_MS).catch((error: unknown) => {
+  const host = await whenAvailable(open, options).catch((error: unknown) => {
     index.close();
     throw error;
   });
