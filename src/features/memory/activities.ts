@@ -3,8 +3,8 @@ import { promises as dns } from 'node:dns';
 import { memory } from '../../contracts/index.ts';
 import { CONFLICT_ACTIVITY, DISCOVER_ACTIVITY, REGISTER_ACTIVITY } from './core/index.ts';
 import type { Register, Registered, RegisterError, Swapped } from '../../ports/index.ts';
-import { ActivityError, type ActivityTable, type SqliteQuery } from '../../runtime/embedded/index.ts';
-import { recall, type Similar } from './io/index.ts';
+import { ActivityError, type ActivityTable } from '../../runtime/embedded/index.ts';
+import { type MemoryIndex, recall, type Similar } from './io/index.ts';
 
 /** Of a domain one line for each host where federations are led: `skein-host=host:<realm>/<id>`. */
 const DNS_RECORD = /^skein-host=(host:[!-~]{1,250})$/;
@@ -13,7 +13,7 @@ const DNS_RECORD = /^skein-host=(host:[!-~]{1,250})$/;
 export type Decided = memory.Verdict | { readonly ask: string } | null | undefined | void;
 
 export interface MemoryNeeds {
-  readonly index: () => SqliteQuery;
+  readonly index: () => MemoryIndex;
   readonly similar?: Similar | undefined;
   readonly onConflict?: ((conflict: memory.Conflict) => Decided | Promise<Decided>) | undefined;
   /** Of the hosts of this home, once this one is among them; null: it is alone. */

@@ -1,2 +1,4 @@
 /** Recall: searching the index and ranking the results. */
-export { recall, type Similar, readEngram } from './recall/ranking.ts';
+export { MemoryIndex } from './recall/memory-index.ts';
+export { recall } from './recall/search.ts';
+export type { Similar, SimilarResult } from './recall/similar.ts';
