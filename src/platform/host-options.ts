@@ -48,6 +48,12 @@ export interface HostOptions {
   readonly policy?: ((own: Gate) => Gate) | null;
   /** @internal Wraps the gate that `policy` selects. */
   readonly wrapGate?: (gate: Gate, home: string) => Gate;
+  /** @internal Adds connections of its own to the bus. The messages that it `carries` need no signature. It is closed with the host. */
+  readonly overlay?: {
+    wrap(bus: Bus & Membership): Bus & Membership;
+    carries(envelope: Envelope): boolean;
+    close(): void;
+  };
   /** @internal A further check of each incoming message, before it is journaled. */
   readonly screen?: (envelope: Envelope) => Refusal | null;
   /** @internal Commits on one thread together with the other hosts that ask for it. */
@@ -147,6 +153,7 @@ const RULES: OptionRules<HostOptions> = {
   rules: is.listOf(RULE, 0, 1000),
   policy: is.nullable(is.function),
   wrapGate: is.function,
+  overlay: is.object,
   sharedThread: is.oneOf(true),
   screen: is.function,
   halts: is.object,
