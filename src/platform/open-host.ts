@@ -214,7 +214,8 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
           });
     if (member !== null) opened.push(() => member.close());
     const shared = plan.bus ?? member?.bus;
-    const bus = shared ?? inProcessBus({ now: () => clock.now(), onUndelivered });
+    const base = shared ?? inProcessBus({ now: () => clock.now(), onUndelivered });
+    const bus = plan.overlay?.wrap(base) ?? base;
     const index = new LazyIndex(() => {
       const { records } = readStore(path);
       return keys === null ? records : unsealed(records, keys, segmentOf);
@@ -245,7 +246,9 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       scopes,
       // What came over a line was read from a frame; what a program says here is held to the same limits, but for the size of the whole.
       verify: (envelope, again) =>
-        (shared === undefined || calls.isLocal(envelope) ? findUnsayable(envelope) : shared.verify(envelope, again)) ??
+        (shared === undefined || calls.isLocal(envelope) || plan.overlay?.carries(envelope) === true
+          ? findUnsayable(envelope)
+          : shared.verify(envelope, again)) ??
         plan.screen?.(envelope) ??
         null,
       permit: permitOf(plan),
@@ -329,6 +332,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     await residence?.lookBack();
     hear(bus, address, host);
     opened.push(() => bus.detach(address));
+    opened.push(() => plan.overlay?.close());
     bus.join(address, allHosts(realm));
     const alone = (): Promise<never> =>
       Promise.reject(new SkeinError('no-peers', `${address} has no peers, so it cannot adopt or release agents`));

@@ -10,7 +10,7 @@ import { messageOf, StorageError } from '../../kernel/index.ts';
 import { type CustomFold, type MemoryConfig, MemoryRoom, type Value, YJS } from './core/index.ts';
 import { ruleGate } from '../../host/index.ts';
 import type { Gate, RecordWrite } from '../../ports/index.ts';
-import { Metrics, openCrypto, PolicyFiles, type SqliteStore } from '../../runtime/embedded/index.ts';
+import { openCrypto, PolicyFiles, type SqliteStore } from '../../runtime/embedded/index.ts';
 import { checkIndexFormat } from './io/recall/index-file.ts';
 import { MemoryIndex } from './io/recall/memory-index.ts';
 import { MEMORY_REALM } from './location.ts';
@@ -24,6 +24,10 @@ import { memoryIdentity, encryptionKeys } from './keys.ts';
 import { renew, removeIndex } from './maintenance.ts';
 import { whenAvailable } from './waiting.ts';
 import { Memory } from './client.ts';
+import { MemoryMetrics } from './health.ts';
+import { followInstances } from './instances.ts';
+import { StreamBus } from './stream-bus.ts';
+import { acceptStreams, syncCommands } from './stream-endpoint.ts';
 import { MemoryStore } from './storage/memory-store.ts';
 import { repairs } from './storage/repair.ts';
 
@@ -67,7 +71,8 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const store = new MemoryStore({ path: join(home, 'hosts', id, 'store.db'), realm, host: id }, keys);
   const { records } = store;
   const index = new MemoryIndex({ path: keys === null ? path : null, records });
-  const metrics = new Metrics();
+  const metrics = new MemoryMetrics();
+  const streams = new StreamBus(options);
   const opened = Promise.withResolvers<OpenHost>();
   const ready = Promise.withResolvers<Memory>();
   store.onDamaged = repairs(home, opened.promise, metrics);
@@ -122,7 +127,11 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       },
       onCommitted: committed,
       ...(options.onFailed === undefined ? {} : { onFailed: options.onFailed, waitsForSpace: true }),
-      commands: () => memoryCommands(ready.promise, () => scrubbing, passphrase, options),
+      commands: () => ({
+        ...memoryCommands(ready.promise, () => scrubbing, passphrase, options),
+        ...(options.brief === true ? {} : syncCommands(ready.promise, passphrase, config.region ?? null)),
+      }),
+      overlay: streams,
       telemetry: metrics,
       unjournaled: true,
       ...(options.bus === undefined ? {} : { bus: options.bus }),
@@ -156,6 +165,9 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     await host.close();
     throw error;
   }
+  acceptStreams(remembered, streams);
+  if (host.register !== null && options.brief !== true)
+    streams.onClose(await followInstances(remembered, host.register, records, options));
   ready.resolve(remembered);
   return remembered;
 }

@@ -9,7 +9,7 @@
  * Causality decides before clocks, and trust is applied when a memory is read.
  */
 import { memory } from '../../../contracts/index.ts';
-import { assert, type Json, type Millis, utf8 } from '../../../kernel/index.ts';
+import { assert, concat, hex, type Json, type Millis, utf8 } from '../../../kernel/index.ts';
 import type { Context, Draft, Effects, Gate, RecordSource, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
 import type { Contract, Crypto, Envelope, KeyPair } from '../../../protocol/index.ts';
 import { holdersOf, speakerOf } from './access.ts';
@@ -160,7 +160,8 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     }, stored ?? sourceOf([]));
     this.#disputes = new Disputes(this.#scopes, full, host, keys.publicKey, rights);
     const primaries = full.arbiter === 'register' ? new Primaries(host, full.syncEvery) : null;
-    this.#syncs = new Syncs(this.#scopes, host, full.syncEvery, rights, primaries);
+    const salt = hex(primitives.hash(concat(utf8('skein memory salt fingerprint 1'), secret)).subarray(0, 8));
+    this.#syncs = new Syncs(this.#scopes, host, full.syncEvery, rights, primaries, salt);
     const engrams = (this.#engrams = new Engrams(this.#scopes, full, host, rights, (scope, now) =>
       this.#syncs.writerOf(scope, now),
     ));
