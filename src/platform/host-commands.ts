@@ -3,8 +3,8 @@
  * that nobody has open. Knows no verb and no record.
  */
 import { createHash } from 'node:crypto';
-import { existsSync, realpathSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, lstatSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { canonicalJson, type Id, idSource, type Json } from '../kernel/index.ts';
 import type { Commit, Opened, RecordWrite, StoredWrite } from '../ports/index.ts';
 import { StoreError } from '../ports/store.ts';
@@ -20,16 +20,42 @@ const HOST_ANSWERS_MS = 5000;
 /** What an open host does for whoever has its directory, by verb. */
 export type HostCommands = Readonly<Record<string, (request: ControlRequest) => Promise<ControlAnswer>>>;
 
-function socketOf(store: string): string {
-  return join(socketHome(), `${createHash('sha256').update(realpathSync(store)).digest('hex').slice(0, 16)}.sock`);
+function socketOf(store: string, directory: string = socketHome()): string {
+  return join(directory, `${createHash('sha256').update(realpathSync(store)).digest('hex').slice(0, 16)}.sock`);
 }
 
-export function serveCommands(store: string, commands: HostCommands): Promise<ControlServer> {
-  return serveControl(socketOf(store), async (request) => {
+/** The directory of sockets depends on the environment, which MCP clients, cron and ssh do not pass on. So an open host names its own. */
+function pointerOf(store: string): string {
+  return join(dirname(store), 'socket-directory');
+}
+
+function servedSocketOf(store: string): string {
+  try {
+    const socket = socketOf(store, readFileSync(pointerOf(store), 'utf8'));
+    return lstatSync(socket).uid === process.getuid?.() ? socket : socketOf(store);
+  } catch {
+    return socketOf(store);
+  }
+}
+
+export async function serveCommands(store: string, commands: HostCommands): Promise<ControlServer> {
+  const server = await serveControl(socketOf(store), async (request) => {
     const command = Object.hasOwn(commands, request.verb) ? commands[request.verb] : undefined;
     if (command !== undefined) return command(request);
     return { ok: false, detail: `unknown command ${request.verb}: this host supports ${Object.keys(commands).join(', ')}` };
   });
+  try {
+    writeFileSync(pointerOf(store), dirname(server.path), { mode: 0o600 });
+  } catch {
+    // On a full disk, commands with the same environment still find the socket.
+  }
+  return {
+    path: server.path,
+    async close() {
+      await server.close();
+      rmSync(pointerOf(store), { force: true });
+    },
+  };
 }
 
 /** A text where no host answers: why. */
@@ -38,7 +64,7 @@ export async function askHost(
   request: ControlRequest,
   timeoutMs: number = HOST_ANSWERS_MS,
 ): Promise<ControlAnswer | string> {
-  return existsSync(store) ? callControl(socketOf(store), request, timeoutMs) : 'does not exist';
+  return existsSync(store) ? callControl(servedSocketOf(store), request, timeoutMs) : 'does not exist';
 }
 
 export interface StoredChange {
