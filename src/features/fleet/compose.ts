@@ -22,9 +22,9 @@ export function composeFleet(parts: FleetParts, { memory, remote }: FleetService
       fleet: name,
       systemOutputs: [Learn],
       ...(policy === undefined ? {} : { restriction: policy }),
-      extendContext(ctx, agent) {
+      extendContext(ctx, agent, beforeCommit) {
         const address = agentAddress(name, agent.name);
-        return { ...memoryMethods(memory, ctx, address), ...callMethods(offered, ctx, address) };
+        return { ...memoryMethods(memory, ctx, address, beforeCommit), ...callMethods(offered, ctx, address) };
       },
     },
   };

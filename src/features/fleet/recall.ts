@@ -1,5 +1,6 @@
 /** `ctx.recall` and `ctx.learn`, on top of any store of memories. */
 import { memory } from '../../contracts/index.ts';
+import { canonicalJson, sha256Hex } from '../../kernel/index.ts';
 import { type Contract, defineContract, Type } from '../../protocol/index.ts';
 import { type Agent, agent, type AgentContext } from '../flow/index.ts';
 import { acceptPayload } from '../flow/payloads.ts';
@@ -21,16 +22,28 @@ export interface RecallStore {
   /** Null once it is erased. Synchronous, so that a handler that runs again reaches its next stored step without a pause. */
   read(id: string): memory.EngramRecord | null;
   /** Stores a memory once per idempotency key and returns its id. `since` is when the agent committed it. */
-  learn(request: memory.LearnRequest, caller: Caller, since: number): Promise<string>;
+  learn(request: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string>;
+  /** Holds requests until they are learned, so that their text is not in the fleet's history. */
+  readonly pending: {
+    put(key: string, request: memory.LearnRequest): Promise<void>;
+    get(key: string): Promise<memory.LearnRequest>;
+    remove(key: string): Promise<void>;
+  };
 }
 
 /** What `ctx.learn` emits. The memory has a store of its own, so this message is the outbox between the two. */
-export const Learn: Contract<{ author: string; request: memory.LearnRequest }> = defineContract(
+export const Learn: Contract<{ author: string; key: string }> = defineContract(
   'skein.intent.learn.v1',
-  Type.Object({ author: Type.String(), request: Type.Unsafe<memory.LearnRequest>({ type: 'object' }) }),
+  Type.Object({ author: Type.String(), key: Type.String({ pattern: '^[0-9a-f]{64}$' }) }),
 );
 
-export function memoryMethods(store: RecallStore, ctx: AgentContext, address: string): Pick<AgentContext, 'recall' | 'learn'> {
+export function memoryMethods(
+  store: RecallStore,
+  ctx: AgentContext,
+  address: string,
+  beforeCommit: (task: () => Promise<void>) => void,
+): Pick<AgentContext, 'recall' | 'learn'> {
+  let learned = 0;
   return {
     async recall(query) {
       const request = accepted(memory.RecallIntent, query, 'the query of recall()');
@@ -38,14 +51,19 @@ export function memoryMethods(store: RecallStore, ctx: AgentContext, address: st
       return ids.flatMap((id) => store.read(id) ?? []);
     },
     learn(fact) {
-      ctx.emit(Learn, { author: address, request: accepted(memory.LearnIntent, fact, 'the argument of learn()') });
+      const request = accepted(memory.LearnIntent, fact, 'the argument of learn()');
+      // The same in a replay, and different for an attempt that learns something else.
+      const key = sha256Hex(canonicalJson([ctx.idempotencyKey, learned++, request]));
+      ctx.emit(Learn, { author: address, key });
+      beforeCommit(() => store.pending.put(key, request));
     },
   };
 }
 
 export function memoryAgent(store: RecallStore): Agent {
-  return agent('skein-memory', { inputs: [Learn], concurrency: 64, maxAttempts: 20 }, async ({ author, request }, ctx) => {
-    await ctx.step('learn', () => store.learn(request, callerOf(ctx, author), ctx.message.time), { ledger: true });
+  return agent('skein-memory', { inputs: [Learn], concurrency: 64, maxAttempts: 20 }, async ({ author, key }, ctx) => {
+    await ctx.step('learn', () => store.learn(store.pending.get(key), callerOf(ctx, author), ctx.message.time), { ledger: true });
+    await ctx.busy(store.pending.remove(key));
   });
 }
 

@@ -6,6 +6,7 @@ import { fleet } from '../../../src/features/fleet/index.ts';
 import { partitionDirectory } from '../../../src/features/fleet/names.ts';
 import { listMemories } from '../../../src/features/memory/stored.ts';
 import { agent, defineContract, NonRetryableError, Type } from '../../../src/index.ts';
+import { filesHolding } from '../memory/erased-text.ts';
 import { newHome, opened } from './running-fleets.ts';
 
 const text = Type.Object({ text: Type.String() });
@@ -105,4 +106,21 @@ test('the shard of a fleet is not taken for its memory, which has the same name'
   const app = await opened(fleet({ name: 'notes', agents: [finder] }));
   await app.call(Find, { text: 'a' });
   expect(listMemories(app.home)).toMatchObject([{ host: 'fleet-notes', realm: 'memory' }]);
+});
+
+test('erased text is in no file of the fleet that learned it, and a replay neither differs nor brings it back', async () => {
+  const writer = agent('writer', { offers: [Note] }, (_, ctx) => {
+    ctx.learn(`kettle Zorblaxian ${ctx.attempt}`);
+    if (ctx.attempt === 1) throw new Error('again');
+  });
+  const definition = fleet({ name: 'notes', agents: [writer] });
+  const app = await opened(definition);
+  await app.call(Note, { text: 'a' });
+  const memory = await app.memory();
+  await expect.poll(() => readdirSync(join(app.home, 'memory', 'fleet-notes.pending')), { timeout: 30_000 }).toEqual([]);
+  expect(memory.engrams()).toMatchObject([{ text: 'kettle Zorblaxian 2' }]);
+  await memory.erase(memory.engrams()[0]!.id);
+  await app.close();
+  expect(await definition.replay({ home: app.home })).toMatchObject({ differing: 0 });
+  expect(filesHolding(app.home, 'Zorblaxian')).toEqual([]);
 });

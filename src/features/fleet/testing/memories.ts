@@ -7,6 +7,12 @@ const LIMIT = 10;
 export class SimulatedMemories implements RecallStore {
   readonly #records = new Map<string, memory.EngramRecord>();
   readonly #idsByKey = new Map<string, string>();
+  readonly #pending = new Map<string, memory.LearnRequest>();
+  readonly pending: RecallStore['pending'] = {
+    put: async (key, request) => void this.#pending.set(key, request),
+    get: async (key) => this.#pending.get(key) ?? Promise.reject(new Error(`the text to learn is gone: ${key}`)),
+    remove: async (key) => void this.#pending.delete(key),
+  };
 
   async search({ text = '', limit = LIMIT }: memory.RecallRequest): Promise<readonly string[]> {
     const wanted = wordsIn(text);
@@ -22,7 +28,9 @@ export class SimulatedMemories implements RecallStore {
     return structuredClone(this.#records.get(id) ?? null);
   }
 
-  async learn(request: memory.LearnRequest, { agent, idempotencyKey }: Caller, since: number): Promise<string> {
+  async learn(given: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {
+    const { agent, idempotencyKey } = caller;
+    const request = await given;
     const known = this.#idsByKey.get(idempotencyKey);
     if (known !== undefined) return known;
     const id = `${(this.#records.size + 1).toString(16).padStart(16, '0')}.0`;
