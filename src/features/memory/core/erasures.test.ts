@@ -69,3 +69,28 @@ it('repeats the notice to a recipient that was away for days, and stops once it 
   expect(holding(net)).toEqual([false, false]);
   expect([...ann.records.values()].filter((each) => each.text.includes(share))).toEqual([]);
 });
+
+// Of two replicas that cannot reach each other, only one compacts its logs.
+it.for([0, 1])('reaches a concurrent revision and copy across a compaction, erased on host %i', async (eraser, { annotate }) => {
+  await annotate('two thousand memories, so that logs are compacted');
+  const net = new MemoryNet(2, { retention: 0, evictAfter: DAY, syncEvery: DAY / 4 });
+  const [a, b] = [net.hosts[1 - eraser], net.hosts[eraser]];
+  const replicas = [net.replica(0), net.replica(1)];
+  for (const host of net.hosts) host.say(host.address, memory.ReplicateIntent, { scope: 'agent/ann', replicas });
+  const id = idOf(a!.say('ann', memory.LearnIntent, { text }));
+  net.run(2000);
+  net.cut.add('0-1');
+  b!.say('ann', memory.EraseIntent, { id });
+  a!.say('ann', memory.ReviseIntent, { id, text: `${text} again` });
+  a!.say('ann', memory.PromoteIntent, { id, scope: 'universal' });
+  for (const host of net.hosts) for (let i = 0; i < 1100; i++) host.say('ann', memory.LearnIntent, { text: `note ${i}` });
+  net.run(3 * DAY);
+  for (const host of net.hosts) host.say('ann', memory.LearnIntent, { text: 'a new day' });
+  net.run(DAY);
+  expect(net.hosts.some((host) => host.measured.has('skein_memory_cut_operations_total'))).toBe(true);
+  expect(holding(net)).toEqual([eraser === 1, eraser === 0]);
+  net.cut.clear();
+  net.run(2 * DAY);
+  expect(holding(net)).toEqual([false, false]);
+  expect(net.hosts.map((host) => host.engrams().length)).toEqual([2202, 2202]);
+});
