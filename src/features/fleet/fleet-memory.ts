@@ -52,6 +52,11 @@ export class FleetMemory implements RecallStore {
     return found.map(({ id }) => id);
   }
 
+  /** Empty until the memory is open. */
+  metrics(): Readonly<Record<string, number>> {
+    return this.#memory?.metrics() ?? {};
+  }
+
   read(id: string): memory.EngramRecord | null {
     return this.#memory?.get(id) ?? null;
   }

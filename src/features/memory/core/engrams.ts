@@ -130,7 +130,7 @@ export class Engrams implements Part {
     const status = said.status ?? ((said.sources?.length ?? 0) > 0 ? 'inferred' : 'observed');
     const { type = 'semantic', text = '', subject = null, tags = [] } = said;
     const part = partOf(wholeOf(name), this.#scopes.settings(name).partition, { type, text, subject, tags }, now);
-    const scope = this.#scopes.use(part, out);
+    const scope = this.#scopes.toCreate(part, draft, out);
     return answerOf(scope, scope.create({ confidence: 1000, status, ...draft }, now));
   }
 
@@ -179,7 +179,8 @@ export class Engrams implements Part {
   }
 
   isReadable(id: string, speaker: Speaker): boolean {
-    return this.#open(id, speaker)?.has(id) === true;
+    const scope = this.#scopes.holderOf(id);
+    return scope !== null && mayRead(speaker, scope, this.#scopes.settings(scope));
   }
 
   #open(id: string, speaker: Speaker): EngramScope | null {
