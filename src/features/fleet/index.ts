@@ -12,3 +12,4 @@ export { ClockReport, type Schedule, type Timetable } from './schedules.ts';
 export { consume, type SubscribeOptions, type Subscriber } from './subscriptions.ts';
 export type { FleetDefinition, FleetEvent, FleetOptions, OpenFleetOptions, RunningFleet } from './types.ts';
 export { compareUnderFaults, type Comparison, generateInputs, type SimulatedInput } from './testing/compare.ts';
+export type { SignalState } from './wire.ts';

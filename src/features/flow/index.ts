@@ -46,3 +46,5 @@ export {
   type FlowApprovals,
   readApprovals,
 } from './approval-store.ts';
+export type { FlowClient } from './client.ts';
+export { warnOfConflict } from './key-conflict.ts';

@@ -231,3 +231,4 @@ export { readLedgerName } from './store/ledger-name.ts';
 export { readEntryRange } from './store/entries.ts';
 export { NewerFormatError } from './format-version.ts';
 export { pollHaltRecord } from './halt/poll.ts';
+export { placeholderNotes } from './agents/shell-line.ts';

@@ -53,3 +53,5 @@ export {
 } from './steps.ts';
 export { type FlowRoomOptions } from './workload.ts';
 export { namesSignal } from './waits.ts';
+export { answerIn, isReceiptForOther } from './receipt.ts';
+export type { SignalState } from './steps.ts';
