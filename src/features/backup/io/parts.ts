@@ -23,6 +23,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['file', /^shard-payloads\/\d{1,15}-[0-9a-f]{8}-[0-9a-f]{64}\.json$/],
   ['file', /^(?:policy|mesh\/jobs\/\d{1,15})\/./],
   ['soft', /-(?:wal|shm)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/], // of databases, and of what is being written
+  ['soft', /\/socket-directory$/], // of an open host
   [
     'soft',
     /^(?:\.gitignore$|runs\/for-|restoring(?:\.db|\.plan)?$|run\/|logs\/|hosts\/[0-9a-f]{12}\/requests\/|drills\/|backup-\d+\/|mesh\/processes\.jsonl$|memory\/[^/]+\.index$)/,
