@@ -108,7 +108,9 @@ export class Replicas implements Part {
         this.#syncs.beginAgain(peer, name, turn);
       },
       released: (name, { now, out }) => this.#cutSoon(name, now, out),
+      carried: (peer, direction, bytes, { out }) => syncs.count(peer, direction, bytes, out),
     });
+    syncs.reconnected = (peer) => this.#transfers.reconnected(peer);
     syncs.ended = (peer, result, turn) => this.#ended(peer, result, turn);
   }
 
@@ -232,7 +234,7 @@ export class Replicas implements Part {
     }
   }
 
-  #ended(peer: string, { scope: name, outcome, began, lengths }: SyncResult, turn: Turn): void {
+  #ended(peer: string, { scope: name, outcome, began, lengths, behind }: SyncResult, turn: Turn): void {
     const { out } = turn;
     const scope = this.#scopes.get(name)?.scope;
     if (scope === undefined || outcome === 'refused') return;
@@ -241,9 +243,8 @@ export class Replicas implements Part {
     }
     this.#repair(name, turn);
     if (outcome === 'unequal') {
-      if (scope.behind) this.#transfers.fetch(peer, name, turn);
+      if (behind) this.#transfers.fetch(peer, name, turn);
       else this.#tellHeads([peer], name, turn);
-      scope.behind = false;
       return;
     }
     this.#transfers.equal(peer, name, turn);

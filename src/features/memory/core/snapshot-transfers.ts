@@ -41,6 +41,7 @@ export interface TransferListener {
   replaced(peer: string, scope: string, turn: Turn): void;
   /** A transfer no longer keeps the scope from being compacted. */
   released(scope: string, turn: Turn): void;
+  carried(peer: string, direction: 'sent' | 'received', bytes: number, turn: Turn): void;
 }
 
 interface Upload {
@@ -85,7 +86,7 @@ export class SnapshotTransfers {
   /** By scope: one at a time. */
   readonly #downloads: Map<string, Download> = new Map();
   /** By peer and scope: snapshots that did not make the two equal. */
-  readonly #fruitless: Map<string, { readonly at: Millis; readonly refusal: Refusal | null }> = new Map();
+  readonly #fruitless: Map<string, { at: Millis; readonly refusal: Refusal | null }> = new Map();
   #ticking = false;
 
   /** `timer`: the prefix of its timers. */
@@ -152,12 +153,18 @@ export class SnapshotTransfers {
     if (download?.peer === peer && download.merge === null) this.#discard(name, turn);
   }
 
+  /** The connection to the peer was opened or closed. The next sync asks for what is missing without waiting. */
+  reconnected(peer: string): void {
+    for (const download of this.#downloads.values()) if (download.peer === peer && download.merge === null) pause(download);
+    for (const [key, each] of this.#fruitless) if (key.startsWith(`${peer} `)) each.at = -Infinity;
+  }
+
   /** Operations came or were written. An erasure also removes the stored parts; a running transfer goes on without storing any. */
   moved(name: string, turn: Turn): void {
     const download = this.#downloads.get(name);
-    if (download === undefined || download.stored === 0 || download.erasures === this.#erasuresOf(name)) return;
+    if (download === undefined || download.erasures === this.#erasuresOf(name)) return;
     if (download.request === null) this.#discard(name, turn);
-    else {
+    else if (download.stored > 0) {
       this.#unstore(name, download, turn);
       this.#scrub(name, turn);
     }
@@ -181,6 +188,7 @@ export class SnapshotTransfers {
     const of = part + (last ? 1 : 2); // the number of parts is known only with the last one
     const data = { scope: name, part, of, bytes: base64(bytes) };
     heard.out.send({ contract: memory.SnapshotEvent, data, audience: peer, subject: name });
+    this.#listener.carried(peer, 'sent', bytes.length, heard);
     const completes = last && !upload.complete;
     upload.complete = last;
     if (completes) this.#listener.released(name, heard);
@@ -201,6 +209,7 @@ export class SnapshotTransfers {
       this.#refuse(peer, name, now, { kind: 'over-quota', what });
       return null;
     }
+    this.#listener.carried(peer, 'received', piece.length, heard);
     download.parts.push(piece);
     download.request.heardAt = now;
     download.request.wait = Math.max(TICK, download.request.wait / 2);
@@ -232,7 +241,7 @@ export class SnapshotTransfers {
       if (request === null) continue;
       // During the merge, the request for a part beyond the end tells the peer that this host is still at work.
       if (merge !== null) this.#ask(name, download, turn);
-      else if (now - request.heardAt >= 2 * PATIENCE) Object.assign(download, { request: null, resumed: download.parts.length > 0 });
+      else if (now - request.heardAt >= 2 * PATIENCE) pause(download);
       else if (now - request.askedAt >= request.wait) {
         request.wait = Math.min(WAIT_MAX, request.wait * 2);
         this.#ask(name, download, turn);
@@ -352,6 +361,11 @@ export class SnapshotTransfers {
     const writers = 1 + replicas.length + authors.length + (members?.length ?? 0) + former.length;
     return 2 * writers * (this.#quota.bytes + 32 * this.#quota.operations);
   }
+}
+
+function pause(download: Download): void {
+  download.request = null;
+  download.resumed = download.parts.length > 0;
 }
 
 function partKey(name: string, part: number): string {
