@@ -1,38 +1,73 @@
-/** `skein memory forget ID`: erases one memory. */
-import type { MemoryAccess } from '../../../features/memory/index.ts';
+/** `skein memory forget ID...` erases memories wherever the state directory has them; `forget --scope` removes a private scope. */
+import { dropScope, type Erasure, type KeptMemory } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
-import { memory } from '../../../contracts/index.ts';
+import { usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
+import { clean, plural } from '../../shared/terminal.ts';
+import { done, ID, nameOf, noId, noMemory, tryWith } from './outcomes.ts';
 import type { Say } from './output.ts';
-import type { Target } from './targets.ts';
-import { plural } from '../../shared/terminal.ts';
-import { done, ID, noId, noMemory, refused, tryWith } from './outcomes.ts';
+import { refuseIfOpen, type Target } from './targets.ts';
 
-/** Erases it in every memory that has it. One that cannot be asked fails the command, because it may have it. */
-export async function forget(targets: readonly Target[], id: string, say: Say): Promise<Outcome<ExitCode>> {
-  if (!ID.test(id)) return noId(id);
-  const erase = async (opened: MemoryAccess): Promise<Outcome<readonly string[] | null>> => {
-    const answer = await opened.say(memory.EraseIntent, { id, reason: 'forgotten by a person' });
-    if (!answer.ok) return answer.reason === 'not-found' ? { ok: true, value: null } : refused(answer);
-    await opened.settled(); // what it was consolidated from goes too
-    return { ok: true, value: answer.kept ?? [] };
-  };
-  const results = await Promise.all(targets.map((target) => tryWith(target, erase)));
-  const erased = results.flatMap((result) => (result.ok && result.value !== null ? [result.value] : []));
-  const failed = results.find((result) => !result.ok);
+/** Exits with 1 if anything is left. A memory that cannot be opened fails the command, because it may have the text. */
+export async function forget(targets: readonly Target[], given: string | readonly string[], say: Say): Promise<Outcome<ExitCode>> {
+  const words = [given].flat();
+  const wrong = words.find((word) => !ID.test(word));
+  if (wrong !== undefined) return noId(wrong);
+  const ids = [...new Set(words)];
+  const outcomes = await Promise.all(
+    targets.map((target) =>
+      tryWith<Erasure>(target, async (opened) => ({ ok: true, value: await opened.forget(ids, 'forgotten by a person') })),
+    ),
+  );
+  const results = outcomes.flatMap((outcome) => (outcome.ok ? [outcome.value] : []));
+  const all = (list: 'erased' | 'recipients' | 'sameText'): string[] => [...new Set(results.flatMap((each) => each[list]))];
+  const [erased, recipients, sameText] = [all('erased'), all('recipients'), all('sameText')];
+  const notErased = [...new Map(results.flatMap(({ kept }) => kept).map((each) => [each.id, each])).values()];
+  const failed = outcomes.find((outcome) => !outcome.ok);
   if (failed !== undefined) {
-    const details =
-      erased.length === 0 ? [] : [`${id} was erased from ${plural(erased.length, 'other memory', 'other memories')}`];
-    return { ok: false, problem: { ...failed.problem, details } };
+    const details = erased.map((id) => {
+      const count = results.filter((each) => each.erased.includes(id)).length;
+      return `${id} was erased from ${plural(count, 'other memory', 'other memories')}`;
+    });
+    return { ok: false, problem: { ...failed.problem, details: [...details, ...notErased.map(keptLine)] } };
   }
-  if (erased.length === 0) return noMemory(id);
-  const kept = [...new Set(erased.flat())];
+  const kept = notErased.map(({ id }) => id);
+  const missing = ids.filter((id) => !erased.includes(id) && !kept.includes(id));
+  if (missing.length === ids.length) return noMemory(missing.join(' or '));
+  const copies = results.reduce((sum, each) => sum + each.copies, 0);
+  const lists = { erased, copies, missing, kept, notErased, recipients, sameText };
+  say({ schema: 'skein.memory-forgotten.v1', id: ids[0], ...lists }, () => [
+    ...erased.map((id) => `forgot ${id}; other replicas of its scope forget it at the next sync`),
+    ...(copies === 0 ? [] : [`also erased ${plural(copies, 'copy', 'copies')}`]),
+    ...recipients.map((agent) => `${nameOf(agent)} was given a copy, which is erased when you next sync with each other`),
+    ...sameText.map((id) => `${id} is a separate memory with the same text: skein memory forget ${id}`),
+    ...missing.map((id) => `not erased: there is no memory ${id} here`),
+    ...notErased.map(keptLine),
+  ]);
+  return done(missing.length + kept.length === 0 ? 0 : 1);
+}
+
+export function keptLine({ id, reason, message }: KeptMemory): string {
+  return clean(`not erased: ${id}: ${message}${reason === 'in-use' ? `; to erase it anyway: skein memory forget ${id}` : ''}`);
+}
+
+export async function forgetScope(targets: readonly Target[], scope: string, say: Say): Promise<Outcome<ExitCode>> {
+  // Only the first: a named memory may be that of the agent who owns the scope.
+  const [target, ...others] = targets;
+  const hosts = others.flatMap(({ options }) => options.host ?? []);
+  if (target!.options.host !== undefined && hosts.length > 0) {
+    const what = `${target!.options.home} has several memories: ${[target!.options.host, ...hosts].join(', ')}`;
+    return usage(what, `skein memory forget --scope ${scope} --host ${target!.options.host}`);
+  }
+  await refuseIfOpen(target!, 'forget --scope');
+  // A passphrase would encrypt a plain memory, and its own program may not have that passphrase.
+  const { options, stored } = target!;
+  const plain = options.host !== undefined && stored?.isEncrypted === false ? { passphrase: '' } : {};
+  const count = await dropScope({ ...options, ...plain }, scope);
   return done(
-    say({ schema: 'skein.memory-forgotten.v1', id, kept }, () => [
-      `forgot ${id}; other replicas of its scope forget it at the next sync`,
-      ...kept.map(
-        (each) => `${each} has the same text and was kept because other memories depend on it: skein memory forget ${each}`,
-      ),
+    say({ schema: 'skein.memory-scope-forgotten.v1', scope, memories: count, otherHosts: hosts }, () => [
+      clean(`removed ${plural(count, 'memory', 'memories')} of ${scope} from this replica; their owner keeps them`),
+      ...(hosts.length === 0 ? [] : [clean(`other memories here were not changed: ${hosts.join(', ')}; select one with --host`)]),
     ]),
   );
 }

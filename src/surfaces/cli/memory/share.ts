@@ -19,16 +19,19 @@ export async function share(opened: MemoryAccess, words: readonly string[], flag
     );
   }
   if (!ID.test(id)) return noId(id);
+  if (words.length > 1) {
+    return usage(
+      `skein memory share takes one memory id, but also got "${words[1]}"`,
+      'skein memory share ID --redact A --redact B',
+    );
+  }
   const redact = flags.all('redact');
+  if (redact.some((word) => word.trim() === '')) return usage('--redact requires a word', 'skein memory share ID --redact WORD');
+  const transform = redact.length === 0 ? {} : { transform: { redact: [...redact], personal: true } };
   const answer =
     scope !== null
-      ? await opened.say(memory.PromoteIntent, { id, scope })
-      : await opened.say(memory.ShareIntent, {
-          ids: [id],
-          with: other!,
-          permission: 'read',
-          ...(redact.length === 0 ? {} : { transform: { redact: [...redact], personal: true } }),
-        });
+      ? await opened.say(memory.PromoteIntent, { id, scope, ...transform })
+      : await opened.say(memory.ShareIntent, { ids: [id], with: other!, permission: 'read', ...transform });
   if (!answer.ok) return answer.reason === 'not-found' && answer.message.includes(id) ? noMemory(id) : refused(answer);
   const to = scope ?? other!;
   return done(
