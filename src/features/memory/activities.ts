@@ -5,17 +5,15 @@ import { CONFLICT_ACTIVITY, DISCOVER_ACTIVITY, REGISTER_ACTIVITY } from './core/
 import type { Register, Registered, RegisterError, Swapped } from '../../ports/index.ts';
 import { ActivityError, type ActivityTable } from '../../runtime/embedded/index.ts';
 import { type MemoryIndex, recall, type Similar } from './io/index.ts';
+import type { MergeFunction } from './merge-functions.ts';
 
 /** Of a domain one line for each host where federations are led: `skein-host=host:<realm>/<id>`. */
 const DNS_RECORD = /^skein-host=(host:[!-~]{1,250})$/;
 
-/** A verdict; `{ ask }` to put this question to a person; or nothing: all sides stay. */
-export type Decided = memory.Verdict | { readonly ask: string } | null | undefined | void;
-
 export interface MemoryNeeds {
   readonly index: () => MemoryIndex;
   readonly similar?: Similar | undefined;
-  readonly onConflict?: ((conflict: memory.Conflict) => Decided | Promise<Decided>) | undefined;
+  readonly onConflict?: MergeFunction | undefined;
   /** Of the hosts of this home, once this one is among them; null: it is alone. */
   readonly register: () => Promise<Register | null>;
 }
@@ -23,7 +21,7 @@ export interface MemoryNeeds {
 export function memoryTable({ index, similar, onConflict, register }: MemoryNeeds): ActivityTable {
   return {
     [memory.RECALL_ACTIVITY]: (search: memory.RecallSearch) => recall(index(), search, similar),
-    [CONFLICT_ACTIVITY]: async (conflict: memory.Conflict) => (await onConflict?.(conflict)) ?? null,
+    [CONFLICT_ACTIVITY]: async (conflict: memory.ConflictToMerge) => (await onConflict?.(conflict)) ?? null,
     [DISCOVER_ACTIVITY]: async ({ domain }: { readonly domain: string }) => {
       const records = await dns.resolveTxt(domain).catch((cause: Error) => {
         throw new ActivityError(`DNS discovery found no host for ${domain}: ${cause.message}`, { retryable: true, cause });
