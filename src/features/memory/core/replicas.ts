@@ -220,7 +220,7 @@ export class Replicas implements Part {
       this.#barriers.delete(key);
       barrier?.done(false, barrier.hosts.size + 1, barrier.of, turn);
     } else {
-      this.#toTell ??= [...this.#scopes.names()];
+      this.#toTell ??= [...this.#scopes.loaded()];
       for (let left = TOLD_MAX; left > 0 && this.#toTell.length > 0;) {
         const name = this.#toTell.pop()!;
         const peers = this.#syncs.peersOf(name);
@@ -449,7 +449,7 @@ export class Replicas implements Part {
       const [who = '', scope = ''] = key.split(' ');
       found.push({ kind: 'withheld', scope, who, what: `reports ${count} more operations but has not sent them` });
     }
-    for (const name of this.#scopes.names()) {
+    for (const name of this.#scopes.loaded()) {
       const scope = this.#scopes.get(name)?.scope;
       if (scope === undefined) continue;
       const over = new Set(
