@@ -4,14 +4,15 @@ import { messageOf } from '../../kernel/index.ts';
 import { exposition, HaltRegister, type Metrics, type Readiness } from '../../runtime/embedded/index.ts';
 import type { Flow } from '../flow/index.ts';
 
-export async function metricsOf(flow: Flow, telemetry: Metrics): Promise<string> {
+export async function metricsOf(flow: Flow, telemetry: Metrics, ofMemory: Readonly<Record<string, number>>): Promise<string> {
   const { agents } = await flow.status();
   const queues = agents.flatMap(({ name, waiting, running, done, failed, given_up: dead }) =>
     Object.entries({ waiting, running, completed_total: done, failed_attempts_total: failed, dead_letters_total: dead }).map(
       ([what, value]) => ({ metric: `skein_agent_${what}`, labels: `{agent="${name}"}`, value }),
     ),
   );
-  return exposition([...queues, ...telemetry.read()]);
+  const memory = Object.entries(ofMemory).map(([metric, value]) => ({ metric, labels: '', value }));
+  return exposition([...queues, ...telemetry.read(), ...memory]);
 }
 
 export async function readinessOf(flow: Flow, home: string, name: string, isStopping: boolean): Promise<Readiness> {

@@ -106,7 +106,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
       subscribe(log, subscription, subscriber).catch((error: unknown) => {
         if (!(error instanceof ClosedError && stopping.signal.aborted)) throw error;
       }),
-    metrics: () => metricsOf(running, telemetry),
+    metrics: () => metricsOf(running, telemetry, memory.metrics()),
     readiness: () => readinessOf(running, home, name, stopping.signal.aborted),
     async drain(drainOptions) {
       const drained = running.drain(drainOptions);
