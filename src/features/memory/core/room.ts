@@ -5,7 +5,8 @@
  *   another replica ─▶ operations ────────────┴─▶ fold ─▶ engrams that changed ─▶ records, trust, conflicts ─▶ whoever listens
  *
  * Durable: operations (`log`), the engrams they fold to (`engram`) and what of them is still to be derived (`unshown`), who holds which
- * scope (`scope`) and how much of it (`held`), open conflicts, shares and questions. Soft: who waits for a recall, and all indexes. The index of words is outside: it reads the table `engram`.
+ * scope (`scope`) and how much of it (`held`), open conflicts, shares and questions. `log` and `engram` are read on demand: see
+ * `cold-summary.ts`. Soft: who waits for a recall, and all indexes. The search index is outside: it reads the table `engram`.
  * Causality decides before clocks, and trust is applied when a memory is read.
  */
 import { memory } from '../../../contracts/index.ts';
