@@ -181,6 +181,11 @@ export const RELEASED_EDITIONS: ReadonlySet<string> = new Set([
   'c0373f51685af08204f64d1809d0e3b5bc3d66095159b388b31a63bae9ec5610', // work.intent.run.v1, minor 0
   '509d2e06843f048464dd465a476e57313a7ca945f852428124b39b9371336c09', // work.intent.resume.v1, minor 0
   '041eb3de93b4447f63a7f12987d43cc4b5362eb3c3bc2128c7e664add1d4da6e', // work.event.task-found.v1, minor 0
+  'c3153770be6b9bbe6e7885e89070b9df413cdb6ea81ced60c57342348bb41a24', // memory.intent.erase.v1, minor 0
+  '72dd2116718ed6500b6c0eda7b1e08c35b70ed58770b048460607f163f31c01b', // memory.intent.promote.v1, minor 0
+  'da06425116b170ed64e8605416de626aac50c5bb3db032b60ffa08a07ceb0902', // memory.intent.recall.v1, minor 0
+  'dc89836a2e31f7551436dfd1b534fed8b67d77de9dd9f3dc4ee9f30058dfc58c', // memory.intent.context.v1, minor 0
+  '9112ba647e1d965dca4e324173cafc7e8a9f9f4a9b661dfc4bc71714b25192dc', // memory.event.context.v1, minor 0
 ]);
 
 /** A registry with the whole catalogue; a fleet adds its own. */

@@ -213,9 +213,9 @@ export const ReviseIntent: Contract<Static<typeof Revise>> = defineContract('mem
 export const RetractIntent: Contract<Static<typeof One>> = defineContract('memory.intent.retract.v1', One);
 export const ArchiveIntent: Contract<Static<typeof Archive>> = defineContract('memory.intent.archive.v1', Archive);
 /** Its words are gone on every replica, with its copies and what it was consolidated from; that there was something stays provable. */
-export const EraseIntent: Contract<Static<typeof Erase>> = defineContract('memory.intent.erase.v1', Erase);
+export const EraseIntent: Contract<Static<typeof Erase>> = defineContract('memory.intent.erase.v1', Erase, { minor: 1 });
 /** Copies it into a wider scope, with its origin. */
-export const PromoteIntent: Contract<Static<typeof Promote>> = defineContract('memory.intent.promote.v1', Promote);
+export const PromoteIntent: Contract<Static<typeof Promote>> = defineContract('memory.intent.promote.v1', Promote, { minor: 1 });
 export const RefineIntent: Contract<Static<typeof Refine>> = defineContract('memory.intent.refine.v1', Refine);
 export const TriedIntent: Contract<Static<typeof Tried>> = defineContract('memory.intent.tried.v1', Tried);
 
@@ -290,6 +290,7 @@ const Recalled = Type.Object(
 );
 export type Recalled = Static<typeof Recalled>;
 export const RecallIntent: Contract<Static<typeof Recall>> = defineContract('memory.intent.recall.v1', Recall, {
+  minor: 1,
   durability: 'ephemeral',
   journal: 'window',
 });
@@ -317,10 +318,12 @@ const BuiltContext = Type.Object(
 );
 export type BuiltContext = Static<typeof BuiltContext>;
 export const ContextIntent: Contract<Static<typeof Context>> = defineContract('memory.intent.context.v1', Context, {
+  minor: 1,
   durability: 'ephemeral',
   journal: 'window',
 });
 export const ContextEvent: Contract<BuiltContext> = defineContract('memory.event.context.v1', BuiltContext, {
+  minor: 1,
   durability: 'ephemeral',
   journal: 'window',
 });

@@ -31,6 +31,9 @@ export class Disputes implements Part {
   readonly #open: Map<string, memory.Conflict> = new Map();
   /** Keys of the register by which this host asks. */
   readonly #held: Map<string, string> = new Map();
+  /** The conflicts that the handler is working on, and those that wait for it. */
+  readonly #merging = new Set<string>();
+  readonly #queued = new Set<string>();
 
   constructor(scopes: Scopes, config: MemoryConfig, host: string, own: Uint8Array, rights: Rights) {
     this.#rights = rights;
@@ -102,6 +105,10 @@ export class Disputes implements Part {
 
   outcome(key: string, outcome: Outcome, turn: Turn): void {
     const [, id = '', election] = key.split('/');
+    if (election === undefined) {
+      this.#merging.delete(id);
+      this.#mergeQueued(turn);
+    }
     const conflict = this.#open.get(id);
     const value = outcome.status === 'done' ? outcome.value : null;
     if (conflict === undefined) return;
@@ -130,10 +137,22 @@ export class Disputes implements Part {
   }
 
   #ask(conflict: memory.Conflict, turn: Turn): void {
-    const { now, out } = turn;
     if (this.#config.conflicts[conflict.kind] === 'escalate') this.#question(conflict, null, turn);
     if (!this.#config.handler) return;
-    const open = this.#open.get(conflict.id)!;
+    this.#queued.add(conflict.id);
+    this.#mergeQueued(turn);
+  }
+
+  #mergeQueued(turn: Turn): void {
+    for (const id of this.#queued) {
+      if (this.#merging.size >= MERGING_MAX) return;
+      this.#queued.delete(id);
+      const open = this.#open.get(id);
+      if (open !== undefined) this.#merge(open, turn);
+    }
+  }
+
+  #merge(open: memory.Conflict, { now, out }: Turn): void {
     const { sides = [] } = [...this.#scopes.use(open.scope, out).conflicts()].find(({ id }) => id === open.id) ?? {};
     if (sides.length === 0) return; // resolved since
     const payload: memory.ConflictToMerge = {
@@ -143,7 +162,8 @@ export class Disputes implements Part {
         return { ...side, object: each.object, truncated: side.text !== saying(each) };
       }),
     };
-    out.perform(`${this.name}/${conflict.id}`, {
+    this.#merging.add(open.id);
+    out.perform(`${this.name}/${open.id}`, {
       name: CONFLICT_ACTIVITY,
       kind: 'idempotent',
       payload,
@@ -221,7 +241,10 @@ export class Disputes implements Part {
     const quoted = found.sides.filter((each) => merges && each.engram !== winner && text.includes(each.text));
     const links = quoted.map(({ engram: to }) => ({ kind: MERGED_FROM, to }));
     if (links.length > 0) scope.update(winner, { author, links, sources: links.map(({ to }) => to) }, now);
-    for (const id of engrams) if (id !== winner) scope.archive(id, true, now);
+    // A conflict lists only some repetitions of an answer, and the others would open it again.
+    const lost = found.sides.filter((each) => each.object !== side?.object).map(({ engram }) => engram);
+    const repeated = engrams.size > 1 ? scope.repetitionsOf(lost) : [];
+    for (const id of new Set([...engrams, ...repeated])) if (id !== winner) scope.archive(id, true, now);
     // Somebody who knew nothing of this may have put it away for another one: the last word counts, and one answer always stays.
     if (engrams.size > 1) scope.archive(winner, false, now);
     const how = 'take' in verdict ? verdict.take : 'side' in verdict ? `side ${verdict.side}` : 'new words';
@@ -274,6 +297,7 @@ export class Disputes implements Part {
 
 const OBJECT_CHARS_MAX = 200; // as in its contract
 const SIDES_CHARS_MAX = 2 * memory.TEXT_CHARS_MAX; // all sides together fit a record, whatever JSON makes of their characters
+const MERGING_MAX = 16; // handlers that hang must leave the host room for searches
 const CATCH_UP_MS: Millis = 50;
 
 /** A custom rule merges the revisions of one memory, unless it fails. */

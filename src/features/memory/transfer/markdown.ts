@@ -140,7 +140,7 @@ function childrenOf(parent: Node): readonly Node[] {
 }
 
 function hashtagsOf(text: string): readonly string[] {
-  const prose = text.replaceAll(/(`+|~~~+).*?(\1|$)|^( {4}|\t)(?!\s*[-*+] )[^\n]*/gms, '');
+  const prose = text.replaceAll(/(`+|~~~+).*?(\1|(?!.))|^( {4}|\t)(?!\s*[-*+] )[^\n]*/gms, '');
   return [...prose.matchAll(HASHTAG)].map(([, tag]) => tag!).filter((tag) => tag.length <= TAG_CHARS_MAX);
 }
 
