@@ -13,8 +13,11 @@ import {
   type ScopeSettings,
   type SyncHealth,
   syncHealth,
+  type SyncMetrics,
+  syncMetrics,
   type Trouble,
 } from './core/index.ts';
+import { LoadIntent } from './core/lazy-load.ts';
 import { eachRecord } from '../../ports/index.ts';
 import type { Contract, Envelope } from '../../protocol/index.ts';
 import type { Metrics } from '../../runtime/embedded/index.ts';
@@ -61,6 +64,8 @@ export interface MemoryStats {
   readonly bytes: number;
   readonly peers: readonly PeerState[];
   readonly health: SyncHealth;
+  /** Sync totals since the memory was created. */
+  readonly sync: SyncMetrics;
   readonly troubles: readonly Trouble[];
 }
 
@@ -287,12 +292,21 @@ export class Memory {
     await this.#request(memory.GovernIntent, { federation, change: { revoke: who } });
   }
 
-  /** Joins a federation. `via` is the address of the founder's host; without it, `config.discovery` is used. */
+  /** Joins a federation, and resolves when its scope can be used. `via` is the address of the founder's host; without it, `config.discovery` is used. */
   async join(federation: string, via?: string): Promise<void> {
     checkArgument('join', 'federation', federation, is.string);
     const asked = { federation, role: 'member', ...(via === undefined ? {} : { via }) } as const;
     const { accepted, reason } = await this.#requestEvent<memory.Joined>(memory.JoinIntent, asked, () => `join ${federation}`);
     if (!accepted) throw new MemoryRefused('denied', reason ?? `federation ${federation} did not admit ${this.agent}`);
+    // The membership itself arrives by sync, and until then the federation's scope can be neither read nor written.
+    for (const until = Date.now() + ANSWER_MS; ; ) {
+      const { members } = (this.#records.get('scope', `collective/${federation}`) ?? {}) as unknown as Partial<ScopeSettings>;
+      if (members?.some(({ agent, host }) => agent === this.agent && host === this.identity.address) === true) return;
+      if (Date.now() > until)
+        throw new TimeoutError(`${federation} admitted ${this.agent}, but its membership did not arrive within ${ANSWER_MS / 1000} s`);
+      // oxlint-disable-next-line no-await-in-loop -- polling
+      await new Promise((resolve) => setTimeout(resolve, SETTLING_MS));
+    }
   }
 
   /** Offers copies of memories to an agent, without the text that `transform` redacts. The recipient calls `accept`. */
@@ -501,6 +515,7 @@ export class Memory {
   async settled(options: { readonly cut?: boolean } = {}): Promise<void> {
     checkOptions('settled', options, { cut: is.boolean });
     const { cut = false } = options;
+    if (cut) await this.#request(LoadIntent, {}, this.#host.address); // only loaded scopes are compacted
     for (;;) {
       // oxlint-disable-next-line no-await-in-loop -- polling
       const busy = await this.#host.ask(memory.MEMORY_ROOM, { ask: 'busy' });
@@ -538,8 +553,19 @@ export class Memory {
       bytes,
       peers,
       health: syncHealth(peers, Date.now(), this.#config.syncEvery ?? 30_000),
+      sync: syncMetrics(peers, Date.now()),
       troubles: await this.troubles(),
     };
+  }
+
+  /** Whether the other replicas are in sync with this one, and if not, why. */
+  async syncHealth(): Promise<SyncHealth> {
+    return syncHealth(await this.peers(), Date.now(), this.#config.syncEvery ?? 30_000);
+  }
+
+  /** Sync totals since the memory was created, and the current replication lag. */
+  async syncMetrics(): Promise<SyncMetrics> {
+    return syncMetrics(await this.peers(), Date.now());
   }
 
   /** This process's sync and conflict metrics by Prometheus name. Latencies are p50, p95 and p99 of the last minute. */

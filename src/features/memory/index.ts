@@ -12,7 +12,7 @@ export type { MemoryOptions, MemoryPlan } from './options.ts';
 export { hasMemory, MEMORY_REALM } from './location.ts';
 export { type Card, readCard } from './card.ts';
 export { compareWithCheckpoint, memoryCheckpoint } from './checkpoint.ts';
-export { type StreamSync, syncOverStream } from './stream-sync.ts';
+export { type StreamSync, type SyncHooks, syncOverStream, type SyncProgress } from './stream-sync.ts';
 export { findHolder, type MemoryAccess } from './remote.ts';
 export { connectMemory, type MemoryConnection, type MemoryConnectionOptions, reachMemory } from './connection.ts';
 export type { MergeFunction, MergeResult } from './merge-functions.ts';

@@ -32,6 +32,8 @@ export const METHODS = [
   'offers',
   'accept',
   'stats',
+  'syncHealth',
+  'syncMetrics',
   'federations',
   'federateEncrypted',
   'admit',

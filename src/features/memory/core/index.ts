@@ -44,4 +44,4 @@ export { GroupKeys, KeyBoxes } from './group-keys.ts';
 export type { Transfer } from './snapshot-transfers.ts';
 export type { Trouble } from './replicas.ts';
 export { recordsOf } from './scopes.ts';
-export { type PeerState, type SyncHealth, syncHealth } from './syncs.ts';
+export { type PeerState, type SyncHealth, syncHealth, type SyncMetrics, syncMetrics } from './health.ts';

@@ -24,7 +24,7 @@ export const MEMORY_AND_FLOWS: Commands = {
     summary: 'Store, search and synchronize shared memory',
     description: [
       'Memory holds what people and agents have learned. `skein run` adds what it learns about the repository, and uses that when it plans.',
-      'Works on a memory that a running program or fleet has open, except for `sync`, `serve`, `rekey`, `forget --scope` and `forget --all`.',
+      'Works on a memory that a running program or fleet has open, except for `rekey`, `forget --scope` and `forget --all`.',
       'Set `SKEIN_MEMORY_KEY` to encrypt memory on disk.',
     ],
     subcommands: [

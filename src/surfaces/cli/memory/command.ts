@@ -1,7 +1,7 @@
 /** `skein memory`: selects the memory and runs a subcommand on it. */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { dropScope, listMemories, type MemoryAccess, personAgent } from '../../../features/memory/index.ts';
+import { listMemories, type MemoryAccess, personAgent } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf, isHomeNamed } from '../../shared/home.ts';
@@ -13,12 +13,12 @@ import { card, encrypt, revoke } from './encryption.ts';
 import { forgetAll } from './forget-all.ts';
 import type { Say } from './output.ts';
 import { isOfFleet, isServed, refuseIfOpen, targetsOf, withMemory } from './targets.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 import { done, problemOf } from './outcomes.ts';
 import { learn } from './learn.ts';
 import { recall } from './recall.ts';
 import { conflicts, settle } from './conflicts.ts';
-import { forget } from './forget.ts';
+import { forget, forgetScope } from './forget.ts';
 import { accept, share } from './share.ts';
 import { gc } from './gc.ts';
 import { rekey } from './rekey.ts';
@@ -93,7 +93,8 @@ async function run(
     return usage('skein memory forget requires a memory id or --all', 'skein memory recall WORDS');
   }
   if (targets.length > 0 && action === 'recall') return recall(targets, words, flags, say);
-  if (targets.length > 0 && action === 'forget' && !isWhole) return forget(targets, words[0]!, say);
+  if (targets.length > 0 && isWhole) return forgetScope(targets, scope!, say);
+  if (action === 'forget' && !isWhole) return forget(targets, words, say);
   const creates = [...BEGIN, 'sync', 'serve'].includes(action);
   // These create the memory without a name rather than write to a program's own. A fleet's memory is meant for its operator too.
   const candidates =
@@ -104,7 +105,7 @@ async function run(
   }
   const target = candidates[0] ?? { options: { home }, stored: null };
   const { options } = target;
-  if (isWhole || ['serve', 'sync', 'rekey'].includes(action)) await refuseIfOpen(target, isWhole ? 'forget --scope' : action);
+  if (action === 'rekey') await refuseIfOpen(target, action);
   if (action === 'serve') return done(await serve(options, flags, surface, json));
   if (action === 'sync') return done(await sync(options, words, flags, surface, json));
   if (action === 'rekey') return done(await rekey(options, say));
@@ -114,14 +115,6 @@ async function run(
       say({ schema: 'skein.memory-empty.v1', home }, (style) => [
         'there are no memories yet',
         style.paint('dim', "add one with skein memory learn 'TEXT'; skein run also adds memories"),
-      ]),
-    );
-  }
-  if (isWhole) {
-    const count = await dropScope(options, scope!);
-    return done(
-      say({ schema: 'skein.memory-scope-forgotten.v1', scope, memories: count }, () => [
-        `removed ${plural(count, 'memory', 'memories')} of ${scope} from this replica; their owner keeps them`,
       ]),
     );
   }

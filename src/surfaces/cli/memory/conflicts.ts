@@ -110,7 +110,7 @@ function takeOf(word: string): (typeof TAKES)[number] | undefined {
 }
 
 /** Asks a program: the conflict on its stdin, on its stdout what `resolve` takes, or nothing to leave it open. */
-export async function decided(opened: MemoryAccess, conflict: memory.Conflict, command: string): Promise<boolean> {
+export async function decided(opened: Pick<MemoryAccess, 'resolve'>, conflict: memory.Conflict, command: string): Promise<boolean> {
   const input = JSON.stringify(conflict);
   const asked = spawnSync('/bin/sh', ['-c', command], { input, encoding: 'utf8', timeout: DECISION_MS, killSignal: 'SIGKILL' });
   const failure = (what: string): Error => new Error(`${command} ${what}; conflict ${conflict.id.slice(0, 8)} stays open`);
