@@ -1,6 +1,8 @@
 /** Shared agent memory: learning, recall, sharing and sync. */
 export { AUTHOR, type MemoryIdentity, memoryIdentity } from './keys.ts';
 export { Memory, type MemoryStats, type Placing } from './client.ts';
+export type { KeptMemory } from './core/index.ts';
+export type { Erasure } from './forget.ts';
 export { openMemory } from './open.ts';
 export { type Sharing, sharing } from './sharing.ts';
 export { dropScope, forgetMemory, rekeyMemory, committedRecords } from './maintenance.ts';
@@ -10,6 +12,11 @@ export type { MemoryOptions, MemoryPlan } from './options.ts';
 export { hasMemory, MEMORY_REALM } from './location.ts';
 export { type Card, readCard } from './card.ts';
 export { compareWithCheckpoint, memoryCheckpoint } from './checkpoint.ts';
-export { type StreamSync, syncOverStream } from './stream-sync.ts';
-export { connectMemory, type MemoryAccess } from './remote.ts';
+export { type StreamSync, type SyncHooks, syncOverStream, type SyncProgress } from './stream-sync.ts';
+export { findHolder, type MemoryAccess } from './remote.ts';
+export { connectMemory, type MemoryConnection, type MemoryConnectionOptions, reachMemory } from './connection.ts';
+export type { MergeFunction, MergeResult } from './merge-functions.ts';
+export type { MemoryEntry } from './transfer/entries.ts';
+export { type ExportOptions, type ExportResult, exportMemories } from './transfer/export.ts';
+export { type ImportOptions, type ImportResult, type ImportSource, importMemories, MemoryImportError } from './transfer/import.ts';
 export { hostNames, listMemories, type StoredMemory } from './stored.ts';

@@ -4,7 +4,7 @@
  */
 import { memory } from '../../../contracts/index.ts';
 import type { Json, Millis } from '../../../kernel/index.ts';
-import type { StoredRecord } from '../../../ports/index.ts';
+import type { KeyedValue } from '../../../ports/index.ts';
 import type { KeyPair } from '../../../protocol/index.ts';
 import { compareStamps, type HybridStamp, LargeMap } from '../../../structures/index.ts';
 import { Backlog } from './backlog.ts';
@@ -41,11 +41,12 @@ import {
   statementOf,
 } from './engram.ts';
 import { DOT_LOG, type LocalDot } from './live-record.ts';
+import type { Log } from './log.ts';
 import { SUPERSEDES_MAX } from './operation.ts';
 import type { Scope } from './scope.ts';
 import type { Value } from './value.ts';
 import { liveItems } from './view.ts';
-import { type Change, openWriter, type ScopeWriter, type Written } from './writer.ts';
+import { type Change, nextWriter, type ScopeWriter, type Written } from './writer.ts';
 
 export interface ScopeRules extends Reading {
   readonly conflicts: ConflictRules;
@@ -62,7 +63,6 @@ export interface Refreshed {
   readonly closed: readonly string[];
 }
 
-const LOG_BYTES_MAX = 65_536; // what is done to a whole log, such as storing it anew, takes half a millisecond; then a new epoch begins
 const TEXT_CHARS = 2048; // read and written down in the time of one more engram
 const SAID_MAX = 32; // of what one input writes so many are shown at once, the rest soon
 const GROUP_MAX = 16; // answers to one question that are weighed against each other: a conflict names no more
@@ -100,6 +100,8 @@ interface Member {
 export class EngramScope {
   readonly scope: Scope;
   readonly logs: ScopeLogs;
+  /** Whether this host may begin this log. A replica that holds only some of the stored logs has to ask the store. */
+  claims: (log: Log) => boolean = () => true;
   readonly #keys: KeyPair;
   readonly #rules: ScopeRules;
   #writer: ScopeWriter | null = null;
@@ -132,7 +134,7 @@ export class EngramScope {
 
   /** Takes the records of this scope, and the `mark` that was stored with them. Answers with keys of those that are not as they were
    *  written. */
-  load(records: readonly StoredRecord[], mark: Json | undefined, now: Millis): readonly string[] {
+  load(records: readonly KeyedValue[], mark: Json | undefined, now: Millis): readonly string[] {
     const { fold } = this.scope;
     fold.backlog = null; // what is stored was shown
     const { damaged } = this.logs.load(records, now);
@@ -305,6 +307,11 @@ export class EngramScope {
     );
   }
 
+  /** Whether the next write begins a new log. */
+  get isLogFull(): boolean {
+    return this.#writer?.spent === true;
+  }
+
   /** One signature over all that was written since the last one. */
   sign(): void {
     this.#writer?.sign();
@@ -406,14 +413,11 @@ export class EngramScope {
   }
 
   #open(now: Millis): ScopeWriter {
-    if (this.#writer !== null && this.#writer.size < LOG_BYTES_MAX) return this.#writer;
+    if (this.#writer?.spent === false) return this.#writer;
     this.#writer?.sign();
-    // Above every epoch of this key that is known here, and above those that a restored backup forgot.
-    const own = this.scope.logs.filter(({ name }) => name.author.every((byte, i) => byte === this.#keys.publicKey[i]));
-    const epoch = Math.max(Math.floor(now / 1000), ...own.map(({ name }) => name.epoch + 1));
-    const opened = openWriter(this.scope, this.#keys, epoch);
-    if (!opened.ok) throw new Error(opened.message);
-    return (this.#writer = opened.writer);
+    do this.#writer = nextWriter(this.scope, this.#keys, now);
+    while (!this.claims(this.scope.logs.at(-1)!));
+    return this.#writer;
   }
 
   #each(id: string, write: (record: LocalDot, writer: ScopeWriter) => Written, now: Millis): Written {

@@ -10,6 +10,7 @@ import type { Log } from './log.ts';
 import { KINDS, OperationReader } from './operation.ts';
 import { type LocalDot, DOT_LOG, dotOf, LiveRecord, type KeptRecord, type FoldedLog } from './live-record.ts';
 const ALL = 0xffff_ffff;
+const erased = new OperationReader();
 
 export interface FoldRules {
   readonly logs: readonly Log[];
@@ -126,6 +127,19 @@ export class Fold {
     };
     if (creationMask !== 0) one(recordLog, recordSeq, creationMask);
     for (let i = 0; i < supersedes.length; i += 3) one(supersedes[i]!, supersedes[i + 1]!, supersedes[i + 2]!);
+    // The operations that led here from a live one may be gone, and `operationsOf` must still find the rows that this one supersedes.
+    const dot = dotOf(log.index, sequence);
+    const isBare = supersedes.length > 0 && log.keptMasks[log.row(sequence)] === 0;
+    if (record !== null && isBare && record.bare?.includes(dot) !== true) (record.bare ??= []).push(dot);
+  }
+
+  /** The log has just been cut. What is live does not change. */
+  noteCut(log: Log): void {
+    for (const [i, sequence] of log.kept.entries()) {
+      if (log.keptMasks[i] !== 0) continue;
+      log.read(sequence, this.#operation);
+      if (this.#operation.supersedes.length > 0) this.#supersede(log, sequence);
+    }
   }
 
   /** What is known of the record that this dot created, or will create; to be read. */
@@ -263,7 +277,11 @@ export class Fold {
       if (!mayErase(log.name.author, target.name.author)) return;
       target.erasing.add(sequence);
       this.#kill(record, dotOf(target.index, sequence), ALL);
-      if (sequence >= this.#of(target.index).folded) return;
+      if (sequence >= this.#of(target.index).folded || target.row(sequence) === -1) return;
+      // An operation of another record would lose its payload only where it came first.
+      target.read(sequence, erased);
+      const of = erased.creates ? dotOf(target.index, sequence) : dotOf(target.logs[erased.recordLog]!, erased.recordSeq);
+      if (of !== recordDot) return;
       const sequences = gone.get(target);
       if (sequences === undefined) gone.set(target, [sequence]);
       else sequences.push(sequence);

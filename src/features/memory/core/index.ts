@@ -32,6 +32,7 @@ export {
   makeCheckpoint,
   stateBytes,
 } from './checkpoint.ts';
+export { ERASURE_TABLE, type ErasureReport, type KeptMemory } from './erasures.ts';
 export { YJS } from './engram.ts';
 export { CONFLICT_ACTIVITY, isMergedFact } from './disputes.ts';
 export { type ConflictRules, rulesProblem } from './conflicts.ts';
@@ -40,6 +41,7 @@ export { REGISTER_ACTIVITY } from './part.ts';
 export { type Offer, offerKey } from './shares.ts';
 export type { FederationView } from './federations.ts';
 export { GroupKeys, KeyBoxes } from './group-keys.ts';
+export type { Transfer } from './snapshot-transfers.ts';
 export type { Trouble } from './replicas.ts';
 export { recordsOf } from './scopes.ts';
-export { type PeerState, type SyncHealth, syncHealth } from './syncs.ts';
+export { type PeerState, type SyncHealth, syncHealth, type SyncMetrics, syncMetrics } from './health.ts';

@@ -13,7 +13,7 @@ import type { MemoryConfig } from './config.ts';
 import { Cut } from './cut.ts';
 import { dotOfId } from './engram.ts';
 import { DOT_LOG } from './live-record.ts';
-import { isRepaired } from './fork-repair.ts';
+import { isRepaired, repairForks } from './fork-repair.ts';
 import { ByteReader, withWriter } from './lanes.ts';
 import type { Log } from './log.ts';
 import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
@@ -108,7 +108,9 @@ export class Replicas implements Part {
         this.#syncs.beginAgain(peer, name, turn);
       },
       released: (name, { now, out }) => this.#cutSoon(name, now, out),
+      carried: (peer, direction, bytes, { out }) => syncs.count(peer, direction, bytes, out),
     });
+    syncs.reconnected = (peer) => this.#transfers.reconnected(peer);
     syncs.ended = (peer, result, turn) => this.#ended(peer, result, turn);
   }
 
@@ -157,11 +159,20 @@ export class Replicas implements Part {
   moved(scope: string, turn: Turn): void {
     const { now, out } = turn;
     this.#transfers.moved(scope, turn);
+    this.#repair(scope, turn);
     if (!this.#watching && this.#syncs.peersOf(scope).length > 0) {
       this.#watching = true;
       out.timer(`${this.name}/heads`, now + this.#config.syncEvery);
     }
     this.#cutSoon(scope, now, out);
+  }
+
+  #repair(name: string, { now, out }: Turn): void {
+    const held = this.#scopes.get(name);
+    if (held === null || held.scope.forks.size === 0) return;
+    const operations = repairForks(held.scope, this.#scopes.keys, now);
+    if (operations > 0) out.audit({ kind: 'decision', body: { memory: 'fork-repaired', scope: name, operations } });
+    if (held.scope.changed.size > 0) this.#scopes.use(name, out);
   }
 
   #cutSoon(scope: string, now: Millis, out: Effects): void {
@@ -209,7 +220,7 @@ export class Replicas implements Part {
       this.#barriers.delete(key);
       barrier?.done(false, barrier.hosts.size + 1, barrier.of, turn);
     } else {
-      this.#toTell ??= [...this.#scopes.names()];
+      this.#toTell ??= [...this.#scopes.loaded()];
       for (let left = TOLD_MAX; left > 0 && this.#toTell.length > 0;) {
         const name = this.#toTell.pop()!;
         const peers = this.#syncs.peersOf(name);
@@ -223,17 +234,17 @@ export class Replicas implements Part {
     }
   }
 
-  #ended(peer: string, { scope: name, outcome, began, lengths }: SyncResult, turn: Turn): void {
+  #ended(peer: string, { scope: name, outcome, began, lengths, behind }: SyncResult, turn: Turn): void {
     const { out } = turn;
     const scope = this.#scopes.get(name)?.scope;
     if (scope === undefined || outcome === 'refused') return;
     for (const claim of this.#claimed.values()) {
       if (claim.peer === peer && claim.scope === name && began >= claim.since) claim.barren += 1;
     }
+    this.#repair(name, turn);
     if (outcome === 'unequal') {
-      if (scope.behind) this.#transfers.fetch(peer, name, turn);
+      if (behind) this.#transfers.fetch(peer, name, turn);
       else this.#tellHeads([peer], name, turn);
-      scope.behind = false;
       return;
     }
     this.#transfers.equal(peer, name, turn);
@@ -438,7 +449,7 @@ export class Replicas implements Part {
       const [who = '', scope = ''] = key.split(' ');
       found.push({ kind: 'withheld', scope, who, what: `reports ${count} more operations but has not sent them` });
     }
-    for (const name of this.#scopes.names()) {
+    for (const name of this.#scopes.loaded()) {
       const scope = this.#scopes.get(name)?.scope;
       if (scope === undefined) continue;
       const over = new Set(

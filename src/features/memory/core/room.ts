@@ -5,23 +5,28 @@
  *   another replica ─▶ operations ────────────┴─▶ fold ─▶ engrams that changed ─▶ records, trust, conflicts ─▶ whoever listens
  *
  * Durable: operations (`log`), the engrams they fold to (`engram`) and what of them is still to be derived (`unshown`), who holds which
- * scope (`scope`) and how much of it (`held`), open conflicts, shares and questions. Soft: who waits for a recall, and all indexes. The index of words is outside: it reads the table `engram`.
+ * scope (`scope`) and how much of it (`held`), open conflicts, shares and questions. `log` and `engram` are read on demand: see
+ * `cold-summary.ts`. Soft: who waits for a recall, and all indexes. The search index is outside: it reads the table `engram`.
  * Causality decides before clocks, and trust is applied when a memory is read.
  */
 import { memory } from '../../../contracts/index.ts';
-import { assert, type Millis, utf8 } from '../../../kernel/index.ts';
-import type { Context, Draft, Effects, Gate, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
+import { assert, concat, hex, type Json, type Millis, utf8 } from '../../../kernel/index.ts';
+import type { Context, Draft, Effects, Gate, RecordSource, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
 import type { Contract, Crypto, Envelope, KeyPair } from '../../../protocol/index.ts';
-import { speakerOf } from './access.ts';
+import { holdersOf, speakerOf } from './access.ts';
 import { Certificates, certifier } from './certificates.ts';
 import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
+import { sourceOf } from './cold-source.ts';
+import { RECORD_VERSION } from './cold-summary.ts';
 import { configProblem, DEFAULTS, type MemoryConfig } from './config.ts';
 import { Consolidation } from './consolidation.ts';
 import { Disputes } from './disputes.ts';
-import { Engrams } from './engrams.ts';
+import { Engrams, isVerdict } from './engrams.ts';
 import { Federations, type FederationView } from './federations.ts';
 import { KeyBoxes } from './group-keys.ts';
 import { Imports } from './imports.ts';
+import { DeferredEffects } from './lazy-effects.ts';
+import { Loading } from './lazy-load.ts';
 import type { Handling, Part, Turn } from './part.ts';
 import { Primaries } from './primaries.ts';
 import { Recalls } from './recalls.ts';
@@ -29,6 +34,7 @@ import { Replicas, type Trouble } from './replicas.ts';
 import { Rights } from './rights.ts';
 import { Scopes } from './scopes.ts';
 import { type Offer, offerKey, Shares } from './shares.ts';
+import type { Transfer } from './snapshot-transfers.ts';
 import { Speech } from './speech.ts';
 import { type PeerState, Syncs } from './syncs.ts';
 import { TrustBook } from './trust-book.ts';
@@ -42,11 +48,17 @@ export interface MemoryOptions {
   readonly host: string;
   /** The same on all hosts of a realm, and known to nobody else. */
   readonly secret?: Uint8Array;
+  /** A random 32-bit number, drawn anew for each room. Without it, copies of one store that write in the same second fork. */
+  readonly epochSeed?: number;
   /** The policy of who owns this host, asked about each intent and scope. */
   readonly gate?: Gate;
   readonly config?: Partial<MemoryConfig>;
   /** Custom folds by their names; `YJS` merges documents. */
   readonly folds?: ReadonlyMap<string, CustomFold>;
+  /** This actor's committed records. With them, logs and memories are cold tables; without them, `load` is given everything. */
+  readonly stored?: RecordSource;
+  /** No peer is reached without a request, so replicated scopes need not be loaded either. */
+  readonly isOffline?: boolean;
 }
 
 export type MemoryQuestion =
@@ -56,6 +68,8 @@ export type MemoryQuestion =
   /** Who cannot be believed, or takes too much: at most a hundred. */
   | { readonly ask: 'troubles' }
   | { readonly ask: 'federations' }
+  /** Snapshots that are being sent, received or merged. */
+  | { readonly ask: 'transfers' }
   /** What goes on by itself: readers do not know everything yet, or see what is being erased, or logs are being cut. */
   | { readonly ask: 'busy' }
   /** A checkpoint of this scope, or how it stands to one of elsewhere. O(memories): for who loads the records into a room of his own. */
@@ -73,6 +87,7 @@ export type MemoryReply =
   | readonly PeerState[]
   | readonly Offer[]
   | readonly Trouble[]
+  | readonly Transfer[]
   | readonly FederationView[];
 
 const PAGE = 100;
@@ -80,7 +95,8 @@ const MORE = 'more'; // a turn of its own for what others said: taking it in is 
 
 export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> {
   readonly name: string = memory.MEMORY_ROOM;
-  readonly recordVersion = 1;
+  readonly recordVersion: number = RECORD_VERSION;
+  readonly coldTables: readonly string[];
   readonly contracts: readonly Contract[];
   readonly #scopes: Scopes;
   readonly #disputes: Disputes;
@@ -95,6 +111,10 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
   readonly #operators: ReadonlySet<string>;
   readonly #host: string;
   readonly #keys: KeyPair;
+  readonly #stored: RecordSource | undefined;
+  readonly #deferred: DeferredEffects = new DeferredEffects();
+  /** By scope: records that the parts get when it is loaded, because they would load it. */
+  readonly #withheld: Map<string, StoredRecord[]> = new Map();
   /** When the timer for more is set. */
   #due: Millis | null = null;
 
@@ -103,9 +123,12 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     keys,
     host,
     secret = utf8('no scope has another replica'),
+    epochSeed,
     gate,
     config = {},
     folds = new Map(),
+    stored,
+    isOffline = false,
   }: MemoryOptions) {
     const full = { ...DEFAULTS, ...config };
     const problem = configProblem(full);
@@ -113,6 +136,8 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     const ceiling = (author: string): number => full.ceilings[author] ?? 1000;
     const certified = certifier(full, keys.publicKey);
     const rules = { conflicts: full.conflicts, functional: new Set(full.functional), ceiling, certified };
+    this.#stored = stored;
+    this.coldTables = stored === undefined ? [] : ['log', memory.ENGRAM_TABLE];
     this.#host = host;
     this.#keys = keys;
     this.#operators = new Set([host, ...full.operators]);
@@ -123,15 +148,21 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
       keys,
       secret,
       boxes,
+      epochSeed,
       residents: full.operators.filter((each) => each.startsWith('agent:')),
       voters: full.voters,
       quota: full.quota,
       rules,
       folds,
-    });
+      isLazy: (name, settings) =>
+        stored !== undefined && !settings.primary && (isOffline || holdersOf(name, settings).length === 0),
+      deferred: this.#deferred.out,
+      onLoaded: (name) => this.#loaded(name),
+    }, stored ?? sourceOf([]));
     this.#disputes = new Disputes(this.#scopes, full, host, keys.publicKey, rights);
     const primaries = full.arbiter === 'register' ? new Primaries(host, full.syncEvery) : null;
-    this.#syncs = new Syncs(this.#scopes, host, full.syncEvery, rights, primaries);
+    const salt = hex(primitives.hash(concat(utf8('skein memory salt fingerprint 1'), secret)).subarray(0, 8));
+    this.#syncs = new Syncs(this.#scopes, host, full.syncEvery, rights, primaries, salt);
     const engrams = (this.#engrams = new Engrams(this.#scopes, full, host, rights, (scope, now) =>
       this.#syncs.writerOf(scope, now),
     ));
@@ -152,6 +183,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
       new Imports(this.#scopes, engrams),
       this.#shares,
       new Speech(engrams, federations),
+      new Loading(this.#scopes, (scope, turn) => this.#replicas.moved(scope, turn)),
       new Certificates(this.#scopes, full, primitives, keys),
       ...(primaries === null ? [] : [primaries]),
     ];
@@ -162,19 +194,27 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
 
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
     const all = [...records];
-    const damaged = this.#scopes.load(all, now, out);
-    if (damaged.length > 0) out.measure('skein_memory_damaged_records_total', damaged.length);
-    const engrams: memory.EngramRecord[] = [];
-    for (const record of all) {
-      if (record.table === memory.ENGRAM_TABLE) engrams.push(record.value as unknown as memory.EngramRecord);
-      for (const part of this.#parts) part.load?.(record, now, out);
+    const stored = this.#stored ?? sourceOf(all);
+    this.#scopes.now = now;
+    const watched = this.#scopes.load(all, stored);
+    this.#deferred.drain(out);
+    const table = memory.ENGRAM_TABLE;
+    const read = watched.map((each) => ({ table, key: each.id, version: RECORD_VERSION, value: each as unknown as Json }));
+    for (const record of [...read, ...all.filter((each) => each.table !== table)]) {
+      const scope = scopeOf(record);
+      if (scope === null || this.#scopes.isLoaded(scope)) for (const part of this.#parts) part.load?.(record, now, out);
+      else this.#withheld.set(scope, [...(this.#withheld.get(scope) ?? []), record]);
     }
+    const engrams = withClaims(watched, stored);
     for (const part of this.#parts) part.changed?.({ engrams, gone: [] }, null);
+    this.#deferred.drain(out);
     this.#goOn(now, out);
   }
 
   handle(input: RoomInput, ctx: Context, out: Effects): void {
     const turn = { now: ctx.now, ctx, out: byHost(out, this.#host) };
+    this.#scopes.now = ctx.now;
+    this.#deferred.drain(turn.out);
     if (input.kind === 'message') {
       const envelope = fromHost(input.envelope);
       const { instance } = envelope.data as { readonly instance?: string };
@@ -194,7 +234,9 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
   query(question: MemoryQuestion): MemoryReply {
     if (question.ask === 'engram') return this.#scopes.of(question.id)?.read(question.id) ?? null;
     if (question.ask === 'troubles') return this.#replicas.troubles().slice(0, PAGE);
+    if (question.ask === 'transfers') return this.#replicas.transfers().slice(0, PAGE);
     if (question.ask === 'checkpoint') return this.#checkpoint(question.scope, question.of);
+    if (question.ask === 'busy' && this.#replicas.merging) return 'showing';
     if (question.ask === 'busy')
       return this.#scopes.behind || this.#engrams.erasing ? 'showing' : this.#replicas.busy ? 'cutting' : null;
     if (question.ask === 'federations') return this.#federations.views().slice(0, PAGE);
@@ -215,6 +257,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
 
   /** What operations changed, whoever wrote them, reaches everybody who keeps a view of it. */
   #settle(turn: Turn, more: boolean): void {
+    this.#deferred.drain(turn.out);
     const all = this.#scopes.flush(turn.now, turn.out, more);
     for (const { scope, engrams, gone, opened, closed, moved, whole } of all) {
       for (const part of this.#parts) part.changed?.({ engrams, gone }, turn);
@@ -226,7 +269,14 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
       if (whole) this.#disputes.lookAgain(scope, turn);
     }
     if (all.length > 0) this.#recalls.proceed(turn);
+    this.#deferred.drain(turn.out);
     this.#goOn(turn.now, turn.out);
+  }
+
+  #loaded(scope: string): void {
+    const records = this.#withheld.get(scope) ?? [];
+    this.#withheld.delete(scope);
+    for (const record of records) for (const part of this.#parts) part.load?.(record, this.#scopes.now, this.#deferred.out);
   }
 
   #goOn(now: Millis, out: Effects): void {
@@ -245,6 +295,23 @@ function byHost(out: Effects, host: string): Effects {
     audience: audience.startsWith('agent:') ? `${host}/${audience}` : audience,
   });
   return { ...out, send: (draft) => out.send(at(draft as Draft)) };
+}
+
+/** The scope whose logs the parts need for this record, or null. */
+function scopeOf({ table, key }: StoredRecord): string | null {
+  if (table === 'held') return key.slice(key.indexOf(' ') + 1);
+  return table === 'scope' ? key : null;
+}
+
+/** Adds the memories that verdicts are about, so that weighing a verdict does not load their scope. */
+function withClaims(watched: readonly memory.EngramRecord[], stored: RecordSource): readonly memory.EngramRecord[] {
+  const engrams = new Map(watched.map((each) => [each.id, each]));
+  for (const { relation, object } of watched) {
+    if (!isVerdict(relation) || object === null || engrams.has(object)) continue;
+    const claim = stored.get(memory.ENGRAM_TABLE, object) as unknown as memory.EngramRecord | null;
+    if (claim !== null) engrams.set(object, claim);
+  }
+  return [...engrams.values()];
 }
 
 function page<T>(all: Iterable<T>, after: string, keyOf: (each: T) => string): readonly T[] {

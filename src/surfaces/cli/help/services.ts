@@ -19,19 +19,21 @@ const FAULTS: Readonly<Record<FaultClass, true>> = {
 export const MEMORY_AND_FLOWS: Commands = {
   memory: {
     usage:
-      '[learn | recall | sync | conflicts | resolve | share | accept | scopes | stats | gc | forget | card | encrypt | seal | revoke | rekey | checkpoint | serve] [words...]',
+      '[learn | recall | import | export | sync | conflicts | resolve | share | accept | scopes | stats | gc | forget | card | encrypt | seal | revoke | rekey | checkpoint | serve] [words...]',
     argumentsMax: 1000,
     summary: 'Store, search and synchronize shared memory',
     description: [
       'Memory holds what people and agents have learned. `skein run` adds what it learns about the repository, and uses that when it plans.',
-      'Works on a memory that a running program or fleet has open, except for `sync`, `serve`, `rekey`, `forget --scope` and `forget --all`.',
+      'Works on a memory that a running program or fleet has open, except for `rekey`, `forget --scope` and `forget --all`.',
       'Set `SKEIN_MEMORY_KEY` to encrypt memory on disk.',
     ],
     subcommands: [
       ['stats', 'Show size, conflicts and replicas (default)'],
       ['learn <text>', 'Store a memory'],
       ['recall <words>', 'Search the memories'],
-      ['forget [id]', 'Erase one memory, the local copy of a `--scope`, or `--all`'],
+      ['import <path...>', 'Import JSON Lines, Markdown notes or folders of notes; `-` reads standard input'],
+      ['export [file]', 'Write the memories as JSON Lines or Markdown, by default to standard output'],
+      ['forget [id...]', 'Erase memories with their copies, the local copy of a `--scope`, or `--all`'],
       ['sync <replica>', 'Synchronize with another clone, or with a command that runs `skein memory serve`'],
       ['serve', 'Answer a `sync` over standard input and output'],
       ['conflicts', 'List memories that contradict each other'],
@@ -51,7 +53,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['checkpoint [checkpoint]', "Print a checkpoint of a scope, or compare with another replica's"],
     ],
     flags: {
-      tag: { type: 'string', multiple: true, value: 'TAG', help: 'learn: add this tag; recall: filter by it' },
+      tag: { type: 'string', multiple: true, value: 'TAG', help: 'learn, import: add this tag; recall, export: filter by it' },
       fact: { type: 'string', value: 'A = B', help: 'learn: a single-valued fact, so that another value causes a conflict' },
       confidence: {
         type: 'string',
@@ -74,12 +76,21 @@ export const MEMORY_AND_FLOWS: Commands = {
       },
       archived: { type: 'boolean', help: 'recall: include archived memories' },
       with: { type: 'string', value: 'AGENT', help: 'share: the recipient, as `agent:REALM/NAME`' },
-      redact: { type: 'string', multiple: true, value: 'WORD', help: 'share --with: remove this word from the copy' },
+      redact: { type: 'string', multiple: true, value: 'WORD', help: 'share: remove this word, and personal data, from the copy' },
       'on-conflict': {
         type: 'string',
         value: 'CMD',
         help: 'sync: command that reads a conflict as JSON and prints a choice, as for `resolve`',
       },
+      text: { type: 'string', value: 'TEXT', help: 'resolve: the corrected text, even if it looks like a choice' },
+      format: {
+        type: 'string',
+        value: 'FORMAT',
+        choices: ['jsonl', 'markdown'],
+        help: 'import, export: `jsonl` or `markdown`',
+        default: "by the file's extension",
+      },
+      force: { type: 'boolean', help: 'export: replace the file if it exists' },
       member: { type: 'string', multiple: true, value: 'CARD', help: 'encrypt: a replica that can read the scope' },
       relay: {
         type: 'string',
@@ -99,6 +110,7 @@ export const MEMORY_AND_FLOWS: Commands = {
     examples: [
       ["skein memory learn 'The build needs Node 24' --fact 'node version = 24'", 'Store a fact'],
       ['skein memory recall node version', 'Search'],
+      ['skein memory import CLAUDE.md notes/', 'Import Markdown notes'],
       ["skein memory sync 'ssh build skein memory serve --home /srv/app/.skein'", 'Synchronize over SSH'],
     ],
     guide: 'guides/memory.md',

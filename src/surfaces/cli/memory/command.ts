@@ -1,29 +1,31 @@
 /** `skein memory`: selects the memory and runs a subcommand on it. */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { dropScope, listMemories, type MemoryAccess } from '../../../features/memory/index.ts';
+import { listMemories, type MemoryAccess, personAgent } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf, isHomeNamed } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { checkArguments } from './arguments.ts';
 import { checkpoint } from './checkpoint.ts';
 import { card, encrypt, revoke } from './encryption.ts';
 import { forgetAll } from './forget-all.ts';
 import type { Say } from './output.ts';
 import { isOfFleet, isServed, refuseIfOpen, targetsOf, withMemory } from './targets.ts';
-import { clean, plural } from '../../shared/terminal.ts';
+import { clean } from '../../shared/terminal.ts';
 import { done, problemOf } from './outcomes.ts';
 import { learn } from './learn.ts';
 import { recall } from './recall.ts';
 import { conflicts, settle } from './conflicts.ts';
-import { forget } from './forget.ts';
+import { forget, forgetScope } from './forget.ts';
 import { accept, share } from './share.ts';
 import { gc } from './gc.ts';
 import { rekey } from './rekey.ts';
 import { sync } from './sync.ts';
 import { serve } from './serve.ts';
 import { scopes, stats } from './stats.ts';
+import { transfer } from './transfer.ts';
 
 type Action = (opened: MemoryAccess, words: readonly string[], flags: Parsed, say: Say) => Promise<Outcome<ExitCode>>;
 
@@ -41,9 +43,9 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   seal: encrypt, // deprecated alias
   revoke,
 };
-const OTHERS = ['recall', 'forget', 'sync', 'serve', 'rekey', 'checkpoint'];
+const OTHERS = ['recall', 'forget', 'sync', 'serve', 'rekey', 'checkpoint', 'import', 'export'];
 /** These begin a memory where there is none. */
-const BEGIN = ['learn', 'card', 'encrypt', 'seal'];
+const BEGIN = ['learn', 'import', 'card', 'encrypt', 'seal'];
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
@@ -53,6 +55,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const wrong = usage(`unknown memory command "${action}"${hint(action, known)}`, 'skein help memory');
     return fail(surface, json, wrong.problem);
   }
+  const checked = checkArguments(action, words, flags);
+  if (!checked.ok) return fail(surface, json, checked.problem);
   // A named directory without state has no memories, and `forget --all` says that it deleted none.
   const found = homeOf(flags, surface, { create: isHomeNamed(flags, surface) && (action !== 'forget' || flags.on('all')) });
   if (!found.ok) return fail(surface, json, found.problem);
@@ -89,7 +93,8 @@ async function run(
     return usage('skein memory forget requires a memory id or --all', 'skein memory recall WORDS');
   }
   if (targets.length > 0 && action === 'recall') return recall(targets, words, flags, say);
-  if (targets.length > 0 && action === 'forget' && !isWhole) return forget(targets, words[0]!, say);
+  if (targets.length > 0 && isWhole) return forgetScope(targets, scope!, say);
+  if (action === 'forget' && !isWhole) return forget(targets, words, say);
   const creates = [...BEGIN, 'sync', 'serve'].includes(action);
   // These create the memory without a name rather than write to a program's own. A fleet's memory is meant for its operator too.
   const candidates =
@@ -100,23 +105,16 @@ async function run(
   }
   const target = candidates[0] ?? { options: { home }, stored: null };
   const { options } = target;
-  if (isWhole || ['serve', 'sync', 'rekey'].includes(action)) await refuseIfOpen(target, isWhole ? 'forget --scope' : action);
+  if (action === 'rekey') await refuseIfOpen(target, action);
   if (action === 'serve') return done(await serve(options, flags, surface, json));
   if (action === 'sync') return done(await sync(options, words, flags, surface, json));
   if (action === 'rekey') return done(await rekey(options, say));
   if (!creates && targets.length === 0) {
+    if (action === 'export') return { ok: false, problem: { kind: 'missing', what: `${home} has no memory`, details: [], next: '' } };
     return done(
       say({ schema: 'skein.memory-empty.v1', home }, (style) => [
         'there are no memories yet',
         style.paint('dim', "add one with skein memory learn 'TEXT'; skein run also adds memories"),
-      ]),
-    );
-  }
-  if (isWhole) {
-    const count = await dropScope(options, scope!);
-    return done(
-      say({ schema: 'skein.memory-scope-forgotten.v1', scope, memories: count }, () => [
-        `removed ${plural(count, 'memory', 'memories')} of ${scope} from this replica; their owner keeps them`,
       ]),
     );
   }
@@ -130,6 +128,11 @@ async function run(
         : [style.paint('dim', clean(`other memories here: ${others.join(', ')}; select one with --host`))]),
     ]);
   // The agents of a fleet share the scope `universal`, and would not see the user's private one.
+  if (action === 'import' || action === 'export') {
+    const defaultScope = isOfFleet(target) ? 'universal' : 'agent';
+    const context = { words, flags, surface, say: sayWithHost, agent: personAgent(options.realm), defaultScope };
+    return withMemory(target, (opened) => transfer(action, opened, context));
+  }
   const shared = action === 'learn' && scope === null && isOfFleet(target);
   const given: Parsed = shared ? { ...flags, text: (name) => (name === 'scope' ? 'universal' : flags.text(name)) } : flags;
   return withMemory(target, (opened) => ACTIONS[action]!(opened, words, given, sayWithHost));
@@ -140,5 +143,8 @@ async function learnFromRuns(home: string): Promise<void> {
   if (basename(home) !== '.skein' || !existsSync(join(home, 'runs'))) return;
   const stored = listMemories(home).find(({ host }) => host === null) ?? null;
   if (await isServed({ options: { home }, stored })) return;
-  await (await import('../../../features/run/index.ts')).rememberRuns(dirname(home));
+  const { rememberRuns } = await import('../../../features/run/index.ts');
+  await rememberRuns(dirname(home)).catch((error: unknown) => {
+    if ((error as { readonly code?: string }).code !== 'busy') throw error; // a program opened it meanwhile
+  });
 }
