@@ -1,0 +1,59 @@
+/** The public options and events of a clustered fleet. Embedded fleets load this file too, so it imports no cluster code. */
+import { is, type OptionRules } from '../../../kernel/index.ts';
+import type { NatsPlace } from '../../../ports/index.ts';
+
+/** Names and values that describe a node, such as `{ region: 'eu' }`. */
+export type Labels = Readonly<Record<string, string>>;
+
+/** The options of `FleetDefinition.open` that make the process a node of a cluster. All but `store` require `store`. */
+export interface ClusterOptions {
+  /** The PostgreSQL URL of the cluster's database. Default: the fleet is embedded, and stores its data in `home`. */
+  readonly store?: string;
+  /** The NATS servers over which nodes reach each other. A single node needs none. */
+  readonly nats?: string | NatsPlace;
+  /** The node's name, unique in the fleet. Default: the name that it last had in this `home`, else the machine's name with a suffix. */
+  readonly node?: string;
+  /** The node's labels, which decide the partitions that it may hold. */
+  readonly labels?: Labels;
+  /** How long a silent node keeps its partitions, in milliseconds. Default: what the fleet has stored, at first 10,000. */
+  readonly leaseMs?: number;
+  /** The number of partitions. It is fixed when the fleet is created. Default: what the fleet has stored, at first 12. */
+  readonly partitions?: number;
+}
+
+/** Something that happened to a node of a cluster. */
+export interface ClusterEvent {
+  /** Tells it from the other events of a fleet. */
+  readonly kind: 'cluster';
+  /** What happened. `notice` is anything else that is worth a log line. */
+  readonly change: 'joined' | 'acquired' | 'released' | 'refused' | 'unplaced' | 'lease-lost' | 'lease-renewed' | 'notice';
+  /** How serious it is. */
+  readonly level: 'info' | 'warn' | 'error';
+  /** The name of this node. */
+  readonly node: string;
+  /** The partition, if the event is about one: `<fleet>` or `<fleet>/<number>`. */
+  readonly host?: string;
+  /** The event as a sentence. */
+  readonly detail: string;
+}
+
+const WORD = /^[A-Za-z0-9][\w./-]{0,127}$/;
+// These rules see passwords, so a value of the right type always passes; the code that parses it does not quote it.
+export const CLUSTER_RULES: OptionRules<ClusterOptions> = {
+  store: is.string,
+  nats: is.rule(
+    'a NATS URL, or an object with `servers`',
+    (value) => typeof value === 'string' || typeof (value as Partial<NatsPlace> | null)?.servers === 'string',
+  ),
+  node: is.matching(/^[A-Za-z0-9][\w.-]{0,127}$/, 'at most 128 letters, digits, ".", "-" and "_"'),
+  labels: is.rule(
+    'an object whose names and values have at most 128 letters, digits, ".", "/", "-" and "_"',
+    (value) =>
+      typeof value === 'object' &&
+      value !== null &&
+      !Array.isArray(value) &&
+      Object.entries(value).every((pair) => pair.every((one) => typeof one === 'string' && WORD.test(one))),
+  ),
+  leaseMs: is.integer(500, 600_000),
+  partitions: is.integer(1, 256),
+};
