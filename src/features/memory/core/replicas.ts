@@ -243,7 +243,7 @@ export class Replicas implements Part {
     }
     this.#repair(name, turn);
     if (outcome === 'unequal') {
-      if (behind) this.#transfers.fetch(peer, name, turn);
+      if (behind) this.#transfers.request(peer, name, turn);
       else this.#tellHeads([peer], name, turn);
       return;
     }

@@ -104,7 +104,7 @@ describe('an interrupted snapshot', () => {
 });
 
 describe('a snapshot beyond the quota', () => {
-  it('is reported', () => {
+  it('is refused, and the trouble names the quota', () => {
     const net = new MemoryNet(2, (n) => ({ ...CUTS_AT_ONCE, ...(n === 1 ? { quota: { operations: 10, bytes: 1000 } } : {}) }));
     for (let i = 0; i < 10; i++) net.hosts[0].say('ann', memory.LearnIntent, { text: `${i}`.repeat(15_000) });
     age(net, 0);

@@ -138,7 +138,7 @@ export class SnapshotTransfers {
   }
 
   /** The peer has compacted operations that are missing here. */
-  fetch(peer: string, name: string, turn: Turn): void {
+  request(peer: string, name: string, turn: Turn): void {
     const { now } = turn;
     if (this.awaits(name) || now - (this.#fruitless.get(`${peer} ${name}`)?.at ?? -Infinity) < PATIENCE) return;
     if (this.#downloads.get(name)?.peer !== peer) this.#discard(name, turn);

@@ -85,7 +85,7 @@ function wander(seed) {
   for (const replica of replicas) open(replica, fresh());
   const erased = [];
   let merges = 0;
-  const fetch = (to, from) => {
+  const takeFrom = (to, from) => {
     if (answer(from.scope, frontier(to.scope)).cut) {
       const { outcome, forked, scope } = merge(to.scope, cutsOf(from.scope));
       expect([outcome, forked], seed).toEqual(['merged', []]);
@@ -127,11 +127,11 @@ function wander(seed) {
     else if (what < 31) compact(one.scope, (log) => (random.chance(0.6) ? Infinity : random.below(log.length + 1)));
     else if (what < 33) open(one, reloaded(one.scope));
     else if (what === 33 && replicas.length < 5) open(replicas[replicas.push({ keys: one.keys }) - 1], reloaded(one.scope));
-    else if (one !== other) fetch(one, other);
+    else if (one !== other) takeFrom(one, other);
   }
   const [hub, ...rest] = replicas;
-  for (const each of rest) fetch(hub, each);
-  for (const each of rest) fetch(each, hub);
+  for (const each of rest) takeFrom(hub, each);
+  for (const each of rest) takeFrom(each, hub);
   for (const { scope } of replicas) {
     expect(state(scope), seed).toBe(state(witness));
     expect(state(reloaded(scope)), seed).toBe(state(witness));

@@ -101,11 +101,6 @@ export class ScopeWriter {
     this.#fields = new Map(scope.terms.fields.map(({ name, kind }, number) => [name, { number, kind }]));
   }
 
-  /** Bytes that its epoch has. */
-  get size(): number {
-    return this.#log.end;
-  }
-
   /** Whether the next write belongs in a new epoch. */
   get spent(): boolean {
     const { end, length, frozenAt } = this.#log;
