@@ -1,331 +1,252 @@
 /**
- * Two memories at the ends of any stream: a pipe, a socket, `ssh`. They say who they are in a line of JSON each, and in a second one
- * what they have for each other. From then on the line is a bus between the two hosts, every message behind its length; a length of
- * nothing says `ready`, and a second one that all is said: who asked waits for that of the other. Messages of the sync protocol go as the bytes that they are, all others as CloudEvents: what is shared, told
- * and asked, and snapshots of logs that were cut. What is durable waits on its host until there is a line, and is sent until it
- * is acknowledged. Who can start a program here, or reach what it serves, is let in: the stream is the credential. What they tell
- * each other is signed by its authors all the same, and who a memory says that it answers to is believed.
+ * Syncs two memories over any byte stream: a pipe, a socket or `ssh`. Each side sends a greeting and its list of scopes, and from then
+ * on the stream is a bus between the two hosts. The stream is the only credential: a peer is trusted to name its own agent, but every
+ * operation carries its author's signature.
  */
-import { randomBytes } from 'node:crypto';
-import type { Readable, Writable } from 'node:stream';
-import { memory, memorySync } from '../../contracts/index.ts';
-import { base64, checkArgument, fromBase64, hex, type Id, is } from '../../kernel/index.ts';
-import type { Bus, Membership, Receive } from '../../ports/index.ts';
-import type { PeerState } from './core/index.ts';
-import { type Envelope, makeEnvelope, readCloudEvent, writeCloudEvent } from '../../protocol/index.ts';
+import { createHash } from 'node:crypto';
+import { readFileSync, realpathSync, statSync } from 'node:fs';
+import { hostname } from 'node:os';
+import type { memorySync } from '../../contracts/index.ts';
+import { checkArgument, checkOptions, hex, is, TimeoutError } from '../../kernel/index.ts';
+import { guarded } from '../../platform/callbacks.ts';
 import { inProcessBus } from '../../runtime/embedded/index.ts';
-import { agentOf } from './names.ts';
 import type { Memory } from './client.ts';
-import { openMemory } from './open.ts';
-import type { Met, Sharing } from './sharing.ts';
-import { memoryIdentity, shareSecret } from './keys.ts';
+import type { PeerState } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';
+import { memoryIdentity, shareSecret } from './keys.ts';
+import { agentOf } from './names.ts';
+import { openMemory } from './open.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
+import { agreedScopes, type Met, type Offered, type Sharing } from './sharing.ts';
+import type { Route } from './stream-bus.ts';
+import { connectPeer, type Endpoint, findServed, type SyncedMemory } from './stream-endpoint.ts';
+import { type ByteStream, Line } from './stream-line.ts';
+import { type SyncProgress, Transfer } from './stream-transfer.ts';
+
+export type { ByteStream, SyncProgress };
+
+const PROTOCOL = 'skein-memory/6';
+const HANDSHAKE_MS = 120_000; // ssh may ask for a password first
 
 const aStream = is.rule('{ readable, writable } with Node streams', (value) => {
   const { readable, writable } = (value ?? {}) as Partial<ByteStream>;
   return typeof readable?.on === 'function' && typeof writable?.write === 'function';
 });
 
-const PROTOCOL = 'skein-memory/5';
-const GREETING_BYTES_MAX = 65_536;
-const PATIENCE_MS = 20_000; // for the greeting, and for the other side to be ready
-const MESSAGE_BYTES_MAX = 262_144;
-const ADMITTED_TRIES = 40;
-const UNEQUAL_TRIES = 5;
-const AGAIN_MS = 50;
-const PRESSED_BYTES = 4_194_304; // waits in the stream: senders go slower
-
 interface Greeting extends Met {
   readonly protocol: string;
   readonly secret: string;
+  /** Tells a state directory from its copies. */
+  readonly location: string;
 }
 
-/** What one would like to be equal. The two are put together, unless one says that it is all. */
-type Wishes = ReturnType<Sharing>;
-
+/** The result of `syncOverStream`. */
 export interface StreamSync {
+  /** The address of the other memory. A peer with this memory's own address, such as a copy, gets an alias. */
   readonly peer: string;
-  /** Who the other memory answers to. */
+  /** The agent that operates the other memory. */
   readonly agent: string;
+  /** The outcome for each scope. The serving side lists only the scopes that it refused. */
   readonly results: readonly memorySync.Synced[];
+  /** Bytes sent over the stream. */
   readonly sentBytes: number;
+  /** Bytes received over the stream. */
   readonly receivedBytes: number;
 }
 
-/** Both directions: a socket is both, a child has one of each. */
-export interface ByteStream {
-  readonly readable: Readable;
-  readonly writable: Writable;
+/** The callbacks of `syncOverStream`. */
+export interface SyncHooks {
+  /** Called for each scope, and up to ten times a second while data is moving. */
+  readonly onProgress?: (progress: SyncProgress) => void;
+  /** Called on the asking side after the transfer. It may resolve conflicts, and returns true to have that synced too. */
+  readonly onSynced?: (memory: Pick<Memory, 'conflicts' | 'resolve'>) => boolean | Promise<boolean>;
 }
 
 /**
- * Syncs a memory, which must not be open, with the peer at the other end of a stream. One end `asks` and ends the stream; the
- * other `serves`. `settles` may resolve conflicts and returns whether it did. The peer is not authenticated: secure the
- * transport.
+ * Syncs a memory with the peer at the other end of a stream. One end `asks` and ends the stream; the other `serves`. The memory may
+ * be closed, or open in any program. Received data is stored as it arrives, so an interrupted sync resumes. The peer is not
+ * authenticated: secure the transport.
+ *
+ * `hooks` may also be a function. It works like `onSynced` but gets the whole memory, which must then be closed.
+ *
+ * @throws Error if the peer is incompatible, or closes the connection before the asking side has finished.
+ * @throws TimeoutError if the peer sends nothing for five minutes.
+ * @example
+ * const options = { home: '.skein' };
+ * await syncOverStream({ readable: socket, writable: socket }, options, sharing(options), 'asks', { onProgress: console.log });
  */
 export async function syncOverStream(
   stream: ByteStream,
   options: MemoryOptions,
   scopes: readonly string[] | Sharing,
   role: 'asks' | 'serves',
-  settles: (opened: Memory) => Promise<boolean> = async () => false,
+  hooks: SyncHooks | ((opened: Memory) => Promise<boolean>) = {},
 ): Promise<StreamSync> {
   const plan = checkedMemoryOptions(options, 'syncOverStream');
   checkArgument('syncOverStream', 'stream', stream, aStream);
   checkArgument('syncOverStream', 'scopes', scopes, typeof scopes === 'function' ? is.function : is.listOf(is.string));
   checkArgument('syncOverStream', 'role', role, is.oneOf('asks', 'serves'));
-  checkArgument('syncOverStream', 'settles', settles, is.function);
-  const identity = await memoryIdentity(plan);
-  const line = new Line(stream);
-  const own: Greeting = {
-    protocol: PROTOCOL,
-    address: identity.address,
-    key: hex(identity.keys.publicKey),
-    agent: agentOf(plan),
-    region: plan.config?.region ?? null,
-    secret: hex(identity.secret),
-  };
-  stream.writable.write(`${JSON.stringify(own)}\n`);
-  const other = (await within(line.greeting, 'did not respond')) as Greeting;
-  if (other.protocol !== PROTOCOL)
-    throw new Error(`the peer uses protocol ${other.protocol}, not ${PROTOCOL}: install the same Skein version on both sides`);
-  if (other.address === identity.address) throw new Error('the peer is this same memory, or a copy of its directory');
-  const mine: Wishes = typeof scopes === 'function' ? scopes(other) : { scopes, only: false };
-  stream.writable.write(`${JSON.stringify(mine)}\n`);
-  const theirs = (await within(line.wishes, 'did not list its scopes')) as Wishes;
-  if (other.secret < own.secret) shareSecret(plan.home, other.secret); // both end up with the smaller one
-  const opened = await openMemory({ ...plan, brief: true, bus: streamBus(line, identity.address, other.address) });
+  if (typeof hooks !== 'function') {
+    checkArgument('syncOverStream', 'hooks', hooks, is.object);
+    checkOptions<SyncHooks>('syncOverStream', hooks, { onProgress: is.function, onSynced: is.function });
+  }
+  const { onProgress, onSynced }: SyncHooks = typeof hooks === 'function' ? {} : hooks;
+  const line = new Line(stream, 2);
+  let transfer: Transfer | null = null;
+  let opened: Memory | null = null;
+  let endpoint: Endpoint | null = null;
   try {
-    const wished = mine.only ? mine.scopes : theirs.only ? theirs.scopes : [...mine.scopes, ...theirs.scopes];
-    // What an agent knows for itself nobody gets by asking for it: both have to say so, or answer to the same one.
-    const isOpen = (scope: string): boolean =>
-      !scope.startsWith('agent/') || other.agent === own.agent || (mine.scopes.includes(scope) && theirs.scopes.includes(scope));
-    // Who is in a federation is known first, and decides who may have its other scope.
-    const isControl = (scope: string): boolean => scope.startsWith('control/');
-    const all = [...new Set(wished)]
-      .filter((each) => !each.startsWith('instance/') && isOpen(each))
-      .toSorted((a, b) => Number(isControl(b)) - Number(isControl(a)) || (a < b ? -1 : 1));
-    const before = await opened.peers();
-    const known = new Set((await opened.federations()).map(({ id }) => `control/${id}`));
-    await opened.meet(other);
-    const refused: memorySync.Synced[] = [];
-    for (const scope of all) {
-      if (known.has(scope) || scope.startsWith('collective/')) continue;
-      const from = { authors: theirs.authors?.[scope] ?? [], region: theirs.regions?.[scope] ?? null };
-      // oxlint-disable-next-line no-await-in-loop -- each is one commit
-      await opened.letHold(scope, other, from).catch((error: unknown) => {
-        if (!(error instanceof MemoryRefused) || error.reason !== 'region') throw error;
-        const nothing = { received: 0, sent: 0, conflicts: 0, took: 0 };
-        refused.push({ peer: other.address, scope, outcome: 'refused', detail: error.message, ...nothing });
-      });
-    }
-    const both = all.filter((each) => !refused.some(({ scope }) => scope === each));
-    line.send(new Uint8Array(0));
-    await within(line.ready, 'was not ready');
-    let results: readonly memorySync.Synced[] = [];
-    const sync = async (): Promise<readonly memorySync.Synced[]> => {
-      const ended: memorySync.Synced[] = [];
-      // oxlint-disable-next-line no-await-in-loop -- one after another, so that each says how it ended
-      for (const scope of both) ended.push(...(await synced(opened, scope, other.address)));
-      await opened.settled();
-      const [troubles, open] = [await opened.troubles(), await opened.conflicts()];
-      return ended.map((result) => {
-        const each = { ...result, conflicts: open.filter(({ scope }) => scope === result.scope).length };
-        const trouble = troubles.find(({ scope, who }) => scope === each.scope && who === other.address);
-        return each.detail === '' || trouble === undefined ? each : { ...each, detail: `it ${trouble.what}` };
-      });
+    const identity = await memoryIdentity(plan);
+    const served = typeof hooks === 'function' ? null : await findServed(plan);
+    const own: Greeting = {
+      protocol: PROTOCOL,
+      address: identity.address,
+      key: hex(identity.keys.publicKey),
+      agent: agentOf(plan),
+      region: served === null ? (plan.config?.region ?? null) : served.region,
+      secret: hex(identity.secret),
+      location: locationOf(plan.home),
     };
-    if (role === 'serves') {
-      await Promise.race([line.said, line.ended]);
-      await Promise.race([opened.delivered(other.address), line.ended]);
-      line.send(new Uint8Array(0));
-      await line.ended;
-      await opened.settled();
-    } else {
-      results = await sync();
-      if (await settles(opened)) results = await sync();
-      await Promise.race([opened.delivered(other.address), line.ended]);
-      line.send(new Uint8Array(0));
-      await Promise.race([line.said, line.ended]);
+    const { other, route, mine, theirs } = await handshake(line, own, scopes);
+    transfer = new Transfer(line, other.address, guarded('onProgress of syncOverStream', onProgress));
+    if (other.secret < own.secret) shareSecret(plan.home, other.secret); // both end up with the smaller one
+    if (served === null) {
+      const bus = { ...inProcessBus({ now: () => Date.now(), onUndelivered: () => {} }), verify: () => null };
+      opened = await openMemory({ ...plan, brief: true, bus });
+      endpoint = await connectPeer(opened, route, transfer);
+    } else endpoint = await served.connect(route, transfer, (reason) => line.abort(reason));
+    const { memory } = endpoint;
+    const before = await memory.peers();
+    const agreed = agreedScopes({ ...mine, agent: own.agent }, { ...theirs, agent: other.agent });
+    const refused = await admit(memory, other, agreed, theirs);
+    const both = agreed.filter((each) => !refused.some(({ scope }) => scope === each));
+    await transfer.start(endpoint, both.length);
+    let results: readonly memorySync.Synced[] = [];
+    if (role === 'serves') await transfer.serve();
+    else {
+      results = await transfer.sync(both);
+      if (await (typeof hooks === 'function' ? hooks(opened!) : onSynced?.(memory))) results = await transfer.sync(both);
+      await transfer.finish();
     }
-    results = [...since(before, await opened.peers(), results), ...refused];
+    results = [...(await completed(memory, results, before)), ...refused];
     return { peer: other.address, agent: other.agent, results, sentBytes: line.sent, receivedBytes: line.received };
   } finally {
-    await opened.close();
-    stream.writable.end();
-  }
-}
-
-/** The hosts may have begun by themselves before they were asked to: what went over the stream is the difference to before it. */
-function since(
-  before: readonly PeerState[],
-  now: readonly PeerState[],
-  results: readonly memorySync.Synced[],
-): readonly memorySync.Synced[] {
-  return results.map((result) => {
-    const of = (all: readonly PeerState[]) => all.find(({ peer, scope }) => peer === result.peer && scope === result.scope);
-    const [old, state] = [of(before), of(now)];
-    if (state === undefined || result.detail !== '') return result;
-    const [received, sent] = [state.received - (old?.received ?? 0), state.sent - (old?.sent ?? 0)];
-    return { ...result, received, sent, outcome: received > 0 && sent > 0 ? 'merged' : 'clean' };
-  });
-}
-
-/**
- * A host that has just heard of a federation holds its scope a moment later, and one that missed what was cut has a snapshot a moment
- * later; who withholds something does so every time. Nothing where the peer is not in the federation.
- */
-async function synced(opened: Memory, scope: string, peer: string): Promise<readonly memorySync.Synced[]> {
-  let unequal = 0;
-  for (let left = scope.startsWith('collective/') ? ADMITTED_TRIES : 0; ; left--) {
-    // oxlint-disable-next-line no-await-in-loop -- one try after another
-    const result = await opened.sync(scope, peer).catch((error: unknown) => {
-      if (error instanceof MemoryRefused && error.reason === 'not-found') return null;
-      throw error;
-    });
-    const again =
-      result?.outcome === 'unequal'
-        ? (unequal += 1) < UNEQUAL_TRIES
-        : left > 0 && result?.outcome !== 'clean' && result?.outcome !== 'merged';
-    if (!again) return result === null ? [] : [result];
-    // oxlint-disable-next-line no-await-in-loop
-    await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
-  }
-}
-
-class Line {
-  readonly #out: Writable;
-  readonly greeting: Promise<unknown>;
-  readonly wishes: Promise<unknown>;
-  readonly ready: Promise<void>;
-  /** The other one owes nothing any more. */
-  readonly said: Promise<void>;
-  readonly ended: Promise<void>;
-  /** Bytes of messages, their lengths included. */
-  sent = 0;
-  received = 0;
-  onMessage: (bytes: Uint8Array) => void = () => {};
-
-  constructor({ readable, writable }: ByteStream) {
-    this.#out = writable;
-    const lines = [Promise.withResolvers<unknown>(), Promise.withResolvers<unknown>()] as const;
-    const [ready, all, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-    let isReady = false;
-    this.greeting = lines[0].promise;
-    this.wishes = lines[1].promise;
-    this.ready = ready.promise;
-    this.said = all.promise;
-    this.ended = ended.promise;
-    for (const each of [...lines, ready]) each.promise.catch(() => {});
-    let rest: Uint8Array = new Uint8Array(0);
-    let said = 0;
-    const over = (): void => {
-      const error = new Error('the peer closed the connection');
-      for (const each of [...lines, ready]) each.reject(error);
-      ended.resolve();
-    };
-    writable.on('error', () => {}); // the other side is gone, which its end says too
-    for (const event of ['error', 'end', 'close']) readable.on(event, over);
-    if (readable.readableEnded || readable.closed) over(); // a program that ends at once does so before anybody listens
-    readable.on('data', (chunk: Uint8Array) => {
-      rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
-      for (; said < lines.length; said++) {
-        const end = rest.indexOf(10);
-        if (end === -1 && rest.length <= GREETING_BYTES_MAX) return;
-        try {
-          lines[said]!.resolve(JSON.parse(Buffer.from(rest.subarray(0, end)).toString()) as unknown);
-        } catch {
-          const words = Buffer.from(rest.subarray(0, 200)).toString().trim();
-          lines[said]!.reject(new Error(`the peer is not a Skein memory; it sent: ${words}`));
-          return void readable.destroy();
-        }
-        rest = rest.subarray(end + 1);
-      }
-      for (;;) {
-        const [length, at] = readLength(rest);
-        if (at === 0 || rest.length < at + length) return;
-        if (length > MESSAGE_BYTES_MAX) return void readable.destroy();
-        this.received += at + length;
-        const bytes = rest.subarray(at, at + length);
-        rest = rest.subarray(at + length);
-        if (length > 0) this.onMessage(bytes);
-        else if (isReady) all.resolve();
-        else ready.resolve();
-        isReady ||= length === 0;
-      }
-    });
-  }
-
-  get pressed(): boolean {
-    return this.#out.writableLength > PRESSED_BYTES;
-  }
-
-  send(bytes: Uint8Array): void {
-    if (!this.#out.writable) return;
-    const length: number[] = [];
-    for (let left = bytes.length; ; left >>>= 7) {
-      length.push(left > 127 ? (left & 127) | 128 : left);
-      if (left <= 127) break;
+    transfer?.stop();
+    try {
+      await endpoint?.close();
+      await opened?.close();
+    } finally {
+      stream.writable.end();
     }
-    this.sent += length.length + bytes.length;
-    this.#out.write(Buffer.concat([Uint8Array.from(length), bytes]));
   }
 }
 
-/** The length and where the message begins; 0 where not all of it is here. */
-function readLength(bytes: Uint8Array): readonly [number, number] {
-  let length = 0;
-  for (let i = 0; i < Math.min(4, bytes.length); i++) {
-    length += (bytes[i]! & 127) * 128 ** i;
-    if (bytes[i]! < 128) return [length, i + 1];
-  }
-  return [0, 0];
-}
-
-const EVENT = 0x7b; // what a CloudEvent begins with, and no message of a session
-
-/** A bus on which the peer is one address more. */
-function streamBus(line: Line, own: string, peer: string): NonNullable<MemoryOptions['bus']> {
-  const inner: Bus & Membership = inProcessBus({ now: () => Date.now(), onUndelivered: () => {} });
-  const isAt = (name: string, host: string): boolean => name === host || name.startsWith(`${host}/`);
-  line.onMessage = (bytes) => {
-    if (bytes[0] === EVENT) {
-      const read = readCloudEvent(bytes, Date.now());
-      if (read.ok && isAt(read.value.source, peer) && isAt(read.value.audience, own)) inner.send(read.value);
-      return;
-    }
-    const id = randomBytes(16).toString('hex') as Id;
-    const spoken = { id, source: peer, time: Date.now(), subject: memory.MEMORY_ROOM, audience: own };
-    inner.send(makeEnvelope(memorySync.SessionEvent, { bytes: base64(bytes) }, spoken));
-  };
-  return {
-    send(envelope: Envelope) {
-      if (!isAt(envelope.audience, peer)) return inner.send(envelope);
-      const event = envelope.type === memorySync.SessionEvent.type ? null : writeCloudEvent(envelope);
-      const bytes =
-        event === null ? fromBase64((envelope.data as { readonly bytes: string }).bytes) : event.ok ? event.value : null;
-      // What a host owes it says as soon as it is open, and the other one may not be.
-      if (bytes !== null) line.ready.then(() => line.send(bytes)).catch(() => {});
-    },
-    pressured: (audience) => (audience === peer ? line.pressed : inner.pressured(audience)),
-    attach: (address: string, receive: Receive) => inner.attach(address, receive),
-    detach: (address) => inner.detach(address),
-    resume: (address) => inner.resume(address),
-    join: (address, to) => inner.join(address, to),
-    leave: (address, from) => inner.leave(address, from),
-    verify: () => null,
-  };
-}
-
-async function within<T>(promise: Promise<T>, what: string): Promise<T> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`the peer ${what} within ${PATIENCE_MS / 1000} s`)), PATIENCE_MS);
-  });
+async function handshake(
+  line: Line,
+  own: Greeting,
+  scopes: readonly string[] | Sharing,
+): Promise<{ readonly other: Greeting; readonly route: Route; readonly mine: Offered; readonly theirs: Offered }> {
+  const late = setTimeout(
+    () => line.abort(new TimeoutError(`the peer did not respond within ${HANDSHAKE_MS / 1000} s`)),
+    HANDSHAKE_MS,
+  );
   try {
-    return await Promise.race([promise, late]);
+    line.sendLine(own);
+    const greeting = checkedGreeting(await line.line(0));
+    const isAlias = greeting.address === own.address;
+    if (isAlias && greeting.location === own.location && greeting.key === own.key)
+      throw new Error('the peer is this same memory');
+    const other = isAlias ? { ...greeting, address: aliasOf(greeting) } : greeting;
+    const mine: Offered = typeof scopes === 'function' ? scopes(other) : { scopes, only: false, isList: true };
+    line.sendLine(mine);
+    const theirs = (await line.line(1)) as Offered | null;
+    if (!Array.isArray(theirs?.scopes) || !theirs.scopes.every((each) => typeof each === 'string'))
+      throw new Error('the peer sent an invalid list of scopes');
+    return { other, route: { own: own.address, peer: other.address, isAlias }, mine, theirs };
   } finally {
-    clearTimeout(timer);
+    clearTimeout(late);
   }
+}
+
+function checkedGreeting(value: unknown): Greeting {
+  const { protocol, address, key, agent, region, secret } = (value ?? {}) as Record<string, unknown>;
+  if (typeof protocol !== 'string')
+    throw new Error(`the peer is not a Skein memory; it sent: ${JSON.stringify(value).slice(0, 200)}`);
+  if (protocol !== PROTOCOL)
+    throw new Error(`the peer uses protocol ${protocol}, not ${PROTOCOL}: install the same Skein version on both sides`);
+  const isValid =
+    matches(address, /^host:[^\s/]+\/[0-9a-f]{12}$/) &&
+    matches(key, /^[0-9a-f]{64}$/) &&
+    matches(secret, /^[0-9a-f]{64}$/) &&
+    typeof agent === 'string' &&
+    (region === null || typeof region === 'string');
+  if (!isValid) throw new Error('the peer sent an invalid greeting');
+  return value as Greeting;
+}
+
+function matches(value: unknown, pattern: RegExp): boolean {
+  return typeof value === 'string' && pattern.test(value);
+}
+
+/** It depends on the key and not on the location, so that it stays the same when the peer is moved or restarted. */
+function aliasOf({ address, key }: Greeting): string {
+  return address.slice(0, -12) + createHash('sha256').update(`${address} ${key}`).digest('hex').slice(0, 12);
+}
+
+function locationOf(home: string): string {
+  const { dev, ino } = statSync(home);
+  let boot = '';
+  try {
+    boot = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8'); // tells clones of a virtual machine apart
+  } catch {
+    // Only Linux has it.
+  }
+  return createHash('sha256')
+    .update(JSON.stringify([hostname(), boot, realpathSync(home), dev, ino]))
+    .digest('hex');
+}
+
+/** Makes the peer a replica of the scopes. Returns those that a region keeps from it. */
+async function admit(
+  memory: SyncedMemory,
+  other: Met,
+  scopes: readonly string[],
+  theirs: Offered,
+): Promise<readonly memorySync.Synced[]> {
+  const { address, key, agent, region } = other;
+  const known = new Set((await memory.federations()).map(({ id }) => `control/${id}`));
+  await memory.meet({ address, agent });
+  const refused: memorySync.Synced[] = [];
+  for (const scope of scopes) {
+    if (known.has(scope) || scope.startsWith('collective/')) continue;
+    // The key is named too, because two peers with the same host name have the same address.
+    const from = { authors: [key, ...(theirs.authors?.[scope] ?? [])], region: theirs.regions?.[scope] ?? null };
+    // oxlint-disable-next-line no-await-in-loop -- each is one commit
+    await memory.letHold(scope, { address, key, region }, from).catch((error: unknown) => {
+      if (!(error instanceof MemoryRefused) || error.reason !== 'region') throw error;
+      refused.push({ peer: address, scope, outcome: 'refused', detail: error.message, received: 0, sent: 0, conflicts: 0, took: 0 });
+    });
+  }
+  return refused;
+}
+
+/** Adds conflicts, causes and counts. The hosts also sync unasked, so the counts are the difference from `before`. */
+async function completed(
+  memory: SyncedMemory,
+  results: readonly memorySync.Synced[],
+  before: readonly PeerState[],
+): Promise<readonly memorySync.Synced[]> {
+  if (results.length === 0) return results;
+  const [troubles, open, after] = [await memory.troubles(), await memory.conflicts(), await memory.peers()];
+  return results.map((result) => {
+    const { peer, scope } = result;
+    const [old, state] = [before, after].map((all) => all.find((each) => each.peer === peer && each.scope === scope));
+    const [received, sent] = [(state?.received ?? 0) - (old?.received ?? 0), (state?.sent ?? 0) - (old?.sent ?? 0)];
+    const counted = { ...result, received, sent, conflicts: open.filter((each) => each.scope === scope).length };
+    const fork = troubles.find((each) => each.scope === scope && each.kind === 'forked');
+    if (fork !== undefined) return { ...counted, outcome: 'unequal', detail: `${fork.who} ${fork.what}` };
+    if (result.detail === '') return { ...counted, outcome: received > 0 && sent > 0 ? 'merged' : 'clean' };
+    const trouble = troubles.find((each) => each.scope === scope && each.who === peer);
+    return trouble === undefined ? counted : { ...counted, detail: `it ${trouble.what}` };
+  });
 }

@@ -36,12 +36,13 @@ import {
   missingPayloads,
   takeDelta,
 } from './reconcile.ts';
+import { FRAGMENT_BYTES, fragmentsOf, Reassembly } from './reconcile-fragments.ts';
 import type { Scope } from './scope.ts';
 
 const VERSION = 3;
 /** The three tiers. Without the first two nothing can be compared or sent. */
 const CAPABILITIES = ['heads', 'suffix', 'states'];
-const ABOUT = ['heads', 'more', 'request', 'response', 'ack', 'states', 'refused'] as const;
+const ABOUT = ['heads', 'more', 'request', 'response', 'ack', 'states', 'refused', 'fragment'] as const;
 /** The place is the number on the wire, append only. */
 const TYPES = ['hello', 'hello-ack', 'ping', 'pong', 'unnamed', ...ABOUT] as const;
 
@@ -119,6 +120,8 @@ interface Exchange {
   turns: boolean;
   /** Somebody wanted a sync while this one was under way. */
   once: boolean;
+  /** Of a request that does not fit one message. */
+  fragments: Reassembly | null;
   /** For the logs behind a difference of states. */
   search: Generator<number, Uint8Array> | null;
 }
@@ -273,7 +276,7 @@ export class SyncSession {
     const it = known ?? newExchange(now);
     this.#exchanges.set(name, it);
     // Only a transfer counts: a peer that keeps starting over must not keep a broken exchange alive.
-    if (type === 'request' || type === 'response') it.heardAt = now;
+    if (type === 'request' || type === 'response' || type === 'fragment') it.heardAt = now;
     switch (type) {
       case 'heads': {
         const before = from.whole() * RIBLT_CELL_BYTES;
@@ -294,7 +297,11 @@ export class SyncSession {
         return null;
       }
       case 'request':
-        return this.#respond(name, scope, it, from);
+        return this.#respond(name, scope, it, Math.min(CREDIT_BYTES, from.whole()), from.rest());
+      case 'fragment': {
+        const wants = (it.fragments ??= new Reassembly()).take(from);
+        return wants === null ? null : this.#respond(name, scope, it, CREDIT_BYTES, wants);
+      }
       case 'response':
         return this.#take(name, scope, it, from, now);
       case 'ack':
@@ -355,15 +362,18 @@ export class SyncSession {
     it.requests += 1;
     if (it.requests > REQUESTS_MAX) return this.#end(name, it, 'unequal', 'both replicas requested operations that neither has');
     it.before = it.received;
+    if (wants.length > FRAGMENT_BYTES) {
+      for (const each of fragmentsOf(wants, it.requests)) this.#send('fragment', name, (to) => to.raw(each));
+      return;
+    }
     this.#send('request', name, (to) => {
       to.whole(CREDIT_BYTES);
       to.raw(wants);
     });
   }
 
-  #respond(name: string, scope: Scope, it: Exchange, from: ByteReader): string | null {
-    const credit = Math.min(CREDIT_BYTES, from.whole());
-    const answered = answer(scope, from.rest(), credit);
+  #respond(name: string, scope: Scope, it: Exchange, credit: number, wants: Uint8Array): string | null {
+    const answered = answer(scope, wants, credit);
     if (!answered.ok) return 'the request from the peer is malformed';
     const { pieces, operations } = cutDelta(answered.delta, PIECE_BYTES);
     it.sent += operations;
@@ -390,7 +400,6 @@ export class SyncSession {
     if ((flags & LAST) === 0) return null;
     // Those that ask for the whole, or compare states, ask for what they have; and one that comes late is about another scope.
     it.behind ||= (flags & CUT) !== 0 && !it.askedWhole && !it.audited && it.requests > 0;
-    scope.behind ||= it.behind;
     if (it.whole !== null && !it.askedWhole) {
       it.askedWhole = true;
       this.#request(name, it, it.whole);
@@ -554,6 +563,7 @@ function newExchange(began: Millis): Exchange {
     shown: null,
     whole: null,
     search: null,
+    fragments: null,
     lengths: new Uint32Array(0),
     ...not,
   };

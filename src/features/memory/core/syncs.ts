@@ -101,7 +101,7 @@ export class Syncs implements Part {
       return;
     }
     if (key === `${this.name}/all`) {
-      for (const scope of this.#scopes.names()) this.#moved.add(scope);
+      for (const scope of this.#scopes.loaded()) this.#moved.add(scope);
       const lag = [...this.#peers.values()].map(({ peer, scope }) => this.silence(peer, scope, turn.now));
       if (lag.length > 0) turn.out.measure('skein_memory_replication_lag_ms', Math.max(...lag));
       this.#measureHealth(turn);

@@ -24,7 +24,9 @@ export async function checkpoint(
   if (word === undefined) {
     const made = await memoryCheckpoint(options, scope);
     if (made === null) return fail(surface, json, none);
-    return say({ schema: 'skein.memory-checkpoint.v1', scope, checkpoint: made }, () => [made]);
+    // A leading hyphen would be read as a flag, and `+` decodes to the same digit.
+    const printed = made.replace(/^-/, '+');
+    return say({ schema: 'skein.memory-checkpoint.v1', scope, checkpoint: printed }, () => [printed]);
   }
   const found = await compareWithCheckpoint(options, scope, word);
   if (found === null) return fail(surface, json, none);

@@ -17,7 +17,7 @@ export async function stats(
 ): Promise<Outcome<ExitCode>> {
   const found = await opened.stats();
   const offers = (await opened.offers()).length;
-  const { health, peers } = found;
+  const { health, peers, sync } = found;
   return done(
     say(
       {
@@ -52,9 +52,17 @@ export async function stats(
           0,
         ),
         ...found.troubles.map(({ who, what, scope }) => style.paint('alarm', clean(`${who} ${what} (${scope})`))),
-        ...(health.status === 'unhealthy' && peers.some(({ detail }) => detail !== '')
-          ? [style.paint('alarm', health.reason)]
-          : []),
+        ...(peers.length === 0
+          ? []
+          : [
+              style.paint(
+                'dim',
+                `${plural(sync.syncs, 'comparison')} (${sync.failures} failed) in ${formatDuration(sync.durationMs)}, ${bytes(sync.receivedBytes)} received, ${bytes(sync.sentBytes)} sent`,
+              ),
+              health.status === 'healthy'
+                ? 'sync is healthy'
+                : style.paint('alarm', clean(`sync is ${health.status}: ${health.reason}`)),
+            ]),
       ],
     ),
   );

@@ -1,14 +1,14 @@
 /** `skein memory sync`: exchanges operations with another replica. */
 import { spawn } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { type Duplex, duplexPair } from 'node:stream';
 import {
-  type MemoryAccess,
   type MemoryOptions,
   sharing,
   type Sharing,
   type StreamSync,
+  type SyncHooks,
   syncOverStream,
 } from '../../../features/memory/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
@@ -16,6 +16,8 @@ import { emit, type ExitCode, fail, type Surface } from '../../shared/surface.ts
 import { bytes, type Cell, clean, plural, symbol, table } from '../../shared/terminal.ts';
 import { decided } from './conflicts.ts';
 import { naming } from './serve.ts';
+import { peerIn } from './sync-peer.ts';
+import { progressOn } from './sync-progress.ts';
 
 export async function sync(
   options: MemoryOptions,
@@ -38,6 +40,9 @@ export async function sync(
       usage(`${where} is neither a directory nor a command`, 'skein memory sync ../other-clone').problem,
     );
   }
+  const local = isDirectory ? peerIn(directory, options) : null;
+  if (local?.ok === false) return fail(surface, json, local.problem);
+  const created = local?.value.isNew === true ? local.value.options.home : null;
   const scope = flags.text('scope');
   const shared = sharing(options);
   // `universal` and `agent` by their names, a federation by the one that people gave it.
@@ -53,30 +58,36 @@ export async function sync(
   const hook = flags.text('on-conflict');
   let said = '';
   let settled = 0;
-  const settles = async (opened: MemoryAccess): Promise<boolean> => {
+  const onSynced: NonNullable<SyncHooks['onSynced']> = async (opened) => {
     const before = settled;
     // oxlint-disable-next-line no-await-in-loop -- one question after another
     if (hook !== null) for (const each of await opened.conflicts()) if (await decided(opened, each, hook)) settled += 1;
     return settled > before;
   };
+  const progress = progressOn(surface);
+  const hooks = { onSynced, onProgress: progress.show };
   let result: StreamSync;
   try {
-    if (isDirectory) {
-      const other = { home: existsSync(join(directory, '.git')) ? join(directory, '.skein') : directory };
+    if (local !== null) {
+      const other = local.value.options;
+      const offered = naming(sharing(other), scope);
       const [near, far] = duplexPair();
       const both = (stream: Duplex) => ({ readable: stream, writable: stream });
-      const serving = syncOverStream(both(far), other, naming(sharing(other), scope), 'serves');
-      [result] = await Promise.all([syncOverStream(both(near), options, wanted, 'asks', settles), serving]);
+      const serving = syncOverStream(both(far), other, offered, 'serves');
+      const asking = syncOverStream(both(near), options, wanted, 'asks', hooks);
+      // The side that fails first has the cause, and both must have closed before the command ends.
+      [result] = await Promise.all([asking, serving]).finally(() => Promise.allSettled([asking, serving]));
     } else {
       const child = spawn('/bin/sh', ['-c', where], { stdio: ['pipe', 'pipe', 'pipe'] });
       child.stderr.on('data', (chunk: Buffer) => (said = (said + chunk.toString()).slice(-2000)));
       const stream = { readable: child.stdout, writable: child.stdin };
-      result = await syncOverStream(stream, options, wanted, 'asks', settles).catch((error: unknown) => {
+      result = await syncOverStream(stream, options, wanted, 'asks', hooks).catch((error: unknown) => {
         child.kill();
         throw error;
       });
     }
   } catch (error) {
+    progress.end();
     const details = said.trim() === '' ? [] : said.trim().split('\n').slice(-3);
     const what = `sync with ${where} failed: ${(error as Error).message}`;
     return fail(surface, json, {
@@ -86,11 +97,13 @@ export async function sync(
       next: 'check the peer, then run the sync again; it resumes where it stopped',
     });
   }
+  progress.end();
   const { results, peer, agent, sentBytes, receivedBytes } = result;
   if (results.length === 0 && scope !== null) {
     return fail(surface, json, usage(`neither replica shares a scope ${scope} with the other`, 'skein memory scopes').problem);
   }
-  emit(surface, json, { schema: 'skein.memory-synced.v1', where, peer, sentBytes, receivedBytes, scopes: results }, (style) => [
+  emit(surface, json, { schema: 'skein.memory-synced.v1', where, peer, sentBytes, receivedBytes, scopes: results, ...(created === null ? {} : { created }) }, (style) => [
+    ...(created === null ? [] : [`created a memory in ${clean(created)}`]),
     ...table(
       style,
       results.map((each): Cell[] => [

@@ -1,0 +1,42 @@
+/** Which memory `skein memory sync DIRECTORY` means. */
+import { existsSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { hasMemory, hostNames, type MemoryOptions } from '../../../features/memory/index.ts';
+import { shellWord } from '../../../kernel/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { usage } from '../../shared/flags.ts';
+import { isOfFleet, type Target, targetsOf } from './targets.ts';
+
+/** `isNew`: the sync creates it. That happens only in a git clone or a `.skein`, and the command reports it. */
+export function peerIn(directory: string, own: MemoryOptions): Outcome<{ readonly options: MemoryOptions; readonly isNew: boolean }> {
+  const nested = join(directory, '.skein');
+  const holds = (home: string): boolean => hasMemory(home) || hostNames(home).length > 0;
+  const isProject = existsSync(nested) || existsSync(join(directory, '.git'));
+  const home = holds(nested) || (isProject && !holds(directory)) ? nested : directory;
+  const found = targetsOf(home, null);
+  if (!found.ok) return found;
+  const targets = found.value;
+  if (targets.length === 0) {
+    if (basename(home) === '.skein') return { ok: true, value: { options: { home }, isNew: true } };
+    const back = own.host === undefined ? own.home : `skein memory serve --home ${shellWord(own.home)} --host ${shellWord(own.host)}`;
+    return usage(
+      `there is no memory in ${directory}`,
+      `to create a replica there: skein memory sync ${shellWord(back)} --home ${shellWord(directory)}`,
+    );
+  }
+  const fleets = targets.filter(isOfFleet);
+  const isSelf = ({ options }: Target): boolean => options.home === own.home && options.host === own.host;
+  const target =
+    targets.find((one) => one.options.host === own.host && !isSelf(one)) ??
+    targets.find(({ options }) => options.host === undefined) ??
+    (fleets.length === 1 ? fleets[0] : targets.length === 1 ? targets[0] : undefined);
+  if (target !== undefined) return { ok: true, value: { options: optionsOf(target), isNew: false } };
+  const hosts = targets.map(({ options }) => options.host!);
+  const serve = `skein memory serve --home ${shellWord(home)} --host ${shellWord(hosts[0]!)}`;
+  return usage(`${home} has several memories: ${hosts.join(', ')}`, `skein memory sync ${shellWord(serve)}`);
+}
+
+/** A passphrase would encrypt a program's plain memory, and that program may not have the passphrase. */
+function optionsOf({ options, stored }: Target): MemoryOptions {
+  return options.host !== undefined && stored?.isEncrypted === false ? { ...options, passphrase: '' } : options;
+}
