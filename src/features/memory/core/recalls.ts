@@ -27,7 +27,9 @@ interface Asked {
   readonly tokens: number | null;
   /** Whole names of what is searched. */
   readonly scopes: readonly string[];
-  /** Why other scopes are not. */
+  /** The scopes that were considered, including those that a policy forbids. */
+  readonly known: readonly string[];
+  /** Why other scopes are not searched. */
   readonly gaps: readonly string[];
 }
 
@@ -61,7 +63,11 @@ export class Recalls implements Part {
       if (asked.request.after === undefined || !this.#covers(asked.request.after)) continue;
       turn.out.timer(key, null);
       const { after: _, ...request } = asked.request;
-      const next = { ...asked, request };
+      // The awaited memory can be in a federation that this host did not know when the question was asked.
+      const { speaker } = asked.heard;
+      const joined = request.scopes === undefined ? this.#readable(speaker).filter((each) => !asked.known.includes(each)) : [];
+      const allowed = joined.filter((each) => this.#engrams.rights.refusal({ ...asked.heard, ...turn }, each) === null);
+      const next = { ...asked, request, scopes: [...asked.scopes, ...allowed] };
       this.#asked.set(key, next);
       this.#gather(key, next, turn);
     }
@@ -94,14 +100,15 @@ export class Recalls implements Part {
     if (this.#asked.size >= ASKED_MAX) return no('unavailable', `${ASKED_MAX} searches are already in progress: retry shortly`);
     const scopes: string[] = [];
     const gaps: string[] = [];
-    for (const scope of request.scopes?.map((each) => wholeName(each, speaker)) ?? this.#readable(speaker)) {
+    const known = request.scopes?.map((each) => wholeName(each, speaker)) ?? this.#readable(speaker);
+    for (const scope of known) {
       if (!mayRead(speaker, scope, this.#scopes.settings(scope))) return no('denied', `${speaker.name} may not read ${scope}`);
       const denied = this.#engrams.rights.refusal(heard, scope);
       if (denied === null) scopes.push(scope);
       else if (request.scopes !== undefined) return denied;
       else gaps.push(denied.message.slice(0, GAP_CHARS_MAX));
     }
-    const asked = { heard, request, tokens, scopes, gaps: gaps.slice(0, GAPS_MAX) };
+    const asked = { heard, request, tokens, scopes, known, gaps: gaps.slice(0, GAPS_MAX) };
     const key = `${this.name}/${ctx.nextId()}`;
     this.#asked.set(key, asked);
     const { after } = request;
