@@ -9,8 +9,9 @@ const COMPOUNDS_MAX = 500; // a part of more words than this is an affix
 export function compoundsWith(word: string, longTerms: string): readonly string[] {
   if (!/^\p{L}{4,40}$/u.test(word)) return [];
   const root = stem(word);
-  const part = root.length > PART_MIN ? root : word;
-  const start = root.slice(0, PART_MIN);
+  // Only the last part of a compound is inflected.
+  const part = root.length > PART_MIN ? root.replace(/(?<=.{6})en$/, '') : word;
+  const start = root.slice(0, PART_MIN).replace(/e$/, '');
   const found = new Set<string>();
   for (let at = longTerms.indexOf(start); at >= 0; at = longTerms.indexOf(start, at + 1)) {
     const head = longTerms.slice(longTerms.lastIndexOf(' ', at) + 1, at);

@@ -99,8 +99,11 @@ function wordKeyword({ text, folded, parts }: Word): Keyword {
   const spelled = /[äöü]/i.test(text)
     ? wordsOf(text.replaceAll(/[äöü]/gi, '$&e').toLowerCase())[0]!.folded
     : folded.replaceAll(/(?<=^|[^aeiouq])([aou])e(?=[^aeiou]..)/g, '$1');
-  if (spelled === folded) return whole;
-  return { ...whole, forms: [...whole.forms, { match: anyOf([termOf(spelled)]), weight: 0.8 }] };
+  const forms = spelled === folded ? whole.forms : [...whole.forms, { match: anyOf([termOf(spelled)]), weight: 0.8 }];
+  if (!/^\p{Lu}\p{Ll}{3}/u.test(text)) return { ...whole, forms };
+  // It may be a German noun.
+  const plurals = anyOf(['n', 'en', 'er'].map((ending) => termOf(folded + ending)));
+  return { ...whole, forms, fallback: [{ text: whole.text, forms: [{ match: plurals, weight: 1 }] }] };
 }
 
 function prefixKeyword({ text, folded }: Word): Keyword {
@@ -112,7 +115,8 @@ function prefixKeyword({ text, folded }: Word): Keyword {
 /** Chinese, Japanese and Thai. Memories are indexed by pairs of characters, so a word is found however they would be segmented. */
 function* segmented(run: string): Generator<Keyword, void> {
   segmenter ??= new Intl.Segmenter('und', { granularity: 'word' });
-  const words = Array.from(segmenter.segment(run), ({ segment }) => segment);
+  // The segmenter's time grows with the square of the length.
+  const words = run.match(/.{1,500}/gu)!.flatMap((piece) => Array.from(segmenter!.segment(piece), ({ segment }) => segment));
   for (const word of words) {
     const bare = word.replace(/(?<=..)ー$/u, '');
     const forms = [{ match: substring(bare), weight: words.length > 1 && bare.length === 1 ? 0.6 : 1 }];

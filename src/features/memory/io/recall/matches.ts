@@ -9,7 +9,7 @@ import { termOf } from './terms.ts';
 const K1 = 1.2;
 const B = 0.4; // memories are short, and a longer one usually says more
 const COMPOUND_WEIGHT = 0.4;
-const SPLIT_WEIGHT = 0.7;
+const FALLBACK_WEIGHT = 0.7;
 /** Keywords for which compounds and topics are looked up too. A longer query has enough exact matches. */
 const EXPANDED_MAX = 48;
 const HOUR_MS = 3_600_000;
@@ -121,10 +121,12 @@ class Lookup {
       const postings = found.map((list) => this.#postings(list.rows, rarity * weight * list.weight, list.count));
       return [{ text, rarity, exact, isPhrase, ...postings.reduce(union) }];
     }
+    const findAll = (others: readonly Keyword[]): readonly Match[] =>
+      others.flatMap((other) => this.#find(other, isExpanded, weight * FALLBACK_WEIGHT));
+    const instead = findAll(fallback);
+    if (instead.length > 0 || word === undefined || !isExpanded) return instead;
     const isKnown = (part: string): boolean => !isStopWord(part) && this.#rows(anyOf([termOf(part)])).length > 0;
-    const parts = word !== undefined && isExpanded && fallback.length === 0 ? splitCompound(word, isKnown) : [];
-    const others = [...fallback, ...parts.map((part) => plainKeyword(part, part))];
-    return others.flatMap((other) => this.#find(other, isExpanded, weight * SPLIT_WEIGHT));
+    return findAll(splitCompound(word, isKnown).map((part) => plainKeyword(part, part)));
   }
 
   /** Whether only the request's tags keep it from matching. */

@@ -1,6 +1,7 @@
 /**
- * Reduces the inflected forms of a word to one term. English follows M. F. Porter, "An algorithm for suffix stripping" (1980), and
- * Russian loses its case endings. The index stores these stems, so a change here needs a new `LAYOUT` in `index-file.ts`.
+ * Reduces the inflected forms of a word to one term. English follows M. F. Porter, "An algorithm for suffix stripping" (1980).
+ * Russian loses its case endings and Arabic its article.
+ * The index stores these stems, so a change here needs a new `LAYOUT` in `index-file.ts`.
  */
 
 /** Forms that are also common words of their own (`left`, `saw`, `bit`) are not listed. */
@@ -13,7 +14,8 @@ const IRREGULAR = suffixTable(
   said:say sang:sing sung:sing sat:sit seen:see sent:send shown:show slept:sleep sold:sell spent:spend spoke:speak spoken:speak
   stole:steal stolen:steal stood:stand swam:swim taught:teach teeth:tooth thought:think threw:throw thrown:throw told:tell took:take
   taken:take understood:understand woke:wake women:woman won:win wore:wear worn:wear wrote:write written:write failure:fail
-  failures:fail statuses:status aliases:alias buses:bus`,
+  failures:fail statuses:status aliases:alias buses:bus added:add adding:add tried:try tries:try flies:fly died:die dies:die
+  tied:tie ties:tie analyses:analysis`,
 );
 const DERIVED = suffixTable(
   `ational:ate tional:tion enci:ence anci:ance izer:ize bli:ble alli:al entli:ent eli:e ousli:ous ization:ize ation:ate ator:ate
@@ -22,13 +24,14 @@ const DERIVED = suffixTable(
 const ADJECTIVAL = suffixTable('icate:ic ative: alize:al iciti:ic ical:ic ful: ness:');
 const RESIDUAL = /(?:al|ance|ence|er|ic|able|ible|ant|ement|ment|ent|(?<=[st])ion|ou|ism|ate|iti|ous|ive|ize)$/;
 const RUSSIAN_ENDING = /(?<=...)(?:[иая]?[ая]ми|[ое]го|[ое]му|[ыи]ми|[иы][еймх]|[ое][вйм]|и?[ая][мх]|ая|ое|ую|и[июя]|[аеиоуыьюя])$/;
+const ARABIC_ARTICLE = /^(?:[وبف]?ال|لل)(?=...)/;
 
 /** `word` is in lower case and has no accents. */
 export function stem(word: string): string {
-  if (!/^[a-z]{3,}$/.test(word)) return word.replace(RUSSIAN_ENDING, '');
+  if (!/^[a-z]{3,}$/.test(word)) return word.replace(RUSSIAN_ENDING, '').replace(ARABIC_ARTICLE, '');
   const american = (IRREGULAR.get(word) ?? word).replace(/(?<=.{4})is(e|es|ed|ing|ations?)$/, 'iz$1');
-  // Porter leaves `allergi` for "allergy" but `allerg` for "allergic".
-  return porter(american).replace(/(?<=.{5})i$/, '');
+  // Porter leaves `deploi` for "deploy" but `deploy` for "deployment", and `allergi` for "allergy" but `allerg` for "allergic".
+  return porter(american).replace(/(?<=[aeou])i$/, 'y').replace(/(?<=.{5})i$/, '');
 }
 
 export function porter(word: string): string {

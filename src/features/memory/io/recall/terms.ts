@@ -8,6 +8,7 @@ import { stem } from './stem.ts';
 /** Starts the terms that are long enough to be compounds, so that they can be listed without reading the whole index. */
 export const LONG = '~';
 const TERM_CHARS_MAX = 64;
+const IDENTIFIER_CHARS_MAX = 256;
 const CACHED_MAX = 20_000;
 
 /** Scripts in which spaces do not separate words, or not from their particles. */
@@ -69,7 +70,10 @@ export function wordsOf(chunk: string): readonly Word[] {
 
 /** The words of a chunk as one: `e-mail` is also `email`, and `user-id` is also `userId`. */
 export function joined(words: readonly Word[]): string {
-  return words.map(({ folded }) => folded).reduce((all, next) => all + (/\d$/.test(all) && /^\d/.test(next) ? '-' : '') + next);
+  return words
+    .map(({ folded }) => folded)
+    .join('-')
+    .replaceAll(/(?<!\d)-|-(?!\d)/g, ''); // `1-23` is not `12-3`
 }
 
 export function termOf(folded: string): string {
@@ -132,7 +136,10 @@ function withShorterVersions(form: string): readonly string[] {
 function partsOf(word: string): readonly string[] {
   if (/^.[+#]/.test(word)) return []; // C++ is not C
   const name = word.replace(/(?:\+\+|#)$/, '');
-  if (!name.includes('_') && name.split(/\d[\d.]*/).length > 3) return []; // a hash or a key
+  const isHash = !name.includes('_') && name.split(/\d[\d.]*/).length > 3;
+  if (isHash || name.length > IDENTIFIER_CHARS_MAX) return [];
   const parts = (name.match(PIECE) ?? []).map(fold);
+  const unnumbered = name.replace(/\d[\d.]*$/, '');
+  if (parts.length > 2 && unnumbered !== name) parts.push(fold(unnumbered.replaceAll('_', ''))); // OAuth2
   return parts.length > 1 || name !== word ? parts : [];
 }
