@@ -22,8 +22,9 @@ export interface QueryRequest {
    * Without words the newest. There is no cursor. Default: by key.
    */
   readonly order?: 'key' | 'best';
-  /** Where a record is and what else it is found by: see `Indexed`. Any of them; at most 1,000 of each. */
+  /** @deprecated Every record has the place `''`. */
   readonly places?: readonly string[];
+  /** @deprecated No record has a mark. */
   readonly marks?: readonly string[];
   /** All of them hold; at most 16. */
   readonly filters?: readonly QueryFilter[];
@@ -32,18 +33,6 @@ export interface QueryRequest {
   /** Where an earlier answer ended. */
   readonly cursor?: string;
 }
-
-/** What a record is found by: how an index is told to read a table. */
-export interface Indexed {
-  readonly text: string;
-  readonly place: string;
-  /** Of two that fit equally well the later one comes first. */
-  readonly time: number;
-  readonly marks: readonly string[];
-}
-
-/** null: such records are not looked for. */
-export type ReadRecord = (room: string, table: string, value: Json) => Indexed | null;
 
 export interface QueryAnswer {
   /** In the order of their keys (bytes of UTF-8), unless the best were asked for. */

@@ -2,30 +2,13 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { canonicalJson, type Json } from '../../src/kernel/index.ts';
-import type { Query, QueryAnswer, QueryRequest, ReadRecord, RecordWrite } from '../../src/ports/index.ts';
+import type { Query, QueryAnswer, QueryRequest, RecordWrite } from '../../src/ports/index.ts';
 
 export interface QueryBench {
   readonly query: Query & { apply(writes: readonly RecordWrite[], loaded: boolean): void };
   readonly wait: <T>(promise: Promise<T>) => Promise<T>;
   readonly dispose: () => void;
 }
-
-/** As any index reads records, and those with a place also by that, their time and their marks. */
-export const readSample: ReadRecord = (_room, _table, value) => {
-  const {
-    place = '',
-    time = 0,
-    marks = [],
-    hidden,
-  } = value as { place?: string; time?: number; marks?: string[]; hidden?: true };
-  const texts: string[] = [];
-  const collect = (part: Json): void => {
-    if (typeof part === 'string') texts.push(part);
-    else if (typeof part === 'object' && part !== null) Object.values(part).forEach(collect);
-  };
-  collect(value);
-  return hidden === true ? null : { text: texts.join('\n'), place, time, marks };
-};
 
 const ALL = { room: 'memory', table: 'engram', limit: 1000 };
 

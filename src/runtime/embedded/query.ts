@@ -1,11 +1,7 @@
 /**
- * Finds records of one host through SQLite: a table by key and an FTS5 index over their texts, in memory or in a file beside the
- * store. It is fed by what the host committed and nothing else. When the host (re)opens, what an earlier process left in the file
- * is compared with all records and only what differs is indexed again, so it is never backed up and never trusted more than the
- * store. Writes are only noted; whoever asks pays for indexing what changed since, each record once.
+ * Finds records of one host through SQLite in RAM: a table by key and an FTS5 index over their texts. It is fed by what the host
+ * committed and nothing else. Writes are only noted; whoever asks pays for indexing what changed since, each record once.
  */
-import { hash } from 'node:crypto';
-import { rmSync } from 'node:fs';
 import { DatabaseSync, type SQLInputValue, type StatementSync } from 'node:sqlite';
 import type { Json } from '../../kernel/index.ts';
 import {
@@ -14,10 +10,8 @@ import {
   QueryError,
   type QueryFilter,
   type QueryRequest,
-  type ReadRecord,
   type RecordWrite,
 } from '../../ports/index.ts';
-import { checkFileFormat, NewerFormatError } from './format-version.ts';
 
 const LIMIT_MAX = 1000;
 const FILTERS_MAX = 16; // each is a term of one statement
@@ -25,25 +19,20 @@ const WORDS_MAX = 64; // of a text asked for
 const NAMED_MAX = 1000; // places or marks of one question
 const NOTED_MAX = 20_000; // changes that wait to be indexed: 20 MB of small records, half a second of work
 const WEIGHED_MAX = 2000; // records that are compared by how well they fit: 2 ms
-const LAYOUT = 3; // of the file; an older one is rebuilt, a newer one refused
 
-export interface SqliteQueryOptions {
-  /** Default: in memory. */
-  readonly path?: string;
-  /** Default: by all texts in them. */
-  readonly read?: ReadRecord;
-}
-
-const byTexts: ReadRecord = (_room, _table, value) => ({
-  text: [...textsOf(value)].join('\n'),
-  place: '',
-  time: 0,
-  marks: [],
-});
+const SCHEMA = `
+  CREATE TABLE record (
+    id INTEGER PRIMARY KEY, room TEXT NOT NULL, "table" TEXT NOT NULL, key TEXT NOT NULL,
+    version INTEGER NOT NULL, value TEXT NOT NULL, UNIQUE (room, "table", key)
+  ) STRICT;
+  CREATE INDEX newest ON record (room, "table");
+  CREATE VIRTUAL TABLE words USING fts5 (
+    texts, content = '', contentless_delete = 1, tokenize = "unicode61 remove_diacritics 0", prefix = '2 3'
+  );
+`;
 
 export class SqliteQuery implements Query {
   readonly #database: DatabaseSync;
-  readonly #read: ReadRecord;
   readonly #known: StatementSync;
   readonly #valued: StatementSync;
   readonly #remove: StatementSync;
@@ -54,18 +43,16 @@ export class SqliteQuery implements Query {
   #replaced = false;
   #closed = false;
 
-  constructor({ path = ':memory:', read = byTexts }: SqliteQueryOptions = {}) {
-    this.#read = read;
-    this.#database = opened(path);
+  constructor() {
+    this.#database = new DatabaseSync(':memory:');
+    this.#database.exec(SCHEMA);
     const prepare = (sql: string): StatementSync => this.#database.prepare(sql);
     this.#known = prepare('SELECT id, value FROM record WHERE room = ? AND "table" = ? AND key = ?');
     this.#valued = prepare('SELECT key, version, value FROM record WHERE id = ?');
     this.#remove = prepare('DELETE FROM record WHERE id = ?');
     this.#removeWords = prepare('DELETE FROM words WHERE rowid = ?');
-    this.#insert = prepare(
-      'INSERT INTO record (room, "table", key, version, value, place, time) VALUES (?, ?, ?, ?, ?, ?, ?) RETURNING id',
-    );
-    this.#insertWords = prepare('INSERT INTO words (rowid, texts, marks) VALUES (?, ?, ?)');
+    this.#insert = prepare('INSERT INTO record (room, "table", key, version, value) VALUES (?, ?, ?, ?, ?) RETURNING id');
+    this.#insertWords = prepare('INSERT INTO words (rowid, texts) VALUES (?, ?)');
   }
 
   /** What a host committed, in its order; `loaded`: it is all there is. */
@@ -92,13 +79,6 @@ export class SqliteQuery implements Query {
     });
   }
 
-  /** Nothing that was deleted stays in the file. */
-  scrub(): void {
-    if (this.#closed) return;
-    this.#index();
-    this.#database.exec("INSERT INTO words (words) VALUES ('optimize'); PRAGMA wal_checkpoint(TRUNCATE)");
-  }
-
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -117,19 +97,15 @@ export class SqliteQuery implements Query {
     this.#index();
     const conditions = ['room = ?', '"table" = ?'];
     const values: SQLInputValue[] = [room, table];
-    if (places !== undefined) {
-      conditions.push(`place IN (${places.map(() => '?').join()})`);
-      values.push(...places);
-    }
     for (const filter of filters) conditions.push(conditionOf(filter, values));
     const words = wordsOf(text);
-    const marked = marks === undefined ? null : `marks : (${marks.map(markOf).join(' OR ') || 'none'})`;
-    if (order === 'best') return { records: this.#best(words, marked, conditions, values, limit), cursor: null };
+    if (places?.includes('') === false || marks !== undefined) return { records: [], cursor: null };
+    if (order === 'best') return { records: this.#best(words, conditions, values, limit), cursor: null };
     if (cursor !== undefined) {
       conditions.push('key > ?');
       values.push(cursor);
     }
-    const match = [...words.map((word) => `texts : ${word}`), ...(marked === null ? [] : [marked])].join(' AND ');
+    const match = words.map((word) => `texts : ${word}`).join(' AND ');
     if (match !== '') {
       conditions.push('id IN (SELECT rowid FROM words WHERE words MATCH ?)');
       values.push(match);
@@ -143,17 +119,13 @@ export class SqliteQuery implements Query {
   /** Weighing costs a microsecond or two a record, so only words that few records have are weighed; the others find by time. */
   #best(
     words: readonly string[],
-    marked: string | null,
     conditions: readonly string[],
     values: readonly SQLInputValue[],
     limit: number,
   ): QueryAnswer['records'] {
     const where = conditions.join(' AND ');
-    if (words.length === 0 && marked === null) {
-      return this.#rows(`SELECT key, version, value FROM record WHERE ${where} ORDER BY time DESC, id DESC LIMIT ?`, [
-        ...values,
-        limit,
-      ]);
+    if (words.length === 0) {
+      return this.#rows(`SELECT key, version, value FROM record WHERE ${where} ORDER BY id DESC LIMIT ?`, [...values, limit]);
     }
     const count = this.#database.prepare('SELECT count(*) AS n FROM (SELECT 1 FROM words WHERE words MATCH ? LIMIT ?)');
     const rare: string[] = [];
@@ -163,17 +135,15 @@ export class SqliteQuery implements Query {
       return { word, n };
     });
     for (const { word, n } of counted.toSorted((a, b) => a.n - b.n)) if (n > 0 && (left -= n) >= 0) rare.push(word);
-    const matching = (some: readonly string[]): string =>
-      [...(some.length === 0 ? [] : [`texts : (${some.join(' OR ')})`]), ...(marked === null ? [] : [marked])].join(' AND ');
     // Values are read of those alone that are answered.
     const first = (order: string, some: readonly string[]): QueryAnswer['records'] =>
       this.#database
         .prepare(
           `SELECT record.id FROM words CROSS JOIN record ON record.id = words.rowid WHERE words MATCH ? AND ${where} ORDER BY ${order} LIMIT ?`,
         )
-        .all(matching(some), ...values, limit)
+        .all(`texts : (${some.join(' OR ')})`, ...values, limit)
         .map(({ id }) => readOf(this.#valued.get(id!)));
-    const found = rare.length > 0 ? first('rank', rare) : marked !== null && words.length === 0 ? first('time DESC', []) : [];
+    const found = rare.length > 0 ? first('rank', rare) : [];
     if (found.length === limit || rare.length === words.length) return found;
     const has = new Set(found.map(({ key }) => key));
     const common = first('words.rowid DESC', words);
@@ -198,10 +168,9 @@ export class SqliteQuery implements Query {
         if (old?.value === value) continue;
         if (old !== undefined) this.#forget(old.id);
         const json = value === null ? null : (JSON.parse(value) as Json);
-        const read = json === null ? null : this.#read(room, table, json);
-        if (read === null) continue;
-        const { id } = this.#insert.get(room, table, key, version, value, read.place, read.time) as { id: number };
-        this.#insertWords.run(id, read.text, read.marks.map(markOf).join(' '));
+        if (json === null) continue;
+        const { id } = this.#insert.get(room, table, key, version, value) as { id: number };
+        this.#insertWords.run(id, [...textsOf(json)].join('\n'));
       }
       database.exec('COMMIT');
     } catch (error) {
@@ -224,57 +193,9 @@ export class SqliteQuery implements Query {
   }
 }
 
-/** Throws `NewerFormatError` for an index that a later version wrote. A damaged one passes, because it is rebuilt. */
-export function checkIndexFormat(path: string): void {
-  let database: DatabaseSync | null = null;
-  try {
-    database = new DatabaseSync(path, { readOnly: true, timeout: 5000 });
-    checkFileFormat(database, `the search index ${path}`, LAYOUT);
-  } catch (error) {
-    if (error instanceof NewerFormatError) throw error;
-  } finally {
-    database?.close();
-  }
-}
-
-/** The file of an earlier process where it can be used, else a new one. */
-function opened(path: string, again = true): DatabaseSync {
-  try {
-    const database = new DatabaseSync(path, { timeout: 5000 });
-    const layout = checkFileFormat(database, `the search index ${path}`, LAYOUT);
-    database.exec(
-      'PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF; PRAGMA secure_delete = ON; PRAGMA mmap_size = 1073741824',
-    ); // nothing in it is the only copy
-    if (layout === LAYOUT) return database;
-    database.exec(`
-      DROP TABLE IF EXISTS record; DROP TABLE IF EXISTS words;
-      CREATE TABLE record (
-        id INTEGER PRIMARY KEY, room TEXT NOT NULL, "table" TEXT NOT NULL, key TEXT NOT NULL,
-        version INTEGER NOT NULL, place TEXT NOT NULL, time INTEGER NOT NULL, value TEXT NOT NULL, UNIQUE (room, "table", key)
-      ) STRICT;
-      CREATE INDEX newest ON record (room, "table", time);
-      CREATE VIRTUAL TABLE words USING fts5 (
-        texts, marks, content = '', contentless_delete = 1, tokenize = "unicode61 remove_diacritics 0", prefix = '2 3'
-      );
-      INSERT INTO words (words, rank) VALUES ('rank', 'bm25(1.0, 0.0)');
-      PRAGMA user_version = ${LAYOUT};
-    `);
-    return database;
-  } catch (error) {
-    if (path === ':memory:' || !again || error instanceof NewerFormatError) throw error;
-    for (const suffix of ['', '-wal', '-shm']) rmSync(path + suffix, { force: true });
-    return opened(path, false);
-  }
-}
-
 function readOf(row: unknown): QueryAnswer['records'][number] {
   const { key, version, value } = row as { readonly key: string; readonly version: number; readonly value: string };
   return { key, version, value: JSON.parse(value) as Json };
-}
-
-/** One word of the index, whatever the mark is. */
-function markOf(mark: string): string {
-  return `m${hash('sha256', mark).slice(0, 20)}`;
 }
 
 /** Words of a person's text as FTS5 reads them, each quoted, so that nothing in it is an operator. */

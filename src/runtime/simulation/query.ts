@@ -6,7 +6,6 @@ import {
   QueryError,
   type QueryFilter,
   type QueryRequest,
-  type ReadRecord,
   type RecordWrite,
 } from '../../ports/index.ts';
 import type { Timeline } from './timeline.ts';
@@ -20,12 +19,10 @@ const WORD = /[\p{L}\p{N}\p{Co}]+/gu;
 
 export class SimQuery implements Query {
   readonly #timeline: Timeline;
-  readonly #read: ReadRecord;
   readonly #tables = new Map<string, Map<string, Kept>>();
 
-  constructor(timeline: Timeline, read: ReadRecord = byTexts) {
+  constructor(timeline: Timeline) {
     this.#timeline = timeline;
-    this.#read = read;
   }
 
   /** What a host committed; `loaded`: it is all there is. */
@@ -58,31 +55,21 @@ export class SimQuery implements Query {
     const wanted = [...(text ?? '').toLowerCase().matchAll(/([\p{L}\p{N}\p{Co}]+)(\*?)/gu)];
     const best = order === 'best';
     const found = [...(this.#tables.get(`${room}\0${table}`) ?? [])].flatMap(([key, { version, value }]) => {
-      const read = this.#read(room, table, value);
-      if (read === null || (!best && cursor !== undefined && byCodePoints(key, cursor) <= 0)) return [];
-      if (places?.includes(read.place) === false || marks?.some((each) => read.marks.includes(each)) === false) return [];
-      const words = [...read.text.toLowerCase().matchAll(WORD)].map(([word]) => word);
+      if (!best && cursor !== undefined && byCodePoints(key, cursor) <= 0) return [];
+      if (places?.includes('') === false || marks !== undefined) return [];
+      const words = [...[...textsOf(value)].join('\n').toLowerCase().matchAll(WORD)].map(([word]) => word);
       const fits = wanted.filter(([, word, begins]) =>
         words.some((each) => (begins === '*' ? each.startsWith(word!) : each === word)),
       ).length;
       if (fits < (best ? Math.min(1, wanted.length) : wanted.length)) return [];
       if (!filters.every((filter) => holds(value, filter))) return [];
-      return [{ fits, time: read.time, record: { key, version, value } }];
+      return [{ fits, record: { key, version, value } }];
     });
-    const sorted = found.toSorted((a, b) =>
-      best ? b.fits - a.fits || b.time - a.time : byCodePoints(a.record.key, b.record.key),
-    );
+    const sorted = found.toSorted((a, b) => (best ? b.fits - a.fits : byCodePoints(a.record.key, b.record.key)));
     const records = sorted.slice(0, limit).map(({ record }) => record);
     return { records, cursor: !best && found.length > limit ? records.at(-1)!.key : null };
   }
 }
-
-const byTexts: ReadRecord = (_room, _table, value) => ({
-  text: [...textsOf(value)].join('\n'),
-  place: '',
-  time: 0,
-  marks: [],
-});
 
 function holds(value: Json, { field, is, value: wanted }: QueryFilter): boolean {
   let at: Json | undefined = value;

@@ -26,14 +26,20 @@ const FINDS: Record<string, string[]> = {
   'ＡＰＩ ﬁle ｻｰﾊﾞｰ hy\u00adphen': ['api', 'file', 'サーバー', 'hyphen'],
   'резервная копия базы ещё создаётся': ['база', 'резервную', 'копии', 'еще'],
   'डेटाबेस धीमा है, كَتَبَ': ['डेटाबेस', 'كتب'],
-  '生产环境的数据库每天凌晨备份': ['数据库', '备份', '数据库什么时候备份', '环境'],
+  生产环境的数据库每天凌晨备份: ['数据库', '备份', '数据库什么时候备份', '环境'],
   '使用Redis作为缓存，我的猫喜欢茶': ['redis', '缓存', '猫', '茶', '猫在哪里'],
-  '本番環境のデータベースは東京にあります': ['東京', 'データベース', 'データベースはどこですか', '本番'],
+  本番環境のデータベースは東京にあります: ['東京', 'データベース', 'データベースはどこですか', '本番'],
   '昨日すしを食べました。サーバを再起動': ['食べる', 'すし', 'すしが好き', 'サーバー', '起動'],
   '데이터베이스를 서울에서 배포했습니다': ['데이터베이스', '데이터베이스가', '서울', '서울은 어디', '배포', '배포하다'],
   '집에 고양이가 있다': ['집', '집에서', '고양이', '고양이를'],
   ฐานข้อมูลสำรองทุกวัน: ['ข้อมูล', 'สำรอง'],
-  'Die Produktionsdatenbankverbindung zum Hauptserver im Krankenhaus': ['Datenbank', 'Verbindung', 'Produktion', 'Server', 'Haus'],
+  'Die Produktionsdatenbankverbindung zum Hauptserver im Krankenhaus': [
+    'Datenbank',
+    'Verbindung',
+    'Produktion',
+    'Server',
+    'Haus',
+  ],
   'Die Verbindung zur Datenbank ist ein Problem für die Sicherung': ['Datenbankverbindung', 'Datenbanken', 'Sicherungsproblem'],
   'getUserById throws in HTTPServer': ['user', 'getUserById', 'get_user_by_id', 'getuserbyid', 'getUser', 'http', 'server'],
   'set MAX_RETRY_COUNT in src/config/app_settings.py': ['retry', 'maxRetryCount', 'app_settings.py', 'src/config', 'settings'],
@@ -83,7 +89,26 @@ it('reads a query of thousands of words to its end', async () => {
 });
 
 it('treats any text as text, and finds a memory by its own text', async () => {
-  const syntax = fc.constantFrom('"', '*', ' OR ', 'NEAR(', ':', '^', '=', '@', '~', '-', '.', '_', "'", '#', '++', '\0', '1', 'ー');
+  const syntax = fc.constantFrom(
+    '"',
+    '*',
+    ' OR ',
+    'NEAR(',
+    ':',
+    '^',
+    '=',
+    '@',
+    '~',
+    '-',
+    '.',
+    '_',
+    "'",
+    '#',
+    '++',
+    '\0',
+    '1',
+    'ー',
+  );
   const unit = fc.oneof(syntax, fc.string({ unit: 'binary', maxLength: 2 }), fc.string({ unit: 'grapheme', maxLength: 3 }));
   await fc.assert(
     fc.asyncProperty(fc.string({ unit, minLength: 1 }), async (text) => {
@@ -96,10 +121,18 @@ it('treats any text as text, and finds a memory by its own text', async () => {
 });
 
 it("stems like SQLite's implementation of Porter's algorithm", () => {
-  const words = [...new Set(readFileSync('LICENSE', 'utf8').toLowerCase().match(/[a-z]{4,}/g))];
+  const words = [
+    ...new Set(
+      readFileSync('LICENSE', 'utf8')
+        .toLowerCase()
+        .match(/[a-z]{4,}/g),
+    ),
+  ];
   const database = new DatabaseSync(':memory:');
   database.exec('CREATE VIRTUAL TABLE t USING fts5(a, tokenize = porter); CREATE VIRTUAL TABLE v USING fts5vocab(t, instance)');
-  words.push(...'ponies caresses agreed hopping filing happy relational hopefulness adoption controlling generalization'.split(' '));
+  words.push(
+    ...'ponies caresses agreed hopping filing happy relational hopefulness adoption controlling generalization'.split(' '),
+  );
   database.prepare('INSERT INTO t VALUES (?)').run(words.join(' '));
   const stems = database.prepare('SELECT term FROM v ORDER BY offset').all();
   database.close();

@@ -40,8 +40,9 @@ export function splitCompound(word: string, isKnown: (part: string) => boolean, 
       if (parts.length > 0) return [head, ...parts];
     }
   }
+  if (partsMax <= 2) return [];
   // With one unknown part, the known one has to be long, so that it is no coincidence.
-  for (let length = word.length - PART_MIN; partsMax > 2 && length >= 7; length--) {
+  for (let length = word.length - PART_MIN; length >= 7; length--) {
     const part = [word.slice(0, length), word.slice(-length)].find(isKnown);
     if (part !== undefined) return [part];
   }

@@ -123,7 +123,11 @@ function* segmented(run: string): Generator<Keyword, void> {
     const root = /^\p{sc=Han}+(?=\p{sc=Hira})/u.exec(word)?.[0]; // 食べる finds 食べました
     if (root !== undefined) forms.push({ match: substring(root), weight: 0.6 });
     const pairs = /^\p{sc=Han}{3,}$/u.test(word) ? bigramsOf(word) : [];
-    yield { text: word, forms, fallback: pairs.map((pair) => ({ text: pair, forms: [{ match: substring(pair), weight: 0.6 }] })) };
+    yield {
+      text: word,
+      forms,
+      fallback: pairs.map((pair) => ({ text: pair, forms: [{ match: substring(pair), weight: 0.6 }] })),
+    };
   }
   // The dictionary splits names and technical terms, whose pieces should be adjacent.
   for (const [i, word] of words.slice(1).entries()) {
@@ -139,7 +143,8 @@ function koreanKeyword(word: string): Keyword {
   const bare = word.replace(KOREAN_PARTICLE, '');
   const forms = [{ match: word.length === 1 ? anyOf([word]) : substring(word), weight: 1 }];
   // One syllable may be left of a noun that only seems to end in a particle.
-  if (bare !== word) forms.push(bare.length === 1 ? { match: anyOf([bare]), weight: 0.5 } : { match: substring(bare), weight: 1 });
+  if (bare !== word)
+    forms.push(bare.length === 1 ? { match: anyOf([bare]), weight: 0.5 } : { match: substring(bare), weight: 1 });
   let shorter: Keyword[] = word.length === 1 ? [{ text: word, forms: [{ match: substring(word), weight: 0.5 }] }] : [];
   for (let length = 2; length < Math.min(bare.length, 12); length++) {
     const text = bare.slice(0, length);

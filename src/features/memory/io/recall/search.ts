@@ -92,7 +92,9 @@ class Search {
     const tagged = request.tags === undefined ? null : markedWith('tag', request.tags);
     for (let after: Entry | null = null, score = 0; ;) {
       const page = this.#file.newest(scopes, tagged, after, NEWEST_PAGE);
-      for (const entries of Map.groupBy(page, ({ content }) => content).values()) yield { entries, score: score-- };
+      const groups = new Map<number, Entry[]>();
+      for (const entry of page) groups.set(entry.content, [...(groups.get(entry.content) ?? []), entry]);
+      for (const entries of groups.values()) yield { entries, score: score-- };
       if (page.length < NEWEST_PAGE) return;
       after = page.at(-1)!;
     }

@@ -1,5 +1,6 @@
 /** The port for semantic search. */
 import { messageOf } from '../../../../kernel/index.ts';
+import { clipped } from './explain.ts';
 
 /** Finds memories by meaning, for example in an index of embeddings. */
 export interface Similar {
@@ -28,6 +29,6 @@ export async function askSimilar(similar: Similar, text: string, scopes: readonl
     if (!Array.isArray(ids) || !Array.isArray(gaps)) throw new TypeError('near() must return a list of ids');
     return { ids: ids.filter((id): id is string => typeof id === 'string').slice(0, IDS_MAX), gaps: gaps.map(String) };
   } catch (error) {
-    return { ids: [], gaps: [`semantic search failed (${messageOf(error).slice(0, 400)}): the results match by words only`] };
+    return { ids: [], gaps: [`semantic search failed (${clipped(messageOf(error), 400)}): the results match by words only`] };
   }
 }

@@ -23,7 +23,8 @@ const DERIVED = suffixTable(
 );
 const ADJECTIVAL = suffixTable('icate:ic ative: alize:al iciti:ic ical:ic ful: ness:');
 const RESIDUAL = /(?:al|ance|ence|er|ic|able|ible|ant|ement|ment|ent|(?<=[st])ion|ou|ism|ate|iti|ous|ive|ize)$/;
-const RUSSIAN_ENDING = /(?<=...)(?:[иая]?[ая]ми|[ое]го|[ое]му|[ыи]ми|[иы][еймх]|[ое][вйм]|и?[ая][мх]|ая|ое|ую|и[июя]|[аеиоуыьюя])$/;
+const RUSSIAN_ENDING =
+  /(?<=...)(?:[иая]?[ая]ми|[ое]го|[ое]му|[ыи]ми|[иы][еймх]|[ое][вйм]|и?[ая][мх]|ая|ое|ую|и[июя]|[аеиоуыьюя])$/;
 const ARABIC_ARTICLE = /^(?:[وبف]?ال|لل)(?=...)/;
 
 /** `word` is in lower case and has no accents. */
@@ -31,7 +32,9 @@ export function stem(word: string): string {
   if (!/^[a-z]{3,}$/.test(word)) return word.replace(RUSSIAN_ENDING, '').replace(ARABIC_ARTICLE, '');
   const american = (IRREGULAR.get(word) ?? word).replace(/(?<=.{4})is(e|es|ed|ing|ations?)$/, 'iz$1');
   // Porter leaves `deploi` for "deploy" but `deploy` for "deployment", and `allergi` for "allergy" but `allerg` for "allergic".
-  return porter(american).replace(/(?<=[aeou])i$/, 'y').replace(/(?<=.{5})i$/, '');
+  return porter(american)
+    .replace(/(?<=[aeou])i$/, 'y')
+    .replace(/(?<=.{5})i$/, '');
 }
 
 export function porter(word: string): string {
