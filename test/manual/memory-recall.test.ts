@@ -26,7 +26,10 @@ it('finds what the table of matches says', async () => {
     for (const [i, query] of queries!.split(', ').entries()) {
       const texts = [wanted!.split(', ')[i]!, ...(unwanted?.split(' or ') ?? [])];
       const { found } = await searchIn(texts.map((text, n) => engram(n, text)))({ text: query.slice(1, -1) });
-      expect(found.map(({ text }) => text), query).toEqual([texts[0]]);
+      expect(
+        found.map(({ text }) => text),
+        query,
+      ).toEqual([texts[0]]);
     }
   }
 });

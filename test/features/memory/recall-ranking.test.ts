@@ -135,8 +135,16 @@ describe('with a semantic search', () => {
   });
 
   it('returns nothing that the caller may not see or has filtered out', async () => {
-    const hidden = [engram(1, 'a', { scope: 'agent/bob', tags: ['x'] }), engram(2, 'b', { archived: true, tags: ['x'] }), engram(3, 'c')];
-    const answer = await searchIn(hidden)({ text: 'query', tags: ['x'] }, {}, { near: async () => [...ids(hidden), 'no such id'] });
+    const hidden = [
+      engram(1, 'a', { scope: 'agent/bob', tags: ['x'] }),
+      engram(2, 'b', { archived: true, tags: ['x'] }),
+      engram(3, 'c'),
+    ];
+    const answer = await searchIn(hidden)(
+      { text: 'query', tags: ['x'] },
+      {},
+      { near: async () => [...ids(hidden), 'no such id'] },
+    );
     expect(answer.found).toEqual([]);
   });
 

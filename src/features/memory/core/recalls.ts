@@ -86,7 +86,9 @@ export class Recalls implements Part {
     if (asked === undefined) return;
     this.#asked.delete(key);
     if (outcome.status !== 'done' || !memory.RecalledEvent.check(outcome.value)) {
-      const cause = causeOf(outcome).slice(0, CAUSE_CHARS_MAX).replace(/[\ud800-\udbff]$/, '');
+      const cause = causeOf(outcome)
+        .slice(0, CAUSE_CHARS_MAX)
+        .replace(/[\ud800-\udbff]$/, '');
       this.#reply(asked, { found: [], gaps: [`the memory search failed (${cause}): retry`] }, out);
       return;
     }

@@ -32,7 +32,8 @@ export function documentOf(engram: Engram): Document {
   const tokens = new Set([...counts.keys(), ...marksOf(engram)]);
   for (const [term, count] of counts) if (count >= FREQUENT_COUNT) tokens.add(FREQUENT + term);
   const author = engram.author.slice(engram.author.indexOf('/') + 1);
-  for (const term of termsOf(`${author}\n${engram.subject ?? ''}\n${LABEL.exec(engram.text)?.[0] ?? ''}`)) tokens.add(TOPIC + term);
+  for (const term of termsOf(`${author}\n${engram.subject ?? ''}\n${LABEL.exec(engram.text)?.[0] ?? ''}`))
+    tokens.add(TOPIC + term);
   return { tokens, length: terms.length };
 }
 
@@ -44,7 +45,14 @@ export function fingerprintOf(engram: Engram): number {
 /** Equal for duplicates: memories that differ at most in case, spacing, tags and who learned them when. */
 export function contentOf({ text, subject, relation, object, events, values }: Engram): number {
   const wording = text.toLowerCase().replaceAll(/\s+/g, ' ').trim();
-  const said = [wording, subject, relation, object, ...events.map((each) => each.text), ...values.filter((each) => each !== text)];
+  const said = [
+    wording,
+    subject,
+    relation,
+    object,
+    ...events.map((each) => each.text),
+    ...values.filter((each) => each !== text),
+  ];
   return hash('sha256', said.join('\n').normalize('NFC'), 'buffer').readIntBE(0, 6);
 }
 

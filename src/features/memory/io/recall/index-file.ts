@@ -202,7 +202,11 @@ export class IndexFile {
   }
 
   #count(scope: number, change: number, row: number): void {
-    this.#sql('UPDATE scope SET entries = entries + ?, length = length + ? WHERE id = ?').run(change, change * lengthOf(row), scope);
+    this.#sql('UPDATE scope SET entries = entries + ?, length = length + ? WHERE id = ?').run(
+      change,
+      change * lengthOf(row),
+      scope,
+    );
   }
 
   #entries(sql: string, ...values: readonly (string | number)[]): readonly Entry[] {
@@ -238,7 +242,9 @@ function openDatabase(path: string | null): DatabaseSync {
   try {
     const layout = checkFileFormat(database, `the search index ${path}`, LAYOUT);
     if (layout === LAYOUT || database.prepare('SELECT 1 FROM sqlite_schema').get() === undefined) {
-      database.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON; PRAGMA temp_store = MEMORY');
+      database.exec(
+        'PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON; PRAGMA temp_store = MEMORY',
+      );
       if (layout !== LAYOUT) database.exec(SCHEMA);
       return database;
     }

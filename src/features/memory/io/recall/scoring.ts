@@ -65,7 +65,9 @@ export class Ranking {
 
   /** Best first. Context is looked up for one batch at a time, so a caller that stops early pays for little of it. */
   *candidates(): Generator<Candidate, void> {
-    const order = new Float64Array(this.#rows.map((row) => Math.floor(this.#score(row, 0) * SCORE_STEPS) * ROWS + row)).toSorted();
+    const order = new Float64Array(
+      this.#rows.map((row) => Math.floor(this.#score(row, 0) * SCORE_STEPS) * ROWS + row),
+    ).toSorted();
     const seen = new Set<number>();
     for (let end = order.length; end > 0;) {
       const groups = new Map<number, Entry[]>();

@@ -44,7 +44,9 @@ export class Selection {
       const confidence = effectiveConfidence([...words.values()]);
       const { confidenceMin = 0 } = this.#search.request;
       const worth = (engram: Engram): number => effectiveConfidence([this.#wordOf(engram)]);
-      const engram = copies.reduce((best, each) => ((worth(each) - worth(best) || each.changed - best.changed) > 0 ? each : best));
+      const engram = copies.reduce((best, each) =>
+        (worth(each) - worth(best) || each.changed - best.changed) > 0 ? each : best,
+      );
       if (confidence >= confidenceMin) return { engram, copies, confidence, authors: words.size };
       reason = `below a confidence of ${confidenceMin}`;
     }

@@ -22,7 +22,12 @@ export interface SimilarResult {
 const IDS_MAX = 1000;
 
 /** Never rejects. */
-export async function askSimilar(similar: Similar, text: string, scopes: readonly string[], limit: number): Promise<SimilarResult> {
+export async function askSimilar(
+  similar: Similar,
+  text: string,
+  scopes: readonly string[],
+  limit: number,
+): Promise<SimilarResult> {
   try {
     const answer: unknown = await similar.near(text, scopes, limit);
     const { ids, gaps = [] } = (Array.isArray(answer) ? { ids: answer } : (answer ?? {})) as Partial<Record<string, unknown>>;
