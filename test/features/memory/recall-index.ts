@@ -48,7 +48,7 @@ export function sequence(texts: readonly string[]): memory.EngramRecord[] {
 }
 
 export function indexOf(engrams: readonly memory.EngramRecord[], path: string | null = null): MemoryIndex {
-  const values = new Map<string, any>(engrams.map((each) => [each.id, each]));
+  const values = new Map(engrams.map((each) => [each.id, each as never]));
   const keys = [...values.keys()].toSorted();
   const index = new MemoryIndex({
     path,
@@ -56,7 +56,7 @@ export function indexOf(engrams: readonly memory.EngramRecord[], path: string | 
       get: (_table, key) => values.get(key) ?? null,
       scan(_table, { after, limit }) {
         const start = after === undefined ? 0 : keys.indexOf(after) + 1;
-        return keys.slice(start, start + limit).map((key) => ({ key, value: values.get(key) }));
+        return keys.slice(start, start + limit).map((key) => ({ key, value: values.get(key)! }));
       },
     },
   });

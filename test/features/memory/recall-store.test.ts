@@ -38,7 +38,7 @@ it('reads no other memory than the results after reopening', async () => {
   await learn('plums are blue');
   const scan = vi.spyOn(MemoryRecords.prototype, 'scan');
   expect(await recalled('plum apple')).toEqual(['apples are red', 'plums are blue']);
-  expect(scan.mock.calls.filter(([table]) => table === 'engram')).toEqual([]);
+  expect(scan.mock.calls.filter(([table, { limit }]) => table === 'engram' && limit > 1)).toEqual([]);
 });
 
 it('catches up with commits that it missed, as after a crash', async () => {

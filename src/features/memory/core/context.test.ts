@@ -26,7 +26,7 @@ it('names who said it, not who took it over, and tells what did not fit', () => 
 });
 
 it('has a text once, even if it is attended too', () => {
-  const attended = [{ id: 'a.9', type: 'instant', text: 'Bo likes  tea' }] as any;
+  const attended = [{ id: 'a.9', type: 'instant', text: 'Bo likes  tea' }] as never;
   const found = [
     { ...known, id: 'a.1', text: 'bo likes tea', confidence: 700 },
     { ...known, id: 'a.2', text: 'no milk', confidence: 700 },
