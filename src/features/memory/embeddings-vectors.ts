@@ -1,0 +1,54 @@
+/** The vectors of an open memory: follows its commits, and searches them if a model is configured. */
+import { setMaxListeners } from 'node:events';
+import { checkOptions, InvalidOptionError, is, TIMER_MS_MAX } from '../../kernel/index.ts';
+import { embedderOptions } from './embeddings.ts';
+import { MemoryRefused } from './errors.ts';
+import { Embedder, type EmbeddingStatus, SemanticIndex, type Similar, Tracker, type TrackerOptions } from './io/index.ts';
+import type { MemoryOptions } from './options.ts';
+
+export class Vectors {
+  /** It runs without a model too, so that vectors are always deleted with their memories. */
+  readonly follower: Tracker;
+  /** The semantic search of a recall: the caller's own, or the built-in one. */
+  readonly similar: Similar | undefined;
+  readonly #semantic: SemanticIndex | null;
+  readonly #closing = new AbortController();
+
+  /** Opens nothing. @throws InvalidOptionError */
+  constructor({ embeddings, similar, brief = false }: MemoryOptions, files: TrackerOptions) {
+    if (similar !== undefined && embeddings !== undefined && embeddings !== false)
+      throw new InvalidOptionError('openMemory: "similar" replaces the search that "embeddings" configures: pass only one of them');
+    const embedder = similar === undefined ? embedderOptions(embeddings) : null;
+    setMaxListeners(0, this.#closing.signal);
+    this.follower = new Tracker(files, () => this.#semantic?.wake());
+    this.#semantic = embedder === null ? null : new SemanticIndex(new Embedder(embedder), this.follower, this.#closing.signal, brief);
+    this.similar = similar ?? this.#semantic ?? undefined;
+  }
+
+  /** Call it once the store is held. @throws NewerFormatError */
+  start(): void {
+    this.follower.start();
+    this.#semantic?.wake();
+  }
+
+  async embed(options: { readonly timeoutMs?: number }): Promise<EmbeddingStatus> {
+    checkOptions('embed', options, { timeoutMs: is.integer(1, TIMER_MS_MAX) });
+    if (this.#semantic !== null) return this.#semantic.embed(options.timeoutMs ?? TIMER_MS_MAX);
+    throw new MemoryRefused(
+      'invalid',
+      'no embedding model is configured: set SKEIN_EMBEDDINGS_URL and SKEIN_EMBEDDINGS_MODEL, or the option "embeddings", for the process that opens the memory',
+    );
+  }
+
+  /** Resolves when the vectors of deleted memories have left the file. */
+  async scrub(): Promise<void> {
+    await this.follower.scrub();
+    this.#semantic?.wake();
+  }
+
+  /** Call it after the last commit. It abandons a request in progress, and the next opening continues. */
+  close(): Promise<void> {
+    this.#closing.abort(new Error('the memory is closed'));
+    return this.follower.close();
+  }
+}

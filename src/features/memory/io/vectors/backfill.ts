@@ -1,0 +1,132 @@
+/** Embeds the queued chunks in batches, the latest first, and retries with backoff while the provider fails. */
+import { EventEmitter, once } from 'node:events';
+import { BATCH_MAX, type Embedder } from './embedder.ts';
+import { EmbeddingError } from './providers.ts';
+import type { Tracker } from './tracker.ts';
+import type { Vector } from './vector.ts';
+import type { VectorFile } from './vector-file.ts';
+
+const VERIFIED_MS = 60_000; // how long the provider is assumed to serve the same model
+const RETRY_MS_MIN = 500;
+const RETRY_MS_MAX = 60_000;
+
+export class Backfill {
+  /** Why the last run stopped early, or null. */
+  failure: unknown = null;
+  readonly #embedder: Embedder;
+  readonly #tracker: Tracker;
+  readonly #closed: AbortSignal;
+  readonly #onFailure: (error: unknown) => void;
+  readonly #steps = new EventEmitter().setMaxListeners(0);
+  #isRunning = false;
+  #retry: NodeJS.Timeout | null = null;
+  #retryMs = RETRY_MS_MIN;
+  #verifiedAt = -Infinity;
+  /** Counts replacements of the model, so that no vector of the previous one is stored. */
+  #generation = 0;
+
+  constructor(embedder: Embedder, tracker: Tracker, closed: AbortSignal, onFailure: (error: unknown) => void) {
+    this.#embedder = embedder;
+    this.#tracker = tracker;
+    this.#closed = closed;
+    this.#onFailure = onFailure;
+    closed.addEventListener('abort', () => clearTimeout(this.#retry ?? undefined));
+  }
+
+  get isRunning(): boolean {
+    return this.#isRunning;
+  }
+
+  /** Starts a run, unless a retry is already scheduled. */
+  wake(): void {
+    if (this.#retry === null) this.start();
+  }
+
+  start(): void {
+    if (this.#isRunning || this.#closed.aborted) return;
+    clearTimeout(this.#retry ?? undefined);
+    this.#retry = null;
+    this.#isRunning = true;
+    void this.#run();
+  }
+
+  /** Resolves when `isDone` holds after a batch, or the run has ended. Rejects when `signal` is aborted. */
+  async until(isDone: () => boolean, signal: AbortSignal): Promise<void> {
+    // oxlint-disable-next-line no-await-in-loop -- one batch after another
+    while (this.#isRunning && !isDone()) await once(this.#steps, 'step', { signal });
+  }
+
+  /** Makes sure that the file's vectors are those of the provider's model, and queues everything again if they are not. */
+  async verify(signal: AbortSignal): Promise<void> {
+    const known = this.#tracker.file.model;
+    if (known !== null && performance.now() - this.#verifiedAt < VERIFIED_MS) return;
+    const generation = this.#generation;
+    const model = await this.#embedder.identify(known, signal);
+    if (model !== known && generation === this.#generation) {
+      this.#tracker.file.replaceModel(model);
+      this.#generation += 1;
+    }
+    this.#verifiedAt = performance.now();
+  }
+
+  /** The next `verify` asks the provider. */
+  distrust(): void {
+    this.#verifiedAt = -Infinity;
+  }
+
+  fits(vector: Vector): boolean {
+    return vector.length === this.#tracker.file.model?.probe.length;
+  }
+
+  async #run(): Promise<void> {
+    try {
+      // oxlint-disable-next-line no-await-in-loop -- one request at a time
+      for (let file = await this.#tracker.current(); this.#hasWork(file); file = await this.#tracker.current()) {
+        // oxlint-disable-next-line no-await-in-loop
+        await this.#embedBatch();
+        this.#retryMs = RETRY_MS_MIN;
+        this.#steps.emit('step');
+      }
+      this.failure = null;
+    } catch (error) {
+      this.failure = error;
+      if (!this.#closed.aborted) this.#retryLater(error);
+    } finally {
+      this.#isRunning = false;
+      this.#steps.emit('step');
+    }
+  }
+
+  #hasWork(file: VectorFile): boolean {
+    return file.pending(1).length > 0 || (file.model !== null && file.model.name !== this.#embedder.name);
+  }
+
+  async #embedBatch(): Promise<void> {
+    await this.verify(this.#closed);
+    const file = await this.#tracker.current();
+    const generation = this.#generation;
+    const pending = file.pending(BATCH_MAX);
+    const memories = new Map([...new Set(pending.map(({ id }) => id))].map((id) => [id, this.#tracker.read(id)]));
+    // The store can be one commit ahead of the tracker.
+    file.transaction(() => memories.forEach((memory, id) => file.update(id, memory)));
+    const chunks = pending.filter(({ id, digest }) => memories.get(id)?.chunks.has(digest));
+    const texts = chunks.map(({ id, digest }) => memories.get(id)!.chunks.get(digest)!);
+    const vectors = await this.#embedder.documents(texts, this.#closed);
+    if (vectors.includes(null)) {
+      this.distrust(); // a provider that returns only zeros has not rejected these texts
+      await this.verify(this.#closed);
+    }
+    if (file !== (await this.#tracker.current()) || generation !== this.#generation) return;
+    if (vectors.some((vector) => vector !== null && !this.fits(vector))) throw this.#embedder.invalid('vectors of different lengths');
+    file.store(chunks, vectors);
+    this.failure = null;
+  }
+
+  #retryLater(error: unknown): void {
+    this.distrust();
+    this.#onFailure(error);
+    const askedMs = error instanceof EmbeddingError ? Math.min(error.retryAfterMs, RETRY_MS_MAX) : 0;
+    this.#retry = setTimeout(() => this.start(), Math.max(this.#retryMs, askedMs)).unref();
+    this.#retryMs = Math.min(this.#retryMs * 2, RETRY_MS_MAX);
+  }
+}

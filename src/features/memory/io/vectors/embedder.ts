@@ -1,0 +1,168 @@
+/** Turns texts into vectors: validates what a provider returns, bounds its time, and isolates the texts that it rejects. */
+import { split } from './chunks.ts';
+import { EmbeddingError, type Provider } from './providers.ts';
+import { cosine, isZero, mean, quantize, type Vector } from './vector.ts';
+
+/** OpenAI takes 2,048 inputs, but a local server on a CPU must finish a batch before it answers a query. */
+export const BATCH_MAX = 32;
+const DIMENSIONS_MAX = 16_384;
+const DIVISIBLE_BYTES = 96; // a shorter text is not rejected for its length
+const REQUEST_TIMEOUTS = 12; // a request in the background may take this many times as long as a recall
+const GROW_AFTER = 64; // successful requests, after which a reduced batch size doubles
+const SAME_COSINE = 0.98; // one model's results vary slightly with the batch and the hardware
+const PROBE = 'The quick brown fox jumps over the lazy dog.';
+const OTHER_PROBE = 'Prices rose by three percent last year.';
+
+export interface EmbedderOptions {
+  readonly provider: Provider;
+  readonly queryPrefix: string;
+  readonly documentPrefix: string;
+  /** How long a recall waits. */
+  readonly timeoutMs: number;
+}
+
+/** Identifies a model by its vector for a fixed text too, because a server can change the model behind a name. */
+export interface Fingerprint {
+  readonly name: string;
+  readonly probe: Vector;
+}
+
+export class Embedder {
+  readonly options: EmbedderOptions;
+  /** Vectors that were made under another name are not comparable. */
+  readonly name: string;
+  #batchMax = BATCH_MAX;
+  #successes = 0;
+  #rejections = 0;
+
+  constructor(options: EmbedderOptions) {
+    this.options = options;
+    this.name = JSON.stringify([options.provider.model, options.documentPrefix]);
+  }
+
+  /** Returns `known` if the provider still serves that model. Another one must first give consistent answers. */
+  async identify(known: Fingerprint | null, signal: AbortSignal): Promise<Fingerprint> {
+    const probe = await this.#probe(PROBE, signal);
+    if (known?.name === this.name && isSame(known.probe, probe)) return known;
+    if (!isSame(probe, await this.#probe(PROBE, signal))) throw this.invalid('different vectors for the same text');
+    if (known !== null) {
+      const other = await this.#probe(OTHER_PROBE, signal);
+      if (other.every((value, i) => value === probe[i])) throw this.invalid('the same vector for different texts');
+    }
+    return { name: this.name, probe };
+  }
+
+  /** Null for each text that the provider rejects. @throws EmbeddingError if it fails for any text. */
+  documents(texts: readonly string[], signal: AbortSignal): Promise<readonly (Vector | null)[]> {
+    return this.#embed(texts, this.options.documentPrefix, signal);
+  }
+
+  /** A long query is the mean of its chunks. Null if the provider rejects all of it. */
+  async query(text: string, signal: AbortSignal): Promise<Vector | null> {
+    const vectors = (await this.#embed(split(text), this.options.queryPrefix, signal)).filter((vector) => vector !== null);
+    return vectors.length === 0 ? null : mean(vectors);
+  }
+
+  invalid(what: string): EmbeddingError {
+    return new EmbeddingError('unavailable', `${this.options.provider.label} returned ${what}`);
+  }
+
+  async #embed(texts: readonly string[], prefix: string, signal: AbortSignal): Promise<readonly (Vector | null)[]> {
+    if (texts.length === 0) return [];
+    const inHalves = async (): Promise<readonly (Vector | null)[]> => {
+      const half = Math.ceil(texts.length / 2);
+      return [...(await this.#embed(texts.slice(0, half), prefix, signal)), ...(await this.#embed(texts.slice(half), prefix, signal))];
+    };
+    const batchMax = Math.min(this.#batchMax, Math.max(1, (await this.options.provider.batchMax) ?? Infinity));
+    if (texts.length > batchMax) return inHalves();
+    const vectors = await this.#attempt(texts, prefix, signal);
+    if (vectors !== null) return vectors;
+    await this.#probe(PROBE, signal); // throws if the texts are not the cause
+    if (texts.length === 1) return [await this.#embedRejected(texts[0]!, prefix, signal)];
+    const rejections = this.#rejections;
+    const halves = await inHalves();
+    if (this.#rejections === rejections) this.#shrink(texts.length); // their number was the cause
+    return halves;
+  }
+
+  /** A text that may be too long is the mean of its parts. A short one gets a second attempt. */
+  async #embedRejected(text: string, prefix: string, signal: AbortSignal): Promise<Vector | null> {
+    const bytes = Buffer.byteLength(text);
+    if (bytes <= DIVISIBLE_BYTES) return (await this.#attempt([text], prefix, signal))?.[0] ?? null;
+    const vectors: Vector[] = [];
+    for (const part of split(text, Math.ceil(bytes * 0.6), 0)) {
+      // oxlint-disable-next-line no-await-in-loop -- stops at the first part that is rejected
+      const [vector = null] = await this.#embed([part], prefix, signal);
+      if (vector === null) return null;
+      vectors.push(vector);
+    }
+    return mean(vectors);
+  }
+
+  /** Null if the request failed and its texts may be the cause. */
+  async #attempt(texts: readonly string[], prefix: string, signal: AbortSignal): Promise<readonly (Vector | null)[] | null> {
+    try {
+      const vectors = await this.#request(texts.map((text) => prefix + text), signal);
+      if (++this.#successes % GROW_AFTER === 0) this.#batchMax = Math.min(BATCH_MAX, this.#batchMax * 2);
+      return vectors.map((vector) => (isZero(vector) ? null : vector));
+    } catch (error) {
+      if (!(error instanceof EmbeddingError)) throw error;
+      if (error.kind === 'timeout' && texts.length > 1) this.#shrink(texts.length);
+      if (error.kind !== 'input') throw error;
+      this.#rejections += 1;
+      return null;
+    }
+  }
+
+  #shrink(failed: number): void {
+    this.#batchMax = Math.ceil(failed / 2);
+    this.#successes = 0;
+  }
+
+  async #probe(text: string, signal: AbortSignal): Promise<Vector> {
+    try {
+      return (await this.#request([this.options.documentPrefix + text], signal))[0]!;
+    } catch (error) {
+      if (!(error instanceof EmbeddingError) || error.detail === '') throw error;
+      throw new EmbeddingError(error.kind, `${error.message}: ${error.detail}`, '', error.retryAfterMs);
+    }
+  }
+
+  async #request(texts: readonly string[], signal: AbortSignal): Promise<readonly Vector[]> {
+    const { provider, timeoutMs } = this.options;
+    const vectors = await this.within(timeoutMs * REQUEST_TIMEOUTS, signal, (bounded) => provider.embed(texts, bounded));
+    if (!Array.isArray(vectors) || vectors.length !== texts.length || !vectors.every(isVector))
+      throw new EmbeddingError('input', `${provider.label} did not return one vector of numbers for each text`);
+    return vectors.map((vector) => quantize(Array.from(vector)));
+  }
+
+  /** Rejects after `ms`, or when `signal` is aborted, even if `work` ignores its signal. */
+  async within<T>(ms: number, signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    signal.throwIfAborted();
+    const bounded = new AbortController();
+    const stopped = Promise.withResolvers<never>();
+    const stop = (reason: unknown): void => {
+      stopped.reject(reason);
+      bounded.abort(reason);
+    };
+    const onAbort = (): void => stop(signal.reason);
+    const late = (): void => stop(new EmbeddingError('timeout', `${this.options.provider.label} did not answer within ${ms} ms`));
+    const timer = setTimeout(late, ms);
+    signal.addEventListener('abort', onAbort);
+    try {
+      return await Promise.race([stopped.promise, work(bounded.signal)]);
+    } finally {
+      clearTimeout(timer);
+      signal.removeEventListener('abort', onAbort);
+    }
+  }
+}
+
+function isVector(value: unknown): value is ArrayLike<number> {
+  const isList = Array.isArray(value) || value instanceof Float32Array || value instanceof Float64Array;
+  return isList && value.length > 0 && value.length <= DIMENSIONS_MAX && Array.from<unknown>(value).every(Number.isFinite);
+}
+
+function isSame(a: Vector, b: Vector): boolean {
+  return cosine(a, b) >= SAME_COSINE || (a.length === b.length && isZero(a) && isZero(b));
+}

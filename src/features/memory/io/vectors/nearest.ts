@@ -1,0 +1,57 @@
+/** Exact nearest-neighbour search in a vector file, with sqlite-vec's distance function if that package is installed. */
+import { setImmediate } from 'node:timers/promises';
+import { cosine, fromBytes, toBytes, type Vector } from './vector.ts';
+import type { VectorFile } from './vector-file.ts';
+
+const STEP = 2048; // vectors that are compared before the event loop runs again
+
+export interface Hit {
+  readonly id: string;
+  /** The cosine similarity of its closest chunk: above 0 and at most 1. */
+  readonly similarity: number;
+}
+
+const distances = new WeakMap<VectorFile, Promise<string>>();
+
+/** The `limit` most similar memories of `scopes`, best first. */
+export async function nearest(file: VectorFile, query: Vector, scopes: readonly string[], limit: number): Promise<readonly Hit[]> {
+  if (!distances.has(file)) distances.set(file, distanceExpression(file));
+  const distance = await distances.get(file)!;
+  const readable = JSON.stringify(scopes);
+  let best: (readonly [id: string, distance: number])[] = [];
+  for (let after = 0; ; ) {
+    const step = `SELECT max(n) AS last FROM (SELECT n FROM main.vector WHERE n > ? ORDER BY n LIMIT ${STEP})`;
+    const last = file.all(step, after)[0]!['last'] as number | null;
+    if (last === null) return best.map(([id, away]) => ({ id, similarity: Math.min(1, 1 - away) }));
+    const rows = file.all(
+      `SELECT id, ${distance} AS distance FROM ${file.plainTable(last)}
+       WHERE n > ? AND n <= ? AND scope IN (SELECT value FROM json_each(?)) AND distance < ?`,
+      toBytes(query),
+      after,
+      last,
+      readable,
+      best[limit - 1]?.[1] ?? 1,
+    );
+    const closest = new Map(best);
+    for (const row of rows) {
+      const id = row['id'] as string;
+      closest.set(id, Math.min(closest.get(id) ?? 1, row['distance'] as number));
+    }
+    best = [...closest].toSorted((a, b) => a[1] - b[1]).slice(0, limit);
+    after = last;
+    // oxlint-disable-next-line no-await-in-loop -- yields to the event loop
+    await setImmediate();
+  }
+}
+
+/** SQL for the cosine distance between the column `bytes` and one parameter. */
+async function distanceExpression({ database }: VectorFile): Promise<string> {
+  try {
+    database.loadExtension((await import('sqlite-vec')).getLoadablePath());
+    return 'vec_distance_cosine(vec_int8(bytes), vec_int8(?))';
+  } catch {
+    // It is not installed, or has no build for this platform.
+    database.function('cosine_distance', { deterministic: true }, (a, b) => 1 - cosine(fromBytes(a as Uint8Array), fromBytes(b as Uint8Array)));
+    return 'cosine_distance(bytes, ?)';
+  }
+}

@@ -1,0 +1,144 @@
+/** The two sources of embeddings, an OpenAI-compatible endpoint and an AI SDK model, and the classification of their failures. */
+import { messageOf } from '../../../../kernel/index.ts';
+
+const RESPONSE_BYTES_MAX = 64 * 2 ** 20; // a batch of the largest vectors takes about 10 MB
+const DETAIL_CHARS_MAX = 200;
+/** llama.cpp answers an input that is too long with 500. */
+const MAYBE_INPUT: ReadonlySet<number> = new Set([400, 413, 422, 500]);
+
+/** An embedding model of the AI SDK, such as `openai.embedding('text-embedding-3-small')`. */
+export interface EmbeddingModel {
+  /** The model's name. */
+  readonly modelId: string;
+  /** How many texts one call may have. */
+  readonly maxEmbeddingsPerCall?: PromiseLike<number | undefined> | number | undefined;
+  /** Returns one vector for each of `values`. */
+  doEmbed(options: { values: string[]; abortSignal?: AbortSignal }): PromiseLike<{ readonly embeddings: readonly (readonly number[])[] }>;
+}
+
+export interface Provider {
+  readonly model: string;
+  /** The subject of an error message. It contains no secret. */
+  readonly label: string;
+  readonly batchMax: EmbeddingModel['maxEmbeddingsPerCall'];
+  /** The vectors as they were received, not yet validated. @throws EmbeddingError */
+  embed(texts: readonly string[], signal: AbortSignal): Promise<unknown>;
+}
+
+export class EmbeddingError extends Error {
+  override readonly name = 'EmbeddingError';
+  /** `input`: one of the texts may be the cause. */
+  readonly kind: 'input' | 'timeout' | 'unavailable';
+  /** The provider's own explanation. It can quote the input, so it is shown only for a text that is not the user's. */
+  readonly detail: string;
+  readonly retryAfterMs: number;
+
+  constructor(kind: EmbeddingError['kind'], message: string, detail = '', retryAfterMs = 0) {
+    super(message);
+    this.kind = kind;
+    this.detail = detail.replaceAll(/[\s\p{Cc}]+/gu, ' ').trim().slice(0, DETAIL_CHARS_MAX).toWellFormed();
+    this.retryAfterMs = retryAfterMs;
+  }
+}
+
+/** `base` is the API's base URL or the URL of its `/embeddings` route. */
+export function endpointProvider(base: string, model: string, apiKey: string): Provider {
+  const url = new URL(base);
+  const path = url.pathname.replace(/\/+$/, '') || '/v1';
+  url.pathname = path.endsWith('/embeddings') ? path : `${path}/embeddings`;
+  const label = `the embeddings endpoint at ${url.origin}`;
+  const secrets = [apiKey, ...url.searchParams.values()].filter((secret) => secret !== '');
+  const headers = { 'content-type': 'application/json', ...(apiKey === '' ? {} : { authorization: `Bearer ${apiKey}` }) };
+  const post = async (input: readonly string[], signal: AbortSignal): Promise<readonly [Response, string]> => {
+    const body = JSON.stringify({ model, input, encoding_format: 'float' });
+    try {
+      // A redirect would send the texts to a server that the user did not name.
+      const response = await fetch(url, { method: 'POST', headers, body, signal, redirect: 'manual' });
+      return [response, await textOf(response, label)];
+    } catch (error) {
+      if (error instanceof EmbeddingError) throw error;
+      const { code = 'the connection failed' } = ((error as Error).cause ?? {}) as { readonly code?: string };
+      throw new EmbeddingError('unavailable', `${label} is unreachable (${code})`);
+    }
+  };
+  return {
+    model,
+    label,
+    batchMax: undefined,
+    async embed(texts, signal) {
+      const [response, text] = await post(texts, signal);
+      const body = parsed(text);
+      if (response.ok) return inOrder(body?.['data']);
+      const detail = secrets.reduce((rest, secret) => rest.replaceAll(secret, '***'), explanationOf(body));
+      throw statusError(label, response.status, detail, response.headers.get('retry-after'));
+    },
+  };
+}
+
+export function sdkProvider(model: EmbeddingModel): Provider {
+  const label = `the embedding model ${model.modelId}`;
+  return {
+    model: model.modelId,
+    label,
+    batchMax: model.maxEmbeddingsPerCall,
+    async embed(texts, abortSignal) {
+      try {
+        return (await model.doEmbed({ values: [...texts], abortSignal })).embeddings;
+      } catch (error) {
+        // The SDK's messages can quote a key, and only the model knows which text that is.
+        const { name, statusCode, responseHeaders } = Object(error) as SdkError;
+        if (typeof statusCode === 'number' && statusCode >= 300) throw statusError(label, statusCode, '', responseHeaders?.['retry-after']);
+        const isOfNetwork = /^(?:Cannot connect|fetch failed)/.test(messageOf(error));
+        if (isOfNetwork) throw new EmbeddingError('unavailable', `${label} is unreachable`);
+        throw new EmbeddingError('input', `${label} failed`, typeof name === 'string' ? name : '');
+      }
+    },
+  };
+}
+
+interface SdkError {
+  readonly name?: unknown;
+  readonly statusCode?: unknown;
+  readonly responseHeaders?: Readonly<Record<string, string>>;
+}
+
+function statusError(label: string, status: number, detail: string, retryAfter: string | null | undefined): EmbeddingError {
+  // These responses often quote a part of the key.
+  if (status === 401 || status === 403) return new EmbeddingError('unavailable', `${label} refused the API key (HTTP ${status})`);
+  const kind = MAYBE_INPUT.has(status) ? 'input' : 'unavailable';
+  return new EmbeddingError(kind, `${label} answered with HTTP ${status}`, detail, Number(retryAfter) * 1000 || 0);
+}
+
+async function textOf({ body }: Response, label: string): Promise<string> {
+  const parts: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const part of (body ?? []) as AsyncIterable<Uint8Array>) {
+    bytes += part.length;
+    if (bytes > RESPONSE_BYTES_MAX) throw new EmbeddingError('unavailable', `${label} sent more than ${RESPONSE_BYTES_MAX} bytes`);
+    parts.push(part);
+  }
+  return Buffer.concat(parts).toString();
+}
+
+function parsed(text: string): Readonly<Record<string, unknown>> | null {
+  try {
+    return Object(JSON.parse(text)) as Record<string, unknown>;
+  } catch {
+    return null;
+  }
+}
+
+function explanationOf(body: ReturnType<typeof parsed>): string {
+  const error = body?.['error'];
+  const candidates = [(Object(error) as { readonly message?: unknown }).message, error, body?.['message']];
+  return candidates.find((candidate) => typeof candidate === 'string') ?? '';
+}
+
+/** The entries of `data` may come in any order. Some servers leave out `index`, or only the index 0. */
+function inOrder(data: unknown): unknown {
+  if (!Array.isArray(data)) return null;
+  const entries = data.map((entry) => Object(entry) as { readonly index?: unknown; readonly embedding?: unknown });
+  if (entries.every(({ index }) => index === undefined)) return entries.map(({ embedding }) => embedding);
+  const byIndex = new Map(entries.map(({ index = 0, embedding }) => [index, embedding]));
+  return entries.map((_, index) => byIndex.get(index));
+}

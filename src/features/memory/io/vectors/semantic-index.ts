@@ -1,0 +1,168 @@
+/** Semantic search over a memory: bounds the time that a recall waits for the model, and reports what it could not search. */
+import { messageOf } from '../../../../kernel/index.ts';
+import type { Similar, SimilarResult } from '../recall/similar.ts';
+import { Backfill } from './backfill.ts';
+import type { Embedder } from './embedder.ts';
+import { nearest } from './nearest.ts';
+import { EmbeddingError } from './providers.ts';
+import type { Tracker } from './tracker.ts';
+import type { Vector } from './vector.ts';
+
+const CANDIDATES = 200; // more than any limit, because filters and duplicates remove some
+const SHARE_OF_BEST = 0.5; // a memory with less of the best similarity would only fill the result
+const PAUSE_TIMEOUTS = 2; // after a timeout, recalls do not wait for the provider for this many times as long
+const WARNING_EVERY_MS = 600_000;
+const REASON_CHARS_MAX = 400;
+
+/** How far the memories have been embedded. */
+export interface EmbeddingStatus {
+  /** The name of the model. */
+  readonly model: string;
+  /** The number of memories that semantic recall covers. */
+  readonly embedded: number;
+  /** The number of memories that are still to be embedded. */
+  readonly pending: number;
+  /** The number of memories with text that the model rejected. */
+  readonly rejected: number;
+  /** Why embedding stopped, or null. An open memory retries by itself. */
+  readonly error: string | null;
+}
+
+export class SemanticIndex implements Similar {
+  readonly #embedder: Embedder;
+  readonly #tracker: Tracker;
+  readonly #backfill: Backfill;
+  readonly #closed: AbortSignal;
+  readonly #isBrief: boolean;
+  #verifying: Promise<void> | null = null;
+  #pause: { readonly until: number; readonly error: EmbeddingError } | null = null;
+  /** A recall has waited in vain for the chunks up to this number, so later recalls wait only for newer ones. */
+  #backlogTo = 0;
+  #warnedAt = -Infinity;
+
+  constructor(embedder: Embedder, tracker: Tracker, closed: AbortSignal, isBrief: boolean) {
+    this.#embedder = embedder;
+    this.#tracker = tracker;
+    this.#closed = closed;
+    this.#isBrief = isBrief;
+    this.#backfill = new Backfill(embedder, tracker, closed, (error) => this.#failed(error));
+  }
+
+  wake(): void {
+    if (!this.#isBrief) this.#backfill.wake();
+  }
+
+  /** The memories of `scopes` that are most similar to `text`, best first. It never rejects: a failure is a gap. */
+  async near(text: string, scopes: readonly string[]): Promise<SimilarResult> {
+    if (this.#pause !== null && performance.now() < this.#pause.until) return keywordsOnly(this.#pause.error);
+    const { timeoutMs } = this.#embedder.options;
+    const deadline = performance.now() + timeoutMs;
+    try {
+      const query = await this.#embedder.within(timeoutMs, this.#closed, (signal) => this.#embedQuery(text, signal));
+      await this.#catchUp(deadline - performance.now());
+      const { file } = this.#tracker;
+      const hits = await nearest(file, query, scopes, CANDIDATES);
+      const ids = hits.filter(({ similarity }) => similarity >= hits[0]!.similarity * SHARE_OF_BEST).map(({ id }) => id);
+      return { ids, gaps: this.#gaps(file.count('pending', scopes), file.count('rejected', scopes)) };
+    } catch (error) {
+      if (isTimeout(error)) this.#pause = { until: performance.now() + timeoutMs * PAUSE_TIMEOUTS, error };
+      this.#backfill.distrust();
+      this.#failed(error);
+      return keywordsOnly(error);
+    }
+  }
+
+  /** Embeds until nothing is pending, the provider fails, or `timeoutMs` have passed. Rejected texts get another attempt. */
+  async embed(timeoutMs: number): Promise<EmbeddingStatus> {
+    let failure: unknown = null;
+    try {
+      await this.#embedder.within(timeoutMs, this.#closed, async (signal) => {
+        const file = await this.#tracker.current();
+        if (!this.#backfill.isRunning) {
+          file.requeueRejected();
+          this.#backfill.distrust();
+        }
+        await this.#backfill.verify(signal).catch((error: unknown) => (failure = signal.aborted ? null : error));
+        if (failure !== null) return;
+        this.#backfill.start();
+        await this.#backfill.until(() => false, signal);
+        failure = this.#backfill.failure;
+      });
+    } catch (error) {
+      if (!isTimeout(error)) throw error;
+    }
+    const file = await this.#tracker.current();
+    return {
+      model: this.#embedder.options.provider.model,
+      embedded: file.countEmbedded(),
+      pending: file.count('pending'),
+      rejected: file.count('rejected'),
+      error: failure === null ? null : messageOf(failure),
+    };
+  }
+
+  async #embedQuery(text: string, signal: AbortSignal): Promise<Vector> {
+    this.#verifying ??= this.#backfill.verify(signal).finally(() => (this.#verifying = null));
+    const [verified, embedded] = await Promise.allSettled([this.#verifying, this.#embedder.query(text, signal)]);
+    if (verified.status === 'rejected') throw verified.reason; // its message has the provider's explanation
+    if (embedded.status === 'rejected') throw embedded.reason;
+    const query = embedded.value;
+    if (query === null) throw this.#embedder.invalid('no vector for the query');
+    if (this.#backfill.fits(query)) return query;
+    this.#backfill.distrust();
+    await this.#backfill.verify(signal);
+    if (!this.#backfill.fits(query)) throw this.#embedder.invalid('vectors of different lengths');
+    return query;
+  }
+
+  /** Waits up to `ms` for the vectors of the memories that were written before the recall. */
+  async #catchUp(ms: number): Promise<void> {
+    const deadline = performance.now() + ms;
+    const file = await this.#tracker.current();
+    const latest = file.pending(1)[0]?.n ?? 0;
+    if (latest === 0) {
+      this.#backlogTo = 0;
+      return;
+    }
+    this.#backfill.start();
+    const isDone = (): boolean => (file.pending(1, latest)[0]?.n ?? 0) <= this.#backlogTo;
+    try {
+      await this.#embedder.within(Math.max(0, deadline - performance.now()), this.#closed, (signal) => this.#backfill.until(isDone, signal));
+    } catch (error) {
+      if (!isTimeout(error)) throw error;
+      this.#backlogTo = latest;
+    }
+    this.#tracker.flush();
+  }
+
+  #gaps(pending: number, rejected: number): readonly string[] {
+    const { failure } = this.#backfill;
+    const searched = (count: number): string => `${count} ${count === 1 ? 'memory was' : 'memories were'} searched by keywords only`;
+    const next = failure === null ? 'skein memory embed finishes it' : reasonOf(failure);
+    return [
+      ...(pending === 0 ? [] : [`${searched(pending)}, because embedding is not complete: ${next}`]),
+      ...(rejected === 0 ? [] : [`${searched(rejected)}, because the embedding model rejected the text`]),
+    ];
+  }
+
+  /** Callers such as `ctx.recall` do not see gaps, so a program's log gets a warning too. */
+  #failed(error: unknown): void {
+    if (this.#closed.aborted) return;
+    this.#tracker.recover(error);
+    if (this.#isBrief || performance.now() - this.#warnedAt < WARNING_EVERY_MS) return;
+    this.#warnedAt = performance.now();
+    process.emitWarning(`semantic recall falls back to keywords: ${reasonOf(error)}`, { code: 'SKEIN_EMBEDDINGS' });
+  }
+}
+
+function keywordsOnly(error: unknown): SimilarResult {
+  return { ids: [], gaps: [`semantic search is unavailable, so only keywords were used: ${reasonOf(error)}`] };
+}
+
+function reasonOf(error: unknown): string {
+  return messageOf(error).slice(0, REASON_CHARS_MAX).toWellFormed();
+}
+
+function isTimeout(error: unknown): error is EmbeddingError {
+  return error instanceof EmbeddingError && error.kind === 'timeout';
+}

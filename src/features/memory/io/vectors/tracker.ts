@@ -1,0 +1,158 @@
+/**
+ * Keeps a vector file in step with the committed memories, whether or not a model is configured. A file that was closed at the
+ * store's position is current. Any other is compared with all memories, which embeds nothing again.
+ */
+import { existsSync } from 'node:fs';
+import { setImmediate } from 'node:timers/promises';
+import { memory } from '../../../../contracts/index.ts';
+import type { RecordSource, RecordWrite } from '../../../../ports/index.ts';
+import type { SegmentKeys } from '../../../../runtime/embedded/index.ts';
+import type { Follower } from '../recall/position.ts';
+import { type Chunked, chunksOf } from './chunks.ts';
+import { isDamage, removeVectors, VectorFile } from './vector-file.ts';
+
+const PAGE = 256;
+const FLUSH_MS = 50; // changes within this time share a transaction and a request
+
+export interface TrackerOptions {
+  readonly path: string;
+  readonly keys: SegmentKeys | null;
+  readonly records: RecordSource;
+}
+
+export class Tracker implements Follower {
+  readonly #options: TrackerOptions;
+  readonly #onChange: () => void;
+  /** The JSON of each changed memory, or null if it was deleted. */
+  readonly #changes = new Map<string, string | null>();
+  #file: VectorFile | null = null;
+  #state: 'starting' | 'started' | 'closed' = 'starting';
+  /** While the file may differ from the store: the id up to which they have been compared. */
+  #comparedTo: string | null = null;
+  #openedAt: string | null = null;
+  #position: string | null = null;
+  #timer: NodeJS.Timeout | null = null;
+
+  constructor(options: TrackerOptions, onChange: () => void) {
+    this.#options = options;
+    this.#onChange = onChange;
+  }
+
+  /** Call it once the store is held. @throws NewerFormatError */
+  start(): void {
+    const { path, keys } = this.#options;
+    this.#state = 'started';
+    if (existsSync(path)) this.#file = VectorFile.open(path, keys);
+    if (this.#openedAt === null || this.#file?.position !== this.#openedAt) this.#invalidate();
+  }
+
+  /** Opens the file, and creates it on first use. */
+  get file(): VectorFile {
+    if (this.#state !== 'started') throw new Error('the memory is closed');
+    return (this.#file ??= VectorFile.open(this.#options.path, this.#options.keys));
+  }
+
+  opened(position: string | null): void {
+    const isKnown = position === this.#position;
+    this.#position = position;
+    if (this.#state === 'starting' && this.#changes.size === 0) this.#openedAt = position;
+    else if (!isKnown) this.#invalidate(); // a commit that was reported as failed is in the store
+  }
+
+  committed(writes: readonly RecordWrite[], position: string): void {
+    this.#position = position;
+    if (this.#state === 'closed' || (this.#state === 'started' && this.#file === null)) return;
+    for (const { key, value } of writes) this.#changes.set(key, value);
+    this.#timer ??= setTimeout(() => this.#flushInBackground(), FLUSH_MS).unref();
+  }
+
+  /** Resolves when the file reflects every commit so far. */
+  async current(): Promise<VectorFile> {
+    while (this.#comparedTo !== null) {
+      this.#comparePage(this.#comparedTo);
+      // oxlint-disable-next-line no-await-in-loop -- yields to the event loop
+      await setImmediate();
+    }
+    this.flush();
+    return this.file;
+  }
+
+  flush(): void {
+    if (this.#changes.size === 0) return;
+    const { file } = this;
+    file.transaction(() => {
+      for (const [id, json] of this.#changes) file.update(id, chunksOf(JSON.parse(json ?? 'null') as memory.EngramRecord | null));
+    });
+    this.#changes.clear();
+  }
+
+  read(id: string): Chunked | null {
+    return chunksOf(this.#options.records.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null);
+  }
+
+  /** Removes the bytes of deleted vectors from the file. If that fails, it deletes the file. */
+  async scrub(): Promise<void> {
+    if (this.#file === null) return;
+    try {
+      (await this.current()).checkpoint();
+    } catch {
+      if (this.#state === 'started') this.#discard();
+    }
+  }
+
+  /** Deletes the file if `error` shows that it is damaged. */
+  recover(error: unknown): void {
+    if (isDamage(error) && this.#state === 'started') this.#discard();
+  }
+
+  /** Call it after the last commit. */
+  async close(): Promise<void> {
+    try {
+      if (this.#file !== null) (await this.current()).position = this.#position;
+    } catch (error) {
+      this.recover(error); // otherwise the next opening compares the file with the store
+    } finally {
+      this.#state = 'closed';
+      clearTimeout(this.#timer ?? undefined);
+      this.#file?.close();
+      this.#file = null;
+    }
+  }
+
+  #flushInBackground(): void {
+    this.#timer = null;
+    try {
+      if (this.#state !== 'started') return;
+      this.flush();
+    } catch (error) {
+      this.#invalidate(); // bounds the changes that are held while the disk is full
+      this.recover(error);
+    }
+    this.#onChange();
+  }
+
+  #comparePage(after: string): void {
+    this.flush();
+    const { file } = this;
+    const page = this.#options.records.scan(memory.ENGRAM_TABLE, { limit: PAGE, ...(after === '' ? {} : { after }) });
+    const last = page.length < PAGE ? null : page.at(-1)!.key;
+    const stored = new Set(page.map(({ key }) => key));
+    file.transaction(() => {
+      for (const id of file.idsBetween(after, last)) if (!stored.has(id)) file.update(id, null);
+      for (const { key, value } of page) file.update(key, chunksOf(value as unknown as memory.EngramRecord));
+    });
+    this.#comparedTo = last;
+  }
+
+  #invalidate(): void {
+    this.#changes.clear();
+    this.#comparedTo = '';
+  }
+
+  #discard(): void {
+    this.#file?.close();
+    this.#file = null;
+    this.#invalidate();
+    removeVectors(this.#options.path);
+  }
+}

@@ -1,0 +1,40 @@
+/**
+ * Vectors with one byte for each dimension. Cosine similarity ignores length, so each is scaled to use the whole range, which takes
+ * a quarter of the space of 32-bit floats.
+ */
+export type Vector = Int8Array;
+
+export function quantize(values: readonly number[]): Vector {
+  const largest = values.reduce((most, value) => Math.max(most, Math.abs(value)), 0);
+  return Int8Array.from(values, (value) => (largest === 0 ? 0 : Math.round((value / largest) * 127)));
+}
+
+/** From -1 to 1. It is 0 if the dimensions differ or a vector is zero. */
+export function cosine(a: Vector, b: Vector): number {
+  if (a.length !== b.length) return 0;
+  let [product, squaresOfA, squaresOfB] = [0, 0, 0];
+  for (let i = 0; i < a.length; i++) {
+    product += a[i]! * b[i]!;
+    squaresOfA += a[i]! * a[i]!;
+    squaresOfB += b[i]! * b[i]!;
+  }
+  return product === 0 ? 0 : product / Math.sqrt(squaresOfA * squaresOfB);
+}
+
+/** The mean direction of vectors that are not zero. */
+export function mean(vectors: readonly Vector[]): Vector {
+  const lengths = vectors.map((vector) => Math.hypot(...vector));
+  return quantize(Array.from(vectors[0]!, (_, i) => vectors.reduce((sum, vector, j) => sum + (vector[i] ?? 0) / lengths[j]!, 0)));
+}
+
+export function isZero(vector: Vector): boolean {
+  return vector.every((value) => value === 0);
+}
+
+export function toBytes(vector: Vector): Buffer {
+  return Buffer.from(vector.buffer, vector.byteOffset, vector.length);
+}
+
+export function fromBytes(bytes: Uint8Array): Vector {
+  return new Int8Array(bytes.buffer, bytes.byteOffset, bytes.length);
+}

@@ -1,0 +1,28 @@
+/** `skein memory embed`: embeds the memories that have no vector yet. */
+import type { MemoryAccess } from '../../../features/memory/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import type { Parsed } from '../../shared/flags.ts';
+import type { ExitCode } from '../../shared/surface.ts';
+import { clean, plural } from '../../shared/terminal.ts';
+import { done } from './outcomes.ts';
+import type { Say } from './output.ts';
+
+const STEP_MS = 30_000; // a request to a program that has the memory open has a time limit
+
+/** Exits with 1 if a memory is left without a vector. */
+export async function embed(opened: MemoryAccess, _words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+  let status = await opened.embed({ timeoutMs: STEP_MS });
+  // oxlint-disable-next-line no-await-in-loop -- one step after another
+  while (status.pending > 0 && status.error === null) status = await opened.embed({ timeoutMs: STEP_MS });
+  const { model, embedded, pending, rejected, error } = status;
+  say({ schema: 'skein.memory-embedded.v1', ...status }, () => [
+    clean(`${memories(embedded)} embedded with ${model}`),
+    ...(rejected === 0 ? [] : [`the model rejected ${memories(rejected)}, which recall finds by keywords only`]),
+    ...(error === null ? [] : [clean(`${error}; ${memories(pending)} left: run skein memory embed again to continue`)]),
+  ]);
+  return done(error === null && rejected === 0 ? 0 : 1);
+}
+
+function memories(count: number): string {
+  return plural(count, 'memory', 'memories');
+}
