@@ -9,7 +9,9 @@ const texts = (host) =>
     .toSorted();
 const troubles = (host) => host.room.query({ ask: 'troubles' }).map(({ kind }) => kind);
 const logBytes = (host) =>
-  [...host.records.values()].flatMap(({ table, text }) => (table === 'log' ? Buffer.from(text, 'base64').toString('latin1') : [])).join();
+  [...host.records.values()]
+    .flatMap(({ table, text }) => (table === 'log' ? Buffer.from(text, 'base64').toString('latin1') : []))
+    .join();
 
 /** Host 1 is a copy of host 0, and host 2 is another replica. Both copies have learned `before`. */
 function copies(seeded) {

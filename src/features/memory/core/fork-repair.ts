@@ -58,7 +58,8 @@ function isReferredTo(scope: Scope, forked: Log): boolean {
   const operation = new OperationReader();
   for (const log of scope.logs) {
     if (log === forked || !log.numbers.has(forked.index)) continue;
-    const isFrozen = (number: number, sequence: number): boolean => log.logs[number] === forked.index && sequence >= forked.frozenAt!;
+    const isFrozen = (number: number, sequence: number): boolean =>
+      log.logs[number] === forked.index && sequence >= forked.frozenAt!;
     for (let sequence = 0; sequence < log.length; sequence++) {
       if (log.row(sequence) === -1) continue;
       log.read(sequence, operation);

@@ -441,7 +441,8 @@ export class Replicas implements Part {
     const withheld = new Map<string, number>();
     for (const { peer, scope, log, length, barren } of this.#claimed.values()) {
       // Who was thrown out since has more of his own, and nobody takes it.
-      if (barren < BARREN_MAX || this.#transfers.awaits(scope) || mayHold(peer, scope, this.#scopes.settings(scope)) !== 'yes') continue;
+      if (barren < BARREN_MAX || this.#transfers.awaits(scope) || mayHold(peer, scope, this.#scopes.settings(scope)) !== 'yes')
+        continue;
       const key = `${peer} ${scope}`;
       withheld.set(key, (withheld.get(key) ?? 0) + length - this.#lengthOf(scope, log));
     }

@@ -10,7 +10,9 @@ const transfers = (host) => host.room.query({ ask: 'transfers' });
 const storedParts = (host) => [...host.records.values()].filter(({ table }) => table === 'snapshot').length;
 const partsSent = (net) => net.wire.filter(({ text }) => text.includes('"of":')).length;
 const logBytes = (host) =>
-  [...host.records.values()].flatMap(({ table, text }) => (table === 'log' ? Buffer.from(text, 'base64').toString('latin1') : [])).join();
+  [...host.records.values()]
+    .flatMap(({ table, text }) => (table === 'log' ? Buffer.from(text, 'base64').toString('latin1') : []))
+    .join();
 
 function introduce(net, numbers) {
   const replicas = numbers.map((n) => net.replica(n));
@@ -30,7 +32,9 @@ function age(net, n) {
 /** Host 0 has a snapshot of several parts, of which host 1 has received three when the line is cut. */
 function interrupted() {
   const net = new MemoryNet(2, CUTS_AT_ONCE);
-  const pages = Array.from({ length: 30 }, (_, i) => net.hosts[0].say('ann', memory.LearnIntent, { text: `page ${i} ${'x'.repeat(15_000)}` }));
+  const pages = Array.from({ length: 30 }, (_, i) =>
+    net.hosts[0].say('ann', memory.LearnIntent, { text: `page ${i} ${'x'.repeat(15_000)}` }),
+  );
   age(net, 0);
   introduce(net, [0, 1]);
   for (let left = 1000; left > 0 && storedParts(net.hosts[1]) < 3; left--) net.run(1);
@@ -59,7 +63,9 @@ describe('replicas that compacted before they met', () => {
     const net = new MemoryNet(2, { ...CUTS_AT_ONCE, conflicts });
     const [a, b] = net.hosts;
     introduce(net, [0, 1]);
-    const [secret, wrong, port] = ['a secret', 'a mistake', 'port 80'].map((text) => a.say('ann', memory.LearnIntent, { text }).id);
+    const [secret, wrong, port] = ['a secret', 'a mistake', 'port 80'].map(
+      (text) => a.say('ann', memory.LearnIntent, { text }).id,
+    );
     net.run(1000);
     for (const n of [0, 1]) net.hosts[n].say('ann', memory.ReviseIntent, { id: port, text: `port 8${n + 1}` });
     net.run(1000);
@@ -111,6 +117,8 @@ describe('a snapshot beyond the quota', () => {
     introduce(net, [0, 1]);
     net.run(1000);
     const troubles = net.hosts[1].room.query({ ask: 'troubles' });
-    expect(troubles).toContainEqual(expect.objectContaining({ kind: 'over-quota', what: expect.stringContaining('config.quota') }));
+    expect(troubles).toContainEqual(
+      expect.objectContaining({ kind: 'over-quota', what: expect.stringContaining('config.quota') }),
+    );
   });
 });

@@ -301,7 +301,10 @@ export class SnapshotTransfers {
     const put = (key: string, value: string | null): void => turn.at.out.put('log', key, value);
     const { outcome, forked, erased } = yield* mergeSnapshot(cuts, older, next.scope, turn.at.now, () => next.logs.save(put, 1));
     if (outcome === 'forged') {
-      this.#refuse(peer, name, turn.at.now, { kind: 'withheld', what: 'sent a snapshot that contradicts what its authors signed' });
+      this.#refuse(peer, name, turn.at.now, {
+        kind: 'withheld',
+        what: 'sent a snapshot that contradicts what its authors signed',
+      });
     } else if (forked.length > 0) {
       const what = `compacted another history of ${forked.length} of the logs than this replica holds: they cannot be merged`;
       this.#refuse(peer, name, turn.at.now, { kind: 'forked', what });

@@ -146,11 +146,15 @@ function wander(seed) {
 }
 
 describe('merging a snapshot', () => {
-  it('gives every replica the state of one that never compacted, in any order of writes, cuts, copies and meetings', () => {
-    const runs = Array.from({ length: SEEDS }, (_, n) => wander(`merge/${n}`));
-    expect(runs.reduce((sum, { merges }) => sum + merges, 0)).toBeGreaterThan(runs.length * 3);
-    expect(runs.reduce((sum, { erased }) => sum + erased, 0)).toBeGreaterThan(runs.length);
-  }, SEEDS * 3000);
+  it(
+    'gives every replica the state of one that never compacted, in any order of writes, cuts, copies and meetings',
+    () => {
+      const runs = Array.from({ length: SEEDS }, (_, n) => wander(`merge/${n}`));
+      expect(runs.reduce((sum, { merges }) => sum + merges, 0)).toBeGreaterThan(runs.length * 3);
+      expect(runs.reduce((sum, { erased }) => sum + erased, 0)).toBeGreaterThan(runs.length);
+    },
+    SEEDS * 3000,
+  );
 
   it('keeps what is written between any two of its steps', () => {
     const cuts = cutsOf(aged(1, ['theirs']));
