@@ -93,8 +93,6 @@ export class Scope {
   readonly changed: Set<Log> = new Set();
   /** Logs that are not taken, by the sixteen digits of their name, and why. */
   readonly declined: Map<string, { readonly log: LogName; readonly reason: 'quota' | 'not-admitted' }> = new Map();
-  /** Somebody cut operations that are not here: a snapshot is needed. */
-  behind = false;
   /** How many erase operations came or were written since the scope was loaded. */
   erasures = 0;
   readonly #erasers: ReadonlySet<string>;
