@@ -24,6 +24,7 @@ import { memoryIdentity, encryptionKeys } from './keys.ts';
 import { renew, removeIndex } from './maintenance.ts';
 import { whenAvailable } from './waiting.ts';
 import { Memory } from './client.ts';
+import { Vectors } from './embeddings-vectors.ts';
 import { MemoryMetrics } from './health.ts';
 import { followInstances } from './instances.ts';
 import { StreamBus } from './stream-bus.ts';
@@ -70,7 +71,8 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const id = idOf(identity.address);
   const store = new MemoryStore({ path: join(home, 'hosts', id, 'store.db'), realm, host: id }, keys);
   const { records } = store;
-  const index = new MemoryIndex({ path: keys === null ? path : null, records });
+  const vectors = new Vectors(options, { path: join(home, 'memory', `${identity.name}.vectors`), keys, records });
+  const index = new MemoryIndex({ path: keys === null ? path : null, records, followers: [vectors.follower] });
   const metrics = new MemoryMetrics();
   const streams = new StreamBus(options);
   const opened = Promise.withResolvers<OpenHost>();
@@ -82,6 +84,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const scrub = async (): Promise<void> => {
     due = false;
     index.scrub();
+    await vectors.scrub();
     await new Promise<void>((resolve, reject) => file!.scrub((error) => (error === null ? resolve() : reject(error))));
   };
   const committed = (writes: readonly RecordWrite[], loaded: boolean): void => {
@@ -122,7 +125,12 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       rules: [{ kind: 'effect', name: `${memory.MEMORY_ROOM}.*` }],
       policy: () => gate,
       activities: {
-        table: memoryTable({ ...options, index: () => index, register: async () => (await opened.promise).register }),
+        table: memoryTable({
+          ...options,
+          similar: vectors.similar,
+          index: () => index,
+          register: async () => (await opened.promise).register,
+        }),
         resultBytesMax: 16 * 1024 * 1024, // a recall returns up to 100 memories of 16,384 characters
       },
       onCommitted: committed,
@@ -144,6 +152,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   });
   opened.resolve(host);
   const settled = async (): Promise<void> => {
+    await vectors.close();
     const erased = records.scan(memory.ERASED_TABLE, { limit: 1 }).length > 0;
     if (!erased && !store.exposed) return;
     await renew(options, identity, keys, store.exposed).catch((error: unknown) => {
@@ -158,11 +167,14 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     plan: options,
     settled,
     scrubbed: () => scrubbing,
+    vectors,
   });
   try {
+    vectors.start();
     await remembered.settled(); // finishes the work of a process that was killed
   } catch (error) {
     await host.close();
+    await vectors.close();
     throw error;
   }
   acceptStreams(remembered, streams);
