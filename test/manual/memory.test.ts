@@ -24,9 +24,20 @@ it('learns, recalls, syncs with a clone and resolves the conflict on both', asyn
 
 it.each([
   ['remember.ts', /^\[ 'the staging database is reset on Mondays' \]\nKnown\n- the staging database/],
+  ['worker.ts', /^the queue is drained at midnight\n$/],
+  ['merge.ts', /^\[ 'the build needs node 24' \]\n$/],
   ['team.ts', /^the cache is cold after a deploy\n$/],
 ])('%s finds what it learned', async (file, expected) => {
   expect(await succeeds(scratchProject(), blockOf(page, { file }))).toMatch(expected);
+});
+
+it('imports notes and moves them to another state directory', async () => {
+  const project = scratchProject({ git: true });
+  await succeeds(project, "mkdir notes; echo '- use tabs' > CLAUDE.md; echo 'It leaves at noon.' > notes/Ferry.md");
+  await succeeds(project, shell('memory import CLAUDE.md'));
+  const exported = await succeeds(project, 'skein memory export --home ../elsewhere');
+  const lines = exported.trim().split('\n');
+  expect(lines.map((line) => JSON.parse(line).text).toSorted()).toEqual(['Ferry: It leaves at noon.', 'use tabs']);
 });
 
 it('encrypts at rest and changes the passphrase', async () => {

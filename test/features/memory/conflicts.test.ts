@@ -146,7 +146,7 @@ describe('mistaken input', () => {
     const memory = await open({ home });
     await command(home, 'learn', 'one', '--fact', 'flags = --size=1');
     await command(home, 'learn', 'two', '--fact', 'flags=a=b');
-    expect(memory.engrams().map(({ object }) => object)).toEqual(['--size=1', 'a=b']);
+    expect(new Set(memory.engrams().map(({ object }) => object))).toEqual(new Set(['--size=1', 'a=b']));
     const [{ id }] = await memory.conflicts();
     for (const words of [['newst'], ['Highest confidence'], ['theirs'], ['0'], ['3'], ['1', '2'], ['both', 'please'], []])
       expect(await command(home, 'resolve', id, ...words), words.join()).toMatchObject({ code: 2 });

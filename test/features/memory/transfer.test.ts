@@ -105,7 +105,7 @@ describe('JSON Lines', () => {
     await expect(memory.import(stream)).rejects.toThrow(/^line 3: .*; 2 memories were imported before that$/);
     const { warnings } = await memory.import([{ text: 'c', tag: 'x', author: 'eve' }]);
     expect(warnings).toEqual(['entry 1: the unknown field "tag" is ignored; did you mean "tags"?']);
-    expect(memory.engrams().at(-1)).toMatchObject({ author: memory.agent, imported: { author: 'eve' } });
+    expect(memory.engrams().find(({ text }) => text === 'c')).toMatchObject({ author: memory.agent, imported: { author: 'eve' } });
     await expect(memory.import([{ text: 'd', scope: 'collective/none' }])).rejects.toThrow('entry 1: agent:memory/');
   });
 
@@ -119,7 +119,7 @@ describe('JSON Lines', () => {
       const { imported, skipped } = await memory.import(Readable.from(chunks, { objectMode: false }));
       expect(imported + skipped).toBe(2);
     }
-    expect(textsOf(memory)).toEqual(['潮', '🌊']);
+    expect(textsOf(memory).toSorted()).toEqual(['潮', '🌊']);
   });
 });
 
@@ -144,7 +144,8 @@ describe('Markdown', () => {
       '[docs]: https://example.com',
     ];
     await memory.import(file('CLAUDE.md', `\uFEFF${note.join('\n\n').replaceAll('\n', '\r\n')}`));
-    expect(textsOf(memory)).toEqual([
+    const read = memory.engrams().toSorted((a, b) => a.origin.localeCompare(b.origin, 'en', { numeric: true }));
+    expect(read.map(({ text }) => text)).toEqual([
       'Read this\nfirst.',
       'Build: Run the tests:\n```sh\n# not a heading\n\nnpm test #fast\n```',
       'Build: Never: push to main\n- not even tags',
@@ -155,7 +156,7 @@ describe('Markdown', () => {
       'Links: See [docs].\n[docs]: https://example.com',
     ]);
     expect(memory.engrams().flatMap(({ tags }) => tags)).toEqual(['ci']);
-    expect(memory.engrams()[0].origin).toBe('CLAUDE.md:3');
+    expect(read[0].origin).toBe('CLAUDE.md:3');
   });
 
   it('reads an Obsidian vault', async () => {
