@@ -26,6 +26,7 @@ import { guarded } from '../../platform/callbacks.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
 import type { CheckedOptions, MemoryOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
+import type { EmbeddingStatus } from './io/index.ts';
 import { withShortText } from './io/recall/long-query.ts';
 import { type Erasure, erasureReport, forgetMemories } from './forget.ts';
 
@@ -86,6 +87,7 @@ export class Memory {
   readonly #host: OpenHost;
   readonly #index: { close(): void };
   readonly #metrics: Metrics;
+  readonly #vectors: Pick<Memory, 'embed'>;
   readonly #records: MemoryRecords;
   readonly #waiting: Map<string, (data: unknown) => void> = new Map();
   readonly #listening = new Set<string>();
@@ -106,6 +108,7 @@ export class Memory {
       readonly host: OpenHost;
       readonly index: { close(): void };
       readonly metrics: Metrics;
+      readonly vectors: { embed(options: { readonly timeoutMs?: number }): Promise<EmbeddingStatus> };
       readonly stored: MemoryRecords;
       readonly plan: CheckedOptions;
       /** Resolves when the erasures so far have been scrubbed from the files. */
@@ -121,6 +124,7 @@ export class Memory {
     this.#host = opened.host;
     this.#index = opened.index;
     this.#metrics = opened.metrics;
+    this.#vectors = opened.vectors;
     this.#records = opened.stored;
     this.#config = opened.plan.config ?? {};
     this.#hooks = opened.plan;
@@ -356,6 +360,16 @@ export class Memory {
    */
   recall(request: memory.RecallRequest, caller?: MemoryCaller): Promise<memory.Recalled> {
     return this.#requestEvent(memory.RecallIntent, withShortText(request), undefined, ANSWER_MS, caller);
+  }
+
+  /**
+   * Embeds the memories that have no vector yet, and retries those that the model rejected. Resolves when none is left, the model
+   * fails, or `timeoutMs` milliseconds have passed (default: no limit). Without this call they are embedded in the background.
+   *
+   * @throws MemoryRefused if no embedding model is configured.
+   */
+  embed(options: { readonly timeoutMs?: number } = {}): Promise<EmbeddingStatus> {
+    return this.#vectors.embed(options);
   }
 
   /** Builds prompt text of at most `tokens` tokens, estimated at three bytes each, from the memories that best match `text`. */

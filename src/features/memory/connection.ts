@@ -22,8 +22,8 @@ const HANDOVER_MS = 250; // long enough for the waiting process to open the memo
 const CLOSING_MS = 25;
 const IDLE_MS = 1000;
 
-/** The options of `connectMemory`. The process that has the memory open decides the others. */
-export type MemoryConnectionOptions = Pick<MemoryOptions, 'home' | 'host' | 'realm' | 'agent' | 'passphrase'>;
+/** The options of `connectMemory`. The process that has the memory open decides the others, and its `embeddings` apply. */
+export type MemoryConnectionOptions = Pick<MemoryOptions, 'home' | 'host' | 'realm' | 'agent' | 'passphrase' | 'embeddings'>;
 
 /** A memory that is shared with other processes, returned by `connectMemory`. The methods are those of `Memory`. */
 export interface MemoryConnection {
@@ -56,7 +56,7 @@ export interface MemoryConnection {
  */
 export async function connectMemory(given: MemoryConnectionOptions): Promise<MemoryConnection> {
   const any = is.anything;
-  checkOptions<MemoryConnectionOptions>('connectMemory', given, { home: any, host: any, realm: any, agent: any, passphrase: any });
+  checkOptions<MemoryConnectionOptions>('connectMemory', given, { home: any, host: any, realm: any, agent: any, passphrase: any, embeddings: any });
   const checked = checkedMemoryOptions(given, 'connectMemory');
   const agent = agentOf(checked);
   const { agent: _, ...place } = checked;

@@ -7,6 +7,8 @@ export { openMemory } from './open.ts';
 export { type Sharing, sharing } from './sharing.ts';
 export { dropScope, forgetMemory, rekeyMemory, committedRecords } from './maintenance.ts';
 export { isOfAnother, personAgent } from './names.ts';
+export type { Embeddings, EmbeddingsOptions } from './embeddings.ts';
+export type { EmbeddingModel, EmbeddingStatus } from './io/index.ts';
 export { MemoryRefused } from './errors.ts';
 export type { MemoryOptions, MemoryPlan } from './options.ts';
 export { hasMemory, MEMORY_REALM } from './location.ts';

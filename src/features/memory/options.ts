@@ -5,6 +5,7 @@ import { withoutNulls } from '../../platform/host-options.ts';
 import type { ConflictRules, MemoryConfig } from './core/index.ts';
 import type { Bus, Membership } from '../../ports/index.ts';
 import type { Envelope, Refusal } from '../../protocol/index.ts';
+import { anEmbeddings, type Embeddings } from './embeddings.ts';
 import type { Similar } from './io/index.ts';
 import { checkedRules, guardedMerge, type MergeFunction } from './merge-functions.ts';
 
@@ -23,6 +24,8 @@ export interface MemoryOptions {
   /** `machine`: sync shared scopes with the other hosts of this state directory. Default: `none`. */
   readonly peers?: 'machine' | 'none';
   readonly bus?: Bus & Membership & { verify(envelope: Envelope, again: boolean): Refusal | null };
+  /** Turns on semantic recall: an OpenAI-compatible endpoint or an AI SDK model. Default: the `SKEIN_EMBEDDINGS_*` variables, else off. */
+  readonly embeddings?: Embeddings;
   /** A semantic search of your own, such as an embedding index. Its results are merged with the keyword results. */
   readonly similar?: Similar;
   /** The `yjs` module, which merges concurrent edits of a document. Without it, documents are only replicated. */
@@ -89,6 +92,7 @@ const RULES: OptionRules<MemoryOptions> = {
   config: is.shape<MemoryConfig>(CONFIG),
   peers: is.oneOf('machine', 'none'),
   bus: is.object,
+  embeddings: anEmbeddings,
   similar: is.rule('an object with a method near()', (value) => typeof (value as Partial<Similar>).near === 'function'),
   yjs: is.rule('the yjs module', (value) => typeof (value as MemoryOptions['yjs'])?.mergeUpdatesV2 === 'function'),
   passphrase: is.string,

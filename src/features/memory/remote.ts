@@ -21,6 +21,7 @@ const UPLOAD_KEPT_MS = 60_000;
 /** Their arguments and results are JSON. A call is repeated if the process ends before it answers. */
 export const METHODS = [
   'recall',
+  'embed',
   'buildContext',
   'erase',
   'importBatch',

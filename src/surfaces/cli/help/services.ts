@@ -19,13 +19,13 @@ const FAULTS: Readonly<Record<FaultClass, true>> = {
 export const MEMORY_AND_FLOWS: Commands = {
   memory: {
     usage:
-      '[learn | recall | import | export | sync | conflicts | resolve | share | accept | scopes | stats | gc | forget | card | encrypt | seal | revoke | rekey | checkpoint | serve] [words...]',
+      '[learn | recall | import | export | sync | conflicts | resolve | share | accept | scopes | stats | gc | embed | forget | card | encrypt | seal | revoke | rekey | checkpoint | serve] [words...]',
     argumentsMax: 1000,
     summary: 'Store, search and synchronize shared memory',
     description: [
       'Memory holds what people and agents have learned. `skein run` adds what it learns about the repository, and uses that when it plans.',
       'Works on a memory that a running program or fleet has open, except for `rekey`, `forget --scope` and `forget --all`.',
-      'Set `SKEIN_MEMORY_KEY` to encrypt memory on disk.',
+      'Set `SKEIN_MEMORY_KEY` to encrypt memory on disk, and `SKEIN_EMBEDDINGS_URL` and `SKEIN_EMBEDDINGS_MODEL` for semantic recall.',
     ],
     subcommands: [
       ['stats', 'Show size, conflicts and replicas (default)'],
@@ -45,6 +45,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['accept [number]', 'List the memories that others offer, or accept one'],
       ['scopes', 'List the scopes'],
       ['gc', 'Erase old archived memories and compact the log'],
+      ['embed', 'Embed the memories that semantic recall does not cover yet'],
       ['card', "Print this replica's public identity, for use with `encrypt`"],
       ['encrypt <name>', 'Create an end-to-end encrypted scope, or add members and relays to it'],
       ['seal <name>', 'Deprecated alias of `encrypt`'],

@@ -8,6 +8,7 @@ const ARGUMENTS_MAX: Readonly<Record<string, number>> = {
   scopes: 0,
   conflicts: 0,
   gc: 0,
+  embed: 0,
   card: 0,
   rekey: 0,
   serve: 0,

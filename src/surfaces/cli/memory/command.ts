@@ -20,6 +20,7 @@ import { recall } from './recall.ts';
 import { conflicts, settle } from './conflicts.ts';
 import { forget, forgetScope } from './forget.ts';
 import { accept, share } from './share.ts';
+import { embed } from './embed.ts';
 import { gc } from './gc.ts';
 import { rekey } from './rekey.ts';
 import { sync } from './sync.ts';
@@ -38,6 +39,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   scopes,
   stats,
   gc,
+  embed,
   card,
   encrypt,
   seal: encrypt, // deprecated alias
