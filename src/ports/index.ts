@@ -47,13 +47,7 @@ export { type Telemetry } from './telemetry.ts';
 export { type Receive } from '../protocol/index.ts';
 export { assertFits, type Register, type RegisterChange, type Registered, RegisterError, type Swapped } from './register.ts';
 export { type Directory, type Placed, type Placement } from './directory.ts';
-export {
-  type Query,
-  type QueryAnswer,
-  QueryError,
-  type QueryFilter,
-  type QueryRequest,
-} from './query.ts';
+export { type Query, type QueryAnswer, QueryError, type QueryFilter, type QueryRequest } from './query.ts';
 export { type Keys, KeysError } from './keys.ts';
 export { type Journal, type JournalClass, type JournaledCommit, type JournaledLife, type JournalInput } from './journal.ts';
 export { type Action, approvalText, type Decision, type Gate, readApproval, type Trimmed } from './gate.ts';

@@ -13,7 +13,10 @@ export interface RecordSource {
   /** Null if there is no such record. */
   get(table: string, key: string): Json | null;
   /** One page of the keys that start with `prefix` and come after `after`, in key order. A page below `limit` is the last one. */
-  scan(table: string, range: { readonly prefix?: string; readonly after?: string; readonly limit: number }): readonly KeyedValue[];
+  scan(
+    table: string,
+    range: { readonly prefix?: string; readonly after?: string; readonly limit: number },
+  ): readonly KeyedValue[];
 }
 
 /** All records of a table whose keys start with `prefix`, in key order, with one page in memory at a time. */

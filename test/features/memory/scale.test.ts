@@ -183,7 +183,11 @@ describe('the encoding of records', () => {
 
   it.each([
     ['memory', 'engram', canonicalJson({ ...engram(1, 'plain'), id })],
-    ['memory', 'engram', canonicalJson({ ...engram(1, '"},\n😀', { tags: ['a'], confidence: 0, changed: 7, archived: true }), id })],
+    [
+      'memory',
+      'engram',
+      canonicalJson({ ...engram(1, '"},\n😀', { tags: ['a'], confidence: 0, changed: 7, archived: true }), id }),
+    ],
     ['host', 'seen', answer({ ok: true, id, scope: 'agent/änn', token: id })],
     ['host', 'seen', answer({ ok: true, id, scope: 'agent/"\\', token: id })],
     ['host', 'seen', answer({ ok: true, id, scope: 'agent/ann', token: `${id}0` })],

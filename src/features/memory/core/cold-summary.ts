@@ -1,19 +1,11 @@
-/**
- * What a host must know of a scope without loading its logs. Both tables are loaded when the memory opens, and are written in the
- * transaction of the operations that they describe.
- *
- *   summary/<scope>   enough to append to the scope and to decide whether it has to be loaded
- *   watched/<id>      names a memory that the actor acts on by itself, so that opening reads these and no others
- */
-import type { memory } from '../../../contracts/index.ts';
+/** The table `summary`: what a host must know of a scope without loading its logs. It is committed with the scope's operations. */
 import { hex } from '../../../kernel/index.ts';
 import { compareStamps, type HybridStamp } from '../../../structures/index.ts';
 import type { Log } from './log.ts';
 
-/** Of the actor's records. Version 2 added these tables and the compact encoding of memories. */
+/** Of the actor's records. Version 2 added summaries, the table `watched` and the compact encoding of memories. */
 export const RECORD_VERSION = 2;
 export const SUMMARY_TABLE = 'summary';
-export const WATCHED_TABLE = 'watched';
 const AUTHORS_MAX = 256; // hosts of one agent; a scope with more is always loaded
 
 export interface ScopeSummary {
@@ -54,10 +46,4 @@ export function withLogs(
     next.bytes = before.bytes + log.usage.bytes;
   }
   return next;
-}
-
-/** Memories that expire, define a federation, are evidence of trust, or that an erasure of another memory has to reach. */
-export function isWatched({ scope, expires, relation, origin, sources }: memory.EngramRecord): boolean {
-  if (origin !== null || sources.length > 0) return true;
-  return expires !== null || scope.startsWith('control/') || relation?.startsWith('trust:') === true;
 }

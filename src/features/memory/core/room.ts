@@ -6,7 +6,7 @@
  *
  * Durable: operations (`log`), the engrams they fold to (`engram`) and what of them is still to be derived (`unshown`), who holds which
  * scope (`scope`) and how much of it (`held`), open conflicts, shares and questions. `log` and `engram` are read on demand: see
- * `cold-summary.ts`. Soft: who waits for a recall, and all indexes. The search index is outside: it reads the table `engram`.
+ * `scopes.ts`. Soft: who waits for a recall, and all indexes. The search index is outside: it reads the table `engram`.
  * Causality decides before clocks, and trust is applied when a memory is read.
  */
 import { memory } from '../../../contracts/index.ts';
@@ -143,22 +143,25 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     this.#operators = new Set([host, ...full.operators]);
     const rights = new Rights(gate ?? null);
     const boxes = new KeyBoxes(primitives, keys);
-    this.#scopes = new Scopes({
-      crypto: primitives,
-      keys,
-      secret,
-      boxes,
-      epochSeed,
-      residents: full.operators.filter((each) => each.startsWith('agent:')),
-      voters: full.voters,
-      quota: full.quota,
-      rules,
-      folds,
-      isLazy: (name, settings) =>
-        stored !== undefined && !settings.primary && (isOffline || holdersOf(name, settings).length === 0),
-      deferred: this.#deferred.out,
-      onLoaded: (name) => this.#loaded(name),
-    }, stored ?? sourceOf([]));
+    this.#scopes = new Scopes(
+      {
+        crypto: primitives,
+        keys,
+        secret,
+        boxes,
+        epochSeed,
+        residents: full.operators.filter((each) => each.startsWith('agent:')),
+        voters: full.voters,
+        quota: full.quota,
+        rules,
+        folds,
+        isLazy: (name, settings) =>
+          stored !== undefined && !settings.primary && (isOffline || holdersOf(name, settings).length === 0),
+        deferred: this.#deferred.out,
+        onLoaded: (name) => this.#loaded(name),
+      },
+      stored ?? sourceOf([]),
+    );
     this.#disputes = new Disputes(this.#scopes, full, host, keys.publicKey, rights);
     const primaries = full.arbiter === 'register' ? new Primaries(host, full.syncEvery) : null;
     const salt = hex(primitives.hash(concat(utf8('skein memory salt fingerprint 1'), secret)).subarray(0, 8));

@@ -10,7 +10,8 @@ import { eachRecord, type Effects, type RecordSource, type StoredRecord } from '
 import type { Crypto, KeyPair } from '../../../protocol/index.ts';
 import { HybridClock } from '../../../structures/index.ts';
 import { ALONE, counted, isLocal, mayAuthor, maySpeakFor, type ScopeSettings, wholeOf } from './access.ts';
-import { emptySummary, isWatched, type ScopeSummary, SUMMARY_TABLE, WATCHED_TABLE, withLogs } from './cold-summary.ts';
+import { emptySummary, type ScopeSummary, SUMMARY_TABLE, withLogs } from './cold-summary.ts';
+import { Watched, WATCHED_TABLE } from './cold-watched.ts';
 import { prefixOf } from './durable.ts';
 import { ENGRAM_FIELDS, type EngramDraft } from './engram.ts';
 import { EngramScope, type Refreshed, type ScopeRules } from './engram-scope.ts';
@@ -86,7 +87,7 @@ export class Scopes {
   readonly #unreported: Flushed[] = [];
   /** As they are stored. */
   readonly #summaries: Map<string, ScopeSummary> = new Map();
-  readonly #watched: Set<string> = new Set();
+  readonly #watched: Watched = new Watched();
   /** Agents and keys that `#voices` has been told of. */
   readonly #met: Set<string> = new Set();
   #stored: RecordSource;
@@ -130,9 +131,12 @@ export class Scopes {
       else if (table === UNSHOWN_TABLE) marks.set(key, value);
       else if (table === GENERATION_TABLE) this.#generations.set(key, value as number);
       else if (table === SUMMARY_TABLE) this.#summaries.set(key, value as unknown as ScopeSummary);
-      else if (table === WATCHED_TABLE) this.#watched.add(key);
+      else if (table === WATCHED_TABLE) this.#watched.load(key);
     }
-    const watched = this.#readWatched();
+    // Version 1 had neither summaries nor the list of watched memories.
+    const isListed = [...this.#settings.keys()].every((name) => this.#summaries.has(name));
+    const { deferred } = this.#options;
+    const watched = isListed ? this.#watched.read(stored, deferred) : this.#watched.rebuild(stored, deferred);
     for (const engram of watched) if (engram.relation === GROUP_KEY) this.hearKey(engram);
     for (const { scope, authors, stamp } of this.#summaries.values()) {
       for (const key of authors) this.#meet(wholeOf(scope), key);
@@ -408,53 +412,23 @@ export class Scopes {
   }
 
   /** Whether what is shown of a memory depends on other memories of its scope. */
-  #dependsOnOthers({ type, relation, sources }: Pick<memory.EngramRecord, 'relation' | 'sources'> & { readonly type: string | undefined }): boolean {
+  #dependsOnOthers({
+    type,
+    relation,
+    sources,
+  }: Pick<memory.EngramRecord, 'relation' | 'sources'> & { readonly type: string | undefined }): boolean {
     return type === 'procedural' || sources.length > 0 || (relation !== null && this.#options.rules.functional.has(relation));
-  }
-
-  /** A scope without a summary was written before there were any, and nothing says yet which of its memories are watched. */
-  #readWatched(): readonly memory.EngramRecord[] {
-    const { deferred } = this.#options;
-    const watched: memory.EngramRecord[] = [];
-    if ([...this.#settings.keys()].some((name) => !this.#summaries.has(name))) {
-      for (const { value } of eachRecord(this.#stored, contract.ENGRAM_TABLE)) {
-        const engram = value as unknown as memory.EngramRecord;
-        if (this.#watch(engram, deferred)) watched.push(engram);
-      }
-      return watched;
-    }
-    for (const id of this.#watched) {
-      const engram = this.#stored.get(contract.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null;
-      if (engram === null) this.#unwatch(id, deferred);
-      else watched.push(engram);
-    }
-    return watched;
-  }
-
-  #watch(engram: memory.EngramRecord, out: Out): boolean {
-    const { id, scope } = engram;
-    const watches = isWatched(engram);
-    if (!watches) this.#unwatch(id, out);
-    else if (!this.#watched.has(id)) {
-      this.#watched.add(id);
-      out.put(WATCHED_TABLE, id, { scope });
-    }
-    return watches;
-  }
-
-  #unwatch(id: string, out: Out): void {
-    if (this.#watched.delete(id)) out.put(WATCHED_TABLE, id, null);
   }
 
   #store({ engrams, gone }: Refreshed, out: Out): void {
     for (const engram of engrams) {
       this.#homes.set(engram.id.slice(0, 16), engram.scope);
       out.put(contract.ENGRAM_TABLE, engram.id, engram as unknown as Json);
-      this.#watch(engram, out);
+      this.#watched.note(engram, out);
     }
     for (const id of gone) {
       out.put(contract.ENGRAM_TABLE, id, null);
-      this.#unwatch(id, out);
+      this.#watched.remove(id, out);
     }
   }
 

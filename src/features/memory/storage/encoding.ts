@@ -17,7 +17,8 @@ import { RECORD_VERSION, SUMMARY_TABLE } from '../core/cold-summary.ts';
 type Fields = Record<string, Json | undefined>;
 
 const SUM = /^\{"sum":(\d+),/;
-const WRITTEN = /^\{"result":"\{\\"id\\":\\"([\w.]+)\\",\\"ok\\":true,\\"scope\\":\\"([^"\\]+)\\",\\"token\\":\\"\1\\"\}","until":(\d+)\}$/;
+const WRITTEN =
+  /^\{"result":"\{\\"id\\":\\"([\w.]+)\\",\\"ok\\":true,\\"scope\\":\\"([^"\\]+)\\",\\"token\\":\\"\1\\"\}","until":(\d+)\}$/;
 
 /** Part of the stored format: never change a value. The order is that of canonical JSON; `undefined` has no default. */
 function defaultsOf(id: string, at: Json | undefined): Fields {

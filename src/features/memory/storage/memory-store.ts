@@ -1,6 +1,16 @@
 /** The store of a memory: encodes what the host commits, encrypts it if there are keys, and gives synchronous access to what is committed. */
 import type { Json } from '../../../kernel/index.ts';
-import type { Commit, Opened, RecordsRead, Store, StoredWrite, StoreError, StoreQuery, Survives, TableName } from '../../../ports/index.ts';
+import type {
+  Commit,
+  Opened,
+  RecordsRead,
+  Store,
+  StoredWrite,
+  StoreError,
+  StoreQuery,
+  Survives,
+  TableName,
+} from '../../../ports/index.ts';
 import { SealedStore, type SegmentKeys, unsealed } from '../../../runtime/embedded/index.ts';
 import { type StorePlace, StoreReader } from '../../../runtime/embedded/store/store-reader.ts';
 import { segmentOf } from '../keys.ts';
@@ -50,7 +60,10 @@ export class MemoryStore implements Store {
 
   readRecords(queries: readonly StoreQuery[], done: RecordsRead): void {
     this.#store.readRecords(queries, (error, answers) => {
-      done(error, answers.map((records) => decodeRecords(records, this.onDamaged)));
+      done(
+        error,
+        answers.map((records) => decodeRecords(records, this.onDamaged)),
+      );
     });
   }
 

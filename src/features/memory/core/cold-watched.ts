@@ -1,0 +1,55 @@
+/** The table `watched`: the ids of the memories that the actor acts on by itself, so that opening reads these and no others. */
+import { memory } from '../../../contracts/index.ts';
+import { eachRecord, type Effects, type RecordSource } from '../../../ports/index.ts';
+
+export const WATCHED_TABLE = 'watched';
+
+type Out = Pick<Effects, 'put'>;
+
+export class Watched {
+  readonly #ids: Set<string> = new Set();
+
+  load(id: string): void {
+    this.#ids.add(id);
+  }
+
+  read(stored: RecordSource, out: Out): readonly memory.EngramRecord[] {
+    const engrams: memory.EngramRecord[] = [];
+    for (const id of this.#ids) {
+      const engram = stored.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null;
+      if (engram === null) this.remove(id, out);
+      else engrams.push(engram);
+    }
+    return engrams;
+  }
+
+  /** Like `read`, for a store whose table may be incomplete. Scans all memories. */
+  rebuild(stored: RecordSource, out: Out): readonly memory.EngramRecord[] {
+    const engrams: memory.EngramRecord[] = [];
+    for (const { value } of eachRecord(stored, memory.ENGRAM_TABLE)) {
+      const engram = value as unknown as memory.EngramRecord;
+      this.note(engram, out);
+      if (this.#ids.has(engram.id)) engrams.push(engram);
+    }
+    return engrams;
+  }
+
+  /** Must see every memory that is stored. */
+  note(engram: memory.EngramRecord, out: Out): void {
+    const { id, scope } = engram;
+    if (!isWatched(engram)) return this.remove(id, out);
+    if (this.#ids.has(id)) return;
+    this.#ids.add(id);
+    out.put(WATCHED_TABLE, id, { scope });
+  }
+
+  remove(id: string, out: Out): void {
+    if (this.#ids.delete(id)) out.put(WATCHED_TABLE, id, null);
+  }
+}
+
+/** Memories that an erasure of another one has to reach, that expire, that define a federation, or that are evidence of trust. */
+function isWatched({ scope, expires, relation, origin, sources }: memory.EngramRecord): boolean {
+  if (origin !== null || sources.length > 0 || expires !== null) return true;
+  return scope.startsWith('control/') || relation?.startsWith('trust:') === true;
+}
