@@ -110,6 +110,8 @@ interface Exchange {
   /** Received before the last request: where nothing is added, there is nothing more to be had. */
   before: number;
   requests: number;
+  /** Requests whose last response has not arrived. */
+  unanswered: number;
   barren: boolean;
   behind: boolean;
   /** Logs that did not continue what is here: their whole is asked for once. */
@@ -362,6 +364,7 @@ export class SyncSession {
     it.requests += 1;
     if (it.requests > REQUESTS_MAX) return this.#end(name, it, 'unequal', 'both replicas requested operations that neither has');
     it.before = it.received;
+    it.unanswered += 1;
     if (wants.length > FRAGMENT_BYTES) {
       for (const each of fragmentsOf(wants, it.requests)) this.#send('fragment', name, (to) => to.raw(each));
       return;
@@ -398,6 +401,8 @@ export class SyncSession {
     it.whole = askAgain(scope, taken) ?? it.whole;
     if (taken.bytes) return 'the operations from the peer are malformed';
     if ((flags & LAST) === 0) return null;
+    const isDuplicated = it.unanswered > 1;
+    it.unanswered = 0; // not one less, because a response may have been lost
     // Those that ask for the whole, or compare states, ask for what they have; and one that comes late is about another scope.
     it.behind ||= (flags & CUT) !== 0 && !it.askedWhole && !it.audited && it.requests > 0;
     if (it.whole !== null && !it.askedWhole) {
@@ -417,6 +422,8 @@ export class SyncSession {
       this.#showStates(name, scope);
       return null;
     }
+    // When both sides start at once, two requests ask for the same operations. Only the later one goes on.
+    if ((flags & MORE) !== 0 && isDuplicated) return null;
     if ((flags & MORE) !== 0 && !it.barren && it.cells.length > 0) this.#compare(name, scope, it);
     else if ((flags & IN_TURN) === 0) this.#showHeads(name, scope, it); // else the peer does, when it has what it misses
     return null;
@@ -557,6 +564,7 @@ function newExchange(began: Millis): Exchange {
     sent: 0,
     before: 0,
     requests: 0,
+    unanswered: 0,
     head: null,
     cells,
     theirs: null,

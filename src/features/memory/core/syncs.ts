@@ -89,6 +89,7 @@ export class Syncs implements Part {
       const state = value as unknown as PeerState;
       this.#peers.set(key, state);
       if (state.onDemand === true) this.#onDemand.add(state.peer);
+      out.timer(HEALTH, now);
     } else if (table === 'scope') out.timer(`${this.name}/all`, now + SOON); // after a pause the others know more
   }
 
@@ -104,7 +105,6 @@ export class Syncs implements Part {
       for (const scope of this.#scopes.loaded()) this.#moved.add(scope);
       const lag = [...this.#peers.values()].map(({ peer, scope }) => this.silence(peer, scope, turn.now));
       if (lag.length > 0) turn.out.measure('skein_memory_replication_lag_ms', Math.max(...lag));
-      this.#measureHealth(turn);
       turn.out.timer(key, turn.now + this.#interval);
     }
     for (let left = BEGUN_MAX; left > 0; left--) {
@@ -147,6 +147,7 @@ export class Syncs implements Part {
     out.measure('skein_memory_sync_health', HEALTH_LEVELS[syncHealth(states, now, this.#interval).status]);
     out.measure('skein_memory_peers', new Set(states.map(({ peer }) => peer)).size);
     out.measure('skein_memory_replication_lag_seconds', Math.floor(syncMetrics(states, now).replicationLagMs / 1000));
+    out.timer(HEALTH, now + this.#interval);
   }
 
   /** The session starts over with each stream. Syncs that somebody still waits for when it closes have failed. */
@@ -271,6 +272,7 @@ export class Syncs implements Part {
       const state = { peer, scope, outcome: 'unequal', detail: 'has not answered yet', since: now, ...nothing } as const;
       this.#peers.set(key, state);
       out.put(PEER_TABLE, key, state);
+      out.timer(HEALTH, now + SOON);
     }
     const messages = this.#session(peer, turn).sync(scope, now);
     this.#send(peer, messages, out);
@@ -347,7 +349,7 @@ export class Syncs implements Part {
     out.measure('skein_memory_sync_time_ms_total', now - began);
     out.measure('skein_memory_synced_operations_total', received + sent);
     if (!equal) out.measure('skein_memory_sync_failures_total', 1);
-    if (known?.outcome !== outcome) out.timer(HEALTH, now);
+    if (known?.outcome !== outcome) out.timer(HEALTH, now + SOON);
     if (asked === undefined) return;
     asked.received += received;
     asked.sent += sent;
