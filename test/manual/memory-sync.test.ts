@@ -1,0 +1,40 @@
+/** The examples of docs/guides/memory-sync.md, as a reader runs them. */
+import { expect, it } from 'vitest';
+import { blockOf, blocksOf, scratchProject } from './examples.ts';
+
+const page = blocksOf('docs/guides/memory-sync.md');
+
+async function succeeds(project, example) {
+  const { code, stdout, stderr } = await project.run(example);
+  expect(code, stdout + stderr).toBe(0);
+  return stdout;
+}
+
+it('creates a replica, and syncs it through a command while a program has the other end open', async () => {
+  const project = scratchProject({
+    files: {
+      'hold.ts': `import { openMemory } from 'skein';
+        const memory = await openMemory({ home: 'laptop' });
+        await memory.learn({ text: 'learned by the program' });
+        console.log('open');
+        setInterval(() => {}, 1000);`,
+    },
+  });
+  const printed = await succeeds(project, blockOf(page, { heading: 'Sync two directories', language: 'sh' }));
+  expect(printed).toMatch(/skein\.memory-recalled\.v1[^]*the build needs node 24/);
+  const program = project.start('exec node hold.ts');
+  await program.waitFor(/open/);
+  const { scopes } = JSON.parse(await succeeds(project, "skein memory sync 'skein memory serve --home laptop' --home desktop"));
+  expect(scopes).toMatchObject([{ outcome: 'clean', received: 1 }]);
+  const metrics = await succeeds(project, 'skein metrics --home laptop');
+  expect(metrics).toMatch(/^skein_memory_syncs_total\{host=".+"\} [1-9]/m);
+  expect(metrics).toMatch(/^skein_memory_sync_health\{host=".+"\} 0$/m);
+  await program.stop();
+});
+
+it.each([
+  ['sync.ts', 'clean healthy\n'],
+  ['instances.ts', 'refunds take five days\n'],
+])('%s prints its result', async (file, expected) => {
+  expect(await succeeds(scratchProject(), blockOf(page, { file }))).toBe(expected);
+});
