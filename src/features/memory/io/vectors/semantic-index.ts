@@ -82,7 +82,9 @@ export class SemanticIndex implements Similar {
           file.requeueRejected();
           this.#backfill.distrust();
         }
-        await this.#backfill.verify(signal).catch((error: unknown) => (failure = signal.aborted ? null : error));
+        // A run verifies the model itself, and outlasts `timeoutMs`, so that it notices a provider that never answers.
+        if (file.pending(1).length === 0)
+          await this.#backfill.verify(signal).catch((error: unknown) => (failure = signal.aborted ? null : error));
         if (failure !== null) return;
         this.#backfill.start();
         await this.#backfill.until(() => false, signal);

@@ -235,7 +235,7 @@ export class VectorFile {
     return this.#keys === null ? bytes : Buffer.from(this.#keys.seal(VECTOR_SEGMENT, id, Buffer.from(bytes).toString('base64')));
   }
 
-  #decrypt(id: string, stored: SQLOutputValue | undefined): Buffer {
+  #decrypt(id: string, stored: unknown): Buffer {
     const bytes = Buffer.from(stored as Uint8Array);
     if (this.#keys === null) return bytes;
     const text = this.#keys.open(VECTOR_SEGMENT, id, bytes.toString());
