@@ -120,6 +120,7 @@ const NUMBERS = [
   '513 memory.event.context.v1',
   '514 memory.intent.consolidate.v1',
   '515 memory.intent.verify.v1',
+  '516 memory.intent.import.v1',
   '520 memory.event.conflict.v1',
   '521 memory.intent.resolve.v1',
   '522 memory.event.resolved.v1',
