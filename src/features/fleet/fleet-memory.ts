@@ -6,7 +6,7 @@ import { ClosedError } from '../../kernel/index.ts';
 import { hostId } from '../../platform/host-address.ts';
 import { NonRetryableError } from '../flow/index.ts';
 import { MemoryRefused } from '../memory/errors.ts';
-import type { Memory } from '../memory/index.ts';
+import type { Embeddings, Memory } from '../memory/index.ts';
 import { MEMORY_REALM } from '../memory/location.ts';
 import { PendingLearns } from './fleet-memory-pending.ts';
 import { memoryHost } from './names.ts';
@@ -20,12 +20,14 @@ export class FleetMemory implements RecallStore {
   readonly pending: PendingLearns;
   readonly #home: string;
   readonly #host: string;
+  readonly #semantic: { readonly embeddings?: Embeddings };
   readonly #learning = new Set<Promise<unknown>>();
   #opening: Promise<Memory> | null = null;
   #memory: Memory | null = null;
   #isClosed = false;
 
-  constructor(home: string, fleet: string) {
+  constructor(home: string, fleet: string, embeddings?: Embeddings) {
+    this.#semantic = embeddings === undefined ? {} : { embeddings };
     this.#home = home;
     this.#host = memoryHost(fleet);
     this.pending = new PendingLearns(home, this.#host);
@@ -75,7 +77,8 @@ export class FleetMemory implements RecallStore {
   async #open(): Promise<Memory> {
     try {
       const { openMemory } = await import('../memory/open.ts');
-      return (this.#memory = await openMemory({ home: this.#home, host: this.#host, config: { defaultScopes: SHARED } }));
+      const options = { home: this.#home, host: this.#host, config: { defaultScopes: SHARED }, ...this.#semantic };
+      return (this.#memory = await openMemory(options));
     } catch (error) {
       this.#opening = null;
       throw error;

@@ -7,6 +7,7 @@ import { recordsOf } from './core/index.ts';
 import { type StoredWrite, StoreError } from '../../ports/index.ts';
 import { masterOf, openCrypto, readStore, renewStore, SegmentKeys, unsealed, witnessOf } from '../../runtime/embedded/index.ts';
 import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
+import { purgeVectors, removeVectors, VECTOR_SEGMENT } from './io/vectors/vector-file.ts';
 import { hasMemory, MEMORY_REALM } from './location.ts';
 import { forgetLedger } from '../../platform/witness.ts';
 import type { MemoryOptions } from './options.ts';
@@ -41,6 +42,7 @@ export function forgetMemory(options: MemoryOptions): void {
   for (const secret of [`${name}.keys`, join(host ?? '', 'author.seed')].map((file) => join(directory, file)))
     if (existsSync(secret)) shred(secret);
   removeIndex(join(directory, `${name}.index`));
+  removeVectors(join(directory, `${name}.vectors`));
   rmSync(join(directory, `${name}.pending`), { recursive: true, force: true }); // what a fleet has not yet stored
   if (host === undefined) rmSync(join(directory, 'host'));
   if (hasMemory(home) || hostNames(home).length > 0) return;
@@ -122,9 +124,12 @@ export async function renew(
     const drop = records.filter((each) => each.room === memory.MEMORY_ROOM && goes(each));
     if (drop.length === 0 && !all) return null;
     removeIndex(join(home, 'memory', `${name}.index`)); // it contains the text too, and is rebuilt on demand
+    const ids = drop.flatMap(({ table, key }) => (table === memory.ENGRAM_TABLE ? [key] : []));
+    purgeVectors(join(home, 'memory', `${name}.vectors`), keys, ids);
     // The signing seed is stored with the keys but is not a segment key.
     const used = new Set([...(keys?.segments ?? []), ...records.map(({ room, table, key }) => segmentOf(room, table, key)!)]);
     used.delete(AUTHOR);
+    used.delete(VECTOR_SEGMENT);
     return { drop, segments: all ? used : new Set([...used].filter(affectedSegments(records, drop))) };
   });
 }
