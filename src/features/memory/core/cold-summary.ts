@@ -17,7 +17,7 @@ export interface ScopeSummary {
   readonly stamp: HybridStamp;
   /** For an agent's scope, the keys that wrote to it. */
   readonly authors: readonly string[];
-  /** The scope is loaded at every opening, because only its logs tell the whole truth: it has a fork or a damaged record. */
+  /** The scope is loaded at every opening, because only its logs tell the whole truth: it has a fork, for example. */
   readonly isEager: boolean;
 }
 

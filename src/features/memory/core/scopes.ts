@@ -393,7 +393,9 @@ export class Scopes {
     for (const { key } of records) if (!key.startsWith(scope.logs.prefix)) deferred.put('log', key, null);
     if (damaged.length > 0) deferred.measure('skein_memory_damaged_records_total', damaged.length);
     for (const log of scope.scope.logs) this.#heard(log, name);
-    this.#summarize(scope, scope.scope.logs, deferred, { ...emptySummary(name), isEager: damaged.length > 0 });
+    // Logs that changed while loading still hold erased text in the store, and the host may stop before it writes them again.
+    const isEager = damaged.length > 0 || scope.scope.changed.size > 0;
+    this.#summarize(scope, scope.scope.logs, deferred, { ...emptySummary(name), isEager });
     const isUnfinished = lazy.mark !== undefined || scope.scope.changed.size > 0 || scope.scope.early().length > 0;
     if (lazy.mark !== undefined) this.#restored.add(scope);
     else scope.refresh();
