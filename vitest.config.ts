@@ -6,6 +6,8 @@ import { SOAK } from './test/seeds.ts';
 
 // For workers and for every process that a test starts; where Node itself keeps what `enableCompileCache` compiled.
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'node-compile-cache');
+// A developer's own endpoint must not receive the tests' memories.
+for (const name of Object.keys(process.env)) if (name.startsWith('SKEIN_EMBEDDINGS_')) delete process.env[name];
 
 /** Not in a plain `npm test`: mostly whole runs, many processes or real waits. CI runs them, and so does `npm test -- <path>`. */
 const SLOW = [
@@ -24,7 +26,7 @@ const SLOW = [
   'src/features/run/goals/types/truth.test.ts',
   'test/features/backup/backup.test.ts',
   'test/features/ledger/logs.test.ts',
-  'test/features/memory/{configurations,places,runs,secrecy}.test.ts',
+  'test/features/memory/{configurations,forget,instances,model,places,processes,runs,secrecy,semantic,sync,vectors}.test.ts',
   'test/features/mesh/live.test.ts',
   'test/features/models/run.test.ts',
   'test/features/run/{catalogue,claims,elsewhere,review,verdict}.test.ts',
@@ -71,6 +73,7 @@ const SEEDED = [
   'test/host/cold-records.test.ts',
   'src/features/memory/core/convergence.test.ts',
   'test/features/flow/{canary,storm,storm-handlers}.test.ts',
+  'test/features/memory/model.test.ts',
   'test/features/models/storm.test.ts',
   'test/features/run/simulation/work.test.ts',
   'test/features/shards/storm.test.ts',

@@ -147,6 +147,9 @@ export type {
   ImportSource,
   MemoryEntry,
 } from './features/memory/index.ts';
+export type { Embeddings, EmbeddingsOptions, EmbeddingModel, EmbeddingStatus } from './features/memory/index.ts';
+export type { SyncHooks, SyncProgress } from './features/memory/stream-sync.ts';
+export type { SyncHealth, SyncMetrics } from './features/memory/core/index.ts';
 export type { TransferFormat } from './features/memory/transfer/formats.ts';
 
 // # Shards

@@ -42,6 +42,12 @@ export const SECTIONS: readonly Section[] = [
       ],
       ['SKEIN_MEMORY_KEY', 'Passphrase that encrypts memory on disk', 'not encrypted'],
       ['SKEIN_MEMORY_NEW_KEY', 'The new passphrase for `skein memory rekey`', 'unchanged'],
+      ['SKEIN_EMBEDDINGS_URL', 'Base URL of an OpenAI-compatible embeddings API, which turns on semantic recall', 'off'],
+      ['SKEIN_EMBEDDINGS_MODEL', 'The embedding model at that URL'],
+      ['SKEIN_EMBEDDINGS_KEY', 'Bearer token for that URL', 'none'],
+      ['SKEIN_EMBEDDINGS_TIMEOUT_MS', 'How long a recall waits for the embedding of its query', '5000'],
+      ['SKEIN_EMBEDDINGS_QUERY_PREFIX', 'Text that the model expects before a query', 'none'],
+      ['SKEIN_EMBEDDINGS_DOCUMENT_PREFIX', 'Text that the model expects before a memory', 'none'],
       ['SKEIN_A2A_TOKEN', 'Bearer token of `skein a2a`', 'random at each start'],
       [
         '<PROVIDER>_API_KEY',

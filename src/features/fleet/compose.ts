@@ -5,7 +5,7 @@ import { callAgent, callMethods } from './remote-calls.ts';
 import { ClockReport, scheduleAgent } from './schedules.ts';
 import type { ComposedFleet, FleetDefinition, FleetOptions, FleetServices, SharedFlowOptions } from './types.ts';
 
-interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay'> {
+interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay' | 'embeddings'> {
   readonly policy: FleetOptions['policy'];
   readonly shared: SharedFlowOptions;
 }

@@ -5,6 +5,7 @@ import { aRetention } from '../../runtime/embedded/store/retention.ts';
 import { anAgent } from '../flow/agent.ts';
 import { misfits } from '../flow/core/index.ts';
 import { DEFINITION_RULES } from '../flow/describe.ts';
+import { anEmbeddings } from '../memory/embeddings.ts';
 import { FLEET_BRAND } from './brand.ts';
 import { composeFleet } from './compose.ts';
 import { aFleetName } from './names.ts';
@@ -36,12 +37,13 @@ export function fleet<S extends readonly unknown[] = []>(options: FleetOptions<S
     keepOutputs: DEFINITION_RULES.keepOutputs,
     keepResultsMs: DEFINITION_RULES.keepResultsMs,
     retention: aRetention,
+    embeddings: anEmbeddings,
     rules: is.listOf(is.object),
     onOutput: is.function,
     onApproval: is.function,
     onAlert: is.function,
   });
-  const { name, agents, inputs = [], outputs = [], schedules = [], policy, ...shared } = options as FleetOptions;
+  const { name, agents, inputs = [], outputs = [], schedules = [], policy, embeddings, ...shared } = options as FleetOptions;
   const owner = `fleet ${name}`;
   const timetables = schedules.map((schedule) => new Timetable(owner, schedule));
   const plans = agents.map(({ plan }) => plan);
@@ -62,6 +64,7 @@ export function fleet<S extends readonly unknown[] = []>(options: FleetOptions<S
   const definition: FleetDefinition = {
     ...parts,
     [FLEET_BRAND]: true,
+    embeddings: () => embeddings, // a function, so that logging the definition prints no key
     compose: (services) => composeFleet({ ...parts, policy, shared }, services),
     open: async (how = {}) => (await import('./open.ts')).startFleet(definition, how),
     replay: async (how = {}) => (await import('./replay.ts')).replayFleet(definition, how),

@@ -31,7 +31,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
   const stopping = new AbortController();
   setMaxListeners(0, stopping.signal);
   const opened = Promise.withResolvers<Flow>();
-  const memory = new FleetMemory(home, name);
+  const memory = new FleetMemory(home, name, definition.embeddings());
   const client = Promise.withResolvers<FlowClient>();
   const shard = new FleetShard(home, definition, client.promise, stopping.signal);
   const log = new LocalOutputLog(

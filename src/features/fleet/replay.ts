@@ -16,7 +16,7 @@ export async function replayFleet(definition: FleetDefinition, how: ReplayOption
     canary: is.boolean,
   });
   const home = stateDirectory(`fleet ${name}`, how.home);
-  const memory = new FleetMemory(home, name);
+  const memory = new FleetMemory(home, name, false);
   const remote = { call: (): Promise<never> => Promise.reject(new Error('a replay calls no shard')) };
   const { options, internals } = definition.compose({ memory, remote });
   const { extendContext, systemOutputs = [] } = internals;

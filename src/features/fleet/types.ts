@@ -6,7 +6,7 @@ import type { Agent, ApprovalRequest, Flow, FlowOptions, FlowReplayed } from '..
 import type { FlowInternals } from '../flow/describe.ts';
 import type { FlowEvent } from '../flow/core/index.ts';
 import type { ReplayFlowOptions } from '../flow/replay.ts';
-import type { Memory } from '../memory/index.ts';
+import type { Embeddings, Memory } from '../memory/index.ts';
 import type { Readiness } from './health.ts';
 import type { RecallStore } from './recall.ts';
 import type { RemoteCalls } from './remote-calls.ts';
@@ -33,6 +33,8 @@ export interface FleetOptions<S extends readonly unknown[] = readonly unknown[]>
   readonly policy?: string | URL;
   /** Deletes the history that is older than `maxAgeMs`. Default: all history is kept. */
   readonly retention?: Retention;
+  /** Turns on semantic recall for `ctx.recall`, as in `openMemory`. Default: the `SKEIN_EMBEDDINGS_*` variables, else off. */
+  readonly embeddings?: Embeddings;
   /** Messages that the fleet sends to itself at fixed times. */
   readonly schedules?: { readonly [K in keyof S]: Schedule<S[K]> };
 }
@@ -51,6 +53,8 @@ export interface FleetDefinition {
   readonly outputs: readonly Contract[];
   /** @internal */
   readonly retention: Retention | undefined;
+  /** @internal */
+  readonly embeddings: () => Embeddings | undefined;
   /** @internal */
   readonly timetables: readonly Timetable[];
   /** @internal The fleet as a flow, on any implementation of its services. Does no I/O. */

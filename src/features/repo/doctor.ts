@@ -41,6 +41,7 @@ export const EXTRAS: readonly { readonly gives: string; readonly packages: reado
   { gives: 'skein mcp', packages: ['@modelcontextprotocol/server'] },
   { gives: 'skein a2a', packages: ['@a2a-js/sdk', 'express'] },
   { gives: '--goal codemod', packages: ['@ast-grep/napi'] },
+  { gives: 'faster semantic recall', packages: ['sqlite-vec'] },
   { gives: 'faster signatures', packages: ['sodium-native'] },
 ];
 
