@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { MemoryIndex } from '../../../src/features/memory/io/recall/memory-index.ts';
 import { MemoryRecords } from '../../../src/features/memory/records.ts';
 import { type Memory, openMemory } from '../../../src/features/memory/open.ts';
 import { filesHolding } from './erased-text.ts';
@@ -142,7 +143,7 @@ it.each([100, 40_000])('builds a context for a task of %i lines', async (lines) 
 it('reports a failed search in the context', async () => {
   await learn('fruit apple');
   await using(async (memory) => {
-    vi.spyOn(MemoryRecords.prototype, 'get').mockImplementation(() => {
+    vi.spyOn(MemoryIndex.prototype, 'engram').mockImplementation(() => {
       throw new Error('disk I/O error');
     });
     const context = await memory.buildContext({ tokens: 200, text: 'fruit' });
