@@ -55,6 +55,8 @@ export class Syncs implements Part {
   readonly #onDemand: Set<string> = new Set();
   /** By peer: bytes that are not yet part of a stored state. */
   readonly #traffic: Map<string, { sent: number; received: number }> = new Map();
+  /** By peer and scope: operations of snapshots that are not yet part of a result. */
+  readonly #compacted: Map<string, { sent: number; received: number }> = new Map();
   readonly #salt: string | null;
 
   /** `primaries`: of hosts that share a register. `salt`: a fingerprint of the secret that salts the sketches. */
@@ -140,6 +142,13 @@ export class Syncs implements Part {
     const traffic = this.#traffic.get(peer) ?? { sent: 0, received: 0 };
     traffic[direction] += bytes;
     this.#traffic.set(peer, traffic);
+  }
+
+  /** Counts operations that a snapshot carried. They are added to the next result for this peer and scope. */
+  countCompacted(peer: string, scope: string, direction: 'sent' | 'received', operations: number): void {
+    const compacted = this.#compacted.get(`${peer} ${scope}`) ?? { sent: 0, received: 0 };
+    compacted[direction] += operations;
+    this.#compacted.set(`${peer} ${scope}`, compacted);
   }
 
   #measureHealth({ now, out }: Turn): void {
@@ -315,9 +324,12 @@ export class Syncs implements Part {
 
   /** Stores and measures how a sync ended, and answers those who asked for it. */
   #record(peer: string, result: SyncResult, turn: Turn): void {
-    const { scope, outcome, detail, received, sent, began } = result;
+    const { scope, outcome, detail, began } = result;
     const { out, now } = turn;
     const key = `${peer} ${scope}`;
+    const compacted = this.#compacted.get(key);
+    this.#compacted.delete(key);
+    const [received, sent] = [result.received + (compacted?.received ?? 0), result.sent + (compacted?.sent ?? 0)];
     const known = this.#peers.get(key);
     const equal = outcome === 'clean' || outcome === 'merged';
     const traffic = this.#traffic.get(peer);
