@@ -41,7 +41,7 @@ describe('memories that compacted their logs before they met', () => {
     await within(b, age('beta'), { retention: -86_400_000 });
     const isCompacted = (home) => [...committedRecords({ home })].some(({ key }) => key.includes('/cut.'));
     expect([a, b].map(isCompacted)).toEqual([true, true]);
-    expect((await sync(a, b)).results).toMatchObject([{ detail: '' }]);
+    expect((await sync(a, b)).results).toMatchObject([{ outcome: 'merged', received: 1103 }]);
     const all = ['counted in alpha', 'counted in beta', 'the password of alpha', 'the password of beta'];
     expect([await texts(a), await texts(b)]).toEqual([all, all]);
     await within(b, (memory) => memory.erase(id));

@@ -108,6 +108,7 @@ export class Replicas implements Part {
         this.#syncs.beginAgain(peer, name, turn);
       },
       released: (name, { now, out }) => this.#cutSoon(name, now, out),
+      counted: (peer, name, direction, operations) => syncs.countCompacted(peer, name, direction, operations),
       carried: (peer, direction, bytes, { out }) => syncs.count(peer, direction, bytes, out),
     });
     syncs.reconnected = (peer) => this.#transfers.reconnected(peer);

@@ -6,7 +6,7 @@ import { memory } from '../../../contracts/index.ts';
 import { base64, fromBase64, hex, type Json, type Millis } from '../../../kernel/index.ts';
 import { mayHold } from './access.ts';
 import type { Data, Heard, Turn } from './part.ts';
-import type { Quota } from './scope.ts';
+import type { Quota, Scope } from './scope.ts';
 import type { Scopes } from './scopes.ts';
 import { mergeSnapshot, PART_BYTES, readSnapshot, Snapshot } from './snapshot.ts';
 
@@ -42,6 +42,8 @@ export interface TransferListener {
   /** A transfer no longer keeps the scope from being compacted. */
   released(scope: string, turn: Turn): void;
   carried(peer: string, direction: 'sent' | 'received', bytes: number, turn: Turn): void;
+  /** A whole snapshot that stands for so many operations was sent, or its merge added so many. */
+  counted(peer: string, scope: string, direction: 'sent' | 'received', operations: number): void;
 }
 
 interface Upload {
@@ -191,7 +193,11 @@ export class SnapshotTransfers {
     this.#listener.carried(peer, 'sent', bytes.length, heard);
     const completes = last && !upload.complete;
     upload.complete = last;
-    if (completes) this.#listener.released(name, heard);
+    if (completes) {
+      const operations = scope.logs.reduce((sum, { base }) => sum + base, 0);
+      this.#listener.counted(peer, name, 'sent', operations);
+      this.#listener.released(name, heard);
+    }
     this.#tick(heard);
     return null;
   }
@@ -315,6 +321,7 @@ export class SnapshotTransfers {
       return this.#discard(name, turn.at);
     }
     const before = this.#scopes.replace(name, next, turn.at);
+    this.#listener.counted(peer, name, 'received', operationsIn(next.scope) - operationsIn(older));
     this.#listener.replaced(peer, name, turn.at);
     this.#unstore(name, download, turn.at);
     if (erased) this.#scrub(name, turn.at); // in case the host stops before the end
@@ -364,6 +371,10 @@ export class SnapshotTransfers {
     const writers = 1 + replicas.length + authors.length + (members?.length ?? 0) + former.length;
     return 2 * writers * (this.#quota.bytes + 32 * this.#quota.operations);
   }
+}
+
+function operationsIn({ logs }: Scope): number {
+  return logs.reduce((sum, { length }) => sum + length, 0);
 }
 
 function pause(download: Download): void {
