@@ -42,7 +42,7 @@ import {
 } from './engram.ts';
 import { DOT_LOG, type LocalDot } from './live-record.ts';
 import type { Log } from './log.ts';
-import { SUPERSEDES_MAX } from './operation.ts';
+import { OperationReader, SUPERSEDES_MAX } from './operation.ts';
 import type { Scope } from './scope.ts';
 import type { Value } from './value.ts';
 import { liveItems } from './view.ts';
@@ -295,16 +295,25 @@ export class EngramScope {
     return this.#each(
       id,
       (record, writer) => {
-        const said = this.scope.fold.operationsOf(record);
-        writer.delete(record, now);
-        let written: Written | null = null;
+        const operation = new OperationReader();
+        // Not the tombstones: they have no text, and version 0.1 would wait for the payload of one that another key erased.
+        const said = this.scope.fold.operationsOf(record).filter((dot) => {
+          this.scope.logs[Math.floor(dot / DOT_LOG)]!.read(dot % DOT_LOG, operation);
+          return operation.payloadLength > 0;
+        });
+        let written = writer.delete(record, now);
         for (let i = 0; i < said.length; i += SUPERSEDES_MAX) {
           written = writer.erase(record, said.slice(i, i + SUPERSEDES_MAX), now);
         }
-        return written!;
+        return written;
       },
       now,
     );
+  }
+
+  /** The key that this host writes with. */
+  get publicKey(): Uint8Array {
+    return this.#keys.publicKey;
   }
 
   /** Whether the next write begins a new log. */

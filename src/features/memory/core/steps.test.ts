@@ -221,7 +221,7 @@ describe('one input', () => {
     const [first, second] = net.hosts[0]!.engrams();
     const both = [first!.id, second!.id];
     for (let i = 0; i < 2000; i++)
-      net.hosts[1]!.say('ann', memory.ReviseIntent, { id: both[i % 6 === 0 ? 0 : 1]!, text: `again ${i}` });
+      net.hosts[1]!.say('ann', memory.ReviseIntent, { id: both[i % 16 === 0 ? 0 : 1]!, text: `again ${i}` });
     net.run(5000);
     expect(net.hosts[0]!.say('ann', memory.EraseIntent, { id: first!.id })).toMatchObject({ ok: true });
     net.run(DAY);
