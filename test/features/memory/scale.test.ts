@@ -33,7 +33,8 @@ async function reopened(options: MemoryPlan): Promise<Memory> {
 }
 
 describe('a reopened memory', () => {
-  it('recalls, gets and learns without its logs, also when it is old and has a replica', async () => {
+  it('recalls, gets and learns without its logs, also when it is old and has a replica', async ({ annotate }) => {
+    await annotate('learns enough for compaction to be due');
     const { options, ids } = await filled(1100, { config: { retention: 1 } });
     const first = await openMemory(options);
     await first.replicate('agent', [await memoryIdentity({ home: temporary('scale'), agent })]);
@@ -62,7 +63,8 @@ describe('a reopened memory', () => {
     expect((await opened.recall({ text: 'revised' })).found[0]?.id).toBe(ids[3]);
   });
 
-  it('keeps every acknowledged memory after kill -9, without reading its logs', async () => {
+  it('keeps every acknowledged memory after kill -9, without reading its logs', async ({ annotate }) => {
+    await annotate('starts and kills a process');
     const home = temporary('scale');
     const child = spawn(process.execPath, ['--conditions=skein-source', join(import.meta.dirname, 'learner.ts'), home], {
       stdio: ['ignore', 'pipe', 'inherit'],
@@ -83,7 +85,8 @@ describe('a reopened memory', () => {
     expect(opened.metrics()[DAMAGED] ?? 0).toBe(0);
   });
 
-  it('loads its logs while appended memories are still being committed', async () => {
+  it('loads its logs while appended memories are still being committed', async ({ annotate }) => {
+    await annotate('fills several logs');
     const { options, ids } = await filled(200);
     const opened = await openMemory(options);
     const [before, , after] = await Promise.all([
@@ -122,7 +125,8 @@ describe('a reopened memory', () => {
     await expect(opened.learn({ text: 'the fifth' })).rejects.toMatchObject({ reason: 'over-quota' });
   });
 
-  it('compacts on request although nothing has loaded its logs', async () => {
+  it('compacts on request although nothing has loaded its logs', async ({ annotate }) => {
+    await annotate('writes enough for compaction to be due');
     const { options, ids } = await filled(1);
     const first = await openMemory(options);
     await Promise.all(Array.from({ length: 1100 }, (_, n) => first.revise(ids[0]!, { text: note(n) })));
