@@ -9,8 +9,7 @@ import type { Say } from './output.ts';
 import { refuseIfOpen, type Target } from './targets.ts';
 
 /** Exits with 1 if anything is left. A memory that cannot be opened fails the command, because it may have the text. */
-export async function forget(targets: readonly Target[], given: string | readonly string[], say: Say): Promise<Outcome<ExitCode>> {
-  const words = [given].flat();
+export async function forget(targets: readonly Target[], words: readonly string[], say: Say): Promise<Outcome<ExitCode>> {
   const wrong = words.find((word) => !ID.test(word));
   if (wrong !== undefined) return noId(wrong);
   const ids = [...new Set(words)];
