@@ -134,7 +134,7 @@ describe('Markdown', () => {
       'Run the tests:',
       '```sh\n# not a heading\n\nnpm test #fast\n```',
       'Never:',
-      '- push to main\n  - not even tags\n- skip CI #ci',
+      '- push to main\n  - not even tags\n-\u00A0skip CI #ci',
       '### Release',
       '1. Tag\n2. Publish',
       '| a | b |\n|---|---|\n| 1 | 2 |',

@@ -16,8 +16,8 @@ export async function* linesOf(chunks: AsyncIterable<Uint8Array | string>): Asyn
   let [head, rest, count] = [Buffer.alloc(0), '', 0];
   const decode = (bytes: Uint8Array, stream: boolean): string[] => {
     decoder ??= new TextDecoder(encodingOf(bytes), { fatal: true });
-    const notText = (before: string): UnreadableText =>
-      new UnreadableText(count + before.split(/\r\n?|\n/).length, 'the text is not valid UTF-8 or UTF-16: save the file as UTF-8');
+    const notText = (before: string, what = 'is not valid UTF-8 or UTF-16'): UnreadableText =>
+      new UnreadableText(count + before.split(/\r\n?|\n/).length, `the text ${what}: save the file as plain UTF-8`);
     let text: string;
     try {
       text = rest + decoder.decode(bytes, { stream });
@@ -26,7 +26,7 @@ export async function* linesOf(chunks: AsyncIterable<Uint8Array | string>): Asyn
       const lenient = new TextDecoder(decoder.encoding).decode(bytes).replace(/^\uFFFD+/, '');
       throw notText(rest + lenient.split('\uFFFD', 1)[0]);
     }
-    if (text.includes('\0')) throw notText(text.slice(0, text.indexOf('\0')));
+    if (text.includes('\0')) throw notText(text.slice(0, text.indexOf('\0')), 'contains a NUL character');
     const lines = text.split(stream ? /\r\n|\n|\r(?!$)/ : /\r\n?|\n/); // a final CR may be half of a CRLF
     rest = lines.pop()!;
     if (rest.length > LINE_CHARS_MAX) throw new UnreadableText(count + 1, `the line is longer than ${LINE_CHARS_MAX} characters`);

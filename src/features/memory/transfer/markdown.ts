@@ -14,6 +14,7 @@ const LEAD_IN_CHARS_MAX = 200;
 const TAG_CHARS_MAX = 128;
 /** Names that say nothing about the subject of a note. */
 const GENERIC_TITLE = /^(claude(\.local)?|agents?|gemini|copilot-instructions|readme|index|memory|memories|notes?|untitled)(\.md)?$/i;
+const MARKERS = /^\s*([-*+]|#{1,6}|\d+[.)])\s+/;
 const HASHTAG = /(?<=^|\s)#(?![\da-f]{3}\b|[\da-f]{6}\b|[\da-f]{8}\b)([\p{L}_][\p{L}\p{M}\p{N}_/-]*)/giu;
 
 interface Block {
@@ -34,6 +35,8 @@ interface FrontMatter {
 /** `name`: the file's path, relative to the imported folder; null for a stream. Blanks some of `lines`. */
 export function* readNote(lines: string[], name: string | null): Generator<Read, void> {
   yield* takeExportedItems(lines);
+  // Text that is copied from a web page has no-break spaces after its markers, which Markdown does not take for spaces.
+  for (const [i, line] of lines.entries()) lines[i] = line.replace(MARKERS, (markers) => markers.replaceAll('\u00A0', ' '));
   const front = takeFrontMatter(lines);
   for (const warning of front.warnings) yield { line: 1, warning };
   const root = new Parser().parse(lines.join('\n'));
