@@ -296,7 +296,7 @@ export class EngramScope {
       id,
       (record, writer) => {
         const operation = new OperationReader();
-        // Not the tombstones: they have no text, and version 0.1 would wait for the payload of one that another key erased.
+        // Not the tombstones, which have no text.
         const said = this.scope.fold.operationsOf(record).filter((dot) => {
           this.scope.logs[Math.floor(dot / DOT_LOG)]!.read(dot % DOT_LOG, operation);
           return operation.payloadLength > 0;
@@ -309,11 +309,6 @@ export class EngramScope {
       },
       now,
     );
-  }
-
-  /** The key that this host writes with. */
-  get publicKey(): Uint8Array {
-    return this.#keys.publicKey;
   }
 
   /** Whether the next write begins a new log. */
