@@ -2,8 +2,8 @@
 export { MemoryIndex } from './recall/memory-index.ts';
 export { recall } from './recall/search.ts';
 export type { Similar, SimilarResult } from './recall/similar.ts';
-export { Embedder } from './vectors/embedder.ts';
-export type { EmbeddingModel } from './vectors/providers.ts';
+export { Embedder, type EmbedderOptions } from './vectors/embedder.ts';
+export { type EmbeddingModel, endpointProvider, sdkProvider } from './vectors/providers.ts';
 export { type EmbeddingStatus, SemanticIndex } from './vectors/semantic-index.ts';
 export { Tracker, type TrackerOptions } from './vectors/tracker.ts';
 export { purgeVectors, removeVectors, VECTOR_SEGMENT } from './vectors/vector-file.ts';
