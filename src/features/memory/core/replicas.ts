@@ -108,6 +108,7 @@ export class Replicas implements Part {
         this.#syncs.beginAgain(peer, name, turn);
       },
       released: (name, { now, out }) => this.#cutSoon(name, now, out),
+      counted: (peer, name, direction, operations) => syncs.countCompacted(peer, name, direction, operations),
       carried: (peer, direction, bytes, { out }) => syncs.count(peer, direction, bytes, out),
     });
     syncs.reconnected = (peer) => this.#transfers.reconnected(peer);
@@ -243,7 +244,7 @@ export class Replicas implements Part {
     }
     this.#repair(name, turn);
     if (outcome === 'unequal') {
-      if (behind) this.#transfers.fetch(peer, name, turn);
+      if (behind) this.#transfers.request(peer, name, turn);
       else this.#tellHeads([peer], name, turn);
       return;
     }
@@ -441,7 +442,8 @@ export class Replicas implements Part {
     const withheld = new Map<string, number>();
     for (const { peer, scope, log, length, barren } of this.#claimed.values()) {
       // Who was thrown out since has more of his own, and nobody takes it.
-      if (barren < BARREN_MAX || this.#transfers.awaits(scope) || mayHold(peer, scope, this.#scopes.settings(scope)) !== 'yes') continue;
+      if (barren < BARREN_MAX || this.#transfers.awaits(scope) || mayHold(peer, scope, this.#scopes.settings(scope)) !== 'yes')
+        continue;
       const key = `${peer} ${scope}`;
       withheld.set(key, (withheld.get(key) ?? 0) + length - this.#lengthOf(scope, log));
     }

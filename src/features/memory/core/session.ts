@@ -36,12 +36,13 @@ import {
   missingPayloads,
   takeDelta,
 } from './reconcile.ts';
+import { FRAGMENT_BYTES, fragmentsOf, Reassembly } from './reconcile-fragments.ts';
 import type { Scope } from './scope.ts';
 
 const VERSION = 3;
 /** The three tiers. Without the first two nothing can be compared or sent. */
 const CAPABILITIES = ['heads', 'suffix', 'states'];
-const ABOUT = ['heads', 'more', 'request', 'response', 'ack', 'states', 'refused'] as const;
+const ABOUT = ['heads', 'more', 'request', 'response', 'ack', 'states', 'refused', 'fragment'] as const;
 /** The place is the number on the wire, append only. */
 const TYPES = ['hello', 'hello-ack', 'ping', 'pong', 'unnamed', ...ABOUT] as const;
 
@@ -109,6 +110,8 @@ interface Exchange {
   /** Received before the last request: where nothing is added, there is nothing more to be had. */
   before: number;
   requests: number;
+  /** Requests whose last response has not arrived. */
+  unanswered: number;
   barren: boolean;
   behind: boolean;
   /** Logs that did not continue what is here: their whole is asked for once. */
@@ -119,6 +122,8 @@ interface Exchange {
   turns: boolean;
   /** Somebody wanted a sync while this one was under way. */
   once: boolean;
+  /** Of a request that does not fit one message. */
+  fragments: Reassembly | null;
   /** For the logs behind a difference of states. */
   search: Generator<number, Uint8Array> | null;
 }
@@ -273,7 +278,7 @@ export class SyncSession {
     const it = known ?? newExchange(now);
     this.#exchanges.set(name, it);
     // Only a transfer counts: a peer that keeps starting over must not keep a broken exchange alive.
-    if (type === 'request' || type === 'response') it.heardAt = now;
+    if (type === 'request' || type === 'response' || type === 'fragment') it.heardAt = now;
     switch (type) {
       case 'heads': {
         const before = from.whole() * RIBLT_CELL_BYTES;
@@ -294,7 +299,11 @@ export class SyncSession {
         return null;
       }
       case 'request':
-        return this.#respond(name, scope, it, from);
+        return this.#respond(name, scope, it, Math.min(CREDIT_BYTES, from.whole()), from.rest());
+      case 'fragment': {
+        const wants = (it.fragments ??= new Reassembly()).take(from);
+        return wants === null ? null : this.#respond(name, scope, it, CREDIT_BYTES, wants);
+      }
       case 'response':
         return this.#take(name, scope, it, from, now);
       case 'ack':
@@ -355,15 +364,19 @@ export class SyncSession {
     it.requests += 1;
     if (it.requests > REQUESTS_MAX) return this.#end(name, it, 'unequal', 'both replicas requested operations that neither has');
     it.before = it.received;
+    it.unanswered += 1;
+    if (wants.length > FRAGMENT_BYTES) {
+      for (const each of fragmentsOf(wants, it.requests)) this.#send('fragment', name, (to) => to.raw(each));
+      return;
+    }
     this.#send('request', name, (to) => {
       to.whole(CREDIT_BYTES);
       to.raw(wants);
     });
   }
 
-  #respond(name: string, scope: Scope, it: Exchange, from: ByteReader): string | null {
-    const credit = Math.min(CREDIT_BYTES, from.whole());
-    const answered = answer(scope, from.rest(), credit);
+  #respond(name: string, scope: Scope, it: Exchange, credit: number, wants: Uint8Array): string | null {
+    const answered = answer(scope, wants, credit);
     if (!answered.ok) return 'the request from the peer is malformed';
     const { pieces, operations } = cutDelta(answered.delta, PIECE_BYTES);
     it.sent += operations;
@@ -388,9 +401,10 @@ export class SyncSession {
     it.whole = askAgain(scope, taken) ?? it.whole;
     if (taken.bytes) return 'the operations from the peer are malformed';
     if ((flags & LAST) === 0) return null;
+    const isDuplicated = it.unanswered > 1;
+    it.unanswered = 0; // not one less, because a response may have been lost
     // Those that ask for the whole, or compare states, ask for what they have; and one that comes late is about another scope.
     it.behind ||= (flags & CUT) !== 0 && !it.askedWhole && !it.audited && it.requests > 0;
-    scope.behind ||= it.behind;
     if (it.whole !== null && !it.askedWhole) {
       it.askedWhole = true;
       this.#request(name, it, it.whole);
@@ -408,6 +422,8 @@ export class SyncSession {
       this.#showStates(name, scope);
       return null;
     }
+    // When both sides start at once, two requests ask for the same operations. Only the later one goes on.
+    if ((flags & MORE) !== 0 && isDuplicated) return null;
     if ((flags & MORE) !== 0 && !it.barren && it.cells.length > 0) this.#compare(name, scope, it);
     else if ((flags & IN_TURN) === 0) this.#showHeads(name, scope, it); // else the peer does, when it has what it misses
     return null;
@@ -548,12 +564,14 @@ function newExchange(began: Millis): Exchange {
     sent: 0,
     before: 0,
     requests: 0,
+    unanswered: 0,
     head: null,
     cells,
     theirs: null,
     shown: null,
     whole: null,
     search: null,
+    fragments: null,
     lengths: new Uint32Array(0),
     ...not,
   };

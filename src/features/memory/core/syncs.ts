@@ -55,6 +55,8 @@ export class Syncs implements Part {
   readonly #onDemand: Set<string> = new Set();
   /** By peer: bytes that are not yet part of a stored state. */
   readonly #traffic: Map<string, { sent: number; received: number }> = new Map();
+  /** By peer and scope: operations of snapshots that are not yet part of a result. */
+  readonly #compacted: Map<string, { sent: number; received: number }> = new Map();
   readonly #salt: string | null;
 
   /** `primaries`: of hosts that share a register. `salt`: a fingerprint of the secret that salts the sketches. */
@@ -89,6 +91,7 @@ export class Syncs implements Part {
       const state = value as unknown as PeerState;
       this.#peers.set(key, state);
       if (state.onDemand === true) this.#onDemand.add(state.peer);
+      out.timer(HEALTH, now);
     } else if (table === 'scope') out.timer(`${this.name}/all`, now + SOON); // after a pause the others know more
   }
 
@@ -101,10 +104,9 @@ export class Syncs implements Part {
       return;
     }
     if (key === `${this.name}/all`) {
-      for (const scope of this.#scopes.names()) this.#moved.add(scope);
+      for (const scope of this.#scopes.loaded()) this.#moved.add(scope);
       const lag = [...this.#peers.values()].map(({ peer, scope }) => this.silence(peer, scope, turn.now));
       if (lag.length > 0) turn.out.measure('skein_memory_replication_lag_ms', Math.max(...lag));
-      this.#measureHealth(turn);
       turn.out.timer(key, turn.now + this.#interval);
     }
     for (let left = BEGUN_MAX; left > 0; left--) {
@@ -142,11 +144,19 @@ export class Syncs implements Part {
     this.#traffic.set(peer, traffic);
   }
 
+  /** Counts operations that a snapshot carried. They are added to the next result for this peer and scope. */
+  countCompacted(peer: string, scope: string, direction: 'sent' | 'received', operations: number): void {
+    const compacted = this.#compacted.get(`${peer} ${scope}`) ?? { sent: 0, received: 0 };
+    compacted[direction] += operations;
+    this.#compacted.set(`${peer} ${scope}`, compacted);
+  }
+
   #measureHealth({ now, out }: Turn): void {
     const states = [...this.#peers.values()];
     out.measure('skein_memory_sync_health', HEALTH_LEVELS[syncHealth(states, now, this.#interval).status]);
     out.measure('skein_memory_peers', new Set(states.map(({ peer }) => peer)).size);
     out.measure('skein_memory_replication_lag_seconds', Math.floor(syncMetrics(states, now).replicationLagMs / 1000));
+    out.timer(HEALTH, now + this.#interval);
   }
 
   /** The session starts over with each stream. Syncs that somebody still waits for when it closes have failed. */
@@ -271,6 +281,7 @@ export class Syncs implements Part {
       const state = { peer, scope, outcome: 'unequal', detail: 'has not answered yet', since: now, ...nothing } as const;
       this.#peers.set(key, state);
       out.put(PEER_TABLE, key, state);
+      out.timer(HEALTH, now + SOON);
     }
     const messages = this.#session(peer, turn).sync(scope, now);
     this.#send(peer, messages, out);
@@ -313,9 +324,12 @@ export class Syncs implements Part {
 
   /** Stores and measures how a sync ended, and answers those who asked for it. */
   #record(peer: string, result: SyncResult, turn: Turn): void {
-    const { scope, outcome, detail, received, sent, began } = result;
+    const { scope, outcome, detail, began } = result;
     const { out, now } = turn;
     const key = `${peer} ${scope}`;
+    const compacted = this.#compacted.get(key);
+    this.#compacted.delete(key);
+    const [received, sent] = [result.received + (compacted?.received ?? 0), result.sent + (compacted?.sent ?? 0)];
     const known = this.#peers.get(key);
     const equal = outcome === 'clean' || outcome === 'merged';
     const traffic = this.#traffic.get(peer);
@@ -347,7 +361,7 @@ export class Syncs implements Part {
     out.measure('skein_memory_sync_time_ms_total', now - began);
     out.measure('skein_memory_synced_operations_total', received + sent);
     if (!equal) out.measure('skein_memory_sync_failures_total', 1);
-    if (known?.outcome !== outcome) out.timer(HEALTH, now);
+    if (known?.outcome !== outcome) out.timer(HEALTH, now + SOON);
     if (asked === undefined) return;
     asked.received += received;
     asked.sent += sent;

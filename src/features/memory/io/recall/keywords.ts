@@ -99,8 +99,11 @@ function wordKeyword({ text, folded, parts }: Word): Keyword {
   const spelled = /[äöü]/i.test(text)
     ? wordsOf(text.replaceAll(/[äöü]/gi, '$&e').toLowerCase())[0]!.folded
     : folded.replaceAll(/(?<=^|[^aeiouq])([aou])e(?=[^aeiou]..)/g, '$1');
-  if (spelled === folded) return whole;
-  return { ...whole, forms: [...whole.forms, { match: anyOf([termOf(spelled)]), weight: 0.8 }] };
+  const forms = spelled === folded ? whole.forms : [...whole.forms, { match: anyOf([termOf(spelled)]), weight: 0.8 }];
+  if (!/^\p{Lu}\p{Ll}{3}/u.test(text)) return { ...whole, forms };
+  // It may be a German noun.
+  const plurals = anyOf(['n', 'en', 'er'].map((ending) => termOf(folded + ending)));
+  return { ...whole, forms, fallback: [{ text: whole.text, forms: [{ match: plurals, weight: 1 }] }] };
 }
 
 function prefixKeyword({ text, folded }: Word): Keyword {
@@ -112,14 +115,19 @@ function prefixKeyword({ text, folded }: Word): Keyword {
 /** Chinese, Japanese and Thai. Memories are indexed by pairs of characters, so a word is found however they would be segmented. */
 function* segmented(run: string): Generator<Keyword, void> {
   segmenter ??= new Intl.Segmenter('und', { granularity: 'word' });
-  const words = Array.from(segmenter.segment(run), ({ segment }) => segment);
+  // The segmenter's time grows with the square of the length.
+  const words = run.match(/.{1,500}/gu)!.flatMap((piece) => Array.from(segmenter!.segment(piece), ({ segment }) => segment));
   for (const word of words) {
     const bare = word.replace(/(?<=..)ー$/u, '');
     const forms = [{ match: substring(bare), weight: words.length > 1 && bare.length === 1 ? 0.6 : 1 }];
     const root = /^\p{sc=Han}+(?=\p{sc=Hira})/u.exec(word)?.[0]; // 食べる finds 食べました
     if (root !== undefined) forms.push({ match: substring(root), weight: 0.6 });
     const pairs = /^\p{sc=Han}{3,}$/u.test(word) ? bigramsOf(word) : [];
-    yield { text: word, forms, fallback: pairs.map((pair) => ({ text: pair, forms: [{ match: substring(pair), weight: 0.6 }] })) };
+    yield {
+      text: word,
+      forms,
+      fallback: pairs.map((pair) => ({ text: pair, forms: [{ match: substring(pair), weight: 0.6 }] })),
+    };
   }
   // The dictionary splits names and technical terms, whose pieces should be adjacent.
   for (const [i, word] of words.slice(1).entries()) {
@@ -135,7 +143,8 @@ function koreanKeyword(word: string): Keyword {
   const bare = word.replace(KOREAN_PARTICLE, '');
   const forms = [{ match: word.length === 1 ? anyOf([word]) : substring(word), weight: 1 }];
   // One syllable may be left of a noun that only seems to end in a particle.
-  if (bare !== word) forms.push(bare.length === 1 ? { match: anyOf([bare]), weight: 0.5 } : { match: substring(bare), weight: 1 });
+  if (bare !== word)
+    forms.push(bare.length === 1 ? { match: anyOf([bare]), weight: 0.5 } : { match: substring(bare), weight: 1 });
   let shorter: Keyword[] = word.length === 1 ? [{ text: word, forms: [{ match: substring(word), weight: 0.5 }] }] : [];
   for (let length = 2; length < Math.min(bare.length, 12); length++) {
     const text = bare.slice(0, length);
