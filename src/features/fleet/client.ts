@@ -1,19 +1,20 @@
-/** A client for a fleet that runs in another process of this machine. */
+/** A client for a fleet that runs in another process. */
 import { randomUUID } from 'node:crypto';
-import { checkArgument, checkOptions, copyJson, is, TimeoutError, TIMER_MS_MAX } from '../../kernel/index.ts';
+import { checkArgument, checkOptions, copyJson, InvalidOptionError, is, TimeoutError, TIMER_MS_MAX } from '../../kernel/index.ts';
 import { aContract, type Contract, isContract } from '../../protocol/index.ts';
 import type { FlowStatus } from '../flow/core/index.ts';
 import type { Receipt } from '../flow/flow.ts';
 import { warnOfConflict } from '../flow/key-conflict.ts';
-import { findFleet, FleetConnection } from './connection.ts';
+import { CLUSTER_RULES, type ClusterOptions } from './cluster/options.ts';
+import { connectInHome, type FleetConnection } from './connection.ts';
 import { aFleetName, stateDirectory } from './names.ts';
 import { subscribe, type SubscribeOptions, type Subscriber } from './subscriptions.ts';
 
 const RECONNECT_MS = 30_000;
 const anId = is.matching(/^[0-9a-f]{32}$/, 'a message id from send(): 32 hexadecimal digits');
 
-/** The options of `connectFleet`. */
-export interface ConnectOptions {
+/** The options of `connectFleet`. `store` and `nats` reach a cluster from a machine that is no node. */
+export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats'> {
   /** The fleet's state directory. Default: `SKEIN_HOME`, else the nearest `.skein` upwards. */
   readonly home?: string;
   /** The fleet's name. Default: the only fleet that is running. */
@@ -22,7 +23,7 @@ export interface ConnectOptions {
   readonly timeoutMs?: number;
 }
 
-/** Talks to a running fleet. It holds no connection between calls, so it needs no closing and outlives a restart of the fleet. */
+/** Talks to a running fleet. It holds no connection while it is idle, so it needs no closing and outlives a restart of the fleet. */
 export interface FleetClient {
   /** The fleet's name. */
   readonly name: string;
@@ -50,7 +51,7 @@ export interface FleetClient {
 }
 
 /**
- * Connects to a fleet that `skein up` or another program runs on this machine, as the same user.
+ * Connects to a fleet that `skein up` or another program runs on this machine, as the same user, or with `store` to a cluster.
  *
  * @throws SkeinError with the code `not-running` if the fleet does not answer within `timeoutMs`.
  * @example
@@ -58,10 +59,17 @@ export interface FleetClient {
  * const { amount } = await support.call(Quote, { text: 'broken kettle' });
  */
 export async function connectFleet(options: ConnectOptions = {}): Promise<FleetClient> {
-  checkOptions<ConnectOptions>('connectFleet', options, { home: is.path, name: aFleetName, timeoutMs: is.number(0) });
-  const { name, timeoutMs = RECONNECT_MS } = options;
+  const rules = { store: CLUSTER_RULES.store, nats: CLUSTER_RULES.nats };
+  checkOptions<ConnectOptions>('connectFleet', options, { home: is.path, name: aFleetName, timeoutMs: is.number(0), ...rules });
+  const { name, store, nats, timeoutMs = RECONNECT_MS } = options;
+  if (store === undefined && nats !== undefined) throw new InvalidOptionError('connectFleet: nats requires store');
   const home = stateDirectory('connectFleet', options.home);
-  const connection = new FleetConnection(home, await findFleet(home, name, timeoutMs), timeoutMs);
+  if (store === undefined) return clientOf(await connectInHome(home, name, timeoutMs, timeoutMs));
+  const { connectToNodes } = await import('./cluster/fleet-connection.ts');
+  return clientOf((await connectToNodes({ store, nats, fleet: name, home }, timeoutMs, timeoutMs)).connection);
+}
+
+export function clientOf(connection: FleetConnection): FleetClient {
   const client: FleetClient = {
     name: connection.fleet.name,
     async send(contract, data, key) {

@@ -1,13 +1,12 @@
 /** Answers the requests of `connectFleet` and the CLI on a fleet's command socket. */
-import { readFile } from 'node:fs/promises';
-import { basename, join } from 'node:path';
 import { InvalidOptionError, SkeinError } from '../../kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index.ts';
 import { FLOW_ROOM } from '../flow/core/index.ts';
 import type { Flow, FlowOutput } from '../flow/index.ts';
+import { socketRequest } from './socket-request.ts';
 import type { OutputLog } from './subscriptions.ts';
 import type { FleetDefinition } from './types.ts';
-import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary, REQUEST_FOLDER } from './wire.ts';
+import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary } from './wire.ts';
 
 const ANSWER_MS = 2_000; // well within the time for which a client waits
 const PAGE_CHARS = 1_000_000; // of outputs in one answer, beyond the first
@@ -17,23 +16,24 @@ export class CommandServer {
   readonly #directory: string;
   readonly #flow: Promise<Flow>;
   readonly #log: OutputLog;
+  readonly #node: Pick<FleetSummary, 'node'>;
   /** Sends that wait for a full queue, by token. A repeat joins the first instead of queueing behind it. */
   readonly #sending = new Map<string, Promise<unknown>>();
 
-  constructor(definition: FleetDefinition, directory: string, flow: Promise<Flow>, log: OutputLog) {
+  constructor(definition: FleetDefinition, directory: string, flow: Promise<Flow>, log: OutputLog, node?: string) {
+    this.#node = node === undefined ? {} : { node };
     this.#definition = definition;
     this.#directory = directory;
     this.#flow = flow;
     this.#log = log;
   }
 
-  async answer({ request, file }: ControlRequest): Promise<ControlAnswer> {
+  async answer(request: ControlRequest): Promise<ControlAnswer> {
     const late = Promise.withResolvers<FleetAnswer>();
     const ended = new AbortController();
     const timer = setTimeout(() => late.resolve({ pending: true }), ANSWER_MS);
     const work = async (): Promise<FleetAnswer> => {
-      const path = typeof file === 'string' ? join(this.#directory, REQUEST_FOLDER, basename(file)) : null;
-      const asked = (path === null ? request : JSON.parse(await readFile(path, 'utf8'))) as FleetRequest;
+      const asked = (await socketRequest(this.#directory, request)) as FleetRequest;
       return { value: (await this.#perform(asked, ended.signal)) ?? null };
     };
     const answer = await Promise.race([work().catch((error: unknown) => ({ error: encodeError(error) })), late.promise]);
@@ -73,7 +73,7 @@ export class CommandServer {
   #summary(): FleetSummary {
     const { name, inputs, offers, outputs } = this.#definition;
     const accepts = [...new Set([...inputs, ...offers].map(({ type }) => type))];
-    return { name, pid: process.pid, accepts, outputs: outputs.map(({ type }) => type) };
+    return { name, pid: process.pid, ...this.#node, accepts, outputs: outputs.map(({ type }) => type) };
   }
 
   #send(flow: Flow, { type, data, key, token }: Extract<FleetRequest, { op: 'send' }>): Promise<unknown> {

@@ -1,26 +1,40 @@
 /** Requests to a fleet in another process. Finds the fleet, and repeats a request while the fleet reloads or restarts. */
-import { randomUUID } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
-import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, InvalidOptionError, SkeinError } from '../../kernel/index.ts';
-import { askHost } from '../../platform/host-commands.ts';
 import { unlessAborted } from './abort.ts';
+import { recordPath, recordPaths } from './cluster/home.ts';
 import { partitionDirectory } from './names.ts';
+import { askSocket } from './socket-request.ts';
 import type { OutputLog } from './subscriptions.ts';
-import { decodeError, type FleetAnswer, type FleetRequest, type FleetSummary, INLINE_BYTES_MAX, REQUEST_FOLDER } from './wire.ts';
+import { decodeError, type FleetAnswer, type FleetRequest, type FleetSummary } from './wire.ts';
 
 const RETRY_MS = 100;
 const EXCHANGES_MAX = 8; // of each kind at a time; the socket serves 64 connections in all
+
+/** One request and its answer. Text if no fleet answered: why. */
+export type Exchange = (request: FleetRequest) => Promise<FleetAnswer | string>;
+
+/** Connects to the fleet, or to the node of a cluster, that runs in `home`. */
+export async function connectInHome(
+  home: string,
+  name: string | undefined,
+  waitMs: number,
+  reconnectMs: number,
+): Promise<FleetConnection> {
+  const fleet = await findFleet(home, name, waitMs);
+  const store = fleet.node === undefined ? embeddedStore(home, fleet.name) : recordPath(home, fleet.name);
+  return new FleetConnection(fleet, (request) => exchange(store, request), reconnectMs);
+}
 
 /** Waits up to `waitMs` for a running fleet. Without a name, exactly one must be running. */
 export async function findFleet(home: string, name: string | undefined, waitMs: number): Promise<FleetSummary> {
   const hosts = join(home, 'hosts');
   for (const until = Date.now() + waitMs; ; await sleep(RETRY_MS)) {
-    const all = existsSync(hosts) ? readdirSync(hosts).map((id) => join(hosts, id)) : [];
-    const directories = name === undefined ? all : [partitionDirectory(home, name, 0)];
-    const answers = await Promise.all(directories.map((directory) => exchange(directory, { op: 'describe' })));
+    const all = existsSync(hosts) ? readdirSync(hosts).map((id) => join(hosts, id, 'store.db')) : [];
+    const stores = name === undefined ? [...all, ...recordPaths(home)] : [embeddedStore(home, name), recordPath(home, name)];
+    const answers = await Promise.all(stores.map((store) => exchange(store, { op: 'describe' })));
     const running = answers.flatMap((one) => (typeof one !== 'string' && 'value' in one ? [one.value as FleetSummary] : []));
     if (running.length === 1) return running[0]!;
     if (running.length > 1) {
@@ -40,14 +54,14 @@ export async function findFleet(home: string, name: string | undefined, waitMs: 
 
 export class FleetConnection {
   readonly fleet: FleetSummary;
-  readonly #directory: string;
+  readonly #exchange: Exchange;
   readonly #reconnectMs: number;
   /** Apart, so that requests that wait never hold up the others. */
   readonly #slots = { quick: new Slots(), waiting: new Slots() };
 
-  constructor(home: string, fleet: FleetSummary, reconnectMs: number) {
+  constructor(fleet: FleetSummary, send: Exchange, reconnectMs: number) {
     this.fleet = fleet;
-    this.#directory = partitionDirectory(home, fleet.name, 0);
+    this.#exchange = send;
     this.#reconnectMs = reconnectMs;
   }
 
@@ -57,7 +71,7 @@ export class FleetConnection {
     for (let lastSeen = Date.now(); ;) {
       signal?.throwIfAborted();
       const answer = await unlessAborted(
-        slots.run(() => exchange(this.#directory, request)),
+        slots.run(() => this.#exchange(request)),
         signal,
       );
       if (typeof answer !== 'string') {
@@ -66,10 +80,10 @@ export class FleetConnection {
         lastSeen = Date.now();
         if ('pending' in answer) continue;
       }
-      if (Date.now() - lastSeen >= this.#reconnectMs)
-        throw new ClosedError(
-          `the fleet ${this.fleet.name} has not answered for ${this.#reconnectMs} ms: start it with skein up`,
-        );
+      if (Date.now() - lastSeen >= this.#reconnectMs) {
+        const why = this.fleet.node !== undefined && typeof answer === 'string' ? ` (${answer})` : '';
+        throw new ClosedError(`the fleet ${this.fleet.name} has not answered for ${this.#reconnectMs} ms${why}: start it with skein up`);
+      }
       await sleep(RETRY_MS);
     }
   }
@@ -88,24 +102,14 @@ export class FleetConnection {
   }
 }
 
-/** Text if no fleet answered. */
-async function exchange(directory: string, request: FleetRequest): Promise<FleetAnswer | string> {
-  const ask = async (fields: object): Promise<FleetAnswer | string> => {
-    const answer = await askHost(join(directory, 'store.db'), { verb: 'fleet', ...fields });
-    if (typeof answer === 'string') return answer;
-    return answer.ok ? (answer as unknown as FleetAnswer) : answer.detail;
-  };
-  const text = JSON.stringify(request);
-  if (Buffer.byteLength(text) <= INLINE_BYTES_MAX) return ask({ request });
-  const file = randomUUID();
-  const path = join(directory, REQUEST_FOLDER, file);
-  await mkdir(join(directory, REQUEST_FOLDER), { recursive: true, mode: 0o700 });
-  try {
-    await writeFile(path, text, { mode: 0o600 });
-    return await ask({ file });
-  } finally {
-    await rm(path, { force: true });
-  }
+function embeddedStore(home: string, fleet: string): string {
+  return join(partitionDirectory(home, fleet, 0), 'store.db');
+}
+
+async function exchange(store: string, request: FleetRequest): Promise<FleetAnswer | string> {
+  const answer = await askSocket(store, 'fleet', request);
+  if (typeof answer === 'string') return answer;
+  return answer.ok ? (answer as unknown as FleetAnswer) : answer.detail;
 }
 
 /** Runs at most `EXCHANGES_MAX` tasks at a time, in arrival order. */

@@ -3,7 +3,7 @@ export { describeFleetApi } from './asyncapi.ts';
 export { isFleet } from './brand.ts';
 export { connectFleet, type ConnectOptions, type FleetClient } from './client.ts';
 export type { ComposedFleet, FleetServices } from './types.ts';
-export { findFleet, FleetConnection } from './connection.ts';
+export type { ClusterEvent, ClusterOptions, Labels } from './cluster/options.ts';
 export { fleet } from './definition.ts';
 export { type HealthServer, type Readiness, serveFleetHealth } from './health.ts';
 export type { Caller, RecallStore } from './recall.ts';

@@ -28,7 +28,7 @@ export async function readinessOf(flow: Flow, home: string, name: string, isStop
   return { status: reasons.length > 0 ? 'degraded' : 'ready', reasons };
 }
 
-function haltsOf(home: string, scopes: readonly string[]): string[] {
+export function haltsOf(home: string, scopes: readonly string[]): string[] {
   const register = new HaltRegister({ path: join(home, 'halt.db') });
   try {
     return register

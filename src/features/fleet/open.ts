@@ -1,12 +1,16 @@
 /** Runs a fleet in this process: its flow, its memory and shard if it uses them, its schedules, and its command socket. */
 import { setMaxListeners } from 'node:events';
-import { checkOptions, ClosedError, is } from '../../kernel/index.ts';
+import { statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { checkOptions, ClosedError, InvalidOptionError, is } from '../../kernel/index.ts';
 import { StoreError } from '../../ports/store.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
 import type { FlowClient } from '../flow/client.ts';
 import { guarded } from '../flow/describe.ts';
 import type { Flow } from '../flow/index.ts';
 import { openFlowWith } from '../flow/open.ts';
+import { recordPath } from './cluster/home.ts';
+import { CLUSTER_RULES } from './cluster/options.ts';
 import { CommandServer } from './command-server.ts';
 import { findFleet } from './connection.ts';
 import { CursorRoom } from './core/index.ts';
@@ -21,8 +25,11 @@ import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts
 
 export async function startFleet(definition: FleetDefinition, how: OpenFleetOptions): Promise<RunningFleet> {
   const { name } = definition;
-  checkOptions<OpenFleetOptions>(`fleet ${name}: open`, how, { home: is.path, onEvent: is.function });
+  checkOptions<OpenFleetOptions>(`fleet ${name}: open`, how, { home: is.path, onEvent: is.function, ...CLUSTER_RULES });
   const home = stateDirectory(`fleet ${name}`, how.home);
+  const { store } = how;
+  if (store !== undefined) return (await import('./cluster/open.ts')).startClusterFleet(definition, { ...how, store, home });
+  refuseClusterUse(name, home, how);
   // The flow's store would refuse too, but only after the memory has waited for its own.
   const other = await findFleet(home, name, 0).catch(() => null);
   if (other !== null) throw new StoreError('busy', `the fleet ${name} is running in process ${other.pid}`);
@@ -121,4 +128,15 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
     },
     close,
   };
+}
+
+/** A forgotten `store` must not start a second, empty fleet beside the cluster. */
+function refuseClusterUse(name: string, home: string, how: OpenFleetOptions): void {
+  const option = Object.keys(CLUSTER_RULES).find((key) => how[key as keyof OpenFleetOptions] !== undefined);
+  if (option !== undefined) throw new InvalidOptionError(`fleet ${name}: open: ${option} is for a cluster, and requires store`);
+  const record = recordPath(home, name);
+  if ((statSync(record, { throwIfNoEntry: false })?.size ?? 0) > 0)
+    throw new InvalidOptionError(
+      `${home} is the home of a cluster node of the fleet ${name}: pass --store, or delete ${dirname(record)} to run a separate fleet here`,
+    );
 }

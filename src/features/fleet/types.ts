@@ -7,6 +7,7 @@ import type { FlowInternals } from '../flow/describe.ts';
 import type { FlowEvent } from '../flow/core/index.ts';
 import type { ReplayFlowOptions } from '../flow/replay.ts';
 import type { Embeddings, Memory } from '../memory/index.ts';
+import type { ClusterEvent, ClusterOptions } from './cluster/options.ts';
 import type { Readiness } from './health.ts';
 import type { RecallStore } from './recall.ts';
 import type { RemoteCalls } from './remote-calls.ts';
@@ -60,7 +61,8 @@ export interface FleetDefinition {
   /** @internal The fleet as a flow, on any implementation of its services. Does no I/O. */
   compose(services: FleetServices): ComposedFleet;
   /**
-   * Starts the fleet in this process, and resumes the messages that an earlier process left unfinished.
+   * Starts the fleet in this process, and resumes the messages that an earlier process left unfinished. With `store`, the process
+   * joins the fleet's cluster as a node, and the result stands for the whole fleet.
    *
    * @throws StoreError with the code `busy` if another process runs it, and in the same cases as `openFlow`.
    */
@@ -73,7 +75,7 @@ export interface FleetDefinition {
 }
 
 /** The options of `FleetDefinition.open`. */
-export interface OpenFleetOptions {
+export interface OpenFleetOptions extends ClusterOptions {
   /** The state directory. Default: `SKEIN_HOME`, else the nearest `.skein` upwards, else `.skein` in the working directory. */
   readonly home?: string;
   /** Called for each event that is worth a log line. */
@@ -83,6 +85,7 @@ export interface OpenFleetOptions {
 /** Something that happened in a running fleet. */
 export type FleetEvent =
   | FlowEvent
+  | ClusterEvent
   | { readonly kind: 'output'; readonly number: number; readonly type: string; readonly correlation: string }
   | { readonly kind: 'approval'; readonly request: ApprovalRequest }
   | { readonly kind: 'alert'; readonly alert: Alert }

@@ -36,6 +36,8 @@ export type FleetAnswer = { readonly value: unknown } | { readonly pending: true
 export interface FleetSummary {
   readonly name: string;
   readonly pid: number;
+  /** The name of the node that answers, if the fleet is a cluster. */
+  readonly node?: string;
   /** What `send` accepts. */
   readonly accepts: readonly string[];
   readonly outputs: readonly string[];

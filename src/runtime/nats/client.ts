@@ -15,11 +15,22 @@ const PING_MS = 5000; // so that a server that hangs is away after 15 s
 const PAYLOAD_BYTES_MIN: number = 512 * 1024; // a value of the register with the most bytes for each character, sealed
 const RETRY_MS = 100;
 const JITTER_MS = 400; // hosts of a machine do not all come back in the same moment
-const PACKAGES = '@nats-io/transport-node@3.4.0 @nats-io/jetstream@3.4.0';
+const TRANSPORT = '@nats-io/transport-node@3.4.0';
+const PACKAGES = `${TRANSPORT} @nats-io/jetstream@3.4.0`;
 
-interface Packages extends Pick<typeof Transport, 'connect' | 'credsAuthenticator' | 'nkeyAuthenticator'> {
-  readonly jetstream: (connection: NatsConnection, options: { timeout: number }) => JetStreamClient;
-  readonly jetstreamManager: (connection: NatsConnection, options: { timeout: number }) => Promise<JetStreamManager>;
+/** Connects to core NATS, and reconnects for as long as the connection is open. `name` has no credentials. Rejects with `RegisterError`. */
+export async function connectNats(
+  place: string | NatsPlace,
+  startCommand = 'nats-server',
+): Promise<{ readonly connection: NatsConnection; readonly name: string; readonly copies: number }> {
+  const given = typeof place === 'string' ? { servers: place } : place;
+  const { options, name, copies } = readPlace(given);
+  const transport = await loadPackage(import('@nats-io/transport-node'), TRANSPORT);
+  const connection = await transport.connect({ ...options, ...keyLogin(given, transport) }).catch((cause: unknown) => {
+    const why = `cannot connect to the NATS server at ${name} (${wordsOf(cause)}): start one with "${startCommand}", or check the address and credentials`;
+    throw new RegisterError('unavailable', why, { cause });
+  });
+  return { connection, name, copies };
 }
 
 export class NatsClient {
@@ -50,14 +61,8 @@ export class NatsClient {
 
   /** Rejects with `RegisterError` and what to do. */
   static async open(place: string | NatsPlace): Promise<NatsClient> {
-    const given = typeof place === 'string' ? { servers: place } : place;
-    const { options, name, copies } = readPlace(given);
-    const packages = await loadPackages();
-    const { connect, jetstream, jetstreamManager } = packages;
-    const connection = await connect({ ...options, ...keyLogin(given, packages) }).catch((cause: unknown) => {
-      const why = `cannot connect to the NATS server at ${name} (${wordsOf(cause)}): start one with "nats-server -js", or check the address and credentials`;
-      throw new RegisterError('unavailable', why, { cause });
-    });
+    const { jetstream, jetstreamManager } = await loadPackage(import('@nats-io/jetstream'), PACKAGES);
+    const { connection, name, copies } = await connectNats(place, 'nats-server -js');
     const bytes = connection.info?.max_payload ?? PAYLOAD_BYTES_MIN;
     if (bytes < PAYLOAD_BYTES_MIN) {
       await connection.close();
@@ -144,7 +149,7 @@ function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; rea
   return { options, name: servers.join(', '), copies: place.copies ?? 1 };
 }
 
-function keyLogin({ creds, nkey }: NatsPlace, packages: Packages): Pick<ConnectionOptions, 'authenticator'> {
+function keyLogin({ creds, nkey }: NatsPlace, packages: typeof Transport): Pick<ConnectionOptions, 'authenticator'> {
   const path = creds ?? nkey;
   if (path === undefined) return {};
   if (creds !== undefined && nkey !== undefined)
@@ -160,15 +165,9 @@ function keyLogin({ creds, nkey }: NatsPlace, packages: Packages): Pick<Connecti
   return { authenticator };
 }
 
-async function loadPackages(): Promise<Packages> {
-  try {
-    const [transport, { jetstream, jetstreamManager }] = await Promise.all([
-      import('@nats-io/transport-node'),
-      import('@nats-io/jetstream'),
-    ]);
-    return { ...transport, jetstream, jetstreamManager };
-  } catch (cause) {
-    const why = `connecting to NATS requires two optional packages: run npm install ${PACKAGES}`;
-    throw new RegisterError('unavailable', why, { cause });
-  }
+function loadPackage<T>(loading: Promise<T>, install: string): Promise<T> {
+  return loading.catch((cause: unknown) => {
+    const what = install === PACKAGES ? 'two optional packages' : 'an optional package';
+    throw new RegisterError('unavailable', `connecting to NATS requires ${what}: run npm install ${install}`, { cause });
+  });
 }

@@ -92,6 +92,8 @@ export interface ClusterNode extends Omit<ClusterLink, 'close'> {
   hold(hosts: readonly LeasedHost[]): Promise<void>;
   /** Calls `listener` after each renewal of the lease. Returns the function that stops it. */
   onRenewed(listener: (view: ClusterView) => void): () => void;
+  /** Whether this node has the host open, so that `ask` reaches it without NATS. */
+  holds(host: string): boolean;
   /** Adds to `/readyz` and `/metrics`. */
   monitor(source: NodeMonitor): void;
   /** Writes a line to the node's log. */
@@ -132,6 +134,10 @@ export interface HostLease {
   readonly backend: HostBackend;
   /** Aborted when the lease is lost, and after the host has closed. */
   readonly lost: AbortSignal;
+  /** Whether the previous holder ended inside `isolate`. Only then may its end count against a message of this host. */
+  readonly wasIsolating: boolean;
+  /** Runs the handler of a message that is suspected of killing the process. The node runs one at a time over all its hosts. */
+  isolate<T>(run: () => Promise<T>): Promise<T>;
   /** Call it if the host has stopped by itself. The node closes it, and it is opened again here or elsewhere. */
   failed(error: Error): void;
 }

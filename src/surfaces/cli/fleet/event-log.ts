@@ -76,6 +76,10 @@ function lineOf(event: Parameters<EventLog>[0]): Line | null {
       return line('error', `a promise that nothing awaits was rejected: ${event.detail}`);
     case 'crashed':
       return line('error', event.detail);
+    case 'cluster': {
+      const { level, detail, change, node, host } = event;
+      return line(level, detail, { change, node, host });
+    }
     case 'output':
       return line('info', `output ${event.number}: ${nameOf(event.type)} ${event.correlation}`);
     case 'alert':

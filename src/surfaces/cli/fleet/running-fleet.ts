@@ -1,12 +1,13 @@
 /** What the commands that talk to a running fleet share: finding it, reading their arguments, and reporting its errors. */
 import { text as readAll } from 'node:stream/consumers';
-import { findFleet, FleetConnection } from '../../../features/fleet/connection.ts';
+import { connectInHome, type FleetConnection } from '../../../features/fleet/connection.ts';
 import { copyJson, messageOf, SkeinError } from '../../../kernel/index.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { givenAddress } from '../cluster/address.ts';
 
 const START_MS = 3_000; // `skein up &` may be the command before this one
 const RECONNECT_MS = 30_000;
@@ -22,11 +23,19 @@ export async function withFleet(
   const json = wantsJson(surface, flags.on('json'));
   const home = homeOf(flags, surface, { create: true });
   if (!home.ok) return fail(surface, json, home.problem);
-  let next = `skein ${command} --fleet NAME`;
+  const given = givenAddress(flags, surface);
+  if (!given.ok) return fail(surface, json, given.problem);
+  const fleet = flags.text('fleet') ?? undefined;
+  let next = given.value === null ? `skein ${command} --fleet NAME` : `skein help ${command}`;
+  let remote: { readonly connection: FleetConnection; close(): Promise<void> } | null = null;
   try {
-    const found = await findFleet(home.value, flags.text('fleet') ?? undefined, START_MS);
+    if (given.value !== null) {
+      const { connectToNodes } = await import('../../../features/fleet/cluster/fleet-connection.ts');
+      remote = await connectToNodes({ ...given.value, fleet, home: home.value }, START_MS, RECONNECT_MS);
+    }
+    const connection = remote?.connection ?? (await connectInHome(home.value, fleet, START_MS, RECONNECT_MS));
     next = `skein help ${command}`;
-    const done = await action(new FleetConnection(home.value, found, RECONNECT_MS), json);
+    const done = await action(connection, json);
     return typeof done === 'number' ? done : fail(surface, json, done);
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
@@ -36,6 +45,8 @@ export async function withFleet(
     const advice =
       code === 'outputs-expired' ? flags.commandLine('--from', 'earliest') : code === 'message-failed' ? 'skein dlq' : '';
     return fail(surface, json, { kind: isAway ? 'missing' : 'refused', what, details: [], next: isAway ? 'skein up' : advice });
+  } finally {
+    await remote?.close();
   }
 }
 

@@ -1,6 +1,6 @@
 /** The life cycle of the fleet under `skein up`: start, reload and stop, one at a time. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FleetDefinition, Readiness, RunningFleet } from '../../../features/fleet/index.ts';
+import type { ClusterOptions, FleetDefinition, Readiness, RunningFleet } from '../../../features/fleet/index.ts';
 import { messageOf } from '../../../kernel/index.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
@@ -14,6 +14,7 @@ const CLOSE_MS = 1_000;
 
 interface SupervisorOptions {
   readonly home: string;
+  readonly cluster?: ClusterOptions;
   readonly drainMs: number;
   readonly load: () => Promise<Outcome<FleetDefinition>>;
   readonly log: EventLog;
@@ -85,9 +86,10 @@ export class Supervisor {
   }
 
   async #open(definition: FleetDefinition): Promise<Outcome<null>> {
-    const { home, log } = this.#options;
+    const { home, cluster, log } = this.#options;
     try {
       const fleet = await definition.open({
+        ...cluster,
         home,
         onEvent: (event) => (event.kind === 'crashed' ? this.#fail(event) : log(event)),
       });
@@ -124,7 +126,8 @@ export class Supervisor {
 function problemOf(error: unknown, name: string, home: string): Problem {
   const { code, problem } = (error ?? {}) as { readonly code?: string; readonly problem?: Problem | null };
   if (problem != null) return problem;
-  if (code === 'busy')
+  // A database that is down is `busy` too.
+  if (code === 'busy' && !messageOf(error).includes('PostgreSQL'))
     return refuse(
       'refused',
       `the fleet ${name} is already up in ${home}`,

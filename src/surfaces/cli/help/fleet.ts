@@ -1,9 +1,11 @@
 /** The commands that run a fleet of durable agents and talk to it. */
 import { type Flags, HOME } from '../../shared/flags.ts';
+import { CLUSTER } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
 const RUNNING_FLEET: Flags = {
   fleet: { type: 'string', value: 'NAME', help: 'Fleet to address', default: 'the only one running' },
+  ...CLUSTER,
   ...HOME,
 };
 
@@ -14,6 +16,7 @@ export const FLEET: Commands = {
     summary: 'Run a fleet of durable agents',
     description: [
       'Loads a TypeScript or JavaScript file (default: `fleet.ts`) whose default export is a `fleet()`, and runs it until it is stopped. SIGINT or SIGTERM lets running handlers finish; a second signal stops immediately. Unfinished messages resume at the next start.',
+      'With `--store` the process is a node of a cluster: run the same command on every machine. Several nodes also need `--nats`.',
       'Prints one line per event, as JSON lines when piped.',
     ],
     flags: {
@@ -29,11 +32,22 @@ export const FLEET: Commands = {
         help: 'Time that running handlers get to finish on a stop or reload',
         default: '25',
       },
+      ...CLUSTER,
+      node: {
+        type: 'string',
+        value: 'NAME',
+        help: 'Name of this node, unique in the cluster',
+        default: 'SKEIN_NODE, or the name it had before',
+      },
+      label: { type: 'string', multiple: true, value: 'NAME=VALUE', help: 'Label of this node, such as `region=eu`' },
+      'lease-seconds': { type: 'string', value: 'N', help: 'Time for which a silent node keeps its partitions', default: '10' },
+      partitions: { type: 'string', value: 'N', help: 'Number of partitions of a new cluster', default: '12' },
       ...HOME,
     },
     examples: [
       ['skein up fleet.ts --watch', 'Run a fleet and reload it on every save'],
       ['skein up fleet.ts --listen 9090', 'Serve health endpoints and metrics'],
+      ['skein up fleet.ts --store postgres://db/skein --nats nats://bus', 'Run one node of a cluster'],
     ],
     guide: 'guides/fleets.md',
     load: () => import('../fleet/commands/up.ts'),

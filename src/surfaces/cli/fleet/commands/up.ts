@@ -6,6 +6,7 @@ import { refuse } from '../../../../platform/problem.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { homeOf } from '../../../shared/home.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { nodeOptions } from '../../cluster/address.ts';
 import { eventLog } from '../event-log.ts';
 import { defaultFleetFile, loadFleet } from '../load.ts';
 import { Supervisor } from '../supervisor.ts';
@@ -20,6 +21,8 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     return refused(usage(`--drain-seconds takes a number of seconds, not "${seconds}"`, 'skein help up').problem);
   const address = listenAddress(flags.text('listen'));
   if (!address.ok) return refused(address.problem);
+  const cluster = nodeOptions(flags, surface);
+  if (!cluster.ok) return refused(cluster.problem);
   const home = homeOf(flags, surface, { create: true });
   if (!home.ok) return refused(home.problem);
   const file = flags.words[0] ?? defaultFleetFile(surface.cwd);
@@ -28,7 +31,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!loaded.ok) return refused(loaded.problem);
 
   const log = eventLog(surface, json);
-  const supervisor = new Supervisor({ home: home.value, drainMs: Math.round(Number(seconds) * 1000), load, log });
+  const supervisor = new Supervisor({ home: home.value, cluster: cluster.value, drainMs: Math.round(Number(seconds) * 1000), load, log });
   const health = address.value === null ? null : await serve(address.value, supervisor);
   if (health?.ok === false) return refused(health.problem);
   const stopListening = surface.onSignal((signal) => supervisor.stop(signal));

@@ -1,0 +1,73 @@
+/** Enters a node in the roster, unless its name, its clock or its lack of NATS would break the cluster. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { SkeinError } from '../../../kernel/index.ts';
+import type { Database } from '../../../runtime/postgres/index.ts';
+import { forgetDeadNodes, isLive, type NodeEntry, readRoster, removeNode, type Roster, writeNode } from './roster.ts';
+import type { FleetSettings, NodeInfo } from './types.ts';
+
+const SKEW_MS_MAX = 5000;
+const POLL_MS = 100;
+
+/**
+ * A node in the way may have died with its lease still running, so this waits until it either renews that lease or loses it.
+ * `replaces` is the session of an earlier process that is known to have ended.
+ */
+export async function enterRoster(
+  database: Database,
+  fleet: FleetSettings,
+  entry: NodeEntry,
+  replaces: string | null,
+  onWait: (detail: string) => void,
+): Promise<void> {
+  await forgetDeadNodes(database, fleet.name);
+  const firstSeen = new Map<string, number>();
+  for (; ; await sleep(POLL_MS)) {
+    const isIn = await database.transaction(async (transaction) => {
+      // Nodes that start together enter one after the other.
+      await transaction.query('SELECT 1 FROM skein.cluster_fleet WHERE name = $1 FOR UPDATE', [fleet.name]);
+      const roster = await readRoster(transaction, fleet.name);
+      const skew = clockProblem(roster);
+      if (skew !== null) throw new SkeinError('clock-skew', skew);
+      // A home that was copied names a session that may be alive.
+      const ended = roster.nodes.find((one) => one.session === replaces && one.machine === entry.machine && one.home === entry.home);
+      if (ended !== undefined) await removeNode(transaction, fleet.name, ended.session);
+      const conflicts = roster.nodes.flatMap((other) => {
+        const error = other === ended ? null : conflictWith(entry, other);
+        return error === null ? [] : [{ other, error }];
+      });
+      for (const { other, error } of conflicts) {
+        if (other.expiresAt > (firstSeen.get(other.session) ?? Infinity)) throw error;
+        if (firstSeen.size === 0) onWait(`waiting up to ${fleet.leaseMs / 1000} s to see whether the node ${other.name} has ended`);
+        firstSeen.set(other.session, other.expiresAt);
+      }
+      return conflicts.length === 0 && writeNode(transaction, fleet, entry);
+    });
+    if (isIn) return;
+  }
+}
+
+/** Why a node cannot run beside `other`, if that is alive. */
+export function conflictWith(node: Pick<NodeEntry, 'name' | 'nats'>, other: NodeInfo): SkeinError | null {
+  if (!isLive(other)) return null;
+  const where = `process ${other.pid} on ${other.machine}`;
+  if (other.name === node.name)
+    return new SkeinError('duplicate-node', `a node named ${other.name} is already up (${where}): stop it, or pass another --node`);
+  if (node.nats === 'none')
+    return new SkeinError(
+      'nats-required',
+      `the node ${other.name} is already up (${where}), and several nodes need NATS: start every node with --nats`,
+    );
+  if (other.nats === 'none')
+    return new SkeinError(
+      'nats-required',
+      `the node ${other.name} (${where}) runs without NATS, which several nodes need: restart it with --nats`,
+    );
+  return null;
+}
+
+/** Leases do not depend on a node's clock, but timers, schedules and the times in the ledger do. */
+export function clockProblem({ skewMs }: Pick<Roster, 'skewMs'>): string | null {
+  if (Math.abs(skewMs) <= SKEW_MS_MAX) return null;
+  const by = `${Math.round(Math.abs(skewMs) / 1000)} s ${skewMs > 0 ? 'ahead of' : 'behind'}`;
+  return `this machine's clock is ${by} PostgreSQL's, and the limit is ${SKEW_MS_MAX / 1000} s: synchronize both with NTP`;
+}

@@ -1,0 +1,73 @@
+/** A link to a cluster for a process that is no node. It connects to NATS only when it first asks a node of another home. */
+import { SkeinError } from '../../../kernel/index.ts';
+import { Database } from '../../../runtime/postgres/index.ts';
+import { askSocket } from '../socket-request.ts';
+import { Asker, type Carrier } from './asker.ts';
+import { readRecord, recordPath } from './home.ts';
+import { Messenger } from './messenger.ts';
+import { readRoster } from './roster.ts';
+import { findStoredFleet } from './settings.ts';
+import type { ClusterAddress, ClusterLink, LinkSecurity } from './types.ts';
+
+const SOCKET_MS = 60_000;
+
+export interface ConnectClusterOptions extends ClusterAddress {
+  /** Default: the only fleet of the database. */
+  readonly fleet?: string | undefined;
+  /** A node that runs in this home is asked over its socket. */
+  readonly home?: string | undefined;
+  readonly security?: LinkSecurity | undefined;
+}
+
+export async function connectCluster(options: ConnectClusterOptions): Promise<ClusterLink> {
+  const { store, nats, home, security = {} } = options;
+  const database = await openDatabase(store, security, { connections: 4 });
+  try {
+    const fleet = await findStoredFleet(database, options.fleet);
+    let connecting: Promise<Messenger> | null = null;
+    let messenger: Messenger | null = null;
+    const carry: Carrier = async (node, envelope, signal) => {
+      if (home !== undefined && readRecord(home, fleet.name)?.session === node.session) {
+        const reply = await askSocket(recordPath(home, fleet.name), 'envelope', JSON.parse(envelope), SOCKET_MS);
+        return typeof reply !== 'string' && reply.ok ? JSON.stringify(reply['answer']) : null;
+      }
+      if (node.nats === 'none')
+        throw noRoute(`the node ${node.name} runs without NATS: run this in its home on ${node.machine}, or start it with --nats`);
+      if (nats === undefined) throw noRoute(`reaching the node ${node.name} requires NATS: pass --nats or set SKEIN_NATS`);
+      connecting ??= (async () => Messenger.connect(nats, fleet, await security.admit?.(database, fleet, null)))();
+      messenger ??= await connecting.catch((error: Error) => {
+        connecting = null;
+        throw noRoute(error.message);
+      });
+      return messenger.send(node, envelope, signal);
+    };
+    const asker = new Asker(database, fleet, await readRoster(database, fleet.name), carry, () => messenger?.problem ?? null);
+    let closing: Promise<unknown> | null = null;
+    return {
+      database,
+      fleet,
+      nodes: async () => (await asker.read()).nodes,
+      owners: async () => (await asker.read()).owners,
+      ask: (target, request, how) => asker.ask(target, request, how),
+      async close() {
+        asker.close();
+        await (closing ??= Promise.all([database.close(), connecting?.then((one) => one.close()).catch(() => {})]));
+      },
+    };
+  } catch (error) {
+    await database.close();
+    throw error;
+  }
+}
+
+export function openDatabase(
+  url: string,
+  { databaseTls }: LinkSecurity,
+  pool: { readonly connections?: number; readonly queryMs?: number } = {},
+): Promise<Database> {
+  return Database.open({ url, ...pool, ...(databaseTls === undefined ? {} : { tls: databaseTls }) });
+}
+
+function noRoute(message: string): SkeinError {
+  return new SkeinError('no-route', message);
+}

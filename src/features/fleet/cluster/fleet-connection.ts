@@ -1,0 +1,96 @@
+/** The connection of `connectFleet` and the CLI to a cluster from outside. Any node answers for the whole fleet. */
+import { randomInt } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { SkeinError } from '../../../kernel/index.ts';
+import { FleetConnection } from '../connection.ts';
+import { decodeError, type FleetAnswer, type FleetRequest, type FleetSummary } from '../wire.ts';
+import { connectCluster, type ConnectClusterOptions } from './client.ts';
+import { readRecord } from './home.ts';
+import type { ClusterLink } from './types.ts';
+
+const ANSWER_MS = 10_000;
+const IDLE_MS = 1000;
+const RETRY_MS = 200;
+
+/** Waits up to `waitMs` for a node. The connection closes its link whenever it is idle, so `close` only does that sooner. */
+export async function connectToNodes(
+  options: ConnectClusterOptions,
+  waitMs: number,
+  reconnectMs: number,
+): Promise<{ readonly connection: FleetConnection; close(): Promise<void> }> {
+  const nodes = new AnyNode(options);
+  try {
+    for (const until = Date.now() + waitMs; ; await sleep(RETRY_MS)) {
+      const answer = await nodes.exchange({ op: 'describe' });
+      if (typeof answer !== 'string' && 'error' in answer) throw decodeError(answer.error);
+      if (typeof answer !== 'string' && 'value' in answer) {
+        const connection = new FleetConnection(answer.value as FleetSummary, (request) => nodes.exchange(request), reconnectMs);
+        return { connection, close: () => nodes.close() };
+      }
+      if (typeof answer === 'string' && Date.now() >= until) throw new SkeinError('not-running', answer, { retryable: true });
+    }
+  } catch (error) {
+    await nodes.close();
+    throw error;
+  }
+}
+
+class AnyNode {
+  #options: ConnectClusterOptions;
+  #link: Promise<ClusterLink> | null = null;
+  #node: string | null = null;
+  #busy = 0;
+  #idle: NodeJS.Timeout | undefined;
+
+  constructor(options: ConnectClusterOptions) {
+    this.#options = options;
+  }
+
+  /** Text if no node answered. Throws what a retry cannot fix, such as a wrong password. */
+  async exchange(request: FleetRequest): Promise<FleetAnswer | string> {
+    clearTimeout(this.#idle);
+    this.#busy += 1;
+    try {
+      const link = await (this.#link ??= this.#connect());
+      const node = (this.#node ??= await this.#choose(link));
+      const answer = await link.ask({ node }, { verb: 'fleet', request }, { timeoutMs: ANSWER_MS });
+      if (!answer.ok || 'error' in answer) this.#node = null; // it may be starting or stopping
+      return answer.ok ? (answer as unknown as FleetAnswer) : `the node ${node} is starting or stopping`;
+    } catch (error) {
+      this.#node = null;
+      if (error instanceof SkeinError && error.retryable) return error.message;
+      throw error;
+    } finally {
+      this.#busy -= 1;
+      if (this.#busy === 0) this.#idle = setTimeout(() => void this.close(), IDLE_MS).unref();
+    }
+  }
+
+  async close(): Promise<void> {
+    clearTimeout(this.#idle);
+    const link = this.#link;
+    this.#link = null;
+    await link?.then((one) => one.close()).catch(() => {});
+  }
+
+  async #connect(): Promise<ClusterLink> {
+    try {
+      const link = await connectCluster(this.#options);
+      this.#options = { ...this.#options, fleet: link.fleet.name }; // the database may get a second fleet
+      return link;
+    } catch (error) {
+      this.#link = null;
+      throw error;
+    }
+  }
+
+  /** The node of this home needs no NATS. */
+  async #choose(link: ClusterLink): Promise<string> {
+    const up = (await link.nodes()).filter(({ state }) => state === 'up');
+    if (up.length === 0) throw new SkeinError('not-running', `no node of the fleet ${link.fleet.name} is up`, { retryable: true });
+    const { home } = this.#options;
+    const session = home === undefined ? undefined : readRecord(home, link.fleet.name)?.session;
+    const own = this.#options.nats === undefined ? up.find((node) => node.session === session) : undefined;
+    return (own ?? up[randomInt(up.length)]!).name;
+  }
+}

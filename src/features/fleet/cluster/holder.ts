@@ -1,0 +1,199 @@
+/** Makes the hosts that this node has open follow the assignment: acquires free ones, and hands over those that belong elsewhere. */
+import { messageOf } from '../../../kernel/index.ts';
+import type { HostCommands } from '../../../platform/host-commands.ts';
+import type { Database } from '../../../runtime/postgres/index.ts';
+import { refusalsOf } from './asker.ts';
+import { assignHosts } from './assignment.ts';
+import type { ClusterEvent, Labels } from './options.ts';
+import { Leases, type Roster } from './roster.ts';
+import { type Ending, Tenancy, type TenancyOptions } from './tenancy.ts';
+import type { FleetSettings, LeasedHost, NodeInfo } from './types.ts';
+
+const HANDOVER_MS = 25_000; // for running handlers, when a host moves to balance the load
+/** In lease periods: how long a node leaves a host alone that failed, that it could not open, and that then no other node took. */
+const PAUSE = { failed: 1, refused: 60, unowned: 2 };
+
+export interface HolderOptions {
+  readonly database: Database;
+  readonly fleet: FleetSettings;
+  readonly node: Pick<NodeInfo, 'name' | 'session' | 'labels'>;
+  hasLease(): boolean;
+  emit(change: ClusterEvent['change'], level: ClusterEvent['level'], detail: string, host?: string): void;
+  /** A lease was released, or what this node accepts has changed. */
+  onChange(): void;
+}
+
+interface Refusal {
+  readonly kind: 'refused' | 'failed';
+  readonly error: unknown;
+  readonly at: number;
+}
+
+export class Holder {
+  readonly #options: HolderOptions;
+  readonly #leases: Leases;
+  readonly #shared: TenancyOptions;
+  readonly #hosts = new Map<string, LeasedHost>();
+  readonly #tenancies = new Map<string, { readonly tenancy: Tenancy; readonly done: Promise<void>; isLeaving: boolean }>();
+  readonly #refusals = new Map<string, Refusal>();
+  #unplaced = new Map<string, string>();
+  #patientUntil = 0;
+  #isLeaving = false;
+
+  constructor(options: HolderOptions) {
+    const { database, fleet, node } = options;
+    this.#options = options;
+    this.#leases = new Leases(database, fleet.name, node.session);
+    let turn: Promise<unknown> = Promise.resolve();
+    this.#shared = {
+      database,
+      fleet: fleet.name,
+      leases: this.#leases,
+      hasLease: () => options.hasLease(),
+      inTurn(task) {
+        const running = turn.then(task);
+        turn = running.catch(() => {});
+        return running;
+      },
+      onOpened: (host) => options.emit('acquired', 'info', `opened the partition ${host}`, host),
+      onNotice: (detail) => options.emit('notice', 'warn', detail),
+    };
+  }
+
+  get isLeaving(): boolean {
+    return this.#isLeaving;
+  }
+
+  /** For the node's row. */
+  get offer(): Pick<NodeInfo, 'accepts' | 'refuses'> {
+    const reasons = [...this.#hosts.values()].map(({ name, labels = {} }) => {
+      const refusal = this.#refusals.get(name);
+      return [name, missingLabels(labels, this.#options.node.labels) ?? (refusal && messageOf(refusal.error))] as const;
+    });
+    return {
+      accepts: reasons.filter(([, why]) => why === undefined).map(([name]) => name),
+      refuses: Object.fromEntries(reasons.flatMap(([name, why]) => (why === undefined ? [] : [[name, why]]))),
+    };
+  }
+
+  get open(): string[] {
+    return [...this.#tenancies.keys()].filter((host) => this.commandsOf(host) !== null);
+  }
+
+  /** One sentence for each host that no node accepts. */
+  get unplaced(): string[] {
+    return [...this.#unplaced.values()];
+  }
+
+  /** The errors of the hosts that this node could not open. */
+  get refused(): (readonly [host: string, error: unknown])[] {
+    return [...this.#refusals].filter(([, { kind }]) => kind === 'refused').map(([host, { error }]) => [host, error]);
+  }
+
+  commandsOf(host: string): HostCommands | null {
+    return this.#tenancies.get(host)?.tenancy.commands ?? null;
+  }
+
+  async add(hosts: readonly LeasedHost[]): Promise<void> {
+    await this.#leases.create(hosts.map(({ name }) => name));
+    for (const host of hosts) this.#hosts.set(host.name, host);
+  }
+
+  /** Resolves when the hosts that are being opened are open, or have failed. */
+  async settled(): Promise<void> {
+    await Promise.all([...this.#tenancies.values()].map(({ tenancy }) => tenancy.opened));
+  }
+
+  follow(roster: Roster, wasCutOff: boolean): void {
+    const { node, fleet } = this.#options;
+    // After an outage of the database every lease has expired. The other nodes get the time to renew theirs.
+    if (wasCutOff) this.#patientUntil = performance.now() + fleet.leaseMs / 2;
+    const plan = assignHosts(roster.nodes, roster.owners);
+    for (const { host, node: owner } of roster.owners) {
+      const [held, session] = [this.#tenancies.get(host), roster.sessions.get(host)];
+      const [isLeased, isAssigned] = [session === node.session, plan.get(host) === node.name];
+      if (held !== undefined) {
+        if (held.tenancy.acquiredAt > roster.askedAt) continue;
+        if (!isLeased) held.tenancy.lose();
+        else if (!isAssigned && !held.isLeaving && !this.#isLeaving) {
+          held.isLeaving = true;
+          held.tenancy.drain(HANDOVER_MS);
+        }
+      } else if (isAssigned && !this.#isLeaving && !this.#refusals.has(host)) {
+        const isFree = owner === null && (session === undefined || performance.now() >= this.#patientUntil);
+        if (isLeased || isFree) this.#acquire(host);
+      } else if (isLeased) void this.#release(host);
+      this.#expireRefusal(host, owner);
+    }
+    this.#reportUnplaced(roster, plan);
+  }
+
+  loseAll(): void {
+    for (const { tenancy } of this.#tenancies.values()) tenancy.lose();
+  }
+
+  /** Each host is released as soon as its own handlers have finished. Null closes them at once. Returns the handlers aborted. */
+  async leave(timeoutMs: number | null): Promise<number> {
+    this.#isLeaving = true;
+    const all = [...this.#tenancies.values()];
+    for (const { tenancy } of all)
+      if (timeoutMs === null) tenancy.close();
+      else tenancy.drain(timeoutMs);
+    await Promise.all(all.map(({ done }) => done));
+    return all.reduce((sum, { tenancy }) => sum + tenancy.unfinished, 0);
+  }
+
+  #acquire(host: string): void {
+    const tenancy = new Tenancy(this.#hosts.get(host)!, this.#shared);
+    const done = tenancy.ended.then(async (ending) => {
+      this.#record(host, ending);
+      // A lease that was not given up on purpose is kept, so that the host is opened here again if no other node has taken it.
+      if (ending.kind !== 'missed' && ending.kind !== 'lost') await this.#release(host);
+      this.#tenancies.delete(host);
+    });
+    this.#tenancies.set(host, { tenancy, done, isLeaving: false });
+  }
+
+  #record(host: string, ending: Ending): void {
+    const options = this.#options;
+    if (ending.kind === 'released') options.emit('released', 'info', `released the partition ${host}`, host);
+    if (ending.kind === 'lost') options.emit('released', 'warn', `closed the partition ${host}, whose lease was lost`, host);
+    if (!('error' in ending)) return;
+    this.#refusals.set(host, { ...ending, at: performance.now() });
+    const what = ending.kind === 'refused' ? `this node cannot open the partition ${host}` : `the partition ${host} failed`;
+    options.emit('refused', 'error', `${what}: ${messageOf(ending.error)}`, host);
+  }
+
+  async #release(host: string): Promise<void> {
+    try {
+      await this.#leases.release(host);
+      this.#options.onChange();
+    } catch {
+      // The next renewal finds the lease and releases it, or it expires.
+    }
+  }
+
+  #expireRefusal(host: string, owner: string | null): void {
+    const refusal = this.#refusals.get(host);
+    if (refusal === undefined) return;
+    const periods = Math.min(PAUSE[refusal.kind], owner === null ? PAUSE.unowned : Infinity);
+    if (performance.now() - refusal.at >= periods * this.#options.fleet.leaseMs) this.#refusals.delete(host);
+  }
+
+  #reportUnplaced(roster: Roster, plan: ReadonlyMap<string, string | null>): void {
+    const before = this.#unplaced;
+    this.#unplaced = new Map();
+    for (const { host, node } of roster.owners) {
+      const why = node === null && plan.get(host) === null && !this.#isLeaving ? refusalsOf(roster, host) : null;
+      if (why === null) continue;
+      const detail = `no node can hold the partition ${host}, so its messages wait (${why})`;
+      this.#unplaced.set(host, detail);
+      if (!before.has(host)) this.#options.emit('unplaced', 'warn', detail, host);
+    }
+  }
+}
+
+function missingLabels(required: Labels, labels: Labels): string | undefined {
+  const missing = Object.entries(required).filter(([name, value]) => labels[name] !== value);
+  return missing.length === 0 ? undefined : `it lacks the label ${missing.map((pair) => pair.join('=')).join(' and ')}`;
+}

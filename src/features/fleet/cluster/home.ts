@@ -1,0 +1,59 @@
+/** What a node keeps in its home: how it reaches the cluster, for the CLI, and its command socket. The file is private to its user. */
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { InvalidOptionError } from '../../../kernel/index.ts';
+import type { NatsPlace } from '../../../ports/index.ts';
+
+const FOLDER = 'cluster';
+
+export interface NodeRecord {
+  readonly fleet: string;
+  readonly node: string;
+  readonly session: string;
+  readonly store: string;
+  readonly nats?: string | NatsPlace | undefined;
+}
+
+/** The name of the node's command socket follows from this path. */
+export function recordPath(home: string, fleet: string): string {
+  return join(home, FOLDER, fleet, 'node.json');
+}
+
+/** The paths of all records, by fleet. */
+export function recordPaths(home: string): string[] {
+  const fleets = existsSync(join(home, FOLDER)) ? readdirSync(join(home, FOLDER)).toSorted() : [];
+  return fleets.map((fleet) => recordPath(home, fleet)).filter((path) => existsSync(path));
+}
+
+/** Null if this home was no node of the fleet. Without a name, it may have been a node of one fleet only. */
+export function readRecord(home: string, fleet: string | undefined): NodeRecord | null {
+  const paths = recordPaths(home).filter((path) => fleet === undefined || path === recordPath(home, fleet));
+  const records = paths.flatMap(parsed);
+  if (records.length > 1)
+    throw new InvalidOptionError(
+      `${home} has nodes of ${records.length} fleets (${records.map((one) => one.fleet).join(', ')}): name one of them`,
+    );
+  return records[0] ?? null;
+}
+
+/** Creates an empty record if there is none, so that the socket can be served before the node has joined. */
+export function touchRecord(path: string): void {
+  mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  writeFileSync(path, '', { flag: 'a', mode: 0o600 });
+}
+
+export function writeRecord(home: string, record: NodeRecord): void {
+  const path = recordPath(home, record.fleet);
+  writeFileSync(`${path}.new`, JSON.stringify(record), { mode: 0o600, flush: true });
+  renameSync(`${path}.new`, path);
+}
+
+/** A record that cannot be read counts as none: the next start writes it again, and a parser's error would quote a password. */
+function parsed(path: string): NodeRecord[] {
+  try {
+    const record = JSON.parse(readFileSync(path, 'utf8')) as NodeRecord;
+    return typeof record.store === 'string' ? [record] : [];
+  } catch {
+    return [];
+  }
+}

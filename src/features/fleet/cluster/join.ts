@@ -1,0 +1,113 @@
+/** Joins a cluster: connects to its servers, takes the home's socket, and enters the roster. */
+import { randomBytes, randomUUID } from 'node:crypto';
+import { hostname } from 'node:os';
+import { dirname } from 'node:path';
+import { messageOf, SkeinError } from '../../../kernel/index.ts';
+import { askHost, serveCommands } from '../../../platform/host-commands.ts';
+import { StoreError } from '../../../ports/index.ts';
+import { type ControlAnswer, type ControlServer, makeHome } from '../../../runtime/embedded/index.ts';
+import { socketRequest } from '../socket-request.ts';
+import { enterRoster } from './admission.ts';
+import { openDatabase } from './client.ts';
+import { readRecord, recordPath, touchRecord, writeRecord } from './home.ts';
+import { Messenger } from './messenger.ts';
+import { entryOf, Node } from './node.ts';
+import type { ClusterEvent, ClusterOptions } from './options.ts';
+import { isLive, readRoster } from './roster.ts';
+import { settleFleet } from './settings.ts';
+import type { LinkSecurity } from './types.ts';
+
+const RENEWAL_MS_MIN = 2000;
+
+export interface JoinOptions extends ClusterOptions {
+  readonly store: string;
+  readonly fleet: string;
+  /** An absolute path. */
+  readonly home: string;
+  readonly security?: LinkSecurity | undefined;
+  readonly onEvent?: ((event: ClusterEvent) => void) | undefined;
+  /** The node cannot go on, and must be closed. */
+  readonly onFailed?: (error: Error) => void;
+}
+
+export async function joinCluster(options: JoinOptions): Promise<Node> {
+  const { store, nats, home, security = {}, onEvent = () => {}, onFailed = () => {} } = options;
+  const opened: { close(): Promise<void> }[] = [];
+  const keep = <T extends (typeof opened)[number]>(part: T): T => (opened.push(part), part);
+  const disconnect = async (): Promise<void> => void (await Promise.allSettled(opened.splice(0).map((part) => part.close())));
+  let node: Node | null = null;
+  try {
+    const database = keep(await openDatabase(store, security));
+    const before = readRecord(home, options.fleet);
+    keep(await serveHome(home, options.fleet, () => node));
+    const fleet = await settleFleet(database, options.fleet, options);
+    const [name, session] = [options.node ?? before?.node ?? newName(), randomUUID()];
+    const seal = await security.admit?.(database, fleet, name);
+    const messenger = nats === undefined ? null : keep(await Messenger.connect(nats, fleet, seal));
+    await messenger?.serve(session, async (envelope) => node?.receive(envelope) ?? 'null');
+    if (messenger?.problem != null) throw new SkeinError('unreachable', messenger.problem);
+    const queryMs = Math.max(RENEWAL_MS_MIN, fleet.leaseMs / 3);
+    const heartbeatDatabase = keep(await openDatabase(store, security, { connections: 1, queryMs }));
+    const parts = { name, session, home, labels: { ...options.labels }, fleet, database, heartbeatDatabase, messenger };
+    await enterRoster(database, fleet, entryOf(parts), before?.session ?? null, (detail) =>
+      onEvent({ kind: 'cluster', change: 'notice', level: 'info', node: name, detail }),
+    );
+    node = new Node({ ...parts, onEvent, onFailed, disconnect }, await readRoster(database, fleet.name));
+    writeRecord(home, { fleet: fleet.name, node: name, session, store, nats });
+    await node.renew();
+    if (messenger !== null) await checkReachable(node, messenger.name);
+    node.emit('joined', 'info', `joined the fleet ${fleet.name} as the node ${name}, in PostgreSQL at ${database.name}`);
+    return node;
+  } catch (error) {
+    await (node?.close() ?? disconnect());
+    throw error;
+  }
+}
+
+/** The socket also keeps a second node of the fleet out of this home. */
+async function serveHome(home: string, fleet: string, node: () => Node | null): Promise<ControlServer> {
+  const path = recordPath(home, fleet);
+  makeHome(home);
+  touchRecord(path);
+  const starting: ControlAnswer = { ok: false, detail: 'the node is starting' };
+  try {
+    return await serveCommands(path, {
+      pid: async () => ({ ok: true, pid: process.pid }),
+      fleet: async (request) => node()?.answer(request) ?? starting,
+      async envelope(request) {
+        const answer = await node()?.receive(JSON.stringify(await socketRequest(dirname(path), request)));
+        return answer === undefined ? starting : { ok: true, answer: JSON.parse(answer) as unknown };
+      },
+    });
+  } catch (error) {
+    const other = await askHost(path, { verb: 'pid' });
+    if (typeof other === 'string' || !other.ok) throw error;
+    throw new StoreError('busy', `a node of the fleet ${fleet} is running in process ${String(other['pid'])}`, { cause: error });
+  }
+}
+
+/** Nodes on NATS servers that are not one cluster would each accept work that the others cannot deliver. */
+async function checkReachable(node: Node, servers: string): Promise<void> {
+  const peers = (): string[] =>
+    node.view.nodes.filter((one) => isLive(one) && one.nats === 'up' && one.name !== node.name).map(({ name }) => name);
+  const asked = peers();
+  if (asked.length === 0) return;
+  // By then a node that has died or lost its connection is marked as such.
+  const timeoutMs = 2 * node.fleet.leaseMs;
+  const answered = new AbortController();
+  try {
+    await Promise.any(asked.map((name) => node.ask({ node: name }, { verb: 'ping' }, { timeoutMs, signal: answered.signal })));
+  } catch (error) {
+    const silent = asked.findIndex((name) => peers().includes(name));
+    if (silent === -1) return;
+    const why = messageOf((error as AggregateError).errors[silent]);
+    throw new SkeinError('unreachable', `${why}; check that it uses the same NATS cluster and account as this node (${servers})`);
+  } finally {
+    answered.abort();
+  }
+}
+
+function newName(): string {
+  const machine = /[A-Za-z0-9][\w-]{0,63}/.exec(hostname())?.[0] ?? 'node';
+  return `${machine}-${randomBytes(2).toString('hex')}`;
+}

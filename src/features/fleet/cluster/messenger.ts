@@ -1,0 +1,70 @@
+/** Carries requests between the processes of a cluster over NATS, sealed if the cluster has a seal. */
+import { randomUUID } from 'node:crypto';
+import { messageOf, SkeinError } from '../../../kernel/index.ts';
+import type { NatsPlace } from '../../../ports/index.ts';
+import { connectNats } from '../../../runtime/nats/client.ts';
+import { NatsRequests } from '../../../runtime/nats/requests.ts';
+import type { FleetSettings, MessageSeal, NodeInfo } from './types.ts';
+
+const [ANSWERED, REFUSED] = [0, 1]; // the first byte of an answer
+const UNSEALED: MessageSeal = { seal: (message) => message, open: (message) => message };
+
+export class Messenger {
+  /** The servers, without credentials. */
+  readonly name: string;
+  readonly #requests: NatsRequests;
+  readonly #seal: MessageSeal;
+
+  private constructor(name: string, requests: NatsRequests, seal: MessageSeal) {
+    this.name = name;
+    this.#requests = requests;
+    this.#seal = seal;
+  }
+
+  static async connect(place: string | NatsPlace, fleet: FleetSettings, seal: MessageSeal = UNSEALED): Promise<Messenger> {
+    const { connection, name } = await connectNats(place);
+    return new Messenger(name, new NatsRequests(connection, `skein.cluster.${fleet.id}`), seal);
+  }
+
+  get downMs(): number | null {
+    return this.#requests.downMs;
+  }
+
+  /** Why messages cannot pass at the moment; null if they can. */
+  get problem(): string | null {
+    const { refused, downMs } = this.#requests;
+    if (refused !== null) return `NATS at ${this.name} must allow this user the subjects skein.cluster.> (${refused})`;
+    return downMs === null ? null : `NATS at ${this.name} cannot be reached`;
+  }
+
+  serve(session: string, answer: (request: string) => Promise<string>): Promise<void> {
+    return this.#requests.serve(session, async (sealed, id) => {
+      try {
+        const request = await this.#seal.open(sealed, `request ${session} ${id}`);
+        const text = await answer(textOf(request));
+        return Buffer.concat([Uint8Array.of(ANSWERED), await this.#seal.seal(Buffer.from(text), `answer ${session} ${id}`)]);
+      } catch (error) {
+        return Buffer.concat([Uint8Array.of(REFUSED), Buffer.from(messageOf(error))]);
+      }
+    });
+  }
+
+  /** Null if the node is not connected, or once `signal` is aborted. Throws if either side refuses the other's message. */
+  async send({ name, session }: NodeInfo, request: string, signal: AbortSignal): Promise<string | null> {
+    const id = randomUUID();
+    const sealed = await this.#seal.seal(Buffer.from(request), `request ${session} ${id}`);
+    const answer = await this.#requests.request(session, id, sealed, signal);
+    if (answer === null) return null;
+    const body = answer.subarray(1);
+    if (answer[0] !== ANSWERED) throw new SkeinError('unreachable', `the node ${name} refused the request: ${textOf(body)}`);
+    return textOf(await this.#seal.open(body, `answer ${session} ${id}`));
+  }
+
+  close(): Promise<void> {
+    return this.#requests.close();
+  }
+}
+
+function textOf({ buffer, byteOffset, length }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, length).toString();
+}

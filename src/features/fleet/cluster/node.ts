@@ -1,0 +1,271 @@
+/** A node of a cluster: it keeps its lease, holds its share of the hosts, and answers requests for them and for itself. */
+import { hostname } from 'node:os';
+import { messageOf, SkeinError } from '../../../kernel/index.ts';
+import type { HostCommands } from '../../../platform/host-commands.ts';
+import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
+import type { Database } from '../../../runtime/postgres/index.ts';
+import { clockProblem } from './admission.ts';
+import { Asker, type Carrier, type Envelope, MESSAGE_BYTES_MAX } from './asker.ts';
+import { Heartbeat } from './heartbeat.ts';
+import { Holder } from './holder.ts';
+import type { Messenger } from './messenger.ts';
+import type { ClusterEvent, Labels } from './options.ts';
+import { isLive, type NodeEntry, removeNode, type Roster } from './roster.ts';
+import type { AskOptions, AskTarget, ClusterNode, ClusterView, FleetSettings } from './types.ts';
+import type { HostOwner, LeasedHost, NodeInfo, NodeMonitor } from './types.ts';
+
+const WAKE_MS = 1000;
+
+export interface NodeParts {
+  readonly name: string;
+  readonly session: string;
+  readonly home: string;
+  readonly labels: Labels;
+  readonly fleet: FleetSettings;
+  readonly database: Database;
+  readonly heartbeatDatabase: Database;
+  readonly messenger: Messenger | null;
+  readonly onEvent: (event: ClusterEvent) => void;
+  /** The node cannot go on. It has closed its hosts, and must be closed. */
+  readonly onFailed: (error: Error) => void;
+  /** Closes the connections and the socket. */
+  readonly disconnect: () => Promise<void>;
+}
+
+export class Node implements ClusterNode {
+  readonly name: string;
+  readonly session: string;
+  readonly home: string;
+  readonly labels: Labels;
+  readonly fleet: FleetSettings;
+  readonly database: Database;
+  readonly #parts: NodeParts;
+  readonly #asker: Asker;
+  readonly #holder: Holder;
+  readonly #heartbeat: Heartbeat;
+  readonly #served = new Set<HostCommands>();
+  readonly #listeners = new Set<(view: ClusterView) => void>();
+  readonly #monitors: NodeMonitor[] = [];
+  readonly #counts = { acquired: 0, 'lease-lost': 0 };
+  #announcing: Promise<unknown> | null = null;
+  /** The problems that were logged and have not passed. */
+  #warned: readonly string[] = [];
+  #closing: Promise<void> | null = null;
+
+  /** The node is in the roster already. */
+  constructor(parts: NodeParts, roster: Roster) {
+    const { name, session, fleet, database, messenger } = parts;
+    [this.name, this.session, this.home, this.labels] = [name, session, parts.home, parts.labels];
+    [this.fleet, this.database, this.#parts] = [fleet, database, parts];
+    const carry: Carrier = async (node, envelope, signal) =>
+      node.session === session ? this.receive(envelope) : (messenger?.send(node, envelope, signal) ?? null);
+    this.#asker = new Asker(database, fleet, roster, carry, () => messenger?.problem ?? null);
+    this.#holder = new Holder({
+      database,
+      fleet,
+      node: parts,
+      hasLease: () => this.hasLease,
+      emit: (change, level, detail, host) => this.emit(change, level, detail, host),
+      onChange: () => void this.#announce(),
+    });
+    this.#heartbeat = new Heartbeat({
+      database: parts.heartbeatDatabase,
+      fleet,
+      entry: () => ({ ...entryOf(parts), ...this.#holder.offer, state: this.#holder.isLeaving ? 'draining' : 'up' }),
+      onRenewed: (renewed, wasCutOff) => this.#renewed(renewed, wasCutOff),
+      onLost: (why) => {
+        this.#holder.loseAll();
+        this.emit('lease-lost', 'warn', `the node stops its work until it can renew its lease: ${why}`);
+      },
+      onRegained: () => this.emit('lease-renewed', 'info', 'the node has renewed its lease'),
+      onReplaced: () => {
+        this.#holder.loseAll();
+        parts.onFailed(new SkeinError('duplicate-node', `another process has joined as the node ${name}, so this one stops`));
+      },
+    });
+    this.serve({
+      ping: async () => ({ ok: true }),
+      wake: async () => (void this.#heartbeat.renew(), { ok: true }),
+    });
+  }
+
+  get hasLease(): boolean {
+    return this.#heartbeat.hasLease;
+  }
+
+  get view(): ClusterView {
+    return this.#asker.roster;
+  }
+
+  async nodes(): Promise<readonly NodeInfo[]> {
+    return (await this.#asker.read()).nodes;
+  }
+
+  async owners(): Promise<readonly HostOwner[]> {
+    return (await this.#asker.read()).owners;
+  }
+
+  ask(target: AskTarget, request: ControlRequest, options?: AskOptions): Promise<ControlAnswer> {
+    return this.#asker.ask(target, request, options);
+  }
+
+  serve(commands: HostCommands): () => void {
+    this.#served.add(commands);
+    return () => void this.#served.delete(commands);
+  }
+
+  holds(host: string): boolean {
+    return this.hasLease && this.#holder.commandsOf(host) !== null;
+  }
+
+  /** Throws what a host's `open` threw if there is no other node that could hold it. */
+  async hold(hosts: readonly LeasedHost[]): Promise<void> {
+    await this.#holder.add(hosts);
+    await this.#announce();
+    await this.#holder.settled();
+    await this.renew();
+    const [refused] = this.#holder.refused;
+    if (refused !== undefined && this.#others().length === 0) throw refused[1];
+  }
+
+  renew(): Promise<void> {
+    return this.#heartbeat.renew();
+  }
+
+  onRenewed(listener: (view: ClusterView) => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  monitor(source: NodeMonitor): void {
+    this.#monitors.push(source);
+  }
+
+  report(level: ClusterEvent['level'], detail: string): void {
+    this.emit('notice', level, detail);
+  }
+
+  emit(change: ClusterEvent['change'], level: ClusterEvent['level'], detail: string, host?: string): void {
+    if (change === 'acquired' || change === 'lease-lost') this.#counts[change] += 1;
+    this.#parts.onEvent({ kind: 'cluster', change, level, node: this.name, ...(host === undefined ? {} : { host }), detail });
+  }
+
+  notReady(): string[] {
+    const lease = this.hasLease ? [] : [`the node has no lease: ${this.#heartbeat.failure ?? 'it was not renewed in time'}`];
+    return [...(this.#holder.isLeaving ? ['the node is stopping'] : lease), ...this.#monitors.flatMap((one) => one.notReady?.() ?? [])];
+  }
+
+  degraded(): string[] {
+    const refused = this.#holder.refused.map(([host, error]) => `this node cannot open ${host}: ${messageOf(error)}`);
+    return [...this.#problems(), ...this.#holder.unplaced, ...refused, ...this.#monitors.flatMap((one) => one.degraded?.() ?? [])];
+  }
+
+  metrics(): ReturnType<NonNullable<NodeMonitor['metrics']>> {
+    const { nodes, owners, skewMs } = this.#asker.roster;
+    const own = {
+      nodes: nodes.filter(isLive).length,
+      partitions_held: this.#holder.open.length,
+      partitions_unowned: owners.filter(({ node }) => node === null).length,
+      partitions_acquired_total: this.#counts.acquired,
+      lease_held: Number(this.hasLease),
+      leases_lost_total: this.#counts['lease-lost'],
+      nats_connected: Number(this.#parts.messenger?.downMs === null),
+      clock_skew_ms: skewMs,
+    };
+    return [
+      ...Object.entries(own).map(([name, value]) => ({ metric: `skein_cluster_${name}`, labels: '', value })),
+      ...this.#monitors.flatMap((one) => one.metrics?.() ?? []),
+    ];
+  }
+
+  /** Answers an encoded `Envelope`. */
+  async receive(envelope: string): Promise<string> {
+    const { host, request } = JSON.parse(envelope) as Envelope;
+    const text = JSON.stringify(await (host === undefined ? this.answer(request) : this.#answerFor(host, request)));
+    if (Buffer.byteLength(text) <= MESSAGE_BYTES_MAX) return text;
+    return JSON.stringify({ ok: false, detail: `the answer to ${request.verb} exceeds the limit of 16 MiB` });
+  }
+
+  /** Runs a command of the node itself. */
+  answer(request: ControlRequest): Promise<ControlAnswer> {
+    return run([...this.#served].findLast((commands) => Object.hasOwn(commands, request.verb)) ?? {}, request);
+  }
+
+  /** Hands its hosts to the other nodes, each as soon as its running handlers have finished. Returns the handlers aborted. */
+  drain(timeoutMs: number | null): Promise<number> {
+    const leaving = this.#holder.leave(timeoutMs);
+    void this.#announce();
+    return leaving;
+  }
+
+  close(): Promise<void> {
+    return (this.#closing ??= (async () => {
+      await this.drain(null);
+      await this.#announcing;
+      await this.#heartbeat.stop();
+      // If that fails, the lease expires.
+      await removeNode(this.#parts.heartbeatDatabase, this.fleet.name, this.session).catch(() => {});
+      this.#asker.close();
+      await this.#parts.disconnect();
+    })());
+  }
+
+  /** Null sends the caller to the next owner. */
+  async #answerFor(host: string, request: ControlRequest): Promise<ControlAnswer | null> {
+    if (!this.holds(host)) return null;
+    const commands = this.#holder.commandsOf(host)!;
+    const answer = await run(commands, request);
+    const hasFailed = !answer.ok || 'error' in answer;
+    return hasFailed && this.#holder.commandsOf(host) !== commands ? null : answer;
+  }
+
+  #renewed(roster: Roster, wasCutOff: boolean): void {
+    this.#asker.learn(roster);
+    this.#holder.follow(roster, wasCutOff);
+    const problems = this.#problems();
+    for (const problem of problems) if (!this.#warned.includes(kindOf(problem))) this.report('warn', problem);
+    this.#warned = problems.map(kindOf);
+    for (const listener of this.#listeners)
+      try {
+        listener(roster);
+      } catch (error) {
+        this.report('error', messageOf(error));
+      }
+  }
+
+  #problems(): string[] {
+    return [this.#parts.messenger?.problem ?? null, clockProblem(this.#asker.roster)].filter((one) => one !== null);
+  }
+
+  #others(): NodeInfo[] {
+    return this.view.nodes.filter((node) => isLive(node) && node.session !== this.session);
+  }
+
+  /** Publishes this node's row, and has the others read it now instead of at their next renewal. */
+  #announce(): Promise<unknown> {
+    return (this.#announcing = this.renew().then(() => {
+      for (const { name } of this.#others()) this.ask({ node: name }, { verb: 'wake' }, { timeoutMs: WAKE_MS }).catch(() => {});
+    }));
+  }
+}
+
+/** The row of a node that holds nothing yet. */
+export function entryOf(parts: Pick<NodeParts, 'name' | 'session' | 'home' | 'labels' | 'fleet' | 'messenger'>): NodeEntry {
+  const { name, session, home, labels, fleet, messenger } = parts;
+  const nats = messenger === null ? 'none' : (messenger.downMs ?? 0) >= fleet.leaseMs ? 'down' : 'up';
+  return { name, session, state: 'up', labels, machine: hostname(), home, pid: process.pid, nats, accepts: [], refuses: {} };
+}
+
+async function run(commands: HostCommands, request: ControlRequest): Promise<ControlAnswer> {
+  if (!Object.hasOwn(commands, request.verb)) return { ok: false, detail: `unknown command ${request.verb}` };
+  try {
+    return await commands[request.verb]!(request);
+  } catch (error) {
+    return { ok: false, detail: messageOf(error) };
+  }
+}
+
+/** Without its figures, which change from one renewal to the next. */
+function kindOf(problem: string): string {
+  return problem.replaceAll(/\d+/g, '');
+}

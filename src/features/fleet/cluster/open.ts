@@ -1,0 +1,87 @@
+/** Runs a fleet as a node of a cluster: joins, starts the plug-ins and the partitions, and presents them as one `RunningFleet`. */
+import { setMaxListeners } from 'node:events';
+import { dirname } from 'node:path';
+import { checkOptions, ClosedError, is } from '../../../kernel/index.ts';
+import { exposition, Metrics } from '../../../runtime/embedded/index.ts';
+import { guarded } from '../../flow/describe.ts';
+import type { DrainOptions } from '../../flow/flow.ts';
+import { CommandServer } from '../command-server.ts';
+import { FleetMemory } from '../fleet-memory.ts';
+import { subscribe } from '../subscriptions.ts';
+import type { FleetDefinition, OpenFleetOptions, RunningFleet } from '../types.ts';
+import { refuseEmbeddedFleet } from './embedded-fleet.ts';
+import { recordPath } from './home.ts';
+import { joinCluster } from './join.ts';
+import { nodeReadiness } from './readiness.ts';
+import { startPartitions } from './one-partition.ts';
+import type { NodePlugin } from './types.ts';
+
+const DRAIN_MS = 30_000;
+const aTimeout = is.rule('a number of milliseconds or Infinity', (value) => typeof value === 'number' && value >= 0);
+
+export async function startClusterFleet(
+  definition: FleetDefinition,
+  how: OpenFleetOptions & { readonly store: string; readonly home: string },
+): Promise<RunningFleet> {
+  const [{ name }, { home }] = [definition, how];
+  const report = guarded(`onEvent of fleet ${name}`, how.onEvent);
+  refuseEmbeddedFleet(home, name);
+  const failure = Promise.withResolvers<Error>();
+  const node = await joinCluster({ ...how, fleet: name, onEvent: report, onFailed: failure.resolve });
+
+  const stopping = new AbortController();
+  setMaxListeners(0, stopping.signal);
+  const plugins: NodePlugin[] = [];
+  const plug = <T extends NodePlugin>(plugin: T): T => (plugins.push(plugin), plugin);
+  let closing: Promise<void> | null = null;
+  const closeAll = async (): Promise<void> => {
+    stopping.abort();
+    try {
+      await node.drain(null);
+      for (const plugin of plugins.toReversed()) await plugin.close();
+    } finally {
+      await node.close();
+    }
+  };
+  const close = (): Promise<void> => (closing ??= closeAll());
+  void failure.promise.then(({ message: detail }) => {
+    if (report === undefined) process.emitWarning(detail, 'SkeinWarning');
+    else report({ kind: 'crashed', detail });
+    return close().catch(() => {}); // the failure is reported
+  });
+
+  try {
+    const telemetry = new Metrics();
+    const memory = plug(new FleetMemory(home, name));
+    await memory.openIfStored();
+    const services = { memory, onEvent: how.onEvent, telemetry, stopping: stopping.signal };
+    const { hosts, flow, log } = plug(startPartitions(node, definition, services));
+    const server = new CommandServer(definition, dirname(recordPath(home, name)), Promise.resolve(flow), log, node.name);
+    plug({ close: node.serve({ fleet: (request) => server.answer(request) }) });
+    await node.hold(hosts);
+    return {
+      ...flow,
+      name,
+      home,
+      memory: () => memory.open(),
+      subscribe: (subscription, subscriber) =>
+        subscribe(log, subscription, subscriber).catch((error: unknown) => {
+          if (!(error instanceof ClosedError && stopping.signal.aborted)) throw error;
+        }),
+      metrics: async () => exposition([...node.metrics(), ...telemetry.read()]),
+      readiness: async () => nodeReadiness(node),
+      async drain(options: DrainOptions = {}) {
+        checkOptions<DrainOptions>('drain', options, { timeoutMs: aTimeout });
+        try {
+          return { unfinished: closing === null ? await node.drain(options.timeoutMs ?? DRAIN_MS) : 0 };
+        } finally {
+          await close();
+        }
+      },
+      close,
+    };
+  } catch (error) {
+    await close();
+    throw error;
+  }
+}

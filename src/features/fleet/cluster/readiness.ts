@@ -1,0 +1,16 @@
+/** Whether a node takes work. It reads nothing from other nodes, so that their failure does not take this one out of service. */
+import { messageOf } from '../../../kernel/index.ts';
+import type { Readiness } from '../health.ts';
+import { haltsOf } from '../monitoring.ts';
+import type { Node } from './node.ts';
+
+export function nodeReadiness(node: Node): Readiness {
+  try {
+    const reasons = [...node.notReady(), ...haltsOf(node.home, ['global', `agent/${node.fleet.name}`])];
+    if (reasons.length > 0) return { status: 'not-ready', reasons };
+  } catch (error) {
+    return { status: 'not-ready', reasons: [messageOf(error)] };
+  }
+  const reasons = node.degraded();
+  return { status: reasons.length > 0 ? 'degraded' : 'ready', reasons };
+}

@@ -1,0 +1,131 @@
+/** Reads and writes a fleet's roster and leases. Every time in them is the database's, so no node's clock decides anything. */
+import type { Queryable } from '../../../runtime/postgres/index.ts';
+import type { ClusterView, FleetSettings, NodeInfo } from './types.ts';
+
+const DEAD_KEPT = "interval '1 hour'";
+
+/** What a node says of itself. */
+export type NodeEntry = Omit<NodeInfo, 'startedAt' | 'expiresAt'>;
+
+export interface Roster extends ClusterView {
+  /** The session in each lease that was not released, also if it has expired. */
+  readonly sessions: ReadonlyMap<string, string>;
+  /** `performance.now()` before it was read. */
+  readonly askedAt: number;
+  /** By how much this machine's clock is at least ahead of the database's; negative if it is behind. */
+  readonly skewMs: number;
+}
+
+interface RosterRow {
+  readonly now: number;
+  readonly nodes: readonly { name: string; session: string; started: number; expires: number; info: NodeEntry }[] | null;
+  readonly leases: readonly { host: string; session: string | null }[] | null;
+}
+
+export async function readRoster(database: Queryable, fleet: string): Promise<Roster> {
+  const [askedAt, before] = [performance.now(), Date.now()];
+  const [row] = (await database.query<RosterRow>(
+    `SELECT ${millis('clock_timestamp()')} AS now,
+       (SELECT json_agg(n ORDER BY name COLLATE "C") FROM (
+          SELECT name, session, ${millis('started_at')} AS started, ${millis('expires_at')} AS expires, info
+          FROM skein.cluster_node WHERE fleet = $1) n) AS nodes,
+       (SELECT json_agg(l ORDER BY length(host), host COLLATE "C") FROM (
+          SELECT host, session FROM skein.cluster_lease WHERE fleet = $1) l) AS leases`,
+    [fleet],
+  )) as [RosterRow];
+  const { now } = row;
+  const nodes = (row.nodes ?? []).map(({ name, session, started, expires, info }): NodeInfo => {
+    return { ...info, name, session, state: expires > now ? info.state : 'dead', startedAt: started, expiresAt: expires };
+  });
+  const live = new Map(nodes.filter(isLive).map(({ session, name }) => [session, name]));
+  const leases = row.leases ?? [];
+  return {
+    now,
+    nodes,
+    owners: leases.map(({ host, session }) => ({ host, node: live.get(session ?? '') ?? null })),
+    sessions: new Map(leases.flatMap(({ host, session }) => (session === null ? [] : [[host, session] as const]))),
+    askedAt,
+    skewMs: Math.max(0, before - now) + Math.min(0, Date.now() - now),
+  };
+}
+
+export function isLive({ state }: NodeInfo): boolean {
+  return state !== 'dead';
+}
+
+/** Enters the node or renews its lease. False if another live node has its name. */
+export async function writeNode(
+  database: Queryable,
+  fleet: FleetSettings,
+  { name, session, ...info }: NodeEntry,
+): Promise<boolean> {
+  const written = await database.query(
+    `INSERT INTO skein.cluster_node AS n VALUES ($1, $2, $3, now(), clock_timestamp() + $4 * interval '1 millisecond', $5)
+     ON CONFLICT (fleet, name) DO UPDATE SET session = $3, expires_at = excluded.expires_at, info = excluded.info,
+       started_at = CASE WHEN n.session = $3 THEN n.started_at ELSE excluded.started_at END
+     WHERE n.session = $3 OR n.expires_at <= clock_timestamp() RETURNING 1`,
+    [fleet.name, name, session, fleet.leaseMs, JSON.stringify(info)],
+  );
+  return written.length === 1;
+}
+
+/** That also ends its leases. */
+export async function removeNode(database: Queryable, fleet: string, session: string): Promise<void> {
+  await database.query('DELETE FROM skein.cluster_node WHERE fleet = $1 AND session = $2', [fleet, session]);
+}
+
+export async function forgetDeadNodes(database: Queryable, fleet: string): Promise<void> {
+  await database.query(`DELETE FROM skein.cluster_node WHERE fleet = $1 AND expires_at < now() - ${DEAD_KEPT}`, [fleet]);
+}
+
+/** The leases of one session. */
+export class Leases {
+  readonly #database: Queryable;
+  readonly #key: readonly [fleet: string, session: string];
+
+  constructor(database: Queryable, fleet: string, session: string) {
+    this.#database = database;
+    this.#key = [fleet, session];
+  }
+
+  async create(hosts: readonly string[]): Promise<void> {
+    const insert = 'INSERT INTO skein.cluster_lease (fleet, host) SELECT $1, unnest($2::text[]) ON CONFLICT DO NOTHING';
+    await this.#database.query(insert, [this.#key[0], hosts.toSorted()]);
+  }
+
+  /** Null if another live node has it. `wasIsolating`: another process ended while it ran a suspect of this host. */
+  async acquire(host: string): Promise<{ readonly wasIsolating: boolean } | null> {
+    const [row] = await this.#database.query<{ wasIsolating: boolean }>(
+      `WITH old AS (SELECT * FROM skein.cluster_lease WHERE fleet = $1 AND host = $3 FOR UPDATE)
+       UPDATE skein.cluster_lease l SET session = $2, isolating = false FROM old
+       WHERE l.fleet = $1 AND l.host = $3 AND (old.session = $2 OR NOT ${isAlive('old.session')})
+       RETURNING old.isolating AND old.session <> $2 AS "wasIsolating"`,
+      [...this.#key, host],
+    );
+    return row ?? null;
+  }
+
+  /** In a transaction, it keeps other nodes from acquiring the lease until that ends. */
+  async isHeld(transaction: Queryable, host: string): Promise<boolean> {
+    const held = `SELECT 1 FROM skein.cluster_lease WHERE fleet = $1 AND session = $2 AND host = $3 AND ${isAlive('$2')} FOR SHARE`;
+    return (await transaction.query(held, [...this.#key, host])).length === 1;
+  }
+
+  async setIsolating(host: string, isIsolating: boolean): Promise<void> {
+    const update = 'UPDATE skein.cluster_lease SET isolating = $4 WHERE fleet = $1 AND session = $2 AND host = $3';
+    await this.#database.query(update, [...this.#key, host, isIsolating]);
+  }
+
+  async release(host: string): Promise<void> {
+    const update = 'UPDATE skein.cluster_lease SET session = NULL, isolating = false WHERE fleet = $1 AND session = $2 AND host = $3';
+    await this.#database.query(update, [...this.#key, host]);
+  }
+}
+
+function isAlive(session: string): string {
+  return `EXISTS (SELECT 1 FROM skein.cluster_node n WHERE n.fleet = $1 AND n.session = ${session} AND n.expires_at > clock_timestamp())`;
+}
+
+function millis(time: string): string {
+  return `floor(extract(epoch FROM ${time}) * 1000)::float8`;
+}

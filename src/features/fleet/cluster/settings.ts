@@ -1,0 +1,62 @@
+/** The settings that all nodes of a fleet share. The first node stores them. */
+import { randomUUID } from 'node:crypto';
+import { InvalidOptionError, SkeinError } from '../../../kernel/index.ts';
+import type { Database, Queryable } from '../../../runtime/postgres/index.ts';
+import { migrateCluster } from './tables.ts';
+import type { FleetSettings } from './types.ts';
+
+const PARTITIONS = 12;
+const LEASE_MS = 10_000;
+const COLUMNS = 'name, id, partitions, lease_ms AS "leaseMs"';
+
+export interface WantedSettings {
+  readonly partitions?: number | undefined;
+  readonly leaseMs?: number | undefined;
+}
+
+/** Creates the fleet if it is new. Its lease period changes only while no node is up, and its number of partitions never. */
+export async function settleFleet(database: Database, name: string, wanted: WantedSettings = {}): Promise<FleetSettings> {
+  await migrateCluster(database);
+  return database.transaction(async (transaction) => {
+    // The update changes nothing; it locks and returns the row that exists.
+    const [stored] = (await transaction.query<FleetSettings>(
+      `INSERT INTO skein.cluster_fleet (name, id, partitions, lease_ms) VALUES ($1, $2, $3, $4)
+       ON CONFLICT (name) DO UPDATE SET name = excluded.name RETURNING ${COLUMNS}`,
+      [name, randomUUID(), wanted.partitions ?? PARTITIONS, wanted.leaseMs ?? LEASE_MS],
+    )) as [FleetSettings];
+    const live = 'SELECT 1 FROM skein.cluster_node WHERE fleet = $1 AND expires_at > clock_timestamp()';
+    const problem = disagreement(stored, wanted, (await transaction.query(live, [name])).length > 0);
+    if (problem !== null) throw new SkeinError('settings-differ', problem);
+    const { leaseMs = stored.leaseMs } = wanted;
+    await transaction.query('UPDATE skein.cluster_fleet SET lease_ms = $2 WHERE name = $1', [name, leaseMs]);
+    return { ...stored, leaseMs };
+  });
+}
+
+export function disagreement(stored: FleetSettings, { partitions, leaseMs }: WantedSettings, hasNodes: boolean): string | null {
+  if (partitions !== undefined && partitions !== stored.partitions)
+    return `the fleet ${stored.name} was created with ${stored.partitions} partitions, not ${partitions}, and their number is fixed: leave out --partitions`;
+  if (leaseMs !== undefined && leaseMs !== stored.leaseMs && hasNodes)
+    return `the nodes of the fleet ${stored.name} have a lease of ${stored.leaseMs / 1000} s, not ${leaseMs / 1000} s: leave out --lease-seconds, or stop all nodes to change it`;
+  return null;
+}
+
+/** The fleets of a database, by name. Creates nothing. */
+export async function storedFleets(database: Queryable): Promise<readonly FleetSettings[]> {
+  const exists = await database.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'cluster_fleet'");
+  return exists.length === 0 ? [] : database.query<FleetSettings>(`SELECT ${COLUMNS} FROM skein.cluster_fleet ORDER BY name`);
+}
+
+/** Without a name, the database must hold exactly one fleet. */
+export async function findStoredFleet(database: Database, name: string | undefined): Promise<FleetSettings> {
+  const all = await storedFleets(database);
+  const found = all.filter((one) => name === undefined || one.name === name);
+  const [where, names] = [`PostgreSQL at ${database.name}`, all.map((one) => one.name).join(', ')];
+  if (found.length > 1) throw new InvalidOptionError(`${where} holds ${all.length} fleets (${names}): name one of them`);
+  if (found.length === 0) {
+    const what = all.length === 0 ? `${where} holds no fleet` : `${where} holds no fleet ${name}, only ${names}`;
+    throw new SkeinError('not-running', what, { retryable: true });
+  }
+  await migrateCluster(database); // refuses the tables of a newer version
+  return found[0]!;
+}

@@ -1,0 +1,22 @@
+/** The tables of the fleets, their rosters and their leases. A lease is valid while the node of its session has not expired. */
+import { type Database, migrate } from '../../../runtime/postgres/index.ts';
+
+const STEPS = [
+  `CREATE TABLE skein.cluster_fleet (
+    name text PRIMARY KEY, id text NOT NULL, partitions integer NOT NULL, lease_ms integer NOT NULL,
+    created_at timestamptz NOT NULL DEFAULT now()
+  );
+  CREATE TABLE skein.cluster_node (
+    fleet text NOT NULL, name text NOT NULL, session text NOT NULL,
+    started_at timestamptz NOT NULL, expires_at timestamptz NOT NULL, info json NOT NULL,
+    PRIMARY KEY (fleet, name)
+  ) WITH (fillfactor = 20);
+  CREATE TABLE skein.cluster_lease (
+    fleet text NOT NULL, host text NOT NULL, session text, isolating boolean NOT NULL DEFAULT false,
+    PRIMARY KEY (fleet, host)
+  )`,
+];
+
+export function migrateCluster(database: Database): Promise<void> {
+  return migrate(database, 'cluster', STEPS);
+}

@@ -1,0 +1,136 @@
+/** One stay of a logical host on this node: from acquiring its lease, through opening and closing it, to releasing the lease. */
+import { setMaxListeners } from 'node:events';
+import { messageOf } from '../../../kernel/index.ts';
+import type { HostCommands } from '../../../platform/host-commands.ts';
+import { type Database, despiteOutage, postgresBackend } from '../../../runtime/postgres/index.ts';
+import type { Leases } from './roster.ts';
+import type { HeldHost, HostLease, LeasedHost } from './types.ts';
+
+/** `missed`: it was not opened, for a reason that passes. `refused`: it could not be opened. `failed`: it stopped by itself. */
+export type Ending =
+  | { readonly kind: 'missed' | 'lost' | 'released' }
+  | { readonly kind: 'refused' | 'failed'; readonly error: unknown };
+
+export interface TenancyOptions {
+  readonly database: Database;
+  readonly fleet: string;
+  readonly leases: Leases;
+  hasLease(): boolean;
+  /** Runs `task` when no other task that was given to it on this node is running. */
+  inTurn<T>(task: () => Promise<T>): Promise<T>;
+  onOpened(host: string): void;
+  onNotice(detail: string): void;
+}
+
+export class Tenancy {
+  /** Resolves when the host is open, or the tenancy has ended. */
+  readonly opened: Promise<unknown>;
+  /** Resolves when the host is closed. The lease is not released yet. */
+  readonly ended: Promise<Ending>;
+  /** `performance.now()` after the lease was acquired. */
+  acquiredAt: number = Infinity;
+  /** The handlers that a drain had to abort. */
+  unfinished = 0;
+  readonly #host: LeasedHost;
+  readonly #options: TenancyOptions;
+  readonly #lost = new AbortController();
+  readonly #ending = Promise.withResolvers<Ending>();
+  readonly #opening = Promise.withResolvers<HeldHost | null>();
+  #commands: HostCommands | null = null;
+  #isOpen = false;
+
+  constructor(host: LeasedHost, options: TenancyOptions) {
+    this.#host = host;
+    this.#options = options;
+    setMaxListeners(0, this.#lost.signal);
+    this.ended = this.#run();
+    this.opened = this.#opening.promise.then((held) => held ?? this.ended);
+  }
+
+  /** Null unless the host is open. */
+  get commands(): HostCommands | null {
+    return this.#isOpen && !this.#lost.signal.aborted ? this.#commands : null;
+  }
+
+  /** Lets running handlers finish, for at most the shortest time that any call has given. */
+  drain(timeoutMs: number): void {
+    void this.#opening.promise
+      .then(async (held) => {
+        const drained = await held?.drain({ timeoutMs });
+        this.unfinished = Math.max(this.unfinished, drained?.unfinished ?? 0);
+      })
+      .catch(() => {}) // closing follows, and reports its own failure
+      .then(() => this.close());
+  }
+
+  close(): void {
+    this.#ending.resolve({ kind: 'released' });
+  }
+
+  /** Commits that were not sent yet fail at once, so nothing more starts. */
+  lose(ending: Ending = { kind: 'lost' }): void {
+    this.#ending.resolve(ending);
+    this.#lost.abort();
+  }
+
+  async #run(): Promise<Ending> {
+    const { name } = this.#host;
+    let held: HeldHost | null = null;
+    try {
+      const acquired = await this.#options.leases.acquire(name).catch(() => null); // the heartbeat reports the database
+      if (acquired === null || this.#lost.signal.aborted) return { kind: 'missed' };
+      this.acquiredAt = performance.now();
+      held = await this.#host.open(this.#lease(acquired.wasIsolating));
+      this.#isOpen = true;
+      if (!this.#lost.signal.aborted) this.#options.onOpened(name);
+      this.#opening.resolve(held);
+      return await this.#ending.promise;
+    } catch (error) {
+      return this.#lost.signal.aborted || isPassing(error) ? { kind: 'missed' } : { kind: 'refused', error };
+    } finally {
+      this.#opening.resolve(null);
+      this.#isOpen = false;
+      await held?.close().catch((error: unknown) => this.#options.onNotice(`closing ${name} failed: ${messageOf(error)}`));
+      this.#lost.abort();
+    }
+  }
+
+  #lease(wasIsolating: boolean): HostLease {
+    const options = this.#options;
+    const { database, fleet, leases } = options;
+    const [{ name }, lost] = [this.#host, this.#lost.signal];
+    const mark = (isIsolating: boolean): Promise<void> => despiteOutage(() => leases.setIsolating(name, isIsolating), lost);
+    return {
+      backend: {
+        ...postgresBackend({
+          database,
+          owner: fleet,
+          lost,
+          mayOpen: async (transaction) => !lost.aborted && leases.isHeld(transaction, name),
+        }),
+        serve: (commands) => {
+          this.#commands = commands;
+          return () => void (this.#commands = null);
+        },
+      },
+      lost,
+      wasIsolating,
+      isolate: (run) =>
+        options.inTurn(async () => {
+          lost.throwIfAborted();
+          await mark(true);
+          try {
+            return await run();
+          } finally {
+            await mark(false).catch(() => {}); // the lease is lost
+          }
+        }),
+      failed: (error) => this.lose(options.hasLease() ? { kind: 'failed', error } : { kind: 'lost' }),
+    };
+  }
+}
+
+function isPassing(error: unknown): boolean {
+  const { code, cause } = (error ?? {}) as { readonly code?: unknown; readonly cause?: unknown };
+  return code === 'busy' || (cause !== undefined && isPassing(cause));
+}

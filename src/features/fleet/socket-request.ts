@@ -1,0 +1,26 @@
+/** Requests of any size over a command socket. One that does not fit the socket is passed as a file beside the socket's store. */
+import { randomUUID } from 'node:crypto';
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { askHost } from '../../platform/host-commands.ts';
+import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index.ts';
+import { INLINE_BYTES_MAX, REQUEST_FOLDER } from './wire.ts';
+
+/** Text if nothing answered. */
+export async function askSocket(store: string, verb: string, request: unknown, timeoutMs?: number): Promise<ControlAnswer | string> {
+  const text = JSON.stringify(request);
+  if (Buffer.byteLength(text) <= INLINE_BYTES_MAX) return askHost(store, { verb, request }, timeoutMs);
+  const [folder, file] = [join(dirname(store), REQUEST_FOLDER), randomUUID()];
+  await mkdir(folder, { recursive: true, mode: 0o700 });
+  try {
+    await writeFile(join(folder, file), text, { mode: 0o600 });
+    return await askHost(store, { verb, file }, timeoutMs);
+  } finally {
+    await rm(join(folder, file), { force: true });
+  }
+}
+
+/** The request that `askSocket` sent to the store in `directory`. */
+export async function socketRequest(directory: string, { request, file }: ControlRequest): Promise<unknown> {
+  return typeof file === 'string' ? JSON.parse(await readFile(join(directory, REQUEST_FOLDER, basename(file)), 'utf8')) : request;
+}

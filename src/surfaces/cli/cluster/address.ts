@@ -1,0 +1,53 @@
+/** Reads the flags and variables that name a cluster. No message quotes a URL, which may hold a password. */
+import type { ClusterOptions } from '../../../features/fleet/index.ts';
+import type { Outcome } from '../../../platform/index.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import type { Surface } from '../../shared/surface.ts';
+
+const HELP = 'skein help up';
+
+/** From `--store` and `--nats`, or their variables. Null without a store. */
+export function givenAddress(flags: Parsed, surface: Surface): Outcome<{ readonly store: string; readonly nats?: string } | null> {
+  const store = flags.text('store') ?? variable(surface, 'SKEIN_STORE');
+  const nats = flags.text('nats') ?? variable(surface, 'SKEIN_NATS');
+  if (store !== null) return { ok: true, value: nats === null ? { store } : { store, nats } };
+  if (flags.text('nats') === null) return { ok: true, value: null };
+  return usage('--nats requires --store', 'pass --store postgres://..., or set SKEIN_STORE');
+}
+
+/** The options of `skein up` that make the process a node. Empty without a store. */
+export function nodeOptions(flags: Parsed, surface: Surface): Outcome<ClusterOptions> {
+  const address = givenAddress(flags, surface);
+  if (!address.ok) return address;
+  if (address.value === null) {
+    const flag = ['node', 'lease-seconds', 'partitions'].find((name) => flags.text(name) !== null);
+    const stray = flag !== undefined ? `--${flag}` : flags.all('label').length > 0 ? '--label' : null;
+    if (stray === null && variable(surface, 'SKEIN_NATS') === null) return { ok: true, value: {} };
+    return usage(`${stray ?? 'SKEIN_NATS'} is for a cluster, and requires --store`, 'pass --store postgres://..., or set SKEIN_STORE');
+  }
+  const labels = new Map<string, string>();
+  for (const label of flags.all('label')) {
+    const [, name, value] = /^([^=]+)=(.+)$/s.exec(label) ?? [];
+    if (name === undefined) return usage(`--label takes NAME=VALUE, not "${label}"`, HELP);
+    if (labels.has(name)) return usage(`--label ${name} is given twice`, HELP);
+    labels.set(name, value!);
+  }
+  const node = flags.text('node') ?? variable(surface, 'SKEIN_NODE');
+  const [seconds, partitions] = [flags.text('lease-seconds'), flags.text('partitions')];
+  if (seconds !== null && !(/^[\d.]+$/.test(seconds) && Number(seconds) >= 0.5 && Number(seconds) <= 600))
+    return usage(`--lease-seconds takes a number from 0.5 to 600, not "${seconds}"`, HELP);
+  if (partitions !== null && !(/^[1-9]\d*$/.test(partitions) && Number(partitions) <= 256))
+    return usage(`--partitions takes a whole number from 1 to 256, not "${partitions}"`, HELP);
+  const value = {
+    ...address.value,
+    labels: Object.fromEntries(labels),
+    ...(node === null ? {} : { node }),
+    ...(seconds === null ? {} : { leaseMs: Math.round(Number(seconds) * 1000) }),
+    ...(partitions === null ? {} : { partitions: Number(partitions) }),
+  };
+  return { ok: true, value };
+}
+
+function variable({ env }: Surface, name: string): string | null {
+  return env[name] === '' ? null : (env[name] ?? null);
+}

@@ -1,0 +1,77 @@
+import { rmSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { agent, connectFleet, defineContract, fleet, Type } from '../../src/index.ts';
+import { TOKEN } from '../runtime/nats/server.ts';
+import { PASSWORD } from '../runtime/postgres/server.ts';
+import { hasCluster, useCluster } from './cluster.ts';
+
+const Order = defineContract('order', Type.Object({ n: Type.Number() }));
+const SOURCE = `
+import { agent, defineContract, fleet, Type } from 'skein';
+const Order = defineContract('order', Type.Object({ n: Type.Number() }));
+const Billed = defineContract('billed', Type.Object({ n: Type.Number() }));
+const bill = agent('bill', { inputs: [Order], outputs: [Billed] }, async ({ n }, ctx) => {
+  const go = await ctx.waitForSignal('go');
+  ctx.emit(Billed, { n });
+  return n + go;
+});
+export default fleet({ name: 'shop', agents: [bill] });
+`;
+const shop = fleet({ name: 'shop', agents: [agent('bill', { inputs: [Order] }, (_, ctx) => ctx.waitForSignal('go'))] });
+
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein up --store', { timeout: 240_000 }, () => {
+  const servers = useCluster();
+
+  it('loses nothing when nodes are paused, killed with their disks, restarted and drained', async () => {
+    const cluster = await servers.create();
+    const { store, nats } = cluster;
+    const file = cluster.write('fleet.ts', SOURCE);
+    const a = await cluster.up(file, { node: 'a' });
+    const client = await connectFleet({ store, nats, home: cluster.directory, timeoutMs: 200_000 });
+    const ids = await Promise.all([0, 1, 2, 3, 4, 5].map(async (n) => (await client.send(Order, { n }, `k${n}`)).id));
+    const b = await cluster.up(file, { node: 'b', args: ['--listen', '0'] });
+    await cluster.balanced(2);
+
+    a.kill('SIGSTOP');
+    await cluster.balanced(1);
+    const sent = await cluster.skein(['send', 'order', '{"n":0}', '--key', 'k0', '--home', b.home]);
+    expect(JSON.parse(sent.stdout).id, sent.stderr).toBe(ids[0]);
+    a.kill('SIGCONT');
+    await a.waitFor(({ change }) => change === 'lease-renewed');
+    await cluster.balanced(2);
+
+    await a.kill('SIGKILL');
+    rmSync(a.home, { recursive: true });
+    const again = await cluster.up(file, { node: 'a' });
+    await cluster.balanced(2);
+    const { url } = b.events.find(({ event }) => event === 'started');
+    expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^skein_cluster_nodes \d$/m);
+    expect(await b.kill('SIGTERM')).toBe(0);
+
+    for (const id of ids.slice(1)) expect(await client.signal(id, 'go', 10)).toBe(true);
+    expect(await Promise.all(ids.slice(1).map((id) => client.result(id)))).toEqual([11, 12, 13, 14, 15]);
+    expect((await cluster.skein(['cancel', ids[0], '--store', store, '--nats', nats])).code).toBe(0);
+    const billed = new Set();
+    const all = new AbortController();
+    await client.subscribe({ name: 'test', signal: all.signal }, ({ n }) => billed.add(n).size === 5 && all.abort());
+    expect(billed).toEqual(new Set([1, 2, 3, 4, 5]));
+    expect(a.output + b.output + again.output).not.toMatch(new RegExp(`${PASSWORD}|${TOKEN}`));
+  });
+
+  it('does not mix an embedded fleet and a node in one home', async () => {
+    const cluster = await servers.create({ partitions: 1 });
+    const home = cluster.homeOf('a');
+    await expect(shop.open({ home, node: 'a' })).rejects.toThrow(/node is for a cluster, and requires store/);
+    let embedded = await shop.open({ home });
+    const { id } = await embedded.send(Order, { n: 1 });
+    await embedded.close();
+    await expect(cluster.open(shop, { node: 'a' })).rejects.toThrow(/embedded fleet shop with unfinished messages/);
+    embedded = await shop.open({ home });
+    await embedded.cancel(id);
+    await embedded.close();
+    const node = await cluster.open(shop, { node: 'a' });
+    await node.close();
+    expect(await node.readiness()).toMatchObject({ status: 'not-ready' });
+    await expect(shop.open({ home })).rejects.toThrow(/home of a cluster node/);
+  });
+});
