@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { checkCluster } from '../../src/features/fleet/cluster/checks.ts';
 import { recordPath } from '../../src/features/fleet/cluster/home.ts';
 import { NatsServer, TOKEN } from '../runtime/nats/server.ts';
 import { PASSWORD } from '../runtime/postgres/server.ts';
@@ -146,10 +147,16 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
         expect(message).not.toMatch(new RegExp(`${PASSWORD}|${TOKEN}`));
       }),
     );
+    const failing = async (options) =>
+      (await checkCluster({ ...cluster.settings, ...options })).filter(({ ok }) => !ok).map(({ name }) => name);
+    expect(await failing({ node: 'a', home: a.home })).toEqual([]);
+    expect(await failing({ node: 'a', partitions: 5 })).toEqual(['settings', 'node']);
+    expect(await failing({ ...refusals[4][0], ...refusals[6][0] })).toEqual(['postgres', 'nats']);
     const now = Date.now;
     const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + 600_000);
     onTestFinished(() => clock.mockRestore());
     await expect(cluster.join('shop')).rejects.toThrow(/clock is \d+ s ahead of PostgreSQL's/);
+    expect(await failing({})).toEqual(['clock']);
     expect((await a.nodes()).map(({ name }) => name)).toEqual(['a']);
   });
 });

@@ -52,7 +52,7 @@ export async function startClusterFleet(
 
   try {
     const telemetry = new Metrics();
-    const memory = plug(new FleetMemory(home, name));
+    const memory = plug(new FleetMemory(home, name, definition.embeddings()));
     await memory.openIfStored();
     const services = { memory, onEvent: how.onEvent, telemetry, stopping: stopping.signal };
     const { hosts, flow, log } = plug(startPartitions(node, definition, services));

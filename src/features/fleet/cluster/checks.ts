@@ -1,0 +1,101 @@
+/** The checks that a node makes when it joins, for `skein doctor`. They change nothing in the database. */
+import { messageOf } from '../../../kernel/index.ts';
+import { connectNats } from '../../../runtime/nats/client.ts';
+import type { Database } from '../../../runtime/postgres/index.ts';
+import { clockProblem, conflictWith } from './admission.ts';
+import { refusalsOf } from './asker.ts';
+import { connectCluster, type ConnectClusterOptions, openDatabase } from './client.ts';
+import { readRecord } from './home.ts';
+import { isLive, readRoster, type Roster } from './roster.ts';
+import { disagreement, storedFleets, type WantedSettings } from './settings.ts';
+import type { FleetSettings } from './types.ts';
+
+const PING_MS = 5000;
+
+export interface CheckClusterOptions extends ConnectClusterOptions, WantedSettings {
+  /** The name that a node would join under. The node that runs in `home` may have it. */
+  readonly node?: string | undefined;
+}
+
+export interface ClusterCheck {
+  readonly name: 'postgres' | 'clock' | 'nats' | 'settings' | 'node' | 'roster' | 'partitions';
+  readonly ok: boolean;
+  /** What was found, or the cause and the fix. It has no password. */
+  readonly detail: string;
+}
+
+/** Never rejects. Without `fleet` it checks every fleet of the database. Checks that depend on a failed one are left out. */
+export async function checkCluster(options: CheckClusterOptions): Promise<readonly ClusterCheck[]> {
+  const checks: ClusterCheck[] = [];
+  const nats = await checkNats(options);
+  let database: Database | null = null;
+  try {
+    database = await openDatabase(options.store, options.security ?? {}, { connections: 1 });
+    const found = [await checkClock(database)];
+    const fleets = (await storedFleets(database)).filter(({ name }) => name === (options.fleet ?? name));
+    for (const fleet of fleets) found.push(...(await checkFleet(fleet, await readRoster(database, fleet.name), options, nats?.ok)));
+    const holds = fleets.length > 0 ? '' : `, and holds no fleet ${options.fleet === undefined ? '' : `${options.fleet} `}yet`;
+    checks.push(check('postgres', null, `PostgreSQL at ${database.name} answers${holds}`), ...found);
+  } catch (error) {
+    checks.push({ name: 'postgres', ok: false, detail: messageOf(error) });
+  } finally {
+    await database?.close();
+  }
+  return nats === null ? checks : checks.toSpliced(1, 0, nats);
+}
+
+async function checkNats({ nats }: CheckClusterOptions): Promise<ClusterCheck | null> {
+  if (nats === undefined) return null;
+  try {
+    const { connection, name } = await connectNats(nats);
+    await connection.close();
+    return check('nats', null, `NATS at ${name} answers`);
+  } catch (error) {
+    return { name: 'nats', ok: false, detail: messageOf(error) };
+  }
+}
+
+async function checkClock(database: Database): Promise<ClusterCheck> {
+  const before = Date.now();
+  const [row] = await database.query<{ now: number }>('SELECT (extract(epoch FROM clock_timestamp()) * 1000)::float8 AS now');
+  const skewMs = Math.max(0, before - row!.now) + Math.min(0, Date.now() - row!.now);
+  return check('clock', clockProblem({ skewMs }), "this machine's clock agrees with PostgreSQL's");
+}
+
+async function checkFleet(
+  fleet: FleetSettings,
+  roster: Roster,
+  options: CheckClusterOptions,
+  hasNats: boolean | undefined,
+): Promise<ClusterCheck[]> {
+  const live = roster.nodes.filter(isLive);
+  const settings = `the fleet ${fleet.name} has ${fleet.partitions} partitions and a lease of ${fleet.leaseMs / 1000} s`;
+  const checks = [check('settings', disagreement(fleet, options, live.length > 0), settings)];
+  if (options.node !== undefined) {
+    const own = options.home === undefined ? undefined : readRecord(options.home, fleet.name)?.session;
+    const node = { name: options.node, nats: hasNats === undefined ? 'none' : 'up' } as const;
+    const conflict = live.map((other) => (other.session === own ? null : conflictWith(node, other))).find((one) => one !== null);
+    checks.push(check('node', conflict?.message ?? null, `no other node of ${fleet.name} is in the way of ${options.node}`));
+  }
+  if (live.length === 0) return [...checks, check('roster', null, `no node of ${fleet.name} is up`)];
+  const silent = hasNats === true ? await silentNodes(fleet, roster, options) : null;
+  const unowned = roster.owners.filter(({ node }) => node === null);
+  const waiting = unowned.map(({ host }) => `no node holds ${host} (${refusalsOf(roster, host) ?? 'a takeover may be under way'})`);
+  return [
+    ...checks,
+    check('roster', silent, `up in ${fleet.name}: ${live.map(({ name }) => name).join(', ')}`),
+    check('partitions', waiting.join('; ') || null, `every partition of ${fleet.name} has a node`),
+  ];
+}
+
+async function silentNodes(fleet: FleetSettings, { nodes }: Roster, options: CheckClusterOptions): Promise<string | null> {
+  const link = await connectCluster({ ...options, fleet: fleet.name });
+  const asked = nodes.filter((node) => isLive(node) && node.nats !== 'none');
+  const answers = await Promise.allSettled(asked.map(({ name }) => link.ask({ node: name }, { verb: 'ping' }, { timeoutMs: PING_MS })));
+  await link.close();
+  return answers.flatMap((one) => (one.status === 'rejected' ? [messageOf(one.reason)] : [])).join('; ') || null;
+}
+
+function check(name: ClusterCheck['name'], problem: string | null, found: string): ClusterCheck {
+  return { name, ok: problem === null, detail: problem ?? found };
+}
