@@ -59,7 +59,8 @@ class Search {
     const found = [...best, ...linked].slice(0, RESULTS_MAX).map((each) => remembered(each, now));
 
     const gaps = [...near.gaps];
-    if (matches !== null && matches.unknown.length > 0) gaps.push(`no memory matches ${listed(matches.unknown)}`);
+    const lack = near.ids.length === 0 ? 'no memory matches' : 'no memory contains'; // one may still match by meaning
+    if (matches !== null && matches.unknown.length > 0) gaps.push(`${lack} ${listed(matches.unknown)}`);
     for (const [reason, count] of this.#selection.rejected) {
       gaps.push(`${count} more ${count === 1 ? 'matches but is' : 'match but are'} ${reason}`);
     }
