@@ -93,7 +93,7 @@ it('runs the subcommands on an open memory, or says that they need it closed', a
   await ok('resolve', (await ok('conflicts')).conflicts[0].id, 'both');
   await ok('share', id, '--scope', 'universal');
   await ok('encrypt', 'team');
-  await ok('sync', temporary('peer'));
+  expect(await command(temporary('peer'), 'sync', home)).toMatchObject({ code: 0 });
   await ok('export', join(home, 'out.jsonl'));
   expect(await ok('import', join(home, 'out.jsonl'))).toMatchObject({ imported: 0, skipped: 3 });
   for (const words of [['recall', 'deep'], ['stats'], ['scopes'], ['accept'], ['card'], ['gc'], ['checkpoint'], ['forget', id]])
