@@ -20,7 +20,10 @@ export async function syncPair(asks, serves, { hooks = {}, offers = sharing, cut
   return result;
 }
 
-/** Runs `body` with the clock set back by `days`. It can move the clock forward again with its argument. */
+/**
+ * Runs `body` with the clock set back by `days`; its argument lets days pass. A store records real commit times and its host never
+ * runs behind them, so only a memory's first opening is in the past.
+ */
 export async function inThePast(days, body) {
   const { now } = Date;
   let behind = days;
