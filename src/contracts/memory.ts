@@ -300,7 +300,11 @@ export const RecalledEvent: Contract<Recalled> = defineContract('memory.event.re
 });
 
 const Context = Type.Object(
-  { instance, tokens: Type.Integer({ minimum: 16, maximum: 1_000_000 }), text: Type.Optional(Type.String({ maxLength: QUERY_CHARS_MAX })) },
+  {
+    instance,
+    tokens: Type.Integer({ minimum: 16, maximum: 1_000_000 }),
+    text: Type.Optional(Type.String({ maxLength: QUERY_CHARS_MAX })),
+  },
   closed,
 );
 const BuiltContext = Type.Object(

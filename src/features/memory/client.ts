@@ -2,7 +2,18 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { host as hosts, memory, memorySync } from '../../contracts/index.ts';
-import { base64, checkArgument, checkOptions, ClosedError, fromBase64, hex, type Id, is, TimeoutError, TIMER_MS_MAX } from '../../kernel/index.ts';
+import {
+  base64,
+  checkArgument,
+  checkOptions,
+  ClosedError,
+  fromBase64,
+  hex,
+  type Id,
+  is,
+  TimeoutError,
+  TIMER_MS_MAX,
+} from '../../kernel/index.ts';
 import {
   type FederationView,
   type MemoryConfig,
@@ -303,11 +314,13 @@ export class Memory {
     const { accepted, reason } = await this.#requestEvent<memory.Joined>(memory.JoinIntent, asked, () => `join ${federation}`);
     if (!accepted) throw new MemoryRefused('denied', reason ?? `federation ${federation} did not admit ${this.agent}`);
     // The membership itself arrives by sync, and until then the federation's scope can be neither read nor written.
-    for (const until = Date.now() + ANSWER_MS; ; ) {
+    for (const until = Date.now() + ANSWER_MS; ;) {
       const { members } = (this.#records.get('scope', `collective/${federation}`) ?? {}) as unknown as Partial<ScopeSettings>;
       if (members?.some(({ agent, host }) => agent === this.agent && host === this.identity.address) === true) return;
       if (Date.now() > until)
-        throw new TimeoutError(`${federation} admitted ${this.agent}, but its membership did not arrive within ${ANSWER_MS / 1000} s`);
+        throw new TimeoutError(
+          `${federation} admitted ${this.agent}, but its membership did not arrive within ${ANSWER_MS / 1000} s`,
+        );
       // oxlint-disable-next-line no-await-in-loop -- polling
       await new Promise((resolve) => setTimeout(resolve, SETTLING_MS));
     }
@@ -373,7 +386,10 @@ export class Memory {
   }
 
   /** Builds prompt text of at most `tokens` tokens, estimated at three bytes each, from the memories that best match `text`. */
-  buildContext(request: { readonly tokens: number; readonly text?: string }, caller?: MemoryCaller): Promise<memory.BuiltContext> {
+  buildContext(
+    request: { readonly tokens: number; readonly text?: string },
+    caller?: MemoryCaller,
+  ): Promise<memory.BuiltContext> {
     return this.#requestEvent(memory.ContextIntent, withShortText(request), undefined, ANSWER_MS, caller);
   }
 
@@ -419,7 +435,12 @@ export class Memory {
 
   /** The ids of the archived memories that last changed before `time`, in milliseconds since the epoch. */
   async archivedBefore(time: number): Promise<readonly string[]> {
-    checkArgument('archivedBefore', 'time', time, is.rule('a number', (value) => typeof value === 'number' && !Number.isNaN(value)));
+    checkArgument(
+      'archivedBefore',
+      'time',
+      time,
+      is.rule('a number', (value) => typeof value === 'number' && !Number.isNaN(value)),
+    );
     const ids: string[] = [];
     for (const { id, archived, changed } of this.#records.engrams()) if (archived && changed < time) ids.push(id);
     return ids;

@@ -56,7 +56,14 @@ export interface MemoryConnection {
  */
 export async function connectMemory(given: MemoryConnectionOptions): Promise<MemoryConnection> {
   const any = is.anything;
-  checkOptions<MemoryConnectionOptions>('connectMemory', given, { home: any, host: any, realm: any, agent: any, passphrase: any, embeddings: any });
+  checkOptions<MemoryConnectionOptions>('connectMemory', given, {
+    home: any,
+    host: any,
+    realm: any,
+    agent: any,
+    passphrase: any,
+    embeddings: any,
+  });
   const checked = checkedMemoryOptions(given, 'connectMemory');
   const agent = agentOf(checked);
   const { agent: _, ...place } = checked;
@@ -138,7 +145,10 @@ class Connection {
         await sleep(CLOSING_MS * Math.min(attempt + 1, 10));
       }
       /* oxlint-enable no-await-in-loop */
-      throw new MemoryRefused('unavailable', `the memory in ${this.#options.home} was closed during each of ${ATTEMPTS_MAX} attempts`);
+      throw new MemoryRefused(
+        'unavailable',
+        `the memory in ${this.#options.home} was closed during each of ${ATTEMPTS_MAX} attempts`,
+      );
     });
   }
 

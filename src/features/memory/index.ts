@@ -20,5 +20,12 @@ export { connectMemory, type MemoryConnection, type MemoryConnectionOptions, rea
 export type { MergeFunction, MergeResult } from './merge-functions.ts';
 export type { MemoryEntry } from './transfer/entries.ts';
 export { type ExportOptions, type ExportResult, exportMemories } from './transfer/export.ts';
-export { type ImportOptions, type ImportResult, type ImportSource, importMemories, MemoryImportError } from './transfer/import.ts';
+export {
+  type ImportOptions,
+  type ImportResult,
+  type ImportSource,
+  importMemories,
+  MemoryImportError,
+} from './transfer/import.ts';
 export { hostNames, listMemories, type StoredMemory } from './stored.ts';
+export { anEmbeddings } from './embeddings.ts';

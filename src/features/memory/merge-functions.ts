@@ -38,7 +38,10 @@ export function checkedRules(owner: string, given: Partial<ConflictRules>): Conf
   const rules = Object.entries(given).filter(([, rule]) => (rule ?? null) !== null);
   const problem = rulesProblem(Object.fromEntries(rules));
   if (problem !== null) throw new InvalidOptionError(`${owner}: "config.conflicts": ${problem}`);
-  const guarded = rules.map(([kind, rule]) => [kind, typeof rule === 'object' ? { custom: guardedRule(kind, rule.custom) } : rule]);
+  const guarded = rules.map(([kind, rule]) => [
+    kind,
+    typeof rule === 'object' ? { custom: guardedRule(kind, rule.custom) } : rule,
+  ]);
   return { ...DEFAULTS.conflicts, ...(Object.fromEntries(guarded) as Partial<ConflictRules>) };
 }
 

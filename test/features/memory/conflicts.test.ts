@@ -54,7 +54,8 @@ describe('concurrent revisions', () => {
     for (const replica of [a, b]) {
       await using(replica, async (memory) => {
         expect(await memory.conflicts()).toMatchObject([{ kind: 'value' }, { kind: 'value' }]);
-        for (const [i, id] of ids.entries()) expect(memory.get(id).values.toSorted()).toEqual([long('always', i), long('never', i)]);
+        for (const [i, id] of ids.entries())
+          expect(memory.get(id).values.toSorted()).toEqual([long('always', i), long('never', i)]);
       });
     }
     const onConflict = ({ sides }) =>
@@ -100,7 +101,9 @@ describe('onConflict', () => {
     const onConflict = ({ sides }) => ({ text: 'the highest', object: String(Math.max(...sides.map(({ object }) => +object))) });
     const memory = await open({ onConflict });
     for (const port of ['90', '80']) await memory.learn(fact('port', port));
-    await until(() => expect(memory.engrams().filter(({ archived }) => !archived)).toMatchObject([{ text: 'the highest', object: '90' }]));
+    await until(() =>
+      expect(memory.engrams().filter(({ archived }) => !archived)).toMatchObject([{ text: 'the highest', object: '90' }]),
+    );
   });
 
   it('leaves the conflict open when it throws, hangs or returns nonsense, and the memory keeps working', async () => {

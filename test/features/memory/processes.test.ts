@@ -99,7 +99,8 @@ it('runs the subcommands on an open memory, or says that they need it closed', a
   for (const words of [['recall', 'deep'], ['stats'], ['scopes'], ['accept'], ['card'], ['gc'], ['checkpoint'], ['forget', id]])
     await ok(...words);
   expect(program.get(id)).toBeNull();
-  for (const words of [['rekey'], ['forget', '--all']]) expect((await command(home, ...words)).what).toContain('stop that program');
+  for (const words of [['rekey'], ['forget', '--all']])
+    expect((await command(home, ...words)).what).toContain('stop that program');
 });
 
 it('hands the memory to a program that starts during a command, and takes it back', async () => {

@@ -31,15 +31,28 @@ const textsOf = (memory) => memory.engrams().map(({ text }) => text);
 async function contentOf(memory) {
   const entries = await Array.fromAsync(memory.entries());
   const texts = new Map(entries.map(({ id, text, scope }) => [id, encodeURIComponent(`${scope} ${text}`)]));
-  const json = entries.map(({ importKey: _, ...entry }) => JSON.stringify(entry).replaceAll(/[0-9a-f]{16}\.\w+/g, (id) => texts.get(id)));
+  const json = entries.map((entry) =>
+    JSON.stringify({ ...entry, importKey: undefined }).replaceAll(/[0-9a-f]{16}\.\w+/g, (id) => texts.get(id)),
+  );
   return json.toSorted();
 }
 
 describe('a round trip', () => {
   it.each(['all.jsonl', 'all.md'])('through %s keeps everything, and repeating it adds nothing', async (name) => {
     const [from, to] = [await open(), await open()];
-    const first = await from.learn({ text: '  # odd\n\n```\n- text -->\n<!-- skein {} -->\n潮 🌊 ', tags: ['a', 'b c'], confidence: 0 });
-    const second = await from.learn({ text: 'port', subject: 'port', relation: 'is', object: '80', validTo: 5, sources: [first] });
+    const first = await from.learn({
+      text: '  # odd\n\n```\n- text -->\n<!-- skein {} -->\n潮 🌊 ',
+      tags: ['a', 'b c'],
+      confidence: 0,
+    });
+    const second = await from.learn({
+      text: 'port',
+      subject: 'port',
+      relation: 'is',
+      object: '80',
+      validTo: 5,
+      sources: [first],
+    });
     await from.revise(first, { links: [{ kind: 'see', to: second }] });
     await from.promote(second, 'universal');
     await from.archive(await from.learn({ text: 'twice', document: 'AAA=' }));
@@ -88,9 +101,20 @@ describe('export', () => {
 describe('JSON Lines', () => {
   it('names every bad line and stores nothing', async () => {
     const memory = await open();
-    const lines = ['{"text":"good"}', '', '{"text":', '{"content":"x"}', '{"text":"x","confidence":0.8}', '{"text":"x","at":"2026-02-30"}'];
+    const lines = [
+      '{"text":"good"}',
+      '',
+      '{"text":',
+      '{"content":"x"}',
+      '{"text":"x","confidence":0.8}',
+      '{"text":"x","at":"2026-02-30"}',
+    ];
     const error = await memory.import(file('in.jsonl', lines.join('\n'))).catch((thrown) => thrown);
-    expect(error).toMatchObject({ name: 'MemoryImportError', imported: 0, message: expect.stringContaining('nothing was imported') });
+    expect(error).toMatchObject({
+      name: 'MemoryImportError',
+      imported: 0,
+      message: expect.stringContaining('nothing was imported'),
+    });
     expect(error.problems.map((problem) => /in\.jsonl:(\d+): /.exec(problem)[1])).toEqual(['3', '4', '5', '6']);
     await expect(memory.import(file('in.jsonl', Buffer.from('{"text":"a"}\n{"text":"caf\u00E9"}\n', 'latin1')))).rejects.toThrow(
       'in.jsonl:2: the text is not valid UTF-8',
@@ -105,7 +129,10 @@ describe('JSON Lines', () => {
     await expect(memory.import(stream)).rejects.toThrow(/^line 3: .*; 2 memories were imported before that$/);
     const { warnings } = await memory.import([{ text: 'c', tag: 'x', author: 'eve' }]);
     expect(warnings).toEqual(['entry 1: the unknown field "tag" is ignored; did you mean "tags"?']);
-    expect(memory.engrams().find(({ text }) => text === 'c')).toMatchObject({ author: memory.agent, imported: { author: 'eve' } });
+    expect(memory.engrams().find(({ text }) => text === 'c')).toMatchObject({
+      author: memory.agent,
+      imported: { author: 'eve' },
+    });
     await expect(memory.import([{ text: 'd', scope: 'collective/none' }])).rejects.toThrow('entry 1: agent:memory/');
   });
 
@@ -177,7 +204,11 @@ describe('Markdown', () => {
     expect(long.flatMap(({ text }) => text.match(/word/g))).toHaveLength(8000);
     expect(short.toSorted((a, b) => (a.text < b.text ? -1 : 1))).toMatchObject([
       { text: '2024-05-06: [ ] call Ada', at: Date.UTC(2024, 4, 6) },
-      { text: 'Ada: Likes [[Tea]].', tags: expect.arrayContaining(['person', 'team', 'draft', 'vault']), at: Date.UTC(2024, 2, 1) },
+      {
+        text: 'Ada: Likes [[Tea]].',
+        tags: expect.arrayContaining(['person', 'team', 'draft', 'vault']),
+        at: Date.UTC(2024, 2, 1),
+      },
       { text: 'Ada: version: 1.10' },
       { text: 'Broken: Still read.' },
       { text: 'Broken: title: a: b' },

@@ -45,3 +45,5 @@ export type { Transfer } from './snapshot-transfers.ts';
 export type { Trouble } from './replicas.ts';
 export { recordsOf } from './scopes.ts';
 export { type PeerState, type SyncHealth, syncHealth, type SyncMetrics, syncMetrics } from './health.ts';
+export { RECORD_VERSION, SUMMARY_TABLE } from './cold-summary.ts';
+export { LoadIntent } from './lazy-load.ts';

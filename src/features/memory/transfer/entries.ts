@@ -131,7 +131,9 @@ export function checkEntry(value: unknown, warn: (message: string) => void): rea
   const unknown = given.flatMap(([name]) => (Object.hasOwn(FIELDS, name) ? [] : [name]));
   const problem = anEntry(entry, '');
   if (problem !== null)
-    return 'text' in entry || unknown.length === 0 ? problem : `${problem}; the entry has ${unknown.map(describeValue).join(', ')}`;
+    return 'text' in entry || unknown.length === 0
+      ? problem
+      : `${problem}; the entry has ${unknown.map(describeValue).join(', ')}`;
   if (entry.text.trim() === '') return '"text" is blank';
   if (entry.relation === 'trust:holds' || entry.relation === 'trust:fails') return 'a verification cannot be imported';
   for (const name of unknown) {
@@ -143,7 +145,9 @@ export function checkEntry(value: unknown, warn: (message: string) => void): rea
   if (named !== undefined && id === null) warn('an "id" that Skein did not assign is ignored');
   if (status === 'verified') warn('a verified memory is imported as reported, because the verification was signed elsewhere');
   if (otherVersions.length > 0) warn('concurrent revisions are imported as separate memories');
-  const times = Object.entries({ at, validFrom, validTo }).flatMap(([name, time]) => (time === undefined ? [] : [[name, timeOf(time)]]));
+  const times = Object.entries({ at, validFrom, validTo }).flatMap(([name, time]) =>
+    time === undefined ? [] : [[name, timeOf(time)]],
+  );
   const content = {
     ...structuredClone(fields),
     ...Object.fromEntries(times),
@@ -172,9 +176,14 @@ function keyOf(content: Omit<memory.ImportRequest, 'key'>): string {
 }
 
 /** Leaves out the fields that have their default value. `place`: the scope as the exporter calls it. */
-export function entryOf(record: memory.EngramRecord, place: Pick<MemoryEntry, 'scope' | 'instance'>, hasRevisions: boolean): MemoryEntry {
+export function entryOf(
+  record: memory.EngramRecord,
+  place: Pick<MemoryEntry, 'scope' | 'instance'>,
+  hasRevisions: boolean,
+): MemoryEntry {
   const { id, type, subject, relation, object, tags, status, confidence, authority, links, sources, origin, imported } = record;
-  const iso = (time: number | null): string | number | null => (time === null || time > TIME_MAX ? time : new Date(time).toISOString());
+  const iso = (time: number | null): string | number | null =>
+    time === null || time > TIME_MAX ? time : new Date(time).toISOString();
   const fields = {
     id,
     text: record.text,

@@ -87,7 +87,10 @@ function pathsOf(source: ImportSource): readonly string[] | null {
 }
 
 /** `where` is the place as an error names it. */
-async function* read(source: ImportSource, format: TransferFormat | undefined): AsyncGenerator<Located & { where: string }, void> {
+async function* read(
+  source: ImportSource,
+  format: TransferFormat | undefined,
+): AsyncGenerator<Located & { where: string }, void> {
   const paths = pathsOf(source);
   if (paths === null && !(source instanceof Readable && !source.readableObjectMode)) {
     let line = 0;
@@ -180,7 +183,9 @@ class Import {
     const batch = this.#batch;
     [this.#batch, this.#chars] = [[], 0];
     if (batch.length === 0) return;
-    const results = await this.#send(batch.map(({ id, request: { links: _links, sources: _sources, ...request } }) => ({ id, request })));
+    const results = await this.#send(
+      batch.map(({ id, request: { links: _links, sources: _sources, ...request } }) => ({ id, request })),
+    );
     for (const [i, result] of results.entries()) {
       if ('refused' in result) continue;
       const { id, where, request } = batch[i]!;

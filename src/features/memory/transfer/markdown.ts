@@ -13,7 +13,8 @@ const PREFIX_CHARS_MAX = 1000;
 const LEAD_IN_CHARS_MAX = 200;
 const TAG_CHARS_MAX = 128;
 /** Names that say nothing about the subject of a note. */
-const GENERIC_TITLE = /^(claude(\.local)?|agents?|gemini|copilot-instructions|readme|index|memory|memories|notes?|untitled)(\.md)?$/i;
+const GENERIC_TITLE =
+  /^(claude(\.local)?|agents?|gemini|copilot-instructions|readme|index|memory|memories|notes?|untitled)(\.md)?$/i;
 const MARKERS = /^\s*([-*+]|#{1,6}|\d+[.)])\s+/;
 const HASHTAG = /(?<=^|\s)#(?![\da-f]{3}\b|[\da-f]{6}\b|[\da-f]{8}\b)([\p{L}_][\p{L}\p{M}\p{N}_/-]*)/giu;
 
@@ -170,7 +171,8 @@ function takeFrontMatter(lines: string[]): FrontMatter {
   if (end === -1 || !/^(\s*#.*\n)*\s*["']?[\p{L}_][\p{L}\p{N}_ -]{0,40}["']?\s*:/u.test(yaml)) return none;
   lines.fill('', start, end + 1);
   const properties = propertiesOf(yaml);
-  if (properties === null) return { ...none, rest: yaml.trim(), warnings: ['the front matter is not valid YAML and is imported as text'] };
+  if (properties === null)
+    return { ...none, rest: yaml.trim(), warnings: ['the front matter is not valid YAML and is imported as text'] };
   const front = { title: null as string | null, tags: [] as string[], at: null as number | null };
   const rest: string[] = [];
   for (const [name, value] of Object.entries(properties)) {

@@ -77,7 +77,12 @@ export const MEMORY_AND_FLOWS: Commands = {
       },
       archived: { type: 'boolean', help: 'recall: include archived memories' },
       with: { type: 'string', value: 'AGENT', help: 'share: the recipient, as `agent:REALM/NAME`' },
-      redact: { type: 'string', multiple: true, value: 'WORD', help: 'share: remove this word, and personal data, from the copy' },
+      redact: {
+        type: 'string',
+        multiple: true,
+        value: 'WORD',
+        help: 'share: remove this word, and personal data, from the copy',
+      },
       'on-conflict': {
         type: 'string',
         value: 'CMD',

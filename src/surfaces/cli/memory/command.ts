@@ -112,7 +112,8 @@ async function run(
   if (action === 'sync') return done(await sync(options, words, flags, surface, json));
   if (action === 'rekey') return done(await rekey(options, say));
   if (!creates && targets.length === 0) {
-    if (action === 'export') return { ok: false, problem: { kind: 'missing', what: `${home} has no memory`, details: [], next: '' } };
+    if (action === 'export')
+      return { ok: false, problem: { kind: 'missing', what: `${home} has no memory`, details: [], next: '' } };
     return done(
       say({ schema: 'skein.memory-empty.v1', home }, (style) => [
         'there are no memories yet',

@@ -19,7 +19,9 @@ export async function conflicts(
 ): Promise<Outcome<ExitCode>> {
   const only = await scopeOf(opened, flags);
   if (typeof only === 'object' && only !== null) return only;
-  const open = (await opened.conflicts()).filter(({ scope }) => only === null || scope === only || scope.startsWith(`${only}/`) || scope.startsWith(`${only}|`));
+  const open = (await opened.conflicts()).filter(
+    ({ scope }) => only === null || scope === only || scope.startsWith(`${only}/`) || scope.startsWith(`${only}|`),
+  );
   const listed = open.map(({ question, sides, ...rest }) => ({
     ...rest,
     question: question === null ? null : { ...question, until: iso(question.until) },
@@ -66,9 +68,13 @@ export async function settle(
   const [begin = '', ...rest] = words;
   const text = flags.text('text');
   // Unquoted words are a text, unless they start with a choice.
-  const extra = text === null ? (/^\d+$/.test(rest[0] ?? '') || takeOf(rest[0] ?? '') !== undefined ? rest[1] : undefined) : rest[0];
+  const extra =
+    text === null ? (/^\d+$/.test(rest[0] ?? '') || takeOf(rest[0] ?? '') !== undefined ? rest[1] : undefined) : rest[0];
   if (extra !== undefined)
-    return usage(`unexpected argument "${extra}" for skein memory resolve`, `skein memory resolve ${begin} --text 'corrected text'`);
+    return usage(
+      `unexpected argument "${extra}" for skein memory resolve`,
+      `skein memory resolve ${begin} --text 'corrected text'`,
+    );
   const open = await opened.conflicts();
   const fitting = open.filter(({ id }) => begin !== '' && id.startsWith(begin));
   if (fitting.length !== 1) {
@@ -110,7 +116,11 @@ function takeOf(word: string): (typeof TAKES)[number] | undefined {
 }
 
 /** Asks a program: the conflict on its stdin, on its stdout what `resolve` takes, or nothing to leave it open. */
-export async function decided(opened: Pick<MemoryAccess, 'resolve'>, conflict: memory.Conflict, command: string): Promise<boolean> {
+export async function decided(
+  opened: Pick<MemoryAccess, 'resolve'>,
+  conflict: memory.Conflict,
+  command: string,
+): Promise<boolean> {
   const input = JSON.stringify(conflict);
   const asked = spawnSync('/bin/sh', ['-c', command], { input, encoding: 'utf8', timeout: DECISION_MS, killSignal: 'SIGKILL' });
   const failure = (what: string): Error => new Error(`${command} ${what}; conflict ${conflict.id.slice(0, 8)} stays open`);

@@ -25,7 +25,10 @@ export async function learn(opened: MemoryAccess, words: readonly string[], flag
   const fact = given === null ? undefined : factOf(given);
   if (fact === null) return usage('--fact must have the form SUBJECT = VALUE', "--fact 'default branch = main'");
   if (fact?.some((part) => part.length > FACT_CHARS_MAX) === true)
-    return usage(`the subject and the value of --fact have at most ${FACT_CHARS_MAX} characters each`, 'put the details in the text');
+    return usage(
+      `the subject and the value of --fact have at most ${FACT_CHARS_MAX} characters each`,
+      'put the details in the text',
+    );
   const scope = await scopeOf(opened, flags);
   if (typeof scope === 'object' && scope !== null) return scope;
   const answer = await opened.say(memory.LearnIntent, {

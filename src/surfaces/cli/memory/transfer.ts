@@ -65,11 +65,19 @@ async function exportFile(opened: MemoryAccess, given: Transfer, format: Format)
   const { words, flags, surface, say, agent } = given;
   const [file = '-'] = words;
   const scope = flags.text('scope');
-  const options = { ...format, tags: flags.all('tag'), overwrite: flags.on('force'), ...(scope === null ? {} : { scopes: [scope] }) };
+  const options = {
+    ...format,
+    tags: flags.all('tag'),
+    overwrite: flags.on('force'),
+    ...(scope === null ? {} : { scopes: [scope] }),
+  };
   // A memory's text can contain escape sequences.
-  const print = (text: string): void => surface.stdout.write(surface.stdout.isTTY ? text.split('\n').map(clean).join('\n') : text);
+  const print = (text: string): void =>
+    surface.stdout.write(surface.stdout.isTTY ? text.split('\n').map(clean).join('\n') : text);
   const result = await exportMemories(opened, agent, file === '-' ? print : pathOf(surface, file), options);
-  const notes = result.withheld.map((each) => clean(`left out ${each.scope} (${each.reason}); name it with --scope to export it`));
+  const notes = result.withheld.map((each) =>
+    clean(`left out ${each.scope} (${each.reason}); name it with --scope to export it`),
+  );
   if (file === '-') {
     for (const note of notes) surface.stderr.write(`${note}\n`);
     return done(0);
