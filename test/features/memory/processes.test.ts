@@ -93,13 +93,14 @@ it('runs the subcommands on an open memory, or says that they need it closed', a
   await ok('resolve', (await ok('conflicts')).conflicts[0].id, 'both');
   await ok('share', id, '--scope', 'universal');
   await ok('encrypt', 'team');
-  await ok('sync', temporary('peer'));
+  expect(await command(temporary('peer'), 'sync', home)).toMatchObject({ code: 0 });
   await ok('export', join(home, 'out.jsonl'));
   expect(await ok('import', join(home, 'out.jsonl'))).toMatchObject({ imported: 0, skipped: 3 });
   for (const words of [['recall', 'deep'], ['stats'], ['scopes'], ['accept'], ['card'], ['gc'], ['checkpoint'], ['forget', id]])
     await ok(...words);
   expect(program.get(id)).toBeNull();
-  for (const words of [['rekey'], ['forget', '--all']]) expect((await command(home, ...words)).what).toContain('stop that program');
+  for (const words of [['rekey'], ['forget', '--all']])
+    expect((await command(home, ...words)).what).toContain('stop that program');
 });
 
 it('hands the memory to a program that starts during a command, and takes it back', async () => {
