@@ -113,10 +113,10 @@ export function wordsOf(cause: unknown): string {
 function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; readonly name: string; readonly copies: number } {
   const urls = place.servers.split(',').map((text) => {
     const url = URL.parse(text.includes('://') ? text.trim() : `nats://${text.trim()}`);
-    if (url === null || url.hostname === '' || !['nats:', 'tls:'].includes(url.protocol))
+    if (url === null || url.hostname === '' || /@/.test(url.pathname + url.search + url.hash) || !['nats:', 'tls:'].includes(url.protocol))
       throw new RegisterError(
         'failed',
-        `"${text.replace(/\/\/.*@/, '//…@')}" is not a valid NATS server address: expected a URL such as nats://10.0.0.5:4222`,
+        `"${place.servers.replace(/^(\w+:\/\/)?.*@/s, '$1…@')}" is not a valid NATS server address: expected a URL such as nats://10.0.0.5:4222`,
       );
     return url;
   });

@@ -1,4 +1,5 @@
 /** Several machines: the ways between hosts and what they agree on, over a NATS server. */
-export { NatsClient } from './client.ts';
+export { connectNats, NatsClient } from './client.ts';
 export { NatsLines, type NatsLinesOptions } from './lines.ts';
 export { NatsRegister, type NatsRegisterOptions } from './register.ts';
+export { NatsRequests } from './requests.ts';

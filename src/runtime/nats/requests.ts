@@ -3,6 +3,7 @@
  * delivers at most once, so a request is sent again until it is answered, and the receiver ignores repeats while it works on one.
  */
 import { randomInt, randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Msg, NatsConnection } from '@nats-io/transport-node';
 
 const HEADER_BYTES = 12; // a random number that tells repeats apart, the frame's index, and the number of frames
@@ -91,12 +92,8 @@ export class NatsRequests {
 
   async close(): Promise<void> {
     for (const end of this.#waiting.values()) end(null);
-    if (this.#downSince === null) {
-      const late = Promise.withResolvers<void>();
-      const timer = setTimeout(late.resolve, FLUSH_MS);
-      await Promise.race([this.#connection.flush().catch(() => {}), late.promise]);
-      clearTimeout(timer);
-    }
+    if (this.#downSince === null)
+      await Promise.race([this.#connection.flush().catch(() => {}), sleep(FLUSH_MS, undefined, { ref: false })]);
     await this.#connection.close();
   }
 

@@ -198,13 +198,19 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
       words: positionals,
       commandLine: (...more) => {
         const end = tokens.find(({ kind }) => kind === 'option-terminator')?.index ?? args.length;
-        return ['skein', command, ...args.toSpliced(end, 0, ...more)].map(shellWord).join(' ');
+        return ['skein', command, ...args.map(withoutLogin).toSpliced(end, 0, ...more)].map(shellWord).join(' ');
       },
       text: (name) => (typeof values[name] === 'string' ? values[name] : null),
       all: (name) => (Array.isArray(values[name]) ? values[name].filter((value) => typeof value === 'string') : []),
       on: (name) => values[name] === true,
     },
   };
+}
+
+/** For printing a command line: the value of `--store` or `--nats` may hold a password. */
+function withoutLogin(argument: string, index: number, all: readonly string[]): string {
+  const isAddress = /^--(store|nats)=/.test(argument) || /^--(store|nats)$/.test(all[index - 1] ?? '');
+  return isAddress ? argument.replace(/^((?:--\w+=)?(?:\w+:\/\/)?).*@/s, '$1***@').replace(/(password=)[^&]*/g, '$1***') : argument;
 }
 
 export function usage(what: string, next: string): { readonly ok: false; readonly problem: Problem } {

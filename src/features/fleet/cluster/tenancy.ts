@@ -44,7 +44,7 @@ export class Tenancy {
     this.#options = options;
     setMaxListeners(0, this.#lost.signal);
     this.ended = this.#run();
-    this.opened = this.#opening.promise.then((held) => held ?? this.ended);
+    this.opened = this.#opening.promise.then<unknown>((held) => held ?? this.ended);
   }
 
   /** Null unless the host is open. */
