@@ -11,6 +11,7 @@
 import { canonicalJson, fromHex, type Millis } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
 import {
+  ANY_KEY,
   type HaltAuthority,
   haltId,
   type HaltLevel,
@@ -21,6 +22,7 @@ import {
   orderProblem,
   RESUME_LIFE,
   RESUME_STAGES,
+  rolesOf,
   SEVERITY,
   type SignedHaltOrder,
 } from './halt-order.ts';
@@ -56,6 +58,8 @@ interface Person {
 }
 
 export class HaltLog {
+  /** Who could sign before the first order. */
+  readonly firstAuthority: HaltAuthority;
   readonly #crypto: Crypto;
   readonly #orders: HaltOrder[] = [];
   readonly #halts = new Map<number, HaltOrder>();
@@ -72,6 +76,7 @@ export class HaltLog {
   #followed: Followed | null = null;
 
   constructor(authority: HaltAuthority, primitives: Crypto) {
+    this.firstAuthority = authority;
     this.#authority = authority;
     this.#crypto = primitives;
   }
@@ -87,6 +92,11 @@ export class HaltLog {
   /** The record of another machine, as far as it is known here; null = this one stands alone. */
   get followed(): HaltLog | null {
     return this.#followed?.log ?? null;
+  }
+
+  /** The followed record if it is a cluster's, whose hosts have the same names on every machine. */
+  get cluster(): HaltLog | null {
+    return this.followed?.firstAuthority.signers.some(({ publicKey }) => publicKey === ANY_KEY) === true ? this.followed : null;
   }
 
   /** What a halt of the followed record is called here; null = it means nothing here. */
@@ -227,7 +237,7 @@ export class HaltLog {
     const { epoch, from, relayed } = order;
     const by = `${theirs.by} on ${theirs.from ?? 'another machine'}`.slice(0, 1024);
     const meant = { ...theirs, epoch, by, relayed: relayed!, ...(from === undefined ? {} : { from }) };
-    if (theirs.kind === 'halt' && !LOCAL.test(theirs.scope)) {
+    if (theirs.kind === 'halt' && (this.cluster !== null || !LOCAL.test(theirs.scope))) {
       here.set(theirs.epoch, epoch);
       return meant;
     }
@@ -260,8 +270,8 @@ export class HaltLog {
     if (signatures.length === 0) return `${order.kind} of ${order.scope} is not signed`;
     const bytes = orderBytes(order);
     for (const { role, publicKey, signature } of signatures) {
-      const known = this.#authority.signers.some((signer) => signer.role === role && signer.publicKey === publicKey);
-      if (!known) return `key ${publicKey.slice(0, 16)} may not sign as ${role} here`;
+      if (!rolesOf(this.#authority.signers, publicKey).includes(role))
+        return `key ${publicKey.slice(0, 16)} may not sign as ${role} here`;
       const [key, proof] = [fromHex(publicKey), fromHex(signature)];
       if (key === null || proof === null || !verifyIn('halt-order', bytes, proof, key, this.#crypto))
         return `the signature of ${role} does not match this ${order.kind}`;

@@ -18,6 +18,8 @@ export const RESUME_LIFE: Millis = 15 * 60_000;
 export const HALT_SCOPES: readonly string[] = 'run sector cluster host agent strategy venue symbol client room mesh'.split(' ');
 /** A signer of this role halts and takes stages, and counts for no resume: a host that halts by rule. */
 export const HALTS_ONLY = 'halt';
+/** In place of a public key: every key may sign in this role. Only a cluster's log has it, where the database decides who can write. */
+export const ANY_KEY: string = '0'.repeat(64);
 const TEXT_MAX = 1024;
 const SIGNERS_MAX = 64;
 
@@ -65,6 +67,11 @@ export type HaltAuthority = {
 
 export function signHaltOrder(order: HaltOrder, role: string, key: Signer): HaltSignature {
   return { role, publicKey: hex(key.publicKey), signature: hex(key.sign('halt-order', orderBytes(order))) };
+}
+
+/** The roles in which a key may sign. */
+export function rolesOf(signers: HaltAuthority['signers'], key: string): string[] {
+  return signers.filter(({ publicKey }) => publicKey === key || publicKey === ANY_KEY).map(({ role }) => role);
 }
 
 export function haltId(epoch: number): string {

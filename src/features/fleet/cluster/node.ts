@@ -89,6 +89,10 @@ export class Node implements ClusterNode {
     });
   }
 
+  get heartbeatDatabase(): Database {
+    return this.#parts.heartbeatDatabase;
+  }
+
   get hasLease(): boolean {
     return this.#heartbeat.hasLease;
   }

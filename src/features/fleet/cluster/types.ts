@@ -82,6 +82,8 @@ export interface ClusterNode extends Omit<ClusterLink, 'close'> {
   readonly session: string;
   readonly home: string;
   readonly labels: Labels;
+  /** The one connection that renews the lease, which commits cannot hold up. Only for short queries. */
+  readonly heartbeatDatabase: Database;
   /** False from shortly before the lease can have expired until it is renewed. Reads a monotonic clock, so it is right after a pause. */
   readonly hasLease: boolean;
   /** The roster and the owners as of the last renewal. */
