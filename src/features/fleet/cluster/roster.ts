@@ -1,6 +1,6 @@
 /** Reads and writes a fleet's roster and leases. Every time in them is the database's, so no node's clock decides anything. */
 import type { Queryable } from '../../../runtime/postgres/index.ts';
-import type { ClusterView, FleetSettings, NodeInfo } from './types.ts';
+import type { ClusterView, FleetSettings, HostLease, NodeInfo } from './types.ts';
 
 const DEAD_KEPT = "interval '1 hour'";
 
@@ -15,6 +15,9 @@ export interface Roster extends ClusterView {
   /** By how much this machine's clock is at least ahead of the database's; negative if it is behind. */
   readonly skewMs: number;
 }
+
+/** How the previous holder left a host. */
+export type Inheritance = Pick<HostLease, 'wasAbandoned' | 'wasIsolating'>;
 
 interface RosterRow {
   readonly now: number;
@@ -93,13 +96,13 @@ export class Leases {
     await this.#database.query(insert, [this.#key[0], hosts.toSorted()]);
   }
 
-  /** Null if another live node has it. `wasIsolating`: another process ended while it ran a suspect of this host. */
-  async acquire(host: string): Promise<{ readonly wasIsolating: boolean } | null> {
-    const [row] = await this.#database.query<{ wasIsolating: boolean }>(
+  /** Null if another live node has it. */
+  async acquire(host: string): Promise<Inheritance | null> {
+    const [row] = await this.#database.query<Inheritance>(
       `WITH old AS (SELECT * FROM skein.cluster_lease WHERE fleet = $1 AND host = $3 FOR UPDATE)
        UPDATE skein.cluster_lease l SET session = $2, isolating = false FROM old
        WHERE l.fleet = $1 AND l.host = $3 AND (old.session = $2 OR NOT ${isAlive('old.session')})
-       RETURNING old.isolating AND old.session <> $2 AS "wasIsolating"`,
+       RETURNING coalesce(old.session <> $2, false) AS "wasAbandoned", old.isolating AND old.session <> $2 AS "wasIsolating"`,
       [...this.#key, host],
     );
     return row ?? null;

@@ -3,7 +3,7 @@ import { setMaxListeners } from 'node:events';
 import { messageOf } from '../../../kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import { type Database, despiteOutage, postgresBackend } from '../../../runtime/postgres/index.ts';
-import type { Leases } from './roster.ts';
+import type { Inheritance, Leases } from './roster.ts';
 import type { HeldHost, HostLease, LeasedHost } from './types.ts';
 
 /** `missed`: it was not opened, for a reason that passes. `refused`: it could not be opened. `failed`: it stopped by itself. */
@@ -80,7 +80,7 @@ export class Tenancy {
       const acquired = await this.#options.leases.acquire(name).catch(() => null); // the heartbeat reports the database
       if (acquired === null || this.#lost.signal.aborted) return { kind: 'missed' };
       this.acquiredAt = performance.now();
-      held = await this.#host.open(this.#lease(acquired.wasIsolating));
+      held = await this.#host.open(this.#lease(acquired));
       this.#isOpen = true;
       if (!this.#lost.signal.aborted) this.#options.onOpened(name);
       this.#opening.resolve(held);
@@ -95,7 +95,7 @@ export class Tenancy {
     }
   }
 
-  #lease(wasIsolating: boolean): HostLease {
+  #lease(inheritance: Inheritance): HostLease {
     const options = this.#options;
     const { database, fleet, leases } = options;
     const [{ name }, lost] = [this.#host, this.#lost.signal];
@@ -114,7 +114,7 @@ export class Tenancy {
         },
       },
       lost,
-      wasIsolating,
+      ...inheritance,
       isolate: (run) =>
         options.inTurn(async () => {
           lost.throwIfAborted();

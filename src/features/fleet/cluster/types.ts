@@ -136,6 +136,8 @@ export interface HostLease {
   readonly backend: HostBackend;
   /** Aborted when the lease is lost, and after the host has closed. */
   readonly lost: AbortSignal;
+  /** Whether another process had the lease and did not release it. If not, no crash has interrupted the host's handlers. */
+  readonly wasAbandoned: boolean;
   /** Whether the previous holder ended inside `isolate`. Only then may its end count against a message of this host. */
   readonly wasIsolating: boolean;
   /** Runs the handler of a message that is suspected of killing the process. The node runs one at a time over all its hosts. */
