@@ -3,6 +3,7 @@ import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type Memory, memoryIdentity, type MemoryPlan, openMemory } from '../../src/index.ts';
 import { memory } from '../../src/contracts/index.ts';
+import { committedRecords } from '../../src/features/memory/open.ts';
 import { temporary } from '../features/run/repositories.ts';
 
 const POLL_MS = 10;
@@ -49,15 +50,14 @@ describe('a host that stays away', () => {
     await alone.learn({ text: 'said while away' });
     await alone.close();
     opened.splice(opened.indexOf(alone), 1);
-    await Promise.all(Array.from({ length: 1100 }, (_, i) => a.say(memory.ReviseIntent, { id, text: `count ${i + 1}` })));
-    await until(() => said(b, 'count 1100'));
-    const { bytes } = await a.stats();
+    await Promise.all(Array.from({ length: 1500 }, (_, i) => a.say(memory.ReviseIntent, { id, text: `count ${i + 1}` })));
+    await until(() => said(b, 'count 1500'));
     await until(async () => {
-      await a.learn({ text: 'tick' }); // cuts come with what is written; much of it would fill the log again
+      await a.learn({ text: 'tick' }); // cuts come with what is written
       await after(100);
-      return (await a.stats()).bytes < bytes / 3;
+      return [...committedRecords({ home, host: 'one' })].some(({ key }) => key.includes('/cut.'));
     });
     const back = await start('three');
-    await until(() => said(back, 'count 1100') && said(a, 'said while away') && said(back, 'said while away'));
+    await until(() => said(back, 'count 1500') && said(a, 'said while away') && said(back, 'said while away'));
   });
 });
