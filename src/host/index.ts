@@ -10,3 +10,4 @@ export { registerDirectory } from './directory.ts';
 export { HeldLease, type HeldLeaseOptions } from './held-lease.ts';
 export { PEER_BYTES_MAX, PEER_PENDING_MAX, REDELIVERIES_MAX } from './outbox.ts';
 export { aroundDifference, type Divergence, type Replayed, replay, type ReplayOptions } from './replay.ts';
+export { KEYS_TABLE } from './dedupe.ts';

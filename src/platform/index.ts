@@ -48,7 +48,7 @@ export { isAlive, type ProcessIdentity, identityOf } from '../runtime/embedded/p
 export { prometheusRules } from '../governance/alerts.ts';
 export { drill } from './halt/drill.ts';
 export { loadRestriction, type Vocabulary } from './policy/restriction.ts';
-export { guarded } from './callbacks.ts';
+export { guarded, warn } from './callbacks.ts';
 export { withoutNulls } from './host-options.ts';
 export { NewerPolicyFormatError, PolicyFiles } from './policy/state.ts';
 export { type RecordedDecision, readDecisions } from './host-decisions.ts';

@@ -22,6 +22,7 @@ export {
   compareKeys,
   isInRange,
   READ_RECORDS_MAX,
+  isKey,
 } from './cold-records.ts';
 export { type Clock } from './clock.ts';
 export {

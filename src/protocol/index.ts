@@ -65,6 +65,8 @@ export {
   NAME_UNITS_MAX,
   STRING_BYTES_MAX,
   WHOLE_MAX,
+  utf8Length,
+  isShort,
 } from './limits.ts';
 export { type Result, type WireEntry, WireTable } from './wire-table.ts';
 export { findUnsayable, type WireMessage } from './envelope-wire.ts';

@@ -17,11 +17,14 @@ export class Vectors {
   /** Opens nothing. @throws InvalidOptionError */
   constructor({ embeddings, similar, brief = false }: MemoryOptions, files: TrackerOptions) {
     if (similar !== undefined && embeddings !== undefined && embeddings !== false)
-      throw new InvalidOptionError('openMemory: "similar" replaces the search that "embeddings" configures: pass only one of them');
+      throw new InvalidOptionError(
+        'openMemory: "similar" replaces the search that "embeddings" configures: pass only one of them',
+      );
     const embedder = similar === undefined ? embedderOptions(embeddings) : null;
     setMaxListeners(0, this.#closing.signal);
     this.follower = new Tracker(files, () => this.#semantic?.wake());
-    this.#semantic = embedder === null ? null : new SemanticIndex(new Embedder(embedder), this.follower, this.#closing.signal, brief);
+    this.#semantic =
+      embedder === null ? null : new SemanticIndex(new Embedder(embedder), this.follower, this.#closing.signal, brief);
     this.similar = similar ?? this.#semantic ?? undefined;
   }
 

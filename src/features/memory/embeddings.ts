@@ -32,7 +32,9 @@ function secret(expected: string, test: (value: unknown) => boolean): OptionRule
 
 const RULES = {
   url: secret('an http or https URL without a user name or password', isEndpoint),
-  model: is.required(is.rule('the name of a model, or an AI SDK embedding model', (value) => isModel(value) || is.text(value, '') === null)),
+  model: is.required(
+    is.rule('the name of a model, or an AI SDK embedding model', (value) => isModel(value) || is.text(value, '') === null),
+  ),
   apiKey: secret('printable ASCII without spaces', (value) => typeof value === 'string' && /^[!-~]*$/.test(value.trim())),
   timeoutMs: is.integer(1, TIMEOUT_MS_MAX),
   queryPrefix: is.string,
@@ -47,7 +49,9 @@ export const anEmbeddings: OptionRule = (value, name) => {
   if (problem !== null) return problem;
   const { url, model, apiKey } = value as EmbeddingsOptions;
   if (typeof model === 'string') return url === undefined ? `"${name}.url" is required with the name of a model` : null;
-  return url === undefined && apiKey === undefined ? null : `"${name}" takes no url or apiKey with an AI SDK model, which has its own`;
+  return url === undefined && apiKey === undefined
+    ? null
+    : `"${name}" takes no url or apiKey with an AI SDK model, which has its own`;
 };
 
 /** Resolves a checked option. Null if semantic recall is off. @throws InvalidOptionError for an invalid environment variable. */
@@ -71,7 +75,9 @@ function fromEnvironment(env: NodeJS.ProcessEnv): Embeddings {
   const [url = '', model = ''] = variables.map(([, variable]) => env[variable]);
   if (url === '' && model === '') return false;
   if (url === '' || model === '')
-    throw new InvalidOptionError('semantic recall needs both SKEIN_EMBEDDINGS_URL and SKEIN_EMBEDDINGS_MODEL: set both or neither');
+    throw new InvalidOptionError(
+      'semantic recall needs both SKEIN_EMBEDDINGS_URL and SKEIN_EMBEDDINGS_MODEL: set both or neither',
+    );
   const given = variables.flatMap(([option, variable]) => {
     const text = env[variable] ?? '';
     if (text === '') return [];

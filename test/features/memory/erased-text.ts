@@ -101,7 +101,9 @@ function cellsIn(database: DatabaseSync): Buffer[] {
     return rows
       .all()
       .flatMap((row) => Object.values(row))
-      .flatMap((cell) => (typeof cell === 'string' ? [Buffer.from(cell)] : cell instanceof Uint8Array ? [Buffer.from(cell)] : []));
+      .flatMap((cell) =>
+        typeof cell === 'string' ? [Buffer.from(cell)] : cell instanceof Uint8Array ? [Buffer.from(cell)] : [],
+      );
   });
 }
 

@@ -41,7 +41,9 @@ it.each([
 
 it('removes overlapping words, and an address that contains a word', () => {
   expect(cleaned('annabel acts', ['ann', 'annabel', 'act'])).toBe('[redacted] [redacted]s');
-  expect(cleaned('mail zorblax@example.com or ＋４９ ３０ １２３４５６', ['zorblax'], true)).toBe('mail [redacted] or [redacted]');
+  expect(cleaned('mail zorblax@example.com or ＋４９ ３０ １２３４５６', ['zorblax'], true)).toBe(
+    'mail [redacted] or [redacted]',
+  );
 });
 
 it('keeps the end of a text that the markers would make too long', () => {

@@ -60,7 +60,9 @@ export function redact(
     object: orNull('object', 200),
     tags: drop.includes('tags') ? [] : tags.map((tag) => clean(tag, 128)),
     links: drop.includes('links') ? [] : links.map(({ kind, to }) => ({ kind: clean(kind, 128), to })),
-    events: drop.includes('events') ? [] : events.map(({ id, at, text }) => ({ id: clean(id, 128), at, text: clean(text, 4096) })),
+    events: drop.includes('events')
+      ? []
+      : events.map(({ id, at, text }) => ({ id: clean(id, 128), at, text: clean(text, 4096) })),
     author: drop.includes('author') || names(author) ? 'nobody' : author,
   };
 }
@@ -118,5 +120,9 @@ function foldCharacter(character: string): string {
   if (character > ' ' && character <= '~') return character.toLowerCase();
   // Through upper case, so that ß equals ss, and both forms of sigma are equal.
   const plain = character.normalize('NFKD').toLowerCase().toUpperCase().toLowerCase().replaceAll(IGNORED, '');
-  return plain.replaceAll(/\s/g, ' ').replaceAll(/[‘’ʼ]/g, "'").replaceAll(/[“”]/g, '"').replaceAll(/\p{Pd}/gu, '-');
+  return plain
+    .replaceAll(/\s/g, ' ')
+    .replaceAll(/[‘’ʼ]/g, "'")
+    .replaceAll(/[“”]/g, '"')
+    .replaceAll(/\p{Pd}/gu, '-');
 }

@@ -7,3 +7,5 @@ export { type EmbeddingModel, endpointProvider, sdkProvider } from './vectors/pr
 export { type EmbeddingStatus, SemanticIndex } from './vectors/semantic-index.ts';
 export { Tracker, type TrackerOptions } from './vectors/tracker.ts';
 export { purgeVectors, removeVectors, VECTOR_SEGMENT } from './vectors/vector-file.ts';
+export { withShortText } from './recall/long-query.ts';
+export { checkIndexFormat } from './recall/index-file.ts';

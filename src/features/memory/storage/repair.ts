@@ -1,7 +1,7 @@
 /** Reports a damaged record once, and has a damaged memory derived again from its signed log. */
 import { memory } from '../../../contracts/index.ts';
 import { warn } from '../../../platform/callbacks.ts';
-import type { OpenHost } from '../../../platform/host-handle.ts';
+import type { OpenHost } from '../../../platform/open-host.ts';
 import type { StoredWrite, Telemetry } from '../../../ports/index.ts';
 import { LoadIntent } from '../core/lazy-load.ts';
 

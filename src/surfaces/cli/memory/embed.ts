@@ -10,7 +10,12 @@ import type { Say } from './output.ts';
 const STEP_MS = 30_000; // a request to a program that has the memory open has a time limit
 
 /** Exits with 1 if a memory is left without a vector. */
-export async function embed(opened: MemoryAccess, _words: readonly string[], _flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+export async function embed(
+  opened: MemoryAccess,
+  _words: readonly string[],
+  _flags: Parsed,
+  say: Say,
+): Promise<Outcome<ExitCode>> {
   let status = await opened.embed({ timeoutMs: STEP_MS });
   // oxlint-disable-next-line no-await-in-loop -- one step after another
   while (status.pending > 0 && status.error === null) status = await opened.embed({ timeoutMs: STEP_MS });

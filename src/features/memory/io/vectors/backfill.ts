@@ -117,7 +117,8 @@ export class Backfill {
       await this.verify(this.#closed);
     }
     if (file !== (await this.#tracker.current()) || generation !== this.#generation) return;
-    if (vectors.some((vector) => vector !== null && !this.fits(vector))) throw this.#embedder.invalid('vectors of different lengths');
+    if (vectors.some((vector) => vector !== null && !this.fits(vector)))
+      throw this.#embedder.invalid('vectors of different lengths');
     file.store(chunks, vectors);
     this.failure = null;
   }

@@ -29,7 +29,7 @@ export function chunksOf(engram: memory.EngramRecord | null): Chunked | null {
 export function split(text: string, bytesMax: number = CHUNK_BYTES, overlapBytes: number = OVERLAP_BYTES): readonly string[] {
   const bytes = Buffer.from(text);
   const chunks: string[] = [];
-  for (let start = 0; start < bytes.length; ) {
+  for (let start = 0; start < bytes.length;) {
     const end = bytes.length - start <= bytesMax ? bytes.length : boundary(bytes, start + bytesMax, bytesMax / 5);
     chunks.push(bytes.toString('utf8', start, end).trim());
     start = end === bytes.length ? end : boundary(bytes, end - overlapBytes, overlapBytes / 2);

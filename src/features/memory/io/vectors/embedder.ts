@@ -71,7 +71,10 @@ export class Embedder {
     if (texts.length === 0) return [];
     const inHalves = async (): Promise<readonly (Vector | null)[]> => {
       const half = Math.ceil(texts.length / 2);
-      return [...(await this.#embed(texts.slice(0, half), prefix, signal)), ...(await this.#embed(texts.slice(half), prefix, signal))];
+      return [
+        ...(await this.#embed(texts.slice(0, half), prefix, signal)),
+        ...(await this.#embed(texts.slice(half), prefix, signal)),
+      ];
     };
     const batchMax = Math.min(this.#batchMax, Math.max(1, (await this.options.provider.batchMax) ?? Infinity));
     if (texts.length > batchMax) return inHalves();
@@ -102,7 +105,10 @@ export class Embedder {
   /** Null if the request failed and its texts may be the cause. */
   async #attempt(texts: readonly string[], prefix: string, signal: AbortSignal): Promise<readonly (Vector | null)[] | null> {
     try {
-      const vectors = await this.#request(texts.map((text) => prefix + text), signal);
+      const vectors = await this.#request(
+        texts.map((text) => prefix + text),
+        signal,
+      );
       if (++this.#successes % GROW_AFTER === 0) this.#batchMax = Math.min(BATCH_MAX, this.#batchMax * 2);
       return vectors.map((vector) => (isZero(vector) ? null : vector));
     } catch (error) {

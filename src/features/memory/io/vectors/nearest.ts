@@ -14,12 +14,17 @@ export interface Hit {
 const distances = new WeakMap<VectorFile, Promise<string>>();
 
 /** The `limit` most similar memories of `scopes`, best first. */
-export async function nearest(file: VectorFile, query: Vector, scopes: readonly string[], limit: number): Promise<readonly Hit[]> {
+export async function nearest(
+  file: VectorFile,
+  query: Vector,
+  scopes: readonly string[],
+  limit: number,
+): Promise<readonly Hit[]> {
   if (!distances.has(file)) distances.set(file, distanceExpression(file));
   const distance = await distances.get(file)!;
   const readable = JSON.stringify(scopes);
   let best: (readonly [id: string, distance: number])[] = [];
-  for (let after = 0; ; ) {
+  for (let after = 0; ;) {
     const step = `SELECT max(n) AS last FROM (SELECT n FROM main.vector WHERE n > ? ORDER BY n LIMIT ${STEP})`;
     const last = file.all(step, after)[0]!['last'] as number | null;
     if (last === null) return best.map(([id, away]) => ({ id, similarity: Math.min(1, 1 - away) }));
@@ -51,7 +56,11 @@ async function distanceExpression({ database }: VectorFile): Promise<string> {
     return 'vec_distance_cosine(vec_int8(bytes), vec_int8(?))';
   } catch {
     // It is not installed, or has no build for this platform.
-    database.function('cosine_distance', { deterministic: true }, (a, b) => 1 - cosine(fromBytes(a as Uint8Array), fromBytes(b as Uint8Array)));
+    database.function(
+      'cosine_distance',
+      { deterministic: true },
+      (a, b) => 1 - cosine(fromBytes(a as Uint8Array), fromBytes(b as Uint8Array)),
+    );
     return 'cosine_distance(bytes, ?)';
   }
 }

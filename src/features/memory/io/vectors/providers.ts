@@ -13,7 +13,10 @@ export interface EmbeddingModel {
   /** How many texts one call may have. */
   readonly maxEmbeddingsPerCall?: PromiseLike<number | undefined> | number | undefined;
   /** Returns one vector for each of `values`. */
-  doEmbed(options: { values: string[]; abortSignal?: AbortSignal }): PromiseLike<{ readonly embeddings: readonly (readonly number[])[] }>;
+  doEmbed(options: {
+    values: string[];
+    abortSignal?: AbortSignal;
+  }): PromiseLike<{ readonly embeddings: readonly (readonly number[])[] }>;
 }
 
 export interface Provider {
@@ -36,7 +39,11 @@ export class EmbeddingError extends Error {
   constructor(kind: EmbeddingError['kind'], message: string, detail = '', retryAfterMs = 0) {
     super(message);
     this.kind = kind;
-    this.detail = detail.replaceAll(/[\s\p{Cc}]+/gu, ' ').trim().slice(0, DETAIL_CHARS_MAX).toWellFormed();
+    this.detail = detail
+      .replaceAll(/[\s\p{Cc}]+/gu, ' ')
+      .trim()
+      .slice(0, DETAIL_CHARS_MAX)
+      .toWellFormed();
     this.retryAfterMs = retryAfterMs;
   }
 }
@@ -87,7 +94,8 @@ export function sdkProvider(model: EmbeddingModel): Provider {
       } catch (error) {
         // The SDK's messages can quote a key, and only the model knows which text that is.
         const { name, statusCode, responseHeaders } = Object(error) as SdkError;
-        if (typeof statusCode === 'number' && statusCode >= 300) throw statusError(label, statusCode, '', responseHeaders?.['retry-after']);
+        if (typeof statusCode === 'number' && statusCode >= 300)
+          throw statusError(label, statusCode, '', responseHeaders?.['retry-after']);
         const isOfNetwork = /^(?:Cannot connect|fetch failed)/.test(messageOf(error));
         if (isOfNetwork) throw new EmbeddingError('unavailable', `${label} is unreachable`);
         throw new EmbeddingError('input', `${label} failed`, typeof name === 'string' ? name : '');
@@ -114,7 +122,8 @@ async function textOf({ body }: Response, label: string): Promise<string> {
   let bytes = 0;
   for await (const part of (body ?? []) as AsyncIterable<Uint8Array>) {
     bytes += part.length;
-    if (bytes > RESPONSE_BYTES_MAX) throw new EmbeddingError('unavailable', `${label} sent more than ${RESPONSE_BYTES_MAX} bytes`);
+    if (bytes > RESPONSE_BYTES_MAX)
+      throw new EmbeddingError('unavailable', `${label} sent more than ${RESPONSE_BYTES_MAX} bytes`);
     parts.push(part);
   }
   return Buffer.concat(parts).toString();

@@ -129,7 +129,9 @@ export class SemanticIndex implements Similar {
     this.#backfill.start();
     const isDone = (): boolean => (file.pending(1, latest)[0]?.n ?? 0) <= this.#backlogTo;
     try {
-      await this.#embedder.within(Math.max(0, deadline - performance.now()), this.#closed, (signal) => this.#backfill.until(isDone, signal));
+      await this.#embedder.within(Math.max(0, deadline - performance.now()), this.#closed, (signal) =>
+        this.#backfill.until(isDone, signal),
+      );
     } catch (error) {
       if (!isTimeout(error)) throw error;
       this.#backlogTo = latest;
@@ -139,7 +141,8 @@ export class SemanticIndex implements Similar {
 
   #gaps(pending: number, rejected: number): readonly string[] {
     const { failure } = this.#backfill;
-    const searched = (count: number): string => `${count} ${count === 1 ? 'memory was' : 'memories were'} searched by keywords only`;
+    const searched = (count: number): string =>
+      `${count} ${count === 1 ? 'memory was' : 'memories were'} searched by keywords only`;
     const next = failure === null ? 'skein memory embed finishes it' : reasonOf(failure);
     return [
       ...(pending === 0 ? [] : [`${searched(pending)}, because embedding is not complete: ${next}`]),

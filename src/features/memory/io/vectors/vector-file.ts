@@ -64,10 +64,14 @@ export class VectorFile {
     this.database = new DatabaseSync(path, { timeout: 5000, allowExtension: true });
     try {
       const layout = checkFileFormat(this.database, `the vector index ${path}`, LAYOUT);
-      this.database.exec('PRAGMA page_size = 16384; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON');
+      this.database.exec(
+        'PRAGMA page_size = 16384; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON',
+      );
       if (layout === 0) this.transaction(() => this.database.exec(SCHEMA));
       if (keys !== null)
-        this.database.exec(`ATTACH ':memory:' AS decrypted; CREATE TABLE decrypted.vector (n INTEGER PRIMARY KEY, ${VECTOR_COLUMNS})`);
+        this.database.exec(
+          `ATTACH ':memory:' AS decrypted; CREATE TABLE decrypted.vector (n INTEGER PRIMARY KEY, ${VECTOR_COLUMNS})`,
+        );
       const check = this.#setting('key-check');
       if (check !== null && (keys?.open(VECTOR_SEGMENT, '', check) ?? null) === null) throw new UndecryptableError();
       if (check === null && keys !== null) {
@@ -129,8 +133,16 @@ export class VectorFile {
 
   /** The latest first. */
   pending(limit: number, upTo: number = Number.MAX_SAFE_INTEGER): readonly PendingChunk[] {
-    const rows = this.all(`SELECT n, id, digest FROM chunk WHERE state = ${PENDING} AND n <= ? ORDER BY n DESC LIMIT ?`, upTo, limit);
-    return rows.map(({ n, id, digest }) => ({ n: n as number, id: id as string, digest: this.#decrypt(id as string, digest).toString() }));
+    const rows = this.all(
+      `SELECT n, id, digest FROM chunk WHERE state = ${PENDING} AND n <= ? ORDER BY n DESC LIMIT ?`,
+      upTo,
+      limit,
+    );
+    return rows.map(({ n, id, digest }) => ({
+      n: n as number,
+      id: id as string,
+      digest: this.#decrypt(id as string, digest).toString(),
+    }));
   }
 
   /** Null marks a chunk as rejected. A chunk that was deleted in the meantime gets no vector. */
@@ -140,7 +152,12 @@ export class VectorFile {
         const vector = vectors[i] ?? null;
         const insert = `INSERT INTO vector (id, scope, bytes) SELECT id, scope, ? FROM chunk WHERE n = ? RETURNING n`;
         const [added] = vector === null ? [] : this.all(insert, this.#encrypt(id, toBytes(vector)), n);
-        this.#run('UPDATE chunk SET state = ?, vector = ? WHERE n = ?', vector === null ? REJECTED : EMBEDDED, added?.['n'] ?? null, n);
+        this.#run(
+          'UPDATE chunk SET state = ?, vector = ? WHERE n = ?',
+          vector === null ? REJECTED : EMBEDDED,
+          added?.['n'] ?? null,
+          n,
+        );
       }
     });
   }
@@ -152,7 +169,10 @@ export class VectorFile {
   /** The number of memories with a chunk in this state, in `scopes` or anywhere. */
   count(state: 'pending' | 'rejected', scopes?: readonly string[]): number {
     const sql = `SELECT count(DISTINCT id) AS n FROM chunk WHERE state = ${state === 'pending' ? PENDING : REJECTED}`;
-    const [row] = scopes === undefined ? this.all(sql) : this.all(`${sql} AND scope IN (SELECT value FROM json_each(?))`, JSON.stringify(scopes));
+    const [row] =
+      scopes === undefined
+        ? this.all(sql)
+        : this.all(`${sql} AND scope IN (SELECT value FROM json_each(?))`, JSON.stringify(scopes));
     return row!['n'] as number;
   }
 
@@ -185,7 +205,8 @@ export class VectorFile {
 
   /** Removes deleted rows from the write-ahead log. `secure_delete` has already overwritten them in their pages. */
   checkpoint(): void {
-    if (this.all('PRAGMA main.wal_checkpoint(TRUNCATE)')[0]!['busy'] !== 0) throw new Error('another process is reading the vector index');
+    if (this.all('PRAGMA main.wal_checkpoint(TRUNCATE)')[0]!['busy'] !== 0)
+      throw new Error('another process is reading the vector index');
   }
 
   /** Rewrites the file, because moving rows between pages can leave copies in their unused space. */
@@ -218,7 +239,10 @@ export class VectorFile {
 
   #encryptAll(keys: SegmentKeys, read: (id: string, stored: Uint8Array) => Uint8Array): void {
     this.transaction(() => {
-      for (const [table, column] of [['chunk', 'digest'], ['main.vector', 'bytes']]) {
+      for (const [table, column] of [
+        ['chunk', 'digest'],
+        ['main.vector', 'bytes'],
+      ]) {
         const select = `SELECT n, id, ${column} AS stored FROM ${table} WHERE n > ? ORDER BY n LIMIT ${PAGE}`;
         for (let rows = this.all(select, 0); rows.length > 0; rows = this.all(select, rows.at(-1)!['n']!)) {
           for (const { n, id, stored } of rows) {
