@@ -14,6 +14,9 @@ import type { MemoryOptions } from './options.ts';
 /** The first byte of a CloudEvent, and of no message of the sync protocol. */
 export const CLOUD_EVENT = 0x7b;
 
+/** Neither these nor session messages are stored or retried by the host, so their age does not matter. */
+const TIMELESS: ReadonlySet<string> = new Set([memory.SnapshotIntent.type, memory.SnapshotEvent.type, memory.HeadsState.type]);
+
 export interface Route {
   /** This memory's address. */
   readonly own: string;
@@ -42,6 +45,8 @@ export class StreamBus {
   readonly #onClose: (() => void)[] = [];
   #base: (Bus & Membership) | null = null;
   #inbound: Bus | null = null;
+  /** The host's time minus the monotonic time. A host runs ahead of the wall clock after that was set back. */
+  #hostOffset = -Infinity;
 
   constructor({ brief = false, bus, peers = 'none' }: MemoryOptions) {
     this.#isPrivate = bus === undefined ? peers === 'none' : brief;
@@ -57,8 +62,9 @@ export class StreamBus {
       },
       send: (envelope) => {
         const sink = this.#sinks.size === 0 ? undefined : this.#sinks.get(hostOf(envelope.audience));
-        if (sink === undefined) base.send(envelope);
-        else forward(envelope, sink);
+        if (sink === undefined) return base.send(envelope);
+        this.#hostOffset = Math.max(this.#hostOffset, envelope.time - performance.now());
+        forward(envelope, sink);
       },
       pressured: (audience) => this.#sinks.get(audience)?.pressed ?? base.pressured(audience),
       attach(address, receive) {
@@ -96,8 +102,11 @@ export class StreamBus {
     }
     return {
       receive: (bytes) => {
-        const envelope = bytes[0] === CLOUD_EVENT ? readEvent(bytes, { own, peer, isAlias }) : sessionEvent(bytes, peer, own);
-        if (envelope === null || this.#sinks.get(peer) !== sink) return;
+        // Sync messages get this host's time, or it would drop them as expired when the clocks differ.
+        const time = Math.max(Date.now(), Math.floor(this.#hostOffset + performance.now()));
+        const read = bytes[0] === CLOUD_EVENT ? readEvent(bytes, { own, peer, isAlias }) : sessionEvent(bytes, peer, own, time);
+        if (read === null || this.#sinks.get(peer) !== sink) return;
+        const envelope = TIMELESS.has(read.type) ? { ...read, time } : read;
         this.#carried.add(envelope);
         this.#inbound!.send(envelope);
       },
@@ -130,9 +139,9 @@ function forward(envelope: Envelope, sink: FrameSink): void {
   if (event.ok) sink.send(event.value);
 }
 
-function sessionEvent(bytes: Uint8Array, source: string, audience: string): Envelope {
+function sessionEvent(bytes: Uint8Array, source: string, audience: string, time: number): Envelope {
   const id = randomBytes(16).toString('hex') as Id;
-  const headers = { id, source, time: Date.now(), subject: memory.MEMORY_ROOM, audience };
+  const headers = { id, source, time, subject: memory.MEMORY_ROOM, audience };
   return makeEnvelope(memorySync.SessionEvent, { bytes: base64(bytes) }, headers);
 }
 

@@ -81,6 +81,14 @@ it('the command shows progress after a moment: redrawn on a terminal, as lines e
   expect(shown(true).split('\r\u001B[K')).toEqual(['', shown(false).trim(), shown(false).trim(), '']);
 });
 
+it('syncs after the clock was set back', async ({ annotate }) => {
+  await annotate(WHY);
+  const [here, there] = [place(), place()];
+  await using(there, (memory) => memory.learn({ text: 'one' }));
+  await using(here, (memory) => memory.learn({ text: 'two' }));
+  expect((await inThePast(30, () => syncPair(here, there))).results).toMatchObject([{ outcome: 'merged' }]);
+});
+
 it('a home syncs directly with its copy, but not with itself', async ({ annotate }) => {
   await annotate(WHY);
   const [home, copy] = [place(), place()];
@@ -132,7 +140,10 @@ it("another agent's private scope stays, whichever side asks and even if the pee
 });
 
 it.for([
-  ['{"protocol":"skein-memory/5"}\n', 'the peer uses protocol skein-memory/5, not skein-memory/6: install the same Skein version'],
+  [
+    '{"protocol":"skein-memory/5"}\n',
+    'the peer uses protocol skein-memory/5, not skein-memory/6: install the same Skein version',
+  ],
   ['{"protocol":"skein-memory/6","secret":"0"}\n', 'the peer sent an invalid greeting'],
   ['null\n', 'the peer is not a Skein memory'],
   ['Welcome to the server\n', 'the peer is not a Skein memory; it sent: Welcome to the server'],
@@ -159,7 +170,10 @@ it('keeps sync totals across restarts, and judges an on-demand peer by its last 
   expect(memory.metrics()).toMatchObject({ skein_memory_syncs_total: 0, skein_memory_sync_health: 0, skein_memory_peers: 1 });
   await using(there, (other) => other.learn({ text: randomBytes(9000).toString('base64') }));
   await expect(syncPair(here, there, { cutAfter: 5000 })).rejects.toThrow('the peer closed the connection');
-  expect(await memory.syncHealth()).toMatchObject({ status: 'unhealthy', reason: expect.stringContaining('connection was closed') });
+  expect(await memory.syncHealth()).toMatchObject({
+    status: 'unhealthy',
+    reason: expect.stringContaining('connection was closed'),
+  });
   await expect.poll(() => memory.metrics().skein_memory_sync_health, { timeout: 30_000 }).toBe(2);
   await syncPair(here, there);
   expect(await memory.syncHealth()).toMatchObject({ status: 'healthy' });

@@ -173,6 +173,7 @@ export class Syncs implements Part {
       const nothing = { received: 0, sent: 0, began: now, lengths: new Uint32Array(0), behind: false };
       this.#record(peer, { scope: key.slice(peer.length + 1), outcome: 'unequal', detail, ...nothing }, heard);
     }
+    if (state === 'opened') this.#session(peer, heard); // its greeting also tells the stream this host's time
     this.reconnected(peer);
     return { ok: true };
   }
@@ -397,7 +398,8 @@ export class Syncs implements Part {
    *  hosts that was heard lately. */
   writerOf(name: string, now: Millis): string | null {
     if (this.#primaries !== null) return this.#primaries.writerOf(name, now);
-    const here = (host: string): boolean => host === this.#host || this.silence(host, name, now) <= LATE_INTERVALS * this.#interval;
+    const here = (host: string): boolean =>
+      host === this.#host || this.silence(host, name, now) <= LATE_INTERVALS * this.#interval;
     return placed(name, [...this.peersOf(name), this.#host]).find(here)!;
   }
 }
