@@ -34,7 +34,7 @@ export class Line {
   /** Grows whenever anything arrives, even a part of a frame. */
   chunks = 0;
   onMessage: (bytes: Uint8Array) => void = () => {};
-  onSignal: (signal: Signal) => void = () => {};
+  onSignal: (signal: Signal, text: string) => void = () => {};
 
   /** `lines`: how many lines of JSON precede the frames. */
   constructor(stream: ByteStream, lines: number) {
@@ -75,8 +75,8 @@ export class Line {
     if (this.#stream.writable.writable) this.#stream.writable.write(`${JSON.stringify(value)}\n`);
   }
 
-  signal(signal: Signal): void {
-    this.send(Uint8Array.of(SIGNAL, SIGNALS.indexOf(signal)));
+  signal(signal: Signal, text = ''): void {
+    this.send(Buffer.concat([Uint8Array.of(SIGNAL, SIGNALS.indexOf(signal)), Buffer.from(text)]));
   }
 
   send(bytes: Uint8Array): void {
@@ -122,7 +122,7 @@ export class Line {
       this.received += at + length;
       const bytes = this.#rest.subarray(at, at + length);
       this.#rest = this.#rest.subarray(at + length);
-      if (bytes[0] === SIGNAL) this.onSignal(SIGNALS[bytes[1] ?? -1] ?? 'heartbeat');
+      if (bytes[0] === SIGNAL) this.onSignal(SIGNALS[bytes[1] ?? -1] ?? 'heartbeat', Buffer.from(bytes.subarray(2)).toString());
       else if (length > 0) this.onMessage(bytes);
     }
   }

@@ -122,13 +122,22 @@ export async function syncOverStream(
     const both = agreed.filter((each) => !refused.some(({ scope }) => scope === each));
     await transfer.start(endpoint, both.length);
     let results: readonly memorySync.Synced[] = [];
-    if (role === 'serves') await transfer.serve();
+    // Each side counts what was new to it. The sender's count would include operations that crossed on their way.
+    const received = async (): Promise<readonly number[]> => {
+      const after = await memory.peers();
+      return agreed.map((scope) => receivedIn(after, other.address, scope) - receivedIn(before, other.address, scope));
+    };
+    if (role === 'serves') await transfer.serve(async () => (await received()).join(' '));
     else {
       results = await transfer.sync(both);
       if (await (typeof hooks === 'function' ? hooks(opened!) : onSynced?.(memory))) results = await transfer.sync(both);
-      await transfer.finish();
+      const [out, here] = [(await transfer.finish()).split(' ').map(Number), await received()];
+      results = results.map((each) => {
+        const i = agreed.indexOf(each.scope);
+        return { ...each, received: here[i]!, sent: Number.isSafeInteger(out[i]) ? out[i]! : 0 };
+      });
     }
-    results = [...(await completed(memory, results, before)), ...refused];
+    results = [...(await completed(memory, results)), ...refused];
     return { peer: other.address, agent: other.agent, results, sentBytes: line.sent, receivedBytes: line.received };
   } finally {
     transfer?.stop();
@@ -224,25 +233,32 @@ async function admit(
     // oxlint-disable-next-line no-await-in-loop -- each is one commit
     await memory.letHold(scope, { address, key, region }, from).catch((error: unknown) => {
       if (!(error instanceof MemoryRefused) || error.reason !== 'region') throw error;
-      refused.push({ peer: address, scope, outcome: 'refused', detail: error.message, received: 0, sent: 0, conflicts: 0, took: 0 });
+      refused.push({
+        peer: address,
+        scope,
+        outcome: 'refused',
+        detail: error.message,
+        received: 0,
+        sent: 0,
+        conflicts: 0,
+        took: 0,
+      });
     });
   }
   return refused;
 }
 
-/** Adds conflicts, causes and counts. The hosts also sync unasked, so the counts are the difference from `before`. */
-async function completed(
-  memory: SyncedMemory,
-  results: readonly memorySync.Synced[],
-  before: readonly PeerState[],
-): Promise<readonly memorySync.Synced[]> {
+function receivedIn(states: readonly PeerState[], peer: string, scope: string): number {
+  return states.find((each) => each.peer === peer && each.scope === scope)?.received ?? 0;
+}
+
+/** Adds the open conflicts, and the cause of a failure. */
+async function completed(memory: SyncedMemory, results: readonly memorySync.Synced[]): Promise<readonly memorySync.Synced[]> {
   if (results.length === 0) return results;
-  const [troubles, open, after] = [await memory.troubles(), await memory.conflicts(), await memory.peers()];
+  const [troubles, open] = [await memory.troubles(), await memory.conflicts()];
   return results.map((result) => {
-    const { peer, scope } = result;
-    const [old, state] = [before, after].map((all) => all.find((each) => each.peer === peer && each.scope === scope));
-    const [received, sent] = [(state?.received ?? 0) - (old?.received ?? 0), (state?.sent ?? 0) - (old?.sent ?? 0)];
-    const counted = { ...result, received, sent, conflicts: open.filter((each) => each.scope === scope).length };
+    const { peer, scope, received, sent } = result;
+    const counted = { ...result, conflicts: open.filter((each) => each.scope === scope).length };
     const fork = troubles.find((each) => each.scope === scope && each.kind === 'forked');
     if (fork !== undefined) return { ...counted, outcome: 'unequal', detail: `${fork.who} ${fork.what}` };
     if (result.detail === '') return { ...counted, outcome: received > 0 && sent > 0 ? 'merged' : 'clean' };

@@ -41,7 +41,7 @@ export class Transfer implements FrameSink {
   readonly #peer: string;
   readonly #onProgress: (progress: SyncProgress) => void;
   readonly #ready: PromiseWithResolvers<void> = Promise.withResolvers();
-  readonly #done: PromiseWithResolvers<void> = Promise.withResolvers();
+  readonly #done: PromiseWithResolvers<string> = Promise.withResolvers();
   readonly #heartbeat: NodeJS.Timeout;
   /** Checksums of the messages so far. A side that rejects data is sent the same bytes again, which is no progress. */
   readonly #seen: Set<number> = new Set();
@@ -57,7 +57,7 @@ export class Transfer implements FrameSink {
     this.#peer = peer;
     this.#onProgress = onProgress;
     this.#state = { phase: 'transferring', scope: null, scopesDone: 0, scopes: 0 };
-    line.onSignal = (signal) => this.#hear(signal);
+    line.onSignal = (signal, text) => this.#hear(signal, text);
     line.onMessage = (bytes) => {
       this.#note(bytes, 0);
       this.#endpoint?.receive(bytes);
@@ -111,21 +111,22 @@ export class Transfer implements FrameSink {
     return [...results.values()];
   }
 
-  /** Ends the asking side, after both sides have delivered their pending messages. */
-  async finish(): Promise<void> {
+  /** Ends the asking side, after both sides have delivered their pending messages. Returns what the peer's `serve` reported. */
+  async finish(): Promise<string> {
     await this.#line.during(this.#endpoint!.memory.delivered(this.#peer));
     this.#line.signal('done');
-    await this.#line.during(this.#done.promise);
+    const summary = await this.#line.during(this.#done.promise);
     this.#report({ phase: 'done' });
+    return summary;
   }
 
   /** Answers the asking side until it has finished or gone. */
-  async serve(): Promise<void> {
+  async serve(summary: () => Promise<string>): Promise<void> {
     const { memory } = this.#endpoint!;
     const isComplete = await Promise.race([this.#done.promise.then(() => true), this.#line.ended.then(() => false)]);
     if (isComplete) {
       await Promise.race([memory.delivered(this.#peer), this.#line.ended]);
-      this.#line.signal('done');
+      this.#line.signal('done', await summary());
     }
     const reason = await this.#line.ended;
     await memory.settled();
@@ -183,8 +184,8 @@ export class Transfer implements FrameSink {
     await this.#line.during(Promise.all([settled, this.#endpoint!.memory.settled({ cut: true })]));
   }
 
-  #hear(signal: Signal): void {
-    if (signal === 'done') this.#done.resolve();
+  #hear(signal: Signal, text: string): void {
+    if (signal === 'done') this.#done.resolve(text);
     else if (signal === 'settled') this.#onSettled();
     else if (signal === 'ready') {
       const held = this.#held ?? [];

@@ -251,7 +251,9 @@ class World {
 
   /** Letters only, and no ending that a stemmer would remove. */
   word() {
-    const random = createHash('sha256').update(`word ${this.words++}`).digest();
+    const random = createHash('sha256')
+      .update(`word ${this.words++}`)
+      .digest();
     return `zq${Array.from(random.subarray(0, 10), (byte) => 'bcdfghjkmnpqrtvw'[byte % 16]).join('')}x`;
   }
 }
@@ -276,5 +278,6 @@ function wordsOf(events, id) {
 /** A home that knows of an erasure and of a copy erases the copy. */
 function eraseCopies(home) {
   for (const { id, scope, origin } of alive(home))
-    if ([...home.events].some((event) => event.kind === 'erase' && event.id === origin)) home.events.add({ kind: 'erase', id, scope });
+    if ([...home.events].some((event) => event.kind === 'erase' && event.id === origin))
+      home.events.add({ kind: 'erase', id, scope });
 }

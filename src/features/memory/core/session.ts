@@ -432,7 +432,8 @@ export class SyncSession {
   #acknowledge(name: string, scope: Scope, it: Exchange, equal: boolean): void {
     this.#acks += 1;
     it.lengths = lengthsOf(scope);
-    const withState = equal && this.#audits && this.#isSaltShared && !scope.refolding && (it.audited || this.#acks % AUDIT_EVERY === 0);
+    const withState =
+      equal && this.#audits && this.#isSaltShared && !scope.refolding && (it.audited || this.#acks % AUDIT_EVERY === 0);
     this.#send('ack', name, (to) => {
       to.raw(it.cells.subarray(0, ECHO_BYTES));
       to.byte(equal ? 1 : 0);
@@ -474,7 +475,12 @@ export class SyncSession {
     else this.#end(name, it, it.received > 0 && it.sent > 0 ? 'merged' : 'clean', '');
   }
 
-  #end(name: string, { received, sent, began, once, lengths, behind }: Exchange, outcome: SyncResult['outcome'], detail: string): void {
+  #end(
+    name: string,
+    { received, sent, began, once, lengths, behind }: Exchange,
+    outcome: SyncResult['outcome'],
+    detail: string,
+  ): void {
     this.#exchanges.delete(name);
     this.#results.push({ scope: name, outcome, detail, received, sent, began, lengths, behind });
     const scope = once && outcome !== 'refused' ? this.#scopes(name) : null;

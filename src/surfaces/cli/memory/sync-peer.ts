@@ -8,7 +8,10 @@ import { usage } from '../../shared/flags.ts';
 import { isOfFleet, type Target, targetsOf } from './targets.ts';
 
 /** `isNew`: the sync creates it. That happens only in a git clone or a `.skein`, and the command reports it. */
-export function peerIn(directory: string, own: MemoryOptions): Outcome<{ readonly options: MemoryOptions; readonly isNew: boolean }> {
+export function peerIn(
+  directory: string,
+  own: MemoryOptions,
+): Outcome<{ readonly options: MemoryOptions; readonly isNew: boolean }> {
   const nested = join(directory, '.skein');
   const holds = (home: string): boolean => hasMemory(home) || hostNames(home).length > 0;
   const isProject = existsSync(nested) || existsSync(join(directory, '.git'));
@@ -18,7 +21,8 @@ export function peerIn(directory: string, own: MemoryOptions): Outcome<{ readonl
   const targets = found.value;
   if (targets.length === 0) {
     if (basename(home) === '.skein') return { ok: true, value: { options: { home }, isNew: true } };
-    const back = own.host === undefined ? own.home : `skein memory serve --home ${shellWord(own.home)} --host ${shellWord(own.host)}`;
+    const back =
+      own.host === undefined ? own.home : `skein memory serve --home ${shellWord(own.home)} --host ${shellWord(own.host)}`;
     return usage(
       `there is no memory in ${directory}`,
       `to create a replica there: skein memory sync ${shellWord(back)} --home ${shellWord(directory)}`,

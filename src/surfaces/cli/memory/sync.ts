@@ -102,25 +102,38 @@ export async function sync(
   if (results.length === 0 && scope !== null) {
     return fail(surface, json, usage(`neither replica shares a scope ${scope} with the other`, 'skein memory scopes').problem);
   }
-  emit(surface, json, { schema: 'skein.memory-synced.v1', where, peer, sentBytes, receivedBytes, scopes: results, ...(created === null ? {} : { created }) }, (style) => [
-    ...(created === null ? [] : [`created a memory in ${clean(created)}`]),
-    ...table(
-      style,
-      results.map((each): Cell[] => [
-        { text: symbol(style, each.detail === '' ? 'landed' : 'refused'), tone: each.detail === '' ? 'plain' : 'alarm' },
-        { text: each.scope },
-        { text: each.received + each.sent === 0 ? 'up to date' : `${each.received} in, ${each.sent} out`, tone: 'dim' },
-        { text: each.conflicts === 0 ? '' : plural(each.conflicts, 'conflict'), tone: 'conflict' },
-        { text: clean(each.detail), tone: 'alarm' },
-      ]),
-      [4, 1],
-      0,
-    ),
-    style.paint('dim', `${bytes(sentBytes)} sent, ${bytes(receivedBytes)} received`),
-    ...(results.length > 0
-      ? []
-      : [`the replicas have no scope in common; to send a copy: skein memory share ID --with ${clean(agent)}`]),
-    ...(results.some((each) => each.conflicts > 0) ? ['to list the conflicts: skein memory conflicts'] : []),
-  ]);
+  emit(
+    surface,
+    json,
+    {
+      schema: 'skein.memory-synced.v1',
+      where,
+      peer,
+      sentBytes,
+      receivedBytes,
+      scopes: results,
+      ...(created === null ? {} : { created }),
+    },
+    (style) => [
+      ...(created === null ? [] : [`created a memory in ${clean(created)}`]),
+      ...table(
+        style,
+        results.map((each): Cell[] => [
+          { text: symbol(style, each.detail === '' ? 'landed' : 'refused'), tone: each.detail === '' ? 'plain' : 'alarm' },
+          { text: each.scope },
+          { text: each.received + each.sent === 0 ? 'up to date' : `${each.received} in, ${each.sent} out`, tone: 'dim' },
+          { text: each.conflicts === 0 ? '' : plural(each.conflicts, 'conflict'), tone: 'conflict' },
+          { text: clean(each.detail), tone: 'alarm' },
+        ]),
+        [4, 1],
+        0,
+      ),
+      style.paint('dim', `${bytes(sentBytes)} sent, ${bytes(receivedBytes)} received`),
+      ...(results.length > 0
+        ? []
+        : [`the replicas have no scope in common; to send a copy: skein memory share ID --with ${clean(agent)}`]),
+      ...(results.some((each) => each.conflicts > 0) ? ['to list the conflicts: skein memory conflicts'] : []),
+    ],
+  );
   return results.every(({ detail }) => detail === '') ? 0 : 1;
 }
