@@ -26,7 +26,7 @@ const SLOW = [
   'src/features/run/goals/types/truth.test.ts',
   'test/features/backup/backup.test.ts',
   'test/features/ledger/logs.test.ts',
-  'test/features/memory/{configurations,forget,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,vectors}.test.ts',
+  'test/features/memory/{aged,configurations,forget,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,vectors}.test.ts',
   'test/features/mesh/live.test.ts',
   'test/features/models/run.test.ts',
   'test/features/run/{catalogue,claims,elsewhere,review,verdict}.test.ts',
