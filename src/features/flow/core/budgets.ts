@@ -13,6 +13,7 @@ export const BUDGET_TABLE = 'budget';
 /** No agent or item can have this name. */
 export const BUDGET_TIMER = '#budget';
 
+const SHARED_TIMER = '#budget-shared';
 const NANO = 1e9; // amounts are summed as whole nanodollars, so that ten times 0.1 is exactly 1
 const SPEND_MAX = 1e15; // keeps every sum finite
 const WINDOW_MS_MIN = 10;
@@ -39,12 +40,12 @@ export interface BudgetStatus {
   readonly resumesAt: number | null;
 }
 
-interface Amount {
+export interface Amount {
   readonly tokens: number;
   readonly nanoUsd: number;
 }
 
-interface Account {
+export interface Account {
   readonly limit: Budget | null;
   readonly total: Amount;
   /** Spent in the window that contains `at`. */
@@ -55,6 +56,14 @@ interface Account {
   readonly resumesAt: Millis | null;
 }
 
+/** The accounts of all partitions of a fleet, as one of them sees them. */
+export interface SharedBudgets {
+  /** This partition's account has changed. The change is not durable yet. */
+  update(who: string, account: Account): void;
+  /** Null if a handler may start under this budget. Otherwise when to ask again, which may be `Infinity`. */
+  pausedUntil(who: string, limit: Budget, now: Millis): Millis | null;
+}
+
 const ZERO: Amount = { tokens: 0, nanoUsd: 0 };
 const EMPTY: Account = { limit: null, total: ZERO, window: ZERO, at: 0, exhausted: false, resumesAt: null };
 
@@ -63,9 +72,12 @@ export class Budgets {
   readonly #accounts = new Map<string, Account>();
   /** The earliest end of a window in which something was spent. */
   #rollsAt = Infinity;
+  readonly #shared: SharedBudgets | undefined;
+  #asksAgainAt = Infinity;
 
   /** `agents`: those that budgets apply to, so not the system agents. `whole`: the budget of the flow. */
-  constructor(agents: readonly { readonly name: string; readonly budget?: Budget | undefined }[], whole: Budget | null = null) {
+  constructor(agents: readonly { readonly name: string; readonly budget?: Budget | undefined }[], whole: Budget | null = null, shared?: SharedBudgets) {
+    this.#shared = shared;
     for (const { name, budget = null } of agents) this.#limits.set(name, budget);
     this.#limits.set(WHOLE, whole);
   }
@@ -108,7 +120,7 @@ export class Budgets {
       this.#schedule(out);
     }
     if (!this.#limits.has(agent)) return false;
-    return this.#accounts.get(agent)?.exhausted === true || this.#accounts.get(WHOLE)?.exhausted === true;
+    return [agent, WHOLE].some((who) => this.#accounts.get(who)?.exhausted === true || this.#isSpentElsewhere(who, now, out));
   }
 
   /** By agent, and under `WHOLE` for the flow. An account exists once it has a budget or something was spent. */
@@ -116,7 +128,17 @@ export class Budgets {
     return new Map([...this.#accounts].map(([who, account]) => [who, budgetStatus(account as unknown as Json)]));
   }
 
+  #isSpentElsewhere(who: string, now: Millis, out: Effects): boolean {
+    const limit = this.#limits.get(who) ?? null;
+    const until = limit === null ? null : (this.#shared?.pausedUntil(who, limit, now) ?? null);
+    if (until === null) return false;
+    if (this.#asksAgainAt <= now) this.#asksAgainAt = Infinity;
+    if (until < this.#asksAgainAt) out.timer(SHARED_TIMER, (this.#asksAgainAt = until));
+    return true;
+  }
+
   #put(who: string, account: Account, out: Effects): void {
+    this.#shared?.update(who, account);
     this.#accounts.set(who, account);
     out.put(BUDGET_TABLE, who, account as unknown as Json);
   }
@@ -133,6 +155,16 @@ export function budgetStatus(record: Json): BudgetStatus {
   const account = record as unknown as Account;
   const { limit, total, exhausted, resumesAt } = account;
   return { limit, used: inDollars(usedOf(account)), total: inDollars(total), exhausted, resumesAt };
+}
+
+/** The accounts that several partitions keep for one agent, or for the whole fleet, as one account under `limit`. */
+export function totalBudget(accounts: Iterable<Account>, limit: Budget | null, now: Millis): BudgetStatus {
+  let [total, window] = [ZERO, ZERO];
+  for (const account of accounts) {
+    total = sum(total, account.total);
+    window = sum(window, evaluate({ ...account, limit }, now).window);
+  }
+  return budgetStatus(evaluate({ ...EMPTY, limit, total, window, at: now }, now) as unknown as Json);
 }
 
 /** Why a value is not a `Budget`, or null if it is one. */
