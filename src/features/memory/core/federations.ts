@@ -182,6 +182,7 @@ export class Federations implements Part {
   }
 
   changed({ engrams }: { readonly engrams: readonly memory.EngramRecord[] }, turn: Turn | null): void {
+    const led = new Set<string>();
     for (const each of engrams) {
       const { scope, id: engram, subject, relation, text } = each;
       if (!scope.startsWith('control/') || subject === null) continue;
@@ -205,7 +206,10 @@ export class Federations implements Part {
       else if (relation === MEMBER && said !== null)
         federation.standings.set(subject, { id: engram, standing: said as Standing });
       turn?.out.timer(`${this.name}/${id}`, turn.now);
+      if (this.#leads(id)) led.add(id);
     }
+    // In the same commit, because the caller may close the memory at once, and a sync offers scopes by their stored settings.
+    if (turn !== null) for (const id of led) this.timer(`${this.name}/${id}`, turn);
   }
 
   /** What the control scope says becomes true here. */
