@@ -125,6 +125,14 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
       federate: ['project', ['agent:memory/b']],
     },
   },
+  connectMemory: {
+    example: (home) => [{ home, agent: 'agent:memory/a', host: 'a' }],
+    methods: {
+      learn: [{ text: 'the cache is cold', tags: ['cache'] }],
+      recall: [{ text: 'cache', limit: 5 }],
+      buildContext: [{ tokens: 100, text: 'cache' }],
+    },
+  },
   openShard: {
     example: (home) => [
       { home, name: 'app', work: { copy: ({ input }: { input: unknown }) => input }, concurrency: 2, onChange: noop },

@@ -115,14 +115,16 @@ it.for(['none', 'machine'])('memories sync while programs have them open, with p
   await expect.poll(() => filesHolding(here.home, 'anemonefish'), { timeout: 30_000 }).toEqual([]);
 });
 
-it('finds the memory in .skein, and gives no other directory one', async ({ annotate }) => {
+it('finds the memory in .skein, and creates one only in a clone or an empty directory', async ({ annotate }) => {
   await annotate(WHY);
   const [here, project, empty, clone] = [place(), temporary('project'), temporary('empty'), temporary('clone')];
   await using({ home: join(project, '.skein') }, (memory) => memory.learn({ text: 'of the project' }));
   expect(await cli(here.home, 'sync', project)).toMatchObject({ code: 0, scopes: [{ received: 1 }] });
   expect(readdirSync(project)).toEqual(['.skein']);
-  expect(await cli(here.home, 'sync', empty)).toMatchObject({ code: 2, what: `there is no memory in ${empty}` });
-  expect(readdirSync(empty)).toEqual([]);
+  expect(await cli(here.home, 'sync', empty)).toMatchObject({ code: 0, created: empty });
+  mkdirSync(join(clone, 'src'));
+  expect(await cli(here.home, 'sync', clone)).toMatchObject({ code: 2, what: `there is no memory in ${clone}` });
+  expect(readdirSync(clone)).toEqual(['src']);
   mkdirSync(join(clone, '.git'));
   expect(await cli(here.home, 'sync', clone)).toMatchObject({ code: 0, created: join(clone, '.skein') });
   expect(existsSync(join(clone, '.skein', 'memory'))).toBe(true);

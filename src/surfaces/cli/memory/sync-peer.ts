@@ -1,5 +1,5 @@
 /** Which memory `skein memory sync DIRECTORY` means. */
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { hasMemory, hostNames, type MemoryOptions } from '../../../features/memory/index.ts';
 import { shellWord } from '../../../kernel/index.ts';
@@ -7,7 +7,7 @@ import type { Outcome } from '../../../platform/index.ts';
 import { usage } from '../../shared/flags.ts';
 import { isOfFleet, type Target, targetsOf } from './targets.ts';
 
-/** `isNew`: the sync creates it. That happens only in a git clone or a `.skein`, and the command reports it. */
+/** `isNew`: the sync creates it. That happens only in a git clone, a `.skein` or an empty directory, and the command reports it. */
 export function peerIn(
   directory: string,
   own: MemoryOptions,
@@ -20,7 +20,8 @@ export function peerIn(
   if (!found.ok) return found;
   const targets = found.value;
   if (targets.length === 0) {
-    if (basename(home) === '.skein') return { ok: true, value: { options: { home }, isNew: true } };
+    if (basename(home) === '.skein' || readdirSync(home).length === 0)
+      return { ok: true, value: { options: { home }, isNew: true } };
     const back =
       own.host === undefined ? own.home : `skein memory serve --home ${shellWord(own.home)} --host ${shellWord(own.host)}`;
     return usage(

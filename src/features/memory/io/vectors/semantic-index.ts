@@ -156,7 +156,7 @@ export class SemanticIndex implements Similar {
     this.#tracker.recover(error);
     if (this.#isBrief || performance.now() - this.#warnedAt < WARNING_EVERY_MS) return;
     this.#warnedAt = performance.now();
-    process.emitWarning(`semantic recall falls back to keywords: ${reasonOf(error)}`, { code: 'SKEIN_EMBEDDINGS' });
+    process.emitWarning(`semantic recall falls back to keywords: ${reasonOf(error)}`, 'SkeinWarning');
   }
 }
 
