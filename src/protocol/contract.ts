@@ -51,6 +51,8 @@ export interface ContractTerms {
 export interface ContractOptions<R = TSchema | StandardSchema> extends Partial<ContractTerms> {
   /** The schema of the value that an agent which `offers` this contract returns. It is not part of the hash. Default: any JSON. */
   readonly result?: R;
+  /** The fields of the data or the result that a cluster stores only as ciphertext. It is not part of the hash. Default: none. */
+  readonly encrypted?: readonly string[];
 }
 
 /**
@@ -68,6 +70,8 @@ export interface Contract<T = unknown, R = unknown, I = never> extends ContractT
   readonly hash: string;
   /** Validates the result, or null if the contract declares none. */
   readonly result: Validator<R> | null;
+  /** The fields that a cluster stores only as ciphertext, if there are any. */
+  readonly encrypted?: readonly string[];
 }
 
 /** The type of a contract's data. */
@@ -114,6 +118,7 @@ const OPTIONS: OptionRules<ContractOptions> = {
   p50: is.number(0),
   p95: is.number(0),
   result: is.anything,
+  encrypted: is.listOf(is.text),
 };
 
 /**
@@ -140,9 +145,15 @@ export function defineContract<S extends TSchema | StandardSchema, R extends TSc
   const short = SHORT_NAME.exec(name);
   const kind = options.risk === 'gated' ? 'intent' : 'event'; // only a gated intent needs its author's own signature
   const type = short === null ? name : `app.${kind}.${short[1]}.${short[2] ?? 'v1'}`;
-  const { result, ...terms } = options;
+  const { result, encrypted, ...terms } = options;
   const data = validatorOf<OutputOf<S>, InputOf<S>>(type, schema);
-  return assemble(type, data, result === undefined ? null : validatorOf<OutputOf<R>>(`the result of ${type}`, result), terms);
+  return assemble(
+    type,
+    data,
+    result === undefined ? null : validatorOf<OutputOf<R>>(`the result of ${type}`, result),
+    terms,
+    encrypted,
+  );
 }
 
 /** A contract from a stored document. Its schema is taken as it is, because it was accepted when the document was written. */
@@ -157,6 +168,7 @@ function assemble<T, R, I>(
   data: Validator<T, I>,
   result: Validator<R> | null,
   given: Partial<ContractTerms>,
+  encrypted: readonly string[] = [],
 ): Contract<T, R, I> {
   const terms = { ...DEFAULTS, ...Object.fromEntries(Object.entries<unknown>(given).filter(([, value]) => value !== undefined)) };
   if (terms.ttlMin > terms.ttlMax)
@@ -170,8 +182,23 @@ function assemble<T, R, I>(
       `${type}: ${field} is not a field of its schema, so it cannot be the ordering or idempotency key; ${known}`,
     );
   }
+  for (const field of encrypted) {
+    if (![data, result].some((one) => one !== null && fieldsOf(one.schema).includes(field)))
+      throw new InvalidOptionError(`${type}: ${field} is not a field of its schema or its result, so it cannot be encrypted`);
+    if (field === terms.orderingKey || (field === terms.idempotency && field !== 'id'))
+      throw new InvalidOptionError(`${type}: ${field} is the ordering or idempotency key, which is stored unencrypted`);
+  }
+  const protection = encrypted.length === 0 ? {} : { encrypted: Object.freeze([...encrypted]) };
   const [, domain, kind, name, version] = NAME.exec(type)!;
-  const named = { type, domain: domain!, kind: kind as ContractKind, name: name!, version: Number(version), result };
+  const named = {
+    type,
+    domain: domain!,
+    kind: kind as ContractKind,
+    name: name!,
+    version: Number(version),
+    result,
+    ...protection,
+  };
   return Object.freeze(Object.assign(new Meaning(type, data.schema, terms), data, terms, named));
 }
 

@@ -14,7 +14,7 @@ const RECONNECT_MS = 30_000;
 const anId = is.matching(/^[0-9a-f]{32}$/, 'a message id from send(): 32 hexadecimal digits');
 
 /** The options of `connectFleet`. `store` and `nats` reach a cluster from a machine that is no node. */
-export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats'> {
+export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 'security'> {
   /** The fleet's state directory. Default: `SKEIN_HOME`, else the nearest `.skein` upwards. */
   readonly home?: string;
   /** The fleet's name. Default: the only fleet that is running. */
@@ -59,14 +59,15 @@ export interface FleetClient {
  * const { amount } = await support.call(Quote, { text: 'broken kettle' });
  */
 export async function connectFleet(options: ConnectOptions = {}): Promise<FleetClient> {
-  const rules = { store: CLUSTER_RULES.store, nats: CLUSTER_RULES.nats };
+  const rules = { store: CLUSTER_RULES.store, nats: CLUSTER_RULES.nats, security: CLUSTER_RULES.security };
   checkOptions<ConnectOptions>('connectFleet', options, { home: is.path, name: aFleetName, timeoutMs: is.number(0), ...rules });
-  const { name, store, nats, timeoutMs = RECONNECT_MS } = options;
+  const { name, store, nats, security, timeoutMs = RECONNECT_MS } = options;
   if (store === undefined && nats !== undefined) throw new InvalidOptionError('connectFleet: nats requires store');
+  if (store === undefined && security !== undefined) throw new InvalidOptionError('connectFleet: security requires store');
   const home = stateDirectory('connectFleet', options.home);
   if (store === undefined) return clientOf(await connectInHome(home, name, timeoutMs, timeoutMs));
   const { connectToNodes } = await import('./cluster/fleet-connection.ts');
-  return clientOf((await connectToNodes({ store, nats, fleet: name, home }, timeoutMs, timeoutMs)).connection);
+  return clientOf((await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs)).connection);
 }
 
 export function clientOf(connection: FleetConnection): FleetClient {

@@ -10,6 +10,7 @@ export { readRecord } from './cluster/home.ts';
 export type { ClusterLink, NodeInfo } from './cluster/types.ts';
 export { connectInHome, type FleetConnection } from './connection.ts';
 export type { ClusterEvent, ClusterOptions, Labels } from './cluster/options.ts';
+export type { SecurityOptions } from './cluster/security/options.ts';
 export { fleet } from './definition.ts';
 export { type HealthServer, type Readiness, serveFleetHealth } from './health.ts';
 export type { Caller, RecallStore } from './recall.ts';

@@ -11,6 +11,7 @@ import type { Flow } from '../flow/index.ts';
 import { openFlowWith } from '../flow/open.ts';
 import { recordPath } from './cluster/home.ts';
 import { CLUSTER_RULES } from './cluster/options.ts';
+import { encryptedFields } from './cluster/security/fields.ts';
 import { CommandServer } from './command-server.ts';
 import { findFleet } from './connection.ts';
 import { CursorRoom } from './core/index.ts';
@@ -30,6 +31,9 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
   const { store } = how;
   if (store !== undefined) return (await import('./cluster/open.ts')).startClusterFleet(definition, { ...how, store, home });
   refuseClusterUse(name, home, how);
+  const fields = encryptedFields(definition).join(', ');
+  if (fields !== '')
+    process.emitWarning(`the fleet ${name} stores ${fields} unencrypted: only a cluster encrypts fields`, 'SkeinWarning');
   // The flow's store would refuse too, but only after the memory has waited for its own.
   const other = await findFleet(home, name, 0).catch(() => null);
   if (other !== null) throw new StoreError('busy', `the fleet ${name} is running in process ${other.pid}`);

@@ -7,6 +7,8 @@ import { refusalsOf } from './asker.ts';
 import { connectCluster, type ConnectClusterOptions, openDatabase } from './client.ts';
 import { readRecord } from './home.ts';
 import { isLive, readRoster, type Roster } from './roster.ts';
+import { checkCertificate, checkKey } from './security/checks.ts';
+import { securePlace } from './security/transport.ts';
 import { disagreement, storedFleets, type WantedSettings } from './settings.ts';
 import type { FleetSettings } from './types.ts';
 
@@ -18,7 +20,7 @@ export interface CheckClusterOptions extends ConnectClusterOptions, WantedSettin
 }
 
 export interface ClusterCheck {
-  readonly name: 'postgres' | 'clock' | 'nats' | 'settings' | 'node' | 'roster' | 'partitions';
+  readonly name: 'certificate' | 'key' | 'postgres' | 'clock' | 'nats' | 'settings' | 'node' | 'roster' | 'partitions';
   readonly ok: boolean;
   /** What was found, or the cause and the fix. It has no password. */
   readonly detail: string;
@@ -26,6 +28,8 @@ export interface ClusterCheck {
 
 /** Never rejects. Without `fleet` it checks every fleet of the database. Checks that depend on a failed one are left out. */
 export async function checkCluster(options: CheckClusterOptions): Promise<readonly ClusterCheck[]> {
+  const certificate = checkCertificate(options.security);
+  if (certificate.some(({ ok }) => !ok)) return certificate;
   const checks: ClusterCheck[] = [];
   const nats = await checkNats(options);
   let database: Database | null = null;
@@ -33,7 +37,10 @@ export async function checkCluster(options: CheckClusterOptions): Promise<readon
     database = await openDatabase(options.store, options.security ?? {}, { connections: 1 });
     const found = [await checkClock(database)];
     const fleets = (await storedFleets(database)).filter(({ name }) => name === (options.fleet ?? name));
-    for (const fleet of fleets) found.push(...(await checkFleet(fleet, await readRoster(database, fleet.name), options, nats?.ok)));
+    for (const fleet of fleets)
+      found.push(...(await checkFleet(fleet, await readRoster(database, fleet.name), options, nats?.ok)));
+    for (const fleet of fleets.length > 0 ? fleets : [null])
+      found.push(...(await checkKey(database, fleet?.name ?? null, options.security)));
     const holds = fleets.length > 0 ? '' : `, and holds no fleet ${options.fleet === undefined ? '' : `${options.fleet} `}yet`;
     checks.push(check('postgres', null, `PostgreSQL at ${database.name} answers${holds}`), ...found);
   } catch (error) {
@@ -41,13 +48,13 @@ export async function checkCluster(options: CheckClusterOptions): Promise<readon
   } finally {
     await database?.close();
   }
-  return nats === null ? checks : checks.toSpliced(1, 0, nats);
+  return [...certificate, ...(nats === null ? checks : checks.toSpliced(1, 0, nats))];
 }
 
-async function checkNats({ nats }: CheckClusterOptions): Promise<ClusterCheck | null> {
+async function checkNats({ nats, security }: CheckClusterOptions): Promise<ClusterCheck | null> {
   if (nats === undefined) return null;
   try {
-    const { connection, name } = await connectNats(nats);
+    const { connection, name } = await connectNats(securePlace(nats, security));
     await connection.close();
     return check('nats', null, `NATS at ${name} answers`);
   } catch (error) {
@@ -80,7 +87,9 @@ async function checkFleet(
   if (live.length === 0) return [...checks, check('roster', null, `no node of ${fleet.name} is up`)];
   const silent = hasNats === true ? await silentNodes(fleet, roster, options) : null;
   const unowned = roster.owners.filter(({ node }) => node === null);
-  const waiting = unowned.map(({ host }) => `no node holds ${host} (${refusalsOf(roster, host) ?? 'a takeover may be under way'})`);
+  const waiting = unowned.map(
+    ({ host }) => `no node holds ${host} (${refusalsOf(roster, host) ?? 'a takeover may be under way'})`,
+  );
   return [
     ...checks,
     check('roster', silent, `up in ${fleet.name}: ${live.map(({ name }) => name).join(', ')}`),
@@ -91,7 +100,9 @@ async function checkFleet(
 async function silentNodes(fleet: FleetSettings, { nodes }: Roster, options: CheckClusterOptions): Promise<string | null> {
   const link = await connectCluster({ ...options, fleet: fleet.name });
   const asked = nodes.filter((node) => isLive(node) && node.nats !== 'none');
-  const answers = await Promise.allSettled(asked.map(({ name }) => link.ask({ node: name }, { verb: 'ping' }, { timeoutMs: PING_MS })));
+  const answers = await Promise.allSettled(
+    asked.map(({ name }) => link.ask({ node: name }, { verb: 'ping' }, { timeoutMs: PING_MS })),
+  );
   await link.close();
   return answers.flatMap((one) => (one.status === 'rejected' ? [messageOf(one.reason)] : [])).join('; ') || null;
 }

@@ -1,13 +1,17 @@
 /** A link to a cluster for a process that is no node. It connects to NATS only when it first asks a node of another home. */
 import { SkeinError } from '../../../kernel/index.ts';
-import { Database } from '../../../runtime/postgres/index.ts';
+import type { Database } from '../../../runtime/postgres/index.ts';
 import { askSocket } from '../socket-request.ts';
 import { Asker, type Carrier } from './asker.ts';
 import { readRecord, recordPath } from './home.ts';
 import { Messenger } from './messenger.ts';
 import { readRoster } from './roster.ts';
+import { Keyring } from './security/keyring.ts';
+import { openSeal } from './security/message-key.ts';
+import type { SecurityOptions } from './security/options.ts';
+import { openSecureDatabase, securePlace } from './security/transport.ts';
 import { findStoredFleet } from './settings.ts';
-import type { ClusterAddress, ClusterLink, LinkSecurity } from './types.ts';
+import type { ClusterAddress, ClusterLink } from './types.ts';
 
 const SOCKET_MS = 60_000;
 
@@ -16,7 +20,6 @@ export interface ConnectClusterOptions extends ClusterAddress {
   readonly fleet?: string | undefined;
   /** A node that runs in this home is asked over its socket. */
   readonly home?: string | undefined;
-  readonly security?: LinkSecurity | undefined;
 }
 
 export async function connectCluster(options: ConnectClusterOptions): Promise<ClusterLink> {
@@ -24,6 +27,7 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
   const database = await openDatabase(store, security, { connections: 4 });
   try {
     const fleet = await findStoredFleet(database, options.fleet);
+    const cipher = (): Promise<Keyring | null> => Keyring.open(database, fleet.name, security.keySource);
     let connecting: Promise<Messenger> | null = null;
     let messenger: Messenger | null = null;
     const carry: Carrier = async (node, envelope, signal) => {
@@ -32,9 +36,12 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
         return typeof reply !== 'string' && reply.ok ? JSON.stringify(reply['answer']) : null;
       }
       if (node.nats === 'none')
-        throw noRoute(`the node ${node.name} runs without NATS: run this in its home on ${node.machine}, or start it with --nats`);
+        throw noRoute(
+          `the node ${node.name} runs without NATS: run this in its home on ${node.machine}, or start it with --nats`,
+        );
       if (nats === undefined) throw noRoute(`reaching the node ${node.name} requires NATS: pass --nats or set SKEIN_NATS`);
-      connecting ??= (async () => Messenger.connect(nats, fleet, await security.admit?.(database, fleet, null)))();
+      connecting ??= (async () =>
+        Messenger.connect(securePlace(nats, security), fleet, await openSeal(database, fleet.name, await cipher())))();
       messenger ??= await connecting.catch((error: Error) => {
         connecting = null;
         throw noRoute(error.message);
@@ -46,6 +53,7 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
     return {
       database,
       fleet,
+      cipher,
       nodes: async () => (await asker.read()).nodes,
       owners: async () => (await asker.read()).owners,
       ask: (target, request, how) => asker.ask(target, request, how),
@@ -62,10 +70,10 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
 
 export function openDatabase(
   url: string,
-  { databaseTls }: LinkSecurity,
+  security: SecurityOptions,
   pool: { readonly connections?: number; readonly queryMs?: number } = {},
 ): Promise<Database> {
-  return Database.open({ url, ...pool, ...(databaseTls === undefined ? {} : { tls: databaseTls }) });
+  return openSecureDatabase({ url, ...pool }, security);
 }
 
 function noRoute(message: string): SkeinError {

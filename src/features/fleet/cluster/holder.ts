@@ -1,6 +1,7 @@
 /** Makes the hosts that this node has open follow the assignment: acquires free ones, and hands over those that belong elsewhere. */
 import { messageOf } from '../../../kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
+import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
 import { refusalsOf } from './asker.ts';
 import { assignHosts } from './assignment.ts';
@@ -15,6 +16,7 @@ const PAUSE = { failed: 1, refused: 60, unowned: 2 };
 
 export interface HolderOptions {
   readonly database: Database;
+  readonly cipher: StoreCipher | null;
   readonly fleet: FleetSettings;
   readonly node: Pick<NodeInfo, 'name' | 'session' | 'labels'>;
   hasLease(): boolean;
@@ -47,6 +49,7 @@ export class Holder {
     let turn: Promise<unknown> = Promise.resolve();
     this.#shared = {
       database,
+      cipher: options.cipher,
       fleet: fleet.name,
       leases: this.#leases,
       hasLease: () => options.hasLease(),

@@ -14,8 +14,9 @@ import { Messenger } from './messenger.ts';
 import { entryOf, Node } from './node.ts';
 import type { ClusterEvent, ClusterOptions } from './options.ts';
 import { isLive, readRoster } from './roster.ts';
+import { admitNode, recordedSecurity } from './security/admit.ts';
+import { securePlace } from './security/transport.ts';
 import { settleFleet } from './settings.ts';
-import type { LinkSecurity } from './types.ts';
 
 const RENEWAL_MS_MIN = 2000;
 
@@ -24,7 +25,8 @@ export interface JoinOptions extends ClusterOptions {
   readonly fleet: string;
   /** An absolute path. */
   readonly home: string;
-  readonly security?: LinkSecurity | undefined;
+  /** The fields that the fleet's contracts list as `encrypted`. */
+  readonly encryptedFields?: readonly string[];
   readonly onEvent?: ((event: ClusterEvent) => void) | undefined;
   /** The node cannot go on, and must be closed. */
   readonly onFailed?: (error: Error) => void;
@@ -42,18 +44,43 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
     keep(await serveHome(home, options.fleet, () => node));
     const fleet = await settleFleet(database, options.fleet, options);
     const [name, session] = [options.node ?? before?.node ?? newName(), randomUUID()];
-    const seal = await security.admit?.(database, fleet, name);
-    const messenger = nats === undefined ? null : keep(await Messenger.connect(nats, fleet, seal));
+    const admission = keep(
+      await admitNode({
+        database,
+        fleet: fleet.name,
+        name,
+        session,
+        directory: dirname(recordPath(home, fleet.name)),
+        security,
+        fields: options.encryptedFields ?? [],
+        onWarning: (detail) => onEvent({ kind: 'cluster', change: 'notice', level: 'warn', node: name, detail }),
+        onFailed,
+      }),
+    );
+    const { seal, cipher, spiffeId } = admission;
+    const messenger = nats === undefined ? null : keep(await Messenger.connect(securePlace(nats, security), fleet, seal));
     await messenger?.serve(session, async (envelope) => node?.receive(envelope) ?? 'null');
     if (messenger?.problem != null) throw new SkeinError('unreachable', messenger.problem);
     const queryMs = Math.max(RENEWAL_MS_MIN, fleet.leaseMs / 3);
     const heartbeatDatabase = keep(await openDatabase(store, security, { connections: 1, queryMs }));
-    const parts = { name, session, home, labels: { ...options.labels }, fleet, database, heartbeatDatabase, messenger };
+    const parts = {
+      name,
+      session,
+      home,
+      labels: { ...options.labels },
+      fleet,
+      database,
+      heartbeatDatabase,
+      messenger,
+      cipher,
+      spiffeId,
+    };
     await enterRoster(database, fleet, entryOf(parts), before?.session ?? null, (detail) =>
       onEvent({ kind: 'cluster', change: 'notice', level: 'info', node: name, detail }),
     );
     node = new Node({ ...parts, onEvent, onFailed, disconnect }, await readRoster(database, fleet.name));
-    writeRecord(home, { fleet: fleet.name, node: name, session, store, nats });
+    writeRecord(home, { fleet: fleet.name, node: name, session, store, nats, security: recordedSecurity(security) });
+    node.monitor({ degraded: () => admission.problems() });
     await node.renew();
     if (messenger !== null) await checkReachable(node, messenger.name);
     node.emit('joined', 'info', `joined the fleet ${fleet.name} as the node ${name}, in PostgreSQL at ${database.name}`);

@@ -1,4 +1,4 @@
-/** Carries requests between the processes of a cluster over NATS, sealed if the cluster has a seal. */
+/** Carries requests between the processes of a cluster over NATS, sealed. */
 import { randomUUID } from 'node:crypto';
 import { messageOf, SkeinError } from '../../../kernel/index.ts';
 import type { NatsPlace } from '../../../ports/index.ts';
@@ -7,7 +7,6 @@ import { NatsRequests } from '../../../runtime/nats/requests.ts';
 import type { FleetSettings, MessageSeal, NodeInfo } from './types.ts';
 
 const [ANSWERED, REFUSED] = [0, 1]; // the first byte of an answer
-const UNSEALED: MessageSeal = { seal: (message) => message, open: (message) => message };
 
 export class Messenger {
   /** The servers, without credentials. */
@@ -21,7 +20,7 @@ export class Messenger {
     this.#seal = seal;
   }
 
-  static async connect(place: string | NatsPlace, fleet: FleetSettings, seal: MessageSeal = UNSEALED): Promise<Messenger> {
+  static async connect(place: string | NatsPlace, fleet: FleetSettings, seal: MessageSeal): Promise<Messenger> {
     const { connection, name } = await connectNats(place);
     return new Messenger(name, new NatsRequests(connection, `skein.cluster.${fleet.id}`), seal);
   }

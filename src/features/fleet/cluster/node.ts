@@ -2,6 +2,7 @@
 import { hostname } from 'node:os';
 import { messageOf, SkeinError } from '../../../kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
+import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
 import { clockProblem } from './admission.ts';
@@ -25,6 +26,8 @@ export interface NodeParts {
   readonly database: Database;
   readonly heartbeatDatabase: Database;
   readonly messenger: Messenger | null;
+  readonly cipher: StoreCipher | null;
+  readonly spiffeId: string | null;
   readonly onEvent: (event: ClusterEvent) => void;
   /** The node cannot go on. It has closed its hosts, and must be closed. */
   readonly onFailed: (error: Error) => void;
@@ -64,6 +67,7 @@ export class Node implements ClusterNode {
       database,
       fleet,
       node: parts,
+      cipher: parts.cipher,
       hasLease: () => this.hasLease,
       emit: (change, level, detail, host) => this.emit(change, level, detail, host),
       onChange: () => void this.#announce(),
@@ -103,6 +107,11 @@ export class Node implements ClusterNode {
 
   async nodes(): Promise<readonly NodeInfo[]> {
     return (await this.#asker.read()).nodes;
+  }
+
+  async cipher(): Promise<StoreCipher | null> {
+    await this.#parts.cipher?.refresh();
+    return this.#parts.cipher;
   }
 
   async owners(): Promise<readonly HostOwner[]> {
@@ -156,12 +165,20 @@ export class Node implements ClusterNode {
 
   notReady(): string[] {
     const lease = this.hasLease ? [] : [`the node has no lease: ${this.#heartbeat.failure ?? 'it was not renewed in time'}`];
-    return [...(this.#holder.isLeaving ? ['the node is stopping'] : lease), ...this.#monitors.flatMap((one) => one.notReady?.() ?? [])];
+    return [
+      ...(this.#holder.isLeaving ? ['the node is stopping'] : lease),
+      ...this.#monitors.flatMap((one) => one.notReady?.() ?? []),
+    ];
   }
 
   degraded(): string[] {
     const refused = this.#holder.refused.map(([host, error]) => `this node cannot open ${host}: ${messageOf(error)}`);
-    return [...this.#problems(), ...this.#holder.unplaced, ...refused, ...this.#monitors.flatMap((one) => one.degraded?.() ?? [])];
+    return [
+      ...this.#problems(),
+      ...this.#holder.unplaced,
+      ...refused,
+      ...this.#monitors.flatMap((one) => one.degraded?.() ?? []),
+    ];
   }
 
   metrics(): ReturnType<NonNullable<NodeMonitor['metrics']>> {
@@ -254,10 +271,25 @@ export class Node implements ClusterNode {
 }
 
 /** The row of a node that holds nothing yet. */
-export function entryOf(parts: Pick<NodeParts, 'name' | 'session' | 'home' | 'labels' | 'fleet' | 'messenger'>): NodeEntry {
-  const { name, session, home, labels, fleet, messenger } = parts;
+export function entryOf(
+  parts: Pick<NodeParts, 'name' | 'session' | 'home' | 'labels' | 'fleet' | 'messenger' | 'spiffeId'>,
+): NodeEntry {
+  const { name, session, home, labels, fleet, messenger, spiffeId } = parts;
+  const identity = spiffeId === null ? {} : { spiffeId };
   const nats = messenger === null ? 'none' : (messenger.downMs ?? 0) >= fleet.leaseMs ? 'down' : 'up';
-  return { name, session, state: 'up', labels, machine: hostname(), home, pid: process.pid, nats, accepts: [], refuses: {} };
+  return {
+    name,
+    session,
+    state: 'up',
+    labels,
+    ...identity,
+    machine: hostname(),
+    home,
+    pid: process.pid,
+    nats,
+    accepts: [],
+    refuses: {},
+  };
 }
 
 async function run(commands: HostCommands, request: ControlRequest): Promise<ControlAnswer> {

@@ -14,6 +14,7 @@ import { recordPath } from './home.ts';
 import { joinCluster } from './join.ts';
 import { nodeReadiness } from './readiness.ts';
 import { startPartitions } from './one-partition.ts';
+import { encryptedFields } from './security/fields.ts';
 import type { NodePlugin } from './types.ts';
 
 const DRAIN_MS = 30_000;
@@ -27,7 +28,13 @@ export async function startClusterFleet(
   const report = guarded(`onEvent of fleet ${name}`, how.onEvent);
   refuseEmbeddedFleet(home, name);
   const failure = Promise.withResolvers<Error>();
-  const node = await joinCluster({ ...how, fleet: name, onEvent: report, onFailed: failure.resolve });
+  const node = await joinCluster({
+    ...how,
+    fleet: name,
+    encryptedFields: encryptedFields(definition),
+    onEvent: report,
+    onFailed: failure.resolve,
+  });
 
   const stopping = new AbortController();
   setMaxListeners(0, stopping.signal);

@@ -1,6 +1,7 @@
 /** The public options and events of a clustered fleet. Embedded fleets load this file too, so it imports no cluster code. */
 import { is, type OptionRules } from '../../../kernel/index.ts';
 import type { NatsPlace } from '../../../ports/index.ts';
+import type { SecurityOptions } from './security/options.ts';
 
 /** Names and values that describe a node, such as `{ region: 'eu' }`. */
 export type Labels = Readonly<Record<string, string>>;
@@ -19,6 +20,8 @@ export interface ClusterOptions {
   readonly leaseMs?: number;
   /** The number of partitions. It is fixed when the fleet is created. Default: what the fleet has stored, at first 12. */
   readonly partitions?: number;
+  /** TLS, logins, the join token and encryption at rest. Default: none of them; requests between nodes are always encrypted. */
+  readonly security?: SecurityOptions;
 }
 
 /** Something that happened to a node of a cluster. */
@@ -56,4 +59,5 @@ export const CLUSTER_RULES: OptionRules<ClusterOptions> = {
   ),
   leaseMs: is.integer(500, 600_000),
   partitions: is.integer(1, 256),
+  security: is.object,
 };

@@ -2,6 +2,7 @@
 import { setMaxListeners } from 'node:events';
 import { messageOf } from '../../../kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
+import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, despiteOutage, postgresBackend } from '../../../runtime/postgres/index.ts';
 import type { Inheritance, Leases } from './roster.ts';
 import type { HeldHost, HostLease, LeasedHost } from './types.ts';
@@ -13,6 +14,7 @@ export type Ending =
 
 export interface TenancyOptions {
   readonly database: Database;
+  readonly cipher: StoreCipher | null;
   readonly fleet: string;
   readonly leases: Leases;
   hasLease(): boolean;
@@ -104,6 +106,7 @@ export class Tenancy {
       backend: {
         ...postgresBackend({
           database,
+          cipher: options.cipher,
           owner: fleet,
           lost,
           mayOpen: async (transaction) => !lost.aborted && leases.isHeld(transaction, name),

@@ -1,16 +1,18 @@
 /** What the parts of a clustered fleet see of the cluster: a link to it, and on a node also that node's leases. */
-import type { ConnectionOptions } from 'node:tls';
 import type { HostBackend } from '../../../platform/host-backend.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { NatsPlace } from '../../../ports/index.ts';
+import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
 import type { ClusterEvent, Labels } from './options.ts';
+import type { SecurityOptions } from './security/options.ts';
 
 /** How a process reaches a cluster. Both values may hold passwords. */
 export interface ClusterAddress {
   readonly store: string;
   readonly nats?: string | NatsPlace | undefined;
+  readonly security?: SecurityOptions | undefined;
 }
 
 /** What is stored when a fleet is created in the database. */
@@ -30,6 +32,8 @@ export interface NodeInfo {
   /** `dead`: its lease has expired. */
   readonly state: 'up' | 'draining' | 'dead';
   readonly labels: Labels;
+  /** From its certificate, if that has one. */
+  readonly spiffeId?: string;
   readonly machine: string;
   readonly home: string;
   readonly pid: number;
@@ -64,6 +68,8 @@ export interface ClusterLink {
   readonly fleet: FleetSettings;
   /** The roster as it is now, by name, including dead nodes. */
   nodes(): Promise<readonly NodeInfo[]>;
+  /** For stored data; null if the fleet is not encrypted. Throws with the code `key-missing` or `key-wrong`. */
+  cipher(): Promise<StoreCipher | null>;
   /** Every logical host of the fleet, with its present owner. */
   owners(): Promise<readonly HostOwner[]>;
   /**
@@ -164,11 +170,4 @@ export interface MessageSeal {
   seal(message: Uint8Array, context: string): Uint8Array | Promise<Uint8Array>;
   /** Throws to refuse the message. The sender of a request gets the error's text. */
   open(sealed: Uint8Array, context: string): Uint8Array | Promise<Uint8Array>;
-}
-
-/** Where security plugs into connecting, for nodes and clients alike. */
-export interface LinkSecurity {
-  readonly databaseTls?: () => ConnectionOptions;
-  /** Called before NATS is connected and before a node enters the roster. Throws to keep it out. `node` is null for a client. */
-  admit?(database: Database, fleet: FleetSettings, node: string | null): Promise<MessageSeal>;
 }

@@ -3,14 +3,20 @@ import type { ClusterOptions } from '../../../features/fleet/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { Surface } from '../../shared/surface.ts';
+import { securityOf, securityVariable } from './security-variables.ts';
 
 const HELP = 'skein help up';
 
 /** From `--store` and `--nats`, or their variables. Null without a store. */
-export function givenAddress(flags: Parsed, surface: Surface): Outcome<{ readonly store: string; readonly nats?: string } | null> {
+export function givenAddress(
+  flags: Parsed,
+  surface: Surface,
+): Outcome<({ readonly store: string; readonly nats?: string } & Pick<ClusterOptions, 'security'>) | null> {
   const store = flags.text('store') ?? variable(surface, 'SKEIN_STORE');
   const nats = flags.text('nats') ?? variable(surface, 'SKEIN_NATS');
-  if (store !== null) return { ok: true, value: nats === null ? { store } : { store, nats } };
+  const security = securityOf(surface);
+  if (store !== null)
+    return { ok: true, value: { store, ...(nats === null ? {} : { nats }), ...(security === null ? {} : { security }) } };
   if (flags.text('nats') === null) return { ok: true, value: null };
   return usage('--nats requires --store', 'pass --store postgres://..., or set SKEIN_STORE');
 }
@@ -21,9 +27,12 @@ export function nodeOptions(flags: Parsed, surface: Surface): Outcome<ClusterOpt
   if (!address.ok) return address;
   if (address.value === null) {
     const flag = ['node', 'lease-seconds', 'partitions'].find((name) => flags.text(name) !== null);
-    const stray = flag !== undefined ? `--${flag}` : flags.all('label').length > 0 ? '--label' : null;
+    const stray = flag !== undefined ? `--${flag}` : flags.all('label').length > 0 ? '--label' : securityVariable(surface);
     if (stray === null && variable(surface, 'SKEIN_NATS') === null) return { ok: true, value: {} };
-    return usage(`${stray ?? 'SKEIN_NATS'} is for a cluster, and requires --store`, 'pass --store postgres://..., or set SKEIN_STORE');
+    return usage(
+      `${stray ?? 'SKEIN_NATS'} is for a cluster, and requires --store`,
+      'pass --store postgres://..., or set SKEIN_STORE',
+    );
   }
   const labels = new Map<string, string>();
   for (const label of flags.all('label')) {

@@ -8,6 +8,7 @@ import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { givenAddress } from './address.ts';
+import { securityOf } from './security-variables.ts';
 
 /** Null if the command is not about a cluster. Connects to nothing. */
 export function clusterAddress(flags: Parsed, surface: Surface): Outcome<ConnectClusterOptions | null> {
@@ -18,7 +19,8 @@ export function clusterAddress(flags: Parsed, surface: Surface): Outcome<Connect
   if (given.value !== null) return { ok: true, value: { ...given.value, fleet, home } };
   try {
     const record = home === undefined ? null : readRecord(home, fleet);
-    return { ok: true, value: record && { store: record.store, nats: record.nats, fleet: record.fleet, home } };
+    const security = { ...record?.security, ...securityOf(surface) };
+    return { ok: true, value: record && { store: record.store, nats: record.nats, security, fleet: record.fleet, home } };
   } catch (error) {
     return usage(messageOf(error), 'pass --fleet NAME');
   }
