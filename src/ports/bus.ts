@@ -34,7 +34,13 @@ export interface NatsPlace {
   /** The path of a file with a user's NKey seed (`SU…`). It is read again for each reconnection. */
   readonly nkey?: string;
   /** Paths of PEM files. Without `ca`, the system's certificate authorities are used. */
-  readonly tls?: { readonly ca?: string; readonly certificate?: string; readonly key?: string };
+  readonly tls?: {
+    readonly ca?: string;
+    readonly certificate?: string;
+    readonly key?: string;
+    /** Default: `TLSv1.2`. */
+    readonly minVersion?: 'TLSv1.2' | 'TLSv1.3';
+  };
   /** Replicas of the coordination store, set by the first host of a realm. Default: 1. */
   readonly copies?: 1 | 3 | 5;
 }

@@ -1,0 +1,132 @@
+/** Admits a node to a fleet, and then follows its revocation, the fleet's keys and its certificate. */
+import { randomBytes } from 'node:crypto';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { messageOf, SkeinError } from '../../../../kernel/index.ts';
+import type { Database, Queryable } from '../../../../runtime/postgres/index.ts';
+import { type Credentials, readCredentials, requireTrustDomain } from './certificate.ts';
+import { enableEncryption, Keyring } from './keyring.ts';
+import { checkNotRevoked, enroll } from './members.ts';
+import { openSeal } from './message-key.ts';
+import type { ClusterSeal } from './message-seal.ts';
+import type { SecurityOptions } from './options.ts';
+import { changeSecurity, type SecurityRow } from './tables.ts';
+
+const WATCH_MS = 1000;
+const FATAL: ReadonlySet<string> = new Set(['revoked', 'key-required']);
+
+export interface AdmitOptions {
+  readonly database: Database;
+  readonly fleet: string;
+  readonly name: string;
+  readonly session: string;
+  /** The node's private directory for this fleet. */
+  readonly directory: string;
+  readonly security: SecurityOptions;
+  /** The fields that the fleet's contracts list as `encrypted`. */
+  readonly fields: readonly string[];
+  onWarning(detail: string): void;
+  /** The node must stop. */
+  onFailed(error: Error): void;
+}
+
+export interface Admission {
+  readonly seal: ClusterSeal;
+  readonly cipher: Keyring | null;
+  readonly spiffeId: string | null;
+  /** What is wrong with the certificate or the keys at the moment. */
+  problems(): readonly string[];
+  close(): Promise<void>;
+}
+
+export async function admitNode(options: AdmitOptions): Promise<Admission> {
+  const { database, fleet, name, session, security } = options;
+  const credentials = readCredentials(security);
+  const { spiffeId } = credentials;
+  // A missing or wrong key is found before a token is spent.
+  const fields = security.encrypt === 'fields' ? options.fields : null;
+  const openKeyring = (): Promise<Keyring | null> => Keyring.open(database, fleet, security.keySource, fields);
+  const stored = await openKeyring();
+  checkEncryption(options);
+  const secret = memberSecret(options.directory);
+  await changeSecurity(database, fleet, async (transaction, row) => {
+    await settleTrustDomain(transaction, row, credentials, options);
+    await enroll(transaction, fleet, row.locked, { name, session, secret, spiffeId, token: security.joinToken });
+  });
+  const isFirst = security.keySource !== undefined && stored === null && (await enableEncryption(database, fleet, security.keySource));
+  if (isFirst && (await hasStoredData(database, fleet)))
+    options.onWarning(`the fleet ${fleet} is encrypted from now on; what it has stored so far stays unencrypted`);
+  const cipher = stored ?? (await openKeyring());
+  const seal = await openSeal(database, fleet, cipher);
+
+  let problems: string[] = [];
+  let looking: Promise<void> | null = null;
+  const look = async (): Promise<void> => {
+    const results = await Promise.allSettled([
+      (async () => void readCredentials(security))(),
+      (async () => {
+        await checkNotRevoked(database, fleet, name, session);
+        await cipher?.refresh();
+        await seal.refresh();
+      })(),
+    ]);
+    const errors = results.flatMap((one) => (one.status === 'rejected' && one.reason instanceof SkeinError ? [one.reason] : []));
+    const fatal = errors.find(({ code }) => FATAL.has(code));
+    if (fatal !== undefined) {
+      clearInterval(timer);
+      return options.onFailed(fatal);
+    }
+    const before = problems;
+    problems = errors.filter(({ retryable }) => !retryable).map(messageOf); // the heartbeat reports an outage
+    for (const problem of problems) if (!before.includes(problem)) options.onWarning(problem);
+  };
+  const timer = setInterval(() => void (looking ??= look().finally(() => (looking = null))), WATCH_MS).unref();
+  return { seal, cipher, spiffeId, problems: () => problems, close: async () => clearInterval(timer) };
+}
+
+/** What a node records in its home for the CLI: no token, and paths that hold in any working directory. */
+export function recordedSecurity({ joinToken: _, ...security }: SecurityOptions): SecurityOptions {
+  const recorded = { ...security };
+  for (const name of ['tlsCa', 'tlsCert', 'tlsKey', 'natsCreds', 'natsNkey'] as const)
+    if (security[name] !== undefined) recorded[name] = resolve(security[name]);
+  if (security.keySource?.startsWith('file:') === true) recorded.keySource = `file:${resolve(security.keySource.slice(5))}`;
+  return recorded;
+}
+
+function checkEncryption({ fleet, security: { keySource, encrypt }, fields }: AdmitOptions): void {
+  if (keySource === undefined && (fields.length > 0 || encrypt !== undefined)) {
+    const what = fields.length > 0 ? `has encrypted fields (${fields.join(', ')})` : 'is to be encrypted';
+    throw new SkeinError('key-missing', `the fleet ${fleet} ${what}, and no key was given: set SKEIN_KEY_SOURCE or SKEIN_ENCRYPTION_KEY`);
+  }
+  if (encrypt === 'fields' && fields.length === 0)
+    throw new SkeinError('settings-differ', `SKEIN_ENCRYPT is "fields", but no contract of the fleet ${fleet} lists \`encrypted\` fields`);
+}
+
+/** The first node that names a trust domain stores it for all. It changes only while no node is up. */
+async function settleTrustDomain(
+  transaction: Queryable,
+  { trustDomain: stored, hasLiveNodes }: SecurityRow,
+  credentials: Credentials,
+  { fleet, security }: AdmitOptions,
+): Promise<void> {
+  const domain = stored !== null && hasLiveNodes ? stored : (security.trustDomain ?? stored);
+  if (domain === null) return;
+  requireTrustDomain(domain, credentials, security);
+  await transaction.query('UPDATE skein.security_fleet SET trust_domain = $2 WHERE fleet = $1', [fleet, domain]);
+}
+
+/** It is on disk before a token is spent on it. */
+function memberSecret(directory: string): string {
+  const path = join(directory, 'member.secret');
+  const known = existsSync(path) ? readFileSync(path, 'utf8') : '';
+  if (known !== '') return known;
+  const secret = randomBytes(32).toString('base64url');
+  writeFileSync(path, secret, { mode: 0o600, flush: true });
+  return secret;
+}
+
+async function hasStoredData(database: Database, fleet: string): Promise<boolean> {
+  const tables = await database.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'host'");
+  const query = "SELECT 1 FROM skein.host WHERE realm = 'flow' AND split_part(name, '/', 1) = $1 AND ledger_length > 0 LIMIT 1";
+  return tables.length > 0 && (await database.query(query, [fleet])).length > 0;
+}

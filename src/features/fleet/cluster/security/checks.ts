@@ -1,0 +1,43 @@
+/** The checks of the certificate and the master key, for `skein doctor`. They never reject. */
+import { messageOf } from '../../../../kernel/index.ts';
+import type { Database } from '../../../../runtime/postgres/index.ts';
+import { readCredentials, usesTls } from './certificate.ts';
+import { Keyring } from './keyring.ts';
+import { masterKey } from './master-key.ts';
+import type { SecurityOptions } from './options.ts';
+
+export interface SecurityCheck {
+  readonly name: 'certificate' | 'key';
+  readonly ok: boolean;
+  readonly detail: string;
+}
+
+/** Empty without TLS. */
+export function checkCertificate(security: SecurityOptions = {}): SecurityCheck[] {
+  if (!usesTls(security) && security.trustDomain === undefined) return [];
+  try {
+    const { spiffeId, expiresAt, untrusted } = readCredentials(security);
+    const found =
+      expiresAt === null
+        ? `the servers must have certificates from ${security.tlsCa}`
+        : `the certificate ${security.tlsCert}${spiffeId === null ? '' : ` (${spiffeId})`} is valid until ${new Date(expiresAt).toISOString()}`;
+    return [{ name: 'certificate', ok: true, detail: untrusted === null ? found : `${found}; only the servers can check its issuer` }];
+  } catch (error) {
+    return [{ name: 'certificate', ok: false, detail: messageOf(error) }];
+  }
+}
+
+/** Empty if the fleet is not encrypted and no key is given. `fleet` is null if it does not exist yet. */
+export async function checkKey(database: Database, fleet: string | null, { keySource }: SecurityOptions = {}): Promise<SecurityCheck[]> {
+  try {
+    const tables = await database.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'security_key'");
+    if (fleet !== null && tables.length > 0 && (await Keyring.open(database, fleet, keySource)) !== null)
+      return [{ name: 'key', ok: true, detail: `the master key ${keySource} decrypts the fleet ${fleet}` }];
+    if (keySource === undefined) return [];
+    const master = masterKey(keySource);
+    await master.unwrap(await master.wrap(new Uint8Array(32)));
+    return [{ name: 'key', ok: true, detail: `the master key ${keySource} is usable, and nothing is encrypted under it yet` }];
+  } catch (error) {
+    return [{ name: 'key', ok: false, detail: messageOf(error) }];
+  }
+}

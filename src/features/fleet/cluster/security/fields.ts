@@ -1,0 +1,13 @@
+/** The fields that a fleet's contracts list as `encrypted`. Embedded fleets load this file too. */
+import type { Agent } from '../../../flow/agent.ts';
+import type { Contract } from '../../../../protocol/index.ts';
+
+export function encryptedFields(fleet: {
+  readonly agents: readonly Agent[];
+  readonly inputs: readonly Contract[];
+  readonly offers: readonly Contract[];
+  readonly outputs: readonly Contract[];
+}): string[] {
+  const contracts = [...fleet.inputs, ...fleet.offers, ...fleet.outputs, ...fleet.agents.flatMap(({ plan }) => [...plan.takes, ...plan.says])];
+  return [...new Set(contracts.flatMap(({ encrypted }) => encrypted ?? []))];
+}

@@ -1,0 +1,174 @@
+/**
+ * The data keys of a fleet. PostgreSQL holds them wrapped by the master key; the newest encrypts, and all of them decrypt.
+ *
+ *   sealed   u32 number of the data key, then what `StreamKey` seals
+ */
+import { randomBytes } from 'node:crypto';
+import { SkeinError } from '../../../../kernel/index.ts';
+import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
+import { bufferOf, StreamKey } from '../../../../runtime/embedded/crypto/stream-key.ts';
+import type { Database, Queryable } from '../../../../runtime/postgres/index.ts';
+import { type MasterKey, masterKey } from './master-key.ts';
+import { fieldSealer, openSealed, sealWhole } from './sealed-json.ts';
+import { changeSecurity, dropMessageKey, migrateSecurity } from './tables.ts';
+
+const NUMBER_BYTES = 4;
+
+interface KeyRow {
+  readonly number: number;
+  readonly source: string;
+  readonly wrapped: string;
+}
+
+export class Keyring implements StoreCipher {
+  readonly #database: Database;
+  readonly #fleet: string;
+  readonly #master: MasterKey;
+  readonly #keys = new Map<number, StreamKey>();
+  readonly #encrypt: (json: string) => string;
+  #newest = 0;
+
+  private constructor(database: Database, fleet: string, master: MasterKey, fields: readonly string[] | null) {
+    [this.#database, this.#fleet, this.#master] = [database, fleet, master];
+    const seal = (text: string): string => this.encryptBytes(Buffer.from(text)).toString('base64');
+    this.#encrypt = fields === null ? (json) => sealWhole(json, seal) : fieldSealer(fields, seal);
+  }
+
+  /**
+   * Null if the fleet is not encrypted. With `fields`, `encrypt` leaves everything else readable.
+   *
+   * @throws SkeinError with the code `key-missing` or `key-wrong`.
+   */
+  static async open(
+    database: Database,
+    fleet: string,
+    source: string | undefined,
+    fields: readonly string[] | null = null,
+  ): Promise<Keyring | null> {
+    await migrateSecurity(database);
+    const [first] = await readKeys(database, fleet);
+    if (first === undefined) return null;
+    if (source === undefined) throw keyRequired(fleet, first.source);
+    const keyring = new Keyring(database, fleet, masterKey(source), fields);
+    await keyring.refresh();
+    return keyring;
+  }
+
+  derive(purpose: string): Buffer {
+    return this.#keys.get(1)!.derive(purpose);
+  }
+
+  get newest(): number {
+    return this.#newest;
+  }
+
+  async refresh(): Promise<void> {
+    for (const row of await readKeys(this.#database, this.#fleet, this.#newest)) {
+      const key = await unwrap(this.#master, this.#fleet, row);
+      if (row.number <= this.#newest) continue; // another call was faster
+      this.#keys.set(row.number, new StreamKey(key));
+      this.#newest = row.number;
+    }
+  }
+
+  encrypt(json: string): string {
+    return this.#encrypt(json);
+  }
+
+  decrypt(json: string): string {
+    return openSealed(json, (base64) => this.#open(Buffer.from(base64, 'base64')).toString());
+  }
+
+  encryptBytes(plain: Uint8Array): Buffer {
+    const number = Buffer.alloc(NUMBER_BYTES);
+    number.writeUInt32BE(this.#newest);
+    return Buffer.concat([number, this.#keys.get(this.#newest)!.seal(plain, number)]);
+  }
+
+  async decryptBytes(sealed: Uint8Array): Promise<Buffer> {
+    const bytes = bufferOf(sealed);
+    if (numberOf(bytes) > this.#newest) await this.refresh();
+    return this.#open(bytes);
+  }
+
+  #open(sealed: Buffer): Buffer {
+    const number = numberOf(sealed);
+    const opened = this.#keys.get(number)?.open(sealed.subarray(NUMBER_BYTES), sealed.subarray(0, NUMBER_BYTES));
+    if (opened != null) return opened.plain;
+    const why = this.#keys.has(number) ? 'it was changed' : `its data key ${number} is unknown`;
+    throw new SkeinError('undecryptable', `stored data of the fleet ${this.#fleet} cannot be decrypted: ${why}`);
+  }
+}
+
+/** Gives the fleet its first data key. False if it has one. */
+export async function enableEncryption(database: Database, fleet: string, source: string): Promise<boolean> {
+  await migrateSecurity(database);
+  if ((await readKeys(database, fleet)).length > 0) return false;
+  const wrapped = await masterKey(source).wrap(randomBytes(32));
+  return changeSecurity(database, fleet, async (transaction, { hasLiveNodes }) => {
+    if ((await readKeys(transaction, fleet)).length > 0) return false;
+    if (hasLiveNodes)
+      throw new SkeinError('settings-differ', `the fleet ${fleet} runs without encryption: stop all its nodes to turn it on`);
+    await insertKey(transaction, fleet, { number: 1, source, wrapped });
+    // Earlier backups hold the message key unencrypted.
+    await dropMessageKey(transaction, fleet);
+    return true;
+  });
+}
+
+/**
+ * Wraps every data key again. With `to`, under that master key. Without, under the present version of the same one, and it adds a data
+ * key. Returns the number of the newest.
+ */
+export async function rotateKeys(database: Database, fleet: string, source: string | undefined, to?: string): Promise<number> {
+  await migrateSecurity(database);
+  const rows = await readKeys(database, fleet);
+  if (rows.length === 0)
+    throw new SkeinError('not-encrypted', `the fleet ${fleet} is not encrypted: start its nodes with SKEIN_KEY_SOURCE`);
+  if (source === undefined) throw keyRequired(fleet, rows[0]!.source);
+  const [before, after] = [masterKey(source), masterKey(to ?? source)];
+  const keys = await Promise.all(rows.map(async (row) => ({ number: row.number, key: await unwrap(before, fleet, row) })));
+  if (to === undefined) keys.push({ number: rows.at(-1)!.number + 1, key: randomBytes(32) });
+  const rewrapped = await Promise.all(
+    keys.map(async ({ number, key }) => {
+      const row = { number, source: after.source, wrapped: await after.wrap(key) };
+      await unwrap(after, fleet, row); // a Vault policy may allow encrypting only
+      return row;
+    }),
+  );
+  await changeSecurity(database, fleet, async (transaction) => {
+    if (JSON.stringify(await readKeys(transaction, fleet)) !== JSON.stringify(rows))
+      throw new SkeinError('busy', `another process has rotated the keys of the fleet ${fleet} meanwhile: try again`);
+    for (const row of rewrapped) await insertKey(transaction, fleet, row);
+    if (to === undefined) await dropMessageKey(transaction, fleet);
+  });
+  return keys.at(-1)!.number;
+}
+
+function keyRequired(fleet: string, source: string): SkeinError {
+  const fix = 'set SKEIN_KEY_SOURCE or SKEIN_ENCRYPTION_KEY';
+  return new SkeinError('key-missing', `the fleet ${fleet} is encrypted under the master key ${source}, and no key was given: ${fix}`);
+}
+
+async function unwrap(master: MasterKey, fleet: string, { source, wrapped }: KeyRow): Promise<Uint8Array> {
+  const key = await master.unwrap(wrapped);
+  if (key !== null) return key;
+  const why = `the master key ${master.source} is wrong: the fleet ${fleet} is encrypted under another, last given as ${source}`;
+  throw new SkeinError('key-wrong', why);
+}
+
+function readKeys(from: Queryable, fleet: string, after = 0): Promise<KeyRow[]> {
+  const query = 'SELECT number, source, wrapped FROM skein.security_key WHERE fleet = $1 AND number > $2 ORDER BY number';
+  return from.query<KeyRow>(query, [fleet, after]);
+}
+
+async function insertKey(transaction: Queryable, fleet: string, { number, source, wrapped }: KeyRow): Promise<void> {
+  await transaction.query(
+    'INSERT INTO skein.security_key VALUES ($1, $2, $3, $4) ON CONFLICT (fleet, number) DO UPDATE SET source = $3, wrapped = $4',
+    [fleet, number, source, wrapped],
+  );
+}
+
+function numberOf(sealed: Buffer): number {
+  return sealed.length < NUMBER_BYTES ? 0 : sealed.readUInt32BE(0);
+}

@@ -1,0 +1,107 @@
+/**
+ * Encrypts and authenticates what crosses NATS, under a key that members read from PostgreSQL. A message opens once: a request that
+ * is refused as a repeat, or because the key has changed, is sent again by `ask` as a new one.
+ *
+ *   sealed   u32 generation of the key, u48 time on the database's clock, then what `StreamKey` seals
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { bufferOf, StreamKey } from '../../../../runtime/embedded/crypto/stream-key.ts';
+
+const HEADER_BYTES = 10;
+const AGE_MS_MAX = 60_000;
+const REMEMBERED_MAX = 4096; // for each sender; a message that is overtaken by more is refused
+const FRESH_MS = 2000;
+const WAIT_MS = 200; // messages must pass while the database is away
+const REREAD_MS = 100;
+
+export interface MessageKey {
+  readonly generation: number;
+  readonly key: Uint8Array;
+  /** By how much this machine's clock is ahead of the database's. */
+  readonly skewMs: number;
+}
+
+interface Sender {
+  /** Counters up to this one are refused. */
+  floor: number;
+  readonly seen: Set<number>;
+  newestAt: number;
+}
+
+export class ClusterSeal {
+  readonly #read: () => Promise<MessageKey>;
+  readonly #senders = new Map<string, Sender>();
+  #generation: number;
+  #key: StreamKey;
+  #skewMs: number;
+  #readAt = performance.now();
+  #reading: Promise<void> | null = null;
+  /** Messages from before this time are refused. It never goes back, because their senders may have been forgotten. */
+  #horizon = 0;
+
+  constructor(first: MessageKey, read: () => Promise<MessageKey>) {
+    [this.#generation, this.#key, this.#skewMs, this.#read] = [first.generation, new StreamKey(first.key), first.skewMs, read];
+  }
+
+  refresh(): Promise<void> {
+    return (this.#reading ??= this.#read()
+      .then(({ generation, key, skewMs }) => {
+        if (generation !== this.#generation) [this.#generation, this.#key] = [generation, new StreamKey(key)];
+        this.#skewMs = skewMs;
+      })
+      .finally(() => ([this.#reading, this.#readAt] = [null, performance.now()])));
+  }
+
+  async seal(message: Uint8Array, context: string): Promise<Uint8Array> {
+    if (this.#reading === null) await this.#refreshAfter(FRESH_MS);
+    const header = Buffer.alloc(HEADER_BYTES);
+    header.writeUInt32BE(this.#generation);
+    header.writeUIntBE(this.#now(), 4, 6);
+    return Buffer.concat([header, this.#key.seal(message, associated(header, context))]);
+  }
+
+  async open(sealed: Uint8Array, context: string): Promise<Uint8Array> {
+    const bytes = bufferOf(sealed);
+    const header = bytes.subarray(0, HEADER_BYTES);
+    if (header.length === HEADER_BYTES && header.readUInt32BE() > this.#generation) await this.#refreshAfter(REREAD_MS);
+    const opened = this.#key.open(bytes.subarray(HEADER_BYTES), associated(header, context));
+    if (opened === null) throw new Error("the message is not sealed with the fleet's present key");
+    const time = header.readUIntBE(4, 6);
+    if (time < this.#horizon || Math.abs(this.#now() - time) > AGE_MS_MAX)
+      throw new Error(`the message's time is more than ${AGE_MS_MAX / 1000} s from the present`);
+    if (!this.#isNew(opened.stream, opened.counter, time)) throw new Error('the message is a repeat');
+    return opened.plain;
+  }
+
+  #isNew(stream: string, counter: number, time: number): boolean {
+    let sender = this.#senders.get(stream);
+    if (sender === undefined) {
+      this.#horizon = Math.max(this.#horizon, this.#now() - AGE_MS_MAX);
+      for (const [name, { newestAt }] of this.#senders) if (newestAt < this.#horizon) this.#senders.delete(name);
+      this.#senders.set(stream, (sender = { floor: 0, seen: new Set(), newestAt: time }));
+    }
+    const { seen } = sender;
+    if (counter <= sender.floor || seen.has(counter)) return false;
+    seen.add(counter);
+    sender.newestAt = Math.max(sender.newestAt, time);
+    if (seen.size > 2 * REMEMBERED_MAX)
+      for (const old of [...seen].slice(0, REMEMBERED_MAX)) {
+        seen.delete(old);
+        sender.floor = Math.max(sender.floor, old);
+      }
+    return true;
+  }
+
+  async #refreshAfter(ageMs: number): Promise<void> {
+    if (performance.now() - this.#readAt < ageMs) return;
+    await Promise.race([this.refresh().catch(() => {}), sleep(WAIT_MS, undefined, { ref: false })]);
+  }
+
+  #now(): number {
+    return Math.round(Date.now() - this.#skewMs);
+  }
+}
+
+function associated(header: Uint8Array, context: string): Buffer {
+  return Buffer.concat([header, Buffer.from(context)]);
+}

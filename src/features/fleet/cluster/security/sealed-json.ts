@@ -1,0 +1,97 @@
+/**
+ * Replaces parts of JSON text with strings of ciphertext, and back. It works on the text, so that the original returns byte for byte.
+ *
+ *   "sealed.2.<base 64>"   stands for the JSON text of one value
+ *
+ * A stored envelope is JSON inside a string, so both directions descend into such strings.
+ */
+const PREFIX = 'sealed.2.';
+const SEALED = /^"sealed\.2\.[A-Za-z0-9+/=]+"$/;
+/** A ledger body has a size limit, which thousands of small fields could exceed. */
+const GROWTH_CHARS_MAX = 64 * 1024;
+const SCALAR_END = /[,\]}]|$/g;
+
+export function sealWhole(json: string, seal: (text: string) => string): string {
+  return `"${PREFIX}${seal(json)}"`;
+}
+
+/** Returns a function that seals the value of every property with one of these names, at any depth. */
+export function fieldSealer(names: readonly string[], seal: (text: string) => string): (json: string) => string {
+  const keys = new Set(names.map((name) => JSON.stringify(name)));
+  // JSON inside a string has the name before an escaped quote.
+  const nested = [...keys].map((key) => `${key.slice(1, -1)}\\`);
+  const signs = [PREFIX, ...keys, ...nested];
+  const sealFields = (json: string): string => {
+    if (!signs.some((sign) => json.includes(sign))) return json;
+    let [result, copied] = ['', 0];
+    for (let start = json.indexOf('"'); start !== -1; ) {
+      let end = stringEnd(json, start);
+      const text = json.slice(start, end);
+      const isField = json[end] === ':' && keys.has(text);
+      if (isField) [start, end] = [end + 1, valueEnd(json, end + 1)];
+      // A user's string that looks like ciphertext is sealed too, so that it comes back as it was.
+      const isWhole = isField || text.includes(PREFIX);
+      if (isWhole || nested.some((name) => text.includes(name))) {
+        const inner = isWhole ? null : jsonInside(text);
+        result += json.slice(copied, start);
+        result += inner === null ? sealWhole(json.slice(start, end), seal) : JSON.stringify(sealFields(inner));
+        copied = end;
+        if (result.length - copied > GROWTH_CHARS_MAX) return sealWhole(json, seal);
+      }
+      start = json.indexOf('"', end);
+    }
+    return result + json.slice(copied);
+  };
+  return sealFields;
+}
+
+export function openSealed(json: string, open: (base64: string) => string): string {
+  if (!json.includes(PREFIX)) return json;
+  let [result, copied] = ['', 0];
+  for (let start = json.indexOf('"'); start !== -1; ) {
+    const end = stringEnd(json, start);
+    const text = json.slice(start, end);
+    if (text.includes(PREFIX)) {
+      result += json.slice(copied, start);
+      if (SEALED.test(text)) result += open(text.slice(PREFIX.length + 1, -1));
+      else result += text.includes(`\\"${PREFIX}`) ? JSON.stringify(openSealed(JSON.parse(text) as string, open)) : text;
+      copied = end;
+    }
+    start = json.indexOf('"', end);
+  }
+  return result + json.slice(copied);
+}
+
+/** The JSON that a string holds, if both are written as `JSON.stringify` would. The scan relies on there being no white space. */
+function jsonInside(literal: string): string | null {
+  try {
+    const inner = JSON.parse(literal) as string;
+    const isCompact = JSON.stringify(JSON.parse(inner)).length === inner.length;
+    return isCompact && JSON.stringify(inner) === literal ? inner : null;
+  } catch {
+    return null;
+  }
+}
+
+/** The index after the string that starts at `start`. */
+function stringEnd(json: string, start: number): number {
+  let at = start + 1;
+  while (at < json.length && json[at] !== '"') at += json[at] === '\\' ? 2 : 1;
+  return at + 1;
+}
+
+function valueEnd(json: string, start: number): number {
+  if (json[start] === '"') return stringEnd(json, start);
+  if (json[start] !== '{' && json[start] !== '[') {
+    SCALAR_END.lastIndex = start;
+    return SCALAR_END.exec(json)!.index;
+  }
+  let [at, depth] = [start, 0];
+  do {
+    const char = json[at];
+    if (char === '{' || char === '[') depth += 1;
+    else if (char === '}' || char === ']') depth -= 1;
+    at = char === '"' ? stringEnd(json, at) : at + 1;
+  } while (depth > 0 && at < json.length);
+  return at;
+}

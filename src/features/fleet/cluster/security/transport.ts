@@ -1,0 +1,47 @@
+/** Applies the security options to the connections to PostgreSQL and NATS. Every new connection reads the certificate files again. */
+import { InvalidOptionError, messageOf, SkeinError } from '../../../../kernel/index.ts';
+import type { NatsPlace } from '../../../../ports/index.ts';
+import { Database, type DatabaseOptions } from '../../../../runtime/postgres/index.ts';
+import { readCredentials, usesTls } from './certificate.ts';
+import { checkSecurityOptions, type SecurityOptions } from './options.ts';
+
+export async function openSecureDatabase(options: DatabaseOptions, security: SecurityOptions): Promise<Database> {
+  checkSecurityOptions(security);
+  let credentials = readCredentials(security);
+  if (!usesTls(security)) return Database.open(options);
+  const tls: DatabaseOptions['tls'] = () => {
+    try {
+      credentials = readCredentials(security);
+    } catch {
+      // A renewal replaces two files, one after the other. The last good pair serves meanwhile, and a node reports a lasting fault.
+    }
+    return { ...credentials.pem, minVersion: 'TLSv1.3', rejectUnauthorized: true };
+  };
+  return Database.open({ ...options, url: withoutSslMode(options.url), tls }).catch((error: unknown) => {
+    if (credentials.untrusted === null || !(error instanceof SkeinError)) throw error;
+    throw new SkeinError('certificate', `${messageOf(error)}; ${credentials.untrusted}`, { cause: error });
+  });
+}
+
+export function securePlace(nats: string | NatsPlace, security: SecurityOptions = {}): NatsPlace {
+  const { tlsCa: ca, tlsCert: certificate, tlsKey: key, natsCreds: creds, natsNkey: nkey } = security;
+  const place = typeof nats === 'string' ? { servers: nats } : nats;
+  const tls = { ...defined({ ca, certificate, key }), ...place.tls, minVersion: 'TLSv1.3' } as const;
+  return { ...defined({ creds, nkey }), ...place, ...(usesTls(security) ? { tls } : {}) };
+}
+
+/** `pg` lets any TLS parameter of the URL replace all of these settings. */
+function withoutSslMode(url: string): string {
+  const at = url.indexOf('?');
+  if (at === -1) return url;
+  const parameters = new URLSearchParams(url.slice(at + 1));
+  if (parameters.get('sslmode') !== 'disable') parameters.delete('sslmode');
+  const other = [...parameters.keys()].find((name) => name.startsWith('ssl'));
+  if (other !== undefined)
+    throw new InvalidOptionError(`the store's URL has the parameter ${other}, which conflicts with SKEIN_TLS_*: remove it`);
+  return `${url.slice(0, at)}?${parameters.toString()}`;
+}
+
+function defined(values: Readonly<Record<string, string | undefined>>): Record<string, string> {
+  return Object.fromEntries(Object.entries(values).filter((pair): pair is [string, string] => pair[1] !== undefined));
+}

@@ -1,0 +1,39 @@
+/** Encryption of what a store writes, below its port. The ledger hashes the ciphertext, so it is verified without a key. */
+import type { Commit, StoredWrite } from '../../../ports/index.ts';
+
+export interface StoreCipher {
+  /** Takes JSON text and returns JSON text, in which the whole value or some fields have become strings of ciphertext. */
+  encrypt(json: string): string;
+  /** The exact text that `encrypt` was given. Text without ciphertext is returned as it is. Throws if it cannot be decrypted. */
+  decrypt(json: string): string;
+  encryptBytes(plain: Uint8Array): Buffer;
+  decryptBytes(sealed: Uint8Array): Promise<Buffer>;
+  /** 32 bytes for another purpose, the same in every process and after every rotation. */
+  derive(purpose: string): Buffer;
+  /** Loads the keys that other processes have added. Call it before reading what they wrote. */
+  refresh(): Promise<void>;
+}
+
+/** Verifiers read membership and erasure entries, which hold no payload. */
+export function encryptCommit(cipher: StoreCipher | null | undefined, commit: Commit): Commit {
+  if (cipher == null) return commit;
+  return {
+    ...commit,
+    writes: commit.writes.map((write) => (write.value === null ? write : { ...write, value: cipher.encrypt(write.value) })),
+    entries: commit.entries.map((entry) =>
+      entry.kind === 'membership' || entry.kind === 'erasure' ? entry : { ...entry, body: cipher.encrypt(entry.body) },
+    ),
+  };
+}
+
+export function encryptJournal(
+  cipher: StoreCipher | null | undefined,
+  texts: Readonly<Record<'full' | 'window', string | null>>,
+): typeof texts {
+  const { full, window } = texts;
+  return cipher == null ? texts : { full: full && cipher.encrypt(full), window: window && cipher.encrypt(window) };
+}
+
+export function decryptRecords(cipher: StoreCipher | null | undefined, records: StoredWrite[]): StoredWrite[] {
+  return cipher == null ? records : records.map((record) => ({ ...record, value: cipher.decrypt(record.value) }));
+}

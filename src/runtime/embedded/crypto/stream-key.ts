@@ -1,0 +1,73 @@
+/**
+ * AES-256-GCM under a key that many processes share. Each process derives a subkey from a random salt and counts its nonces, so the
+ * limit on random nonces (NIST SP 800-38D, 8.3) does not apply.
+ *
+ *   sealed   16 B salt, 6 B counter, ciphertext, 16 B tag
+ */
+import { createHmac, randomBytes } from 'node:crypto';
+import { openAtRest, sealAtRest } from './aes-gcm.ts';
+
+const SALT_BYTES = 16;
+const COUNTER_BYTES = 6;
+const HEADER_BYTES = SALT_BYTES + COUNTER_BYTES;
+const SUBKEYS_MAX = 1024;
+
+export interface OpenedItem {
+  readonly plain: Buffer;
+  /** Identifies the `StreamKey` that sealed it. */
+  readonly stream: string;
+  /** Its position among all that this stream has sealed. */
+  readonly counter: number;
+}
+
+export class StreamKey {
+  readonly #key: Uint8Array;
+  readonly #salt = randomBytes(SALT_BYTES);
+  readonly #own: Uint8Array;
+  readonly #subkeys = new Map<string, Uint8Array>();
+  #counter = 0;
+
+  constructor(key: Uint8Array) {
+    this.#key = key;
+    this.#own = this.#derive(this.#salt);
+  }
+
+  seal(plain: Uint8Array, associated: Uint8Array): Buffer {
+    const counter = Buffer.alloc(COUNTER_BYTES);
+    counter.writeUIntBE((this.#counter += 1), 0, COUNTER_BYTES);
+    return Buffer.concat([this.#salt, counter, sealAtRest(this.#own, nonceOf(counter), associated, plain)]);
+  }
+
+  /** Null if it was changed, or sealed under another key or with other associated data. */
+  open(sealed: Buffer, associated: Uint8Array): OpenedItem | null {
+    if (sealed.length < HEADER_BYTES) return null;
+    const stream = sealed.toString('hex', 0, SALT_BYTES);
+    const subkey = this.#subkeys.get(stream) ?? this.#derive(sealed.subarray(0, SALT_BYTES));
+    const counter = sealed.subarray(SALT_BYTES, HEADER_BYTES);
+    const plain = openAtRest(subkey, nonceOf(counter), associated, sealed.subarray(HEADER_BYTES));
+    if (plain === null) return null;
+    if (this.#subkeys.size >= SUBKEYS_MAX) this.#subkeys.clear();
+    this.#subkeys.set(stream, subkey);
+    return { plain: bufferOf(plain), stream, counter: counter.readUIntBE(0, COUNTER_BYTES) };
+  }
+
+  /** A key for another purpose. The prefix is longer than a salt, so it is no subkey. */
+  derive(purpose: string): Buffer {
+    return this.#derive(Buffer.from(`skein derived key: ${purpose}`));
+  }
+
+  #derive(salt: Uint8Array): Buffer {
+    return createHmac('sha256', this.#key).update(salt).digest();
+  }
+}
+
+/** A view of the same memory. */
+export function bufferOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
+  return Buffer.from(buffer, byteOffset, length);
+}
+
+function nonceOf(counter: Uint8Array): Uint8Array {
+  const nonce = new Uint8Array(12);
+  nonce.set(counter, 12 - COUNTER_BYTES);
+  return nonce;
+}

@@ -1,0 +1,81 @@
+/** `skein cluster`: members, join tokens, revocation and key rotation. */
+import { rotateKeys } from '../../../features/fleet/cluster/security/keyring.ts';
+import { createToken, listMembers, revokeNode, unlockFleet } from '../../../features/fleet/cluster/security/members.ts';
+import type { ClusterLink } from '../../../features/fleet/cluster/types.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import { hint } from '../../shared/nearest.ts';
+import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
+import { clean } from '../../shared/terminal.ts';
+import { clusterAddress, withCluster } from './link.ts';
+
+const ACTIONS = ['members', 'token', 'revoke', 'unlock', 'rotate-key'];
+const TTL_SECONDS_MAX = 30 * 24 * 3600;
+
+type Report = readonly [document: object, lines: readonly string[]];
+
+export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  const refuse = (what: string, next = 'skein help cluster'): ExitCode =>
+    fail(surface, wantsJson(surface, flags.on('json')), usage(what, next).problem);
+  const [action = 'members', node] = flags.words;
+  const [ttl, to] = [flags.text('ttl-seconds'), flags.text('to')];
+  if (!ACTIONS.includes(action)) return refuse(`unknown cluster action "${action}"${hint(action, ACTIONS)}`);
+  if (action === 'revoke' && node === undefined) return refuse('skein cluster revoke needs a node', 'skein cluster members');
+  if (action !== 'revoke' && node !== undefined) return refuse(`skein cluster ${action} takes no argument`);
+  if (ttl !== null && action !== 'token') return refuse('--ttl-seconds is for skein cluster token');
+  if (to !== null && action !== 'rotate-key') return refuse('--to is for skein cluster rotate-key');
+  if (ttl !== null && !(/^[1-9]\d*$/.test(ttl) && Number(ttl) <= TTL_SECONDS_MAX))
+    return refuse(`--ttl-seconds takes a whole number from 1 to ${TTL_SECONDS_MAX}, not "${ttl}"`);
+  const address = clusterAddress(flags, surface);
+  const keySource = address.ok ? address.value?.security?.keySource : undefined;
+  const run = (link: ClusterLink): Promise<Report> => {
+    if (action === 'token') return token(link, Number(ttl ?? 3600));
+    if (action === 'revoke') return revoke(link, node!);
+    if (action === 'rotate-key') return rotate(link, keySource, to ?? undefined);
+    return action === 'unlock' ? unlock(link) : members(link);
+  };
+  const code = await withCluster(flags, surface, async (link, json) => {
+    const [document, lines] = await run(link);
+    emit(surface, json, { schema: `skein.cluster-${action}.v1`, fleet: link.fleet.name, ...document }, () => lines.map(clean));
+    return 0;
+  });
+  return code ?? refuse('skein cluster needs a cluster', "pass --store postgres://..., or run it in a node's home");
+}
+
+async function members({ database, fleet }: ClusterLink): Promise<Report> {
+  const found = await listMembers(database, fleet.name);
+  const width = Math.max(0, ...found.members.map(({ name }) => name.length));
+  const rows = found.members.map(({ name, state, spiffeId }) => `${name.padEnd(width)}  ${state.padEnd(7)}  ${spiffeId ?? ''}`.trimEnd());
+  const admission = found.locked ? 'locked: a new node needs a join token' : 'open: a new node needs no join token';
+  return [found, [`The fleet ${fleet.name} is ${admission}.`, ...rows]];
+}
+
+async function token({ database, fleet }: ClusterLink, seconds: number): Promise<Report> {
+  const created = await createToken(database, fleet.name, seconds * 1000);
+  const locked = created.hasLocked ? [`The fleet ${fleet.name} is now locked: only the nodes that are up need no token.`] : [];
+  return [created, [`SKEIN_JOIN_TOKEN=${created.token}`, `It admits one node until ${created.expiresAt.toISOString()}.`, ...locked]];
+}
+
+async function revoke({ database, fleet }: ClusterLink, node: string): Promise<Report> {
+  await revokeNode(database, fleet.name, node);
+  return [
+    { node, locked: true },
+    [
+      `Revoked ${node}. It loses its partitions within ${fleet.leaseMs / 1000} s. The fleet is locked, and unused tokens are void.`,
+      'If the machine is not trusted, also withdraw its access to PostgreSQL, NATS and the master key.',
+    ],
+  ];
+}
+
+async function unlock({ database, fleet }: ClusterLink): Promise<Report> {
+  await unlockFleet(database, fleet.name);
+  return [{ locked: false }, [`The fleet ${fleet.name} is open: a new node needs no join token.`]];
+}
+
+async function rotate({ database, fleet }: ClusterLink, source: string | undefined, to: string | undefined): Promise<Report> {
+  const dataKey = await rotateKeys(database, fleet.name, source, to);
+  const line =
+    to === undefined
+      ? `New data is encrypted under the data key ${dataKey}. Stored data keeps its key.`
+      : `The master key is now ${to}. Restart each node with it. Earlier backups still need the old key.`;
+  return [{ dataKey, masterKey: to ?? source }, [line]];
+}
