@@ -17,6 +17,7 @@ const PING_MS = 5000; // so that a server that hangs is away after 15 s
 const PAYLOAD_BYTES_MIN: number = 512 * 1024; // a value of the register with the most bytes for each character, sealed
 const RETRY_MS = 100;
 const JITTER_MS = 400; // hosts of a machine do not all come back in the same moment
+const OPENSSL_ERROR = /^.*:SSL routines:[^:]*:([^:]+):.*$/s;
 const TRANSPORT = '@nats-io/transport-node@3.4.0';
 const PACKAGES = `${TRANSPORT} @nats-io/jetstream@3.4.0`;
 
@@ -29,10 +30,14 @@ export async function connectNats(
   const { options, name, copies } = readPlace(given);
   const transport = await loadPackage(import('@nats-io/transport-node'), TRANSPORT);
   const connection = await transport.connect({ ...options, ...keyLogin(given, transport) }).catch((cause: unknown) => {
-    const fix = /certificate|tls|ssl/i.test(wordsOf(cause))
+    const words = wordsOf(cause).replace(OPENSSL_ERROR, '$1');
+    // In TLS 1.3 a server rejects a client's certificate after the handshake, and the client then only times out.
+    const fix = /certificate|tls|ssl/i.test(words)
       ? 'check its TLS settings, and the certificates on both sides'
-      : `start one with "${startCommand}", or check the address and credentials`;
-    const why = `cannot connect to the NATS server at ${name} (${wordsOf(cause)}): ${fix}`;
+      : options.tls !== undefined && /timeout|closed/i.test(words)
+        ? "check that it accepts this client's certificate, and its address"
+        : `start one with "${startCommand}", or check the address and credentials`;
+    const why = `cannot connect to the NATS server at ${name} (${words}): ${fix}`;
     throw new RegisterError('unavailable', why, { cause });
   });
   return { connection, name, copies };
@@ -118,7 +123,12 @@ export function wordsOf(cause: unknown): string {
 function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; readonly name: string; readonly copies: number } {
   const urls = place.servers.split(',').map((text) => {
     const url = URL.parse(text.includes('://') ? text.trim() : `nats://${text.trim()}`);
-    if (url === null || url.hostname === '' || /@/.test(url.pathname + url.search + url.hash) || !['nats:', 'tls:'].includes(url.protocol))
+    if (
+      url === null ||
+      url.hostname === '' ||
+      /@/.test(url.pathname + url.search + url.hash) ||
+      !['nats:', 'tls:'].includes(url.protocol)
+    )
       throw new RegisterError(
         'failed',
         `"${place.servers.replace(/^(\w+:\/\/)?.*@/s, '$1…@')}" is not a valid NATS server address: expected a URL such as nats://10.0.0.5:4222`,

@@ -5,7 +5,7 @@ import { PostgresStore } from './store.ts';
 import { migrateStore } from './store-tables.ts';
 import type { LogicalHost } from './tenure.ts';
 
-export interface PostgresBackendOptions extends Pick<LogicalHost, 'database' | 'mayOpen'> {
+export interface PostgresBackendOptions extends Pick<LogicalHost, 'database' | 'mayOpen' | 'cipher'> {
   /** Hosts with the same owner share their blobs. */
   readonly owner: string;
   /** Abort it when this process has lost the host, so that nothing waits for the database any longer. */
@@ -23,7 +23,7 @@ export interface PostgresBackend {
 export function postgresBackend({ owner, lost, ...shared }: PostgresBackendOptions): PostgresBackend {
   const { database } = shared;
   return {
-    blobs: postgresBlobs(database, owner, lost),
+    blobs: postgresBlobs(database, owner, lost, shared.cipher),
     store(host) {
       const store = new PostgresStore({ ...host, ...shared });
       lost.addEventListener('abort', () => store.abandon(), { once: true });

@@ -1,12 +1,13 @@
-/** Blobs as rows named by their SHA-256. */
+/** Blobs as rows named by the SHA-256 of their plaintext. */
 import { hash } from 'node:crypto';
-import { messageOf, StorageError } from '../../kernel/index.ts';
+import { messageOf, SkeinError, StorageError } from '../../kernel/index.ts';
+import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import type { Blobs } from '../embedded/index.ts';
 import type { Database } from './database.ts';
 import { despiteOutage } from './outage.ts';
 
 /** The blobs of one `owner`, such as a fleet. A call waits for an unavailable database until `giveUp` is aborted. */
-export function postgresBlobs(database: Database, owner: string, giveUp: AbortSignal): Blobs {
+export function postgresBlobs(database: Database, owner: string, giveUp: AbortSignal, cipher?: StoreCipher | null): Blobs {
   const query = <Row>(text: string, ...values: unknown[]): Promise<Row[]> =>
     despiteOutage(() => database.query<Row>(text, [owner, ...values]), giveUp).catch((cause: unknown) => {
       throw new StorageError(`a blob of ${owner} cannot be stored or read: ${messageOf(cause)}`, { cause });
@@ -19,13 +20,15 @@ export function postgresBlobs(database: Database, owner: string, giveUp: AbortSi
       await query(
         'INSERT INTO skein.blob VALUES ($1, $2, $3) ON CONFLICT (owner, sha256) DO UPDATE SET used_at = now()',
         sha256,
-        bytes,
+        cipher?.encryptBytes(bytes) ?? bytes,
       );
       return { sha256, bytes: bytes.length };
     },
     async get({ sha256 }) {
       const [row] = await query<{ content: Buffer }>('SELECT content FROM skein.blob WHERE owner = $1 AND sha256 = $2', sha256);
       if (row !== undefined && hash('sha256', row.content) === sha256) return row.content;
+      const plain = row === undefined ? undefined : await cipher?.decryptBytes(row.content).catch(unlessUndecryptable);
+      if (plain !== undefined && hash('sha256', plain) === sha256) return plain;
       const [state, code] = row === undefined ? (['missing', 'blob-missing'] as const) : (['corrupt', 'blob-damaged'] as const);
       throw new StorageError(
         `blob ${sha256} of ${owner} is ${state} in PostgreSQL at ${database.name}: restore it from a backup`,
@@ -33,4 +36,9 @@ export function postgresBlobs(database: Database, owner: string, giveUp: AbortSi
       );
     },
   };
+}
+
+function unlessUndecryptable(error: unknown): undefined {
+  if (!(error instanceof SkeinError && error.code === 'undecryptable')) throw error;
+  return undefined;
 }

@@ -17,6 +17,7 @@ import {
   type Survives,
   type TableName,
 } from '../../ports/index.ts';
+import { decryptRecords, encryptCommit, encryptJournal } from '../embedded/crypto/store-cipher.ts';
 import { PendingInputs } from '../embedded/store/journal.ts';
 import { COMMIT_GROUP, CommitGroup, type Tenure } from './commit-group.ts';
 import { databaseError } from './errors.ts';
@@ -53,12 +54,13 @@ export class PostgresStore implements Store, Ledger, Journal {
   }
 
   open(done: (error: StoreError | null, opened: Opened | null) => void, cold: readonly TableName[] = []): void {
-    const { database } = this.#options;
+    const { database, cipher } = this.#options;
     const opening = this.#changing.then(async () => {
       await this.#finishWriting();
       await migrateStore(database);
       const tenure = await beginTenure(this.#options, this.#holder);
-      const records = await readActiveRecords(database, tenure.id, cold);
+      await cipher?.refresh(); // the previous holder may have used a newer key
+      const records = decryptRecords(cipher, await readActiveRecords(database, tenure.id, cold));
       const ended = new AbortController();
       setMaxListeners(0, ended.signal);
       this.#session = { tenure, inputs: new PendingInputs(), waiting: [], ended, nextSequence: 1, writing: null, failure: null };
@@ -88,14 +90,17 @@ export class PostgresStore implements Store, Ledger, Journal {
     session.nextSequence += 1;
     if (waiting.at(-1)?.group.isFull !== false) waiting.push({ group: new CommitGroup(tenure, commit.sequence), dones: [] });
     const { group, dones } = waiting.at(-1)!;
-    group.add(commit, this.#options.journal === undefined ? undefined : inputs.take());
+    const { cipher, journal } = this.#options;
+    group.add(encryptCommit(cipher, commit), journal === undefined ? undefined : encryptJournal(cipher, inputs.take()));
     dones.push(done);
     session.writing ??= this.#writeAll(session);
   }
 
   readRecords(queries: readonly StoreQuery[], done: RecordsRead): void {
-    const { database } = this.#options;
-    const reading = this.#reading((host) => Promise.all(queries.map((query) => readRecords(database, host, query))));
+    const { database, cipher } = this.#options;
+    const reading = this.#reading((host) =>
+      Promise.all(queries.map(async (query) => decryptRecords(cipher, await readRecords(database, host, query)))),
+    );
     void this.#answer(reading, done, []);
   }
 

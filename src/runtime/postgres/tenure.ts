@@ -4,6 +4,7 @@ import { StoreError } from '../../ports/index.ts';
 import { ledgerNodes } from '../../protocol/index.ts';
 import { emptyMerkleRoot, merklePeaks, MerkleRange } from '../../structures/index.ts';
 import { sha256 } from '../embedded/crypto/sha256.ts';
+import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import { ledgerWriter } from '../embedded/store/packing.ts';
 import type { Tenure } from './commit-group.ts';
 import type { Database, Queryable } from './database.ts';
@@ -11,6 +12,8 @@ import { readLedger } from './records.ts';
 
 export interface LogicalHost {
   readonly database: Database;
+  /** Encrypts record values, ledger bodies and the journal. */
+  readonly cipher?: StoreCipher | null;
   readonly realm: string;
   /** 12 hexadecimal digits. */
   readonly host: string;

@@ -44,7 +44,9 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
 async function members({ database, fleet }: ClusterLink): Promise<Report> {
   const found = await listMembers(database, fleet.name);
   const width = Math.max(0, ...found.members.map(({ name }) => name.length));
-  const rows = found.members.map(({ name, state, spiffeId }) => `${name.padEnd(width)}  ${state.padEnd(7)}  ${spiffeId ?? ''}`.trimEnd());
+  const rows = found.members.map(({ name, state, spiffeId }) =>
+    `${name.padEnd(width)}  ${state.padEnd(7)}  ${spiffeId ?? ''}`.trimEnd(),
+  );
   const admission = found.locked ? 'locked: a new node needs a join token' : 'open: a new node needs no join token';
   return [found, [`The fleet ${fleet.name} is ${admission}.`, ...rows]];
 }
@@ -52,7 +54,10 @@ async function members({ database, fleet }: ClusterLink): Promise<Report> {
 async function token({ database, fleet }: ClusterLink, seconds: number): Promise<Report> {
   const created = await createToken(database, fleet.name, seconds * 1000);
   const locked = created.hasLocked ? [`The fleet ${fleet.name} is now locked: only the nodes that are up need no token.`] : [];
-  return [created, [`SKEIN_JOIN_TOKEN=${created.token}`, `It admits one node until ${created.expiresAt.toISOString()}.`, ...locked]];
+  return [
+    created,
+    [`SKEIN_JOIN_TOKEN=${created.token}`, `It admits one node until ${created.expiresAt.toISOString()}.`, ...locked],
+  ];
 }
 
 async function revoke({ database, fleet }: ClusterLink, node: string): Promise<Report> {

@@ -53,7 +53,8 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
     await settleTrustDomain(transaction, row, credentials, options);
     await enroll(transaction, fleet, row.locked, { name, session, secret, spiffeId, token: security.joinToken });
   });
-  const isFirst = security.keySource !== undefined && stored === null && (await enableEncryption(database, fleet, security.keySource));
+  const isFirst =
+    security.keySource !== undefined && stored === null && (await enableEncryption(database, fleet, security.keySource));
   if (isFirst && (await hasStoredData(database, fleet)))
     options.onWarning(`the fleet ${fleet} is encrypted from now on; what it has stored so far stays unencrypted`);
   const cipher = stored ?? (await openKeyring());
@@ -85,8 +86,9 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
 }
 
 /** What a node records in its home for the CLI: no token, and paths that hold in any working directory. */
-export function recordedSecurity({ joinToken: _, ...security }: SecurityOptions): SecurityOptions {
+export function recordedSecurity(security: SecurityOptions): SecurityOptions {
   const recorded = { ...security };
+  delete recorded.joinToken;
   for (const name of ['tlsCa', 'tlsCert', 'tlsKey', 'natsCreds', 'natsNkey'] as const)
     if (security[name] !== undefined) recorded[name] = resolve(security[name]);
   if (security.keySource?.startsWith('file:') === true) recorded.keySource = `file:${resolve(security.keySource.slice(5))}`;
@@ -96,10 +98,16 @@ export function recordedSecurity({ joinToken: _, ...security }: SecurityOptions)
 function checkEncryption({ fleet, security: { keySource, encrypt }, fields }: AdmitOptions): void {
   if (keySource === undefined && (fields.length > 0 || encrypt !== undefined)) {
     const what = fields.length > 0 ? `has encrypted fields (${fields.join(', ')})` : 'is to be encrypted';
-    throw new SkeinError('key-missing', `the fleet ${fleet} ${what}, and no key was given: set SKEIN_KEY_SOURCE or SKEIN_ENCRYPTION_KEY`);
+    throw new SkeinError(
+      'key-missing',
+      `the fleet ${fleet} ${what}, and no key was given: set SKEIN_KEY_SOURCE or SKEIN_ENCRYPTION_KEY`,
+    );
   }
   if (encrypt === 'fields' && fields.length === 0)
-    throw new SkeinError('settings-differ', `SKEIN_ENCRYPT is "fields", but no contract of the fleet ${fleet} lists \`encrypted\` fields`);
+    throw new SkeinError(
+      'settings-differ',
+      `SKEIN_ENCRYPT is "fields", but no contract of the fleet ${fleet} lists \`encrypted\` fields`,
+    );
 }
 
 /** The first node that names a trust domain stores it for all. It changes only while no node is up. */

@@ -60,10 +60,12 @@ export function readCredentials(options: SecurityOptions, now: number = Date.now
 export function requireTrustDomain(domain: string, credentials: Credentials, { tlsCa, tlsCert }: SecurityOptions): void {
   const { spiffeId, untrusted } = credentials;
   const required = `the trust domain ${domain} is required`;
-  if (tlsCa === undefined || tlsCert === undefined) throw refusal(`${required}: set SKEIN_TLS_CA, SKEIN_TLS_CERT and SKEIN_TLS_KEY`);
+  if (tlsCa === undefined || tlsCert === undefined)
+    throw refusal(`${required}: set SKEIN_TLS_CA, SKEIN_TLS_CERT and SKEIN_TLS_KEY`);
   if (untrusted !== null) throw refusal(untrusted);
   if (spiffeId === null) throw refusal(`${required}, but the certificate ${tlsCert} has no SPIFFE id as its only URI SAN`);
-  if (!spiffeId.startsWith(`spiffe://${domain}/`)) throw refusal(`${required}, but the certificate ${tlsCert} is for ${spiffeId}`);
+  if (!spiffeId.startsWith(`spiffe://${domain}/`))
+    throw refusal(`${required}, but the certificate ${tlsCert} is for ${spiffeId}`);
 }
 
 /** An X.509-SVID has exactly one URI SAN. Node escapes the commas inside a name, so splitting at them is safe. */
@@ -74,7 +76,8 @@ function spiffeIdOf({ subjectAltName = '' }: X509Certificate): string | null {
 
 function leadsTo(chain: readonly X509Certificate[], authorities: readonly X509Certificate[]): boolean {
   const [first, ...rest] = chain;
-  const hasIssued = (issuer: X509Certificate): boolean => issuer.ca && first!.checkIssued(issuer) && first!.verify(issuer.publicKey);
+  const hasIssued = (issuer: X509Certificate): boolean =>
+    issuer.ca && first!.checkIssued(issuer) && first!.verify(issuer.publicKey);
   return authorities.some(hasIssued) || (rest.length > 0 && hasIssued(rest[0]!) && leadsTo(rest, authorities));
 }
 

@@ -21,14 +21,20 @@ export function checkCertificate(security: SecurityOptions = {}): SecurityCheck[
       expiresAt === null
         ? `the servers must have certificates from ${security.tlsCa}`
         : `the certificate ${security.tlsCert}${spiffeId === null ? '' : ` (${spiffeId})`} is valid until ${new Date(expiresAt).toISOString()}`;
-    return [{ name: 'certificate', ok: true, detail: untrusted === null ? found : `${found}; only the servers can check its issuer` }];
+    return [
+      { name: 'certificate', ok: true, detail: untrusted === null ? found : `${found}; only the servers can check its issuer` },
+    ];
   } catch (error) {
     return [{ name: 'certificate', ok: false, detail: messageOf(error) }];
   }
 }
 
 /** Empty if the fleet is not encrypted and no key is given. `fleet` is null if it does not exist yet. */
-export async function checkKey(database: Database, fleet: string | null, { keySource }: SecurityOptions = {}): Promise<SecurityCheck[]> {
+export async function checkKey(
+  database: Database,
+  fleet: string | null,
+  { keySource }: SecurityOptions = {},
+): Promise<SecurityCheck[]> {
   try {
     const tables = await database.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'security_key'");
     if (fleet !== null && tables.length > 0 && (await Keyring.open(database, fleet, keySource)) !== null)

@@ -8,6 +8,11 @@ export function encryptedFields(fleet: {
   readonly offers: readonly Contract[];
   readonly outputs: readonly Contract[];
 }): string[] {
-  const contracts = [...fleet.inputs, ...fleet.offers, ...fleet.outputs, ...fleet.agents.flatMap(({ plan }) => [...plan.takes, ...plan.says])];
+  const contracts = [
+    ...fleet.inputs,
+    ...fleet.offers,
+    ...fleet.outputs,
+    ...fleet.agents.flatMap(({ plan }) => [...plan.takes, ...plan.says]),
+  ];
   return [...new Set(contracts.flatMap(({ encrypted }) => encrypted ?? []))];
 }

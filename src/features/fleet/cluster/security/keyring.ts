@@ -147,7 +147,10 @@ export async function rotateKeys(database: Database, fleet: string, source: stri
 
 function keyRequired(fleet: string, source: string): SkeinError {
   const fix = 'set SKEIN_KEY_SOURCE or SKEIN_ENCRYPTION_KEY';
-  return new SkeinError('key-missing', `the fleet ${fleet} is encrypted under the master key ${source}, and no key was given: ${fix}`);
+  return new SkeinError(
+    'key-missing',
+    `the fleet ${fleet} is encrypted under the master key ${source}, and no key was given: ${fix}`,
+  );
 }
 
 async function unwrap(master: MasterKey, fleet: string, { source, wrapped }: KeyRow): Promise<Uint8Array> {

@@ -85,7 +85,10 @@ async function askVault(source: string, path: string, body: object): Promise<Vau
     const response = await fetch(url, {
       method: 'POST',
       // Without a token, a Vault proxy may add its own.
-      headers: { ...(token === '' ? {} : { 'x-vault-token': token }), ...(namespace === '' ? {} : { 'x-vault-namespace': namespace }) },
+      headers: {
+        ...(token === '' ? {} : { 'x-vault-token': token }),
+        ...(namespace === '' ? {} : { 'x-vault-namespace': namespace }),
+      },
       body: JSON.stringify(body),
       redirect: 'error', // the token goes to this address only
       signal: AbortSignal.timeout(VAULT_MS),

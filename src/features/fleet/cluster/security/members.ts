@@ -60,7 +60,9 @@ export function createToken(
   const token = `skein-join-${randomBytes(32).toString('base64url')}`;
   return changeSecurity(database, fleet, async (transaction, { locked }) => {
     if (!locked) await lock(transaction, fleet);
-    await transaction.query("DELETE FROM skein.security_token WHERE fleet = $1 AND expires_at < now() - interval '30 days'", [fleet]);
+    await transaction.query("DELETE FROM skein.security_token WHERE fleet = $1 AND expires_at < now() - interval '30 days'", [
+      fleet,
+    ]);
     const [row] = await transaction.query<{ expires_at: Date }>(
       "INSERT INTO skein.security_token VALUES ($1, $2, clock_timestamp() + $3 * interval '1 millisecond') RETURNING expires_at",
       [fleet, hash('sha256', token), ttlMs],
@@ -114,7 +116,9 @@ export async function checkNotRevoked(database: Queryable, fleet: string, name: 
 /** Only the nodes in the roster stay members. */
 async function lock(transaction: Queryable, fleet: string): Promise<void> {
   await transaction.query('UPDATE skein.security_fleet SET locked = true WHERE fleet = $1', [fleet]);
-  await transaction.query(`DELETE FROM skein.security_member m WHERE fleet = $1 AND revoked_at IS NULL AND ${NOT_IN_ROSTER}`, [fleet]);
+  await transaction.query(`DELETE FROM skein.security_member m WHERE fleet = $1 AND revoked_at IS NULL AND ${NOT_IN_ROSTER}`, [
+    fleet,
+  ]);
 }
 
 async function spendToken(transaction: Queryable, fleet: string, { name, token }: Applicant): Promise<void> {
@@ -132,5 +136,8 @@ async function spendToken(transaction: Queryable, fleet: string, { name, token }
 }
 
 function revokedError(fleet: string, name: string): SkeinError {
-  return new SkeinError('revoked', `the node ${name} was revoked from the fleet ${fleet}: a replacement needs an empty home and a join token`);
+  return new SkeinError(
+    'revoked',
+    `the node ${name} was revoked from the fleet ${fleet}: a replacement needs an empty home and a join token`,
+  );
 }

@@ -45,6 +45,9 @@ async function readMessageKey(database: Database, fleet: string, keyring: Keyrin
       [fleet, (keyring?.encryptBytes(key) ?? key).toString('base64'), keyring?.newest ?? 0],
     );
     if (keyring !== null && !row.isEncrypted)
-      throw new SkeinError('key-missing', `the data keys of the fleet ${fleet} are gone from PostgreSQL: restore them from a backup`);
+      throw new SkeinError(
+        'key-missing',
+        `the data keys of the fleet ${fleet} are gone from PostgreSQL: restore them from a backup`,
+      );
   }
 }

@@ -5,7 +5,10 @@ import { fieldSealer, openSealed } from './sealed-json.ts';
 const seal = fieldSealer(['card'], (text) => Buffer.from(text).toString('base64'));
 const open = (json) => openSealed(json, (base64) => Buffer.from(base64, 'base64').toString());
 
-const aText = fc.oneof(fc.string(), fc.constantFrom('card', '"card":', 'sealed.2.AAAA', 'x"sealed.2.AAAA', '\\', '"', '}', '\ud800'));
+const aText = fc.oneof(
+  fc.string(),
+  fc.constantFrom('card', '"card":', 'sealed.2.AAAA', 'x"sealed.2.AAAA', '\\', '"', '}', '\ud800'),
+);
 const { value: aValue } = fc.letrec((tie) => ({
   value: fc.oneof(
     { maxDepth: 4 },

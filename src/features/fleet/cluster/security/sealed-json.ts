@@ -24,7 +24,7 @@ export function fieldSealer(names: readonly string[], seal: (text: string) => st
   const sealFields = (json: string): string => {
     if (!signs.some((sign) => json.includes(sign))) return json;
     let [result, copied] = ['', 0];
-    for (let start = json.indexOf('"'); start !== -1; ) {
+    for (let start = json.indexOf('"'); start !== -1;) {
       let end = stringEnd(json, start);
       const text = json.slice(start, end);
       const isField = json[end] === ':' && keys.has(text);
@@ -48,7 +48,7 @@ export function fieldSealer(names: readonly string[], seal: (text: string) => st
 export function openSealed(json: string, open: (base64: string) => string): string {
   if (!json.includes(PREFIX)) return json;
   let [result, copied] = ['', 0];
-  for (let start = json.indexOf('"'); start !== -1; ) {
+  for (let start = json.indexOf('"'); start !== -1;) {
     const end = stringEnd(json, start);
     const text = json.slice(start, end);
     if (text.includes(PREFIX)) {

@@ -1,9 +1,12 @@
 /** Applies the security options to the connections to PostgreSQL and NATS. Every new connection reads the certificate files again. */
-import { InvalidOptionError, messageOf, SkeinError } from '../../../../kernel/index.ts';
+import { InvalidOptionError, SkeinError } from '../../../../kernel/index.ts';
 import type { NatsPlace } from '../../../../ports/index.ts';
 import { Database, type DatabaseOptions } from '../../../../runtime/postgres/index.ts';
 import { readCredentials, usesTls } from './certificate.ts';
 import { checkSecurityOptions, type SecurityOptions } from './options.ts';
+
+/** Its one readable part is the reason. */
+const OPENSSL_ERROR = /\(\w+:error:\w+:SSL routines:[^:]*:([^:]+):.*\)/s;
 
 export async function openSecureDatabase(options: DatabaseOptions, security: SecurityOptions): Promise<Database> {
   checkSecurityOptions(security);
@@ -18,8 +21,11 @@ export async function openSecureDatabase(options: DatabaseOptions, security: Sec
     return { ...credentials.pem, minVersion: 'TLSv1.3', rejectUnauthorized: true };
   };
   return Database.open({ ...options, url: withoutSslMode(options.url), tls }).catch((error: unknown) => {
-    if (credentials.untrusted === null || !(error instanceof SkeinError)) throw error;
-    throw new SkeinError('certificate', `${messageOf(error)}; ${credentials.untrusted}`, { cause: error });
+    if (!(error instanceof SkeinError) || !/certificate/.test(error.message)) throw error;
+    const message = error.message.replace(OPENSSL_ERROR, '($1)');
+    throw new SkeinError('certificate', credentials.untrusted === null ? message : `${message}; ${credentials.untrusted}`, {
+      cause: error,
+    });
   });
 }
 
