@@ -47,6 +47,20 @@ export const CancelIntent: Contract<Cancel> = defineContract('flow.intent.cancel
 /** The process is about to close the flow: no handler starts any more, and those that it interrupts did not crash it. */
 export const StopIntent: Contract<Static<typeof Look>> = defineContract('flow.intent.stop.v1', Look, { durability: 'ephemeral' });
 
+const Count = Type.Integer({ minimum: 0 });
+const Transfers = Type.Object({ from: Count, first: Count, transfers: Type.Array(Document) }, closed);
+/** What another partition of the fleet has sent. The actor deduplicates by number, so no key is kept. */
+export const TransferIntent: Contract<Static<typeof Transfers>> = defineContract('flow.intent.transfer.v1', Transfers, {
+  durability: 'ephemeral',
+});
+
+const Transferred = Type.Object({ to: Count, upTo: Count, congested: Type.Array(Word) }, closed);
+export type Transferred = Static<typeof Transferred>;
+/** Another partition has committed the transfers up to this number. */
+export const TransferredIntent: Contract<Transferred> = defineContract('flow.intent.transferred.v1', Transferred, {
+  durability: 'ephemeral',
+});
+
 const Approve = Type.Object(
   {
     message: Word,

@@ -6,7 +6,11 @@ import { ClockReport, type Timetable } from './schedules.ts';
 const SLEEP_MS_MAX = 10_000; // timers do not follow a clock that is set, or a machine that is suspended
 
 /** Runs until `signal` is aborted. One report is in flight at a time, so a halt lets none pile up. */
-export async function runTimetable(flow: Flow, timetable: Timetable, signal: AbortSignal): Promise<void> {
+export async function runTimetable(
+  flow: Pick<Flow, 'send' | 'result'>,
+  timetable: Timetable,
+  signal: AbortSignal,
+): Promise<void> {
   while (!signal.aborted) {
     const now = Date.now();
     try {

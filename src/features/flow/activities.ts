@@ -41,6 +41,10 @@ interface Batch {
   chars: number;
 }
 
+interface Hooks extends Pick<FlowServices, 'holds' | 'extendContext'> {
+  readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
+}
+
 type Listener = (index: number, entry: StepEntry) => void;
 
 export class FlowActivities {
@@ -48,6 +52,7 @@ export class FlowActivities {
   /** The contracts that handlers have waited for, so that a signal by name can be checked before it is sent. */
   readonly signalContracts: Map<string, Contract> = new Map();
   readonly #port: FlowPort;
+  readonly #isolate: Hooks['isolate'];
   readonly #releases = new Map<string, Release>();
   /** By item: the run that was in flight when the actor was loaded. */
   readonly #inherited = new Map<string, number | undefined>();
@@ -58,7 +63,7 @@ export class FlowActivities {
   readonly #closers: (() => Promise<void>)[] = [];
   #batch: Batch | null = null;
 
-  constructor(agents: readonly PlannedAgent[], port: FlowPort, hooks: Pick<FlowServices, 'holds' | 'extendContext'>) {
+  constructor(agents: readonly PlannedAgent[], port: FlowPort, hooks: Hooks) {
     const offered = new Map(agents.flatMap(({ plan }) => plan.offers ?? []).map((one) => [one.type, one]));
     const services: Omit<FlowServices, 'plan' | 'link' | 'runtime' | 'isCancelled'> = {
       holds: hooks.holds,
@@ -69,6 +74,7 @@ export class FlowActivities {
       onSignalContract: (contract) => void this.signalContracts.set(contract.type, contract),
     };
     this.#port = port;
+    this.#isolate = hooks.isolate;
     this.table = Object.fromEntries(agents.map((agent) => [`flow.${agent.plan.name}`, this.#activityOf(agent, services)]));
   }
 
@@ -119,8 +125,13 @@ export class FlowActivities {
           return payload.hasSteps === true ? this.#readLog(key, listener) : null;
         },
       };
+      const flow = { ...services, plan, link, runtime, isCancelled: (): boolean => this.#cancelled.has(key) };
       try {
-        return await run(payload, io, { ...services, plan, link, runtime, isCancelled: () => this.#cancelled.has(key) });
+        if (payload.isSuspect !== true || this.#isolate === undefined) return await run(payload, io, flow);
+        return await this.#isolate(() => {
+          io.signal.throwIfAborted();
+          return run(payload, io, flow);
+        });
       } finally {
         this.#cancelled.delete(key);
         if (this.#listeners.get(key) === listener) this.#listeners.delete(key);

@@ -60,7 +60,7 @@ export interface AgentOptions<I extends Contracts, M, O extends Contracts = Cont
   readonly order?: 'key' | 'all';
   /** Never call the handler twice for one message: after an error, timeout, halt or crash it is a dead letter. Default: false. */
   readonly atMostOnce?: boolean;
-  /** The maximum number of running handlers. Default: 8 for an `async` function, 256 for any other. */
+  /** The maximum number of running handlers, in a cluster on each node. Default: 8 for an `async` function, 256 for any other. */
   readonly concurrency?: number;
   /** The length of the agent's queue at which the agents before it pause. Default: 1,024. */
   readonly waitingMax?: number;
@@ -68,7 +68,7 @@ export interface AgentOptions<I extends Contracts, M, O extends Contracts = Cont
   readonly timeoutMs?: number;
   /** The number of attempts after which a message becomes a dead letter, or `Infinity`. Default: 5. */
   readonly maxAttempts?: number;
-  /** Limits how often an attempt starts. Default: no limit. */
+  /** Limits how often an attempt starts, in a cluster on all nodes together. Default: no limit. */
   readonly rateLimit?: RateLimit;
   /** Pauses the agent once its handlers have reported this much with `spend`. Default: no limit. */
   readonly budget?: Budget;
@@ -76,6 +76,8 @@ export interface AgentOptions<I extends Contracts, M, O extends Contracts = Cont
   readonly slo?: { readonly p95: number };
   /** Halt scopes that stop this agent in addition to `agent/<name>`, such as `venue/x`. */
   readonly scopes?: readonly string[];
+  /** In a cluster, only nodes with all of these labels run the agent, such as `{ region: 'eu' }`. Default: any node. */
+  readonly placement?: Readonly<Record<string, string>>;
   /** @deprecated Use `inputs`. */
   readonly takes?: I;
   /** @deprecated Use `outputs`. */
@@ -151,6 +153,15 @@ const aLimit = is.rule(
 /** The rule for a `budget` option. */
 export const aBudget: OptionRule = (value) => findInvalidBudget(value);
 
+const LABEL = /^[A-Za-z0-9][\w./-]{0,127}$/;
+const aPlacement = is.rule(
+  `an object of labels such as { region: 'eu' }, whose names and values have at most 128 letters, digits, ".", "/", "-" and "_"`,
+  (value) => {
+    const words = typeof value === 'object' && value !== null && !Array.isArray(value) ? Object.entries(value).flat() : [];
+    return words.length > 0 && words.every((one) => typeof one === 'string' && LABEL.test(one));
+  },
+);
+
 const RULES = {
   inputs: contracts,
   offers: contracts,
@@ -171,6 +182,7 @@ const RULES = {
   budget: aBudget,
   slo: is.shape({ p95: is.required(is.number(0)) }),
   scopes: is.listOf(is.text, 0, SCOPES_MAX),
+  placement: aPlacement,
   takes: contracts,
   says: contracts,
   once: is.boolean,
@@ -265,6 +277,7 @@ function planOf(name: string, inputs: Contracts, options: AnyOptions, isAsync: b
     scopes: [...(options.scopes ?? [])],
     ...(rateLimit === undefined ? {} : { rateLimit: { ...rateLimit } }),
     ...(budget === undefined ? {} : { budget: acceptPayload(budget, 'the budget') as Budget }),
+    ...(options.placement === undefined ? {} : { placement: { ...options.placement } }),
     ...(slo === undefined ? {} : { slo: slo.p95 }),
   };
 }

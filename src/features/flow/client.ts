@@ -1,7 +1,7 @@
 /** The methods of a flow that its callers use. They reach the actor through the port and wait for commits, never for a timer. */
 import { flow as contracts, host as own } from '../../contracts/index.ts';
 import { boundedKey, checkArgument, ClosedError, type Id, InvalidDataError, is, isId, type Json } from '../../kernel/index.ts';
-import { messageOf, OverloadedError, SkeinError } from '../../kernel/index.ts';
+import { messageOf, type OptionRule, OverloadedError, SkeinError } from '../../kernel/index.ts';
 import type { RecordWrite } from '../../ports/index.ts';
 import { aContract, blobOf, type Contract, isContract } from '../../protocol/index.ts';
 import { Admission } from './admission.ts';
@@ -15,6 +15,7 @@ import {
   RESULT_TABLE,
   type ResultRecord,
   type SaidOutside,
+  type StreamTotals,
 } from './core/index.ts';
 import { answerIn, isReceiptForOther } from './core/receipt.ts';
 import { namesSignal } from './core/waits.ts';
@@ -29,9 +30,44 @@ const OUTPUTS_LIMIT = 100;
 const OUTPUT_NUMBER_MAX = 999_999_999_999;
 const CONTROL = { priority: 0 } as const;
 
-const anId = is.rule('the id of a message, as send() returns it', (value) => typeof value === 'string' && isId(value));
+export const anId: OptionRule = is.rule(
+  'the id of a message, as send() returns it',
+  (value) => typeof value === 'string' && isId(value),
+);
 
 type Waiter = (last: ResultRecord | null) => void;
+
+/** A validated input with its id and its idempotency key. It is JSON. */
+export interface Input {
+  readonly type: string;
+  readonly value: Json;
+  readonly id: Id;
+  readonly idempotencyKey: string;
+}
+
+/** The contracts that may be sent to a flow, by type. */
+export function inputsOf({ takes, agents }: FlowPlan): ReadonlyMap<string, Contract> {
+  return new Map([...takes, ...agents.flatMap(({ offers = [] }) => offers)].map((one) => [one.type, one]));
+}
+
+/** Validates the arguments of `send`. */
+export function acceptInput(
+  inputs: ReadonlyMap<string, Contract>,
+  given: Contract,
+  data: unknown,
+  key: string | undefined,
+  id: Id,
+): [Contract, Input] {
+  checkArgument('send', 'contract', given, aContract);
+  checkArgument('send', 'key', key, is.optional(is.string));
+  const { type } = given;
+  // The host refuses a gated contract with the reason of its gate.
+  const contract = given.risk === 'gated' ? given : inputFor(inputs, type);
+  const value = acceptPayload(data, type, contract);
+  const field = contract.idempotency === 'id' ? undefined : (value as Readonly<Record<string, Json>>)[contract.idempotency];
+  const idempotencyKey = boundedKey(key ?? (field === undefined ? id : `${type}/${JSON.stringify(field)}`));
+  return [contract, { type, value, id, idempotencyKey }];
+}
 
 export class FlowClient {
   readonly #port: FlowPort;
@@ -53,12 +89,12 @@ export class FlowClient {
 
   constructor(
     port: FlowPort,
-    { takes, agents }: FlowPlan,
+    plan: FlowPlan,
     signalContracts: ReadonlyMap<string, Contract>,
     onOutput: ((output: SaidOutside) => void) | undefined,
   ) {
     this.#port = port;
-    this.#inputs = new Map([...takes, ...agents.flatMap(({ offers = [] }) => offers)].map((one) => [one.type, one]));
+    this.#inputs = inputsOf(plan);
     this.#signalContracts = signalContracts;
     this.#onOutput = onOutput;
     this.#admission = new Admission(
@@ -85,13 +121,21 @@ export class FlowClient {
     });
   }
 
-  result(id: string, signal?: AbortSignal): Promise<unknown> {
+  /** Sends an input that `acceptInput` has validated in another process. */
+  submit(input: Input): Promise<Receipt> {
+    return this.guard(async () => this.#submit(inputFor(this.#inputs, input.type), input, null));
+  }
+
+  /** `sent`: the input is still being sent. Watching from the start saves reading the result from the store. */
+  result(id: string, signal?: AbortSignal, sent?: Promise<unknown>): Promise<unknown> {
     return this.guard(async () => {
       checkArgument('result', 'id', id, anId);
       const { last, stop } = this.#watch(id);
       signal?.addEventListener('abort', stop);
       try {
-        const record = signal?.aborted !== true && (await this.isPending(id)) ? await last : null;
+        if (sent !== undefined) await sent;
+        if (signal?.aborted === true || !(await this.isPending(id))) stop();
+        const record = await last;
         signal?.throwIfAborted();
         return await this.#valueOf(id, record);
       } finally {
@@ -130,10 +174,11 @@ export class FlowClient {
     });
   }
 
-  cancel(id: string): Promise<boolean> {
+  /** A repeated `key` gets the answer of the first request. */
+  cancel(id: string, key?: string): Promise<boolean> {
     return this.guard(async () => {
       checkArgument('cancel', 'id', id, anId);
-      return (await this.#port.say(contracts.CancelIntent, { id }, CONTROL)) !== 0;
+      return (await this.#port.say(contracts.CancelIntent, { id }, controlOnce(key))) !== 0;
     });
   }
 
@@ -173,10 +218,22 @@ export class FlowClient {
     });
   }
 
-  retry(letter: string): Promise<void> {
+  retry(letter: string, key?: string): Promise<void> {
     return this.guard(async () => {
       checkArgument('retry', 'letter', letter, is.text);
-      await this.#port.say(own.RetryDead, { key: letter }, CONTROL);
+      await this.#port.say(own.RetryDead, { key: letter }, controlOnce(key));
+    });
+  }
+
+  /** Of a partition: resolves when these others have committed all that it has sent them so far. */
+  transferred(destinations: readonly number[]): Promise<void> {
+    return this.guard(async () => {
+      const totals = (): Promise<StreamTotals> => this.#ask({ ask: 'streams' }) as Promise<StreamTotals>;
+      const { sent } = await totals();
+      await this.#until(async () => {
+        const { acknowledged } = await totals();
+        return destinations.every((to) => acknowledged[to]! >= sent[to]!);
+      });
     });
   }
 
@@ -240,15 +297,14 @@ export class FlowClient {
   }
 
   async #send(given: Contract, data: unknown, key: string | undefined, id: Id, causation: Id | null): Promise<Receipt> {
-    checkArgument('send', 'contract', given, aContract);
-    checkArgument('send', 'key', key, is.optional(is.string));
     if (this.#isStopping) throw closing();
-    const { type } = given;
-    // The host refuses a gated contract with the reason of its gate.
-    const contract = given.risk === 'gated' ? given : this.#input(type);
-    const value = acceptPayload(data, type, contract);
-    const field = contract.idempotency === 'id' ? undefined : (value as Readonly<Record<string, Json>>)[contract.idempotency];
-    const idempotencyKey = boundedKey(key ?? (field === undefined ? id : `${type}/${JSON.stringify(field)}`));
+    const [contract, input] = acceptInput(this.#inputs, given, data, key, id);
+    const receipt = await this.#submit(contract, input, causation);
+    if (receipt.conflict === true) warnOfConflict(contract.type, receipt.id);
+    return receipt;
+  }
+
+  async #submit(contract: Contract, { type, value, id, idempotencyKey }: Input, causation: Id | null): Promise<Receipt> {
     const spoken = { id, idempotencyKey, causation };
     const isPlain = staysInline(value, contract) && this.#sends.isIdle;
     const stored = isPlain ? value : await this.#sends.add(() => storePayload(this.#port.blobs, value, type, contract));
@@ -263,15 +319,7 @@ export class FlowClient {
     if (typeof answer !== 'string') return { id };
     const first = answerIn(answer) as Id;
     if (first === id || !isReceiptForOther(answer, type, stored)) return { id: first };
-    warnOfConflict(type, first);
     return { id: first, conflict: true };
-  }
-
-  #input(type: string): Contract {
-    const contract = this.#inputs.get(type);
-    if (contract !== undefined) return contract;
-    const known = [...this.#inputs.keys()].filter((one) => !one.startsWith('skein.'));
-    throw new InvalidDataError(`${type} is not an input of this flow, which accepts ${known.join(', ')}`);
   }
 
   /** `last` resolves with the last result record of the input, or with null if the records have to be read. */
@@ -362,6 +410,17 @@ class Sequence {
     this.#last = done.then(noop, noop).then(() => (this.#open -= 1));
     return done;
   }
+}
+
+export function inputFor(inputs: ReadonlyMap<string, Contract>, type: string): Contract {
+  const contract = inputs.get(type);
+  if (contract !== undefined) return contract;
+  const known = [...inputs.keys()].filter((one) => !one.startsWith('skein.'));
+  throw new InvalidDataError(`${type} is not an input of this flow, which accepts ${known.join(', ')}`);
+}
+
+function controlOnce(key: string | undefined): typeof CONTROL & { readonly idempotencyKey?: string } {
+  return key === undefined ? CONTROL : { ...CONTROL, idempotencyKey: key };
 }
 
 function noop(): void {}

@@ -18,6 +18,7 @@ import {
   isSystemAgent,
   misfits,
   OUTPUT_AGENT,
+  type PartitionOptions,
 } from './core/index.ts';
 import type { FlowDefinition } from './flow.ts';
 import { acceptPayload } from './payloads.ts';
@@ -37,6 +38,10 @@ export interface FlowInternals {
   readonly systemOutputs?: readonly Contract[] | undefined;
   /** Called once the event is durable. */
   readonly onEvent?: ((event: FlowEvent) => void) | undefined;
+  /** Makes the flow a partition of a fleet in a cluster. */
+  readonly partition?: PartitionOptions | undefined;
+  /** Runs the handler of a message that may have killed the process, while no other such handler of the process runs. */
+  readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
 }
 
 export interface FlowDescription {
@@ -116,13 +121,14 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     keepResultsMs,
     namesSenders: fleet !== undefined,
     hasEvents: onEvent !== undefined,
+    partition: options.partition,
   };
   return {
     plan,
     rooms: [() => new FlowRoom(room)],
     atOnce: Object.fromEntries(plan.agents.map((one) => [`flow.${one.name}`, one.atOnce])),
     connect(port, holds) {
-      const activities = new FlowActivities(agents, port, { holds, extendContext });
+      const activities = new FlowActivities(agents, port, { holds, extendContext, isolate: options.isolate });
       const client = new FlowClient(port, plan, activities.signalContracts, guarded(`onOutput of ${owner}`, onOutput));
       const report = guarded(`onEvent of ${owner}`, onEvent);
       return {
@@ -156,12 +162,12 @@ export function guarded<T>(what: string, callback: ((value: T) => unknown) | und
   };
 }
 
-function planAgents({ name, agents, systemOutputs = [] }: FlowDefinition & FlowInternals): PlannedAgent[] {
+function planAgents({ name, fleet = name, agents, systemOutputs = [] }: FlowDefinition & FlowInternals): PlannedAgent[] {
   const share = Math.floor((IN_FLIGHT_MAX - OUTPUT_CONCURRENCY) / Math.max(1, agents.length));
   const planned = agents.map(({ plan, run }) => {
     const says = isSystemAgent(plan.name) ? plan.says : [...plan.says, ...systemOutputs];
     // The scope of the address `agent:<flow>/<agent>`, if the names allow one and the activity has room for it.
-    const own = `agent/${name}:${plan.name}`;
+    const own = `agent/${fleet}:${plan.name}`;
     const scopes = isHaltScope(own) && plan.scopes.length < SCOPES_MAX ? [own, ...plan.scopes] : plan.scopes;
     return { plan: { ...plan, says, scopes, atOnce: Math.min(plan.atOnce, share) }, run };
   });

@@ -1,6 +1,8 @@
 /** Which items wait for which: the open calls of each handler. Rebuilt from the `caller` field of the called items. */
-import { PassingMap } from '../../../kernel/index.ts';
+import { PassingMap, sha256Hex } from '../../../kernel/index.ts';
 import type { Item, Items } from './items.ts';
+
+const CALLERS_MAX = 256;
 
 /** One `call` or `callAll`. */
 export class Call {
@@ -56,8 +58,21 @@ export class Calls {
   /** Whether `agent` is the caller or one of those that wait for it. */
   isRecursive(caller: Item, agent: string): boolean {
     for (let item: Item | undefined = caller; item !== undefined; item = this.#items.get(item.record.caller?.key ?? ''))
-      if (item.record.agent === agent) return true;
+      if (item.record.agent === agent || item.record.callers?.includes(agent) === true) return true;
     return false;
+  }
+
+  /** `ItemRecord.callers` for a call that `caller` makes: the nearest agents and lanes, in any partition, that wait for it. */
+  chainOf(caller: Item, laneOf: (item: Item) => string): string[] {
+    const chain = new Set<string>();
+    let item: Item | undefined = caller;
+    for (; item !== undefined && chain.size < CALLERS_MAX; item = this.#items.get(item.record.caller?.key ?? '')) {
+      const { agent, callers = [] } = item.record;
+      chain.add(agent);
+      if (laneOf(item) !== item.id) chain.add(laneName(agent, laneOf(item)));
+      for (const one of callers) chain.add(one);
+    }
+    return [...chain].slice(0, CALLERS_MAX);
   }
 
   /**
@@ -73,4 +88,9 @@ export class Calls {
     }
     return false;
   }
+}
+
+/** Short, because an ordering key can be long. */
+export function laneName(agent: string, lane: string): string {
+  return `${agent}/${sha256Hex(lane).slice(0, 24)}`;
 }

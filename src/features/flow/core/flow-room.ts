@@ -9,6 +9,7 @@ import type { ColdEffects, ColdRoom, ColdRoomInput, Context, RecordsInput, Store
 import type { Contract, Envelope } from '../../../protocol/index.ts';
 import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
 import { EXPIRY, OUTPUT_TABLE, RANGE_TABLE, RESULT_AGE_TABLE, RESULT_TABLE } from './archive.ts';
+import { Arrivals } from './arrivals.ts';
 import { BUDGET_TABLE } from './budgets.ts';
 import type { Release } from './canary.ts';
 import { RELEASE_TABLE } from './editions.ts';
@@ -18,10 +19,12 @@ import { FLOW_ROOM, misfits } from './plan.ts';
 import { Rate, RATE_TABLE } from './rate.ts';
 import { receiptOf } from './receipt.ts';
 import { Runs } from './runs.ts';
+import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './spans.ts';
 import type { FlowMessage } from './speech.ts';
 import { STATE_TABLE, STATEFUL_TABLE } from './state.ts';
 import { type FlowStatus, type Outline, outlineOf, placesLeft, statusOf } from './status.ts';
 import { type Report, type SignalState, STEP_TABLE } from './steps.ts';
+import { OUTBOUND_TABLE, STREAM_TABLE, type StreamTotals, type Transfer, type TransferBatch } from './streams.ts';
 import { SIGNAL_TABLE, WAIT_TABLE } from './waits.ts';
 import { type FlowRoomOptions, Workload } from './workload.ts';
 
@@ -37,7 +40,8 @@ const COMMANDS: readonly Contract[] = [
   flow.StopIntent,
   flow.DecideIntent,
 ];
-const COMMAND_TYPES: ReadonlySet<string> = new Set(COMMANDS.map(({ type }) => type));
+const PARTITION_COMMANDS: readonly Contract[] = [flow.TransferIntent, flow.TransferredIntent];
+const COMMAND_TYPES: ReadonlySet<string> = new Set([...COMMANDS, ...PARTITION_COMMANDS].map(({ type }) => type));
 
 export type FlowQuestion =
   | { readonly ask: 'status' }
@@ -47,9 +51,14 @@ export type FlowQuestion =
   | { readonly ask: 'running' }
   /** Whether the result of this input is still to come. */
   | { readonly ask: 'pending'; readonly id: string }
-  | { readonly ask: 'signals'; readonly id: string };
+  | { readonly ask: 'signals'; readonly id: string }
+  /** Of a partition: the next transfers to another one. */
+  | { readonly ask: 'transfers'; readonly to: number; readonly after: number }
+  | { readonly ask: 'streams' | 'congested' };
 
-export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | SignalState | number | boolean> {
+type FlowAnswer = FlowStatus | SignalState | TransferBatch | StreamTotals | readonly string[] | number | boolean;
+
+export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
   readonly name: string = FLOW_ROOM;
   readonly recordVersion = 2;
   readonly contracts: readonly Contract[];
@@ -67,7 +76,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | SignalState
     this.#work = new Workload(options);
     this.#runs = new Runs(this.#work);
     const open = [flow.TakeIntent, flow.TakeAnyIntent, flow.LookIntent, flow.ApproveIntent];
-    this.contracts = [...open, ...COMMANDS, ...this.#work.contracts.values()];
+    const commands = options.partition === undefined ? COMMANDS : [...COMMANDS, ...PARTITION_COMMANDS];
+    this.contracts = [...open, ...commands, ...this.#work.contracts.values()];
   }
 
   load(records: Iterable<StoredRecord>, now: Millis, out: ColdEffects): void {
@@ -88,12 +98,16 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | SignalState
       else if (table === APPROVAL_TABLE) work.approvals.load(key, value);
       else if (table === BUDGET_TABLE) runs.budgets.load(key, value);
       else if (table === STOPPED_TABLE) wasClosed = true;
+      else if (table === OUTBOUND_TABLE || table === STREAM_TABLE) this.#loadStream(table, key, value);
+      else if (table === SPAN_TABLE) work.partition!.spans.loadSpan(key, value, now, out);
+      else if (table === WANT_TABLE) work.partition!.spans.loadWant(value);
       else if (table === 'memory') runs.states.migrate(key, value, out);
       else if (table === 'said') work.archive.migrate(key, value, out);
     out.put('outline', FLOW_ROOM, this.#outline as unknown as Json);
     if (wasClosed) out.put(STOPPED_TABLE, FLOW_ROOM, null);
     for (const [name, line] of work.lines)
-      if (line.agent.rateLimit !== undefined) line.rate = new Rate(line.agent.rateLimit, now, rates.get(name));
+      if (line.agent.rateLimit !== undefined && work.partition === undefined)
+        line.rate = new Rate(line.agent.rateLimit, now, rates.get(name));
     runs.editions.load(releases, now, out);
     runs.budgets.loaded(now, out);
     runs.inherit(
@@ -112,12 +126,14 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | SignalState
     else this.#fire(input.key, context.now, out);
     this.#runs.startAll(context, out);
     this.#work.items.flush(out);
+    this.#flushPartition(context.now, out);
   }
 
-  query(question: FlowQuestion): FlowStatus | SignalState | number | boolean {
-    const { lines, items, counters, approvals, archive } = this.#work;
+  query(question: FlowQuestion): FlowAnswer {
+    const { lines, items, counters, approvals, archive, partition } = this.#work;
     switch (question.ask) {
       case 'capacity':
+        if (partition !== undefined && (partition.isBacklogged || partition.streams.isCongested())) return 0;
         return Math.min(
           ...[...lines.values()].map(({ size, suspended, agent }) => placesLeft(size - suspended, agent.waitingMax)),
         );
@@ -127,6 +143,12 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | SignalState
         return [...items.causedBy(question.id)].some(({ record }) => record.resultId === question.id);
       case 'signals':
         return this.#work.waits.describe(question.id);
+      case 'transfers':
+        return partition!.streams.batch(question.to, question.after);
+      case 'congested':
+        return this.#work.congested;
+      case 'streams':
+        return partition!.streams.totals;
       case 'status':
         return statusOf(this.#outline, {
           queues: lines,
@@ -139,15 +161,31 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | SignalState
     }
   }
 
+  #loadStream(table: string, key: string, value: Json): void {
+    const transfer = value as unknown as Transfer;
+    // Code that has dropped the agent would hold up the stream for good.
+    if (table === OUTBOUND_TABLE && transfer.is === 'message') this.#work.contractFor(transfer.agent, transfer.type);
+    this.#work.partition!.streams.load(table, key, value);
+  }
+
+  #flushPartition(now: Millis, out: ColdEffects): void {
+    const { partition, items, waits, lines } = this.#work;
+    if (partition === undefined) return;
+    for (const id of partition.spans.flush((one) => items.hasCausedBy(one), out)) waits.expire(id, now, out);
+    partition.streams.flush(out);
+    for (const { agent, running } of lines.values()) this.#options.partition!.limits.settle(agent, running, now);
+  }
+
   #fire(timer: string, now: Millis, out: ColdEffects): void {
     const work = this.#work;
     if (timer === EXPIRY) return work.archive.sweep(now, out);
+    if (timer.startsWith(SPAN_TIMER)) return work.partition!.spans.fire(timer);
     const retried = work.items.get(timer);
     if (retried !== undefined) return work.requeue(retried);
     const woken = work.waits.fire(timer, out);
     // A loop that waits for a timer in each round is meant to go on.
     const input = woken === null ? undefined : work.followed.get(woken.record.correlation);
-    if (input !== undefined) input.looped = 0;
+    if (input !== undefined) Object.assign(input, { looped: 0, since: now });
   }
 
   #read({ key, records }: RecordsInput, context: Context, out: ColdEffects): void {
@@ -158,13 +196,16 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | SignalState
     assert(records.length === 1, `the message of ${key} is missing from the store`);
     item.message = messageFrom(records[0]!.value);
     const { refusal } = item.record;
-    if (refusal === undefined) this.#runs.start(item, context, out);
+    if (item.record.remote !== undefined) work.delegate(item, out);
+    else if (refusal === undefined) this.#runs.start(item, context, out);
     else work.giveUp(item, refusal, context, out);
   }
 
   #receive(envelope: Envelope, context: Context, out: ColdEffects): void {
     const { type, source } = envelope;
-    if (type === flow.LookIntent.type) return out.answer({ open: this.#work.items.size, gated: this.#runs.gatedSent });
+    const { items, partition } = this.#work;
+    if (type === flow.LookIntent.type)
+      return out.answer({ open: items.size + (partition?.streams.size ?? 0), gated: this.#runs.gatedSent });
     if (type === flow.ApproveIntent.type) return this.#approve(envelope.data as ApprovalDecision, context, out);
     if (!COMMAND_TYPES.has(type)) return this.#take(envelope, context, out);
     if (source === this.#options.address) return this.#command(envelope, context, out);
@@ -179,15 +220,17 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowStatus | SignalState
       for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
     } else if (type === flow.SignalIntent.type) {
       const { id, name, data: value } = data as flow.Signal;
-      const outcome = work.waits.signal(id, name, value as Json, out);
+      const outcome = work.partition?.spans.isBranch(id) === true ? 'not-open' : work.waits.signal(id, name, value as Json, out);
       if (outcome === 'taken') out.audit({ kind: 'decision', body: { message: id, signal: name } });
       out.answer(envelope.idempotencyKey === envelope.id ? outcome : receiptOf(outcome, name, value as Json));
     } else if (type === flow.CancelIntent.type) {
-      const { id } = data as flow.Cancel;
-      const items = [...work.items.causedBy(id)];
-      const cancelled = work.cancel(items, context, out);
-      if (cancelled > 0) out.audit({ kind: 'decision', body: { message: id, cancelled } });
-      out.answer(cancelled);
+      out.answer(work.cancelInput((data as flow.Cancel).id as Id, context, out));
+    } else if (type === flow.TransferIntent.type) {
+      const { from, ...batch } = data as TransferBatch & { readonly from: number };
+      out.answer(new Arrivals(work, work.partition!).receive(from, batch, context, out) as unknown as Json);
+    } else if (type === flow.TransferredIntent.type) {
+      const { to, ...receipt } = data as flow.Transferred;
+      work.partition!.streams.acknowledge(to, receipt, out);
     } else if (type === flow.StopIntent.type) {
       this.#runs.isStopped = true;
       if (this.#runs.count > 0) out.put(STOPPED_TABLE, FLOW_ROOM, true);

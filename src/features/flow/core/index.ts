@@ -27,7 +27,11 @@ export { EVENT_TABLE, type FlowEvent } from './events.ts';
 export { type FlowQuestion, FlowRoom } from './flow-room.ts';
 export { ITEM_TABLE, type ItemRecord, messageFrom, PAYLOAD_TABLE } from './items.ts';
 export { FLOW_ROOM, type FlowAgent, type FlowPlan, isSystemAgent, misfits, type NextEdition, WHOLE } from './plan.ts';
-export { type RateLimit } from './rate.ts';
+export { destinationOf, type Layout, orderingKeyOf, OUTPUT_PARTITION, ownerOf, spread } from './layout.ts';
+export type { SharedLimits } from './line.ts';
+export type { PartitionOptions } from './partition.ts';
+export { burstOf, type RateLimit } from './rate.ts';
+export { OUTBOUND_TABLE, type StreamTotals, type TransferBatch, type TransferReceipt } from './streams.ts';
 export {
   type AgentPayload,
   type Emitted,

@@ -2,9 +2,10 @@
  * The open items of a flow: one for each message and agent that has not finished it. An item's record is small and stays in memory.
  * Its message and its step log are cold records, each written once.
  */
-import { canonicalJson, getField, type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
+import { type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
 import type { Effects, Tried } from '../../../ports/index.ts';
 import { blobOf, type Contract, type Refusal } from '../../../protocol/index.ts';
+import { orderingKeyOf } from './layout.ts';
 import type { FlowMessage } from './speech.ts';
 import { STEP_TABLE, type StepEntry, stepKey } from './steps.ts';
 
@@ -74,6 +75,14 @@ export class ItemRecord {
   crashes: Crashes | undefined = undefined;
   /** It becomes a dead letter as soon as its message has been read. */
   refusal: Refusal | undefined = undefined;
+  /** It is in no queue: it stands in for an item of this partition, whose ending it passes on. */
+  remote: number | undefined = undefined;
+  /** A stand-in whose message is sent as soon as it has been read. */
+  unsent: true | undefined = undefined;
+  /** The partition of its stand-in. */
+  origin: number | undefined = undefined;
+  /** For a call from another partition: the agents and the ordering keys of the handlers that wait for it. */
+  callers: readonly string[] | undefined = undefined;
 }
 
 export class Item {
@@ -132,6 +141,10 @@ export class Items {
   causedBy(id: string): Iterable<Item> {
     const found = this.#byCorrelation.get(id as Id);
     return found === undefined ? this.ofMessage(id) : found instanceof Item ? [found] : found;
+  }
+
+  hasCausedBy(id: string): boolean {
+    return this.causedBy(id)[Symbol.iterator]().next().done !== true;
   }
 
   /** Record version 1 kept the message in the item. `contractOf` may throw for a type that the flow no longer has. */
@@ -199,17 +212,13 @@ export class Items {
     this.#changed.clear();
   }
 
-  #attach(item: Item, message: FlowMessage, { orderingKey: field }: Contract, out: Effects): void {
+  #attach(item: Item, message: FlowMessage, contract: Contract, out: Effects): void {
     const { record } = item;
-    const given = field === null ? undefined : getField(message.data, field);
-    const key = given === undefined && field === 'id' ? message.id : given;
     record.type = message.type;
     record.correlation = message.correlation;
-    record.orderingKey = key === undefined ? undefined : canonicalJson(key);
+    record.orderingKey = orderingKeyOf(contract, message.data, message.id);
     item.message = message;
-    // As text it keeps the order of its fields, which a handler that runs again may depend on.
-    const text = blobOf(message.data) === null ? JSON.stringify(message) : null;
-    out.put(PAYLOAD_TABLE, item.key, text !== null && text.length <= TEXT_CHARS_MAX ? text : (message as unknown as Json));
+    out.put(PAYLOAD_TABLE, item.key, messageRecord(message));
     this.save(item);
   }
 
@@ -220,6 +229,12 @@ export class Items {
     if (group instanceof Set) group.add(item);
     else this.#byCorrelation.set(correlation, group === undefined ? item : new Set([group, item]));
   }
+}
+
+/** A record of `PAYLOAD_TABLE`. As text it keeps the order of its fields, which a handler that runs again may depend on. */
+export function messageRecord(message: FlowMessage): Json {
+  const text = blobOf(message.data) === null ? JSON.stringify(message) : null;
+  return text !== null && text.length <= TEXT_CHARS_MAX ? text : (message as unknown as Json);
 }
 
 /** Reads a record of `PAYLOAD_TABLE`. */

@@ -27,6 +27,17 @@ const [HALTED_MS, HALTED_MS_MAX] = [500, 5_000]; // each look is two entries of 
 /** What a try says about what the agent calls: nothing, where the agent itself gave up or nobody knows how it ended. */
 export type Ended = 'worked' | 'failed' | 'unclear' | 'halted';
 
+/**
+ * The concurrency and rate limits that a partition shares with others. It is the actor's only input that is not a message, and
+ * decides only when a handler starts. After a refusal its owner sends the actor a message once it is worth asking again.
+ */
+export interface SharedLimits {
+  /** Takes a slot for one more handler, and a unit of the rate unless the attempt `isResumed`. */
+  take(agent: FlowAgent, running: number, isResumed: boolean, now: number): boolean;
+  /** The actor has started all that it can for now. */
+  settle(agent: FlowAgent, running: number, now: number): void;
+}
+
 export class Line {
   readonly agent: FlowAgent;
   rate: Rate | null = null;
@@ -36,6 +47,7 @@ export class Line {
   /** Attempts that continue after a wait. They go first, and the rate limit has counted them already. */
   readonly #resumed = new KeyQueue();
   readonly #breaker: CircuitBreaker;
+  readonly #shared: SharedLimits | undefined;
   readonly #permits = new PassingMap<string, number>();
   #restsUntil = 0;
   #limitedUntil = 0;
@@ -45,8 +57,9 @@ export class Line {
   /** Items that wait for a timer, a signal, a call or an approval. They do not fill the queue. */
   suspended = 0;
 
-  constructor(agent: FlowAgent) {
+  constructor(agent: FlowAgent, shared?: SharedLimits) {
     this.agent = agent;
+    this.#shared = shared;
     this.#breaker = new CircuitBreaker({ ...CALLS, probeMs: Math.min(agent.timeoutMs, PROBE_MS_MAX) });
   }
 
@@ -103,6 +116,10 @@ export class Line {
     const admitted = this.#breaker.admit(now);
     if (!admitted.ok) {
       this.#restsUntil = now + admitted.retryAfterMs;
+      return false;
+    }
+    if (this.#shared?.take(this.agent, this.running, isResumed, now) === false) {
+      this.#breaker.withdraw(admitted.permit, now);
       return false;
     }
     const waitMs = isResumed ? 0 : (this.rate?.take(now) ?? 0);

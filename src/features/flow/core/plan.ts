@@ -16,6 +16,8 @@ export interface FlowAgent {
   readonly offers?: readonly Contract[];
   readonly rateLimit?: RateLimit;
   readonly budget?: Budget;
+  /** In a cluster: the labels of the nodes that may run it. */
+  readonly placement?: Readonly<Record<string, string>>;
   /**
    * key: messages with the same ordering key come one after the other, those without one in any order. all: each message waits for the
    * one before it. What an agent remembers belongs to the key, or to all.

@@ -48,12 +48,15 @@ export class Runs {
     this.budgets = new Budgets(
       agents.filter(({ name }) => !isSystemAgent(name)),
       budget,
+      work.options.partition?.budgets,
     );
   }
 
   inherit(running: readonly Item[], wasClosed: boolean): void {
     for (const item of running) this.#inherited.add(item);
-    this.#lastEnd = wasClosed ? 'closed' : running.length === 1 ? 'alone' : 'crashed';
+    const holder = this.#work.options.partition?.previousHolder ?? 'isolating';
+    if (wasClosed || holder === 'survived') this.#lastEnd = 'closed';
+    else this.#lastEnd = running.length === 1 && holder === 'isolating' ? 'alone' : 'crashed';
   }
 
   get count(): number {
@@ -113,7 +116,8 @@ export class Runs {
     if (edition !== undefined) payload.edition = edition;
     if (record.log !== undefined) payload.hasSteps = true;
     if (record.spends !== undefined) payload.spends = record.spends;
-    if (record.resultId !== undefined || record.caller !== undefined) payload.hasResult = true;
+    if (record.resultId !== undefined || record.caller !== undefined || record.origin !== undefined) payload.hasResult = true;
+    if (work.partition !== undefined && needsIsolation(item)) payload.isSuspect = true;
     if (lane !== item.id && this.states.isUsedBy(name)) payload.stateOf = `${name}/${lane}`;
     const activity: Activity = {
       name: `flow.${name}`,
@@ -259,8 +263,12 @@ export class Runs {
 
   /** Backpressure: an agent starts nothing while the queue of an agent after it is full. */
   #isHeldBack({ agent }: Line): boolean {
-    const { consumers, lines } = this.#work;
-    return this.#blocking.size === 0 && consumers.get(agent.name)!.downstream.some((name) => lines.get(name)!.isCongested);
+    const { consumers, lines, partition } = this.#work;
+    if (this.#blocking.size > 0) return false;
+    if (partition?.isBacklogged === true && !isSystemAgent(agent.name)) return true;
+    return consumers
+      .get(agent.name)!
+      .downstream.some((name) => lines.get(name)!.isCongested || partition?.streams.isCongested(name) === true);
   }
 
   /** The stable version takes over from a canary, whose steps it need not match. */
@@ -325,7 +333,7 @@ export class Runs {
     if (done.results !== undefined) body['results'] = done.results;
     out.audit({ kind: 'decision', body });
     work.event(item, 'completed', undefined, out);
-    if (agent === OUTPUT_AGENT) work.archive.publish(item.message!, out);
+    if (agent === OUTPUT_AGENT) work.publish(item.message!, out);
     work.finish(item, { value: done.result ?? null }, context, out);
     const source = work.sourceOf(agent);
     for (const { type, data, held } of emitted) {
@@ -333,6 +341,7 @@ export class Runs {
       // It passes the host's gate, which allows it, trims it or makes it a dead letter, and comes back.
       if (contract.risk === 'gated') {
         this.gatedSent += 1;
+        work.partition?.spans.linger(correlation, now, out);
         out.send({ contract, data, audience: address, subject: agent, correlation, causation: correlation });
       } else {
         const message = { id: context.nextId(), type, data, source, time: now, correlation, causation: item.id, approvals: [] };

@@ -41,6 +41,8 @@ export interface AgentPayload {
   readonly spends?: number;
   /** The handler's return value is kept. */
   readonly hasResult?: true;
+  /** In a partition: it may have killed the process, so no suspect of another partition may run beside it. */
+  readonly isSuspect?: true;
   readonly approval?: ApprovalState;
   /** For a run without a host: the state as a value. The outcome then has `memory` instead of `state`. */
   readonly memory?: Json;

@@ -149,8 +149,8 @@ export function readStatus(records: Iterable<StoredRecord>): { readonly name: st
     else if (table === APPROVAL_TABLE) requests.push(value as unknown as ApprovalRecord);
     else if (table === RANGE_TABLE) outputs = value as unknown as OutputRange;
     else if (table === 'item') {
-      const { agent, running, wait } = value as unknown as ItemRecord;
-      add(agent, 1, Number(running), Number(wait === 'suspended' || wait === 'approval'));
+      const { agent, running, wait, remote } = value as unknown as ItemRecord;
+      if (remote === undefined) add(agent, 1, Number(running), Number(wait === 'suspended' || wait === 'approval'));
     }
   if (outline === null) return null;
   const approvals = countWaiting(requests);

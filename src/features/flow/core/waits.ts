@@ -1,5 +1,5 @@
 /** The sleeps and signal waits of handlers, and the signals that arrived before their wait. */
-import { type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
+import { type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
 import type { Effects } from '../../../ports/index.ts';
 import type { Item, Items } from './items.ts';
 import type { Ending, Operation, SignalState } from './steps.ts';
@@ -10,13 +10,13 @@ export const SIGNAL_TABLE = 'signal';
 const WAIT_TIMER = '#wait ';
 const SIGNAL_TIMER = '#signal ';
 const EARLY_SIGNALS_MAX = 10_000; // for one message; they are held in memory
-const LINGER_MS = 1_000; // a gated message is briefly in no queue while it passes the gate
+export const LINGER_MS = 1_000; // a gated message is briefly in no queue while it passes the gate
 
 interface Wait extends Operation {
   readonly until: Millis | null;
 }
 
-interface Signal {
+export interface Signal {
   readonly id: string;
   readonly number: number;
   readonly name: string;
@@ -26,6 +26,16 @@ interface Signal {
 /** Ends an operation of an item, and resumes the item if it is suspended. */
 export type EndOperation = (item: Item, operation: Operation, ending: Ending, out: Effects) => void;
 
+/** The work of an input in the other partitions of a fleet. */
+export interface RemoteWaits {
+  isOpen(id: string): boolean;
+  /** A handler here waits for a signal, which another partition may keep. */
+  want(id: Id, name: string, out: Effects): void;
+  /** Sends a signal on if a handler in another partition waits for it. */
+  pass(id: string, name: string, data: Json, out: Effects): boolean;
+  awaited(id: string): readonly string[];
+}
+
 export class Waits {
   readonly #items: Items;
   readonly #end: EndOperation;
@@ -33,8 +43,10 @@ export class Waits {
   readonly #waits = new PassingMap<string, Wait[]>();
   /** By the id that they were sent to, the oldest first. */
   readonly #early = new Map<string, Signal[]>();
+  readonly #remote: RemoteWaits | undefined;
 
-  constructor(items: Items, end: EndOperation) {
+  constructor(items: Items, end: EndOperation, remote?: RemoteWaits) {
+    this.#remote = remote;
     this.#items = items;
     this.#end = end;
   }
@@ -54,39 +66,59 @@ export class Waits {
   /** `until` is null for a signal without a deadline. */
   begin(item: Item, { at, kind, name }: Operation, until: Millis | null, out: Effects): void {
     const operation = { at, kind, name };
-    const signal = kind === 'signal' ? (this.#take(item.id, name, out) ?? this.#take(item.record.correlation, name, out)) : null;
+    const signal = kind === 'signal' ? (this.take(item.id, name, out) ?? this.take(item.record.correlation, name, out)) : null;
     if (signal !== null) return this.#end(item, operation, { value: signal.data }, out);
     this.#items.append(item, { is: 'begun', ...operation }, out);
     const wait = { at, kind, name, until };
     out.put(WAIT_TABLE, waitKey(item.key, wait), wait);
     this.#add(item.key, wait, out);
+    if (kind === 'signal') this.#remote?.want(item.record.correlation, name, out);
   }
 
-  /** Gives a signal to the oldest handler that waits for it, or keeps it for the first that will. */
-  signal(id: string, name: string, data: Json, out: Effects): 'taken' | 'not-open' | 'full' {
-    let isOpen = false;
-    for (const item of this.#items.causedBy(id)) {
-      isOpen ||= item.record.cancelled === undefined;
-      const wait = this.#waits.get(item.key)?.find((one) => one.kind === 'signal' && namesSignal(name, one.name));
-      if (wait === undefined) continue;
-      this.#finish(item, wait, { value: data }, out);
-      return 'taken';
-    }
-    if (!isOpen) return 'not-open';
+  /**
+   * Gives a signal to the oldest handler that waits for it, or keeps it for the first that will. `isReturned`: another partition no
+   * longer waited for it, so it is older than those that are kept.
+   */
+  signal(id: string, name: string, data: Json, out: Effects, isReturned = false): 'taken' | 'not-open' | 'full' {
+    if (this.deliver(id, name, data, out) || this.#remote?.pass(id, name, data, out) === true) return 'taken';
+    if (!this.#isOpen(id)) return 'not-open';
     const early = this.#early.get(id) ?? [];
-    if (early.length >= EARLY_SIGNALS_MAX) return 'full';
-    const signal = { id, number: (early.at(-1)?.number ?? 0) + 1, name, data };
+    if (early.length >= EARLY_SIGNALS_MAX && !isReturned) return 'full';
+    const signal = { id, number: isReturned ? (early[0]?.number ?? 2) - 1 : (early.at(-1)?.number ?? 0) + 1, name, data };
     this.#keep(signal);
     out.put(SIGNAL_TABLE, signalKey(signal), signal);
     return 'taken';
   }
 
+  /** Gives a signal to the oldest handler here that waits for it. False if none does. */
+  deliver(id: string, name: string, data: Json, out: Effects): boolean {
+    for (const item of this.#items.causedBy(id)) {
+      const wait = this.#waits.get(item.key)?.find((one) => one.kind === 'signal' && namesSignal(name, one.name));
+      if (wait === undefined) continue;
+      this.#finish(item, wait, { value: data }, out);
+      return true;
+    }
+    return false;
+  }
+
+  /** Removes the oldest kept signal that a wait for `name` receives. */
+  take(id: string, name: string, out: Effects): Signal | null {
+    const early = this.#early.get(id) ?? [];
+    const index = early.findIndex((one) => namesSignal(one.name, name));
+    if (index < 0) return null;
+    const signal = early.splice(index, 1)[0]!;
+    if (early.length === 0) this.#early.delete(id);
+    out.put(SIGNAL_TABLE, signalKey(signal), null);
+    return signal;
+  }
+
   /** The signals that were sent to `id` and not received yet, and those that its handlers wait for. */
   describe(id: string): SignalState {
     const awaited = [...this.#items.causedBy(id)].flatMap(({ key }) => this.#waits.get(key) ?? []);
+    const names = awaited.flatMap(({ kind, name }) => (kind === 'signal' ? [name] : []));
     return {
       kept: [...new Set(this.#early.get(id)?.map(({ name }) => name))],
-      awaited: [...new Set(awaited.flatMap(({ kind, name }) => (kind === 'signal' ? [name] : [])))],
+      awaited: [...new Set([...names, ...(this.#remote?.awaited(id) ?? [])])],
     };
   }
 
@@ -108,7 +140,18 @@ export class Waits {
     for (const wait of this.#waits.get(item.key) ?? []) this.#forget(item, wait, out);
     this.#waits.delete(item.key);
     if (this.#early.size === 0) return;
-    for (const id of [item.id, item.record.correlation]) if (this.#early.has(id)) out.timer(SIGNAL_TIMER + id, now + LINGER_MS);
+    for (const id of [item.id, item.record.correlation]) this.expire(id, now, out);
+  }
+
+  /** Drops the signals that are kept for `id` unless it still has work a moment later. */
+  expire(id: string, now: Millis, out: Effects): void {
+    if (this.#early.has(id)) out.timer(SIGNAL_TIMER + id, now + LINGER_MS);
+  }
+
+  #isOpen(id: string): boolean {
+    for (const { record } of this.#items.causedBy(id))
+      if (record.cancelled === undefined && record.remote === undefined) return true;
+    return this.#remote?.isOpen(id) === true;
   }
 
   #add(itemKey: string, wait: Wait, out: Effects): void {
@@ -135,21 +178,11 @@ export class Waits {
   #keep(signal: Signal): void {
     const early = this.#early.get(signal.id);
     if (early === undefined) this.#early.set(signal.id, [signal]);
-    else early.push(signal);
-  }
-
-  #take(id: string, name: string, out: Effects): Signal | null {
-    const early = this.#early.get(id) ?? [];
-    const index = early.findIndex((one) => namesSignal(one.name, name));
-    if (index < 0) return null;
-    const signal = early.splice(index, 1)[0]!;
-    if (early.length === 0) this.#early.delete(id);
-    out.put(SIGNAL_TABLE, signalKey(signal), null);
-    return signal;
+    else early.splice(early.findLastIndex(({ number }) => number < signal.number) + 1, 0, signal);
   }
 
   #dropSignals(id: string, out: Effects): void {
-    if (this.#items.causedBy(id)[Symbol.iterator]().next().done !== true) return;
+    if (this.#items.hasCausedBy(id) || this.#remote?.isOpen(id) === true) return;
     for (const signal of this.#early.get(id) ?? []) out.put(SIGNAL_TABLE, signalKey(signal), null);
     this.#early.delete(id);
   }

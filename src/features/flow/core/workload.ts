@@ -11,14 +11,17 @@ import { carryingBlobs, type Contract, makeEnvelope, type Refusal } from '../../
 import { Approvals, type Held, isHeld, OUTPUT_AGENT } from './approvals.ts';
 import { Archive } from './archive.ts';
 import type { Budget } from './budgets.ts';
-import { Calls } from './calls.ts';
+import { Calls, laneName } from './calls.ts';
 import { EVENT_TABLE, eventKey, type FlowEvent } from './events.ts';
 import { type Item, Items, PAYLOAD_TABLE } from './items.ts';
+import { destinationOf, orderingKeyOf } from './layout.ts';
 import { Line } from './line.ts';
+import { Partition, type PartitionOptions } from './partition.ts';
 import { consumersOf, FLOW_ROOM, type FlowAgent, type FlowPlan } from './plan.ts';
 import type { FlowMessage } from './speech.ts';
 import { Counters } from './status.ts';
 import type { Ending, Operation, StoredError } from './steps.ts';
+import type { Followed } from './streams.ts';
 import { Suspects } from './suspects.ts';
 import { Waits } from './waits.ts';
 
@@ -41,6 +44,8 @@ export interface FlowRoomOptions extends FlowPlan {
   readonly namesSenders?: boolean;
   /** Writes `EVENT_TABLE`. */
   readonly hasEvents?: boolean;
+  /** Present if the flow is a partition of a fleet in a cluster. */
+  readonly partition?: PartitionOptions | undefined;
 }
 
 /** How a message is routed. */
@@ -66,8 +71,9 @@ export class Workload {
   readonly approvals: Approvals;
   readonly suspects: Suspects = new Suspects();
   readonly counters: Counters = new Counters();
-  /** Recent inputs: when they arrived, and how many of their messages went around a cycle. */
-  readonly followed: PassingMap<Id, { readonly at: Millis; looped: number }> = new PassingMap();
+  readonly partition: Partition | undefined;
+  /** Recent inputs. */
+  readonly followed: PassingMap<Id, Followed> = new PassingMap();
   /** By type. */
   readonly #takers = new Map<string, string[]>();
   readonly #offerers = new Map<string, string>();
@@ -78,10 +84,15 @@ export class Workload {
     this.options = options;
     const used = agents.flatMap(({ takes, says }) => [...takes, ...says]);
     this.contracts = new Map(used.map((one) => [one.type, carryingBlobs(one)]));
-    this.lines = new Map(agents.map((agent) => [agent.name, new Line(agent)]));
+    this.lines = new Map(agents.map((agent) => [agent.name, new Line(agent, options.partition?.limits)]));
+    this.partition = options.partition === undefined ? undefined : new Partition(options.partition, options.address);
     this.consumers = consumersOf(agents);
     this.items = new Items(agents.map(({ name }) => name));
-    this.waits = new Waits(this.items, (item, operation, ending, out) => this.endOperation(item, operation, ending, out));
+    this.waits = new Waits(
+      this.items,
+      (item, operation, ending, out) => this.endOperation(item, operation, ending, out),
+      this.partition?.spans,
+    );
     this.calls = new Calls(this.items);
     this.archive = new Archive(options.keepOutputs, options.keepResultsMs);
     this.approvals = new Approvals(options.address);
@@ -98,6 +109,11 @@ export class Workload {
   /** Items of one lane run one after the other. An item without an ordering key has a lane of its own. */
   laneOf(item: Item): string {
     return this.lineOf(item).agent.order === 'all' ? 'all' : (item.record.orderingKey ?? item.id);
+  }
+
+  /** The agents whose queues are full. */
+  get congested(): string[] {
+    return [...this.lines].flatMap(([name, { isCongested }]) => (isCongested ? [name] : []));
   }
 
   isOffered(type: string): boolean {
@@ -121,7 +137,8 @@ export class Workload {
     for (const item of items.toSorted((a, b) => rank(a) - rank(b) || a.record.order - b.record.order)) {
       const { record, key } = item;
       if (record.caller !== undefined) this.calls.add(item);
-      if (record.deferred === true) continue;
+      if (record.unsent === true) this.readMessage(item, out);
+      if (!isQueued(item)) continue;
       const [line, lane] = [this.lineOf(item), this.laneOf(item)];
       const isFirst = line.first(lane) === undefined;
       line.add(key, lane, record.running ? 'running' : 'resting', now);
@@ -135,11 +152,17 @@ export class Workload {
     }
   }
 
-  follow(correlation: Id, at: Millis): void {
-    if (this.followed.has(correlation)) return;
-    this.followed.set(correlation, { at, looped: 0 });
-    if (this.followed.size <= FOLLOWED_MAX) return;
-    for (const [oldest] of this.followed) return void this.followed.delete(oldest);
+  follow(correlation: Id, at: Millis): Followed {
+    const known = this.followed.get(correlation);
+    if (known !== undefined) return known;
+    const input = { at, looped: 0, since: 0 };
+    this.followed.set(correlation, input);
+    if (this.followed.size > FOLLOWED_MAX)
+      for (const [oldest] of this.followed) {
+        this.followed.delete(oldest);
+        break;
+      }
+    return input;
   }
 
   /** Gives a message to each agent that receives it, and publishes it if it is an output of the flow. */
@@ -150,11 +173,20 @@ export class Workload {
       const isCyclic = from !== undefined && this.consumers.get(from)?.cyclic.has(agent) === true;
       const refusal = isCyclic ? this.#countLoop(message.correlation, message.type, agent, context.now) : null;
       if (refusal !== null) this.bury(agent, message, refusal, null, context, out);
-      else this.#enqueue(this.#add(agent, message, context.now, out), context.now).record.resultId = resultId;
+      else if (only !== undefined || !this.#forward(agent, message, resultId, context.now, out))
+        this.enqueueNew(agent, message, context.now, out).record.resultId = resultId;
     }
     if (only !== undefined || !this.options.says.some(({ type }) => type === message.type)) return;
-    if (route.isHeld === true || isHeld(message)) this.#enqueue(this.#add(OUTPUT_AGENT, message, context.now, out), context.now);
-    else this.archive.publish(message, out);
+    if (route.isHeld === true || isHeld(message)) this.enqueueNew(OUTPUT_AGENT, message, context.now, out);
+    else this.publish(message, out);
+  }
+
+  enqueueNew(agent: string, message: FlowMessage, now: Millis, out: Effects): Item {
+    return this.#enqueue(this.#add(agent, message, now, out), now);
+  }
+
+  publish(message: FlowMessage, out: ColdEffects): void {
+    if (this.partition?.forwardOutput(message, out) !== true) this.archive.publish(message, out);
   }
 
   /** Lets the first item of a lane start again. */
@@ -170,6 +202,49 @@ export class Workload {
   /** The actor gets a `records` input under the item's key. */
   readMessage({ key }: Item, out: ColdEffects): void {
     out.read(key, { table: PAYLOAD_TABLE, keys: [key] });
+  }
+
+  // ---- other partitions ---------------------------------------------------------------------------------------------
+
+  /** Sends the message of a stand-in to its partition. If the message is not in memory, this is called again once it is. */
+  delegate(standIn: Item, out: ColdEffects): void {
+    const { record, message } = standIn;
+    record.unsent = message === null ? true : undefined;
+    this.items.save(standIn);
+    if (message === null) return this.readMessage(standIn, out);
+    const caller = this.items.get(record.caller?.key ?? '');
+    const callers = caller === undefined ? {} : { callers: this.calls.chainOf(caller, (one) => this.laneOf(one)) };
+    const about = { agent: record.agent, isAwaited: true, ...callers, ...this.#followedOf(message) } as const;
+    this.partition!.forward(record.remote!, message, about, out);
+    standIn.message = null;
+  }
+
+  /** False if the agent handles the message in this partition. */
+  #forward(agent: string, message: FlowMessage, resultId: Id | undefined, now: Millis, out: ColdEffects): boolean {
+    if (this.partition === undefined) return false;
+    const to = this.#elsewhere(agent, orderingKeyOf(this.contracts.get(message.type)!, message.data), message.id);
+    if (to === undefined) return false;
+    if (resultId === undefined) this.partition.forward(to, message, { agent, ...this.#followedOf(message) }, out);
+    else {
+      const standIn = this.#add(agent, message, now, out);
+      standIn.record.resultId = resultId;
+      standIn.record.remote = to;
+      this.delegate(standIn, out);
+    }
+    return true;
+  }
+
+  /** The partition for a message, unless that is this one. */
+  #elsewhere(agent: string, orderingKey: string | undefined, id: Id): number | undefined {
+    const { partition } = this;
+    if (partition === undefined) return undefined;
+    const to = destinationOf(partition.layout, this.lines.get(agent)!.agent, orderingKey, id, partition.number);
+    return to === partition.number ? undefined : to;
+  }
+
+  #followedOf({ correlation }: FlowMessage): { readonly followed?: Followed } {
+    const followed = this.followed.get(correlation);
+    return followed === undefined ? {} : { followed: { ...followed } };
   }
 
   // ---- waits and calls ----------------------------------------------------------------------------------------------
@@ -233,18 +308,31 @@ export class Workload {
   #startCall(caller: Item, operation: Operation, context: Context, out: ColdEffects): boolean {
     const callee = this.calls.get(caller.key, operation.at).nextDeferred();
     if (callee === undefined) return true;
-    const firstInLane = (item: Item): Item | undefined => this.items.get(this.lineOf(item).first(this.laneOf(item)) ?? '');
-    const first = firstInLane(callee);
-    const isQueuedBehind = (item: Item): Item | undefined => (item.record.deferred === true ? undefined : firstInLane(item));
-    if (first !== undefined && this.calls.waitsFor(first, caller, isQueuedBehind)) {
-      const { agent, type } = callee.record;
-      const message = `the call of ${type} by ${caller.record.agent} would deadlock: ${agent} handles the ordering key ${this.laneOf(callee).slice(0, 200)} in order, and its message ${first.id} waits for this caller; use another key, or emit the message`;
+    const { record } = callee;
+    const blocker = this.#findBlocker(caller, callee);
+    if (blocker !== null) {
+      const { agent, type } = record;
+      const message = `the call of ${type} by ${caller.record.agent} would deadlock: ${agent} handles the ordering key ${this.laneOf(callee).slice(0, 200)} in order, and ${blocker} waits for this caller; use another key, or emit the message`;
       this.#failCall(caller, operation, { kind: 'deadlock', message }, context, out);
       return false;
     }
-    callee.record.deferred = undefined;
-    this.items.save(this.#enqueue(callee, context.now));
+    record.deferred = undefined;
+    record.remote = this.#elsewhere(record.agent, record.orderingKey, callee.id);
+    if (record.remote === undefined) this.items.save(this.#enqueue(callee, context.now));
+    else this.delegate(callee, out);
     return true;
+  }
+
+  /** The message that the callee would wait for, if that in turn waits for the caller. */
+  #findBlocker(caller: Item, callee: Item): string | null {
+    const firstInLane = (item: Item): Item | undefined => this.items.get(this.lineOf(item).first(this.laneOf(item)) ?? '');
+    const first = firstInLane(callee);
+    const isQueuedBehind = (item: Item): Item | undefined => (isQueued(item) ? firstInLane(item) : undefined);
+    if (first !== undefined && this.calls.waitsFor(first, caller, isQueuedBehind)) return `its message ${first.id}`;
+    const lane = this.laneOf(callee);
+    if (this.partition === undefined || lane === callee.id) return null;
+    const chain = this.calls.chainOf(caller, (one) => this.laneOf(one));
+    return chain.includes(laneName(callee.record.agent, lane)) ? 'its message with that key' : null;
   }
 
   #failCall(caller: Item, operation: Operation, error: StoredError, context: Context, out: ColdEffects): void {
@@ -280,6 +368,14 @@ export class Workload {
     this.cancel(this.calls.detach(item.key), context, out);
   }
 
+  /** Cancels a message, or an input with all that it has caused. Returns 0 if nothing was open. */
+  cancelInput(id: Id, context: Context, out: ColdEffects): number {
+    const count = this.cancel([...this.items.causedBy(id)], context, out);
+    const isOpenElsewhere = this.partition?.spans.cancel(id, out) === true;
+    if (count > 0 || isOpenElsewhere) out.audit({ kind: 'decision', body: { message: id, cancelled: count } });
+    return Math.max(count, Number(isOpenElsewhere));
+  }
+
   /** Cancels items and everything that they have called. Returns how many that were. */
   cancel(items: Item[], context: Context, out: ColdEffects): number {
     let count = 0;
@@ -297,12 +393,13 @@ export class Workload {
       } else {
         const line = this.lineOf(item);
         if (line.isRunning(key)) line.end(key, 'unclear', context.now); // its message was being read
-        if (record.deferred === undefined && record.wait !== 'suspended') line.withdraw(key);
+        if (isQueued(item) && record.wait !== 'suspended') line.withdraw(key);
+        if (record.remote !== undefined) this.partition!.streams.send(record.remote, { is: 'cancel-item', key }, out);
         this.remove(item, out);
       }
       const message = `message ${item.id} (${record.type}) was cancelled`;
       this.#passOn(item, { error: { kind: 'cancelled', message } }, context, out);
-      this.event(item, 'cancelled', undefined, out);
+      if (record.remote === undefined) this.event(item, 'cancelled', undefined, out);
     }
     return count;
   }
@@ -335,7 +432,8 @@ export class Workload {
 
   remove(item: Item, out: ColdEffects): void {
     this.#wake(item);
-    if (item.record.deferred === undefined) this.lineOf(item).remove(this.laneOf(item), item.key);
+    if (isQueued(item)) this.lineOf(item).remove(this.laneOf(item), item.key);
+    this.partition?.spans.touch(item.record.correlation);
     this.items.remove(item, out);
     this.suspects.remove(item);
     this.approvals.release(item.id, () => this.items.ofMessage(item.id).length > 0, out);
@@ -352,6 +450,7 @@ export class Workload {
     const { record } = item;
     const { resultId, agent, type } = record;
     if (record.caller !== undefined) this.#answerCaller(item, ending, context, out);
+    if (record.origin !== undefined) this.partition!.streams.send(record.origin, { is: 'ended', key: item.key, ending }, out);
     if (resultId === undefined) return;
     record.resultId = undefined;
     const takers = this.#takers.get(type) ?? [];
@@ -379,11 +478,15 @@ export class Workload {
   }
 
   #countLoop(correlation: Id, type: string, agent: string, now: Millis): Refusal | null {
-    this.follow(correlation, now);
-    if ((this.followed.get(correlation)!.looped += 1) <= LOOPED_MAX) return null;
+    if ((this.follow(correlation, now).looped += 1) <= LOOPED_MAX) return null;
     const detail = `one input caused more than ${LOOPED_MAX} messages in a cycle, most recently ${type} for ${agent}: check the agents for a loop`;
     return { reason: 'over-budget', detail };
   }
+}
+
+/** Whether the item is in its agent's line. */
+function isQueued({ record }: Item): boolean {
+  return record.deferred === undefined && record.remote === undefined;
 }
 
 function failureOf(agent: FlowAgent['name'], type: string, { reason, detail }: Refusal): StoredError {

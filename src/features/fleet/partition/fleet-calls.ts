@@ -1,0 +1,111 @@
+/** `ctx.call` to another fleet of the same database. The call is an input of that fleet, under a key that every attempt shares. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { CancelledError, SkeinError } from '../../../kernel/index.ts';
+import { InterruptedError } from '../../../runtime/embedded/index.ts';
+import type { Receipt } from '../../flow/flow.ts';
+import { NonRetryableError } from '../../flow/index.ts';
+import type { ClusterLink } from '../cluster/types.ts';
+import { shardName } from '../names.ts';
+import type { Caller } from '../recall.ts';
+import type { RemoteCalls } from '../remote-calls.ts';
+import type { FleetAnswer, FleetRequest } from '../wire.ts';
+
+const FIND_MS = 20_000; // fleets that are deployed together start in any order
+const RETRY_MS = 250;
+const CANCEL_MS = 30_000;
+
+export class FleetCalls {
+  readonly #findOfferer: (type: string) => Promise<string | undefined>;
+  readonly #connect: (fleet: string) => Promise<ClusterLink>;
+  readonly #links = new Map<string, Promise<ClusterLink>>();
+  /** By fleet: the node that has last answered. */
+  readonly #nodes = new Map<string, string>();
+
+  constructor(findOfferer: (type: string) => Promise<string | undefined>, connect: (fleet: string) => Promise<ClusterLink>) {
+    this.#findOfferer = findOfferer;
+    this.#connect = connect;
+  }
+
+  /** Once `stopping` is aborted, calls stop waiting. They stay open, and the partition's next holder finds them under their keys. */
+  until(stopping: AbortSignal): RemoteCalls {
+    return {
+      call: (type, data, caller) =>
+        this.#call(type, data, caller, AbortSignal.any([stopping, caller.signal])).catch((error: unknown) => {
+          throw stopping.aborted ? new InterruptedError('the partition is closing') : error;
+        }),
+    };
+  }
+
+  async close(): Promise<void> {
+    await Promise.allSettled([...this.#links.values()].map(async (link) => (await link).close()));
+  }
+
+  async #call(type: string, data: unknown, caller: Caller, signal: AbortSignal): ReturnType<RemoteCalls['call']> {
+    const fleet = await this.#find(type, signal);
+    const key = `shard/${caller.idempotencyKey}`;
+    const send = { op: 'send', type, data, key, token: key } as const;
+    let id: string | undefined;
+    try {
+      ({ id } = await this.#request<Receipt>(fleet, send, signal));
+      return { result: await this.#request(fleet, { op: 'result', id }, signal), by: shardName(fleet) };
+    } catch (error) {
+      if (caller.signal.reason instanceof CancelledError) {
+        const soon = AbortSignal.timeout(CANCEL_MS);
+        id ??= (await this.#request<Receipt>(fleet, send, soon)).id; // it may have arrived
+        await this.#request(fleet, { op: 'cancel', id }, soon);
+      }
+      throw error;
+    }
+  }
+
+  async #find(type: string, signal: AbortSignal): Promise<string> {
+    for (const until = performance.now() + FIND_MS; performance.now() < until; await sleep(RETRY_MS, undefined, { signal })) {
+      const fleet = await this.#findOfferer(type);
+      if (fleet !== undefined) return fleet;
+    }
+    throw new NonRetryableError(
+      `the call of ${type} failed: no fleet in this database offers it; a fleet in a cluster cannot call shards or embedded fleets`,
+    );
+  }
+
+  /** Waits for as long as the fleet has no node that answers. */
+  async #request<T>(fleet: string, request: FleetRequest, signal: AbortSignal): Promise<T> {
+    for (;;) {
+      signal.throwIfAborted();
+      const answer = await this.#exchange(fleet, request, signal);
+      if (answer !== null && 'value' in answer) return answer.value as T;
+      if (answer !== null && 'pending' in answer) continue;
+      if (answer !== null && !['closed', 'unreachable', 'overloaded'].includes(answer.error.code))
+        throw new NonRetryableError(`the call to the fleet ${fleet} failed: ${answer.error.message}`);
+      this.#nodes.delete(fleet);
+      await sleep(RETRY_MS, undefined, { signal });
+    }
+  }
+
+  /** Null if no node answered. */
+  async #exchange(fleet: string, request: FleetRequest, signal: AbortSignal): Promise<FleetAnswer | null> {
+    try {
+      const link = await this.#linkTo(fleet);
+      const up = this.#nodes.has(fleet) ? [] : (await link.nodes()).filter(({ state }) => state === 'up');
+      const node = this.#nodes.get(fleet) ?? up[Math.floor(Math.random() * up.length)]?.name;
+      if (node === undefined) return null;
+      this.#nodes.set(fleet, node);
+      const answer = await link.ask({ node }, { verb: 'fleet', request }, { signal });
+      return answer.ok ? (answer as unknown as FleetAnswer) : null;
+    } catch (error) {
+      if (error instanceof SkeinError && error.retryable) return null;
+      throw error;
+    }
+  }
+
+  #linkTo(fleet: string): Promise<ClusterLink> {
+    const link =
+      this.#links.get(fleet) ??
+      this.#connect(fleet).catch((error: unknown) => {
+        this.#links.delete(fleet);
+        throw error;
+      });
+    this.#links.set(fleet, link);
+    return link;
+  }
+}

@@ -1,0 +1,85 @@
+/** Carries the committed transfers of one partition to the others. It never gives up, and is no handler, so it has no attempts. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { flow as contracts } from '../../../contracts/index.ts';
+import { messageOf } from '../../../kernel/index.ts';
+import type { OpenHost } from '../../../platform/open-host.ts';
+import type { RecordWrite } from '../../../ports/index.ts';
+import { FLOW_ROOM, OUTBOUND_TABLE, type TransferBatch, type TransferReceipt } from '../../flow/core/index.ts';
+import type { PartitionLink } from './link.ts';
+
+const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [20, 1_000];
+
+interface Stream {
+  readonly to: number;
+  /** What the destination has last said. */
+  receipt: TransferReceipt;
+  hasNews: boolean;
+  isRunning: boolean;
+}
+
+const NOTHING: TransferReceipt = { upTo: 0, congested: [] };
+
+export class Forwarder {
+  readonly #from: number;
+  readonly #link: PartitionLink;
+  readonly #host: Promise<Pick<OpenHost, 'ask' | 'say'>>;
+  readonly #ended: AbortSignal;
+  readonly #streams: readonly Stream[];
+
+  constructor(from: number, link: PartitionLink, host: Promise<Pick<OpenHost, 'ask' | 'say'>>, ended: AbortSignal) {
+    this.#from = from;
+    this.#link = link;
+    this.#host = host;
+    this.#ended = ended;
+    this.#streams = link.all.map((to) => ({ to, receipt: NOTHING, hasNews: false, isRunning: false }));
+  }
+
+  onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
+    if (loaded) for (const stream of this.#streams) stream.receipt = NOTHING;
+    for (const { room, table, key, value } of writes)
+      if (table === OUTBOUND_TABLE && room === FLOW_ROOM && value !== null) this.#wake(this.#streams[Number.parseInt(key, 10)]!);
+  }
+
+  #wake(stream: Stream): void {
+    stream.hasNews = true;
+    if (!stream.isRunning) void this.#run(stream);
+  }
+
+  async #run(stream: Stream): Promise<void> {
+    stream.isRunning = true;
+    for (let pauseMs = PAUSE_MS_MIN; !this.#ended.aborted && (stream.hasNews || stream.receipt.congested.length > 0);) {
+      const hasAdvanced = await this.#step(stream).catch((error: unknown) => {
+        if (!this.#ended.aborted) this.#link.notice(stream.to, messageOf(error));
+        stream.hasNews = true;
+        return false;
+      });
+      pauseMs = hasAdvanced ? PAUSE_MS_MIN : Math.min(2 * pauseMs, PAUSE_MS_MAX);
+      if (!hasAdvanced) await sleep(pauseMs, undefined, { signal: this.#ended }).catch(() => {});
+    }
+    stream.isRunning = false;
+  }
+
+  /** Sends the next batch, or asks whether a full queue still is. False if it is not worth going on at once. */
+  async #step(stream: Stream): Promise<boolean> {
+    const host = await this.#host;
+    const { to, receipt: before } = stream;
+    stream.hasNews = false;
+    const batch = (await host.ask(FLOW_ROOM, { ask: 'transfers', to, after: before.upTo })) as TransferBatch;
+    const isEmpty = batch.transfers.length === 0;
+    if (isEmpty && before.congested.length === 0) return true;
+    const question = { op: 'ask', room: FLOW_ROOM, question: { ask: 'congested' } } as const;
+    const { upTo, congested, problem }: TransferReceipt = isEmpty
+      ? { upTo: before.upTo, congested: await this.#link.insist<string[]>(to, question, this.#ended) }
+      : await this.#link.insist<TransferReceipt>(to, { op: 'transfer', from: this.#from, ...batch }, this.#ended);
+    stream.hasNews ||= !isEmpty;
+    if (problem !== undefined) this.#link.notice(to, problem);
+    if (upTo === before.upTo && congested.join() === before.congested.join()) return false;
+    stream.receipt = { upTo, congested };
+    // Not awaited: if it is lost, the transfers are only sent again.
+    host.say(contracts.TransferredIntent, { to, upTo, congested: [...congested] }, { priority: 0 }).catch(() => {
+      stream.receipt = NOTHING;
+      this.#wake(stream);
+    });
+    return true;
+  }
+}

@@ -1,0 +1,92 @@
+/** Requests to the partitions of a fleet, repeated until the partition's present holder has answered. */
+import { randomUUID } from 'node:crypto';
+import { setMaxListeners } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { ClosedError, SkeinError } from '../../../kernel/index.ts';
+import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
+import { partitionHost } from '../names.ts';
+import { decodeError } from '../wire.ts';
+import type { PartitionAnswer, PartitionRequest } from './requests.ts';
+
+const RETRY_MS = 50;
+
+/** Rejects with a retryable `SkeinError` if the partition did not answer, whether or not it got the request. */
+export type AskPartition = (partition: number, request: ControlRequest, signal: AbortSignal) => Promise<ControlAnswer>;
+
+export interface LinkOptions {
+  readonly fleet: string;
+  readonly count: number;
+  readonly ask: AskPartition;
+  /** How long a takeover may last. After that `request` fails, and `insist` reports the delay. */
+  readonly patienceMs: number;
+  readonly onNotice: (detail: string) => void;
+}
+
+export class PartitionLink {
+  /** The numbers of all partitions. */
+  readonly all: readonly number[];
+  readonly #options: LinkOptions;
+  readonly #closed = new AbortController();
+  /** By partition. */
+  readonly #noticedAt = new Map<number, number>();
+
+  constructor(options: LinkOptions) {
+    this.#options = options;
+    this.all = Array.from({ length: options.count }, (_, number) => number);
+    setMaxListeners(0, this.#closed.signal);
+  }
+
+  /** Its reason is a `ClosedError`. */
+  get closed(): AbortSignal {
+    return this.#closed.signal;
+  }
+
+  /** Rejects with the code `unreachable` if the partition stays away. */
+  request<T>(partition: number, request: PartitionRequest): Promise<T> {
+    return this.#repeat(partition, request, this.closed, (why) => {
+      throw new SkeinError('unreachable', why, { retryable: true });
+    });
+  }
+
+  /** Waits for as long as the partition is away. `signal` must also be aborted when the link closes. */
+  insist<T>(partition: number, request: PartitionRequest, signal: AbortSignal = this.closed): Promise<T> {
+    return this.#repeat(partition, request, signal, (why) => this.notice(partition, why));
+  }
+
+  /** Reports what holds up the messages for a partition, at most once in `patienceMs`. */
+  notice(partition: number, why: string): void {
+    const { fleet, patienceMs, onNotice } = this.#options;
+    if (performance.now() - (this.#noticedAt.get(partition) ?? -Infinity) < patienceMs) return;
+    this.#noticedAt.set(partition, performance.now());
+    onNotice(`messages for the partition ${partitionHost(fleet, partition)} are waiting: ${why}`);
+  }
+
+  close(): void {
+    this.#closed.abort(new ClosedError(`the fleet ${this.#options.fleet} is closed`));
+  }
+
+  async #repeat<T>(partition: number, request: PartitionRequest, signal: AbortSignal, onLate: (why: string) => void): Promise<T> {
+    const asked = { verb: 'partition', token: randomUUID(), request };
+    for (let lastSeen = performance.now(); ;) {
+      signal.throwIfAborted();
+      const answer = await this.#ask(partition, asked, signal);
+      if ('value' in answer) return answer.value as T;
+      if ('error' in answer) throw decodeError(answer.error);
+      if ('pending' in answer) lastSeen = performance.now();
+      else {
+        if (performance.now() - lastSeen >= this.#options.patienceMs) onLate(answer.again);
+        await sleep(RETRY_MS);
+      }
+    }
+  }
+
+  async #ask(partition: number, request: ControlRequest, signal: AbortSignal): Promise<PartitionAnswer> {
+    try {
+      const answer = await this.#options.ask(partition, request, signal);
+      return answer.ok ? (answer as unknown as PartitionAnswer) : { again: answer.detail };
+    } catch (error) {
+      if (error instanceof SkeinError && error.code === 'unreachable' && error.retryable) return { again: error.message };
+      throw error;
+    }
+  }
+}

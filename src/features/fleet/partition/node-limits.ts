@@ -1,0 +1,118 @@
+/**
+ * Shares each agent's concurrency among the partitions that one node holds, and starts attempts at the rate that the cluster grants.
+ * Partitions that were refused take turns: one at a time is woken, and takes all that is free.
+ */
+import type { FlowAgent, RateLimit, SharedLimits } from '../../flow/core/index.ts';
+
+const SLICE_MS = 50; // a partition may reuse its slots for this long, so that short handlers still share their commits
+
+/** Resolves with a number of attempts that may start now, at least 1. Never rejects. */
+export type TakeRate = (agent: string, limit: RateLimit) => Promise<number>;
+
+/** The limits as one open partition sees them. */
+export interface PartitionLimits extends SharedLimits {
+  /** The partition is closed. */
+  leave(): void;
+}
+
+/** What one partition has and wants of one agent's limits. */
+interface Share {
+  readonly wake: () => void;
+  running: number;
+  /** When its last turn began. */
+  turnAt: number;
+  /** What it has been refused since it last settled. */
+  refused: 'slot' | 'slot-and-rate' | null;
+}
+
+export class NodeLimits {
+  readonly #takeRate: TakeRate;
+  readonly #agents = new Map<string, AgentLimits>();
+
+  constructor(takeRate: TakeRate) {
+    this.#takeRate = takeRate;
+  }
+
+  /** `wake` must make the partition's actor handle an input, in a later turn. */
+  join(wake: () => void): PartitionLimits {
+    const shares = new Map<string, Share>();
+    let hasLeft = false;
+    const shareOf = ({ name }: FlowAgent): Share =>
+      shares.get(name) ?? shares.set(name, { wake, running: 0, turnAt: -Infinity, refused: null }).get(name)!;
+    const limitsOf = (agent: FlowAgent): AgentLimits =>
+      this.#agents.get(agent.name) ?? this.#agents.set(agent.name, new AgentLimits(agent, this.#takeRate)).get(agent.name)!;
+    return {
+      take: (agent, running, isResumed, now) => !hasLeft && limitsOf(agent).take(shareOf(agent), running, isResumed, now),
+      settle: (agent, running) => void (hasLeft || limitsOf(agent).settle(shareOf(agent), running)),
+      leave: () => {
+        hasLeft = true;
+        for (const [name, share] of shares) this.#agents.get(name)!.settle(Object.assign(share, { refused: null }), 0);
+      },
+    };
+  }
+}
+
+class AgentLimits {
+  readonly #agent: FlowAgent;
+  readonly #takeRate: TakeRate;
+  /** In the order of their turns, with whether they need a unit of the rate. */
+  readonly #waiting = new Map<Share, boolean>();
+  #turn: Share | null = null;
+  #running = 0;
+  #granted = 0;
+  #isAskingForRate = false;
+
+  constructor(agent: FlowAgent, takeRate: TakeRate) {
+    this.#agent = agent;
+    this.#takeRate = takeRate;
+  }
+
+  take(share: Share, running: number, isResumed: boolean, now: number): boolean {
+    const needsRate = !isResumed && this.#agent.rateLimit !== undefined;
+    const isReusing = running < share.running && !needsRate && now - share.turnAt < SLICE_MS;
+    this.#count(share, running);
+    const isAvailable = this.#running < this.#agent.atOnce && (!needsRate || this.#granted > 0);
+    if (!isAvailable || !(isReusing || (this.#turn ?? this.#next() ?? share) === share)) {
+      share.refused = needsRate ? 'slot-and-rate' : 'slot';
+      return false;
+    }
+    if (!isReusing) share.turnAt = now;
+    if (needsRate) this.#granted -= 1;
+    this.#count(share, running + 1);
+    this.#waiting.delete(share);
+    return true;
+  }
+
+  settle(share: Share, running: number): void {
+    this.#count(share, running);
+    if (this.#turn === share) this.#turn = null;
+    if (share.refused === null) this.#waiting.delete(share);
+    else this.#waiting.set(share, share.refused === 'slot-and-rate');
+    share.refused = null;
+    this.#offer();
+  }
+
+  #offer(): void {
+    if (this.#turn !== null || this.#waiting.size === 0 || this.#running >= this.#agent.atOnce) return;
+    this.#turn = this.#next() ?? null;
+    this.#turn?.wake();
+    if (this.#turn !== null || this.#isAskingForRate) return;
+    this.#isAskingForRate = true;
+    void this.#takeRate(this.#agent.name, this.#agent.rateLimit!).then((count) => {
+      this.#isAskingForRate = false;
+      this.#granted += count;
+      this.#offer();
+    });
+  }
+
+  /** The first waiting partition that a free slot would help. */
+  #next(): Share | undefined {
+    for (const [share, needsRate] of this.#waiting) if (!needsRate || this.#granted > 0) return share;
+    return undefined;
+  }
+
+  #count(share: Share, running: number): void {
+    this.#running += running - share.running;
+    share.running = running;
+  }
+}

@@ -1,0 +1,144 @@
+/** Opens one partition of a fleet in this process: its flow, its forwarder and its server. */
+import { setMaxListeners } from 'node:events';
+import { flow as contracts } from '../../../contracts/index.ts';
+import { ClosedError } from '../../../kernel/index.ts';
+import { type FlowClient, inputsOf } from '../../flow/client.ts';
+import type { FlowPlan, PartitionOptions } from '../../flow/core/index.ts';
+import { type FlowInternals, guarded } from '../../flow/describe.ts';
+import type { Drained, DrainOptions, Flow, FlowOptions } from '../../flow/flow.ts';
+import { type HostInternals, openFlowWith } from '../../flow/open.ts';
+import { CursorRoom } from '../core/index.ts';
+import { partitionHost } from '../names.ts';
+import { LocalOutputLog } from '../output-log.ts';
+import type { ComposedFleet, FleetEvent } from '../types.ts';
+import { Forwarder } from './forwarder.ts';
+import type { PartitionLink } from './link.ts';
+import type { NodeLimits } from './node-limits.ts';
+import { PartitionServer } from './server.ts';
+
+const WAKE_AGAIN_MS = 100;
+
+export interface PartitionPlace extends Omit<PartitionOptions, 'limits'> {
+  readonly fleet: string;
+  readonly link: PartitionLink;
+  readonly limits: NodeLimits;
+  /** `stopping` is aborted once the partition starts no more handlers. */
+  readonly compose: (stopping: AbortSignal) => ComposedFleet;
+  readonly onEvent: ((event: FleetEvent) => void) | undefined;
+  /** What the node adds to the options of the flow. */
+  readonly options: Pick<FlowOptions, 'home' | 'halts' | 'onFailed'>;
+  readonly internals: FlowInternals & HostInternals;
+}
+
+export interface OpenPartition {
+  readonly flow: Flow;
+  readonly server: PartitionServer;
+  /** Aborted once it starts no more handlers. */
+  readonly stopping: AbortSignal;
+  drain(options: DrainOptions): Promise<Drained>;
+  close(): Promise<void>;
+}
+
+/** The agents and contracts of a composed fleet. */
+export function planOf({ options }: ComposedFleet): FlowPlan {
+  return { agents: options.agents.map(({ plan }) => plan), takes: options.inputs ?? [], says: options.outputs ?? [] };
+}
+
+export async function openPartition(place: PartitionPlace): Promise<OpenPartition> {
+  const { fleet, number, layout, link, onEvent, budgets, previousHolder } = place;
+  const name = partitionHost(fleet, number);
+  const report = guarded(`onEvent of fleet ${fleet}`, onEvent);
+  const [stopping, ended] = [new AbortController(), new AbortController()];
+  setMaxListeners(0, stopping.signal, ended.signal);
+  const composed = place.compose(stopping.signal);
+  const { options, internals } = composed;
+  const plan = planOf(composed);
+  const opened = Promise.withResolvers<Flow>();
+  const client = Promise.withResolvers<FlowClient>();
+  const server = Promise.withResolvers<PartitionServer>();
+  const host = opened.promise.then((flow) => flow.host);
+  const log = new LocalOutputLog(
+    opened.promise,
+    plan.says.map(({ type }) => type),
+  );
+  const forwarder = new Forwarder(number, link, host, ended.signal);
+  const wake = (): void => {
+    host
+      .then((open) => open.say(contracts.LookIntent, {}, { priority: 0 }))
+      .catch(() => ended.signal.aborted || setTimeout(wake, WAKE_AGAIN_MS));
+  };
+  const limits = place.limits.join(wake);
+  const end = (): void => {
+    stopping.abort();
+    ended.abort(new ClosedError(`the partition ${name} is closed`));
+    limits.leave();
+  };
+
+  const flow = await openFlowWith(
+    {
+      ...options,
+      ...place.options,
+      name,
+      scopes: [`agent/${fleet}`],
+      onOutput(output) {
+        const { type, correlation } = output.message;
+        log.wake();
+        report?.({ kind: 'output', number: output.number, type, correlation });
+        return options.onOutput?.(output);
+      },
+      onApproval(request) {
+        report?.({ kind: 'approval', request });
+        return options.onApproval?.(request);
+      },
+      onAlert(alert) {
+        report?.({ kind: 'alert', alert });
+        return options.onAlert?.(alert);
+      },
+    },
+    {
+      ...internals,
+      ...place.internals,
+      onEvent,
+      partition: { number, layout, limits, budgets, previousHolder },
+      onOpened: client.resolve,
+      rooms: [() => new CursorRoom(), ...(place.internals.rooms ?? [])],
+      commands: (say) => ({
+        ...place.internals.commands?.(say),
+        partition: async (request) => (await server.promise).answer(request),
+      }),
+      onCommitted(writes, loaded) {
+        forwarder.onCommitted(writes, loaded);
+        place.internals.onCommitted?.(writes, loaded);
+      },
+    },
+  ).catch((error: unknown) => {
+    end();
+    throw error;
+  });
+  opened.resolve(flow);
+  const served = new PartitionServer({ flow, client: await client.promise, log, inputs: inputsOf(plan) });
+  server.resolve(served);
+  const close = async (): Promise<void> => {
+    stopping.abort();
+    try {
+      await flow.close();
+    } finally {
+      end();
+      served.close();
+      log.wake();
+    }
+  };
+  return {
+    flow,
+    server: served,
+    stopping: stopping.signal,
+    async drain(how) {
+      const drained = flow.drain(how);
+      // Not before the flow has stopped starting handlers.
+      await Promise.race([drained, flow.status().catch(() => {})]);
+      stopping.abort();
+      return drained.finally(close);
+    },
+    close,
+  };
+}

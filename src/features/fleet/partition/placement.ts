@@ -1,0 +1,56 @@
+/** Divides the partitions of a fleet among the placements of its agents. */
+import { canonicalJson, InvalidOptionError } from '../../../kernel/index.ts';
+import type { FlowAgent, Layout } from '../../flow/core/index.ts';
+import type { Labels } from '../cluster/options.ts';
+
+/** Null: any node. */
+export type Placement = Labels | null;
+
+type Placed = Pick<FlowAgent, 'name' | 'placement'>;
+
+/** The placement of each partition of a new fleet. The first has none, because it holds the output log and the schedules. */
+export function dividePartitions(fleet: string, agents: readonly Placed[], count: number): Placement[] {
+  const placed = new Map(
+    agents.flatMap(({ placement }) => (placement === undefined ? [] : [[canonicalJson(placement), placement] as const])),
+  );
+  if (count <= placed.size)
+    throw new InvalidOptionError(
+      `the fleet ${fleet} has ${count} partition${count === 1 ? '' : 's'}, but needs one for each placement of its agents and one more: create it with --partitions ${placed.size + 1} or more`,
+    );
+  const shares: Placement[] = [...placed.keys()].toSorted().map((key) => placed.get(key)!);
+  if (agents.some(({ placement }) => placement === undefined)) shares.push(null);
+  return Array.from({ length: count }, (_, number) => (number === 0 ? null : shares[(number - 1) % shares.length]!));
+}
+
+/** `before`: by agent, the placement with which it has first run. */
+export function layoutOf(
+  fleet: string,
+  agents: readonly Placed[],
+  partitions: readonly Placement[],
+  before: ReadonlyMap<string, Placement> = new Map(),
+): Layout {
+  const having = (placement: Placement): number[] =>
+    partitions.flatMap((one, number) => (canonicalJson(one) === canonicalJson(placement) ? [number] : []));
+  const placed = new Map<string, number[]>();
+  for (const { name, placement = null } of agents) {
+    const earlier = before.get(name);
+    if (earlier !== undefined && canonicalJson(earlier) !== canonicalJson(placement))
+      throw new InvalidOptionError(
+        `the agent ${name} of the fleet ${fleet} has stored its data with ${describe(earlier)}, and now has ${describe(placement)}: restore its placement, or give it a new name`,
+      );
+    if (placement === null) continue;
+    if (having(placement).length === 0)
+      throw new InvalidOptionError(
+        `the agent ${name} has ${describe(placement)}, but no partition of the fleet ${fleet} does: placements are fixed when a fleet is created, so put the agent in a new fleet`,
+      );
+    placed.set(name, having(placement));
+  }
+  return { count: partitions.length, common: having(null), placed };
+}
+
+function describe(placement: Placement): string {
+  if (placement === null) return 'no placement';
+  return `the placement ${Object.entries(placement)
+    .map((label) => label.join('='))
+    .join(',')}`;
+}

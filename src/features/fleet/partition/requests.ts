@@ -1,0 +1,47 @@
+/** What is asked of a partition, under the verb `partition`. Every request may run more than once. */
+import type { Json } from '../../../kernel/index.ts';
+import type { Input } from '../../flow/client.ts';
+import type { TransferBatch } from '../../flow/core/index.ts';
+import type { WireError } from '../wire.ts';
+
+/** Of the variable part of a request or an answer. One value that is larger goes alone. */
+export const BATCH_CHARS_MAX = 500_000;
+
+export interface SentInput extends Input {
+  /** Its sender will ask for the result. */
+  readonly isCall?: true;
+}
+
+export type PartitionRequest =
+  /** `via`: the partitions to which some of the inputs go on. The answer waits until they have them. */
+  | { readonly op: 'send'; readonly inputs: readonly SentInput[]; readonly via: readonly number[] }
+  /** Answers with those that have ended: as soon as one has, or after a moment. */
+  | { readonly op: 'results'; readonly ids: readonly string[] }
+  | { readonly op: 'signal'; readonly id: string; readonly name: string; readonly data: Json; readonly key: string }
+  | { readonly op: 'cancel'; readonly id: string; readonly key: string }
+  | { readonly op: 'retry'; readonly letter: string; readonly key: string }
+  | { readonly op: 'ask'; readonly room: string; readonly question: unknown }
+  | { readonly op: 'status' | 'settled' | 'approvals' | 'dead-letters' | 'flush-outputs' }
+  | ({ readonly op: 'transfer'; readonly from: number } & TransferBatch)
+  // Of the partition that has the output log:
+  | { readonly op: 'outputs'; readonly after: number; readonly limit: number }
+  | { readonly op: 'start'; readonly name: string; readonly from?: 'earliest' | 'latest' }
+  | { readonly op: 'read'; readonly after: number; readonly wait: boolean }
+  | { readonly op: 'acknowledge'; readonly name: string; readonly number: number };
+
+export type Outcome<T = unknown> = { readonly value: T } | { readonly error: WireError };
+
+/** `pending`: it is still being worked on. `again`: why it cannot be done at present. In both cases, repeat it. */
+export type PartitionAnswer = Outcome | { readonly pending: true } | { readonly again: string };
+
+/** The longest start of a list that fits one request or answer, and at least its first element. */
+export function fitting<T>(list: readonly T[], charsOf: (one: T) => number = (one) => JSON.stringify(one).length): T[] {
+  let chars = 0;
+  const over = list.findIndex((one) => (chars += charsOf(one)) > BATCH_CHARS_MAX);
+  return list.slice(0, over === -1 ? list.length : Math.max(1, over));
+}
+
+/** Whether an error says that the partition is closing, reloading or lost, so that its next holder may succeed. */
+export function isPassing({ code }: Pick<WireError, 'code'>): boolean {
+  return ['closed', 'storage', 'host-failed', 'busy', 'fenced'].includes(code);
+}

@@ -1,0 +1,77 @@
+/** Watches the results that routers poll a partition for, so that each poll costs a lookup for an id and no query. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { FlowClient } from '../../flow/client.ts';
+import { decodeError, encodeError } from '../wire.ts';
+import { fitting, isPassing, type Outcome } from './requests.ts';
+
+const POLL_MS = 1_000;
+const FORGET_MS = 30_000;
+
+interface Watch {
+  readonly stop: AbortController;
+  readonly polls: Set<() => void>;
+  outcome: Outcome | null;
+  isWanted: boolean;
+}
+
+export class ResultWatch {
+  readonly #client: FlowClient;
+  readonly #watches = new Map<string, Watch>();
+  readonly #sweeper = setInterval(() => this.#sweep(), FORGET_MS).unref();
+
+  constructor(client: FlowClient) {
+    this.#client = client;
+  }
+
+  /** The result of an input that is being sent will be asked for. */
+  expect(id: string, sent: Promise<unknown>): void {
+    this.#watch(id, sent);
+  }
+
+  async collect(ids: readonly string[]): Promise<(readonly [id: string, outcome: Outcome])[]> {
+    const watches = ids.map((id) => this.#watch(id));
+    if (watches.every(({ outcome }) => outcome === null)) {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const timer = setTimeout(resolve, POLL_MS);
+      for (const { polls } of watches) polls.add(resolve);
+      await promise;
+      clearTimeout(timer);
+      for (const { polls } of watches) polls.delete(resolve);
+      await nextTurn(); // for the other results of the same commit
+    }
+    const ended = fitting(watches.flatMap(({ outcome }, i) => (outcome === null ? [] : [[ids[i]!, outcome] as const])));
+    for (const [id] of ended) this.#watches.delete(id);
+    for (const [, outcome] of ended) if ('error' in outcome && isPassing(outcome.error)) throw decodeError(outcome.error);
+    return ended;
+  }
+
+  close(): void {
+    clearInterval(this.#sweeper);
+  }
+
+  #watch(id: string, sent?: Promise<unknown>): Watch {
+    const known = this.#watches.get(id);
+    if (known !== undefined) return Object.assign(known, { isWanted: true });
+    const watch: Watch = { stop: new AbortController(), polls: new Set(), outcome: null, isWanted: true };
+    const end = (outcome: Outcome): void => {
+      watch.outcome = outcome;
+      for (const wake of watch.polls) wake();
+    };
+    this.#watches.set(id, watch);
+    this.#client.result(id, watch.stop.signal, sent).then(
+      (value) => end({ value }),
+      (error: unknown) => end({ error: encodeError(error) }),
+    );
+    return watch;
+  }
+
+  #sweep(): void {
+    for (const [id, watch] of this.#watches) {
+      if (!watch.isWanted) {
+        this.#watches.delete(id);
+        watch.stop.abort();
+      }
+      watch.isWanted = false;
+    }
+  }
+}

@@ -1,0 +1,186 @@
+/** Presents the partitions of a fleet as one flow, wherever they are open. */
+import { randomUUID } from 'node:crypto';
+import type { host as own } from '../../../contracts/index.ts';
+import { checkArgument, ClosedError, is, MessageFailedError } from '../../../kernel/index.ts';
+import { type Contract, isContract } from '../../../protocol/index.ts';
+import type { ApprovalRequest } from '../../flow/approval-setup.ts';
+import { acceptInput, anId, inputFor, inputsOf } from '../../flow/client.ts';
+import { type FlowPlan, type FlowStatus, type Layout, OUTPUT_PARTITION } from '../../flow/core/index.ts';
+import type { Flow, FlowOutput, Receipt, ResultOptions } from '../../flow/flow.ts';
+import { warnOfConflict } from '../../flow/key-conflict.ts';
+import { aName } from '../../flow/operations.ts';
+import { acceptPayload } from '../../flow/payloads.ts';
+import { newId, resultWithin } from '../../flow/real-time.ts';
+import { unlessAborted } from '../abort.ts';
+import type { OutputLog } from '../subscriptions.ts';
+import type { PartitionLink } from './link.ts';
+import type { PartitionRequest } from './requests.ts';
+import { ResultPoller } from './result-poller.ts';
+import { type ClaimKeys, partitionOfInput, Sender } from './sender.ts';
+import { mergeStatus } from './status.ts';
+
+const OUTPUTS_LIMIT = 100;
+const DEAD_LETTERS_MAX = 100;
+
+export type RoutedMethods = Omit<Flow, 'host' | 'tell' | 'said' | 'drain' | 'close'>;
+
+export interface RouterOptions {
+  readonly link: PartitionLink;
+  readonly layout: Layout;
+  readonly plan: FlowPlan;
+  readonly claim: ClaimKeys;
+  /** Once it is aborted, no more inputs are accepted. */
+  readonly stopping: AbortSignal;
+}
+
+export class FleetRouter {
+  readonly methods: RoutedMethods;
+  readonly log: OutputLog;
+  readonly #link: PartitionLink;
+  readonly #stopping: AbortSignal;
+  readonly #inputs: ReadonlyMap<string, Contract>;
+  readonly #sender: Sender;
+  readonly #pollers: readonly ResultPoller[];
+  /** By message: the last signal that is under way, so that the next does not overtake it. */
+  readonly #signals = new Map<string, Promise<boolean>>();
+
+  constructor({ link, layout, plan, claim, stopping }: RouterOptions) {
+    this.#link = link;
+    this.#stopping = stopping;
+    this.#inputs = inputsOf(plan);
+    this.#sender = new Sender(link, layout, plan.agents, claim);
+    this.#pollers = link.all.map((partition) => new ResultPoller(link, partition));
+    this.log = this.#outputLog(plan.says.map(({ type }) => type));
+    const methods: Record<keyof RoutedMethods, unknown> = {
+      send: (contract: Contract, data: unknown, key?: string) => this.#send(contract, data, key, false),
+      call: async (contract: Contract, data: unknown, key?: string) =>
+        this.#result((await this.#send(contract, data, key, true)).id),
+      result: (id: string, options?: ResultOptions) =>
+        resultWithin({ result: (one, signal) => this.#result(one, signal) }, id, options),
+      signal: (id: string, signal: Contract | string, data?: unknown, key?: string) => this.#signal(id, signal, data, key),
+      cancel: (id: string) => this.#cancel(id),
+      settled: () => this.#settled(),
+      status: async () => mergeStatus(await this.#askAll<FlowStatus>({ op: 'status' })),
+      outputs: (after?: number, limit?: number) => this.#outputs(after, limit),
+      approvals: async () => (await this.#askAll<ApprovalRequest[]>({ op: 'approvals' })).flat(),
+      deadLetters: async () => (await this.#askAll<own.DeadLetter[]>({ op: 'dead-letters' })).flat().slice(0, DEAD_LETTERS_MAX),
+      retry: (letter: string) => this.#retry(letter),
+    };
+    this.methods = methods as RoutedMethods;
+  }
+
+  /** Queries an actor: in the partition of the input that the question has as `id`, else in the first. */
+  ask(room: string, question: unknown): Promise<unknown> {
+    const { id } = Object(question) as { readonly id?: unknown };
+    return this.#link.request(anId(id, 'id') === null ? this.#homeOf(id as string) : 0, { op: 'ask', room, question });
+  }
+
+  async #send(given: Contract, data: unknown, key: string | undefined, isCall: boolean): Promise<Receipt> {
+    this.#link.closed.throwIfAborted();
+    if (this.#stopping.aborted) throw new ClosedError('the node is stopping and accepts no more inputs');
+    const [, input] = acceptInput(this.#inputs, given, data, key, newId());
+    const receipt = await this.#sender.send(inputFor(this.#inputs, input.type), isCall ? { ...input, isCall } : input);
+    if (receipt.conflict === true) warnOfConflict(input.type, receipt.id);
+    return receipt;
+  }
+
+  async #result(id: string, signal?: AbortSignal): Promise<unknown> {
+    checkArgument('result', 'id', id, anId);
+    return this.#pollers[this.#homeOf(id)]!.result(id, signal);
+  }
+
+  async #signal(id: string, signal: Contract | string, data: unknown = true, key: string = randomUUID()): Promise<boolean> {
+    const name = isContract(signal) ? signal.type : signal;
+    checkArgument('signal', 'id', id, anId);
+    checkArgument('signal', 'signal', name, aName);
+    checkArgument('signal', 'key', key, is.string);
+    const value = acceptPayload(data, `the signal ${name}`, isContract(signal) ? signal : undefined);
+    const send = (): Promise<boolean> => this.#whereOpen(id, { op: 'signal', id, name, data: value, key });
+    const sent = this.#signals.get(id)?.then(send, send) ?? send();
+    this.#signals.set(id, sent);
+    try {
+      return await sent;
+    } finally {
+      if (this.#signals.get(id) === sent) this.#signals.delete(id);
+    }
+  }
+
+  async #cancel(id: string): Promise<boolean> {
+    checkArgument('cancel', 'id', id, anId);
+    return this.#whereOpen(id, { op: 'cancel', id, key: randomUUID() });
+  }
+
+  /** The partition of an input reaches all its work, except a retried dead letter. That, or an emitted message, can be anywhere. */
+  async #whereOpen(id: string, request: PartitionRequest): Promise<boolean> {
+    const home = this.#homeOf(id);
+    if (await this.#link.insist<boolean>(home, request)) return true;
+    for (const other of this.#link.all) if (other !== home && (await this.#link.request<boolean>(other, request))) return true;
+    return false;
+  }
+
+  /** Two rounds between which no partition has received anything show a moment at which none had work. */
+  async #settled(): Promise<void> {
+    for (let before = ''; ;) {
+      const received = (await Promise.all(this.#link.all.map((one) => this.#link.insist<number>(one, { op: 'settled' })))).join();
+      if (received === before) return;
+      before = received;
+    }
+  }
+
+  async #retry(letter: string): Promise<void> {
+    checkArgument('retry', 'letter', letter, is.text);
+    const request = { op: 'retry', letter, key: randomUUID() } as const;
+    const answers = await Promise.allSettled(this.#link.all.map((one) => this.#link.request(one, request)));
+    const errors = answers.flatMap((one) => (one.status === 'rejected' ? [one.reason as unknown] : []));
+    if (errors.length < answers.length) return;
+    throw errors.find((error) => !(error instanceof MessageFailedError && error.reason === 'not-found')) ?? errors[0];
+  }
+
+  async #outputs(after = 0, limit: number = OUTPUTS_LIMIT): Promise<FlowOutput[]> {
+    checkArgument('outputs', 'after', after, is.number(-Infinity));
+    checkArgument('outputs', 'limit', limit, is.integer(1, 1_000));
+    await this.#flushOutputs();
+    const outputs: FlowOutput[] = [];
+    while (outputs.length < limit) {
+      const from = outputs.at(-1)?.number ?? Math.min(Math.max(0, after), Number.MAX_SAFE_INTEGER);
+      const page = await this.#link.request<FlowOutput[]>(OUTPUT_PARTITION, {
+        op: 'outputs',
+        after: from,
+        limit: limit - outputs.length,
+      });
+      if (page.length === 0) break;
+      outputs.push(...page);
+    }
+    return outputs;
+  }
+
+  #outputLog(types: readonly string[]): OutputLog {
+    const link = this.#link;
+    return {
+      types,
+      start: async (name, from) => {
+        if (from === 'latest') await this.#flushOutputs();
+        return link.insist(OUTPUT_PARTITION, { op: 'start', name, ...(from === undefined ? {} : { from }) });
+      },
+      read: async (after, wait, signal) => {
+        if (!wait) await this.#flushOutputs();
+        const page = link.insist<FlowOutput[]>(OUTPUT_PARTITION, { op: 'read', after, wait });
+        return unlessAborted(page, signal).catch((error: unknown) => (signal?.aborted === true ? [] : Promise.reject(error)));
+      },
+      acknowledge: (name, number) => link.insist(OUTPUT_PARTITION, { op: 'acknowledge', name, number }),
+    };
+  }
+
+  /** Afterwards the log has the outputs of every handler that had completed before. */
+  async #flushOutputs(): Promise<void> {
+    await this.#askAll({ op: 'flush-outputs' });
+  }
+
+  #askAll<T>(request: PartitionRequest): Promise<T[]> {
+    return Promise.all(this.#link.all.map((partition) => this.#link.request<T>(partition, request)));
+  }
+
+  #homeOf(id: string): number {
+    return partitionOfInput(id, this.#link.all.length);
+  }
+}

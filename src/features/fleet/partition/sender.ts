@@ -1,0 +1,142 @@
+/**
+ * Takes inputs to their partitions, in the order in which they were sent. Each partition has one batch in flight, which is repeated
+ * until it is acknowledged; the ids and keys in it make a repeat harmless.
+ */
+import type { Id } from '../../../kernel/index.ts';
+import type { Contract } from '../../../protocol/index.ts';
+import { type FlowAgent, type Layout, orderingKeyOf, ownerOf, spread } from '../../flow/core/index.ts';
+import type { Receipt } from '../../flow/flow.ts';
+import { decodeError } from '../wire.ts';
+import type { PartitionLink } from './link.ts';
+import { fitting, type Outcome, type SentInput } from './requests.ts';
+
+const BATCH_MAX = 512;
+
+export interface KeyClaim {
+  readonly type: string;
+  readonly key: string;
+  readonly partition: number;
+}
+
+/** For each idempotency key, the partition that it was first claimed for. That partition recognises a duplicate. */
+export type ClaimKeys = (claims: readonly KeyClaim[]) => Promise<readonly number[]>;
+
+interface Send extends PromiseWithResolvers<Receipt> {
+  input: SentInput;
+  partition: number;
+  readonly chars: number;
+  /** Its partition depends on its ordering key, so a message with the same idempotency key may have gone to another. */
+  readonly needsClaim: boolean;
+  /** For each agent that keeps its order: the agent with the key, and the partition of that. */
+  readonly lanes: readonly (readonly [lane: string, owner: number])[];
+  /** Set while it waits for an earlier input. */
+  queued: Promise<void> | null;
+}
+
+/** The id of an input ends with its partition. */
+export function partitionOfInput(id: string, count: number): number {
+  return Number.parseInt(id.slice(-2), 16) % count;
+}
+
+export class Sender {
+  readonly #link: PartitionLink;
+  readonly #layout: Layout;
+  readonly #claim: ClaimKeys;
+  /** By type. An input enters at the partition of the first. */
+  readonly #receivers = new Map<string, FlowAgent[]>();
+  readonly #unclaimed: Send[] = [];
+  /** By partition. A batch stays in its queue until it is acknowledged. */
+  readonly #queues: readonly Send[][];
+  /** By lane: the last input that is not acknowledged. */
+  readonly #last = new Map<string, Send>();
+
+  constructor(link: PartitionLink, layout: Layout, agents: readonly FlowAgent[], claim: ClaimKeys) {
+    this.#link = link;
+    this.#layout = layout;
+    this.#claim = claim;
+    this.#queues = link.all.map(() => []);
+    const rank = ({ name, order }: FlowAgent): number => (layout.placed.has(name) ? 0 : order === 'all' ? 1 : 2);
+    for (const agent of agents.toSorted((a, b) => rank(a) - rank(b)))
+      for (const { type } of agent.takes) this.#receivers.set(type, [...(this.#receivers.get(type) ?? []), agent]);
+  }
+
+  send(contract: Contract, input: SentInput): Promise<Receipt> {
+    const layout = this.#layout;
+    const receivers = this.#receivers.get(input.type)!;
+    const key = orderingKeyOf(contract, input.value);
+    const send: Send = {
+      ...Promise.withResolvers<Receipt>(),
+      input,
+      partition: ownerOf(layout, receivers[0]!, key) ?? spread(layout, receivers[0]!, input.idempotencyKey),
+      chars: JSON.stringify(input).length,
+      needsClaim: layout.count > 1 && contract.orderingKey !== null && input.idempotencyKey !== input.id,
+      lanes: receivers.flatMap((agent) => {
+        const owner = ownerOf(layout, agent, key);
+        return owner === undefined ? [] : [[agent.order === 'all' ? agent.name : `${agent.name}/${key}`, owner] as const];
+      }),
+      queued: null,
+    };
+    if (!send.needsClaim && this.#unclaimed.length === 0) this.#order(send);
+    else if (this.#unclaimed.push(send) === 1) queueMicrotask(() => void this.#claimAll());
+    return send.promise;
+  }
+
+  async #claimAll(): Promise<void> {
+    while (this.#unclaimed.length > 0) {
+      const batch = this.#unclaimed.slice(0, 4 * BATCH_MAX);
+      const claiming = batch.filter(({ needsClaim }) => needsClaim);
+      const claims = claiming.map(({ input, partition }) => ({ type: input.type, key: input.idempotencyKey, partition }));
+      try {
+        const partitions = claims.length === 0 ? [] : await this.#claim(claims);
+        for (const [i, send] of claiming.entries()) send.partition = partitions[i]!;
+        for (const send of batch) this.#order(send);
+      } catch (error) {
+        for (const { reject } of batch) reject(this.#link.closed.reason ?? error);
+      }
+      this.#unclaimed.splice(0, batch.length);
+    }
+  }
+
+  /** An input that enters at another partition than the one before it in a lane waits until that has arrived. */
+  #order(send: Send): void {
+    const { input, partition } = send;
+    const id = (input.id.slice(0, -2) + partition.toString(16).padStart(2, '0')) as Id;
+    send.input = { ...input, id, idempotencyKey: input.idempotencyKey === input.id ? id : input.idempotencyKey };
+    const waits: Promise<unknown>[] = [];
+    for (const [lane] of send.lanes) {
+      const before = this.#last.get(lane);
+      const wait = before === undefined ? null : before.partition === partition ? before.queued : before.promise;
+      if (wait !== null) waits.push(wait);
+      this.#last.set(lane, send);
+    }
+    if (waits.length === 0) return this.#enqueue(send);
+    send.queued = Promise.allSettled(waits).then(() => this.#enqueue(send));
+  }
+
+  #enqueue(send: Send): void {
+    send.queued = null;
+    if (this.#queues[send.partition]!.push(send) === 1) setImmediate(() => void this.#sendAll(send.partition));
+  }
+
+  async #sendAll(partition: number): Promise<void> {
+    const queue = this.#queues[partition]!;
+    while (queue.length > 0) {
+      const batch = fitting(queue.slice(0, BATCH_MAX), ({ chars }) => chars);
+      const owners = new Set(batch.flatMap(({ lanes }) => lanes.map(([, owner]) => owner)));
+      const request = {
+        op: 'send',
+        inputs: batch.map(({ input }) => input),
+        via: [...owners].filter((one) => one !== partition),
+      } as const;
+      try {
+        for (const [i, outcome] of (await this.#link.insist<Outcome<Receipt>[]>(partition, request)).entries())
+          if ('error' in outcome) batch[i]!.reject(decodeError(outcome.error));
+          else batch[i]!.resolve(outcome.value);
+      } catch (error) {
+        for (const { reject } of batch) reject(error);
+      }
+      for (const send of queue.splice(0, batch.length))
+        for (const [lane] of send.lanes) if (this.#last.get(lane) === send) this.#last.delete(lane);
+    }
+  }
+}

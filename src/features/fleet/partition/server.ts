@@ -1,0 +1,143 @@
+/** Answers the requests of routers and of other partitions for one open partition. */
+import { flow as contracts } from '../../../contracts/index.ts';
+import { OverloadedError, SkeinError } from '../../../kernel/index.ts';
+import type { Contract } from '../../../protocol/index.ts';
+import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
+import type { FlowClient } from '../../flow/client.ts';
+import { FLOW_ROOM, type FlowStatus, OUTPUT_PARTITION, type StreamTotals } from '../../flow/core/index.ts';
+import type { Flow, Receipt } from '../../flow/flow.ts';
+import type { OutputLog } from '../subscriptions.ts';
+import { decodeError, encodeError } from '../wire.ts';
+import { fitting, isPassing, type Outcome, type PartitionAnswer, type PartitionRequest } from './requests.ts';
+import { ResultWatch } from './result-watch.ts';
+
+const ANSWER_MS = 2_000; // well within the time for which a sender waits
+
+export interface ServedPartition {
+  readonly flow: Flow;
+  readonly client: FlowClient;
+  readonly log: OutputLog;
+  /** The contracts that this code accepts, by type. */
+  readonly inputs: ReadonlyMap<string, Contract>;
+}
+
+export class PartitionServer {
+  readonly #served: ServedPartition;
+  readonly #results: ResultWatch;
+  /** By token. A repeat joins the request that is still running. */
+  readonly #running = new Map<unknown, Promise<PartitionAnswer>>();
+
+  constructor(served: ServedPartition) {
+    this.#served = served;
+    this.#results = new ResultWatch(served.client);
+  }
+
+  async answer({ token, request }: ControlRequest): Promise<ControlAnswer> {
+    const running = this.#running.get(token) ?? this.#run(request as PartitionRequest).finally(() => this.#running.delete(token));
+    this.#running.set(token, running);
+    const late = Promise.withResolvers<PartitionAnswer>();
+    const timer = setTimeout(late.resolve, ANSWER_MS, { pending: true });
+    const answer = await Promise.race([running, late.promise]);
+    clearTimeout(timer);
+    return { ok: true, ...answer };
+  }
+
+  /** Includes the messages that are on their way to another partition. */
+  async status(): Promise<FlowStatus> {
+    const [status, { inTransit }] = await Promise.all([this.#served.flow.status(), this.#totals()]);
+    return { ...status, open: status.open + inTransit };
+  }
+
+  close(): void {
+    this.#results.close();
+  }
+
+  async #run(request: PartitionRequest): Promise<PartitionAnswer> {
+    const unknown = request.op === 'send' ? request.inputs.find(({ type }) => !this.#served.inputs.has(type)) : undefined;
+    if (unknown !== undefined) return { again: `the code of its node does not accept ${unknown.type}` };
+    try {
+      return { value: (await this.#perform(request)) ?? null };
+    } catch (thrown) {
+      const error = encodeError(thrown);
+      const isBusy = thrown instanceof OverloadedError && (request.op === 'send' || request.op === 'transfer');
+      return isBusy || isPassing(error) ? { again: error.message } : { error };
+    }
+  }
+
+  async #perform(request: PartitionRequest): Promise<unknown> {
+    const { flow, client, log } = this.#served;
+    switch (request.op) {
+      case 'send':
+        return this.#send(request);
+      case 'results':
+        return this.#results.collect(request.ids);
+      case 'transfer': {
+        const { from, first } = request;
+        const transfers = request.transfers as unknown as Record<string, unknown>[];
+        return client.guard(() => flow.host.say(contracts.TransferIntent, { from, first, transfers }, { priority: 0 }));
+      }
+      case 'signal':
+        return client.signal(request.id, request.name, request.data, request.key);
+      case 'cancel':
+        return client.cancel(request.id, request.key);
+      case 'retry':
+        return client.retry(request.letter, request.key);
+      case 'ask':
+        return client.guard(() => flow.host.ask(request.room, request.question));
+      case 'status':
+        return this.status();
+      case 'settled':
+        return this.#settled();
+      case 'approvals':
+        return flow.approvals();
+      case 'dead-letters':
+        return flow.deadLetters();
+      case 'flush-outputs':
+        return client.transferred([OUTPUT_PARTITION]);
+      case 'outputs':
+        return fitting(await flow.outputs(request.after, request.limit));
+      case 'start':
+        return log.start(request.name, request.from);
+      case 'read':
+        return fitting(await log.read(request.after, request.wait));
+      case 'acknowledge':
+        return log.acknowledge(request.name, request.number);
+      default:
+        throw new SkeinError('unsupported', 'the partition runs a version of Skein that does not support this request');
+    }
+  }
+
+  async #send({ inputs, via }: Extract<PartitionRequest, { op: 'send' }>): Promise<Outcome<Receipt>[]> {
+    const { client } = this.#served;
+    const outcomes = await Promise.all(
+      inputs.map((input): Promise<Outcome<Receipt>> => {
+        const sent = client.submit(input);
+        if (input.isCall === true) this.#results.expect(input.id, sent);
+        return sent.then(
+          (value) => ({ value }),
+          (error: unknown) => ({ error: encodeError(error) }),
+        );
+      }),
+    );
+    // The whole batch is repeated, in which those that were taken are duplicates.
+    for (const one of outcomes)
+      if ('error' in one && (isPassing(one.error) || one.error.code === 'overloaded')) throw decodeError(one.error);
+    if (via.length > 0) await client.transferred(via);
+    return outcomes;
+  }
+
+  /** The number of transfers that it had received before a moment at which it had no work. */
+  async #settled(): Promise<number> {
+    for (let { received } = await this.#totals(); ;) {
+      await this.#served.flow.settled();
+      const before = received;
+      ({ received } = await this.#totals());
+      if (received === before) return received;
+    }
+  }
+
+  #totals(): Promise<StreamTotals> {
+    const { client, flow } = this.#served;
+    return client.guard(() => flow.host.ask(FLOW_ROOM, { ask: 'streams' }) as Promise<StreamTotals>);
+  }
+}

@@ -1,0 +1,170 @@
+/** The partitions of a fleet on a node: the hosts that the node may hold, and the router that reaches all of them. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { InvalidOptionError, messageOf, SkeinError } from '../../../kernel/index.ts';
+import { hostAddress } from '../../../platform/host-address.ts';
+import type { OpenHost } from '../../../platform/open-host.ts';
+import type { Metrics } from '../../../runtime/embedded/index.ts';
+import type { PartitionOptions, RateLimit } from '../../flow/core/index.ts';
+import type { Flow } from '../../flow/index.ts';
+import type { ClusterLink, ClusterNode, HeldHost, HostLease, LeasedHost } from '../cluster/types.ts';
+import { partitionHost } from '../names.ts';
+import type { RecallStore } from '../recall.ts';
+import { runTimetable } from '../schedule-timer.ts';
+import type { OutputLog } from '../subscriptions.ts';
+import type { ComposedFleet, FleetDefinition, FleetEvent } from '../types.ts';
+import { FleetCalls } from './fleet-calls.ts';
+import { PartitionLink } from './link.ts';
+import { NodeLimits } from './node-limits.ts';
+import { type OpenPartition, openPartition, planOf } from './open.ts';
+import { FleetRouter, type RoutedMethods } from './router.ts';
+import { mergeStatus } from './status.ts';
+import { FleetTables } from './tables.ts';
+
+const ASK_MS = 10_000; // a partition answers within two seconds, if only to say that it is still working
+const PATIENCE_MS_MIN = 30_000;
+const EXPIRE_EVERY_MS = 600_000;
+const RATE_RETRY_MS = 5_000;
+
+export interface PartitionServices {
+  readonly memory: RecallStore;
+  readonly onEvent?: ((event: FleetEvent) => void) | undefined;
+  readonly telemetry: Metrics;
+  /** Aborted when the node begins to stop. */
+  readonly stopping: AbortSignal;
+  /** Shares the budgets of an open partition with the others. */
+  readonly budgets?: (host: string, lost: AbortSignal) => PartitionOptions['budgets'];
+  /** Connects to another fleet of the same database. */
+  readonly connect: (fleet: string) => Promise<ClusterLink>;
+}
+
+export interface Partitions {
+  readonly hosts: readonly LeasedHost[];
+  /** All partitions as one flow. */
+  readonly flow: RoutedMethods & Pick<Flow, 'host'>;
+  /** Only the partitions that this node holds. */
+  readonly local: Pick<Flow, 'host' | 'status'>;
+  readonly log: OutputLog;
+  /** Call it once the hosts are closed. */
+  close(): Promise<void>;
+}
+
+/** @throws InvalidOptionError if the definition cannot run in this cluster. */
+export async function startPartitions(
+  node: ClusterNode,
+  definition: FleetDefinition,
+  services: PartitionServices,
+): Promise<Partitions> {
+  const { name: fleet, timetables } = definition;
+  const { memory, onEvent, telemetry, stopping } = services;
+  const { partitions: count, leaseMs } = node.fleet;
+  refuseCanaries(definition, count);
+  const link = new PartitionLink({
+    fleet,
+    count,
+    ask: (number, request, signal) => node.ask({ host: partitionHost(fleet, number) }, request, { timeoutMs: ASK_MS, signal }),
+    patienceMs: Math.max(PATIENCE_MS_MIN, 3 * leaseMs),
+    onNotice: (detail) => node.report('warn', detail),
+  });
+  const tables = new FleetTables(node.database, fleet, link.closed);
+  const { layout, placements } = await tables.settle(definition, count);
+  const calls = new FleetCalls((type) => tables.findOfferer(type), services.connect);
+  const compose = (until: AbortSignal): ComposedFleet => definition.compose({ memory, remote: calls.until(until) });
+  const router = new FleetRouter({
+    link,
+    layout,
+    plan: planOf(compose(stopping)),
+    claim: (claims) => tables.claim(claims),
+    stopping,
+  });
+  const takeRate = (agent: string, limit: RateLimit): Promise<number> =>
+    tables.takeRate(agent, limit).catch(async (error: unknown) => {
+      if (link.closed.aborted) return 1; // no partition is open any more
+      node.report('error', `the rate limit of ${agent} cannot be read, so it starts nothing: ${messageOf(error)}`);
+      await sleep(RATE_RETRY_MS, undefined, { ref: false });
+      return takeRate(agent, limit);
+    });
+  const limits = new NodeLimits(takeRate);
+  const held = new Set<OpenPartition>();
+
+  const open = async (number: number, lease: HostLease): Promise<HeldHost> => {
+    const partition = await openPartition({
+      fleet,
+      number,
+      layout,
+      link,
+      limits,
+      compose,
+      onEvent,
+      budgets: services.budgets?.(partitionHost(fleet, number), lease.lost),
+      previousHolder: lease.wasAbandoned ? (lease.wasIsolating ? 'isolating' : 'died') : 'survived',
+      options: { home: node.home, onFailed: (error) => lease.failed(error) },
+      internals: { backend: lease.backend, telemetry, isolate: (run) => lease.isolate(run) },
+    });
+    held.add(partition);
+    if (number === 0) {
+      for (const timetable of timetables) void runTimetable(router.methods, timetable, partition.stopping);
+      void expireClaims(tables, node, partition.stopping);
+    }
+    return { drain: (how) => partition.drain(how), close: () => partition.close().finally(() => held.delete(partition)) };
+  };
+  const host = fleetHost(fleet, router, held);
+  const status: Flow['status'] = async () => {
+    const parts = await Promise.allSettled([...held].map(({ server }) => server.status())); // one may be closing
+    return mergeStatus(parts.flatMap((part) => (part.status === 'fulfilled' ? [part.value] : [])));
+  };
+  return {
+    hosts: placements.map((labels, number) => ({
+      name: partitionHost(fleet, number),
+      ...(labels === null ? {} : { labels }),
+      open: (lease) => open(number, lease),
+    })),
+    flow: { ...router.methods, host },
+    local: { host, status },
+    log: router.log,
+    close() {
+      link.close();
+      return calls.close();
+    },
+  };
+}
+
+/** Each partition would judge a canary by its own few messages, so that some promote what others roll back. */
+function refuseCanaries({ name, agents }: FleetDefinition, count: number): void {
+  const found = agents.find(({ plan }) => plan.next !== undefined);
+  if (found !== undefined && count > 1)
+    throw new InvalidOptionError(
+      `the agent ${found.plan.name} has a canary, which the fleet ${name} cannot run on ${count} partitions: remove it and upgrade one node at a time`,
+    );
+}
+
+async function expireClaims(tables: FleetTables, node: ClusterNode, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    await tables.expireClaims().catch((error: unknown) => {
+      if (!signal.aborted) node.report('warn', `expired idempotency keys were not deleted: ${messageOf(error)}`);
+    });
+    await sleep(EXPIRE_EVERY_MS, undefined, { signal }).catch(() => {});
+  }
+}
+
+/** A fleet in a cluster has no single host. This stands in for one as far as that has a meaning. */
+function fleetHost(fleet: string, router: FleetRouter, held: ReadonlySet<OpenPartition>): OpenHost {
+  const refuse = (member: string) => (): never => {
+    throw new SkeinError(
+      'unsupported',
+      `host.${member} is not available: the fleet ${fleet} runs in a cluster, as one host for each partition`,
+    );
+  };
+  const refused = ['say', 'deliver', 'find', 'read', 'adopt', 'release', 'close'].map((member) => [member, refuse(member)]);
+  const host = {
+    ...(Object.fromEntries(refused) as Pick<OpenHost, 'say' | 'deliver' | 'find' | 'read' | 'adopt' | 'release' | 'close'>),
+    address: hostAddress('flow', partitionHost(fleet, 0)),
+    ask: (room: string, question: unknown) => router.ask(room, question),
+    get alerts() {
+      return [...held].flatMap(({ flow }) => flow.host.alerts);
+    },
+    register: null,
+    directory: null,
+    member: null,
+  };
+  return Object.defineProperty(host, 'bus', { get: refuse('bus') }) as unknown as OpenHost;
+}

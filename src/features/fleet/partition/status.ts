@@ -1,0 +1,51 @@
+/** The status of a fleet, from those of its partitions. */
+import type { AgentStatus, BudgetStatus, FlowStatus } from '../../flow/core/index.ts';
+
+/** Counts are summed. A latency is the highest of any partition. */
+export function mergeStatus(parts: readonly FlowStatus[]): FlowStatus {
+  const agents = Map.groupBy(
+    parts.flatMap((part) => part.agents),
+    ({ name }) => name,
+  );
+  const wholes = parts.map(({ whole }) => whole);
+  return {
+    open: sum(parts, ({ open }) => open),
+    pressed: parts.some(({ pressed }) => pressed),
+    agents: [...agents.values()].map(mergeAgent),
+    whole: { ...latencies(wholes), done: sum(wholes, ({ done }) => done), slo: wholes[0]?.slo ?? null },
+    budget: mergeBudget(parts),
+    outputs: parts.find(({ outputs }) => outputs.last > 0)?.outputs ?? { first: 1, last: 0 },
+  };
+}
+
+function mergeAgent(parts: readonly AgentStatus[]): AgentStatus {
+  const counts = ['waiting', 'running', 'suspended', 'awaitingApproval', 'done', 'failed', 'given_up'] as const;
+  const sums = Object.fromEntries(counts.map((name) => [name, sum(parts, (part) => part[name])]));
+  return { ...parts[0]!, ...sums, ...latencies(parts), budget: mergeBudget(parts) };
+}
+
+function mergeBudget(parts: readonly { readonly budget: BudgetStatus | null }[]): BudgetStatus | null {
+  const accounts = parts.flatMap(({ budget }) => budget ?? []);
+  const amount = (name: 'used' | 'total'): BudgetStatus['used'] => ({
+    tokens: sum(accounts, (account) => account[name].tokens),
+    usd: Math.round(sum(accounts, (account) => account[name].usd) * 1e9) / 1e9,
+  });
+  if (accounts.length === 0) return null;
+  const [{ limit }, used, now] = [accounts[0]!, amount('used'), Date.now()];
+  const { tokens = Infinity, usd = Infinity, perMs } = limit ?? {};
+  const exhausted = used.tokens >= tokens || used.usd >= usd;
+  const resumesAt = exhausted && perMs !== undefined && tokens > 0 && usd > 0 ? now - (now % perMs) + perMs : null;
+  return { limit, used, total: amount('total'), exhausted, resumesAt };
+}
+
+function latencies(parts: readonly Pick<AgentStatus, 'p50' | 'p95'>[]): Pick<AgentStatus, 'p50' | 'p95'> {
+  const highest = (name: 'p50' | 'p95'): number | null => {
+    const values = parts.flatMap((part) => part[name] ?? []);
+    return values.length === 0 ? null : Math.max(...values);
+  };
+  return { p50: highest('p50'), p95: highest('p95') };
+}
+
+function sum<T>(parts: readonly T[], valueOf: (part: T) => number): number {
+  return parts.reduce((total, part) => total + valueOf(part), 0);
+}

@@ -1,0 +1,135 @@
+/** What the partitions of a fleet share in PostgreSQL: their placements, the claims of idempotency keys, rate limits and offers. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { sha256Hex } from '../../../kernel/index.ts';
+import { hostId } from '../../../platform/host-address.ts';
+import { type Database, despiteOutage, migrate } from '../../../runtime/postgres/index.ts';
+import { burstOf, type Layout, type RateLimit } from '../../flow/core/index.ts';
+import { partitionHost } from '../names.ts';
+import type { FleetDefinition } from '../types.ts';
+import { dividePartitions, layoutOf, type Placement } from './placement.ts';
+import type { KeyClaim } from './sender.ts';
+
+const STEPS = [
+  `CREATE TABLE skein.fleet_partition (
+    fleet text NOT NULL, number integer NOT NULL, name text NOT NULL, host text NOT NULL, placement jsonb,
+    PRIMARY KEY (fleet, number)
+  );
+  CREATE TABLE skein.fleet_agent (fleet text NOT NULL, agent text NOT NULL, placement jsonb, PRIMARY KEY (fleet, agent));
+  CREATE TABLE skein.fleet_offer (type text NOT NULL, fleet text NOT NULL, PRIMARY KEY (type, fleet));
+  CREATE TABLE skein.fleet_key (hash uuid PRIMARY KEY, partition smallint NOT NULL, expires_at timestamptz NOT NULL);
+  CREATE INDEX ON skein.fleet_key (expires_at);
+  CREATE TABLE skein.fleet_rate (
+    fleet text NOT NULL, agent text NOT NULL, "limit" text NOT NULL, due_ms numeric NOT NULL,
+    PRIMARY KEY (fleet, agent, "limit")
+  ) WITH (fillfactor = 20)`,
+];
+
+// A claim outlasts the key in its partition, which counts for a day from the message's arrival.
+const CLAIM = `INSERT INTO skein.fleet_key AS k SELECT hash, partition, now() + interval '25 hours'
+  FROM unnest($1::uuid[], $2::smallint[]) AS claim (hash, partition) ORDER BY hash
+  ON CONFLICT (hash) DO UPDATE SET
+    partition = CASE WHEN k.expires_at < now() THEN excluded.partition ELSE k.partition END,
+    expires_at = CASE WHEN k.expires_at < now() OR k.partition = excluded.partition THEN excluded.expires_at ELSE k.expires_at END
+  RETURNING replace(hash::text, '-', '') AS hash, partition`;
+const EXPIRE_MAX = 10_000;
+const EXPIRE = `DELETE FROM skein.fleet_key WHERE hash IN
+  (SELECT hash FROM skein.fleet_key WHERE expires_at < now() LIMIT ${EXPIRE_MAX} FOR UPDATE SKIP LOCKED)`;
+
+const GRANT_MS = 50; // a node takes the attempts of this much time at once, as far as the burst allows
+const RESERVE_MS = 1_000; // how far ahead a node may book; booking makes the nodes take turns
+const NOW_MS = 'extract(epoch FROM statement_timestamp())::numeric * 1000';
+// The generic cell rate algorithm. $4 is the time that the attempts use up, and $5 that of a whole burst.
+const TAKE_RATE = `INSERT INTO skein.fleet_rate AS r VALUES ($1, $2, $3, ${NOW_MS} + $4::numeric)
+  ON CONFLICT (fleet, agent, "limit") DO UPDATE SET due_ms = greatest(r.due_ms, ${NOW_MS}) + $4::numeric
+    WHERE r.due_ms + $4::numeric - $5::numeric <= ${NOW_MS} + ${RESERVE_MS}
+  RETURNING (due_ms - $5::numeric - ${NOW_MS})::float8 AS wait`;
+
+export interface StoredLayout {
+  readonly layout: Layout;
+  /** By partition. */
+  readonly placements: readonly Placement[];
+}
+
+export class FleetTables {
+  readonly #database: Database;
+  readonly #fleet: string;
+  readonly #closed: AbortSignal;
+
+  /** Until `closed` is aborted, the methods wait out an outage of the database. */
+  constructor(database: Database, fleet: string, closed: AbortSignal) {
+    this.#database = database;
+    this.#fleet = fleet;
+    this.#closed = closed;
+  }
+
+  /** Stores the placements of a new fleet, checks the definition against those that are stored, and publishes its offers. */
+  async settle({ agents, offers }: Pick<FleetDefinition, 'agents' | 'offers'>, count: number): Promise<StoredLayout> {
+    const [fleet, plans] = [this.#fleet, agents.map(({ plan }) => plan)];
+    await migrate(this.#database, 'partitions', STEPS);
+    return this.#database.transaction(async (transaction) => {
+      const insert = (table: string, rows: readonly object[]): Promise<unknown> =>
+        transaction.query(
+          `INSERT INTO skein.${table} SELECT * FROM jsonb_populate_recordset(NULL::skein.${table}, $1) ON CONFLICT DO NOTHING`,
+          [JSON.stringify(rows.map((row) => ({ ...row, fleet })))],
+        );
+      const select = <Row>(table: string): Promise<(Row & { placement: Placement })[]> =>
+        transaction.query(`SELECT * FROM skein.${table} WHERE fleet = $1 ORDER BY 2`, [fleet]);
+      await transaction.query('SELECT pg_advisory_xact_lock(hashtext($1))', [`skein partitions ${fleet}`]);
+      const stored = (await select('fleet_partition')).map(({ placement }) => placement);
+      const placements = stored.length > 0 ? stored : dividePartitions(fleet, plans, count);
+      const before = new Map((await select<{ agent: string }>('fleet_agent')).map(({ agent, placement }) => [agent, placement]));
+      const layout = layoutOf(fleet, plans, placements, before);
+      const partitions = placements.map((placement, number) => {
+        const name = partitionHost(fleet, number);
+        return { number, name, host: hostId('flow', name), placement };
+      });
+      await insert('fleet_partition', partitions);
+      await insert(
+        'fleet_agent',
+        plans.map(({ name, placement }) => ({ agent: name, placement })),
+      );
+      await transaction.query('DELETE FROM skein.fleet_offer WHERE fleet = $1', [fleet]);
+      await insert(
+        'fleet_offer',
+        offers.map(({ type }) => ({ type })),
+      );
+      return { layout, placements };
+    });
+  }
+
+  /** See `ClaimKeys`. */
+  async claim(claims: readonly KeyClaim[]): Promise<number[]> {
+    const hashes = claims.map(({ type, key }) => sha256Hex(`${this.#fleet} ${type} ${key}`).slice(0, 32));
+    const first = new Map(claims.map(({ partition }, i) => [hashes[i]!, partition] as const).toReversed());
+    const rows = await this.#query<{ hash: string; partition: number }>(CLAIM, [[...first.keys()], [...first.values()]]);
+    const claimed = new Map(rows.map(({ hash, partition }) => [hash, partition]));
+    return hashes.map((hash) => claimed.get(hash)!);
+  }
+
+  async expireClaims(): Promise<void> {
+    while ((await this.#query(`${EXPIRE} RETURNING 1`, [])).length === EXPIRE_MAX) this.#closed.throwIfAborted();
+  }
+
+  /** Resolves with a number of attempts once the cluster's rate limit lets them start. */
+  async takeRate(agent: string, limit: RateLimit): Promise<number> {
+    const [intervalMs, burst] = [limit.perMs / limit.max, burstOf(limit)];
+    const count = Math.max(1, Math.min(burst, Math.floor(GRANT_MS / intervalMs)));
+    const values = [this.#fleet, agent, `${limit.max}/${limit.perMs}`, count * intervalMs, burst * intervalMs];
+    for (;;) {
+      const [booked] = await this.#query<{ wait: number }>(TAKE_RATE, values);
+      const waitMs = booked?.wait ?? RESERVE_MS * (0.5 + Math.random() / 2);
+      if (waitMs > 0) await sleep(Math.ceil(waitMs), undefined, { signal: this.#closed });
+      if (booked !== undefined) return count;
+    }
+  }
+
+  /** Another fleet of the database that offers the contract. */
+  async findOfferer(type: string): Promise<string | undefined> {
+    const query = 'SELECT fleet FROM skein.fleet_offer WHERE type = $1 AND fleet <> $2 ORDER BY fleet LIMIT 1';
+    return (await this.#query<{ fleet: string }>(query, [type, this.#fleet]))[0]?.fleet;
+  }
+
+  #query<Row>(text: string, values: readonly unknown[]): Promise<Row[]> {
+    return despiteOutage(() => this.#database.query<Row>(text, values), this.#closed);
+  }
+}

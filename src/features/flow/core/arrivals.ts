@@ -1,0 +1,91 @@
+/** Applies the transfers that another partition of the fleet has sent. */
+import type { ColdEffects, Context } from '../../../ports/index.ts';
+import { messageFrom } from './items.ts';
+import type { Partition } from './partition.ts';
+import type { MessageTransfer, Transfer, TransferBatch, TransferReceipt } from './streams.ts';
+import type { Workload } from './workload.ts';
+
+export class Arrivals {
+  readonly #work: Workload;
+  readonly #partition: Partition;
+
+  constructor(work: Workload, partition: Partition) {
+    this.#work = work;
+    this.#partition = partition;
+  }
+
+  /** Skips what it has had. During a rolling upgrade it stops before a message that only the source's code knows. */
+  receive(from: number, { first, transfers }: TransferBatch, context: Context, out: ColdEffects): TransferReceipt {
+    const { lines, contracts } = this.#work;
+    const { streams } = this.#partition;
+    let upTo = streams.receivedFrom(from);
+    let problem = first > upTo + 1 ? `it has not received the transfers ${upTo + 1} to ${first - 1}` : null;
+    for (const transfer of problem === null ? transfers.slice(upTo + 1 - first) : []) {
+      if (transfer.is === 'message' && !(lines.has(transfer.agent) && contracts.has(transfer.type))) {
+        problem = `the code of its node has no agent ${transfer.agent} for ${transfer.type}`;
+        break;
+      }
+      this.#apply(from, transfer, context, out);
+      upTo += 1;
+    }
+    streams.markReceived(from, upTo, out);
+    const { congested } = this.#work;
+    return problem === null ? { upTo, congested } : { upTo, congested, problem };
+  }
+
+  #apply(from: number, transfer: Transfer, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { spans, streams } = this.#partition;
+    switch (transfer.is) {
+      case 'message':
+        return this.#take(from, transfer, context, out);
+      case 'output':
+        return work.archive.publish(messageFrom(transfer.message), out);
+      case 'ended': {
+        const standIn = work.items.get(transfer.key); // gone if it was cancelled
+        return standIn === undefined ? undefined : work.finish(standIn, transfer.ending, context, out);
+      }
+      case 'cancel-item': {
+        const item = work.items.get(transfer.key);
+        return item === undefined ? undefined : void work.cancel([item], context, out);
+      }
+      case 'cancel':
+        return void work.cancelInput(transfer.id, context, out);
+      case 'release':
+        return spans.released(transfer.id, from);
+      case 'want': {
+        const { id, name } = transfer;
+        const kept = work.waits.take(id, name, out);
+        if (kept === null) return spans.wanted(id, from, name, out);
+        return streams.send(from, { is: 'signal', id, name: kept.name, data: kept.data }, out);
+      }
+      case 'signal': {
+        const { id, name, data } = transfer;
+        if (!work.waits.deliver(id, name, data, out)) return streams.send(from, { ...transfer, is: 'signal-returned' }, out);
+        // The root notes one wait for each partition and name.
+        for (const awaited of work.waits.describe(id).awaited) spans.want(id, awaited, out);
+        return;
+      }
+      case 'signal-returned':
+        return void work.waits.signal(transfer.id, transfer.name, transfer.data, out, true);
+    }
+  }
+
+  #take(from: number, transfer: MessageTransfer, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { spans } = this.#partition;
+    const { agent, root, isAwaited, callers, followed } = transfer;
+    const message = this.#partition.unpack(transfer.message);
+    const { correlation } = message;
+    spans.received(correlation, from, root, out);
+    if (followed !== undefined) {
+      const known = work.follow(correlation, followed.at);
+      if (followed.since > known.since || (followed.since === known.since && followed.looped > known.looped))
+        Object.assign(known, { looped: followed.looped, since: followed.since });
+    }
+    const item = work.enqueueNew(agent, message, context.now, out);
+    item.record.callers = callers;
+    if (isAwaited === true) item.record.origin = from;
+    if (spans.isCancelled(correlation)) work.cancel([item], context, out);
+  }
+}

@@ -1,0 +1,180 @@
+/**
+ * Follows the work of one input over the partitions, so that signals and cancellation reach all of it. The partitions that have some
+ * of it form a tree, as in Dijkstra and Scholten, "Termination detection for diffusing computations" (1980): the first message makes
+ * its source the parent, and every message is answered by a `release`, the first one last. The root keeps the signals, and a partition
+ * in which a handler waits asks it for one.
+ */
+import { type Id, type Json, type Millis, PassingMap } from '../../../kernel/index.ts';
+import type { Effects } from '../../../ports/index.ts';
+import type { Streams } from './streams.ts';
+import { LINGER_MS, namesSignal, type RemoteWaits } from './waits.ts';
+
+export const SPAN_TABLE = 'span';
+export const WANT_TABLE = 'want';
+export const SPAN_TIMER = '#span ';
+
+interface Span {
+  readonly root: number;
+  /** Null at the root. */
+  readonly parent: number | null;
+  /** By partition: the messages that it has not released. */
+  readonly sent: Record<string, number>;
+  cancelled?: true;
+}
+
+interface Want {
+  readonly id: Id;
+  readonly from: number;
+  readonly name: string;
+}
+
+export class Spans implements RemoteWaits {
+  readonly #self: number;
+  readonly #streams: Streams;
+  readonly #spans = new PassingMap<string, Span>();
+  readonly #wants = new Map<string, Want[]>();
+  /** Spans that must not end before their timer. */
+  readonly #lingering = new Set<string>();
+  readonly #changed = new Set<string>();
+  readonly #touched = new Set<string>();
+
+  constructor(self: number, streams: Streams) {
+    this.#self = self;
+    this.#streams = streams;
+  }
+
+  loadSpan(id: string, value: Json, now: Millis, out: Effects): void {
+    const span = value as unknown as Span;
+    this.#spans.set(id, { ...span, sent: { ...span.sent } });
+    this.linger(id, now, out);
+  }
+
+  loadWant(value: Json): void {
+    this.#keep(value as unknown as Want);
+  }
+
+  isOpen(id: string): boolean {
+    const span = this.#spans.get(id);
+    return span !== undefined && span.cancelled === undefined;
+  }
+
+  isCancelled(id: string): boolean {
+    return this.#spans.get(id)?.cancelled === true;
+  }
+
+  /** Whether another partition keeps the signals. */
+  isBranch(id: string): boolean {
+    return (this.#spans.get(id)?.parent ?? null) !== null;
+  }
+
+  /** Counts a message to another partition, and returns the root. */
+  sent(id: Id, to: number): number {
+    const span = this.#spans.get(id) ?? { root: this.#self, parent: null, sent: {} };
+    span.sent[to] = (span.sent[to] ?? 0) + 1;
+    this.#save(id, span);
+    return span.root;
+  }
+
+  received(id: Id, from: number, root: number, out: Effects): void {
+    if (this.#spans.has(id)) this.#streams.send(from, { is: 'release', id }, out);
+    else this.#save(id, { root, parent: from, sent: {} });
+  }
+
+  released(id: Id, by: number): void {
+    const span = this.#spans.get(id)!;
+    if ((span.sent[by]! -= 1) === 0) delete span.sent[by];
+    this.#save(id, span);
+  }
+
+  /** Passes a cancellation down the tree. Returns whether other partitions have work to cancel. */
+  cancel(id: Id, out: Effects): boolean {
+    const span = this.#spans.get(id);
+    if (span === undefined || span.cancelled === true) return false;
+    const children = Object.keys(span.sent);
+    this.#save(id, { ...span, cancelled: true });
+    for (const to of children) this.#streams.send(Number(to), { is: 'cancel', id }, out);
+    return children.length > 0;
+  }
+
+  want(id: Id, name: string, out: Effects): void {
+    const root = this.#spans.get(id)?.root ?? this.#self;
+    if (root !== this.#self) this.#streams.send(root, { is: 'want', id, name }, out);
+  }
+
+  /** At the root, which has no such signal yet. */
+  wanted(id: Id, from: number, name: string, out: Effects): void {
+    if (!this.#spans.has(id) || this.#wants.get(id)?.some((one) => one.from === from && one.name === name) === true) return;
+    const want = { id, from, name };
+    this.#keep(want);
+    out.put(WANT_TABLE, wantKey(want), want);
+  }
+
+  awaited(id: string): readonly string[] {
+    return this.#wants.get(id)?.map(({ name }) => name) ?? [];
+  }
+
+  pass(id: string, name: string, data: Json, out: Effects): boolean {
+    const wants = this.#wants.get(id) ?? [];
+    const index = wants.findIndex((one) => namesSignal(name, one.name));
+    if (index < 0 || !this.isOpen(id)) return false;
+    const want = wants.splice(index, 1)[0]!;
+    out.put(WANT_TABLE, wantKey(want), null);
+    this.#streams.send(want.from, { is: 'signal', id: want.id, name, data }, out);
+    return true;
+  }
+
+  /** Keeps the span while a gated message of it may be passing the gate, where it is in no queue. */
+  linger(id: string, now: Millis, out: Effects): void {
+    if (!this.#spans.has(id)) return;
+    this.#lingering.add(id);
+    out.timer(SPAN_TIMER + id, now + LINGER_MS);
+  }
+
+  fire(timer: string): void {
+    const id = timer.slice(SPAN_TIMER.length);
+    this.#lingering.delete(id);
+    this.touch(id);
+  }
+
+  /** An item of this correlation has ended. */
+  touch(id: string): void {
+    if (this.#spans.has(id)) this.#touched.add(id);
+  }
+
+  /** Writes the spans that have changed, and ends those without work. Returns the ids of these. */
+  flush(hasItems: (id: string) => boolean, out: Effects): string[] {
+    const ended: string[] = [];
+    for (const id of this.#touched) {
+      const span = this.#spans.get(id)!;
+      if (Object.keys(span.sent).length > 0 || this.#lingering.has(id) || hasItems(id)) {
+        if (this.#changed.has(id)) out.put(SPAN_TABLE, id, { ...span, sent: { ...span.sent } });
+        continue;
+      }
+      if (span.parent !== null) this.#streams.send(span.parent, { is: 'release', id: id as Id }, out);
+      for (const want of this.#wants.get(id) ?? []) out.put(WANT_TABLE, wantKey(want), null);
+      out.put(SPAN_TABLE, id, null);
+      this.#wants.delete(id);
+      this.#spans.delete(id);
+      ended.push(id);
+    }
+    this.#touched.clear();
+    this.#changed.clear();
+    return ended;
+  }
+
+  #save(id: string, span: Span): void {
+    this.#spans.set(id, span);
+    this.#changed.add(id);
+    this.#touched.add(id);
+  }
+
+  #keep(want: Want): void {
+    const wants = this.#wants.get(want.id);
+    if (wants === undefined) this.#wants.set(want.id, [want]);
+    else wants.push(want);
+  }
+}
+
+function wantKey({ id, from, name }: Want): string {
+  return `${id}/${from}/${name}`;
+}

@@ -1,0 +1,171 @@
+/**
+ * The ordered streams between the partitions of a fleet. A transfer is committed with the change that caused it, numbered for its
+ * destination, and kept until that has committed it. The destination stores the last number, so it applies each transfer once.
+ */
+import type { Id, Json, Millis } from '../../../kernel/index.ts';
+import type { Effects } from '../../../ports/index.ts';
+import type { Ending } from './steps.ts';
+
+/** `<destination>/<number>` */
+export const OUTBOUND_TABLE = 'outbound';
+/** `sent/<destination>` and `received/<source>`: the last number. */
+export const STREAM_TABLE = 'stream';
+
+const BATCH_MAX = 512;
+const BATCH_CHARS_MAX = 400_000;
+
+/** What is known of an input: when it arrived, and how many of its messages went around a cycle since a timer last fired. */
+export interface Followed {
+  readonly at: Millis;
+  looped: number;
+  since: Millis;
+}
+
+/** A message for one agent. `message` is in the form of `PAYLOAD_TABLE`. */
+export interface MessageTransfer {
+  readonly is: 'message';
+  readonly agent: string;
+  readonly type: string;
+  readonly message: Json;
+  /** The partition that keeps the signals of its correlation. */
+  readonly root: number;
+  /** An item at the source waits for `ended`. */
+  readonly isAwaited?: true;
+  readonly callers?: readonly string[];
+  readonly followed?: Readonly<Followed>;
+}
+
+export type Transfer =
+  | MessageTransfer
+  | { readonly is: 'output'; readonly message: Json }
+  | { readonly is: 'ended'; readonly key: string; readonly ending: Ending }
+  | { readonly is: 'cancel-item'; readonly key: string }
+  /** See `spans.ts`. */
+  | { readonly is: 'release' | 'cancel'; readonly id: Id }
+  | { readonly is: 'want'; readonly id: Id; readonly name: string }
+  | { readonly is: 'signal' | 'signal-returned'; readonly id: Id; readonly name: string; readonly data: Json };
+
+/** Consecutive transfers, of which the first has the number `first`. */
+export interface TransferBatch {
+  readonly first: number;
+  readonly transfers: readonly Transfer[];
+}
+
+/** The answer of the destination. */
+export interface TransferReceipt {
+  /** The last number that it has committed. */
+  readonly upTo: number;
+  /** Its agents whose queues are full. */
+  readonly congested: readonly string[];
+  /** Why it did not take the next transfer. */
+  readonly problem?: string;
+}
+
+export interface StreamTotals {
+  /** By destination: the last number that was sent, and the last that was acknowledged. */
+  readonly sent: readonly number[];
+  readonly acknowledged: readonly number[];
+  /** From all sources. */
+  readonly received: number;
+  /** Messages that are on their way to an agent, and that no item here stands for. */
+  readonly inTransit: number;
+}
+
+export class Streams {
+  /** Transfers that are not acknowledged. */
+  size = 0;
+  /** By destination, then by number. */
+  readonly #outbound: Map<number, Transfer>[];
+  readonly #sent: number[];
+  readonly #received: number[];
+  readonly #congested = new Map<number, readonly string[]>();
+  readonly #changed = new Set<number>();
+  #inTransit = 0;
+
+  constructor(count: number) {
+    this.#outbound = Array.from({ length: count }, () => new Map<number, Transfer>());
+    this.#sent = this.#outbound.map(() => 0);
+    this.#received = this.#outbound.map(() => 0);
+  }
+
+  get totals(): StreamTotals {
+    return {
+      sent: [...this.#sent],
+      acknowledged: this.#sent.map((_, to) => this.#acknowledged(to)),
+      received: this.#received.reduce((sum, one) => sum + one, 0),
+      inTransit: this.#inTransit,
+    };
+  }
+
+  load(table: string, key: string, value: Json): void {
+    const [first, second] = key.split('/');
+    if (table === OUTBOUND_TABLE) this.#keep(Number(first), Number(second), value as unknown as Transfer);
+    else (first === 'sent' ? this.#sent : this.#received)[Number(second)] = value as number;
+  }
+
+  send(to: number, transfer: Transfer, out: Effects): void {
+    const number = (this.#sent[to]! += 1);
+    this.#keep(to, number, transfer);
+    this.#changed.add(to);
+    out.put(OUTBOUND_TABLE, `${to}/${number}`, transfer as unknown as Json);
+  }
+
+  /** The transfers after this number that are not acknowledged. */
+  batch(to: number, after: number): TransferBatch {
+    const first = Math.max(after, this.#acknowledged(to)) + 1;
+    const transfers: Transfer[] = [];
+    for (let chars = 0; first + transfers.length <= this.#sent[to]! && transfers.length < BATCH_MAX && chars < BATCH_CHARS_MAX;) {
+      const transfer = this.#outbound[to]!.get(first + transfers.length)!;
+      chars += JSON.stringify(transfer).length;
+      transfers.push(transfer);
+    }
+    return { first, transfers };
+  }
+
+  acknowledge(to: number, { upTo, congested }: TransferReceipt, out: Effects): void {
+    const outbound = this.#outbound[to]!;
+    for (let number = this.#acknowledged(to) + 1; number <= Math.min(upTo, this.#sent[to]!); number++) {
+      this.#count(outbound.get(number)!, -1);
+      outbound.delete(number);
+      out.put(OUTBOUND_TABLE, `${to}/${number}`, null);
+    }
+    if (this.#congested.has(to)) this.#changed.add(to); // callers that wait for capacity look again after a commit
+    if (congested.length === 0) this.#congested.delete(to);
+    else this.#congested.set(to, congested);
+  }
+
+  /** Whether a destination has reported a full queue: of this agent, or without one of any. */
+  isCongested(agent?: string): boolean {
+    for (const agents of this.#congested.values()) if (agent === undefined || agents.includes(agent)) return true;
+    return false;
+  }
+
+  receivedFrom(source: number): number {
+    return this.#received[source]!;
+  }
+
+  markReceived(source: number, number: number, out: Effects): void {
+    if (number === this.#received[source]) return;
+    this.#received[source] = number;
+    out.put(STREAM_TABLE, `received/${source}`, number);
+  }
+
+  flush(out: Effects): void {
+    for (const to of this.#changed) out.put(STREAM_TABLE, `sent/${to}`, this.#sent[to]!);
+    this.#changed.clear();
+  }
+
+  #acknowledged(to: number): number {
+    return this.#sent[to]! - this.#outbound[to]!.size;
+  }
+
+  #keep(to: number, number: number, transfer: Transfer): void {
+    this.#outbound[to]!.set(number, transfer);
+    this.#count(transfer, 1);
+  }
+
+  #count(transfer: Transfer, by: number): void {
+    this.size += by;
+    if (transfer.is === 'message' && transfer.isAwaited !== true) this.#inTransit += by;
+  }
+}

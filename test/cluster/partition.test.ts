@@ -1,0 +1,108 @@
+import { describe, expect, it } from 'vitest';
+import { agent, defineContract, fleet, Type } from '../../src/index.ts';
+import { hasCluster, until, useCluster } from './cluster.ts';
+
+const fields = Type.Object({ key: Type.String(), n: Type.Optional(Type.Unknown()) });
+const [Job, Ask, Done] = ['job', 'ask', 'done'].map((name) => defineContract(name, fields, { orderingKey: 'key' }));
+const range = (length) => Array.from({ length }, (_, i) => i);
+
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a fleet', { timeout: 180_000 }, () => {
+  const servers = useCluster();
+
+  it('keep order, state and keys when a node with half of them is killed', async () => {
+    const cluster = await servers.create({ leaseMs: 3000 });
+    const file = cluster.write(
+      'fleet.ts',
+      `import { agent, defineContract, fleet, Type } from 'skein';
+      const fields = Type.Object({ key: Type.String(), n: Type.Optional(Type.Unknown()) });
+      const [Job, Ask, Done] = ['job', 'ask', 'done'].map((name) => defineContract(name, fields, { orderingKey: 'key' }));
+      const count = agent('count', { offers: [Ask], state: 0 }, (_, ctx) => (ctx.setState(ctx.state + 1), ctx.state));
+      const work = agent('work', { inputs: [Job], outputs: [Done] }, async ({ key, n }, ctx) => {
+        ctx.emit(Done, { key, n: [n, await ctx.call(Ask, { key: key + '-count' })] });
+      });
+      export default fleet({ name: 'shop', agents: [work, count] });`,
+    );
+    const count = agent('count', { offers: [Ask], state: 0 }, (_, ctx) => (ctx.setState(ctx.state + 1), ctx.state));
+    const work = agent('work', { inputs: [Job], outputs: [Done] }, async ({ key, n }, ctx) => {
+      ctx.emit(Done, { key, n: [n, await ctx.call(Ask, { key: `${key}-count` })] });
+    });
+    const [shop, other] = await Promise.all([cluster.open(fleet({ name: 'shop', agents: [work, count] })), cluster.up(file)]);
+    await cluster.balanced(2);
+    const sent = range(160).map((i) => shop.send(Job, { key: `k${i % 8}`, n: Math.floor(i / 8) }, `job-${i}`));
+    await shop.result((await sent[8]).id);
+    await other.kill('SIGKILL');
+    const receipts = await Promise.all(sent);
+    expect(await shop.send(Job, { key: 'elsewhere' }, 'job-0')).toEqual({ ...receipts[0], conflict: true });
+    await shop.settled();
+    const done = (await shop.outputs(0, 1000)).map(({ message }) => message.data);
+    expect([...Map.groupBy(done, ({ key }) => key).values()].map((list) => list.map(({ n }) => n))).toEqual(
+      range(8).map(() => range(20).map((n) => [n, n])),
+    );
+    expect((await shop.status()).agents).toMatchObject([
+      { done: 160, failed: 0 },
+      { done: 160, failed: 0 },
+    ]);
+  });
+
+  it('run a placed agent only on nodes with its labels, and share a rate limit and a schedule', async () => {
+    const cluster = await servers.create();
+    const [ran, ticks] = [[], []];
+    const Tick = defineContract('tick', Type.Object({ at: Type.Number() }));
+    const definition = (node, placement = { region: 'eu' }) =>
+      fleet({
+        name: 'shop',
+        agents: [
+          agent('front', { offers: [Job], rateLimit: { max: 10, perMs: 1000 } }, async ({ key }, ctx) => [
+            ctx.now,
+            await ctx.call(Ask, { key }),
+          ]),
+          agent('vault', { offers: [Ask], placement }, () => (ran.push(node), node)),
+          agent('clock', { inputs: [Tick], outputs: [Done] }, ({ at }, ctx) => ctx.emit(Done, { key: 'tick', n: at })),
+        ],
+        schedules: [{ cron: '* * * * * *', contract: Tick, data: (at) => ({ at: at.getTime() }) }],
+        onOutput: ({ message }) => ticks.push(message.data.n),
+      });
+    const us = await cluster.open(definition('us'), { labels: { region: 'us' } });
+    await cluster.open(definition('eu'), { labels: { region: 'eu' } });
+    await cluster.balanced(2);
+    const started = Date.now();
+    const results = await Promise.all(range(12).map((n) => us.call(Job, { key: `k${n}` })));
+    expect(Math.max(...results.map(([now]) => now)) - started).toBeGreaterThanOrEqual(1090);
+    expect(new Set(ran)).toEqual(new Set(['eu']));
+    await until(() => ticks.length >= 3);
+    expect(new Set(ticks).size).toBe(ticks.length);
+
+    const { database } = await cluster.link();
+    const rows = await database.query(
+      `SELECT DISTINCT p.placement FROM skein.fleet_partition p JOIN skein.host h USING (host) JOIN skein.record r ON r.host = h.id
+       WHERE r."table" = 'count' AND r.key = 'vault'`,
+    );
+    expect(rows).toEqual([{ placement: { region: 'eu' } }]);
+    await expect(cluster.open(definition('x', { region: 'us' }))).rejects.toThrow(
+      'has stored its data with the placement region=eu',
+    );
+  });
+
+  it('call another fleet of the database once, although both change their node meanwhile, and refuse a canary', async () => {
+    const cluster = await servers.create({ partitions: 2 });
+    let steps = 0;
+    const answer = agent('answer', { offers: [Ask] }, async ({ key }, ctx) => {
+      const id = await ctx.step('note', () => ((steps += 1), ctx.message.id));
+      waiting.resolve(id);
+      return `${key} ${await ctx.waitForSignal('go')}`;
+    });
+    const waiting = Promise.withResolvers();
+    const bank = fleet({ name: 'bank', agents: [answer] });
+    const shop = fleet({ name: 'shop', agents: [agent('caller', { offers: [Job] }, (job, ctx) => ctx.call(Ask, job))] });
+    const first = [await cluster.open(bank), await cluster.open(shop)];
+    const { id } = await first[1].send(Job, { key: 'a' });
+    const asked = await waiting.promise;
+    await Promise.all(first.map((node) => node.close()));
+    const next = [await cluster.open(bank), await cluster.open(shop)];
+    await next[0].signal(asked, 'go', 'paid');
+    expect([await next[1].result(id), steps]).toEqual(['a paid', 1]);
+
+    const tried = agent('tried', { inputs: [Job] }, () => {}, { canary: { version: '2', handler: () => {} } });
+    await expect(cluster.open(fleet({ name: 'trial', agents: [tried] }))).rejects.toThrow('the agent tried has a canary');
+  });
+});
