@@ -8,8 +8,6 @@ export interface StoreCipher {
   decrypt(json: string): string;
   encryptBytes(plain: Uint8Array): Buffer;
   decryptBytes(sealed: Uint8Array): Promise<Buffer>;
-  /** 32 bytes for another purpose, the same in every process and after every rotation. */
-  derive(purpose: string): Buffer;
   /** Loads the keys that other processes have added. Call it before reading what they wrote. */
   refresh(): Promise<void>;
 }

@@ -51,11 +51,6 @@ export class StreamKey {
     return { plain: bufferOf(plain), stream, counter: counter.readUIntBE(0, COUNTER_BYTES) };
   }
 
-  /** A key for another purpose. The prefix is longer than a salt, so it is no subkey. */
-  derive(purpose: string): Buffer {
-    return this.#derive(Buffer.from(`skein derived key: ${purpose}`));
-  }
-
   #derive(salt: Uint8Array): Buffer {
     return createHmac('sha256', this.#key).update(salt).digest();
   }

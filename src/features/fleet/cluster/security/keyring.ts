@@ -54,10 +54,6 @@ export class Keyring implements StoreCipher {
     return keyring;
   }
 
-  derive(purpose: string): Buffer {
-    return this.#keys.get(1)!.derive(purpose);
-  }
-
   get newest(): number {
     return this.#newest;
   }
