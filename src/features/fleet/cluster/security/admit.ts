@@ -61,6 +61,7 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
   const seal = await openSeal(database, fleet, cipher);
 
   let problems: string[] = [];
+  let isClosed = false;
   let looking: Promise<void> | null = null;
   const look = async (): Promise<void> => {
     const results = await Promise.allSettled([
@@ -71,10 +72,11 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
         await seal.refresh();
       })(),
     ]);
+    if (isClosed) return;
     const errors = results.flatMap((one) => (one.status === 'rejected' && one.reason instanceof SkeinError ? [one.reason] : []));
     const fatal = errors.find(({ code }) => FATAL.has(code));
     if (fatal !== undefined) {
-      clearInterval(timer);
+      await close();
       return options.onFailed(fatal);
     }
     const before = problems;
@@ -82,7 +84,11 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
     for (const problem of problems) if (!before.includes(problem)) options.onWarning(problem);
   };
   const timer = setInterval(() => void (looking ??= look().finally(() => (looking = null))), WATCH_MS).unref();
-  return { seal, cipher, spiffeId, problems: () => problems, close: async () => clearInterval(timer) };
+  const close = async (): Promise<void> => {
+    isClosed = true;
+    clearInterval(timer);
+  };
+  return { seal, cipher, spiffeId, problems: () => problems, close };
 }
 
 /** What a node records in its home for the CLI: no token, and paths that hold in any working directory. */
