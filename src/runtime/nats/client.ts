@@ -4,6 +4,8 @@
  * loaded here, by the first who asks for one: nobody else needs them.
  */
 import { readFileSync } from 'node:fs';
+import { isIP } from 'node:net';
+import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import type { JetStreamClient, JetStreamManager } from '@nats-io/jetstream';
 import type * as Transport from '@nats-io/transport-node';
 import type { ConnectionOptions, NatsConnection } from '@nats-io/transport-node';
@@ -15,6 +17,7 @@ const PING_MS = 5000; // so that a server that hangs is away after 15 s
 const PAYLOAD_BYTES_MIN: number = 512 * 1024; // a value of the register with the most bytes for each character, sealed
 const RETRY_MS = 100;
 const JITTER_MS = 400; // hosts of a machine do not all come back in the same moment
+const OPENSSL_ERROR = /^.*:SSL routines:[^:]*:([^:]+):.*$/s;
 const TRANSPORT = '@nats-io/transport-node@3.4.0';
 const PACKAGES = `${TRANSPORT} @nats-io/jetstream@3.4.0`;
 
@@ -27,7 +30,14 @@ export async function connectNats(
   const { options, name, copies } = readPlace(given);
   const transport = await loadPackage(import('@nats-io/transport-node'), TRANSPORT);
   const connection = await transport.connect({ ...options, ...keyLogin(given, transport) }).catch((cause: unknown) => {
-    const why = `cannot connect to the NATS server at ${name} (${wordsOf(cause)}): start one with "${startCommand}", or check the address and credentials`;
+    const words = wordsOf(cause).replace(OPENSSL_ERROR, '$1');
+    // In TLS 1.3 a server rejects a client's certificate after the handshake, and the client then only times out.
+    const fix = /certificate|tls|ssl/i.test(words)
+      ? 'check its TLS settings, and the certificates on both sides'
+      : options.tls !== undefined && /timeout|closed/i.test(words)
+        ? "check that it accepts this client's certificate, and its address"
+        : `start one with "${startCommand}", or check the address and credentials`;
+    const why = `cannot connect to the NATS server at ${name} (${words}): ${fix}`;
     throw new RegisterError('unavailable', why, { cause });
   });
   return { connection, name, copies };
@@ -113,7 +123,12 @@ export function wordsOf(cause: unknown): string {
 function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; readonly name: string; readonly copies: number } {
   const urls = place.servers.split(',').map((text) => {
     const url = URL.parse(text.includes('://') ? text.trim() : `nats://${text.trim()}`);
-    if (url === null || url.hostname === '' || /@/.test(url.pathname + url.search + url.hash) || !['nats:', 'tls:'].includes(url.protocol))
+    if (
+      url === null ||
+      url.hostname === '' ||
+      /@/.test(url.pathname + url.search + url.hash) ||
+      !['nats:', 'tls:'].includes(url.protocol)
+    )
       throw new RegisterError(
         'failed',
         `"${place.servers.replace(/^(\w+:\/\/)?.*@/s, '$1…@')}" is not a valid NATS server address: expected a URL such as nats://10.0.0.5:4222`,
@@ -123,12 +138,14 @@ function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; rea
   const { username, password } = urls[0]!;
   const { token = password === '' ? decodeURIComponent(username) : '' } = place;
   const user = place.user ?? (password === '' ? '' : decodeURIComponent(username));
-  const { ca, certificate, key } = place.tls ?? {};
+  const { ca, certificate, key, minVersion } = place.tls ?? {};
   const isSealed = place.tls !== undefined || urls.some(({ protocol }) => protocol === 'tls:');
   const files = {
     ...(ca === undefined ? {} : { caFile: ca }),
     ...(certificate === undefined ? {} : { certFile: certificate }),
     ...(key === undefined ? {} : { keyFile: key }),
+    ...(minVersion === undefined ? {} : { minVersion }),
+    checkServerIdentity: identityCheck(urls, minVersion === undefined),
   };
   const servers = urls.map(({ hostname, port }) => `${hostname}:${port === '' ? 4222 : port}`);
   const options: ConnectionOptions = {
@@ -147,6 +164,21 @@ function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; rea
     noAsyncTraces: true,
   };
   return { options, name: servers.join(', '), copies: place.copies ?? 1 };
+}
+
+/**
+ * The client checks a server that it dials by IP address against the name `localhost`, and does not say which address that was.
+ * `allowsLocalhost` keeps accepting the certificates that this made necessary.
+ */
+function identityCheck(urls: readonly URL[], allowsLocalhost: boolean): typeof checkServerIdentity {
+  const hosts = urls.map(({ hostname }) => hostname.replace(/^\[(.*)\]$/, '$1'));
+  const addresses = hosts.filter((host) => isIP(host) !== 0);
+  return (host: string, certificate: PeerCertificate) => {
+    if (host !== 'localhost' || addresses.length === 0) return checkServerIdentity(host, certificate);
+    const names = allowsLocalhost || hosts.includes(host) ? [...addresses, host] : addresses;
+    const errors = names.map((name) => checkServerIdentity(name, certificate));
+    return errors.includes(undefined) ? undefined : errors[0];
+  };
 }
 
 function keyLogin({ creds, nkey }: NatsPlace, packages: typeof Transport): Pick<ConnectionOptions, 'authenticator'> {
