@@ -11,16 +11,18 @@ import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary } f
 const ANSWER_MS = 2_000; // well within the time for which a client waits
 const PAGE_CHARS = 1_000_000; // of outputs in one answer, beyond the first
 
+type ServedFlow = Pick<Flow, 'host' | 'status' | 'send' | 'result' | 'signal' | 'cancel'>;
+
 export class CommandServer {
   readonly #definition: FleetDefinition;
   readonly #directory: string;
-  readonly #flow: Promise<Flow>;
+  readonly #flow: Promise<ServedFlow>;
   readonly #log: OutputLog;
   readonly #node: Pick<FleetSummary, 'node'>;
   /** Sends that wait for a full queue, by token. A repeat joins the first instead of queueing behind it. */
   readonly #sending = new Map<string, Promise<unknown>>();
 
-  constructor(definition: FleetDefinition, directory: string, flow: Promise<Flow>, log: OutputLog, node?: string) {
+  constructor(definition: FleetDefinition, directory: string, flow: Promise<ServedFlow>, log: OutputLog, node?: string) {
     this.#node = node === undefined ? {} : { node };
     this.#definition = definition;
     this.#directory = directory;
@@ -76,7 +78,7 @@ export class CommandServer {
     return { name, pid: process.pid, ...this.#node, accepts, outputs: outputs.map(({ type }) => type) };
   }
 
-  #send(flow: Flow, { type, data, key, token }: Extract<FleetRequest, { op: 'send' }>): Promise<unknown> {
+  #send(flow: ServedFlow, { type, data, key, token }: Extract<FleetRequest, { op: 'send' }>): Promise<unknown> {
     const { name, inputs, offers } = this.#definition;
     const contract = [...inputs, ...offers].find((one) => one.type === type);
     if (contract === undefined)
