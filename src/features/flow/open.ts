@@ -1,9 +1,8 @@
 /** Opens a flow on a host of this machine: the `flow` actor owns the messages, and its activities are the agents' handlers. */
-import { randomUUID } from 'node:crypto';
 import { basename, join } from 'node:path';
 import { flow as contracts } from '../../contracts/index.ts';
-import { checkOptions, ClosedError, type Id, is, messageOf, type OptionRules, SkeinError } from '../../kernel/index.ts';
-import { StorageError, TimeoutError, TIMER_MS_MAX } from '../../kernel/index.ts';
+import { checkOptions, ClosedError, is, messageOf, type OptionRules, SkeinError } from '../../kernel/index.ts';
+import { StorageError, TIMER_MS_MAX } from '../../kernel/index.ts';
 import { hostAddress } from '../../platform/host-address.ts';
 import { type HostOptions, openHost, type OpenHost } from '../../platform/open-host.ts';
 import { StoreError } from '../../ports/index.ts';
@@ -16,6 +15,7 @@ import { WHOLE } from './core/index.ts';
 import { DEFINITION_RULES, describeFlow, type FlowEngine, type FlowInternals, guarded } from './describe.ts';
 import type { Drained, DrainOptions, Flow, FlowDefinition, FlowOptions, ResultOptions } from './flow.ts';
 import { FLOW_REALM } from './inspect.ts';
+import { aTimeout, newId, resultWithin } from './real-time.ts';
 
 export {
   type Agent,
@@ -42,8 +42,6 @@ export interface HostInternals extends Partial<Pick<HostOptions, 'rooms' | 'comm
   /** Called once the flow is open. */
   readonly onOpened?: (client: FlowClient) => void;
 }
-
-const aTimeout = is.rule('a number of milliseconds or Infinity', (value) => typeof value === 'number' && value >= 0);
 
 const HOST_RULES: OptionRules<Omit<FlowOptions, keyof FlowDefinition>> = {
   home: is.path,
@@ -226,25 +224,6 @@ function handleOf(name: string, host: OpenHost, engine: FlowEngine, approvals: F
   return flow as Flow;
 }
 
-async function resultWithin(client: FlowClient, id: string, options: ResultOptions = {}): Promise<unknown> {
-  checkOptions<ResultOptions>('result', options, {
-    timeoutMs: aTimeout,
-    signal: is.rule('an AbortSignal', (one) => one instanceof AbortSignal),
-  });
-  const { timeoutMs = Infinity, signal } = options;
-  if (timeoutMs > TIMER_MS_MAX) return client.result(id, signal);
-  const timeout = new AbortController();
-  const timer = setTimeout(
-    () => timeout.abort(new TimeoutError(`message ${id} did not finish within ${timeoutMs} ms`)),
-    timeoutMs,
-  );
-  try {
-    return await client.result(id, signal === undefined ? timeout.signal : AbortSignal.any([signal, timeout.signal]));
-  } finally {
-    clearTimeout(timer);
-  }
-}
-
 /** Whether the work finished in time. */
 async function within(ms: number, work: Promise<void>): Promise<boolean> {
   const { promise: late, resolve } = Promise.withResolvers<boolean>();
@@ -270,10 +249,4 @@ function canaryCommands(say: OpenHost['say']): ReturnType<NonNullable<HostOption
 function failureOf(name: string, cause: Error): Error {
   const message = `the flow ${name} has stopped: ${messageOf(cause)}`;
   return cause instanceof StoreError ? new StorageError(message, { cause }) : new SkeinError('host-failed', message, { cause });
-}
-
-/** Starts with the time, so that the records and index entries of new messages are appended instead of scattered. */
-function newId(): Id {
-  const random = randomUUID();
-  return (Date.now().toString(16).padStart(12, '0') + random.slice(0, 8) + random.slice(24)) as Id;
 }
