@@ -7,6 +7,7 @@ import { guarded } from '../../flow/describe.ts';
 import type { DrainOptions } from '../../flow/flow.ts';
 import { CommandServer } from '../command-server.ts';
 import { FleetMemory } from '../fleet-memory.ts';
+import { metricsOf } from '../monitoring.ts';
 import { startPartitions } from '../partition/start.ts';
 import { subscribe } from '../subscriptions.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from '../types.ts';
@@ -65,7 +66,7 @@ export async function startClusterFleet(
     const { store, nats, security } = how;
     const connect = (fleet: string): Promise<ClusterLink> => connectCluster({ store, nats, security, fleet });
     const services = { memory, onEvent: how.onEvent, telemetry, stopping: stopping.signal, connect };
-    const { hosts, flow, log } = plug(await startPartitions(node, definition, services));
+    const { hosts, flow, local, log } = plug(await startPartitions(node, definition, services));
     const server = new CommandServer(definition, dirname(recordPath(home, name)), Promise.resolve(flow), log, node.name);
     plug({ close: node.serve({ fleet: (request) => server.answer(request) }) });
     await node.hold(hosts);
@@ -78,10 +79,11 @@ export async function startClusterFleet(
         subscribe(log, subscription, subscriber).catch((error: unknown) => {
           if (!(error instanceof ClosedError && stopping.signal.aborted)) throw error;
         }),
-      metrics: async () => exposition([...node.metrics(), ...telemetry.read()]),
-      readiness: async () => nodeReadiness(node),
+      metrics: async () => (await metricsOf(local, telemetry, memory.metrics())) + exposition(node.metrics()),
+      readiness: async () => nodeReadiness(node, local.host.alerts),
       async drain(options: DrainOptions = {}) {
         checkOptions<DrainOptions>('drain', options, { timeoutMs: aTimeout });
+        stopping.abort();
         try {
           return { unfinished: closing === null ? await node.drain(options.timeoutMs ?? DRAIN_MS) : 0 };
         } finally {

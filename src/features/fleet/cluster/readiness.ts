@@ -1,16 +1,17 @@
 /** Whether a node takes work. It reads nothing from other nodes, so that their failure does not take this one out of service. */
+import type { Alert } from '../../../governance/index.ts';
 import { messageOf } from '../../../kernel/index.ts';
 import type { Readiness } from '../health.ts';
 import { haltsOf } from '../monitoring.ts';
 import type { Node } from './node.ts';
 
-export function nodeReadiness(node: Node): Readiness {
+export function nodeReadiness(node: Node, alerts: readonly Alert[]): Readiness {
   try {
     const reasons = [...node.notReady(), ...haltsOf(node.home, ['global', `agent/${node.fleet.name}`])];
     if (reasons.length > 0) return { status: 'not-ready', reasons };
   } catch (error) {
     return { status: 'not-ready', reasons: [messageOf(error)] };
   }
-  const reasons = node.degraded();
+  const reasons = [...node.degraded(), ...new Set(alerts.map(({ rule, detail }) => `${rule}: ${detail}`))];
   return { status: reasons.length > 0 ? 'degraded' : 'ready', reasons };
 }
