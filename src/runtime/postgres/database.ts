@@ -4,11 +4,13 @@ import type * as Pg from 'pg';
 import { StoreError } from '../../ports/index.ts';
 import { type ServerAddress, serverAddresses } from './address.ts';
 import { databaseError } from './errors.ts';
+import { Primary, sever } from './primary.ts';
 
 const CONNECT_MS = 5000;
 const QUERY_MS = 30_000;
 const IDLE_TRANSACTION_MS = 5000; // a paused process must not keep its locks from its successor
 const CONNECTIONS = 10;
+const OVERDUE_MS = 1000;
 
 export interface DatabaseOptions {
   /** `postgres://user:password@host:5432/database`. Several `host:port` may be separated by commas. */
@@ -29,14 +31,14 @@ export interface Queryable {
 export class Database implements Queryable {
   readonly #pool: Pg.Pool;
   readonly #servers: readonly ServerAddress[];
-  readonly #writable = new WeakSet<Pg.PoolClient>();
-  /** The server that new connections go to. */
-  #current = 0;
+  readonly #primary: Primary;
+  /** The connections in use, and since when. */
+  readonly #busy = new Map<Pg.Client, number>();
 
   private constructor(pg: typeof Pg, { url, tls, queryMs = QUERY_MS, connections = CONNECTIONS }: DatabaseOptions) {
     this.#servers = serverAddresses(url);
-    const configure = (): Pg.ClientConfig => ({
-      connectionString: this.#servers[this.#current]!.url,
+    const configure = (server: number): Pg.ClientConfig => ({
+      connectionString: this.#servers[server]!.url,
       fallback_application_name: 'skein',
       connectionTimeoutMillis: CONNECT_MS,
       query_timeout: queryMs,
@@ -44,9 +46,12 @@ export class Database implements Queryable {
       keepAlive: true,
       ...(tls === undefined ? {} : { ssl: tls() }),
     });
+    const primary = new Primary(this.#servers, (server) => new pg.Client(configure(server)).on('error', () => {}));
+    this.#primary = primary;
     class Client extends pg.Client {
       constructor() {
-        super(configure());
+        super(configure(primary.current));
+        primary.track(this);
         this.on('error', () => {}); // the next query reports it
       }
     }
@@ -70,7 +75,7 @@ export class Database implements Queryable {
 
   /** For messages; without the credentials. */
   get name(): string {
-    return this.#servers[this.#current]!.name;
+    return this.#servers[this.#primary.current]!.name;
   }
 
   query<Row = Record<string, unknown>>(text: string, values?: readonly unknown[]): Promise<Row[]> {
@@ -87,13 +92,23 @@ export class Database implements Queryable {
     });
   }
 
+  /** Fails the requests that are overdue. After a network partition, TCP may take as long again to send them once more. */
+  dropOverdue(): void {
+    for (const [client, since] of this.#busy) if (performance.now() - since >= OVERDUE_MS) sever(client);
+  }
+
   close(): Promise<void> {
-    return this.#pool.end();
+    return this.#pool.end().finally(() => this.#primary.close());
   }
 
   /** A connection on which something failed is closed, which also rolls back its transaction. */
   async #withConnection<T>(use: (connection: Queryable) => Promise<T>): Promise<T> {
-    const client = await this.#connect();
+    const watch = setInterval(() => this.#primary.search(), OVERDUE_MS);
+    const client = await this.#connect().catch((error: unknown) => {
+      clearInterval(watch);
+      throw error;
+    });
+    this.#busy.set(client, performance.now());
     const query = async <Row>(text: string, values?: readonly unknown[]): Promise<Row[]> => {
       try {
         return ((await client.query(text, values as unknown[])).rows as Row[] | undefined) ?? [];
@@ -102,7 +117,10 @@ export class Database implements Queryable {
       }
     };
     try {
-      const result = await use({ query });
+      const result = await use({ query }).finally(() => {
+        clearInterval(watch);
+        this.#busy.delete(client);
+      });
       client.release();
       return result;
     } catch (error) {
@@ -112,28 +130,25 @@ export class Database implements Queryable {
   }
 
   async #connect(triesLeft: number = this.#servers.length): Promise<Pg.PoolClient> {
-    const [tried, name] = [this.#current, this.name];
+    const [tried, name] = [this.#primary.current, this.name];
     try {
       return await this.#checkedWritable(await this.#pool.connect());
     } catch (cause) {
       const error = databaseError(name, cause);
       if (!error.retryable) throw error;
-      if (this.#current === tried) this.#current = (tried + 1) % this.#servers.length;
+      this.#primary.skip(tried);
       if (triesLeft === 1) throw error;
       return this.#connect(triesLeft - 1);
     }
   }
 
   async #checkedWritable(client: Pg.PoolClient): Promise<Pg.PoolClient> {
-    if (this.#writable.has(client)) return client;
     try {
-      const { rows } = await client.query<{ standby: boolean }>('SELECT pg_is_in_recovery() AS standby');
-      if (rows[0]!.standby) throw new StoreError('busy', `PostgreSQL at ${this.name} is a standby: add the primary to the URL`);
+      if (await this.#primary.accepts(client)) return client;
+      throw new StoreError('busy', `PostgreSQL at ${this.name} is a standby: add the primary to the URL`);
     } catch (error) {
       client.release(true);
       throw error;
     }
-    this.#writable.add(client);
-    return client;
   }
 }

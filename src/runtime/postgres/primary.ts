@@ -1,0 +1,98 @@
+/**
+ * Follows the primary among a database's servers. A machine that vanishes closes no connection, so whenever an answer is overdue all
+ * servers are asked. A promotion starts a new timeline, which tells a successor from a primary that is only slow.
+ */
+import type * as Pg from 'pg';
+import type { ServerAddress } from './address.ts';
+
+interface Connection {
+  readonly server: number;
+  /** Null until the server has said that it is a primary. */
+  timeline: number | null;
+}
+
+export class Primary {
+  readonly #servers: readonly ServerAddress[];
+  readonly #connect: (server: number) => Pg.Client;
+  readonly #connections = new Map<Pg.Client, Connection>();
+  readonly #probes = new Map<number, Pg.Client>();
+  #current = 0;
+  #timeline = 0;
+
+  /** `connect` makes a client that is not connected yet. */
+  constructor(servers: readonly ServerAddress[], connect: (server: number) => Pg.Client) {
+    this.#servers = servers;
+    this.#connect = connect;
+  }
+
+  /** The server that new connections go to. */
+  get current(): number {
+    return this.#current;
+  }
+
+  /** Moves on to the next server, unless that has happened since `server` was tried. */
+  skip(server: number): void {
+    if (this.#current === server) this.#current = (server + 1) % this.#servers.length;
+  }
+
+  /** For each new client of the pool, which goes to the current server. */
+  track(client: Pg.Client): void {
+    this.#connections.set(client, { server: this.#current, timeline: null });
+    client.once('end', () => this.#connections.delete(client));
+  }
+
+  /** False if the client's server is a standby. It is asked only once. */
+  async accepts(client: Pg.Client): Promise<boolean> {
+    const connection = this.#connections.get(client);
+    if (connection === undefined || connection.timeline !== null) return true; // if it has ended, its next query says so
+    connection.timeline = await timelineOf(client);
+    if (connection.timeline !== null) this.#found(connection.server, connection.timeline);
+    return connection.timeline !== null;
+  }
+
+  search(): void {
+    for (const server of this.#servers.keys()) if (!this.#probes.has(server)) void this.#probe(server);
+  }
+
+  close(): void {
+    for (const probe of this.#probes.values()) sever(probe);
+  }
+
+  async #probe(server: number): Promise<void> {
+    try {
+      const probe = this.#connect(server);
+      this.#probes.set(server, probe);
+      await probe.connect();
+      const timeline = await timelineOf(probe);
+      if (timeline !== null) this.#found(server, timeline);
+    } catch {
+      // The request that is overdue reports its own failure.
+    } finally {
+      const probe = this.#probes.get(server);
+      this.#probes.delete(server);
+      void probe?.end().catch(() => {});
+    }
+  }
+
+  #found(server: number, timeline: number): void {
+    if (timeline < this.#timeline) return;
+    [this.#current, this.#timeline] = [server, timeline];
+    for (const [client, other] of this.#connections)
+      if (other.timeline === null ? other.server !== server : other.timeline < timeline) sever(client);
+  }
+}
+
+/** Its requests fail at once, as on a lost connection. */
+export function sever(client: Pg.Client): void {
+  client.connection.stream.destroy();
+}
+
+/** Null for a standby, and 0 for a server that does not show its write-ahead log. */
+async function timelineOf(client: Pg.Client): Promise<number | null> {
+  const { rows } = await client.query<{ standby: boolean }>('SELECT pg_is_in_recovery() AS standby');
+  if (rows[0]!.standby) return null;
+  return client.query<{ file: string }>('SELECT pg_walfile_name(pg_current_wal_lsn()) AS file').then(
+    (result) => Number.parseInt(result.rows[0]!.file.slice(0, 8), 16),
+    () => 0,
+  );
+}
