@@ -3,30 +3,13 @@
  * and server. CPU time and memory include the server. Needs Linux, `npm ci --ignore-scripts` in bench/peers, `redis-server` on PATH
  * and PostgreSQL. `SYSTEMS=Skein,BullMQ` selects some of them.
  */
-import { spawn } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { compiled } from '../tools/bench/command.ts';
 import { median } from '../tools/bench/figures.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
-import { diskBytes } from './peers/resources.ts';
-import { type Server, startPostgres, startRedis, startRestate } from './peers/servers.ts';
-import type { WorkerResult } from './peers/workload.ts';
-
-interface System {
-  readonly name: string;
-  readonly module: string;
-  readonly startServer?: (directory: string) => Promise<Server>;
-  /** Write-ahead logs that are recycled, and diagnostics: they do not grow with the items. */
-  readonly notCounted?: readonly string[];
-}
-
-type Round = WorkerResult & { readonly diskKb: number };
+import { measure, requirePeers, type Round, type System } from './peers/round.ts';
+import { startPostgres, startRedis, startRestate } from './peers/servers.ts';
 
 const ROUNDS = 3;
-const TIMEOUT_MS = 300_000;
-const HERE = join(import.meta.dirname, 'peers');
 
 const SYSTEMS: readonly System[] = [
   { name: 'Skein', module: 'skein' },
@@ -45,8 +28,7 @@ const METRICS: readonly (Omit<Measurement, 'samples'> & { readonly key: keyof Ro
 ];
 
 export default async function peersBench(): Promise<readonly Measurement[]> {
-  if (!existsSync(join(HERE, 'node_modules')))
-    throw new Error('install the peers first: npm ci --ignore-scripts --prefix bench/peers');
+  requirePeers();
   compiled();
   const wanted = process.env.SYSTEMS?.split(',');
   const results = SYSTEMS.filter(({ name }) => name === 'Skein' || (wanted?.includes(name) ?? true)).map((system) => ({
@@ -71,32 +53,4 @@ export default async function peersBench(): Promise<readonly Measurement[]> {
       ...ranked.map((peer) => ({ ...metric, name: `${name}: ${peer.name}`, samples: peer.samples })),
     ];
   });
-}
-
-async function measure({ name, module, startServer, notCounted = [] }: System): Promise<Round> {
-  // Not the temporary directory, which may be in memory, where fsync costs nothing.
-  const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-peers-'));
-  const directory = join(top, 'data');
-  try {
-    chmodSync(top, 0o755); // PostgreSQL may run as another user
-    mkdirSync(directory);
-    const server = await startServer?.(directory);
-    const before = diskBytes(directory, notCounted);
-    const env = {
-      PATH: process.env.PATH,
-      HOME: top,
-      NODE_ENV: 'production',
-      RESTATE_LOGGING: 'ERROR',
-      LANGSMITH_TRACING: 'false',
-    };
-    const args = [join(HERE, 'worker.ts'), module, directory, ...(server?.ports ?? []).map(String)];
-    const worker = spawn(process.execPath, args, { env, cwd: top, stdio: ['ignore', 'pipe', 'inherit'], timeout: TIMEOUT_MS });
-    const printed = /^RESULT (.*)/m.exec(await text(worker.stdout))?.[1];
-    await server?.stop();
-    if (printed === undefined) throw new Error(`${name} failed or timed out`);
-    const result = JSON.parse(printed) as WorkerResult;
-    return { ...result, diskKb: (diskBytes(directory, notCounted) - before) / result.items / 1000 };
-  } finally {
-    rmSync(top, { recursive: true, force: true });
-  }
 }

@@ -21,6 +21,11 @@ export async function startRedis(directory: string): Promise<Server> {
   return start('redis-server', ['--bind', HOST, '--port', String(ports[0]), '--dir', directory, ...durable], ports, directory);
 }
 
+export async function startNats(directory: string): Promise<Server> {
+  const ports = await freePorts(1);
+  return start('nats-server', ['-a', HOST, '-p', String(ports[0])], ports, directory);
+}
+
 export async function startPostgres(directory: string): Promise<Server> {
   const ports = await freePorts(1);
   const bin = globSync('/usr/lib/postgresql/*/bin')[0] ?? ''; // Debian keeps the server off PATH

@@ -18,6 +18,8 @@ export interface WorkerResult {
   readonly cpuMs: number;
   readonly latencyMs: number;
   readonly memoryMb: number;
+  /** Without the server. */
+  readonly ownMemoryMb: number;
   readonly items: number;
 }
 

@@ -1,0 +1,122 @@
+/**
+ * A fleet on PostgreSQL. One node runs the pipeline of `peers` beside DBOS; then three nodes are compared with one, with handlers that
+ * wait for I/O. Needs what `peers` needs, and `nats-server` on PATH.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { compiled } from '../tools/bench/command.ts';
+import type { Measurement } from '../tools/bench/measurement.ts';
+import { measure, requirePeers, type Round } from './peers/round.ts';
+import { startNats, startPostgres } from './peers/servers.ts';
+
+interface ScaleRound {
+  readonly itemsPerSecond: number;
+  /** Of the largest node. */
+  readonly rssMb: number;
+}
+
+const ROUNDS = 3;
+const [WARM_UP, BATCH, IN_FLIGHT] = [150, 800, 64]; // for each node
+const WARM_UPS_MAX = 20;
+
+export default async function clusterBench(): Promise<readonly Measurement[]> {
+  requirePeers();
+  const bin = compiled();
+  const [skein, dbos]: [Round[], Round[]] = [[], []];
+  const postgres = { startServer: startPostgres, notCounted: ['pg_wal'] };
+  for (let round = 0; round < ROUNDS; round++) {
+    skein.push(await measure({ name: 'Skein', module: 'skein', ...postgres }));
+    dbos.push(await measure({ name: 'DBOS', module: 'dbos', ...postgres }));
+  }
+  const beside = (name: string, unit: string, key: keyof Round): Measurement => ({
+    name,
+    unit,
+    samples: skein.map((one) => one[key]),
+    baseline: { name: 'DBOS', samples: dbos.map((one) => one[key]) },
+  });
+  const [one, three] = [await scaleRounds(bin, 1), await scaleRounds(bin, 3)];
+  return [
+    { ...beside('Throughput of one node', 'items/s', 'itemsPerSecond'), better: 'higher', target: { ratio: 3 } },
+    beside('Latency (p50)', 'ms', 'latencyMs'),
+    beside('CPU time per item, with the server', 'ms', 'cpuMs'),
+    beside('Disk per item', 'kB', 'diskKb'),
+    { ...beside('Memory of that node', 'MB', 'ownMemoryMb'), target: { value: 300 } },
+    {
+      name: 'Throughput of three nodes that wait for I/O',
+      unit: 'items/s',
+      better: 'higher',
+      samples: three.map(({ itemsPerSecond }) => itemsPerSecond),
+      baseline: { name: 'one node', samples: one.map(({ itemsPerSecond }) => itemsPerSecond) },
+      target: { ratio: 2.5 },
+    },
+    { name: 'Memory of the largest of them', unit: 'MB', samples: three.map(({ rssMb }) => rssMb), target: { value: 300 } },
+  ];
+}
+
+async function scaleRounds(bin: string, count: number): Promise<ScaleRound[]> {
+  const top = mkdtempSync(join(process.env.BENCH_DIRECTORY ?? '/var/tmp', 'skein-cluster-'));
+  chmodSync(top, 0o755); // PostgreSQL may run as another user
+  mkdirSync(join(top, 'data'));
+  const [postgres, broker] = [await startPostgres(join(top, 'data')), await startNats(join(top, 'nats'))];
+  const [store, nats] = [`postgres://postgres@127.0.0.1:${postgres.ports[0]}/postgres`, `nats://127.0.0.1:${broker.ports[0]}`];
+  const nodes: ChildProcess[] = [];
+  try {
+    for (let node = 0; node < count; node++)
+      nodes.push(
+        await startNode(
+          [bin, 'up', join(import.meta.dirname, 'cluster/fleet.ts'), '--store', store, '--nats', nats],
+          join(top, `node${node}`),
+        ),
+      );
+    return await measureNodes({ store, nats }, count);
+  } finally {
+    await Promise.all(nodes.map((node) => node.kill('SIGKILL') && once(node, 'exit')));
+    await Promise.all([postgres.stop(), broker.stop()]);
+    rmSync(top, { recursive: true, force: true });
+  }
+}
+
+async function startNode(args: readonly string[], home: string): Promise<ChildProcess> {
+  const node = spawn(process.execPath, [...args, '--home', home], { stdio: ['ignore', 'pipe', 'inherit'] });
+  await new Promise<void>((resolve, reject) => {
+    let last = '';
+    createInterface(node.stdout).on('line', (line) => (last = line).includes('"acquired"') && resolve());
+    node.once('exit', () => reject(new Error(`a node ended: ${last}`)));
+  });
+  return node;
+}
+
+async function measureNodes(cluster: { readonly store: string; readonly nats: string }, count: number): Promise<ScaleRound[]> {
+  const { Fetch, skein } = await import('./cluster/fleet.ts');
+  const client = await skein.connectFleet(cluster);
+  let sent = 0;
+  const run = async (items: number): Promise<ScaleRound & { readonly nodes: number }> => {
+    const [end, start, memory] = [sent + items, performance.now(), new Map<number, number>()];
+    const lane = async (): Promise<void> => {
+      while (sent < end) {
+        const n = sent++;
+        const result = await client.call(Fetch, { n }, `item-${n}`);
+        if (result.n !== n) throw new Error(`item ${n} got the result of ${result.n}`);
+        memory.set(result.pid, result.rssMb);
+      }
+    };
+    await Promise.all(Array.from({ length: IN_FLIGHT * count }, lane));
+    return {
+      itemsPerSecond: (items * 1000) / (performance.now() - start),
+      rssMb: Math.max(...memory.values()),
+      nodes: memory.size,
+    };
+  };
+  try {
+    for (let tries = 1; (await run(WARM_UP * count)).nodes < count; tries++)
+      if (tries === WARM_UPS_MAX) throw new Error(`the partitions did not spread over ${count} nodes`);
+    const rounds: ScaleRound[] = [];
+    for (let round = 0; round < ROUNDS; round++) rounds.push(await run(BATCH * count));
+    return rounds;
+  } finally {
+    await client.close();
+  }
+}
