@@ -8,17 +8,18 @@ import { CannotStart, type OpenHost } from '../../platform/open-host.ts';
 import { loadRestriction, type Vocabulary } from '../../platform/policy/restriction.ts';
 import type { Gate, RecordWrite } from '../../ports/index.ts';
 import type { Contract, Envelope, Refusal } from '../../protocol/index.ts';
-import { HaltRecordError } from '../../runtime/embedded/index.ts';
+import { type Blobs, HaltRecordError } from '../../runtime/embedded/index.ts';
 import { FlowGate, PolicyNames } from './approval-gate.ts';
 import { type Approvers, findForgery, readApprovers } from './approval-signature.ts';
 import { type ApprovalRequest, readFlowApprovals, requestOf, waitingIn } from './approval-store.ts';
 import { APPROVAL_TABLE, type ApprovalDecision, type ApprovalRecord } from './core/approvals.ts';
 import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from './core/budgets.ts';
 import { FLOW_ROOM } from './core/plan.ts';
-import type { FlowMessage } from './core/speech.ts';
-import { readPayloadSync } from './payloads.ts';
+import { loadPayload, readPayloadSync } from './payloads.ts';
 
 export type { ApprovalRequest };
+
+const SIGNATURES_KEPT = 1000;
 
 interface AgentContracts {
   readonly name: string;
@@ -39,6 +40,8 @@ export interface ApprovalOptions {
   readonly restriction?: string | URL | undefined;
   /** The directory of the flow's host, if it is not the default one. */
   readonly directory?: string | undefined;
+  /** The blobs of a partition in a cluster. Those that the gate may read must also be in `blob-cache` of the host's directory. */
+  readonly clusterBlobs?: Blobs | undefined;
   readonly onApproval?: ((request: ApprovalRequest) => unknown) | undefined;
 }
 
@@ -56,34 +59,44 @@ export interface ApprovalSetup {
 
 /** @throws CannotStart if the program's own policy is invalid. */
 export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
-  const { name, address, outputs, onApproval } = options;
+  const { address, outputs, onApproval, clusterBlobs } = options;
+  const name = options.fleet === true ? options.name.split('/')[0]! : options.name; // a partition is `<fleet>/<number>`
   const names = new PolicyNames(address, options.fleet === true ? name : null);
   const vocabulary = vocabularyOf(options, names);
-  const restriction = restrictionOf(options, vocabulary);
+  const restriction = restrictionOf({ ...options, name }, vocabulary);
   const outputTypes = new Set(outputs.map(({ type }) => type));
-  /** The correlation id of each undecided request, by message id. */
-  const waiting = new Map<string, FlowMessage['correlation']>();
+  /** The undecided requests, by message id. */
+  const waiting = new Map<string, ApprovalRecord>();
+  /** The signatures of the latest decisions. In a cluster, a decision whose answer was lost is sent again. */
+  const applied = new Set<string>();
   const accounts = new Map<string, BudgetStatus>();
   let gate: FlowGate | null = null;
   let home = '';
   const store = (): string => join(options.directory ?? join(home, 'hosts', basename(address)), 'store.db');
   const approvers = (): Approvers | null => {
     try {
-      return readApprovers(home);
+      return readApprovers(home, undefined, clusterBlobs !== undefined);
     } catch (error) {
       if (!(error instanceof HaltRecordError)) throw error;
       return null;
     }
   };
+  const load = (stored: Json): Json => readPayloadSync(join(dirname(store()), clusterBlobs === undefined ? 'blobs' : 'blob-cache'), stored);
+  const requestFor = async (record: ApprovalRecord): Promise<ApprovalRequest> => {
+    const { data } = record.message;
+    return requestOf(name, record, clusterBlobs === undefined ? load(data) : await loadPayload(clusterBlobs, data, 'the message'));
+  };
   const notify = async (record: ApprovalRecord): Promise<void> => {
     await Promise.resolve(); // outside the host's turn
-    await onApproval?.(requestOf(name, store(), record));
+    await onApproval?.(await requestFor(record));
   };
   const track = (messageId: string, record: ApprovalRecord | null, loaded: boolean): void => {
+    if (record?.decision != null) applied.add(record.decision.signature);
+    if (applied.size > SIGNATURES_KEPT) applied.delete(applied.values().next().value!);
     if (record?.decision !== null) return void waiting.delete(messageId);
     if (!loaded && !waiting.has(messageId))
       notify(record).catch((error: unknown) => process.emitWarning(`onApproval failed for ${record.id}: ${messageOf(error)}`));
-    waiting.set(messageId, record.message.correlation);
+    waiting.set(messageId, record);
   };
   return {
     wrapGate(active, directory) {
@@ -94,7 +107,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
         names,
         types: new Set(vocabulary.messages.map(({ contract }) => contract.type)),
         outputs: outputTypes,
-        load: (stored) => readPayloadSync(join(dirname(store()), 'blobs'), stored),
+        load,
         // The key was checked on arrival. While the halt record is unreadable, the halt check pauses the message anyway.
         findForgery: (decision) => findForgery(decision, approvers()),
       }));
@@ -113,11 +126,12 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
       async approval({ decision }) {
         if (!flow.ApproveIntent.check(decision)) return { ok: false, detail: flow.ApproveIntent.explain(decision).join('; ') };
         const signed: ApprovalDecision = decision;
-        const correlation = waiting.get(signed.message);
+        const correlation = waiting.get(signed.message)?.message.correlation;
         const spoken = { priority: 0, ...(correlation === undefined ? {} : { correlation, causation: correlation }) } as const;
         try {
           const { refused } = (await say(flow.ApproveIntent, decision, spoken)) as { readonly refused?: string };
-          return refused === undefined ? { ok: true } : { ok: false, detail: refused };
+          const isRepeated = clusterBlobs !== undefined && applied.has(signed.signature);
+          return refused === undefined || isRepeated ? { ok: true } : { ok: false, detail: refused };
         } catch (error) {
           return { ok: false, detail: messageOf(error) };
         }
@@ -140,7 +154,10 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
       }
     },
     holds: (agent, type, data) => outputTypes.has(type) && gate?.objectsTo(agent, type, data) === true,
-    pending: async () => waitingIn([readFlowApprovals(store())]),
+    pending: async () =>
+      clusterBlobs === undefined
+        ? waitingIn([readFlowApprovals(store())])
+        : Promise.all([...waiting.values()].toSorted((a, b) => a.at - b.at).map(requestFor)),
   };
 }
 

@@ -2,7 +2,7 @@
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { canonicalJson, hex, utf8 } from '../../kernel/index.ts';
-import { type HaltAuthority, HALTS_ONLY } from '../../protocol/halt-order.ts';
+import { type HaltAuthority, HALTS_ONLY, rolesOf } from '../../protocol/halt-order.ts';
 import { verifyIn } from '../../protocol/keys.ts';
 import type { Operator } from '../../runtime/embedded/halt/operator.ts';
 import { HaltRegister, primitives } from '../../runtime/embedded/halt/register.ts';
@@ -10,17 +10,25 @@ import type { ApprovalDecision } from './core/approvals.ts';
 
 export type Approvers = HaltAuthority['signers'];
 
-/** The operators of a state directory. `own` becomes the only one if it has no halt record yet. Throws `HaltRecordError`. */
-export function readApprovers(home: string, own?: Operator): Approvers {
+/**
+ * The operators of a state directory, or of the cluster that it follows. `own` becomes the only one if it has no halt record yet.
+ * Throws `HaltRecordError`.
+ */
+export function readApprovers(home: string, own?: Operator, ofCluster = false): Approvers {
   const register = new HaltRegister({
     path: join(home, 'halt.db'),
     ...(own === undefined ? { readOnly: true } : { authority: own.alone }),
   });
   try {
-    return register.read().authority.signers.filter(({ role }) => role !== HALTS_ONLY);
+    const log = register.read();
+    return approversOf(((ofCluster ? log.cluster : null) ?? log).authority);
   } finally {
     register.close();
   }
+}
+
+export function approversOf({ signers }: HaltAuthority): Approvers {
+  return signers.filter(({ role }) => role !== HALTS_ONLY);
 }
 
 /** `by` is the operator's role, or the login name for the default role, followed by the name of the key. */
@@ -44,7 +52,7 @@ export function findForgery({ signature, ...signed }: ApprovalDecision, approver
     !verifyIn('approval', utf8(canonicalJson(signed)), Buffer.from(signature, 'hex'), Buffer.from(publicKey, 'hex'), primitives)
   )
     return 'its signature is invalid';
-  const isOperator = approvers?.some((one) => one.publicKey === publicKey) ?? true;
+  const isOperator = approvers === null || rolesOf(approvers, publicKey).length > 0;
   return isOperator ? null : `its key ${publicKey.slice(0, 8)} does not belong to an operator`;
 }
 

@@ -8,10 +8,11 @@ import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { KeysError } from '../../ports/keys.ts';
 import { StoreError } from '../../ports/store.ts';
-import { openOperator } from '../../runtime/embedded/halt/operator.ts';
+import { rolesOf } from '../../protocol/halt-order.ts';
+import { openOperator, type Operator } from '../../runtime/embedded/halt/operator.ts';
 import { HaltRecordError } from '../../runtime/embedded/halt/register.ts';
 import { lookAtStore, readStore } from '../../runtime/embedded/store/reading.ts';
-import { readApprovers, signDecision } from './approval-signature.ts';
+import { type Approvers, readApprovers, signDecision } from './approval-signature.ts';
 import {
   APPROVAL_TABLE,
   type ApprovalDecision,
@@ -59,8 +60,10 @@ export interface ApprovalRequest {
 export interface FlowApprovals {
   readonly name: string;
   readonly address: string;
-  readonly store: string;
   readonly records: readonly ApprovalRecord[];
+  /** The whole value of a stored payload. Throws `StorageError` if its blob cannot be read. */
+  load(stored: Json): Json;
+  deliver(decision: ApprovalDecision): Promise<Outcome<Decided>>;
 }
 
 /** What a running flow does with it at once, or what a stopped one finds when it next opens. */
@@ -69,19 +72,15 @@ export interface Decided {
   readonly applied: 'now' | 'on-next-start';
 }
 
-/** `store` is the path of the flow's database. Throws `StorageError` if the message's blob cannot be read. */
-export function requestOf(
-  name: string,
-  store: string,
-  { id, hash, message, agents, reason, at }: ApprovalRecord,
-): ApprovalRequest {
+/** `data` is the whole data of the record's message. */
+export function requestOf(name: string, { id, hash, message, agents, reason, at }: ApprovalRecord, data: Json): ApprovalRequest {
   return {
     id,
     fleet: name,
     agents: agents.filter((agent) => agent !== OUTPUT_AGENT),
     reason,
     type: message.type,
-    data: readPayloadSync(join(dirname(store), 'blobs'), message.data),
+    data,
     messageId: message.id,
     correlation: message.correlation,
     hash,
@@ -92,14 +91,14 @@ export function requestOf(
 /** The undecided requests, oldest first. */
 export function waitingIn(flows: readonly FlowApprovals[]): readonly ApprovalRequest[] {
   return flows
-    .flatMap(({ name, store, records }) =>
-      records.filter(({ decision }) => decision === null).map((one) => requestOf(name, store, one)),
+    .flatMap((flow) =>
+      flow.records.filter(({ decision }) => decision === null).map((one) => requestOf(flow.name, one, flow.load(one.message.data))),
     )
     .toSorted((a, b) => a.requestedAt - b.requestedAt);
 }
 
 /** Throws `StoreError`. */
-export function readFlowApprovals(store: string): FlowApprovals {
+export function readFlowApprovals(store: string): FlowApprovals & { readonly store: string } {
   const {
     realm,
     host,
@@ -111,7 +110,14 @@ export function readFlowApprovals(store: string): FlowApprovals {
   const outline = all.find(({ table }) => table === 'outline');
   const name = outline === undefined ? host : (JSON.parse(outline.value) as { readonly name: string }).name;
   const records = all.filter(({ table }) => table === APPROVAL_TABLE).map(({ value }) => JSON.parse(value) as ApprovalRecord);
-  return { name, address: `host:${realm}/${host}`, store, records };
+  return {
+    name,
+    address: `host:${realm}/${host}`,
+    store,
+    records,
+    load: (stored) => readPayloadSync(join(dirname(store), 'blobs'), stored),
+    deliver: (decision) => deliver(store, decision, BUSY_ATTEMPTS),
+  };
 }
 
 /** Every flow of the state directory, and why some stores cannot be read. */
@@ -152,7 +158,7 @@ export async function decideApproval(
   const { flows, unreadable } = readApprovals(home);
   const found = findApproval(flows, id, unreadable);
   if (!found.ok) return found;
-  const decider = openDecider(home, decision, options);
+  const decider = openDecider(() => signersOf(home), decision, options);
   return decider.ok ? decider.value(found.value.flow, found.value.record) : decider;
 }
 
@@ -171,9 +177,21 @@ export function findApproval(
   return refuse('refused', `${id} is not waiting: it was already decided, or there is no such request`, unreadable, REVIEW);
 }
 
+/** Who may decide, and the key that signs unless another is named. */
+export interface Signers {
+  readonly own: Operator;
+  readonly approvers: Approvers;
+}
+
+/** Those of a state directory. Throws `KeysError` or `HaltRecordError`. */
+export function signersOf(home: string): Signers {
+  const own = openOperator(join(home, 'operator.seed'));
+  return { own, approvers: readApprovers(home, own) };
+}
+
 /** Opens the key once, so that a passphrase is asked for once however many messages are decided. */
 export function openDecider(
-  home: string,
+  signers: () => Signers,
   decision: ApprovalDecision['decision'],
   { comment = '', key = null }: DecisionOptions,
 ): Outcome<Decider> {
@@ -181,10 +199,9 @@ export function openDecider(
     return refuse('usage', `the comment has ${comment.length} characters; the limit is ${COMMENT_CHARS_MAX}`, [], 'shorten it');
   if (key !== null && !existsSync(key)) return refuse('missing', `key file ${key} does not exist`, [], 'skein operators');
   try {
-    const own = openOperator(join(home, 'operator.seed'));
+    const { own, approvers } = signers();
     const operator = key === null ? own : openOperator(key);
-    const approvers = readApprovers(home, own);
-    const role = approvers.find(({ publicKey }) => publicKey === operator.publicKey)?.role;
+    const [role] = rolesOf(approvers, operator.publicKey);
     if (role === undefined) {
       const roles = [...new Set(approvers.map((one) => one.role))].join(', ');
       return refuse(
@@ -200,7 +217,7 @@ export function openDecider(
       if (approvalId(hash) !== id)
         return refuse('refused', `the message of ${id} was changed in the store`, [], 'skein verify --all');
       const terms = { message: message.id, hash, decision, comment, at: Date.now() };
-      return deliver(flow.store, signDecision(terms, operator, role), BUSY_ATTEMPTS);
+      return flow.deliver(signDecision(terms, operator, role));
     };
     return { ok: true, value: decider };
   } catch (error) {

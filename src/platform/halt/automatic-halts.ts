@@ -8,6 +8,9 @@ import { HaltRecordError, type HaltRegister, type Operator } from '../../runtime
 
 const RANK = { FROZEN: 1, REDUCING: 2, HALTED: 3, KILLED: 4 } as const;
 
+/** The author of the orders with which a node keeps its state directory in step with its cluster. */
+export const CLUSTER_NODE = 'the cluster node';
+
 export interface AutomaticHaltsOptions {
   readonly register: HaltRegister;
   readonly operator: () => Operator;
@@ -71,7 +74,8 @@ export class AutomaticHalts {
         this.#seen = order.epoch;
         const { publicKey, home } = log.signerOf(order.epoch);
         const by = `operator ${publicKey.slice(0, 8)}`;
-        const machine = order.kind === 'stage' || order.by.startsWith('rule ') || order.relayed !== undefined;
+        const isAutomatic = order.by.startsWith('rule ') || order.by === CLUSTER_NODE;
+        const machine = order.kind === 'stage' || isAutomatic || order.relayed !== undefined;
         if (!machine) this.#judge({ kind: 'command', by, name: `halt.${order.kind}`, from: order.from ?? null, home }, order.at);
       }
       this.#options.register.judgedTo(this.#seen);

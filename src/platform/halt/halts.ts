@@ -13,10 +13,11 @@ import { makeHome } from '../../runtime/embedded/home.ts';
 import { placesOf } from '../../runtime/embedded/places.ts';
 import { isAlive } from '../../runtime/embedded/process-identity.ts';
 import { cleanUp as cleanWardenRecord } from '../../runtime/embedded/warden/record.ts';
-import type { HaltAuthority, HaltInForce, HaltLog, HaltOrder } from '../../protocol/index.ts';
-import { authorityProblem, haltEpoch, haltId, HALTS_ONLY, RESUME_STAGES, withAncestors } from '../../protocol/halt-order.ts';
+import type { HaltAuthority, HaltOrder } from '../../protocol/index.ts';
+import { haltEpoch, haltId, HALTS_ONLY, withAncestors } from '../../protocol/halt-order.ts';
 import { LEASE_LIFE } from '../../protocol/lease-keeper.ts';
 import { KeysError } from '../../ports/keys.ts';
+import { changeOperators, freezesOf, operatorsOf, resumeHalt, rowOf } from './orders.ts';
 import { haltWithoutRecord, PENDING_ROW, recordPendingHalt } from './pending-halt.ts';
 import { refuse } from '../problem.ts';
 import type { Explanation, ExplanationLine, Outcome, Problem } from '../types.ts';
@@ -116,50 +117,17 @@ export class Halts {
 
   /** Confirms the end of one halt; it is over with the last one who has to. */
   async resume(id: string, reason: string, key: string | null): Promise<Outcome<ResumeReport>> {
-    return this.#with(key, async (register, operator) => {
-      const names = haltEpoch(id);
-      if (names === null) return refuse('usage', `"${id}" is not a halt id such as halt/7`, [], LIST);
-      const halt = register.read().halt(names);
-      if (halt === null) return refuse('usage', `${id} does not exist`, [], LIST);
-      const { scope, level } = halt;
-      const at = Date.now();
-      const share = level === 'FROZEN' ? 100 : RESUME_STAGES[0]!;
-      const draft = { scope, kind: 'resume', level: null, names, share, by: operator.name, reason, at } as const;
-      const { signers } = register.read().authority;
-      const may = signers.filter(({ role }) => role !== HALTS_ONLY);
-      const isOwnPause = level === 'FROZEN' && halt.by === operator.name;
-      if (!isOwnPause && may.every(({ publicKey }) => publicKey !== operator.publicKey)) {
-        const who = [...new Set(may.map(({ role }) => role))].join(', ');
-        return refuse(
-          'refused',
-          `this key cannot lift ${id}: it requires the key of one of these roles: ${who}`,
-          [],
-          `skein resume ${id} --key FILE`,
-        );
-      }
-      const appended = register.append(draft, operator.sign);
-      if (!appended.ok) return refuse('refused', appended.refusal.detail, [], LIST);
-      const log = register.read();
-      const { roles: confirmed, needs, until } = log.confirmed(names, at);
-      const still = log.inForce(scope === 'global' ? null : ['global', scope]).filter(({ order }) => order.epoch !== names);
-      const over = log.endedBy(names) !== null;
-      const rows = still.map((one) => rowOf(one, log));
-      return { ok: true, value: { id, scope, over, confirmed, needs, until: over ? null : until, share, still: rows } };
-    });
+    return this.#with(key, async (register, operator) => resumeHalt(register, operator, id, reason));
   }
 
   /** Ends the freezes of a scope; halts stay. */
   async thaw(scope: string, key: string | null): Promise<Outcome<readonly ResumeReport[]>> {
     const listed = await this.list();
     if (!listed.ok) return listed;
-    const freezes = listed.value.filter(({ level }) => level === 'FROZEN');
-    const frozen = freezes.filter((row) => row.scope === scope);
-    if (frozen.length === 0) {
-      const others = freezes.map((row) => `${row.id} froze ${row.scope}: skein thaw ${row.scope}`);
-      return refuse('refused', scope === 'global' ? 'there is no global freeze' : `${scope} is not frozen`, others, LIST);
-    }
+    const frozen = freezesOf(listed.value, scope);
+    if (!frozen.ok) return frozen;
     const thawed: ResumeReport[] = [];
-    for (const { id } of frozen) {
+    for (const { id } of frozen.value) {
       // oxlint-disable-next-line no-await-in-loop -- each gets its own epoch
       const one = await this.resume(id, 'thaw', key);
       if (!one.ok) return one;
@@ -216,20 +184,8 @@ export class Halts {
   }
 
   /** Confirms that these may sign from now on; it takes what a resume takes. This repository's own key may go on to halt. */
-  async setOperators({ signers, resumeNeeds }: HaltAuthority, key: string | null): Promise<Outcome<OperatorsReport>> {
-    return this.#with(key, async (register, operator, own) => {
-      const known = signers.some(({ publicKey }) => publicKey === own.publicKey);
-      const authority = {
-        signers: known ? signers : [...signers, { role: HALTS_ONLY, publicKey: own.publicKey }],
-        resumeNeeds,
-      };
-      const problem = authorityProblem(authority);
-      if (problem !== null) return refuse('usage', problem, [], 'skein operators set risk=<key> compliance=<key> --needs 2');
-      const plain = { scope: 'global', level: null, names: null, share: 0, by: operator.name, reason: '' } as const;
-      const appended = register.append({ ...plain, kind: 'operators', at: Date.now(), authority }, operator.sign);
-      if (!appended.ok) return refuse('refused', appended.refusal.detail, [], 'skein operators');
-      return { ok: true, value: operatorsOf(register.read(), operator, authority) };
-    });
+  async setOperators(authority: HaltAuthority, key: string | null): Promise<Outcome<OperatorsReport>> {
+    return this.#with(key, async (register, operator, own) => changeOperators(register, operator, authority, own.publicKey));
   }
 
   /** Raising what a run may use loosens a limit: it takes who may end a halt. Null = this key may. */
@@ -412,19 +368,6 @@ function rowsOf(register: HaltRegister): readonly HaltRow[] {
   const log = register.read();
   const rows = log.inForce(null).map((one) => rowOf(one, log));
   return register.heardAgo < LEASE_LIFE ? rows : [...rows, unheard()];
-}
-
-function rowOf({ order, level }: HaltInForce, log: HaltLog): HaltRow {
-  const { epoch, scope, by, reason, at, relayed } = order;
-  const there = relayed === undefined || log.hereOf(relayed.order.epoch) !== epoch ? {} : { there: haltId(relayed.order.epoch) };
-  return { id: haltId(epoch), scope, level, by, reason, at, confirmed: log.confirmed(epoch, Date.now()).roles, ...there };
-}
-
-function operatorsOf(log: HaltLog, { publicKey }: Operator, asked: HaltAuthority | null): OperatorsReport {
-  const { signers, resumeNeeds } = log.authority;
-  const operators = signers.map((signer) => ({ ...signer, you: signer.publicKey === publicKey }));
-  const { roles, until } = asked === null ? { roles: [], until: null } : log.confirmedOperators(asked, Date.now());
-  return { operators, resumeNeeds, publicKey, waiting: roles.length === 0 ? null : { confirmed: roles, until } };
 }
 
 function answerOf(who: string, acks: readonly HaltAck[]): HaltAnswer {

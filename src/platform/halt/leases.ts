@@ -26,19 +26,20 @@ const AGAIN_MS = 250; // after a connection that ended, then twice as long each 
 const AGAIN_MS_MAX = 8000;
 const PATIENCE_MS = 4000; // whoever halts waits for 5 s, and is to hear by name who did not stop
 
-interface Opened {
+export interface Opened {
   readonly register: HaltRegister;
   readonly own: Operator;
 }
 
-function open(home: string): Opened {
+/** The halt record and the key of a state directory, created if need be. The caller closes the record. */
+export function openHalts(home: string): Opened {
   const own = openHome({ home, operatorSeed: join(home, 'operator.seed') });
   return { own, register: new HaltRegister({ path: join(home, 'halt.db'), authority: own.alone }) };
 }
 
 /** Until the stream ends. */
 export async function serveLeases(home: string, stream: TwoWay): Promise<void> {
-  const { register, own } = open(home);
+  const { register, own } = openHalts(home);
   try {
     await holdLeases(stream, register, own);
   } finally {
@@ -58,7 +59,7 @@ export interface FollowRequest {
 
 /** Follows until `signal`; connects again whenever the other end is gone. */
 export async function followHalts({ home, place, clockBoundMs, signal, onChange }: FollowRequest): Promise<void> {
-  const { register, own } = open(home);
+  const { register, own } = openHalts(home);
   let told: string | null | undefined;
   const tell = (why: string | null): void => {
     if (why !== told) onChange(why);
@@ -69,25 +70,7 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
     [heardAt, failures] = [performance.now(), 0];
     tell(null);
   };
-  const asked = new Map<number, number>();
-  const halted = (epoch: number): Halted | null => {
-    const { order, level } =
-      register
-        .read()
-        .inForce(null)
-        .find(({ order: { epoch: at } }) => at === epoch) ?? {};
-    if (order === undefined || level === undefined) return { stopped: [], left: [] }; // it is over by now
-    const { answers, silent } = accountFor(
-      register.present(),
-      { level, scope: order.scope },
-      register.acknowledged(epoch),
-      isAlive,
-    );
-    const since = asked.get(epoch) ?? performance.now();
-    asked.set(epoch, since);
-    if (silent.length > 0 && performance.now() - since < PATIENCE_MS) return null;
-    return { stopped: answers.flatMap(({ stopped }) => stopped), left: answers.flatMap(({ left }) => left) };
-  };
+  const halted = haltAnswers(register);
   const follow = { register, operator: own, clockBound: clockBoundMs, who: `machine ${hostname()} ${home}`, halted, onLease };
   const watching = setInterval(() => told === null && performance.now() - heardAt >= LEASE_LIFE && tell(why), AGAIN_MS);
   try {
@@ -114,9 +97,25 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
   }
 }
 
+/** Returns a function that says how the halt with an epoch of this record ended here, or null while some have yet to answer. */
+export function haltAnswers(register: HaltRegister): (epoch: number) => Halted | null {
+  const asked = new Map<number, number>();
+  return (epoch) => {
+    const halts = register.read().inForce(null);
+    const { order, level } = halts.find((one) => one.order.epoch === epoch) ?? {};
+    if (order === undefined || level === undefined) return { stopped: [], left: [] }; // it is over by now
+    const { scope } = order;
+    const { answers, silent } = accountFor(register.present(), { level, scope }, register.acknowledged(epoch), isAlive);
+    const since = asked.get(epoch) ?? performance.now();
+    asked.set(epoch, since);
+    if (silent.length > 0 && performance.now() - since < PATIENCE_MS) return null;
+    return { stopped: answers.flatMap(({ stopped }) => stopped), left: answers.flatMap(({ left }) => left) };
+  };
+}
+
 /** Whether halts of another machine hold here. */
 export function isFollowing(home: string): boolean {
-  const { register } = open(home);
+  const { register } = openHalts(home);
   try {
     return register.read().followed !== null;
   } finally {
@@ -126,7 +125,7 @@ export function isFollowing(home: string): boolean {
 
 /** The halts of the other machine hold here no longer, and no lease is needed: takes what the end of a halt takes. */
 export function endFollowing(home: string, key: string | null): { readonly refusal: Refusal | null; readonly over: boolean } {
-  const { register, own } = open(home);
+  const { register, own } = openHalts(home);
   try {
     const operator = key === null ? own : openOperator(key);
     const plain = { scope: 'global', level: null, names: null, share: 0, by: operator.name, reason: '', at: Date.now() } as const;

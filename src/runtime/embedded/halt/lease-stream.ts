@@ -174,13 +174,13 @@ function begin(authority: HaltAuthority, register: HaltRegister, operator: Opera
   if (followed !== null) return followed.epoch;
   const problem = authorityProblem(authority);
   if (problem !== null) throw new Error(`the followed machine has an invalid operator list: ${problem}`);
-  append(register, operator, { kind: 'follow', authority });
+  appendFollowed(register, operator, { kind: 'follow', authority });
   return 0;
 }
 
 function take({ word, orders, publicKey, signature }: Said, session: string, register: HaltRegister, operator: Operator): void {
   for (const relayed of orders) {
-    if (relayed.order.epoch > register.read().followed!.epoch) append(register, operator, { kind: 'relay', relayed });
+    if (relayed.order.epoch > register.read().followed!.epoch) appendFollowed(register, operator, { kind: 'relay', relayed });
   }
   const { epoch, authority } = register.read().followed!;
   if (word.epoch !== epoch)
@@ -194,7 +194,8 @@ function take({ word, orders, publicKey, signature }: Said, session: string, reg
     throw new Error('a lease is not signed for this connection by an operator of the followed machine');
 }
 
-function append(
+/** Starts to follow a record, or takes its next order. Throws if that is refused. */
+export function appendFollowed(
   register: HaltRegister,
   operator: Operator,
   what:

@@ -2,8 +2,9 @@
  * An operator: a key in a file for its owner alone, drawn when it is first needed, or a person's own in PEM. By default a repository
  * has one, which halts and resumes by itself, m = n = 1. Never shows its secret.
  */
+import { randomBytes } from 'node:crypto';
 import type { HaltAuthority, HaltLog, HaltOrder, HaltSignature, Signer } from '../../../protocol/index.ts';
-import { HALTS_ONLY, signHaltOrder } from '../../../protocol/halt-order.ts';
+import { HALTS_ONLY, rolesOf, signHaltOrder } from '../../../protocol/halt-order.ts';
 import { SeedSigner } from '../../../protocol/keys.ts';
 import { hex, utf8 } from '../../../kernel/index.ts';
 import { nodeCrypto } from '../crypto/node-crypto.ts';
@@ -23,14 +24,25 @@ export interface Operator {
   readonly secret: Uint8Array;
 }
 
+const primitives = nodeCrypto(() => {
+  throw new Error('an operator has no session codes');
+});
+
 /** Throws `KeysError`. */
 export function openOperator(keyFile: string, ask?: AskPassphrase): Operator {
-  const primitives = nodeCrypto(() => {
-    throw new Error('an operator has no session codes');
-  });
-  const seed = isPem(keyFile)
-    ? Uint8Array.from(Buffer.from(openPersonalKey(keyFile, ask).export({ format: 'jwk' }).d!, 'base64url'))
-    : openSeed(keyFile, 'the operator', primitives);
+  return operatorOf(
+    isPem(keyFile)
+      ? Uint8Array.from(Buffer.from(openPersonalKey(keyFile, ask).export({ format: 'jwk' }).d!, 'base64url'))
+      : openSeed(keyFile, 'the operator', primitives),
+  );
+}
+
+/** A key for one command, on a machine that has no state directory. */
+export function temporaryOperator(): Operator {
+  return operatorOf(Uint8Array.from(randomBytes(32)));
+}
+
+function operatorOf(seed: Uint8Array): Operator {
   const key = new SeedSigner(seed, primitives);
   const secret = primitives.derive(seed, new Uint8Array(0), utf8('skein/operator-secret/1'), 32);
   seed.fill(0);
@@ -46,7 +58,7 @@ export function openOperator(keyFile: string, ask?: AskPassphrase): Operator {
 }
 
 function roleFor({ names, authority, at }: HaltOrder, log: HaltLog, publicKey: string): string {
-  const held = log.authority.signers.filter((signer) => signer.publicKey === publicKey).map(({ role }) => role);
+  const held = rolesOf(log.authority.signers, publicKey);
   const { roles } = authority === undefined ? log.confirmed(names ?? 0, at) : log.confirmedOperators(authority, at);
   const counting = held.filter((role) => role !== HALTS_ONLY);
   return counting.find((role) => !roles.includes(role)) ?? counting[0] ?? held[0] ?? 'operator';

@@ -17,6 +17,7 @@ import { checkFileFormat, NewerFormatError } from '../format-version.ts';
 import { machineName } from '../machine-name.ts';
 import { ownIdentity, type ProcessIdentity } from '../process-identity.ts';
 import { shareDurably, transaction } from '../transaction.ts';
+import { clusterLeaseLeft } from './cluster-lease.ts';
 import { isHaltPending } from './pending.ts';
 
 const APPLICATION_ID = 0x536b486c; // "SkHl"
@@ -181,6 +182,7 @@ export class HaltRegister {
    *  was heard for so long. As of the last `read`. */
   get heardAgo(): Millis {
     if (this.#log?.followed == null) return 0;
+    if (this.#log.cluster !== null) return LEASE_LIFE - Math.min(Math.max(clusterLeaseLeft(this.#path), 0), LEASE_LIFE);
     const left = Date.now() - this.#permitted.at > REBOOT_MS ? 0 : this.#permitted.until - machineNow();
     // No lease is longer than its life: one that seems so is by the clock of before a reboot.
     return left > LEASE_LIFE ? LEASE_LIFE : LEASE_LIFE - Math.max(left, 0);

@@ -138,6 +138,9 @@ export class NewerPolicyFormatError extends SkeinError {
   }
 }
 
+const SHARED = ['sets', 'proposals', 'capabilities'];
+const isShared = (name: string): boolean => SHARED.includes(/^(\w+)\/[\w-]+\.json$/.exec(name)?.[1] ?? '');
+
 const versioned = (value: unknown): string => JSON.stringify({ format: FORMAT, ...(value as object) });
 
 function readVersioned(text: string, path: string): unknown {
@@ -204,6 +207,18 @@ export class PolicyFiles {
 
   putCapability(id: string, capability: unknown): void {
     this.#write(join('capabilities', `${id}.json`), versioned(capability));
+  }
+
+  /** The sets, proposals and capabilities as they are stored, by names such as `sets/<hash>.json`. */
+  shared(): Map<string, string> {
+    const names = SHARED.flatMap((kind) => (list(join(this.#folder, kind)) ?? []).map((file) => `${kind}/${file}`));
+    return new Map(names.filter(isShared).map((name) => [name, readFileSync(join(this.#folder, name), 'utf8')]));
+  }
+
+  /** Stores what `shared` returned in another state directory. */
+  putShared(name: string, text: string): void {
+    if (!isShared(name)) throw new SkeinError('invalid-data', `"${name}" is not the name of a stored policy file`);
+    this.#write(name, text);
   }
 
   /** How many are kept. */

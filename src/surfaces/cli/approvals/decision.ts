@@ -11,7 +11,7 @@ import { homeWords, type Selection } from './selection.ts';
 /** Exits 0 when every decision is durable. */
 export async function decideMessages(
   decision: 'approve' | 'reject',
-  { home, flows, unreadable, named }: Selection,
+  { signers, flows, unreadable, named }: Selection,
   flags: Parsed,
   surface: Surface,
 ): Promise<ExitCode> {
@@ -30,7 +30,7 @@ export async function decideMessages(
     return refuse('usage', `${plural(requests.length, 'message')} to review: name the ids, or add --all`);
   if (flags.text('change') !== null) return refuse('usage', '--change applies to the task of a run, not to a message');
   if (decision === 'reject' && comment.trim() === '') return refuse('usage', 'a rejection needs a reason: add -m REASON');
-  const decider = openDecider(home, decision, { comment, key: key === null ? null : resolve(surface.cwd, key) });
+  const decider = openDecider(signers, decision, { comment, key: key === null ? null : resolve(surface.cwd, key) });
   if (!decider.ok) return fail(surface, json, decider.problem);
   const approvals: (Decided & { id: string; fleet: string; type: string; hash: string })[] = [];
   for (const { flow, record } of requests) {

@@ -15,7 +15,28 @@ const ACTIONS = ['list', 'show', 'retry', 'drop'];
 const SHOWN_MAX = 200; // beyond it a person reads the JSON
 const BYTES_SHOWN_MAX = 4000;
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+/** The dead letters of a state directory or of a cluster. */
+export interface DeadLetters {
+  /** Names it in errors. */
+  readonly place: string;
+  /** What `--run` names, or else the newest run. */
+  readonly main: Source | null;
+  readonly hosts: readonly Source[];
+  readonly unreadable: readonly string[];
+  readonly settle: Fleet['settleDeadLetter'];
+}
+
+export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return deadLetterCommand(flags, surface, async () => {
+    const here = await openState(flags, surface);
+    if (!here.ok) return here;
+    const read = await sourcesOf(here.value, flags.text('run'));
+    if (!read.ok) return read;
+    return { ok: true, value: { ...read.value, place: here.value.home, settle: (...what) => here.value.settleDeadLetter(...what) } };
+  });
+}
+
+export async function deadLetterCommand(flags: Parsed, surface: Surface, open: () => Promise<Outcome<DeadLetters>>): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const action = flags.words[0] ?? 'list';
   if (!ACTIONS.includes(action)) {
@@ -32,13 +53,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       json,
       usage(`skein dlq ${action} requires the key of a dead letter, or a unique suffix of it`, 'skein dlq list').problem,
     );
-  const here = await openState(flags, surface);
-  if (!here.ok) return fail(surface, json, here.problem);
-  const fleet = here.value;
-  const read = await sourcesOf(fleet, flags.text('run'));
+  const read = await open();
   if (!read.ok) return fail(surface, json, read.problem);
   const { main, hosts, unreadable } = read.value;
-  if (isAll) return retryAll(fleet, main === null ? hosts : [main, ...hosts], unreadable, json, surface);
+  if (isAll) return retryAll(read.value, main === null ? hosts : [main, ...hosts], unreadable, json, surface);
   if (action === 'list') {
     const letters =
       main === null
@@ -62,7 +80,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     const only = hosts.length === 0 ? main : null;
     const what =
       found.length === 0
-        ? `${only === null ? fleet.home : nameOf(only.run)} has no dead letter "${word}"`
+        ? `${only === null ? read.value.place : nameOf(only.run)} has no dead letter "${word}"`
         : `"${word}" matches ${found.length} dead letters: use a longer suffix`;
     return fail(surface, json, usage(what, `skein dlq list${only === null ? '' : ` --run ${only.run}`}`).problem);
   }
@@ -72,7 +90,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     emit(surface, json, document, (style) => letterText(run, letter, style));
     return 0;
   }
-  return settle(fleet, run, letter.key, action === 'retry' ? 'retry' : 'drop', json, surface);
+  return settle(read.value, run, letter.key, action === 'retry' ? 'retry' : 'drop', json, surface);
 }
 
 interface Source {
@@ -105,14 +123,14 @@ async function sourcesOf(
 }
 
 async function settle(
-  fleet: Fleet,
+  store: DeadLetters,
   run: string,
   key: string,
   action: 'retry' | 'drop',
   json: boolean,
   surface: Surface,
 ): Promise<ExitCode> {
-  const settled = await fleet.settleDeadLetter(run, key, action);
+  const settled = await store.settle(run, key, action);
   if (!settled.ok) return fail(surface, json, settled.problem);
   const words = {
     dropped: `${key} dropped and recorded in the ledger`,
@@ -126,7 +144,7 @@ async function settle(
 
 /** Oldest first in each host. A letter that cannot be retried does not stop the others. */
 async function retryAll(
-  fleet: Fleet,
+  store: DeadLetters,
   sources: readonly Source[],
   unreadable: readonly string[],
   json: boolean,
@@ -137,7 +155,7 @@ async function retryAll(
   for (const { run, letters } of sources)
     for (const { key } of letters) {
       // oxlint-disable-next-line no-await-in-loop -- in order
-      const settled = await fleet.settleDeadLetter(run, key, 'retry');
+      const settled = await store.settle(run, key, 'retry');
       if (settled.ok) retried.push({ run, key, done: settled.value });
       else failed.push({ run, key, error: settled.problem.what });
     }

@@ -1,6 +1,7 @@
 /** `skein flow`: how the flows of programs do, at work or not; one of them whole; its messages again; and what becomes of a next edition. */
 import { resolve } from 'node:path';
 import type { Agent } from '../../../features/flow/open.ts';
+import type { Decided } from '../../../features/flow/core/canary.ts';
 import type { Fuzzed } from '../../../features/flow/fuzz.ts';
 import { decideEdition, type FlowReading, readFlows } from '../../../features/flow/inspect.ts';
 import { homeOf } from '../../shared/home.ts';
@@ -17,24 +18,45 @@ import { formatDuration } from '../../../kernel/duration.ts';
 type AgentStatus = FlowReading['status']['agents'][number];
 type Release = AgentStatus['release'] & {};
 
+/** A clustered fleet has no process. It runs on `nodes`. */
+type Reading = FlowReading & { readonly nodes?: readonly string[] };
+
+/** The flows of a state directory or of a cluster. */
+export interface Flows {
+  /** Null for a cluster. */
+  readonly home: string | null;
+  readonly flows: readonly Reading[];
+  readonly unreadable: readonly string[];
+  decide(name: string, canary: { agent: string; edition: string }, to: Decided, by: string): ReturnType<typeof decideEdition>;
+}
+
 const DATA_SHOWN_MAX = 300;
 const ACTIONS = ['list', 'show', 'replay', 'fuzz', 'promote', 'rollback'];
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return flowCommand(flags, surface, async () => {
+    // A directory without state has no flows, and the answer names the directory.
+    const found = homeOf(flags, surface, { create: true });
+    if (!found.ok) return found;
+    const home = found.value;
+    return { ok: true, value: { home, ...readFlows(home), decide: (...what) => decideEdition(home, ...what) } };
+  });
+}
+
+export async function flowCommand(flags: Parsed, surface: Surface, open: () => Promise<Outcome<Flows>>): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'list', name, word] = flags.words;
   const wrong = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
   if (!ACTIONS.includes(action))
     return wrong(`unknown flow command "${action}"${hint(action, ACTIONS)}`, `skein flow [${ACTIONS.join('|')}] [flow]`);
   if (action === 'fuzz') return fuzz(name, flags, surface, json);
-  // A directory without state has no flows, and the answer names the directory.
-  const found = homeOf(flags, surface, { create: true });
+  const found = await open();
   if (!found.ok) return fail(surface, json, found.problem);
-  const home = found.value;
-  const { flows, unreadable } = readFlows(home);
+  const { home, flows, unreadable } = found.value;
+  const place = home ?? 'the cluster';
   if (action === 'list') {
     const document = { schema: 'skein.flows.v1', home, flows: flows.map(documentOf), unreadable };
-    emit(surface, json, document, (style) => listText(flows, unreadable, home, style));
+    emit(surface, json, document, (style) => listText(flows, unreadable, place, style));
     return 0;
   }
   if (name === undefined) return wrong(`skein flow ${action} needs the name of a flow`, 'skein flow');
@@ -42,7 +64,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (flow === undefined) {
     const names = flows.map((one) => one.name);
     return wrong(
-      `there is no flow ${name} in ${home}${hint(name, names)}`,
+      `there is no flow ${name} in ${place}${hint(name, names)}`,
       names.length === 0 ? 'skein flow --home DIR' : 'skein flow',
     );
   }
@@ -50,7 +72,10 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     emit(surface, json, { schema: 'skein.flow.v1', home, ...documentOf(flow) }, (style) => flowText(flow, style));
     return 0;
   }
-  if (action === 'replay') return replay(flow, home, word, flags, surface, json);
+  if (action === 'replay')
+    return home === null
+      ? wrong(`skein flow replay reads a state directory, and ${name} runs in a cluster`, 'skein explain MESSAGE')
+      : replay(flow, home, word, flags, surface, json);
   const to = action === 'promote' ? 'promoted' : 'rolled-back';
   const agent = flow.status.agents.find((one) => one.name === word);
   if (agent?.release == null) {
@@ -65,7 +90,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     if (refused !== null) return fail(surface, json, refused);
   }
   const by = surface.env['USER'] ?? 'operator';
-  const decided = await decideEdition(home, name, { agent: agent.name, edition: release.edition }, to, by);
+  const decided = await found.value.decide(name, { agent: agent.name, edition: release.edition }, to, by);
   if (!decided.ok) return fail(surface, json, decided.problem);
   const document = {
     schema: 'skein.flow-decided.v1',
@@ -176,9 +201,15 @@ async function replay(
   return differing === 0 ? 0 : 1;
 }
 
-export function documentOf({ name, pid, halt, asOf, status, letters }: FlowReading): object {
+export function documentOf(flow: Reading): object {
+  const { name, pid, nodes, halt, asOf, status, letters } = flow;
   const agents = status.agents.map((agent) => ({ ...agent, dead_letters: letters[agent.name] ?? 0 }));
-  return { name, state: pid === null ? 'stored' : 'live', pid, halt, as_of: iso(asOf), ...status, agents };
+  return { name, state: runsOn(flow) === null ? 'stored' : 'live', pid, ...(nodes && { nodes }), halt, as_of: iso(asOf), ...status, agents };
+}
+
+/** Null if it is not running. */
+function runsOn({ pid, nodes = [] }: Reading): string | null {
+  return pid !== null ? `process ${pid}` : nodes.length > 0 ? plural(nodes.length, 'node') : null;
 }
 
 // ---- on a terminal ----------------------------------------------------------------------------------------------------
@@ -201,9 +232,10 @@ function stateText({ state, share, next, now, why }: Release): string {
   return state === 'trying' ? `${share} % of the messages: ${counts}` : `${why}. ${counts}`;
 }
 
-function stateOf({ pid, halt, asOf }: FlowReading, style: Style): string {
-  if (halt !== null) return style.paint('alarm', `${halt}, process ${pid}`);
-  return pid === null ? style.paint('dim', `not running; as of ${iso(asOf)}`) : style.paint('dim', `running, process ${pid}`);
+function stateOf(flow: Reading, style: Style): string {
+  const on = runsOn(flow);
+  if (on === null) return style.paint('dim', `not running; as of ${iso(flow.asOf)}`);
+  return style.paint(flow.halt === null ? 'dim' : 'alarm', `${flow.halt ?? 'running'}, ${on}`);
 }
 
 /** Numbers stand under each other. */
@@ -244,10 +276,10 @@ export function flowTable(flows: readonly FlowReading[], style: Style): string[]
     const editions = agents.flatMap(({ name, release }) =>
       release?.state === 'trying' ? [`${name} ${editionOf(release)}: ${release.share} %`] : [],
     );
-    const state = flow.pid === null ? `as of ${iso(flow.asOf).slice(0, 16).replace('T', ' ')}` : (flow.halt ?? 'running');
+    const state = runsOn(flow) === null ? `as of ${iso(flow.asOf).slice(0, 16).replace('T', ' ')}` : (flow.halt ?? 'running');
     return [
       ...rowOf(flow.name, agents, dead, whole),
-      { text: state, tone: flow.pid === null ? 'dim' : flow.halt === null ? 'plain' : 'alarm' },
+      { text: state, tone: runsOn(flow) === null ? 'dim' : flow.halt === null ? 'plain' : 'alarm' },
       { text: clean(editions.join(', ')), tone: 'conflict' },
     ];
   });

@@ -24,6 +24,8 @@ const SUBVERBS = ['check', 'test', 'shadow', 'activate', 'rollback', 'explain', 
 
 interface Here {
   readonly files: PolicyFiles;
+  /** Stores what was written to `files` in the cluster. Null if that worked, or if there is no cluster. */
+  readonly share: () => Promise<Problem | null>;
   readonly folder: string;
   readonly json: boolean;
   readonly flags: Parsed;
@@ -44,7 +46,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!opened.ok) return fail(surface, json, opened.problem);
   const { repository, home } = opened.value;
   const folder = resolve(surface.cwd, subverb === 'explain' || word === undefined ? join(repository, 'policy') : word);
-  const here: Here = { files: new PolicyFiles(home), folder, json, flags, surface };
+  const here: Here = { files: new PolicyFiles(home), share: async () => null, folder, json, flags, surface };
   try {
     return await run(here, subverb, word);
   } catch (error) {
@@ -53,7 +55,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   }
 }
 
-function run(here: Here, subverb: string, word: string | undefined): Promise<ExitCode> {
+export function run(here: Here, subverb: string, word: string | undefined): Promise<ExitCode> {
   if (subverb === 'check') return check(here);
   if (subverb === 'test') return test(here);
   if (subverb === 'shadow') return shadow(here);
@@ -140,7 +142,7 @@ async function shadow({ files, folder, json, flags, surface }: Here): Promise<Ex
   return 0;
 }
 
-async function change({ files, folder, json, flags, surface }: Here, subverb: string): Promise<ExitCode> {
+async function change({ files, share, folder, json, flags, surface }: Here, subverb: string): Promise<ExitCode> {
   const { activatePolicy, loadPolicy, rollbackPolicy } = await platform();
   const key = flags.text('key');
   if (key === null) {
@@ -162,6 +164,8 @@ async function change({ files, folder, json, flags, surface }: Here, subverb: st
     report = loaded.ok ? await activatePolicy(loaded.value, files, options) : loaded;
   }
   if (!report.ok) return fail(surface, json, report.problem);
+  const unshared = await share();
+  if (unshared !== null) return fail(surface, json, unshared);
   const { policy, previous, active, signed, needed, evidence } = report.value;
   emit(surface, json, { schema: 'skein.policy-change.v1', change: subverb, ...report.value, notes }, (style) => [
     active
@@ -201,6 +205,8 @@ async function capability(here: Here, subverb: 'grant' | 'accept', file: string 
   if (subverb === 'accept') {
     const accepted = acceptCapability(files, given!, { ...common, principal: principal! });
     if (!accepted.ok) return fail(surface, json, accepted.problem);
+    const unshared = await here.share();
+    if (unshared !== null) return fail(surface, json, unshared);
     const { id, expires } = accepted.value;
     emit(surface, json, { schema: 'skein.capability-accepted.v1', id, principal, expires: iso(expires) }, () => [
       `${clean(principal!)} holds capability ${short(id)} until ${iso(expires)}`,

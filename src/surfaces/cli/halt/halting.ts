@@ -40,6 +40,12 @@ export function keyOf(flags: Parsed, surface: Surface): string | null {
   return path === null ? null : resolve(surface.cwd, path);
 }
 
+/** Whose halt it is. Halting asks for nothing. */
+export function haltingKeyOf(flags: Parsed, surface: Surface): string | null {
+  const usual = surface.env['SKEIN_OPERATOR_KEY'];
+  return keyOf(flags, surface) ?? (usual === undefined ? null : resolve(surface.cwd, usual));
+}
+
 /** Exit 0: everybody acknowledged, or nobody was there to. 1: somebody is listed by name, or nobody at work has that name. */
 export async function order(level: Level, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
@@ -47,9 +53,7 @@ export async function order(level: Level, flags: Parsed, surface: Surface): Prom
   if (!scope.ok) return fail(surface, json, scope.problem);
   const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
-  const usual = surface.env['SKEIN_OPERATOR_KEY']; // whose halt it is: halting asks for nothing
-  const key = keyOf(flags, surface) ?? (usual === undefined ? null : resolve(surface.cwd, usual));
-  const asked = { scope: scope.value, level, reason: flags.text('reason') ?? '', key };
+  const asked = { scope: scope.value, level, reason: flags.text('reason') ?? '', key: haltingKeyOf(flags, surface) };
   const ordered = await here.value.halt(asked);
   if (!ordered.ok) return fail(surface, json, ordered.problem);
   const report = await withEnclosingRuns(await withStoppedAgents(ordered.value, here.value), here.value, flags, surface);
@@ -60,7 +64,7 @@ export async function order(level: Level, flags: Parsed, surface: Surface): Prom
 }
 
 /** Only running programs declare a label such as `venue/x`, so while nothing runs it cannot be called wrong. */
-function isMismatch({ scope, unknown }: HaltReport): boolean {
+export function isMismatch({ scope, unknown }: HaltReport): boolean {
   return unknown !== undefined && (unknown.length > 0 || !/^(?:venue|strategy|symbol|client)\//.test(scope));
 }
 
@@ -136,7 +140,8 @@ export function rowText({ id, scope, level, by, reason, at, confirmed }: HaltRow
   return `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(wholeOf(scope))}${since} by ${clean(by)}${words}${half}`;
 }
 
-function reportText(report: HaltReport, style: Style): string[] {
+/** `nodes` counts those who were asked, if the halt is a cluster's. */
+export function reportText(report: HaltReport, style: Style, nodes: string | null = null): string[] {
   const { id, scope, level, answers, acknowledgedMs, durableMs, fenced, resumeNeeds, roles, by, unknown } = report;
   if (id === 'halt/pending') {
     return [
@@ -163,16 +168,16 @@ function reportText(report: HaltReport, style: Style): string[] {
     lines.push(style.paint('alarm', clean(what)), `the halt still applies to anything that starts as ${clean(scope)}`);
   } else if (acknowledgedMs !== null)
     lines.push(
-      `all hosts${report.unreached === undefined ? '' : ' of this state directory'} acknowledged after ${acknowledgedMs} ms`,
+      `${nodes ?? `all hosts${report.unreached === undefined ? '' : ' of this state directory'}`} acknowledged after ${acknowledgedMs} ms`,
     );
   for (const name of report.unreached ?? []) {
     const remedy = name.startsWith('host/')
       ? 'it uses another state directory; run skein halt there'
-      : `run skein halt --home ${name}`;
+      : `run skein halt --home ${name}${nodes === null ? '' : ' --local'}`;
     lines.push(style.paint('alarm', clean(`  not stopped: ${name}: ${remedy}`)));
   }
   for (const { who, host, acknowledged, stopped, left, detail } of answers) {
-    const said = acknowledged ? `acknowledged, ${detail}` : style.paint('alarm', detail);
+    const said = acknowledged ? `acknowledged${detail === '' ? '' : `, ${detail}`}` : style.paint('alarm', detail);
     const names = stopped.length === 0 ? ', nothing to stop' : `, stopped ${stopped.slice(0, NAMES_MAX).map(labelOf).join(', ')}`;
     const more = stopped.length > NAMES_MAX ? ` and ${stopped.length - NAMES_MAX} more` : '';
     lines.push(`  ${clean(host ?? participantName(who))}  ${said}${acknowledged ? names : ''}${more}`);
@@ -182,7 +187,8 @@ function reportText(report: HaltReport, style: Style): string[] {
   if (level === 'KILLED') return [...lines, '--kill is permanent: this halt cannot be lifted'];
   const who = resumeNeeds === 1 ? `the key of ${roles.join(' or ')}` : `${resumeNeeds} operators from ${roles.join(', ')}`;
   const takes = level === 'FROZEN' && resumeNeeds > 1 ? `${by}, who froze it, or ${who}` : `${who}; halted by ${by}`;
-  return [...lines, `${style.paint('dim', 'to lift it:')}  ${endOf(report)}  (requires ${takes})`];
+  const isOpen = nodes !== null && roles.join() === 'operator';
+  return [...lines, `${style.paint('dim', 'to lift it:')}  ${endOf(report)}${isOpen ? '' : `  (requires ${takes})`}`];
 }
 
 /** `fix-12` of `fix-12 (da1599b9580f-18)`: the rest tells two programs of one task apart. */

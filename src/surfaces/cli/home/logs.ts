@@ -18,17 +18,38 @@ const LAST_MAX = 100_000;
 
 type Filter = (event: FlowEvent) => boolean;
 
-/** One flow's ledger, and the next entry to read from it. */
-interface Tail {
+/** The ledger of a flow or of a partition. */
+export interface FlowLedger {
   readonly fleet: string;
-  readonly store: string;
+  readonly partition?: string;
+  read(from: number, count: number): ReturnType<typeof readDecisions> | Promise<ReturnType<typeof readDecisions>>;
+}
+
+interface Tail extends FlowLedger {
+  /** The next entry to read. */
   next: number;
 }
 
 /** `only`: the name of an agent, or the beginning of a message id. */
-export async function flowLogs(
+export function flowLogs(
   home: string,
   hosts: readonly StoredHost[],
+  only: string | undefined,
+  flags: Parsed,
+  surface: Surface,
+): Promise<ExitCode> {
+  const flows = readFlows(home).flows.flatMap((flow) => {
+    const host = findHost(hosts, `flow/${flow.name}`);
+    return host === null ? [] : [{ flow, store: host.store }];
+  });
+  const ledgers = flows.map(({ flow, store }): FlowLedger => ({ fleet: flow.name, read: (...range) => readDecisions(store, ...range) }));
+  const agents = flows.flatMap(({ flow }) => flow.status.agents.map(({ name }) => name));
+  return printLogs(ledgers, agents, only, flags, surface);
+}
+
+export async function printLogs(
+  ledgers: readonly FlowLedger[],
+  agents: readonly string[],
   only: string | undefined,
   flags: Parsed,
   surface: Surface,
@@ -37,34 +58,29 @@ export async function flowLogs(
   const last = Number(flags.text('last') ?? LAST_DEFAULT);
   if (!(Number.isInteger(last) && last >= 0 && last <= LAST_MAX))
     return fail(surface, json, usage(`--last must be a whole number from 0 to ${LAST_MAX}`, 'skein logs --last 1000').problem);
-  const flows = readFlows(home).flows.flatMap((flow) => {
-    const host = findHost(hosts, `flow/${flow.name}`);
-    return host === null ? [] : [{ flow, store: host.store }];
-  });
-  const filter = filterOf(
-    only,
-    flows.flatMap(({ flow }) => flow.status.agents.map(({ name }) => name)),
-  );
+  const filter = filterOf(only, agents);
   if (!filter.ok) return fail(surface, json, filter.problem);
-  const tails = flows.map(({ flow, store }): Tail => ({ fleet: flow.name, store, next: 0 }));
+  const tails = ledgers.map((ledger): Tail => ({ ...ledger, next: 0 }));
+  const fleets = [...new Set(ledgers.map(({ fleet }) => fleet))];
   const style = styleOf(surface, surface.stdout);
   const print = (events: readonly FlowEvent[]): void => {
     for (const event of events) {
       const line = json
         ? JSON.stringify({ schema: 'skein.flow-event.v1', ...withIsoTime(event) })
-        : eventLine(event, tails.length > 1, style);
+        : eventLine(event, fleets.length > 1, style);
       surface.stdout.write(`${line}\n`);
     }
   };
   try {
     // One more than is shown tells whether earlier ones exist.
-    const past = tails.flatMap((tail) => lastEvents(tail, last + 1, filter.value)).toSorted((a, b) => a.at - b.at);
+    const ofEach = await Promise.all(tails.map((tail) => lastEvents(tail, last + 1, filter.value)));
+    const past = ofEach.flat().toSorted((a, b) => a.at - b.at);
     const events = past.slice(Math.max(0, past.length - last));
     const hasEarlier = past.length > last;
     if (json && !flags.on('follow')) {
       const document = {
         schema: 'skein.flow-logs.v1',
-        fleets: tails.map(({ fleet }) => fleet),
+        fleets,
         events: events.map(withIsoTime),
         hasEarlier,
       };
@@ -93,38 +109,41 @@ function filterOf(only: string | undefined, agents: readonly string[]): Outcome<
 }
 
 /** Reads backwards until it has `count` events, and leaves the tail at the end of the ledger. */
-function lastEvents(tail: Tail, count: number, filter: Filter): readonly FlowEvent[] {
-  tail.next = readDecisions(tail.store, 0, 1).length;
+async function lastEvents(tail: Tail, count: number, filter: Filter): Promise<readonly FlowEvent[]> {
+  tail.next = (await tail.read(0, 1)).length;
   let events: readonly FlowEvent[] = [];
   for (let end = tail.next; end > 0 && events.length < count; end -= PAGE) {
     const from = Math.max(0, end - PAGE);
-    const page = readDecisions(tail.store, from, end - from).decisions.flatMap((one) => eventOf(tail.fleet, one) ?? []);
-    events = [...page.filter(filter), ...events];
+    events = [...(await eventsIn(tail, from, end - from)).filter(filter), ...events];
   }
   return events.slice(-count);
+}
+
+async function eventsIn(ledger: FlowLedger, from: number, count: number): Promise<FlowEvent[]> {
+  const { fleet, partition } = ledger;
+  const events = (await ledger.read(from, count)).decisions.flatMap((one) => eventOf(fleet, one) ?? []);
+  return partition === undefined ? events : events.map((event) => ({ ...event, partition }));
 }
 
 /** Until a signal arrives. A fleet that stops is followed on, because it may be restarting. */
 async function follow(tails: readonly Tail[], print: (events: readonly FlowEvent[]) => void, surface: Surface): Promise<void> {
   const ended = Promise.withResolvers<void>();
   const stopListening = surface.onSignal(() => ended.resolve());
-  const poll = (tail: Tail): void => {
-    const end = readDecisions(tail.store, tail.next, 1).length; // read once, so that a busy fleet cannot hold the loop
-    for (; tail.next < end; tail.next = Math.min(end, tail.next + PAGE)) {
-      const { decisions } = readDecisions(tail.store, tail.next, Math.min(PAGE, end - tail.next));
-      print(decisions.flatMap((one) => eventOf(tail.fleet, one) ?? []));
+  const poll = async (): Promise<void> => {
+    for (const tail of tails) {
+      const end = (await tail.read(tail.next, 1)).length; // read once, so that a busy fleet cannot hold the loop
+      for (; tail.next < end; tail.next = Math.min(end, tail.next + PAGE))
+        print(await eventsIn(tail, tail.next, Math.min(PAGE, end - tail.next)));
     }
   };
+  let polling: Promise<unknown> | null = null;
   const stopPolling = surface.every(POLL_MS, () => {
-    try {
-      for (const tail of tails) poll(tail);
-    } catch (error) {
-      ended.reject(error);
-    }
+    polling ??= poll().then(() => (polling = null), ended.reject);
   });
   await ended.promise.finally(() => {
     stopPolling();
     stopListening();
+    return polling;
   });
 }
 

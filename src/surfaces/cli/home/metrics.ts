@@ -8,13 +8,26 @@ export async function withHostMetrics(text: string, hosts: readonly StoredHost[]
       const health = await healthOf(host);
       const label = `host="${host.label.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"`;
       const up = { metric: 'skein_host_up', labels: '', value: health?.failure === null ? 1 : 0 };
-      return [up, ...(health?.measured ?? [])].map(
-        ({ metric, labels, value }) => `${metric}{${label}${labels === '' ? '}' : `,${labels.slice(1)}`} ${value ?? 'NaN'}`,
-      );
+      return labelled(label, [up, ...(health?.measured ?? [])]);
     }),
   );
-  // The format allows each metric one TYPE line, followed by all of its samples.
-  const lines = [...text.split('\n').filter((line) => line !== '' && !line.startsWith('#')), ...samples.flat()];
+  return grouped([...text.split('\n').filter((line) => line !== '' && !line.startsWith('#')), ...samples.flat()]);
+}
+
+export interface Sample {
+  readonly metric: string;
+  /** Empty, or in braces. */
+  readonly labels: string;
+  readonly value: number | null;
+}
+
+/** The lines of these samples, each with one more label. */
+export function labelled(label: string, samples: readonly Sample[]): string[] {
+  return samples.map(({ metric, labels, value }) => `${metric}{${label}${labels === '' ? '}' : `,${labels.slice(1)}`} ${value ?? 'NaN'}`);
+}
+
+/** The format allows each metric one TYPE line, followed by all of its samples. */
+export function grouped(lines: readonly string[]): string {
   return [...Map.groupBy(lines, (line) => /^[^{ ]*/.exec(line)![0])]
     .map(([metric, group]) => `# TYPE ${metric} ${metric.endsWith('_total') ? 'counter' : 'gauge'}\n${group.join('\n')}\n`)
     .join('');

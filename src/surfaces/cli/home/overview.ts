@@ -18,6 +18,8 @@ export interface Attention {
     | 'failed'
     | 'unresponsive'
     | 'interrupted'
+    | 'node'
+    | 'partition'
     | 'unreadable';
   /** The halt id, or the name of the host; empty for a store whose host is unknown. */
   readonly subject: string;

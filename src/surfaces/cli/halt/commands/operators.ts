@@ -1,7 +1,8 @@
 /** `skein operators`: who may halt here, how many of them end a halt together, and how that is changed. */
 import { resolve } from 'node:path';
+import type { Fleet } from '../../../../features/repo/index.ts';
 import type { OperatorsReport } from '../../../../platform/index.ts';
-import { HALTS_ONLY } from '../../../../protocol/index.ts';
+import { ANY_KEY, HALTS_ONLY } from '../../../../protocol/halt-order.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { keyOf } from '../halting.ts';
 import { iso } from '../../../shared/summary.ts';
@@ -11,7 +12,16 @@ import type { Style } from '../../../shared/terminal.ts';
 
 const SET = 'skein operators set risk=<key> compliance=<key> --needs 2';
 
-export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return operatorsCommand(flags, surface, null);
+}
+
+/** On the operators of `cluster`, or else of the state directory. */
+export async function operatorsCommand(
+  flags: Parsed,
+  surface: Surface,
+  cluster: Pick<Fleet, 'operators' | 'setOperators'> | null,
+): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const wrong = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
   const [what = 'list', ...words] = flags.words;
@@ -27,7 +37,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     emit(surface, json, { schema: 'skein.operator-key.v1', publicKey: made.value }, () => [made.value]);
     return 0;
   }
-  const here = await openState(flags, surface);
+  const here = cluster === null ? await openState(flags, surface) : ({ ok: true, value: cluster } as const);
   if (!here.ok) return fail(surface, json, here.problem);
   const fleet = here.value;
   if (what === 'list') {
@@ -53,9 +63,9 @@ function reportText({ operators, resumeNeeds, publicKey, waiting }: OperatorsRep
   // Never shortened: a key is there to be copied.
   const rows = named.map(
     ({ name, publicKey: key, you }) =>
-      `${style.paint('strong', name.padEnd(width))}  ${key}${you ? `  ${style.paint('dim', 'you')}` : ''}`,
+      `${style.paint('strong', name.padEnd(width))}  ${key === ANY_KEY ? 'anyone who can write to the database' : key}${you ? `  ${style.paint('dim', 'you')}` : ''}`,
   );
-  const stranger = operators.every(({ you }) => !you);
+  const stranger = operators.every(({ you, role, publicKey: key }) => !you && (key !== ANY_KEY || role === HALTS_ONLY));
   return [
     ...rows,
     resumeNeeds === 1

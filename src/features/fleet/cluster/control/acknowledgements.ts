@@ -1,0 +1,65 @@
+/** What each node says to a halt. Answers are rows, so that halting needs the database only. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { haltAnswers } from '../../../../platform/halt/leases.ts';
+import { type Halted, type HaltRegister, isAlive } from '../../../../runtime/embedded/index.ts';
+import type { Queryable } from '../../../../runtime/postgres/index.ts';
+
+const WAIT_MS = 5000;
+const LOOK_MS = 50;
+
+interface Answer extends Halted {
+  /** Null if the halt's scope matches something on the node. Otherwise the scopes that it has. */
+  readonly unknown: readonly string[] | null;
+}
+
+export interface NodeAnswer extends Answer {
+  readonly fleet: string;
+  readonly node: string;
+  readonly state: 'acknowledged' | 'silent';
+  /** Whether its lease has run out, so that it starts nothing anyway. */
+  readonly leaseExpired: boolean;
+  readonly leaseMs: number;
+}
+
+/** Returns the function that acknowledges the cluster's halts that have taken effect on this node. */
+export function acknowledger(database: Queryable, register: HaltRegister, fleet: string, node: string): () => Promise<void> {
+  const halted = haltAnswers(register);
+  const done = new Set<number>();
+  return async () => {
+    const log = register.read();
+    for (const { order } of log.followed!.inForce(null)) {
+      const here = log.hereOf(order.epoch)!;
+      const ended = done.has(here) ? null : halted(here);
+      if (ended === null) continue;
+      const answer: Answer = { ...ended, unknown: scopesIfUnmatched(register, order.scope) };
+      const values = [order.epoch, fleet, node, JSON.stringify(answer)];
+      await database.query('INSERT INTO skein.control_ack VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING', values);
+      done.add(here);
+    }
+  };
+}
+
+/** Every node in the roster of any fleet, once all live ones have answered or five seconds have passed. */
+export async function awaitAnswers(database: Queryable, epoch: number): Promise<NodeAnswer[]> {
+  const query = `SELECT n.fleet, n.name AS node, n.expires_at < now() AS "leaseExpired", f.lease_ms AS "leaseMs", a.answer
+    FROM skein.cluster_node n JOIN skein.cluster_fleet f ON f.name = n.fleet
+    LEFT JOIN skein.control_ack a ON (a.epoch, a.fleet, a.node) = ($1::integer, n.fleet, n.name) ORDER BY n.fleet, n.name`;
+  type Row = Omit<NodeAnswer, keyof Answer | 'state'> & { readonly answer: string | null };
+  for (const deadline = performance.now() + WAIT_MS; ; await sleep(LOOK_MS)) {
+    const isLate = performance.now() >= deadline;
+    const rows = await database.query<Row>(query, [epoch]);
+    if (!isLate && rows.some(({ answer, leaseExpired }) => answer === null && !leaseExpired)) continue;
+    return rows.map(({ answer, ...row }) =>
+      answer === null
+        ? { ...row, state: 'silent', stopped: [], left: [], unknown: null }
+        : { ...row, state: 'acknowledged', ...(JSON.parse(answer) as Answer) },
+    );
+  }
+}
+
+function scopesIfUnmatched(register: HaltRegister, scope: string): string[] | null {
+  const present = register.present().filter(({ process }) => isAlive(process));
+  const known = new Set(present.flatMap(({ scopes, activityScopes = [] }) => [...scopes, ...activityScopes]));
+  if (scope === 'global' || known.has(scope)) return null;
+  return [...known].filter((one) => !/^room\/|[:/]skein-|^host\/(?:[^/]+\/)?[\da-f]{12}$/.test(one));
+}

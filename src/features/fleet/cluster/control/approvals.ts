@@ -1,0 +1,46 @@
+/** The approval requests of a clustered fleet: read from the database, and decided by the node that holds the partition. */
+import { type Json, SkeinError } from '../../../../kernel/index.ts';
+import { hostAddress } from '../../../../platform/host-address.ts';
+import { refuse } from '../../../../platform/problem.ts';
+import type { Outcome } from '../../../../platform/types.ts';
+import type { ControlRequest } from '../../../../runtime/embedded/index.ts';
+import type { FlowApprovals } from '../../../flow/approval-store.ts';
+import { APPROVAL_TABLE, type ApprovalRecord } from '../../../flow/core/approvals.ts';
+import { FLOW_ROOM } from '../../../flow/core/plan.ts';
+import { loadPayload } from '../../../flow/payloads.ts';
+import { isLive } from '../roster.ts';
+import type { ClusterLink } from '../types.ts';
+import { readPartitions, storedBlobs } from './stored.ts';
+
+/** One for each partition. `load` knows the data of the requests that `isShown` picks. */
+export async function readClusterApprovals(link: ClusterLink, isShown: (record: ApprovalRecord) => boolean): Promise<FlowApprovals[]> {
+  const partitions = await readPartitions(link, FLOW_ROOM, [APPROVAL_TABLE]);
+  const loaded = new Map<Json, Json>();
+  const flows = partitions.map(({ name, records }): FlowApprovals => ({
+    name: link.fleet.name,
+    address: hostAddress('flow', name),
+    records: records.map(({ value }) => value as unknown as ApprovalRecord),
+    load: (stored) => loaded.get(stored) ?? stored,
+    async deliver(decision) {
+      const told = await tellPartition(link, name, { verb: 'approval', decision: { ...decision } }, 'skein review');
+      return told.ok ? { ok: true, value: { by: decision.by, applied: 'now' } } : told;
+    },
+  }));
+  const blobs = storedBlobs(link);
+  for (const { id, message } of flows.flatMap(({ records }) => records.filter(isShown)))
+    loaded.set(message.data, await loadPayload(blobs, message.data, `the message of ${id}`));
+  return flows;
+}
+
+/** Runs a command of a partition. It waits out a takeover, but not a fleet that has no node. `next` follows a refusal. */
+export async function tellPartition(link: ClusterLink, host: string, request: ControlRequest, next: string): Promise<Outcome<null>> {
+  try {
+    if (!(await link.nodes()).some(isLive))
+      return refuse('refused', `no node of the fleet ${link.fleet.name} is running`, [], 'start one with skein up, then repeat the command');
+    const answer = await link.ask({ host }, request);
+    return answer.ok ? { ok: true, value: null } : refuse('refused', answer.detail, [], next);
+  } catch (error) {
+    if (!(error instanceof SkeinError)) throw error;
+    return refuse('refused', error.message, [], 'skein status');
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * The halt log of a cluster: the same signed orders as in a state directory, as rows. Until operators are named, any key may sign,
+ * so whoever can write to the database can halt and resume. Afterwards any key can still halt.
+ */
+import { messageOf, SkeinError } from '../../../../kernel/index.ts';
+import type { OrderRecord } from '../../../../platform/halt/orders.ts';
+import { ANY_KEY, HALTS_ONLY } from '../../../../protocol/halt-order.ts';
+import { type HaltAuthority, HaltLog, type SignedHaltOrder } from '../../../../protocol/index.ts';
+import { primitives } from '../../../../runtime/embedded/halt/register.ts';
+import { machineName } from '../../../../runtime/embedded/machine-name.ts';
+import type { Queryable } from '../../../../runtime/postgres/index.ts';
+
+export class ClusterHaltLog {
+  readonly database: Queryable;
+  /** It holds the random id of the database in place of a key, which tells the logs of two clusters apart. */
+  readonly firstAuthority: HaltAuthority;
+
+  private constructor(database: Queryable, id: string) {
+    this.database = database;
+    const signers = [
+      { role: 'operator', publicKey: ANY_KEY },
+      { role: HALTS_ONLY, publicKey: id },
+    ];
+    this.firstAuthority = { signers, resumeNeeds: 1 };
+  }
+
+  /** The tables must exist. */
+  static async open(database: Queryable): Promise<ClusterHaltLog> {
+    const [row] = await database.query<{ id: string }>('SELECT id FROM skein.control');
+    return new ClusterHaltLog(database, row!.id);
+  }
+
+  /** The orders from this epoch on, not yet verified. */
+  async ordersFrom(first: number): Promise<SignedHaltOrder[]> {
+    const query = 'SELECT epoch, signed FROM skein.control_halt WHERE epoch >= $1 ORDER BY epoch';
+    const rows = await this.database.query<{ epoch: number; signed: string }>(query, [first]);
+    return rows.map(({ epoch, signed }) => {
+      try {
+        return JSON.parse(signed) as SignedHaltOrder;
+      } catch (error) {
+        throw untrusted(epoch, messageOf(error));
+      }
+    });
+  }
+
+  /** Throws if a row cannot be verified. Nodes start nothing in that case. */
+  async read(): Promise<HaltLog> {
+    const log = new HaltLog(this.firstAuthority, primitives);
+    for (const signed of await this.ordersFrom(1)) {
+      const refusal = log.admit(signed, null);
+      if (refusal !== null) throw untrusted(log.epoch + 1, refusal.detail);
+    }
+    return log;
+  }
+
+  /**
+   * Runs `decide` on the present log and stores the one order that it may append. If another writer came first, it runs again.
+   * Of the orders with the same `origin`, only the first is stored.
+   */
+  async change<T>(decide: (record: OrderRecord) => T, origin: string | null = null): Promise<T> {
+    for (;;) {
+      const log = await this.read();
+      const added: SignedHaltOrder[] = [];
+      const result = decide({
+        read: () => log,
+        append(draft, sign) {
+          const order = { epoch: log.epoch + 1, from: machineName(), ...draft };
+          const signed = { order, signatures: sign(order, log) };
+          const refusal = log.admit(signed, draft.at);
+          if (refusal === null) added.push(signed);
+          return refusal === null ? { ok: true, order } : { ok: false, refusal };
+        },
+      });
+      if (added.length === 0 || (await this.#insert(added[0]!, origin))) return result;
+    }
+  }
+
+  async #insert(signed: SignedHaltOrder, origin: string | null): Promise<boolean> {
+    const insert = 'INSERT INTO skein.control_halt VALUES ($1, $2, $3) ON CONFLICT DO NOTHING RETURNING 1';
+    if ((await this.database.query(insert, [signed.order.epoch, JSON.stringify(signed), origin])).length > 0) return true;
+    return (await this.database.query('SELECT 1 FROM skein.control_halt WHERE origin = $1', [origin])).length > 0;
+  }
+}
+
+export function untrusted(epoch: number, why: string): SkeinError {
+  return new SkeinError('corrupt', `order ${epoch} in skein.control_halt cannot be trusted: ${why}; restore the table from a backup`);
+}

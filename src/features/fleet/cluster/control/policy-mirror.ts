@@ -1,0 +1,85 @@
+/**
+ * Copies the policy between a cluster's database and a state directory. Whichever has fewer activations gets those that it lacks.
+ * Each gate verifies the reviewers' signatures itself, so the database is not trusted to say what is active.
+ */
+import type { ActivationRecord } from '../../../../governance/index.ts';
+import { canonicalJson, type Json, SkeinError } from '../../../../kernel/index.ts';
+import { appendPolicy } from '../../../../platform/policy/ledger.ts';
+import { type PolicyFiles, policyState } from '../../../../platform/policy/state.ts';
+import type { Database, Queryable } from '../../../../runtime/postgres/index.ts';
+
+/** Another text after every change in the database. */
+export async function policyRevision(database: Queryable): Promise<string> {
+  const [row] = await database.query<{ revision: string }>(
+    `SELECT (SELECT count(*) FROM skein.control_policy) || '/' ||
+      (SELECT coalesce(sum(revision), 0) FROM skein.control_policy_file) AS revision`,
+  );
+  return row!.revision;
+}
+
+/** Brings the directory up to date, and returns the files that the database has. Throws if their histories differ. */
+export async function pullPolicy(database: Queryable, files: PolicyFiles): Promise<ReadonlyMap<string, string>> {
+  // The activations first: the set of each was stored no later than it.
+  const theirs = await readActivations(database);
+  const rows = await database.query<{ name: string; content: string }>('SELECT name, content FROM skein.control_policy_file');
+  const ours = activationsIn(files);
+  if (differ(ours, theirs)) throw diverged(files);
+  const here = files.shared();
+  for (const { name, content } of rows) if (here.get(name) !== content) files.putShared(name, content);
+  for (const [at, record] of theirs.entries())
+    if (at >= ours.length && !(await appendPolicy(files.home, JSON.parse(record) as ActivationRecord, at)))
+      return pullPolicy(database, files);
+  if (theirs.length > ours.length) activationsIn(files);
+  return new Map(rows.map(({ name, content }) => [name, content]));
+}
+
+/** Stores what the directory has added since `pullPolicy` returned `pulled`. False if another activation came first. */
+export async function pushPolicy(database: Database, files: PolicyFiles, pulled: ReadonlyMap<string, string>): Promise<boolean> {
+  const ours = activationsIn(files);
+  const changed = [...files.shared()].filter(([name, content]) => pulled.get(name) !== content);
+  if (ours.length + changed.length === 0) return true;
+  return database.transaction(async (transaction) => {
+    await transaction.query('LOCK TABLE skein.control_policy IN SHARE ROW EXCLUSIVE MODE');
+    const theirs = await readActivations(transaction);
+    if (differ(ours, theirs)) return false;
+    for (const file of changed)
+      await transaction.query(
+        `INSERT INTO skein.control_policy_file AS f VALUES ($1, $2)
+          ON CONFLICT (name) DO UPDATE SET content = excluded.content, revision = f.revision + 1`,
+        file,
+      );
+    for (const [at, record] of ours.entries())
+      if (at >= theirs.length) await transaction.query('INSERT INTO skein.control_policy VALUES ($1, $2)', [at, record]);
+    return true;
+  });
+}
+
+/** Both ways. */
+export async function mirrorPolicy(database: Database, files: PolicyFiles): Promise<void> {
+  if (!(await pushPolicy(database, files, await pullPolicy(database, files)))) throw diverged(files);
+}
+
+/** The hash of the set that was last activated or rolled back to. */
+export async function activePolicy(database: Queryable): Promise<string | null> {
+  const last = (await readActivations(database)).at(-1);
+  return last === undefined ? null : (JSON.parse(last) as ActivationRecord).policy;
+}
+
+async function readActivations(database: Queryable): Promise<string[]> {
+  const rows = await database.query<{ record: string }>('SELECT record FROM skein.control_policy ORDER BY entry');
+  return rows.map(({ record }) => record);
+}
+
+function activationsIn(files: PolicyFiles): string[] {
+  const state = policyState(files);
+  if (!state.ok) throw new SkeinError('corrupt', [`${state.problem.what} in ${files.home}`, ...state.problem.details].join(': '));
+  return state.value.changes.map(({ record }) => canonicalJson(record as unknown as Json));
+}
+
+function differ(ours: readonly string[], theirs: readonly string[]): boolean {
+  return ours.some((record, at) => (theirs[at] ?? record) !== record);
+}
+
+function diverged({ home }: PolicyFiles): SkeinError {
+  return new SkeinError('cannot-start', `${home} has activated policies that the cluster has not: give the node an empty home`);
+}

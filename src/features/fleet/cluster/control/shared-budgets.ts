@@ -1,0 +1,50 @@
+/**
+ * Holds the partitions of a node to the budgets of the whole fleet. Each partition commits its own account, and each node reads all
+ * of them ten times a second. Between two readings a node spends at most its share of what was left, so nodes slow down as they
+ * near a limit instead of each using up the rest.
+ */
+import type { Millis } from '../../../../kernel/index.ts';
+import { type Account, type Budget, type SharedBudgets, totalBudget } from '../../../flow/core/budgets.ts';
+
+export const READ_MS = 100;
+/** A node whose last reading is older starts no handler that a budget covers. */
+const AGE_MS_MAX = 1000;
+
+/** By agent or `WHOLE`, then by partition. */
+export type Accounts = ReadonlyMap<string, ReadonlyMap<string, Account>>;
+
+export class NodeBudgets {
+  /** The accounts of the partitions that are open here, by partition and then by agent. They may be ahead of the database. */
+  readonly #live = new Map<string, Map<string, Account>>();
+  #read: Accounts = new Map();
+  #readAt = -Infinity;
+  #nodes = 1;
+
+  /** `readAt` is the `performance.now()` at which the reading began. `nodes` is the number of live nodes. */
+  learn(accounts: Accounts, readAt: number, nodes: number): void {
+    [this.#read, this.#readAt, this.#nodes] = [accounts, readAt, Math.max(1, nodes)];
+  }
+
+  /** For a partition, until `closed` is aborted. */
+  of(partition: string, closed: AbortSignal): SharedBudgets {
+    const own = new Map<string, Account>();
+    if (!closed.aborted) this.#live.set(partition, own);
+    closed.addEventListener('abort', () => void (this.#live.get(partition) === own && this.#live.delete(partition)), { once: true });
+    return {
+      update: (who, account) => void own.set(who, account),
+      pausedUntil: (who, limit, now) => this.#pausedUntil(who, limit, now),
+    };
+  }
+
+  #pausedUntil(who: string, limit: Budget, now: Millis): Millis | null {
+    const accounts = new Map(this.#read.get(who));
+    const { exhausted, resumesAt, used: seen } = totalBudget(accounts.values(), limit, now);
+    if (exhausted) return resumesAt ?? Infinity;
+    if (performance.now() - this.#readAt > AGE_MS_MAX) return now + READ_MS;
+    for (const [partition, own] of this.#live) if (own.has(who)) accounts.set(partition, own.get(who)!);
+    const { used, exhausted: isUsedUp } = totalBudget(accounts.values(), limit, now);
+    const hasSpentShare = (unit: 'tokens' | 'usd'): boolean =>
+      (used[unit] - seen[unit]) * this.#nodes >= (limit[unit] ?? Infinity) - seen[unit];
+    return isUsedUp || hasSpentShare('tokens') || hasSpentShare('usd') ? now + READ_MS : null;
+  }
+}

@@ -1,0 +1,158 @@
+/** The control plane on a node: it mirrors halts and policy into the node's home, keeps the halt lease, and shares the budgets. */
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '../../../../kernel/index.ts';
+import { policyVersion } from '../../../../platform/policy/ledger.ts';
+import { PolicyFiles } from '../../../../platform/policy/state.ts';
+import { StoreError } from '../../../../ports/index.ts';
+import { holdClusterLease } from '../../../../runtime/embedded/halt/cluster-lease.ts';
+import { despiteOutage, migrateStore } from '../../../../runtime/postgres/index.ts';
+import { hostId } from '../../../../platform/host-address.ts';
+import { type Account, BUDGET_TABLE, type SharedBudgets, totalBudget } from '../../../flow/core/budgets.ts';
+import { FLOW_ROOM } from '../../../flow/core/plan.ts';
+import { isLive } from '../roster.ts';
+import type { ClusterNode, LeasedHost, NodeMonitor, NodePlugin } from '../types.ts';
+import { acknowledger } from './acknowledgements.ts';
+import { withBlobCache } from './blob-cache.ts';
+import { ClusterHaltLog } from './halt-log.ts';
+import { HaltMirror, localHalts } from './halt-mirror.ts';
+import { mirrorPolicy, policyRevision } from './policy-mirror.ts';
+import { NodeBudgets, READ_MS } from './shared-budgets.ts';
+import { readPartitions } from './stored.ts';
+import { migrateControl } from './tables.ts';
+
+const RENEW_MS_MAX = 200;
+const START_MS = 30_000;
+
+export interface ControlServices {
+  /** What `skein metrics` shows of this node. */
+  readonly samples: NonNullable<NodeMonitor['metrics']>;
+  readonly readiness: () => { readonly reasons: readonly string[] };
+}
+
+export interface NodeControl extends NodePlugin {
+  /** The `budgets` of a partition that is being opened. */
+  readonly budgets: (host: string, closed: AbortSignal) => SharedBudgets;
+  /** The same host, with a policy gate that can read large payloads. */
+  readonly govern: (host: LeasedHost) => LeasedHost;
+}
+
+/** Resolves once the home has the cluster's halts and policy, so call it before any host is opened. */
+export async function startControl(node: ClusterNode, { samples, readiness }: ControlServices): Promise<NodeControl> {
+  const { database, heartbeatDatabase, home, fleet } = node;
+  await migrateControl(database);
+  await migrateStore(database);
+  const mirror = new HaltMirror(home, await ClusterHaltLog.open(heartbeatDatabase));
+  const lease = holdClusterLease(mirror.register.path);
+  const acknowledge = acknowledger(heartbeatDatabase, mirror.register, fleet.name, node.name);
+  let policy = '';
+  const renew = async (): Promise<void> => {
+    const askedAt = performance.now();
+    await mirror.pull();
+    await mirror.publish();
+    await acknowledge();
+    const revision = `${await policyRevision(heartbeatDatabase)} ${policyVersion(home)}`;
+    if (revision !== policy) await mirrorPolicy(database, new PolicyFiles(home));
+    policy = revision;
+    // Longer than the node uses its own lease. In an outage the partitions therefore close before anything in them is refused.
+    lease.until = askedAt + fleet.leaseMs;
+  };
+  try {
+    await despiteOutage(renew, AbortSignal.timeout(START_MS));
+  } catch (error) {
+    lease.release();
+    mirror.close();
+    throw error;
+  }
+
+  const stopping = new AbortController();
+  let failure: string | null = null;
+  const renewing = repeat(Math.min(RENEW_MS_MAX, fleet.leaseMs / 10), stopping.signal, async () => {
+    try {
+      await renew();
+      failure = null;
+    } catch (error) {
+      const isOutage = error instanceof StoreError && error.retryable; // the node reports that itself
+      if (!isOutage && failure !== messageOf(error)) node.report('error', `the halt lease cannot be renewed: ${messageOf(error)}`);
+      failure = messageOf(error);
+    }
+  });
+  const stopListening = node.onRenewed(() => void (performance.now() >= lease.until && renewing.wake()));
+  const budgets = shareBudgets(node, stopping.signal);
+  node.monitor({
+    notReady: () => (performance.now() < lease.until ? [] : [`the node has no halt lease: ${failure ?? 'it was not renewed in time'}`]),
+    metrics: () => [{ metric: 'skein_cluster_halt_lease_held', labels: '', value: Number(performance.now() < lease.until) }],
+  });
+  const stopServing = node.serve({
+    metrics: async () => ({ ok: true, samples: samples() }),
+    health: async () => ({ ok: true, reasons: readiness().reasons, halts: localHalts(mirror.register.read()) }),
+  });
+  return {
+    budgets: budgets.of,
+    govern: (host) => ({
+      ...host,
+      open(held) {
+        const directory = join(home, 'hosts', hostId('flow', host.name), 'blob-cache');
+        return host.open({ ...held, backend: withBlobCache(held.backend, directory, held.lost) });
+      },
+    }),
+    async close() {
+      stopping.abort();
+      stopServing();
+      stopListening();
+      await Promise.all([renewing.ended, budgets.ended]);
+      lease.release();
+      mirror.close();
+    },
+  };
+}
+
+/** Reads the accounts only once a partition has asked about a budget. */
+function shareBudgets(node: ClusterNode, stopping: AbortSignal): { readonly of: NodeControl['budgets']; readonly ended: Promise<void> } {
+  const budgets = new NodeBudgets();
+  let isNeeded = false;
+  let exhausted: readonly string[] = [];
+  const { ended } = repeat(READ_MS, stopping, async () => {
+    const readAt = performance.now();
+    // After a failure the last reading ages, which pauses the agents.
+    const partitions = isNeeded ? await readPartitions(node, FLOW_ROOM, [BUDGET_TABLE]).catch(() => null) : null;
+    if (partitions === null) return;
+    const accounts = new Map<string, Map<string, Account>>();
+    for (const { name, records } of partitions)
+      for (const { key, value } of records)
+        accounts.set(key, (accounts.get(key) ?? new Map<string, Account>()).set(name, value as unknown as Account));
+    budgets.learn(accounts, readAt, node.view.nodes.filter(isLive).length);
+    exhausted = [...accounts].flatMap(([who, all]) => {
+      const [{ limit }] = [...all.values()] as [Account];
+      return totalBudget(all.values(), limit, Date.now()).exhausted ? [who] : [];
+    });
+  });
+  node.monitor({
+    metrics: () => [{ metric: 'skein_cluster_budgets_exhausted', labels: '', value: exhausted.length }],
+  });
+  return {
+    ended,
+    of(host, closed) {
+      const shared = budgets.of(host, closed);
+      return { ...shared, pausedUntil: (...asked) => ((isNeeded = true), shared.pausedUntil(...asked)) };
+    },
+  };
+}
+
+/** Runs `step` again and again, with a pause before each run that `wake` cuts short. */
+function repeat(
+  pauseMs: number,
+  stopping: AbortSignal,
+  step: () => Promise<void>,
+): { readonly ended: Promise<void>; wake(): void } {
+  let pause = new AbortController();
+  stopping.addEventListener('abort', () => pause.abort(), { once: true });
+  const run = async (): Promise<void> => {
+    while (!stopping.aborted) {
+      pause = new AbortController();
+      await sleep(pauseMs, undefined, { signal: pause.signal }).catch(() => {});
+      if (!stopping.aborted) await step();
+    }
+  };
+  return { ended: run(), wake: () => pause.abort() };
+}

@@ -1,0 +1,107 @@
+/** The state of a clustered fleet as its database has it, and what its nodes say about themselves. */
+import { basename } from 'node:path';
+import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../../contracts/host.ts';
+import { SkeinError } from '../../../../kernel/index.ts';
+import { rowOf } from '../../../../platform/halt/orders.ts';
+import type { HaltRow } from '../../../../platform/halt/types.ts';
+import type { ControlAnswer } from '../../../../runtime/embedded/index.ts';
+import { type Account, BUDGET_TABLE, type BudgetStatus, totalBudget } from '../../../flow/core/budgets.ts';
+import { FLOW_ROOM, WHOLE } from '../../../flow/core/plan.ts';
+import { readStatus, STATUS_TABLES } from '../../../flow/core/status.ts';
+import type { FlowHalt } from '../../../flow/halt-state.ts';
+import type { FlowReading } from '../../../flow/inspect.ts';
+import { partitionHost } from '../../names.ts';
+import { mergeStatus } from '../../partition/status.ts';
+import { isLive } from '../roster.ts';
+import type { ClusterLink, NodeInfo } from '../types.ts';
+import { ClusterHaltLog } from './halt-log.ts';
+import { readPartitions } from './stored.ts';
+import { migrateControl } from './tables.ts';
+
+const ANSWER_MS = 3000;
+
+export interface PartitionRow {
+  readonly name: string;
+  /** Null while no node holds it. */
+  readonly node: string | null;
+  readonly open: number;
+  readonly deadLetters: number;
+}
+
+export interface ClusterStatus {
+  /** All partitions together. `nodes` are the live ones. */
+  readonly flow: FlowReading & { readonly nodes: readonly string[] };
+  readonly nodes: readonly NodeInfo[];
+  readonly partitions: readonly PartitionRow[];
+  readonly halts: readonly HaltRow[];
+}
+
+export async function readClusterStatus(link: ClusterLink): Promise<ClusterStatus> {
+  const { database, fleet } = link;
+  await migrateControl(database);
+  const [nodes, owners, stored, dead, log] = await Promise.all([
+    link.nodes(),
+    link.owners(),
+    readPartitions(link, FLOW_ROOM, STATUS_TABLES),
+    readPartitions(link, HOST_ROOM, [DEAD_TABLE]),
+    ClusterHaltLog.open(database).then((halts) => halts.read()),
+  ]);
+  const statuses = new Map(stored.map(({ name, records }) => [name, readStatus(records)?.status]));
+  const merged = mergeStatus([...statuses.values()].filter((one) => one !== undefined));
+  const accounts = Map.groupBy(
+    stored.flatMap(({ records }) => records.filter(({ table }) => table === BUDGET_TABLE)),
+    ({ key }) => key,
+  );
+  // A stored account may be of a window that has ended since.
+  const budgetOf = (who: string): BudgetStatus | null => {
+    const own = accounts.get(who)?.map(({ value }) => value as unknown as Account);
+    return own === undefined ? null : totalBudget(own, own[0]!.limit, Date.now());
+  };
+  const agents = merged.agents.map((agent) => ({ ...agent, budget: budgetOf(agent.name) }));
+  const letters = Map.groupBy(
+    dead.flatMap(({ records }) => records),
+    ({ value }) => basename((value as unknown as DeadLetter).audience),
+  );
+  const halts = log.inForce(null).map((one) => rowOf(one, log));
+  const partitions = Array.from({ length: fleet.partitions }, (_, number): PartitionRow => {
+    const name = partitionHost(fleet.name, number);
+    const node = owners.find(({ host }) => host === name)?.node ?? null;
+    return { name, node, open: statuses.get(name)?.open ?? 0, deadLetters: dead.find((one) => one.name === name)?.records.length ?? 0 };
+  });
+  const flow = {
+    name: fleet.name,
+    pid: null,
+    nodes: nodes.filter(isLive).map(({ name }) => name),
+    halt: haltOf(halts, fleet.name, agents),
+    asOf: Math.max(0, ...stored.map(({ asOf }) => asOf)),
+    status: { ...merged, agents, budget: budgetOf(WHOLE) },
+    letters: Object.fromEntries([...letters].map(([agent, own]) => [agent, own.length])),
+  };
+  return { flow, nodes, partitions, halts };
+}
+
+/** The answer of each node, or why there is none. */
+export function askNodes(
+  link: ClusterLink,
+  nodes: readonly NodeInfo[],
+  verb: 'health' | 'metrics',
+): Promise<{ readonly node: NodeInfo; readonly answer: ControlAnswer }[]> {
+  const ask = (node: NodeInfo): Promise<ControlAnswer> =>
+    link.ask({ node: node.name }, { verb }, { timeoutMs: ANSWER_MS }).catch((error: unknown) => {
+      if (!(error instanceof SkeinError)) throw error;
+      return { ok: false, detail: error.message };
+    });
+  const expired: ControlAnswer = { ok: false, detail: 'its lease has expired' };
+  return Promise.all(nodes.map(async (node) => ({ node, answer: isLive(node) ? await ask(node) : expired })));
+}
+
+/** `halts` come most severe first. */
+function haltOf(halts: readonly HaltRow[], fleet: string, agents: readonly { readonly name: string }[]): FlowHalt | null {
+  const whole = ['global', 'host/flow', `host/flow/${fleet}`, `agent/${fleet}`];
+  const parts = new Set(agents.flatMap(({ name }) => [`agent/${name}`, `agent/${fleet}:${name}`]));
+  const stops = halts.filter(({ level }) => level === 'HALTED' || level === 'KILLED');
+  if (stops.some(({ scope }) => whole.includes(scope))) return 'halted';
+  if (stops.some(({ scope }) => parts.has(scope) || scope.startsWith(`host/flow/${fleet}/`))) return 'partly halted';
+  const level = halts.find(({ scope }) => whole.includes(scope))?.level;
+  return level === undefined ? null : level === 'FROZEN' ? 'frozen' : 'reducing';
+}

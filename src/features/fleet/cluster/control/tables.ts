@@ -1,0 +1,19 @@
+/** The tables of the control plane. Halts, operators and policy belong to the database, so they cover every fleet in it. */
+import { type Database, migrate } from '../../../../runtime/postgres/index.ts';
+
+// Signed documents are text: `jsonb` would refuse U+0000 in a reason.
+const STEPS = [
+  `CREATE TABLE skein.control (one boolean PRIMARY KEY DEFAULT true CHECK (one), id text NOT NULL);
+  INSERT INTO skein.control (id) VALUES (encode(sha256((random()::text || clock_timestamp()::text)::bytea), 'hex'));
+  CREATE TABLE skein.control_halt (epoch integer PRIMARY KEY, signed text NOT NULL, origin text UNIQUE);
+  CREATE TABLE skein.control_ack (
+    epoch integer NOT NULL, fleet text NOT NULL, node text NOT NULL, answer text NOT NULL,
+    PRIMARY KEY (epoch, fleet, node)
+  );
+  CREATE TABLE skein.control_policy (entry integer PRIMARY KEY, record text NOT NULL);
+  CREATE TABLE skein.control_policy_file (name text PRIMARY KEY, content text NOT NULL, revision integer NOT NULL DEFAULT 1)`,
+];
+
+export function migrateControl(database: Database): Promise<void> {
+  return migrate(database, 'control', STEPS);
+}

@@ -1,0 +1,79 @@
+/** Lifting halts and changing the operators, on the halt record of a state directory or of a cluster. */
+import { ANY_KEY, authorityProblem, haltEpoch, haltId, HALTS_ONLY, RESUME_STAGES, rolesOf } from '../../protocol/halt-order.ts';
+import type { HaltAuthority, HaltInForce, HaltLog } from '../../protocol/index.ts';
+import type { HaltRegister, Operator } from '../../runtime/embedded/index.ts';
+import { refuse } from '../problem.ts';
+import type { Outcome } from '../types.ts';
+import type { HaltRow, OperatorsReport, ResumeReport } from './types.ts';
+
+const LIST = 'skein halt --list';
+
+export type OrderRecord = Pick<HaltRegister, 'read' | 'append'>;
+
+/** Confirms the end of one halt. It is over once enough operators have. */
+export function resumeHalt(record: OrderRecord, operator: Operator, id: string, reason: string): Outcome<ResumeReport> {
+  const names = haltEpoch(id);
+  if (names === null) return refuse('usage', `"${id}" is not a halt id such as halt/7`, [], LIST);
+  const halt = record.read().halt(names);
+  if (halt === null) return refuse('usage', `${id} does not exist`, [], LIST);
+  const { scope, level } = halt;
+  const at = Date.now();
+  const share = level === 'FROZEN' ? 100 : RESUME_STAGES[0]!;
+  const draft = { scope, kind: 'resume', level: null, names, share, by: operator.name, reason, at } as const;
+  const may = record.read().authority.signers.filter(({ role }) => role !== HALTS_ONLY);
+  const isOwnPause = level === 'FROZEN' && halt.by === operator.name;
+  if (!isOwnPause && rolesOf(may, operator.publicKey).length === 0) {
+    const who = [...new Set(may.map(({ role }) => role))].join(', ');
+    const what = `this key cannot lift ${id}: it requires the key of one of these roles: ${who}`;
+    return refuse('refused', what, [], `skein resume ${id} --key FILE`);
+  }
+  const appended = record.append(draft, operator.sign);
+  if (!appended.ok) return refuse('refused', appended.refusal.detail, [], LIST);
+  const log = record.read();
+  const { roles: confirmed, needs, until } = log.confirmed(names, at);
+  const still = log.inForce(scope === 'global' ? null : ['global', scope]).filter(({ order }) => order.epoch !== names);
+  const over = log.endedBy(names) !== null;
+  const rows = still.map((one) => rowOf(one, log));
+  return { ok: true, value: { id, scope, over, confirmed, needs, until: over ? null : until, share, still: rows } };
+}
+
+/** What a thaw of the scope lifts; a problem if that is nothing. */
+export function freezesOf(rows: readonly HaltRow[], scope: string): Outcome<readonly HaltRow[]> {
+  const freezes = rows.filter(({ level }) => level === 'FROZEN');
+  const frozen = freezes.filter((row) => row.scope === scope);
+  if (frozen.length > 0) return { ok: true, value: frozen };
+  const others = freezes.map((row) => `${row.id} froze ${row.scope}: skein thaw ${row.scope}`);
+  return refuse('refused', scope === 'global' ? 'there is no global freeze' : `${scope} is not frozen`, others, LIST);
+}
+
+/** Confirms that these operators take over. The key `mayHalt` can still halt, also if it is not among them. */
+export function changeOperators(
+  record: OrderRecord,
+  operator: Operator,
+  { signers, resumeNeeds }: HaltAuthority,
+  mayHalt: string,
+): Outcome<OperatorsReport> {
+  const isKnown = signers.some(({ publicKey }) => publicKey === mayHalt);
+  const authority = { signers: isKnown ? signers : [...signers, { role: HALTS_ONLY, publicKey: mayHalt }], resumeNeeds };
+  const problem = signers.some(({ publicKey }) => publicKey === ANY_KEY)
+    ? 'a public key cannot be all zeros'
+    : authorityProblem(authority);
+  if (problem !== null) return refuse('usage', problem, [], 'skein operators set risk=<key> compliance=<key> --needs 2');
+  const plain = { scope: 'global', level: null, names: null, share: 0, by: operator.name, reason: '' } as const;
+  const appended = record.append({ ...plain, kind: 'operators', at: Date.now(), authority }, operator.sign);
+  if (!appended.ok) return refuse('refused', appended.refusal.detail, [], 'skein operators');
+  return { ok: true, value: operatorsOf(record.read(), operator, authority) };
+}
+
+export function rowOf({ order, level }: HaltInForce, log: HaltLog): HaltRow {
+  const { epoch, scope, by, reason, at, relayed } = order;
+  const there = relayed === undefined || log.hereOf(relayed.order.epoch) !== epoch ? {} : { there: haltId(relayed.order.epoch) };
+  return { id: haltId(epoch), scope, level, by, reason, at, confirmed: log.confirmed(epoch, Date.now()).roles, ...there };
+}
+
+export function operatorsOf(log: HaltLog, { publicKey }: Operator, asked: HaltAuthority | null): OperatorsReport {
+  const { signers, resumeNeeds } = log.authority;
+  const operators = signers.map((signer) => ({ ...signer, you: signer.publicKey === publicKey }));
+  const { roles, until } = asked === null ? { roles: [], until: null } : log.confirmedOperators(asked, Date.now());
+  return { operators, resumeNeeds, publicKey, waiting: roles.length === 0 ? null : { confirmed: roles, until } };
+}

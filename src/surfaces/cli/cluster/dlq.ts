@@ -1,0 +1,32 @@
+/** `skein dlq` for a clustered fleet. Each partition has its own dead letters. */
+import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../contracts/host.ts';
+import { tellPartition } from '../../../features/fleet/cluster/control/approvals.ts';
+import { readPartitions } from '../../../features/fleet/cluster/control/stored.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
+import type { ExitCode, Surface } from '../../shared/surface.ts';
+import { deadLetterCommand, type DeadLetters } from '../commands/dlq.ts';
+import { withCluster } from './link.ts';
+
+const PREFIX = 'host/flow/';
+
+export function dlq(flags: Parsed, surface: Surface): Promise<ExitCode | null> {
+  return withCluster(flags, surface, (link) =>
+    deadLetterCommand(flags, surface, async () => {
+      const fleet = link.fleet.name;
+      // The first partition has the fleet's name, which means all of them here.
+      const named = flags.text('run')?.replace(/^(?:host\/flow|fleet|flow)\//, '') ?? fleet;
+      const all = await readPartitions(link, HOST_ROOM, [DEAD_TABLE]);
+      const partitions = all.filter(({ name }) => named === fleet || name === named);
+      if (partitions.length === 0 && named !== fleet) return usage(`the fleet ${fleet} has no partition ${named}`, 'skein status');
+      const hosts = partitions.map(({ name, records }) => ({
+        run: PREFIX + name,
+        letters: records.map(({ value }) => value as unknown as DeadLetter).toSorted((a, b) => a.at - b.at),
+      }));
+      const settle: DeadLetters['settle'] = async (run, key, action) => {
+        const told = await tellPartition(link, run.slice(PREFIX.length), { verb: 'dead-letter', action, key }, 'skein dlq');
+        return told.ok ? { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' } : told;
+      };
+      return { ok: true, value: { place: `the fleet ${fleet}`, main: null, hosts, unreadable: [], settle } };
+    }),
+  );
+}
