@@ -1,10 +1,10 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { NonRetryableError } from '../../src/index.ts';
 import { openHalts } from '../../src/platform/halt/leases.ts';
-import { Relay } from '../runtime/postgres/relay.ts';
+import { relayTo } from '../runtime/postgres/relay.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 import { desk, on, remote, sendTickets, skein, Ticket } from './control-fleet.ts';
 
@@ -67,11 +67,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
 
   it('lists an isolated node as silent, holds a halt there, and passes it on when the database is back', async () => {
     const cluster = await create({ leaseMs: 3000 });
-    const relay = await Relay.start(cluster.store);
-    onTestFinished(() => relay.close());
+    const url = new URL(cluster.store);
+    const relay = await relayTo(Number(url.port));
+    url.port = String(relay.port);
     const { definition, started } = desk();
-    const a = await cluster.open(definition, { node: 'a', store: relay.url });
-    CUT
+    const a = await cluster.open(definition, { node: 'a', store: url.href });
+    relay.repliesToLose = Infinity;
     await until(async () => (await a.readiness()).reasons.some((reason) => reason.includes('no halt lease')));
     const frozen = await skein(cluster, ['freeze', '--store', cluster.store]);
     expect(frozen).toMatchObject({ code: 1, json: { everybody: false, nodes: [{ node: 'a', state: 'silent' }] } });
@@ -79,7 +80,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
 
     const local = await skein(cluster, ['halt', '--reason', 'offline', ...on(cluster, 'a')], { terminal: true });
     expect(local).toMatchObject({ code: 1, stdout: expect.stringContaining('this halt holds only in') });
-    MEND
+    relay.repliesToLose = 0;
     const listed = async () => (await skein(cluster, ['halt', '--list', ...on(cluster, 'a')])).json.halts;
     await until(async () => (await skein(cluster, ['halt', '--list', '--store', cluster.store])).json.halts.length > 0);
     await until(async () => (await listed()).length === 1);
