@@ -26,7 +26,7 @@ export async function readClusterApprovals(link: ClusterLink, isShown: (record: 
       return told.ok ? { ok: true, value: { by: decision.by, applied: 'now' } } : told;
     },
   }));
-  const blobs = storedBlobs(link);
+  const blobs = await storedBlobs(link);
   for (const { id, message } of flows.flatMap(({ records }) => records.filter(isShown)))
     loaded.set(message.data, await loadPayload(blobs, message.data, `the message of ${id}`));
   return flows;

@@ -9,7 +9,15 @@ import { readLedger } from '../../../../runtime/postgres/index.ts';
 import { partitionHost } from '../../names.ts';
 import type { ClusterLink } from '../types.ts';
 
-type Link = Pick<ClusterLink, 'database' | 'fleet'>;
+type Link = Pick<ClusterLink, 'database' | 'fleet' | 'cipher'>;
+
+/** A client fetches the keys anew for each call of `cipher`. */
+const ciphers = new WeakMap<Link, Awaited<ReturnType<Link['cipher']>>>();
+
+async function cipherOf(link: Link): ReturnType<Link['cipher']> {
+  if (!ciphers.has(link)) ciphers.set(link, await link.cipher());
+  return ciphers.get(link)!;
+}
 
 export interface StoredPartition {
   /** `<fleet>` or `<fleet>/<number>` */
@@ -22,7 +30,8 @@ export interface StoredPartition {
 }
 
 /** The partitions that were ever opened, in order, with their records in some tables of one actor, all as of one moment. */
-export async function readPartitions({ database, fleet }: Link, room: string, tables: readonly string[]): Promise<StoredPartition[]> {
+export async function readPartitions(link: Link, room: string, tables: readonly string[]): Promise<StoredPartition[]> {
+  const [{ database, fleet }, cipher] = [link, await cipherOf(link)];
   const names = Array.from({ length: fleet.partitions }, (_, number) => partitionHost(fleet.name, number));
   type Row = { host: string; id: number; at: string; table: string | null; key: Buffer; version: number; value: string };
   const rows = await database.query<Row>(
@@ -36,7 +45,7 @@ export async function readPartitions({ database, fleet }: Link, room: string, ta
     const own = byHost.get(hostId('flow', name));
     if (own === undefined) return [];
     const records = own.flatMap(({ table, key, version, value }) =>
-      table === null ? [] : [{ table, key: key.toString(), version, value: JSON.parse(value) as Json }],
+      table === null ? [] : [{ table, key: key.toString(), version, value: JSON.parse(cipher?.decrypt(value) ?? value) as Json }],
     );
     return [{ name, id: own[0]!.id, asOf: Number(own[0]!.at), records }];
   });
@@ -44,16 +53,21 @@ export async function readPartitions({ database, fleet }: Link, room: string, ta
 
 /** The decisions among `count` ledger entries of a partition, and the length of its ledger. */
 export async function readStoredDecisions(
-  { database }: Link,
+  link: Link,
   { id }: StoredPartition,
   index: number,
   count: number,
 ): Promise<{ readonly length: number; readonly decisions: readonly RecordedDecision[] }> {
+  const [{ database }, cipher] = [link, await cipherOf(link)];
   const [row] = await database.query<{ length: string }>('SELECT ledger_length AS length FROM skein.host WHERE id = $1', [id]);
-  return { length: Number(row!.length), decisions: decisionsAmong(await readLedger(database, id, { index, count })) };
+  const entries = (await readLedger(database, id, { index, count })).map(({ body, ...entry }) => ({
+    ...entry,
+    body: body === null || cipher === null ? body : Buffer.from(cipher.decrypt(Buffer.from(body).toString())),
+  }));
+  return { length: Number(row!.length), decisions: decisionsAmong(entries) };
 }
 
 /** Does not wait out an outage. */
-export function storedBlobs({ database, fleet }: Link): Pick<Blobs, 'get'> {
-  return postgresBlobs(database, fleet.name, AbortSignal.abort());
+export async function storedBlobs(link: Link): Promise<Pick<Blobs, 'get'>> {
+  return postgresBlobs(link.database, link.fleet.name, AbortSignal.abort(), await cipherOf(link));
 }
