@@ -53,7 +53,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     const c = await cluster.open(definition, { node: 'c' });
     await until(() => pauses(cluster).length > 0);
     expect(started).toHaveLength(6);
-    expect((await skein(cluster, ['halt', '--list', ...on(cluster, 'c')])).json.halts).toMatchObject([{ id: 'halt/1', reason: 'leak' }]);
+    expect((await skein(cluster, ['halt', '--list', ...on(cluster, 'c')])).json.halts).toMatchObject([
+      { id: 'halt/1', reason: 'leak' },
+    ]);
     expect((await skein(cluster, ['resume', 'halt/1', '--store', cluster.store])).code).toBe(2); // not confirmed
     expect((await skein(cluster, ['resume', 'halt/1', '--yes', '--store', cluster.store])).json.over).toBe(true);
     await c.settled();
@@ -183,11 +185,24 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
         context: { input: { cents: Long }, at: datetime, retried: Bool, capable: Bool } };`,
     );
     const activate = async (limit, first, second) => {
-      cluster.write('policy/desk.cedar', `@id("cap") forbid (principal, action, resource) when { context.input.cents > ${limit} };`);
+      cluster.write(
+        'policy/desk.cedar',
+        `@id("cap") forbid (principal, action, resource) when { context.input.cents > ${limit} };`,
+      );
       const input = { cents: limit + 1 };
-      const above = { name: 'above', kind: 'message', type: Ticket.type, principal: 'any', resource: 'any', input, expect: 'deny' };
+      const above = {
+        name: 'above',
+        kind: 'message',
+        type: Ticket.type,
+        principal: 'any',
+        resource: 'any',
+        input,
+        expect: 'deny',
+      };
       cluster.write('policy/tests/desk.json', JSON.stringify([above]));
-      expect((await skein(cluster, ['policy', 'activate', 'policy', '--key', 'alice.pem', ...first])).json).toMatchObject({ active: false });
+      expect((await skein(cluster, ['policy', 'activate', 'policy', '--key', 'alice.pem', ...first])).json).toMatchObject({
+        active: false,
+      });
       const { json } = await skein(cluster, ['policy', 'activate', 'policy', '--key', 'bob.pem', ...second]);
       expect(json).toMatchObject({ active: true });
       return json.policy;
@@ -217,7 +232,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
 
   it('holds a budget over all partitions, and after a takeover', async () => {
     const cluster = await create({ partitions: 6 });
-    const { definition, started } = desk({ handle: (_, ctx) => ctx.spend({ usd: 1 }), options: { concurrency: 1 }, budget: { usd: 10 } });
+    const { definition, started } = desk({
+      handle: (_, ctx) => ctx.spend({ usd: 1 }),
+      options: { concurrency: 1 },
+      budget: { usd: 10 },
+    });
     const [a, b] = await twoNodes(cluster, definition);
     await sendTickets(a, 60);
     await until(async () => (await a.status()).budget.exhausted);

@@ -81,10 +81,15 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
       return null;
     }
   };
-  const load = (stored: Json): Json => readPayloadSync(join(dirname(store()), clusterBlobs === undefined ? 'blobs' : 'blob-cache'), stored);
+  const load = (stored: Json): Json =>
+    readPayloadSync(join(dirname(store()), clusterBlobs === undefined ? 'blobs' : 'blob-cache'), stored);
   const requestFor = async (record: ApprovalRecord): Promise<ApprovalRequest> => {
     const { data } = record.message;
-    return requestOf(name, record, clusterBlobs === undefined ? load(data) : await loadPayload(clusterBlobs, data, 'the message'));
+    return requestOf(
+      name,
+      record,
+      clusterBlobs === undefined ? load(data) : await loadPayload(clusterBlobs, data, 'the message'),
+    );
   };
   const notify = async (record: ApprovalRecord): Promise<void> => {
     await Promise.resolve(); // outside the host's turn

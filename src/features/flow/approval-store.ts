@@ -92,7 +92,9 @@ export function requestOf(name: string, { id, hash, message, agents, reason, at 
 export function waitingIn(flows: readonly FlowApprovals[]): readonly ApprovalRequest[] {
   return flows
     .flatMap((flow) =>
-      flow.records.filter(({ decision }) => decision === null).map((one) => requestOf(flow.name, one, flow.load(one.message.data))),
+      flow.records
+        .filter(({ decision }) => decision === null)
+        .map((one) => requestOf(flow.name, one, flow.load(one.message.data))),
     )
     .toSorted((a, b) => a.requestedAt - b.requestedAt);
 }

@@ -1,5 +1,11 @@
 /** Decides whether `skein review`, `approve` and `reject` are about the messages of a fleet, the changes of a run, or both. */
-import { findApproval, type FlowApprovals, readApprovals, type Signers, signersOf } from '../../../features/flow/approval-store.ts';
+import {
+  findApproval,
+  type FlowApprovals,
+  readApprovals,
+  type Signers,
+  signersOf,
+} from '../../../features/flow/approval-store.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';

@@ -12,14 +12,21 @@ import { signerOf } from './halt-database.ts';
 import { withCluster } from './link.ts';
 
 /** Lists them if there is no decision. Null if the words name the tasks of a run. */
-export async function approvals(decision: 'approve' | 'reject' | null, flags: Parsed, surface: Surface): Promise<ExitCode | null> {
+export async function approvals(
+  decision: 'approve' | 'reject' | null,
+  flags: Parsed,
+  surface: Surface,
+): Promise<ExitCode | null> {
   const ids = [...new Set(flags.words)];
   if (!ids.every(isApprovalId)) return null;
   return withCluster(flags, surface, async (link, json) => {
     await migrateControl(link.database);
     const { authority } = await (await ClusterHaltLog.open(link.database)).read();
     const flows = await readClusterApprovals(link, ({ id }) => decision === null && (ids.length === 0 || ids.includes(id)));
-    const selected = selectFrom(flows, [], ids, () => ({ own: signerOf(null, flags, surface), approvers: approversOf(authority) }));
+    const selected = selectFrom(flows, [], ids, () => ({
+      own: signerOf(null, flags, surface),
+      approvers: approversOf(authority),
+    }));
     if (!selected.ok) return selected.problem;
     if (decision !== null) return decideMessages(decision, selected.value, flags, surface);
     const listed = listApprovals(selected.value, flags);

@@ -17,7 +17,8 @@ export function dlq(flags: Parsed, surface: Surface): Promise<ExitCode | null> {
       const named = flags.text('run')?.replace(/^(?:host\/flow|fleet|flow)\//, '') ?? fleet;
       const all = await readPartitions(link, HOST_ROOM, [DEAD_TABLE]);
       const partitions = all.filter(({ name }) => named === fleet || name === named);
-      if (partitions.length === 0 && named !== fleet) return usage(`the fleet ${fleet} has no partition ${named}`, 'skein status');
+      if (partitions.length === 0 && named !== fleet)
+        return usage(`the fleet ${fleet} has no partition ${named}`, 'skein status');
       const hosts = partitions.map(({ name, records }) => ({
         run: PREFIX + name,
         letters: records.map(({ value }) => value as unknown as DeadLetter).toSorted((a, b) => a.at - b.at),

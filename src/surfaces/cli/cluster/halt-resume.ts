@@ -23,11 +23,18 @@ export async function resume(flags: Parsed, surface: Surface): Promise<ExitCode 
     if (local !== undefined && rows.length === 0) return null;
     if (local !== undefined) {
       const details = [`this state directory: ${haltWords(local)}`, `the cluster: ${haltWords(rows[0]!)}`];
-      return { kind: 'usage', what: `two halts are called ${id}`, details, next: 'add --local for the first, or --store URL for the second' };
+      return {
+        kind: 'usage',
+        what: `two halts are called ${id}`,
+        details,
+        next: 'add --local for the first, or --store URL for the second',
+      };
     }
     const lifted = await lift(plane, [id], rows, flags.text('reason') ?? '', flags, surface);
     if (!lifted.ok) return lifted.problem;
-    emit(surface, plane.json, { schema: 'skein.resume-halt.v1', ...lifted.value[0]! }, (style) => liftedText(lifted.value[0]!, style));
+    emit(surface, plane.json, { schema: 'skein.resume-halt.v1', ...lifted.value[0]! }, (style) =>
+      liftedText(lifted.value[0]!, style),
+    );
     return 0;
   });
 }
@@ -42,7 +49,9 @@ export async function thaw(flags: Parsed, surface: Surface): Promise<ExitCode | 
     const ids = frozen.value.map(({ id }) => id);
     const lifted = await lift(plane, ids, frozen.value, 'thaw', flags, surface);
     if (!lifted.ok) return lifted.problem;
-    emit(surface, plane.json, { schema: 'skein.thaw.v1', thawed: lifted.value }, (style) => lifted.value.flatMap((one) => liftedText(one, style)));
+    emit(surface, plane.json, { schema: 'skein.thaw.v1', thawed: lifted.value }, (style) =>
+      lifted.value.flatMap((one) => liftedText(one, style)),
+    );
     return 0;
   });
 }
@@ -61,8 +70,11 @@ export async function operators(flags: Parsed, surface: Surface): Promise<ExitCo
         return halts.change((record) => {
           const changed = changeOperators(record, operator, authority, ANY_KEY);
           // A key that may only halt confirms nothing.
-          const hasNoSay = changed.ok && changed.value.waiting === null && record.read().authority !== record.read().orders.at(-1)!.authority;
-          return hasNoSay ? usage('changing the operators requires the key of an operator', flags.commandLine('--key', 'FILE')) : changed;
+          const hasNoSay =
+            changed.ok && changed.value.waiting === null && record.read().authority !== record.read().orders.at(-1)!.authority;
+          return hasNoSay
+            ? usage('changing the operators requires the key of an operator', flags.commandLine('--key', 'FILE'))
+            : changed;
         });
       },
     });

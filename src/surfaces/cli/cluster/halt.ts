@@ -87,8 +87,11 @@ async function orderIn(
   };
   const everybody = !isMissed && report.answers.every(({ acknowledged, left }) => acknowledged && left.length === 0);
   const listed = nodes.map(({ unknown: _unknown, ...node }) => node);
-  emit(surface, plane.json, { schema: 'skein.halt.v1', ...report, everybody, cluster: { reached: true }, nodes: listed }, (style) =>
-    reportText(report, style, plural(nodes.length, 'node')),
+  emit(
+    surface,
+    plane.json,
+    { schema: 'skein.halt.v1', ...report, everybody, cluster: { reached: true }, nodes: listed },
+    (style) => reportText(report, style, plural(nodes.length, 'node')),
   );
   return everybody && !isMismatch(report) ? 0 : 1;
 }
@@ -106,12 +109,19 @@ function haltingSigner(key: string | null, flags: Parsed, surface: Surface): Ope
 function answerOf({ fleet, node, state, stopped, left, leaseExpired, leaseMs }: NodeAnswer, hasOneFleet: boolean): HaltAnswer {
   const who = `node ${hasOneFleet ? node : `${fleet}/${node}`}`;
   if (state === 'acknowledged') return { who, acknowledged: true, stopped, left, detail: '' };
-  const lease = leaseExpired ? 'its lease has expired, so it starts nothing' : `it starts nothing after its lease of ${formatDuration(leaseMs)}`;
+  const lease = leaseExpired
+    ? 'its lease has expired, so it starts nothing'
+    : `it starts nothing after its lease of ${formatDuration(leaseMs)}`;
   return { who, acknowledged: false, stopped, left, detail: `silent: ${lease}` };
 }
 
 async function orderLocally(request: HaltRequest, why: string, flags: Parsed, surface: Surface): Promise<ExitCode | Problem> {
-  const nothing: Problem = { kind: 'missing', what: `nothing was halted: ${why}`, details: [], next: 'run skein halt in the home of each node' };
+  const nothing: Problem = {
+    kind: 'missing',
+    what: `nothing was halted: ${why}`,
+    details: [],
+    next: 'run skein halt in the home of each node',
+  };
   const home = homeOf(flags, surface);
   if (!home.ok || (nodeHome(flags, surface) === null && !isHomeBusy(home.value))) return nothing;
   const here = await openState(flags, surface);
@@ -120,12 +130,20 @@ async function orderLocally(request: HaltRequest, why: string, flags: Parsed, su
   // A node that has lost its lease has closed its partitions, so no scope matches.
   const { unknown: _unknown, ...report } = ordered.value;
   const cluster = { reached: false, error: why };
-  const passedOn = nodeHome(flags, surface) === null ? [] : ['the node of this state directory passes it on to the cluster once it reaches the database'];
-  emit(surface, wantsJson(surface, flags.on('json')), { schema: 'skein.halt.v1', ...report, everybody: false, cluster }, (style) => [
-    style.paint('alarm', clean(`this halt holds only in ${home.value}: ${why}`)),
-    ...passedOn,
-    ...reportText(report, style).slice(0, -1),
-    `${style.paint('dim', 'next:')}  skein halt --list shows its id once the database is back`,
-  ]);
+  const passedOn =
+    nodeHome(flags, surface) === null
+      ? []
+      : ['the node of this state directory passes it on to the cluster once it reaches the database'];
+  emit(
+    surface,
+    wantsJson(surface, flags.on('json')),
+    { schema: 'skein.halt.v1', ...report, everybody: false, cluster },
+    (style) => [
+      style.paint('alarm', clean(`this halt holds only in ${home.value}: ${why}`)),
+      ...passedOn,
+      ...reportText(report, style).slice(0, -1),
+      `${style.paint('dim', 'next:')}  skein halt --list shows its id once the database is back`,
+    ],
+  );
   return 1;
 }

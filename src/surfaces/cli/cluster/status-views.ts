@@ -49,13 +49,11 @@ export function logs(flags: Parsed, surface: Surface): Promise<ExitCode | null> 
   return withCluster(flags, surface, async (link) => {
     const partitions = await readPartitions(link, FLOW_ROOM, ['outline']);
     const agents = partitions.flatMap(({ records }) => readStatus(records)?.status.agents.map(({ name }) => name) ?? []);
-    const ledgers = partitions.map(
-      (partition): FlowLedger => ({
-        fleet: link.fleet.name,
-        partition: partition.name,
-        read: (...range) => readStoredDecisions(link, partition, ...range),
-      }),
-    );
+    const ledgers = partitions.map((partition): FlowLedger => ({
+      fleet: link.fleet.name,
+      partition: partition.name,
+      read: (...range) => readStoredDecisions(link, partition, ...range),
+    }));
     return printLogs(ledgers, [...new Set(agents)], flags.words[1], flags, surface);
   });
 }

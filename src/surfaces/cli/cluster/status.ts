@@ -61,7 +61,11 @@ export function status(flags: Parsed, surface: Surface): Promise<ExitCode | null
   });
 }
 
-function nodeRow({ name, state, labels, machine, pid, startedAt }: NodeInfo, answer: ControlAnswer, read: ClusterStatus): NodeRow {
+function nodeRow(
+  { name, state, labels, machine, pid, startedAt }: NodeInfo,
+  answer: ControlAnswer,
+  read: ClusterStatus,
+): NodeRow {
   const partitions = read.partitions.flatMap((one) => (one.node === name ? [one.name] : []));
   const said = answer.ok
     ? { problems: answer['reasons'] as string[], localHalts: answer['halts'] as HaltRow[] }
@@ -71,7 +75,8 @@ function nodeRow({ name, state, labels, machine, pid, startedAt }: NodeInfo, ans
 
 function attentionOf({ flow, partitions, halts }: ClusterStatus, nodes: readonly NodeRow[]): Attention[] {
   const found = halts.map((halt): Attention => ({ kind: 'halt', subject: halt.id, what: haltWords(halt), next: endOf(halt) }));
-  const add = (kind: Attention['kind'], subject: string, what: string, next = ''): void => void found.push({ kind, subject, what, next });
+  const add = (kind: Attention['kind'], subject: string, what: string, next = ''): void =>
+    void found.push({ kind, subject, what, next });
   for (const { name, state, answered, problems, localHalts } of nodes) {
     const subject = `node ${name}`;
     if (!answered) add('unresponsive', subject, `${state === 'dead' ? 'is dead' : 'did not answer'}: ${problems[0]}`);
@@ -94,13 +99,30 @@ function nodeLines(nodes: readonly NodeRow[], style: Style): string[] {
     { text: answered || state === 'dead' ? state : `${state}, no answer`, tone: answered ? 'plain' : 'alarm' },
     { text: partitions.map((host) => host.split('/')[1] ?? '0').join(' ') || '-' },
     { text: clean(`${machine}, process ${pid}`), tone: 'dim' },
-    { text: clean(Object.entries(labels).map((label) => label.join('=')).join(' ')), tone: 'dim' },
+    {
+      text: clean(
+        Object.entries(labels)
+          .map((label) => label.join('='))
+          .join(' '),
+      ),
+      tone: 'dim',
+    },
   ]);
-  const head = [plural(nodes.length, 'node'), 'state', 'partitions', 'machine', 'labels'].map((text): Cell => ({ text, tone: 'dim' }));
+  const head = [plural(nodes.length, 'node'), 'state', 'partitions', 'machine', 'labels'].map((text): Cell => ({
+    text,
+    tone: 'dim',
+  }));
   return nodes.length === 0 ? [] : table(style, [head, ...rows], [4, 3], 0);
 }
 
-function budgetLines({ flow: { status: { budget, agents } } }: ClusterStatus, style: Style): string[] {
+function budgetLines(
+  {
+    flow: {
+      status: { budget, agents },
+    },
+  }: ClusterStatus,
+  style: Style,
+): string[] {
   const rows = [{ name: 'all agents', budget }, ...agents].flatMap(({ name, budget: own }): Cell[][] =>
     own === null ? [] : [[{ text: clean(name) }, { text: budgetText(own), tone: own.exhausted ? 'alarm' : 'plain' }]],
   );
@@ -108,7 +130,8 @@ function budgetLines({ flow: { status: { budget, agents } } }: ClusterStatus, st
 }
 
 function budgetText({ limit, used, exhausted }: BudgetStatus): string {
-  const amount = (unit: 'usd' | 'tokens', name: string): string => `${used[unit]}${limit?.[unit] === undefined ? '' : ` of ${limit[unit]}`} ${name}`;
+  const amount = (unit: 'usd' | 'tokens', name: string): string =>
+    `${used[unit]}${limit?.[unit] === undefined ? '' : ` of ${limit[unit]}`} ${name}`;
   const window = limit?.perMs === undefined ? '' : ` per ${formatDuration(limit.perMs)}`;
   return `${amount('usd', 'USD')}, ${amount('tokens', 'tokens')}${window}${exhausted ? ': exhausted' : ''}`;
 }

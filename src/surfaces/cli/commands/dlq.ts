@@ -32,11 +32,18 @@ export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
     if (!here.ok) return here;
     const read = await sourcesOf(here.value, flags.text('run'));
     if (!read.ok) return read;
-    return { ok: true, value: { ...read.value, place: here.value.home, settle: (...what) => here.value.settleDeadLetter(...what) } };
+    return {
+      ok: true,
+      value: { ...read.value, place: here.value.home, settle: (...what) => here.value.settleDeadLetter(...what) },
+    };
   });
 }
 
-export async function deadLetterCommand(flags: Parsed, surface: Surface, open: () => Promise<Outcome<DeadLetters>>): Promise<ExitCode> {
+export async function deadLetterCommand(
+  flags: Parsed,
+  surface: Surface,
+  open: () => Promise<Outcome<DeadLetters>>,
+): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const action = flags.words[0] ?? 'list';
   if (!ACTIONS.includes(action)) {

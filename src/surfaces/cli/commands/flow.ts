@@ -204,7 +204,16 @@ async function replay(
 export function documentOf(flow: Reading): object {
   const { name, pid, nodes, halt, asOf, status, letters } = flow;
   const agents = status.agents.map((agent) => ({ ...agent, dead_letters: letters[agent.name] ?? 0 }));
-  return { name, state: runsOn(flow) === null ? 'stored' : 'live', pid, ...(nodes && { nodes }), halt, as_of: iso(asOf), ...status, agents };
+  return {
+    name,
+    state: runsOn(flow) === null ? 'stored' : 'live',
+    pid,
+    ...(nodes && { nodes }),
+    halt,
+    as_of: iso(asOf),
+    ...status,
+    agents,
+  };
 }
 
 /** Null if it is not running. */

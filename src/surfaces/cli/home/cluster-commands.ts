@@ -17,7 +17,9 @@ const views = () => import('../cluster/status-views.ts');
 /** These cover every fleet of the database. */
 const OF_DATABASE: Readonly<Record<string, ClusterVerb>> = {
   halt: async (flags, surface) =>
-    flags.on('list') ? (await halts()).list(flags, surface) : (await halts()).order(flags.on('kill') ? 'KILLED' : 'HALTED', flags, surface),
+    flags.on('list')
+      ? (await halts()).list(flags, surface)
+      : (await halts()).order(flags.on('kill') ? 'KILLED' : 'HALTED', flags, surface),
   reduce: async (flags, surface) => (await halts()).order('REDUCING', flags, surface),
   freeze: async (flags, surface) => (await halts()).order('FROZEN', flags, surface),
   thaw: async (flags, surface) => (await resumes()).thaw(flags, surface),
@@ -43,7 +45,9 @@ const RUN_OR_MESH = /^(?:(?:skein\/)?[1-9]\d{0,8}$|mesh$|(?:run|sector|cluster|a
 export async function runInCluster(name: string, flags: Parsed, surface: Surface): Promise<ExitCode | null> {
   const json = wantsJson(surface, flags.on('json'));
   if (flags.on('local'))
-    return flags.text('store') === null ? null : fail(surface, json, usage('--local excludes --store', 'pass one of them').problem);
+    return flags.text('store') === null
+      ? null
+      : fail(surface, json, usage('--local excludes --store', 'pass one of them').problem);
   const isOfDatabase = Object.hasOwn(OF_DATABASE, name);
   const subject = isOfDatabase ? null : subjectOf(name, flags);
   if (subject !== null && RUN_OR_MESH.test(subject)) return null;
@@ -54,7 +58,11 @@ export async function runInCluster(name: string, flags: Parsed, surface: Surface
   if (!address.ok) return fail(surface, json, address.problem);
   if (address.value !== null) return (OF_DATABASE[name] ?? OF_FLEET[name])!(withFleet, surface);
   if (flags.text('fleet') === null) return null;
-  return fail(surface, json, usage(`this is not the home of a node of the fleet ${fleet}`, 'pass --store, or leave out --fleet').problem);
+  return fail(
+    surface,
+    json,
+    usage(`this is not the home of a node of the fleet ${fleet}`, 'pass --store, or leave out --fleet').problem,
+  );
 }
 
 /** The word that names a fleet, a partition or a run. */

@@ -42,7 +42,10 @@ export function flowLogs(
     const host = findHost(hosts, `flow/${flow.name}`);
     return host === null ? [] : [{ flow, store: host.store }];
   });
-  const ledgers = flows.map(({ flow, store }): FlowLedger => ({ fleet: flow.name, read: (...range) => readDecisions(store, ...range) }));
+  const ledgers = flows.map(({ flow, store }): FlowLedger => ({
+    fleet: flow.name,
+    read: (...range) => readDecisions(store, ...range),
+  }));
   const agents = flows.flatMap(({ flow }) => flow.status.agents.map(({ name }) => name));
   return printLogs(ledgers, agents, only, flags, surface);
 }

@@ -23,7 +23,9 @@ export interface Sample {
 
 /** The lines of these samples, each with one more label. */
 export function labelled(label: string, samples: readonly Sample[]): string[] {
-  return samples.map(({ metric, labels, value }) => `${metric}{${label}${labels === '' ? '}' : `,${labels.slice(1)}`} ${value ?? 'NaN'}`);
+  return samples.map(
+    ({ metric, labels, value }) => `${metric}{${label}${labels === '' ? '}' : `,${labels.slice(1)}`} ${value ?? 'NaN'}`,
+  );
 }
 
 /** The format allows each metric one TYPE line, followed by all of its samples. */

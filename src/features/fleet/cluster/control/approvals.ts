@@ -13,7 +13,10 @@ import type { ClusterLink } from '../types.ts';
 import { readPartitions, storedBlobs } from './stored.ts';
 
 /** One for each partition. `load` knows the data of the requests that `isShown` picks. */
-export async function readClusterApprovals(link: ClusterLink, isShown: (record: ApprovalRecord) => boolean): Promise<FlowApprovals[]> {
+export async function readClusterApprovals(
+  link: ClusterLink,
+  isShown: (record: ApprovalRecord) => boolean,
+): Promise<FlowApprovals[]> {
   const partitions = await readPartitions(link, FLOW_ROOM, [APPROVAL_TABLE]);
   const loaded = new Map<Json, Json>();
   const flows = partitions.map(({ name, records }): FlowApprovals => ({
@@ -33,10 +36,20 @@ export async function readClusterApprovals(link: ClusterLink, isShown: (record: 
 }
 
 /** Runs a command of a partition. It waits out a takeover, but not a fleet that has no node. `next` follows a refusal. */
-export async function tellPartition(link: ClusterLink, host: string, request: ControlRequest, next: string): Promise<Outcome<null>> {
+export async function tellPartition(
+  link: ClusterLink,
+  host: string,
+  request: ControlRequest,
+  next: string,
+): Promise<Outcome<null>> {
   try {
     if (!(await link.nodes()).some(isLive))
-      return refuse('refused', `no node of the fleet ${link.fleet.name} is running`, [], 'start one with skein up, then repeat the command');
+      return refuse(
+        'refused',
+        `no node of the fleet ${link.fleet.name} is running`,
+        [],
+        'start one with skein up, then repeat the command',
+      );
     const answer = await link.ask({ host }, request);
     return answer.ok ? { ok: true, value: null } : refuse('refused', answer.detail, [], next);
   } catch (error) {

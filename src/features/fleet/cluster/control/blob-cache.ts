@@ -66,7 +66,8 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
     store(host) {
       const store = backend.store(host);
       const [open, commit, close] = [store.open.bind(store), store.commit.bind(store), store.close.bind(store)];
-      store.open = (done, cold) => open((error, opened) => whenKept(blobsIn(opened?.records ?? []), () => done(error, opened)), cold);
+      store.open = (done, cold) =>
+        open((error, opened) => whenKept(blobsIn(opened?.records ?? []), () => done(error, opened)), cold);
       store.commit = (one, done) => commit(one, (error, at) => whenKept(error ? [] : blobsIn(one.writes), () => done(error, at)));
       store.close = (done) => close(() => whenKept([], done));
       return store;

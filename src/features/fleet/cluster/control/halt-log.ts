@@ -83,5 +83,8 @@ export class ClusterHaltLog {
 }
 
 export function untrusted(epoch: number, why: string): SkeinError {
-  return new SkeinError('corrupt', `order ${epoch} in skein.control_halt cannot be trusted: ${why}; restore the table from a backup`);
+  return new SkeinError(
+    'corrupt',
+    `order ${epoch} in skein.control_halt cannot be trusted: ${why}; restore the table from a backup`,
+  );
 }

@@ -67,7 +67,8 @@ export class HaltMirror {
       const draft = { kind: 'halt', scope, level, names: null, share: 0, by, reason, at } as const;
       const origin = `${this.#own.publicKey} ${id} ${at}`;
       const appended = await this.#cluster.change((record) => record.append(draft, this.#own.sign), origin);
-      if (!appended.ok) throw new SkeinError('unavailable', `${id} cannot be passed on to the cluster: ${appended.refusal.detail}`);
+      if (!appended.ok)
+        throw new SkeinError('unavailable', `${id} cannot be passed on to the cluster: ${appended.refusal.detail}`);
       await this.pull();
       // Refused for a kill, and if the directory has named operators. The halt then also stays here.
       resumeHalt(this.register, this.#own, id, 'passed on to the cluster');

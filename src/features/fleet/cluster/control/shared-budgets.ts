@@ -29,7 +29,9 @@ export class NodeBudgets {
   of(partition: string, closed: AbortSignal): SharedBudgets {
     const own = new Map<string, Account>();
     if (!closed.aborted) this.#live.set(partition, own);
-    closed.addEventListener('abort', () => void (this.#live.get(partition) === own && this.#live.delete(partition)), { once: true });
+    closed.addEventListener('abort', () => void (this.#live.get(partition) === own && this.#live.delete(partition)), {
+      once: true,
+    });
     return {
       update: (who, account) => void own.set(who, account),
       pausedUntil: (who, limit, now) => this.#pausedUntil(who, limit, now),

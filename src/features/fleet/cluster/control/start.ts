@@ -73,14 +73,16 @@ export async function startControl(node: ClusterNode, { samples, readiness }: Co
       failure = null;
     } catch (error) {
       const isOutage = error instanceof StoreError && error.retryable; // the node reports that itself
-      if (!isOutage && failure !== messageOf(error)) node.report('error', `the halt lease cannot be renewed: ${messageOf(error)}`);
+      if (!isOutage && failure !== messageOf(error))
+        node.report('error', `the halt lease cannot be renewed: ${messageOf(error)}`);
       failure = messageOf(error);
     }
   });
   const stopListening = node.onRenewed(() => void (performance.now() >= lease.until && renewing.wake()));
   const budgets = shareBudgets(node, stopping.signal);
   node.monitor({
-    notReady: () => (performance.now() < lease.until ? [] : [`the node has no halt lease: ${failure ?? 'it was not renewed in time'}`]),
+    notReady: () =>
+      performance.now() < lease.until ? [] : [`the node has no halt lease: ${failure ?? 'it was not renewed in time'}`],
     metrics: () => [{ metric: 'skein_cluster_halt_lease_held', labels: '', value: Number(performance.now() < lease.until) }],
   });
   const stopServing = node.serve({
@@ -108,7 +110,10 @@ export async function startControl(node: ClusterNode, { samples, readiness }: Co
 }
 
 /** Reads the accounts only once a partition has asked about a budget. */
-function shareBudgets(node: ClusterNode, stopping: AbortSignal): { readonly of: NodeControl['budgets']; readonly ended: Promise<void> } {
+function shareBudgets(
+  node: ClusterNode,
+  stopping: AbortSignal,
+): { readonly of: NodeControl['budgets']; readonly ended: Promise<void> } {
   const budgets = new NodeBudgets();
   let isNeeded = false;
   let exhausted: readonly string[] = [];

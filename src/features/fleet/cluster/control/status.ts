@@ -66,7 +66,12 @@ export async function readClusterStatus(link: ClusterLink): Promise<ClusterStatu
   const partitions = Array.from({ length: fleet.partitions }, (_, number): PartitionRow => {
     const name = partitionHost(fleet.name, number);
     const node = owners.find(({ host }) => host === name)?.node ?? null;
-    return { name, node, open: statuses.get(name)?.open ?? 0, deadLetters: dead.find((one) => one.name === name)?.records.length ?? 0 };
+    return {
+      name,
+      node,
+      open: statuses.get(name)?.open ?? 0,
+      deadLetters: dead.find((one) => one.name === name)?.records.length ?? 0,
+    };
   });
   const flow = {
     name: fleet.name,
