@@ -1,19 +1,18 @@
 /** How the commands that cover a whole database reach it, and with which key they sign. */
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { openDatabase } from '../../../features/fleet/cluster/client.ts';
 import { ClusterHaltLog } from '../../../features/fleet/cluster/control/halt-log.ts';
 import { HaltMirror } from '../../../features/fleet/cluster/control/halt-mirror.ts';
+import { openSigner, type Operator } from '../../../features/fleet/cluster/control/signer.ts';
 import { migrateControl } from '../../../features/fleet/cluster/control/tables.ts';
 import { recordPaths } from '../../../features/fleet/cluster/home.ts';
 import { SkeinError } from '../../../kernel/index.ts';
 import type { Problem } from '../../../platform/index.ts';
-import { openOperator, type Operator, temporaryOperator } from '../../../runtime/embedded/halt/operator.ts';
-import type { Database } from '../../../runtime/postgres/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clusterAddress } from './link.ts';
+
+type Database = Awaited<ReturnType<typeof openDatabase>>;
 
 const QUERY_MS = 10_000;
 
@@ -67,10 +66,8 @@ export function nodeHome(flags: Parsed, surface: Surface): string | null {
 
 /** The key in `file`, else that of the state directory, else a new one. Throws `SkeinError`. */
 export function signerOf(file: string | null, flags: Parsed, surface: Surface): Operator {
-  if (file !== null && !existsSync(file)) throw new SkeinError('not-found', `key file ${file} does not exist`);
   const home = homeOf(flags, surface);
-  const path = file ?? (home.ok ? join(home.value, 'operator.seed') : null);
-  return path !== null && existsSync(path) ? openOperator(path) : temporaryOperator();
+  return openSigner(file, home.ok ? home.value : null);
 }
 
 /** Brings the state directory up to date also while its node is not running, and runs `use`. Null if it does not follow this cluster. */

@@ -1,9 +1,7 @@
 /** `skein flow`, `metrics` and `logs` for a clustered fleet. */
 import { tellPartition } from '../../../features/fleet/cluster/control/approvals.ts';
-import { askNodes, readClusterStatus } from '../../../features/fleet/cluster/control/status.ts';
-import { readPartitions, readStoredDecisions } from '../../../features/fleet/cluster/control/stored.ts';
-import { FLOW_ROOM } from '../../../features/flow/core/plan.ts';
-import { readStatus } from '../../../features/flow/core/status.ts';
+import { askNodes, readClusterStatus, readOutlines } from '../../../features/fleet/cluster/control/status.ts';
+import { readStoredDecisions } from '../../../features/fleet/cluster/control/stored.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
@@ -47,13 +45,12 @@ export async function metrics(flags: Parsed, surface: Surface): Promise<ExitCode
 
 export function logs(flags: Parsed, surface: Surface): Promise<ExitCode | null> {
   return withCluster(flags, surface, async (link) => {
-    const partitions = await readPartitions(link, FLOW_ROOM, ['outline']);
-    const agents = partitions.flatMap(({ records }) => readStatus(records)?.status.agents.map(({ name }) => name) ?? []);
+    const { partitions, agents } = await readOutlines(link);
     const ledgers = partitions.map((partition): FlowLedger => ({
       fleet: link.fleet.name,
       partition: partition.name,
       read: (...range) => readStoredDecisions(link, partition, ...range),
     }));
-    return printLogs(ledgers, [...new Set(agents)], flags.words[1], flags, surface);
+    return printLogs(ledgers, agents, flags.words[1], flags, surface);
   });
 }

@@ -1,11 +1,9 @@
 /** `skein status` for a cluster: its nodes, partitions, queues, halts, budgets and policy. */
 import { activePolicy } from '../../../features/fleet/cluster/control/policy-mirror.ts';
-import { askNodes, type ClusterStatus, readClusterStatus } from '../../../features/fleet/cluster/control/status.ts';
+import { askNodes, type ClusterStatus, type NodeReply, readClusterStatus } from '../../../features/fleet/cluster/control/status.ts';
 import type { NodeInfo } from '../../../features/fleet/cluster/types.ts';
-import type { BudgetStatus } from '../../../features/flow/core/budgets.ts';
 import { formatDuration } from '../../../kernel/duration.ts';
 import type { HaltRow } from '../../../platform/index.ts';
-import type { ControlAnswer } from '../../../runtime/embedded/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { endOf, haltWords, iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
@@ -14,6 +12,8 @@ import { agentTable, documentOf, flowTable } from '../commands/flow.ts';
 import { type Attention, attentionOfFlow } from '../home/overview.ts';
 import { attentionLines } from '../home/status.ts';
 import { withCluster } from './link.ts';
+
+type BudgetStatus = NonNullable<ClusterStatus['flow']['status']['budget']>;
 
 interface NodeRow extends Pick<NodeInfo, 'name' | 'state' | 'labels' | 'machine' | 'pid'> {
   readonly startedAt: string;
@@ -30,7 +30,7 @@ export function status(flags: Parsed, surface: Surface): Promise<ExitCode | null
     const read = await readClusterStatus(link);
     const { flow, partitions, halts } = read;
     const [answers, policy] = await Promise.all([askNodes(link, read.nodes, 'health'), activePolicy(link.database)]);
-    const nodes = answers.map(({ node, answer }) => nodeRow(node, answer, read));
+    const nodes = answers.map((reply) => nodeRow(reply, read));
     const attention = attentionOf(read, nodes);
     const document = {
       schema: 'skein.cluster-status.v1',
@@ -61,11 +61,8 @@ export function status(flags: Parsed, surface: Surface): Promise<ExitCode | null
   });
 }
 
-function nodeRow(
-  { name, state, labels, machine, pid, startedAt }: NodeInfo,
-  answer: ControlAnswer,
-  read: ClusterStatus,
-): NodeRow {
+function nodeRow({ node, answer }: NodeReply, read: ClusterStatus): NodeRow {
+  const { name, state, labels, machine, pid, startedAt } = node;
   const partitions = read.partitions.flatMap((one) => (one.node === name ? [one.name] : []));
   const said = answer.ok
     ? { problems: answer['reasons'] as string[], localHalts: answer['halts'] as HaltRow[] }

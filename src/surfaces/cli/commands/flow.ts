@@ -1,7 +1,6 @@
 /** `skein flow`: how the flows of programs do, at work or not; one of them whole; its messages again; and what becomes of a next edition. */
 import { resolve } from 'node:path';
 import type { Agent } from '../../../features/flow/open.ts';
-import type { Decided } from '../../../features/flow/core/canary.ts';
 import type { Fuzzed } from '../../../features/flow/fuzz.ts';
 import { decideEdition, type FlowReading, readFlows } from '../../../features/flow/inspect.ts';
 import { homeOf } from '../../shared/home.ts';
@@ -27,7 +26,7 @@ export interface Flows {
   readonly home: string | null;
   readonly flows: readonly Reading[];
   readonly unreadable: readonly string[];
-  decide(name: string, canary: { agent: string; edition: string }, to: Decided, by: string): ReturnType<typeof decideEdition>;
+  decide(name: string, canary: { agent: string; edition: string }, to: 'promoted' | 'rolled-back', by: string): ReturnType<typeof decideEdition>;
 }
 
 const DATA_SHOWN_MAX = 300;
@@ -43,14 +42,14 @@ export function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   });
 }
 
-export async function flowCommand(flags: Parsed, surface: Surface, open: () => Promise<Outcome<Flows>>): Promise<ExitCode> {
+export async function flowCommand(flags: Parsed, surface: Surface, read: () => Promise<Outcome<Flows>>): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'list', name, word] = flags.words;
   const wrong = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
   if (!ACTIONS.includes(action))
     return wrong(`unknown flow command "${action}"${hint(action, ACTIONS)}`, `skein flow [${ACTIONS.join('|')}] [flow]`);
   if (action === 'fuzz') return fuzz(name, flags, surface, json);
-  const found = await open();
+  const found = await read();
   if (!found.ok) return fail(surface, json, found.problem);
   const { home, flows, unreadable } = found.value;
   const place = home ?? 'the cluster';

@@ -2,12 +2,13 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../../kernel/index.ts';
+import { hostId } from '../../../../platform/host-address.ts';
+import type { HostCommands } from '../../../../platform/host-commands.ts';
 import { policyVersion } from '../../../../platform/policy/ledger.ts';
 import { PolicyFiles } from '../../../../platform/policy/state.ts';
 import { StoreError } from '../../../../ports/index.ts';
 import { holdClusterLease } from '../../../../runtime/embedded/halt/cluster-lease.ts';
 import { despiteOutage, migrateStore } from '../../../../runtime/postgres/index.ts';
-import { hostId } from '../../../../platform/host-address.ts';
 import { type Account, BUDGET_TABLE, type SharedBudgets, totalBudget } from '../../../flow/core/budgets.ts';
 import { FLOW_ROOM } from '../../../flow/core/plan.ts';
 import { isLive } from '../roster.ts';
@@ -33,7 +34,7 @@ export interface ControlServices {
 export interface NodeControl extends NodePlugin {
   /** The `budgets` of a partition that is being opened. */
   readonly budgets: (host: string, closed: AbortSignal) => SharedBudgets;
-  /** The same host, with a policy gate that can read large payloads. */
+  /** The same host, with a policy gate that can read large payloads and knows the cluster's operators. */
   readonly govern: (host: LeasedHost) => LeasedHost;
 }
 
@@ -95,7 +96,14 @@ export async function startControl(node: ClusterNode, { samples, readiness }: Co
       ...host,
       open(held) {
         const directory = join(home, 'hosts', hostId('flow', host.name), 'blob-cache');
-        return host.open({ ...held, backend: withBlobCache(held.backend, directory, held.lost) });
+        const backend = withBlobCache(held.backend, directory, held.lost);
+        const serve = (commands: HostCommands): (() => void) =>
+          held.backend.serve!({
+            ...commands,
+            // A decision counts by the operators of now, not by those of the last renewal.
+            approval: (request) => mirror.pull().then(() => commands['approval']!(request)),
+          });
+        return host.open({ ...held, backend: { ...backend, serve } });
       },
     }),
     async close() {

@@ -15,7 +15,7 @@ import { mergeStatus } from '../../partition/status.ts';
 import { isLive } from '../roster.ts';
 import type { ClusterLink, NodeInfo } from '../types.ts';
 import { ClusterHaltLog } from './halt-log.ts';
-import { readPartitions } from './stored.ts';
+import { readPartitions, type StoredPartition } from './stored.ts';
 import { migrateControl } from './tables.ts';
 
 const ANSWER_MS = 3000;
@@ -85,12 +85,24 @@ export async function readClusterStatus(link: ClusterLink): Promise<ClusterStatu
   return { flow, nodes, partitions, halts };
 }
 
+/** The partitions that were ever opened, and the names of their agents. */
+export async function readOutlines(link: ClusterLink): Promise<{ partitions: StoredPartition[]; agents: string[] }> {
+  const partitions = await readPartitions(link, FLOW_ROOM, ['outline']);
+  const agents = partitions.flatMap(({ records }) => readStatus(records)?.status.agents.map(({ name }) => name) ?? []);
+  return { partitions, agents: [...new Set(agents)] };
+}
+
+export interface NodeReply {
+  readonly node: NodeInfo;
+  readonly answer: ControlAnswer;
+}
+
 /** The answer of each node, or why there is none. */
 export function askNodes(
   link: ClusterLink,
   nodes: readonly NodeInfo[],
   verb: 'health' | 'metrics',
-): Promise<{ readonly node: NodeInfo; readonly answer: ControlAnswer }[]> {
+): Promise<NodeReply[]> {
   const ask = (node: NodeInfo): Promise<ControlAnswer> =>
     link.ask({ node: node.name }, { verb }, { timeoutMs: ANSWER_MS }).catch((error: unknown) => {
       if (!(error instanceof SkeinError)) throw error;
