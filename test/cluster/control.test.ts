@@ -1,5 +1,5 @@
 import { generateKeyPairSync } from 'node:crypto';
-import { mkdirSync, rmSync } from 'node:fs';
+import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { NonRetryableError } from '../../src/index.ts';
@@ -174,7 +174,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     const cluster = await create();
     const reviewers = ['alice', 'bob'].map((name) => {
       const { publicKey, privateKey } = generateKeyPairSync('ed25519');
-      cluster.write(`${name}.pem`, privateKey.export({ type: 'pkcs8', format: 'pem' }));
+      chmodSync(cluster.write(`${name}.pem`, privateKey.export({ type: 'pkcs8', format: 'pem' })), 0o600);
       return { name, key: publicKey.export({ type: 'spki', format: 'der' }).subarray(-32).toString('hex') };
     });
     mkdirSync(join(cluster.directory, 'policy', 'tests'), { recursive: true });
@@ -295,6 +295,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     expect(events.filter(({ event }) => event === 'completed')).toHaveLength(7);
     const { stdout } = await skein(cluster, ['metrics', ...remote(cluster)]);
     for (const node of ['a', 'b']) expect(stdout).toContain(`skein_cluster_halt_lease_held{node="${node}"} 1`);
+
+    const series = stdout.split('\n').flatMap((line) => /^\w+\{.*\}/.exec(line) ?? []);
+    expect(series.filter((one, at) => series.indexOf(one) !== at)).toEqual([]);
 
     await Promise.all([a.close(), b.close()]);
     const stopped = await skein(cluster, ['status', ...on(cluster, 'a')], { terminal: true });

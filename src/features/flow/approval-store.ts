@@ -88,19 +88,22 @@ export function requestOf(name: string, { id, hash, message, agents, reason, at 
   };
 }
 
+/** The requests of a flow whose database is the file `store`. */
+type StoredApprovals = Pick<FlowApprovals, 'name' | 'address' | 'records'> & { readonly store: string };
+
 /** The undecided requests, oldest first. */
-export function waitingIn(flows: readonly FlowApprovals[]): readonly ApprovalRequest[] {
+export function waitingIn(flows: readonly (FlowApprovals | StoredApprovals)[]): readonly ApprovalRequest[] {
   return flows
     .flatMap((flow) =>
       flow.records
         .filter(({ decision }) => decision === null)
-        .map((one) => requestOf(flow.name, one, flow.load(one.message.data))),
+        .map((one) => requestOf(flow.name, one, 'load' in flow ? flow.load(one.message.data) : payloadIn(flow.store, one.message.data))),
     )
     .toSorted((a, b) => a.requestedAt - b.requestedAt);
 }
 
 /** Throws `StoreError`. */
-export function readFlowApprovals(store: string): FlowApprovals & { readonly store: string } {
+export function readFlowApprovals(store: string): FlowApprovals & StoredApprovals {
   const {
     realm,
     host,
@@ -117,9 +120,13 @@ export function readFlowApprovals(store: string): FlowApprovals & { readonly sto
     address: `host:${realm}/${host}`,
     store,
     records,
-    load: (stored) => readPayloadSync(join(dirname(store), 'blobs'), stored),
+    load: (stored) => payloadIn(store, stored),
     deliver: (decision) => deliver(store, decision, BUSY_ATTEMPTS),
   };
+}
+
+function payloadIn(store: string, stored: Json): Json {
+  return readPayloadSync(join(dirname(store), 'blobs'), stored);
 }
 
 /** Every flow of the state directory, and why some stores cannot be read. */

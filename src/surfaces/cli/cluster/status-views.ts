@@ -7,7 +7,7 @@ import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 import { flowCommand, type Flows } from '../commands/flow.ts';
 import { type FlowLedger, printLogs } from '../home/logs.ts';
-import { grouped, labelled, type Sample } from '../home/metrics.ts';
+import { grouped, labelled } from '../home/metrics.ts';
 import { withCluster } from './link.ts';
 
 export async function flow(flags: Parsed, surface: Surface): Promise<ExitCode | null> {
@@ -29,10 +29,9 @@ export async function metrics(flags: Parsed, surface: Surface): Promise<ExitCode
   if (flags.on('rules')) return null;
   return withCluster(flags, surface, async (link) => {
     const answers = await askNodes(link, await link.nodes(), 'metrics');
-    const lines = answers.flatMap(({ node, answer }) => {
-      const up = { metric: 'skein_node_up', labels: '', value: Number(answer.ok) };
-      return labelled(`node="${node.name}"`, [up, ...(answer.ok ? (answer['samples'] as Sample[]) : [])]);
-    });
+    const lines = answers.flatMap(({ node, answer }) =>
+      labelled(`node="${node.name}"`, answer.ok ? `skein_node_up 1\n${answer['text'] as string}` : 'skein_node_up 0'),
+    );
     const text = grouped(lines);
     const silent = answers.flatMap(({ node, answer }) => (answer.ok ? [] : [{ node: node.name, error: answer.detail }]));
     const document = { schema: 'skein.metrics.v1', run: null, nodes: answers.map(({ node }) => node.name), silent, text };

@@ -77,8 +77,8 @@ function attentionOf({ flow, partitions, halts }: ClusterStatus, nodes: readonly
   for (const { name, state, answered, problems, localHalts } of nodes) {
     const subject = `node ${name}`;
     if (!answered) add('unresponsive', subject, `${state === 'dead' ? 'is dead' : 'did not answer'}: ${problems[0]}`);
-    // A halt has its own entry.
-    else for (const problem of problems) if (!/^\S+ is [A-Z]+$/.test(problem)) add('node', subject, problem);
+    // Halts and budgets have their own entries.
+    else for (const problem of problems) if (!/^\S+ is [A-Z]+$|^budget-exhausted:/.test(problem)) add('node', subject, problem);
     for (const halt of localHalts)
       add('node', subject, `only there, ${haltWords(halt)}`, endOf(halt) && `${endOf(halt)} --local, in the home of that node`);
   }

@@ -8,24 +8,21 @@ export async function withHostMetrics(text: string, hosts: readonly StoredHost[]
       const health = await healthOf(host);
       const label = `host="${host.label.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"`;
       const up = { metric: 'skein_host_up', labels: '', value: health?.failure === null ? 1 : 0 };
-      return labelled(label, [up, ...(health?.measured ?? [])]);
+      return [up, ...(health?.measured ?? [])].map(
+        ({ metric, labels, value }) => `${metric}{${label}${labels === '' ? '}' : `,${labels.slice(1)}`} ${value ?? 'NaN'}`,
+      );
     }),
   );
-  return grouped([...text.split('\n').filter((line) => line !== '' && !line.startsWith('#')), ...samples.flat()]);
+  return grouped([...samplesIn(text), ...samples.flat()]);
 }
 
-export interface Sample {
-  readonly metric: string;
-  /** Empty, or in braces. */
-  readonly labels: string;
-  readonly value: number | null;
+/** The sample lines of `text`, each with one more label. */
+export function labelled(label: string, text: string): string[] {
+  return samplesIn(text).map((line) => line.replace(/[{ ]/, (end) => (end === '{' ? `{${label},` : `{${label}} `)));
 }
 
-/** The lines of these samples, each with one more label. */
-export function labelled(label: string, samples: readonly Sample[]): string[] {
-  return samples.map(
-    ({ metric, labels, value }) => `${metric}{${label}${labels === '' ? '}' : `,${labels.slice(1)}`} ${value ?? 'NaN'}`,
-  );
+function samplesIn(text: string): string[] {
+  return text.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
 }
 
 /** The format allows each metric one TYPE line, followed by all of its samples. */

@@ -10,9 +10,10 @@ import { StoreError } from '../../../../ports/index.ts';
 import { holdClusterLease } from '../../../../runtime/embedded/halt/cluster-lease.ts';
 import { despiteOutage, migrateStore } from '../../../../runtime/postgres/index.ts';
 import { type Account, BUDGET_TABLE, type SharedBudgets, totalBudget } from '../../../flow/core/budgets.ts';
-import { FLOW_ROOM } from '../../../flow/core/plan.ts';
+import { FLOW_ROOM, WHOLE } from '../../../flow/core/plan.ts';
+import type { RunningFleet } from '../../types.ts';
 import { isLive } from '../roster.ts';
-import type { ClusterNode, LeasedHost, NodeMonitor, NodePlugin } from '../types.ts';
+import type { ClusterNode, LeasedHost, NodePlugin } from '../types.ts';
 import { acknowledger } from './acknowledgements.ts';
 import { withBlobCache } from './blob-cache.ts';
 import { ClusterHaltLog } from './halt-log.ts';
@@ -25,13 +26,11 @@ import { migrateControl } from './tables.ts';
 const RENEW_MS_MAX = 200;
 const START_MS = 30_000;
 
-export interface ControlServices {
-  /** What `skein metrics` shows of this node. */
-  readonly samples: NonNullable<NodeMonitor['metrics']>;
-  readonly readiness: () => { readonly reasons: readonly string[] };
-}
+type Health = Pick<RunningFleet, 'metrics' | 'readiness'>;
 
 export interface NodeControl extends NodePlugin {
+  /** Lets `skein status` and `skein metrics` ask for these. Returns its argument. */
+  readonly expose: (health: Health) => Health;
   /** The `budgets` of a partition that is being opened. */
   readonly budgets: (host: string, closed: AbortSignal) => SharedBudgets;
   /** The same host, with a policy gate that can read large payloads and knows the cluster's operators. */
@@ -39,7 +38,7 @@ export interface NodeControl extends NodePlugin {
 }
 
 /** Resolves once the home has the cluster's halts and policy, so call it before any host is opened. */
-export async function startControl(node: ClusterNode, { samples, readiness }: ControlServices): Promise<NodeControl> {
+export async function startControl(node: ClusterNode): Promise<NodeControl> {
   const { database, heartbeatDatabase, home, fleet } = node;
   await migrateControl(database);
   await migrateStore(database);
@@ -86,11 +85,15 @@ export async function startControl(node: ClusterNode, { samples, readiness }: Co
       performance.now() < lease.until ? [] : [`the node has no halt lease: ${failure ?? 'it was not renewed in time'}`],
     metrics: () => [{ metric: 'skein_cluster_halt_lease_held', labels: '', value: Number(performance.now() < lease.until) }],
   });
+  let health: Health | null = null;
+  const starting = { ok: false, detail: 'it is starting' } as const;
   const stopServing = node.serve({
-    metrics: async () => ({ ok: true, samples: samples() }),
-    health: async () => ({ ok: true, reasons: readiness().reasons, halts: localHalts(mirror.register.read()) }),
+    metrics: async () => (health === null ? starting : { ok: true, text: await health.metrics() }),
+    health: async () =>
+      health === null ? starting : { ok: true, reasons: (await health.readiness()).reasons, halts: localHalts(mirror.register.read()) },
   });
   return {
+    expose: (given) => (health = given),
     budgets: budgets.of,
     govern: (host) => ({
       ...host,
@@ -141,6 +144,7 @@ function shareBudgets(
     });
   });
   node.monitor({
+    degraded: () => exhausted.map((who) => `budget-exhausted: the budget of ${who === WHOLE ? 'the fleet' : who} is used up`),
     metrics: () => [{ metric: 'skein_cluster_budgets_exhausted', labels: '', value: exhausted.length }],
   });
   return {

@@ -11,14 +11,6 @@ import type { ClusterLink } from '../types.ts';
 
 type Link = Pick<ClusterLink, 'database' | 'fleet' | 'cipher'>;
 
-/** A client fetches the keys anew for each call of `cipher`. */
-const ciphers = new WeakMap<Link, Awaited<ReturnType<Link['cipher']>>>();
-
-async function cipherOf(link: Link): ReturnType<Link['cipher']> {
-  if (!ciphers.has(link)) ciphers.set(link, await link.cipher());
-  return ciphers.get(link)!;
-}
-
 export interface StoredPartition {
   /** `<fleet>` or `<fleet>/<number>` */
   readonly name: string;
@@ -31,7 +23,7 @@ export interface StoredPartition {
 
 /** The partitions that were ever opened, in order, with their records in some tables of one actor, all as of one moment. */
 export async function readPartitions(link: Link, room: string, tables: readonly string[]): Promise<StoredPartition[]> {
-  const [{ database, fleet }, cipher] = [link, await cipherOf(link)];
+  const { database, fleet } = link;
   const names = Array.from({ length: fleet.partitions }, (_, number) => partitionHost(fleet.name, number));
   type Row = { host: string; id: number; at: string; table: string | null; key: Buffer; version: number; value: string };
   const rows = await database.query<Row>(
@@ -40,6 +32,7 @@ export async function readPartitions(link: Link, room: string, tables: readonly 
       WHERE h.realm = 'flow' AND h.host = ANY($1)`,
     [names.map((name) => hostId('flow', name)), room, tables],
   );
+  const cipher = await link.cipher(); // after the rows, so that it has their keys
   const byHost = Map.groupBy(rows, ({ host }) => host);
   return names.flatMap((name) => {
     const own = byHost.get(hostId('flow', name));
@@ -58,9 +51,11 @@ export async function readStoredDecisions(
   index: number,
   count: number,
 ): Promise<{ readonly length: number; readonly decisions: readonly RecordedDecision[] }> {
-  const [{ database }, cipher] = [link, await cipherOf(link)];
+  const { database } = link;
   const [row] = await database.query<{ length: string }>('SELECT ledger_length AS length FROM skein.host WHERE id = $1', [id]);
-  const entries = (await readLedger(database, id, { index, count })).map(({ body, ...entry }) => ({
+  const stored = await readLedger(database, id, { index, count });
+  const cipher = await link.cipher();
+  const entries = stored.map(({ body, ...entry }) => ({
     ...entry,
     body: body === null || cipher === null ? body : Buffer.from(cipher.decrypt(Buffer.from(body).toString())),
   }));
@@ -69,5 +64,5 @@ export async function readStoredDecisions(
 
 /** Does not wait out an outage. */
 export async function storedBlobs(link: Link): Promise<Pick<Blobs, 'get'>> {
-  return postgresBlobs(link.database, link.fleet.name, AbortSignal.abort(), await cipherOf(link));
+  return postgresBlobs(link.database, link.fleet.name, AbortSignal.abort(), await link.cipher());
 }
