@@ -81,7 +81,10 @@ export class Node implements ClusterNode {
         this.#holder.loseAll();
         this.emit('lease-lost', 'warn', `the node stops its work until it can renew its lease: ${why}`);
       },
-      onRegained: () => this.emit('lease-renewed', 'info', 'the node has renewed its lease'),
+      onRegained: () => {
+        database.dropOverdue(); // a lost partition cannot be opened again until its last commit has ended
+        this.emit('lease-renewed', 'info', 'the node has renewed its lease');
+      },
       onReplaced: () => {
         this.#holder.loseAll();
         parts.onFailed(new SkeinError('duplicate-node', `another process has joined as the node ${name}, so this one stops`));
