@@ -2,6 +2,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { importControl } from '../../src/features/fleet/cluster/control/import.ts';
 import { NonRetryableError } from '../../src/index.ts';
 import { openHalts } from '../../src/platform/halt/leases.ts';
 import { relayTo } from '../runtime/postgres/relay.ts';
@@ -163,7 +164,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     openHalts(cluster.homeOf('a')).register.close();
     await skein(cluster, ['operators', 'set', `risk=${'1'.repeat(64)}`, ...on(cluster, 'a')]);
     await skein(cluster, ['halt', '--reason', 'before', ...on(cluster, 'a')]);
-    await cluster.open(desk().definition, { node: 'a' });
+    await cluster.open(desk().definition, { node: 'b' });
+    await importControl((await cluster.link()).database, cluster.homeOf('a'));
+    await cluster.open(desk().definition, { node: 'a' }); // passes on nothing twice
     expect((await skein(cluster, ['operators', '--store', cluster.store])).json.operators[0].role).toBe('risk');
     expect((await skein(cluster, ['halt', '--list', '--store', cluster.store])).json.halts).toMatchObject([{ reason: 'before' }]);
     const ambiguous = await skein(cluster, ['resume', 'halt/2', '--yes', ...on(cluster, 'a')]);
