@@ -1,4 +1,5 @@
 /** Reads the decisions in a host's ledger page by page, whether or not the host is running. */
+import type { LedgerEntry } from '../ports/index.ts';
 import { decodeLedgerHeader } from '../protocol/ledger.ts';
 import { readEntryRange } from '../runtime/embedded/store/entries.ts';
 
@@ -16,7 +17,11 @@ export function readDecisions(
   count: number,
 ): { readonly length: number; readonly decisions: readonly RecordedDecision[] } {
   const { length, entries } = readEntryRange(store, from, count);
-  const decisions = entries.flatMap(({ index, header, body }) => {
+  return { length, decisions: decisionsAmong(entries) };
+}
+
+export function decisionsAmong(entries: readonly Pick<LedgerEntry, 'index' | 'header' | 'body'>[]): RecordedDecision[] {
+  return entries.flatMap(({ index, header, body }) => {
     const decoded = decodeLedgerHeader(header);
     if (decoded?.kind !== 'decision' || body === null) return [];
     const parsed: unknown = JSON.parse(Buffer.from(body).toString());
@@ -24,5 +29,4 @@ export function readDecisions(
       ? [{ entry: index, at: decoded.time, body: parsed as RecordedDecision['body'] }]
       : [];
   });
-  return { length, decisions };
 }

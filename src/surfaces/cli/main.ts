@@ -4,6 +4,7 @@ import { hint } from '../shared/nearest.ts';
 import { type ExitCode, fail, styleOf, type Surface, wantsJson } from '../shared/surface.ts';
 import type { Problem } from '../../platform/index.ts';
 import { COMMANDS, GROUPS } from './commands.ts';
+import { ON_CLUSTER } from './help/cluster-flags.ts';
 
 export async function main(args: readonly string[], surface: Surface): Promise<ExitCode> {
   const [name, ...rest] = args;
@@ -23,9 +24,10 @@ export async function main(args: readonly string[], surface: Surface): Promise<E
   const flags = parseFlags(name, rest, command.flags, command.argumentsMax);
   if (!flags.ok) return fail(surface, json, flags.problem);
   if (flags.value.on('help')) return help(name, surface);
-  const loaded = await command.load();
   try {
-    return await loaded.verb(flags.value, surface, COMMANDS);
+    const cluster = command.flags['local'] === ON_CLUSTER['local'] ? await import('./home/cluster-commands.ts') : null;
+    const done = await cluster?.runInCluster(name, flags.value, surface);
+    return done ?? (await (await command.load()).verb(flags.value, surface, COMMANDS));
   } catch (error) {
     const problem = newerFormatProblem(error as Error) ?? fileSystemProblem(error as NodeJS.ErrnoException);
     if (problem === null) throw error;

@@ -12,6 +12,7 @@ import { startPartitions } from '../partition/start.ts';
 import { subscribe } from '../subscriptions.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from '../types.ts';
 import { connectCluster } from './client.ts';
+import { startControl } from './control/start.ts';
 import { refuseEmbeddedFleet } from './embedded-fleet.ts';
 import { recordPath } from './home.ts';
 import { joinCluster } from './join.ts';
@@ -61,15 +62,16 @@ export async function startClusterFleet(
 
   try {
     const telemetry = new Metrics();
+    const control = plug(await startControl(node));
     const memory = plug(new FleetMemory(home, name, definition.embeddings()));
     await memory.openIfStored();
     const { store, nats, security } = how;
     const connect = (fleet: string): Promise<ClusterLink> => connectCluster({ store, nats, security, fleet });
-    const services = { memory, onEvent: how.onEvent, telemetry, stopping: stopping.signal, connect };
+    const services = { memory, onEvent: how.onEvent, telemetry, stopping: stopping.signal, budgets: control.budgets, connect };
     const { hosts, flow, local, log } = plug(await startPartitions(node, definition, services));
     const server = new CommandServer(definition, dirname(recordPath(home, name)), Promise.resolve(flow), log, node.name);
     plug({ close: node.serve({ fleet: (request) => server.answer(request) }) });
-    await node.hold(hosts);
+    await node.hold(hosts.map(control.govern));
     return {
       ...flow,
       name,
@@ -79,8 +81,10 @@ export async function startClusterFleet(
         subscribe(log, subscription, subscriber).catch((error: unknown) => {
           if (!(error instanceof ClosedError && stopping.signal.aborted)) throw error;
         }),
-      metrics: async () => (await metricsOf(local, telemetry, memory.metrics())) + exposition(node.metrics()),
-      readiness: async () => nodeReadiness(node, local.host.alerts),
+      ...control.expose({
+        metrics: async () => (await metricsOf(local, telemetry, memory.metrics())) + exposition(node.metrics()),
+        readiness: async () => nodeReadiness(node, local.host.alerts),
+      }),
       async drain(options: DrainOptions = {}) {
         checkOptions<DrainOptions>('drain', options, { timeoutMs: aTimeout });
         stopping.abort();

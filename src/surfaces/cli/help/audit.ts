@@ -1,5 +1,6 @@
 /** The commands that verify, replay and recover recorded work. */
 import { HOME } from '../../shared/flags.ts';
+import { ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
 export const AUDIT: Commands = {
@@ -80,7 +81,7 @@ export const AUDIT: Commands = {
         default: 'the newest run and all hosts',
       },
       all: { type: 'boolean', help: 'With `retry`: every dead letter, oldest first' },
-      ...HOME,
+      ...HOME, ...ON_CLUSTER_FLEET,
     },
     examples: [
       ['skein dlq list --run host/flow/orders', 'List the dead letters of a flow'],

@@ -5,3 +5,15 @@ export const CLUSTER: Flags = {
   store: { type: 'string', value: 'URL', help: 'PostgreSQL database of a cluster', default: 'SKEIN_STORE' },
   nats: { type: 'string', value: 'URL', help: 'NATS servers of a cluster, separated by commas', default: 'SKEIN_NATS' },
 };
+
+/** For the commands that `home/cluster-commands.ts` runs on a cluster. These cover every fleet of its database. */
+export const ON_CLUSTER: Flags = {
+  ...CLUSTER,
+  local: { type: 'boolean', help: 'Work on the state directory, even if it is the home of a cluster node' },
+};
+
+/** Those of them that cover one fleet. */
+export const ON_CLUSTER_FLEET: Flags = {
+  ...ON_CLUSTER,
+  fleet: { type: 'string', value: 'NAME', help: 'Fleet of a cluster', default: 'the only one' },
+};

@@ -1,15 +1,16 @@
 /** The commands that stop agents and that decide what agents and operators may do. */
 import { type Flags, HOME, KEY, YES } from '../../shared/flags.ts';
+import { ON_CLUSTER } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
 const TARGET = '[run/N | fleet/NAME | agent/NAME | host/REALM/NAME | ... | all]';
 const TARGETS =
-  'The target is a run, a fleet or flow (`fleet/NAME`), a host as `skein verify --all` names it, an agent (`agent/NAME` everywhere, `agent:FLEET/NAME` in one fleet), `mesh`, or a scope such as `sector/7` or `venue/x`. The default is `all`: everything in the state directory.';
+  'The target is a run, a fleet or flow (`fleet/NAME`), a host as `skein verify --all` names it, an agent (`agent/NAME` everywhere, `agent:FLEET/NAME` in one fleet), `mesh`, or a scope such as `sector/7` or `venue/x`. The default is `all`: everything in the state directory. In the home of a cluster node, or with `--store`, the order covers every node of the database, and each is listed as acknowledged or silent.';
 
 const ORDER: Flags = {
   reason: { type: 'string', value: 'TEXT', help: 'Reason to record and sign with the order' },
   key: { ...KEY.key, default: 'SKEIN_OPERATOR_KEY, or the key of the state directory' },
-  ...HOME,
+  ...HOME, ...ON_CLUSTER,
 };
 
 export const CONTROL: Commands = {
@@ -65,7 +66,7 @@ export const CONTROL: Commands = {
     description: [
       'Ends the freeze of the target (default: `all`) after confirmation. A run that stopped during the freeze continues with `skein resume`.',
     ],
-    flags: { ...KEY, ...YES, ...HOME },
+    flags: { ...KEY, ...YES, ...HOME, ...ON_CLUSTER },
     examples: [['skein thaw all --yes', 'End a freeze from a script']],
     guide: 'guides/halt.md',
     load: () => import('../halt/commands/thaw.ts'),
@@ -95,7 +96,7 @@ export const CONTROL: Commands = {
     flags: {
       needs: { type: 'string', value: 'M', help: 'set: number of different roles needed to lift a halt', default: '1' },
       ...KEY,
-      ...HOME,
+      ...HOME, ...ON_CLUSTER,
     },
     examples: [
       ['skein operators key ~/.skein-operator', 'Create your key'],
@@ -161,7 +162,7 @@ export const CONTROL: Commands = {
       limit: { type: 'string', multiple: true, value: 'FIELD=N', help: 'grant: maximum value of an input field' },
       hours: { type: 'string', value: 'N', help: 'grant: hours until the capability expires', default: '8' },
       as: { type: 'string', value: 'WHO', help: 'accept: the principal, such as `agent:desk/trader`' },
-      ...HOME,
+      ...HOME, ...ON_CLUSTER,
     },
     examples: [
       ['skein policy test --coverage', 'Test the policies'],

@@ -1,6 +1,7 @@
 /** The commands that start, review, land and inspect runs. */
 import { REVIEW_KINDS } from '../../../protocol/review-kinds.ts';
 import { FAIL_ON, type Flags, HOME, KEY, LIMITS, LISTEN, REMOTE, RUN, YES } from '../../shared/flags.ts';
+import { ON_CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
 const NEWEST = 'The default is the newest run.';
@@ -44,9 +45,10 @@ export const RUNNING: Commands = {
     summary: 'Show runs, fleets, shards and memories, and what needs attention',
     description: [
       'Without an argument, shows the newest run and every fleet, flow, shard and memory of the state directory, running or stopped, with the halts, waiting approvals, dead letters and exhausted budgets. For a run it shows the tasks, processes, memory, disk use and cost.',
+      'In the home of a cluster node, or with `--store`, shows the nodes, partitions, queues, halts and budgets of the cluster.',
       'With `mesh`, a sector, a cluster or an agent number, shows the health of that part of the running mesh.',
     ],
-    flags: HOME,
+    flags: { ...HOME, ...ON_CLUSTER_FLEET },
     examples: [
       ['skein status', 'Show everything here'],
       ['skein status support --home /srv/app/.skein', 'Show one fleet of a service'],
@@ -71,7 +73,7 @@ export const RUNNING: Commands = {
       },
       last: { type: 'string', value: 'N', help: 'For a fleet or flow: number of past events to show', default: '100' },
       full: { type: 'boolean', help: 'Show tool input and output in full' },
-      ...HOME,
+      ...HOME, ...ON_CLUSTER_FLEET,
     },
     examples: [
       ['skein logs --follow', 'Watch the newest run'],
@@ -97,7 +99,7 @@ export const RUNNING: Commands = {
       reason: { type: 'string', value: 'TEXT', help: 'Reason for lifting the halt; only with halt/N' },
       ...KEY,
       ...YES,
-      ...HOME,
+      ...HOME, ...ON_CLUSTER,
     },
     examples: [
       ['skein resume', 'Resume the newest run'],
@@ -114,7 +116,7 @@ const DECISION: Flags = {
   all: { type: 'boolean', help: 'Decide on every held change of the run' },
   yes: { type: 'boolean', help: 'Has no effect: this command never asks for confirmation' },
   key: { ...KEY.key, help: 'Sign the decision on a message with this operator key' },
-  ...HOME,
+  ...HOME, ...ON_CLUSTER_FLEET,
 };
 const WHICH_TASKS = `${NEWEST} If several changes are held, name the tasks or add \`--all\`.`;
 
@@ -127,7 +129,7 @@ export const REVIEW: Commands = {
       `A change is held for review when its checks pass but it also alters how it is judged, for example by editing a test. This command shows each held change with its reasons, and the diff if you name the task or only one change is held. ${NEWEST}`,
       `Decide with \`skein approve\` or \`skein reject\`. To approve a kind of change in advance, use \`skein run --allow\`, or \`allow:\` in \`skein.yaml\` or on a task. The kinds are ${REVIEW_KINDS.join(', ')}.`,
     ],
-    flags: HOME,
+    flags: { ...HOME, ...ON_CLUSTER_FLEET },
     examples: [
       ['skein review', 'List the held changes'],
       ['skein review 12 parser', 'Show the diff of one task'],
@@ -311,7 +313,7 @@ export const INSPECT: Commands = {
     description: [
       'The default is the newest run and every other host of the state directory, whose samples get a `host` label. The output is Prometheus text even when piped; `--json` wraps the metrics in a document.',
     ],
-    flags: { rules: { type: 'boolean', help: 'Print the Prometheus alert rules instead' }, ...HOME },
+    flags: { rules: { type: 'boolean', help: 'Print the Prometheus alert rules instead' }, ...HOME, ...ON_CLUSTER_FLEET },
     examples: [
       ['skein metrics 12', 'Print the metrics of run 12'],
       ['skein metrics --rules > skein-rules.yaml', 'Save the alert rules'],

@@ -1,6 +1,7 @@
 /** The commands for memory, flows, contracts and simulation, and those that serve other programs. */
 import type { FaultClass } from '../../../features/simulate/index.ts';
 import { HOME, RUN, YES } from '../../shared/flags.ts';
+import { ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
 /** A record, so that the compiler checks the list against the simulator without help having to load it. */
@@ -138,7 +139,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['rollback <flow> <agent>', "Send all messages to the agent's previous version"],
     ],
     flags: {
-      ...HOME,
+      ...HOME, ...ON_CLUSTER_FLEET,
       agent: { type: 'string', value: 'NAME', help: 'replay, fuzz: only this agent of the module' },
       next: { type: 'boolean', help: "replay: use each agent's canary version" },
       from: { type: 'string', value: 'TIME', help: 'replay: only messages completed at or after this ISO 8601 time' },
