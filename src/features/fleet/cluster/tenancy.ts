@@ -4,6 +4,7 @@ import { messageOf } from '../../../kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, despiteOutage, postgresBackend } from '../../../runtime/postgres/index.ts';
+import { unlessAborted } from '../abort.ts';
 import type { Inheritance, Leases } from './roster.ts';
 import type { HeldHost, HostLease, LeasedHost } from './types.ts';
 
@@ -123,7 +124,7 @@ export class Tenancy {
           lost.throwIfAborted();
           await mark(true);
           try {
-            return await run();
+            return await unlessAborted(run(), lost); // a handler that ignores its signal must not keep the turn
           } finally {
             await mark(false).catch(() => {}); // the lease is lost
           }
