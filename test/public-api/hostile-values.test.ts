@@ -6,7 +6,7 @@ import { runProgram } from './run.ts';
 import { OPENERS } from './subjects.ts';
 
 /** These, or some of their methods, reject an argument of the wrong type with a plain `TypeError` that does not name it. */
-const UNTYPED_REJECTIONS = new Set('openMemory readCard forgetMemory rekeyMemory'.split(' '));
+const UNTYPED_REJECTIONS = new Set('readCard forgetMemory rekeyMemory'.split(' '));
 
 function expectSurvived({ calls, crashes, broken }: Report) {
   expect(calls).toBeGreaterThan(5);

@@ -124,6 +124,7 @@ export const OPENERS: Readonly<Record<string, Opener>> = {
       say: [Note, note],
       federate: ['project', ['agent:memory/b']],
     },
+    omitted: { exportPage: 'internal', exportScopes: 'internal', importBatch: 'internal', serve: 'internal' },
   },
   connectMemory: {
     example: (home) => [{ home, agent: 'agent:memory/a', host: 'a' }],

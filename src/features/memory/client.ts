@@ -371,7 +371,7 @@ export class Memory {
   /**
    * Searches by keywords and filters. Returns up to `limit` memories (default: 20), and `gaps` that explain what was not found.
    */
-  recall(request: memory.RecallRequest, caller?: MemoryCaller): Promise<memory.Recalled> {
+  async recall(request: memory.RecallRequest, caller?: MemoryCaller): Promise<memory.Recalled> {
     return this.#requestEvent(memory.RecallIntent, withShortText(request), undefined, ANSWER_MS, caller);
   }
 
@@ -386,7 +386,7 @@ export class Memory {
   }
 
   /** Builds prompt text of at most `tokens` tokens, estimated at three bytes each, from the memories that best match `text`. */
-  buildContext(
+  async buildContext(
     request: { readonly tokens: number; readonly text?: string },
     caller?: MemoryCaller,
   ): Promise<memory.BuiltContext> {
