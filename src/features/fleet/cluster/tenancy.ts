@@ -119,6 +119,10 @@ export class Tenancy {
       },
       lost,
       ...inheritance,
+      isHeld: () => {
+        if (!options.hasLease()) this.lose();
+        return !lost.aborted;
+      },
       isolate: (run) =>
         options.inTurn(async () => {
           lost.throwIfAborted();

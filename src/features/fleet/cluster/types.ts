@@ -148,6 +148,8 @@ export interface HostLease {
   readonly wasIsolating: boolean;
   /** Runs the handler of a message that is suspected of killing the process. The node runs one at a time over all its hosts. */
   isolate<T>(run: () => Promise<T>): Promise<T>;
+  /** Whether the lease holds at this instant. After a pause of the process, other timers may run before the one that aborts `lost`. */
+  isHeld(): boolean;
   /** Call it if the host has stopped by itself. The node closes it, and it is opened again here or elsewhere. */
   failed(error: Error): void;
 }
