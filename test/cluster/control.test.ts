@@ -190,7 +190,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     const activate = async (limit, first, second) => {
       cluster.write(
         'policy/desk.cedar',
-        `@id("cap") forbid (principal, action, resource) when { context.input.cents > ${limit} };`,
+        `@id("cap") forbid (principal, action == Action::"${Ticket.type}", resource) when { context.input.cents > ${limit} };`,
       );
       const input = { cents: limit + 1 };
       const above = {

@@ -78,7 +78,8 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
       failure = messageOf(error);
     }
   });
-  const stopListening = node.onRenewed(() => void (performance.now() >= lease.until && renewing.wake()));
+  const isFresh = (): boolean => lease.until - performance.now() > fleet.leaseMs / 4;
+  const stopListening = node.onRenewed(() => void (isFresh() || renewing.wake()));
   const budgets = shareBudgets(node, stopping.signal);
   node.monitor({
     notReady: () =>
@@ -97,7 +98,9 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
     budgets: budgets.of,
     govern: (host) => ({
       ...host,
-      open(held) {
+      async open(held) {
+        // After an outage the node's own lease may return first. A gated message that was refused now would be a dead letter.
+        if (!isFresh()) throw new StoreError('busy', 'the node has no halt lease');
         const directory = join(home, 'hosts', hostId('flow', host.name), 'blob-cache');
         const backend = withBlobCache(held.backend, directory, held.lost);
         const serve = (commands: HostCommands): (() => void) =>
