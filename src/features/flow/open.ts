@@ -97,6 +97,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
     restriction,
     onApproval,
     directory,
+    clusterBlobs: backend?.blobs,
   });
   metrics.gauges(approvals.gauges);
   metrics.gauges(function* () {
