@@ -1,4 +1,5 @@
 /** The activities of a flow. Each runs an agent's handler, sends its requests to the actor, and passes it its step log. */
+import { once } from 'node:events';
 import { flow as contracts } from '../../contracts/index.ts';
 import type { RecordWrite } from '../../ports/index.ts';
 import type { Contract } from '../../protocol/index.ts';
@@ -42,6 +43,7 @@ interface Batch {
 }
 
 interface Hooks extends Pick<FlowServices, 'holds' | 'extendContext'> {
+  readonly isHeld?: (() => boolean) | undefined;
   readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
 }
 
@@ -53,6 +55,7 @@ export class FlowActivities {
   readonly signalContracts: Map<string, Contract> = new Map();
   readonly #port: FlowPort;
   readonly #isolate: Hooks['isolate'];
+  readonly #isHeld: Hooks['isHeld'];
   readonly #releases = new Map<string, Release>();
   /** By item: the run that was in flight when the actor was loaded. */
   readonly #inherited = new Map<string, number | undefined>();
@@ -75,6 +78,7 @@ export class FlowActivities {
     };
     this.#port = port;
     this.#isolate = hooks.isolate;
+    this.#isHeld = hooks.isHeld;
     this.table = Object.fromEntries(agents.map((agent) => [`flow.${agent.plan.name}`, this.#activityOf(agent, services)]));
   }
 
@@ -108,6 +112,7 @@ export class FlowActivities {
       const key = `${plan.name}/${payload.message.id}`;
       // The host restarts an interrupted activity by itself. The actor decides when it is safe to call the handler again.
       if (payload.run === undefined || this.#inherited.get(key) === payload.run) return { interrupted: true };
+      if (this.#isHeld?.() === false) return { interrupted: true };
       this.#inherited.delete(key);
       const release = this.#releases.get(plan.name);
       if (release?.state === 'rolled-back' && release.edition === payload.edition && plan.kind !== 'once')
@@ -118,6 +123,7 @@ export class FlowActivities {
           await this.#send({ ...request, key, run: payload.run! }, chars);
           if (this.#inherited.get(key) === payload.run) throw new Error('the host has reloaded since the handler started');
         },
+        isHeld: this.#isHeld,
         defer: (callback) => this.#port.defer(callback),
         follow: (receive) => {
           listener = inOrder(receive);
@@ -128,10 +134,14 @@ export class FlowActivities {
       const flow = { ...services, plan, link, runtime, isCancelled: (): boolean => this.#cancelled.has(key) };
       try {
         if (payload.isSuspect !== true || this.#isolate === undefined) return await run(payload, io, flow);
-        return await this.#isolate(() => {
+        const { running } = await this.#isolate(async () => {
           io.signal.throwIfAborted();
-          return run(payload, io, flow);
+          const started = run(payload, io, flow);
+          // A handler that ignores its signal keeps its slot, but not the turn that other partitions wait for.
+          await Promise.race([started.catch(() => {}), once(io.signal, 'abort')]);
+          return { running: started };
         });
+        return await running;
       } finally {
         this.#cancelled.delete(key);
         if (this.#listeners.get(key) === listener) this.#listeners.delete(key);

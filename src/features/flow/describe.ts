@@ -40,6 +40,8 @@ export interface FlowInternals {
   readonly onEvent?: ((event: FlowEvent) => void) | undefined;
   /** Makes the flow a partition of a fleet in a cluster. */
   readonly partition?: PartitionOptions | undefined;
+  /** Asked before a handler or one of its operations starts. Once it is false, nothing is committed any more. */
+  readonly isHeld?: (() => boolean) | undefined;
   /** Runs the handler of a message that may have killed the process, while no other such handler of the process runs. */
   readonly isolate?: (<T>(run: () => Promise<T>) => Promise<T>) | undefined;
 }
@@ -128,7 +130,12 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     rooms: [() => new FlowRoom(room)],
     atOnce: Object.fromEntries(plan.agents.map((one) => [`flow.${one.name}`, one.atOnce])),
     connect(port, holds) {
-      const activities = new FlowActivities(agents, port, { holds, extendContext, isolate: options.isolate });
+      const activities = new FlowActivities(agents, port, {
+        holds,
+        extendContext,
+        isolate: options.isolate,
+        isHeld: options.isHeld,
+      });
       const client = new FlowClient(port, plan, activities.signalContracts, guarded(`onOutput of ${owner}`, onOutput));
       const report = guarded(`onEvent of ${owner}`, onEvent);
       return {

@@ -13,6 +13,8 @@ const AUDITED_WAITS_MAX = 8;
 export interface StepLink {
   /** Resolves once the request is durable, and after the entries that it caused were received. `chars`: roughly its size. */
   request(request: StepRequest, chars: number): Promise<void>;
+  /** False once another process may have taken over the actor. */
+  readonly isHeld?: (() => boolean) | undefined;
   /** Calls back once the pending microtasks have run. */
   defer(callback: () => void): void;
   /** Passes each entry of the log to `receive`, in order. Resolves when the stored ones have been passed. */
@@ -149,6 +151,7 @@ export class Execution {
     if (at === 0) this.#signal.addEventListener('abort', this.#abort, { once: true });
     this.#open += 1;
     if (this.#signal.aborted) this.#abort();
+    if (this.#link.isHeld?.() === false) this.#lose(new Error('the lease of the partition has ended'));
     if (this.#end !== null) return promise;
     this.started.push(started);
     this.#lastFailures = [];
