@@ -208,9 +208,18 @@ export const SETUP: Commands = {
     summary: 'Check prerequisites and suggest fixes',
     description: [
       'Examines Node, git, the sandbox, agents and their logins, the checks, disk space, halts and earlier runs. Starts no agent and changes nothing in the repository. Exits with 4 if a problem would prevent a run. Outside git, examines only Node and the state directory.',
+      'On a node of a cluster, or with `--store`, it examines the cluster instead: both servers, the logins, certificates, the clock, the nodes, and whether PostgreSQL keeps acknowledged work.',
     ],
-    flags: HOME,
-    examples: [['skein doctor', 'Check this machine and repository']],
+    flags: {
+      ...ON_CLUSTER_FLEET,
+      local: { type: 'boolean', help: 'Check this machine and repository, even on a node of a cluster' },
+      node: { type: 'string', value: 'NAME', help: 'Check that a node could join under this name', default: 'SKEIN_NODE' },
+      ...HOME,
+    },
+    examples: [
+      ['skein doctor', 'Check this machine and repository'],
+      ['skein doctor --store postgres://db/skein', 'Check a cluster'],
+    ],
     guide: 'troubleshooting.md',
     load: () => import('../commands/doctor.ts'),
   },
