@@ -6,6 +6,7 @@ import { exposition, Metrics } from '../../../runtime/embedded/index.ts';
 import { guarded } from '../../flow/describe.ts';
 import type { DrainOptions } from '../../flow/flow.ts';
 import { CommandServer } from '../command-server.ts';
+import { FleetMemory } from '../fleet-memory.ts';
 import { metricsOf } from '../monitoring.ts';
 import { startPartitions } from '../partition/start.ts';
 import { subscribe } from '../subscriptions.ts';
@@ -15,7 +16,6 @@ import { startControl } from './control/start.ts';
 import { refuseEmbeddedFleet } from './embedded-fleet.ts';
 import { recordPath } from './home.ts';
 import { joinCluster } from './join.ts';
-import { startMemory } from './memory.ts';
 import { nodeReadiness } from './readiness.ts';
 import { encryptedFields } from './security/fields.ts';
 import type { ClusterLink, NodePlugin } from './types.ts';
@@ -63,7 +63,8 @@ export async function startClusterFleet(
   try {
     const telemetry = new Metrics();
     const control = plug(await startControl(node));
-    const memory = plug(await startMemory(node, definition, stopping.signal));
+    const memory = plug(new FleetMemory(home, name, definition.embeddings()));
+    await memory.openIfStored();
     const { store, nats, security } = how;
     const connect = (fleet: string): Promise<ClusterLink> => connectCluster({ store, nats, security, fleet });
     const services = { memory, onEvent: how.onEvent, telemetry, stopping: stopping.signal, budgets: control.budgets, connect };
