@@ -13,7 +13,7 @@ for (const name of Object.keys(process.env)) if (name.startsWith('SKEIN_EMBEDDIN
 const SLOW = [
   'examples/{ai-sdk,support-desk}/fleet.test.ts',
   'test/public-api/{full-disk,hostile-values}.test.ts',
-  'test/features/fleet/{calls,client,memory,schedules,external/*}.test.ts',
+  'test/features/fleet/{calls,client,memory,schedules,external/*,partition/partitions}.test.ts',
   'test/features/flow/{approvals,calls,data,recovery,retention,steps,storm-handlers}.test.ts',
   'test/runtime/store/prune.test.ts',
   'test/features/shards/{halts,requests}.test.ts',

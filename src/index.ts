@@ -25,6 +25,8 @@ export type {
 export { fleet } from './features/fleet/definition.ts';
 export type { FleetDefinition, FleetEvent, FleetOptions, OpenFleetOptions, RunningFleet } from './features/fleet/types.ts';
 export { connectFleet, type ConnectOptions, type FleetClient } from './features/fleet/client.ts';
+export type { ClusterEvent, ClusterOptions, Labels } from './features/fleet/cluster/options.ts';
+export type { SecurityOptions } from './features/fleet/cluster/security/options.ts';
 export type { Schedule } from './features/fleet/schedules.ts';
 export type { SubscribeOptions, Subscriber } from './features/fleet/subscriptions.ts';
 export {

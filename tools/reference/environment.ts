@@ -33,6 +33,24 @@ export const SECTIONS: readonly Section[] = [
     ],
   },
   {
+    title: 'Clusters',
+    introduction:
+      'Read by the CLI only. See [cluster](../guides/cluster.md) and [cluster security](../guides/cluster-security.md).',
+    variables: [
+      ['SKEIN_STORE', 'The PostgreSQL URL when there is no `--store`', 'embedded'],
+      ['SKEIN_NATS', 'The NATS servers when there is no `--nats`', 'a single node'],
+      ['SKEIN_NODE', "The node's name when there is no `--node`", "the machine's name with a suffix"],
+      ['SKEIN_TLS_CA', 'PEM file with the certificate authorities of both servers', "the system's"],
+      ['SKEIN_TLS_CERT SKEIN_TLS_KEY', "PEM files with this process's certificate and private key", 'none'],
+      ['SKEIN_TRUST_DOMAIN', 'The SPIFFE trust domain that every node must belong to', 'any'],
+      ['SKEIN_NATS_CREDS SKEIN_NATS_NKEY', 'A `.creds` file, or a file with an NKey seed', 'none'],
+      ['SKEIN_JOIN_TOKEN', 'A token from `skein cluster token`', 'none'],
+      ['SKEIN_KEY_SOURCE', 'The master key: `file:PATH`, `env:NAME` or `vault:MOUNT/NAME`', 'not encrypted'],
+      ['SKEIN_ENCRYPTION_KEY', 'The master key itself, if no source is set', 'not encrypted'],
+      ['SKEIN_ENCRYPT', 'What is encrypted: `all` or `fields`', '`all`'],
+    ],
+  },
+  {
     title: 'Keys and tokens',
     variables: [
       ['SKEIN_OPERATOR_KEY', 'Path of the private key that signs `skein halt`, `reduce` and `freeze`', "the repository's key"],
