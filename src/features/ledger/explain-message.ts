@@ -18,8 +18,17 @@ interface Placed {
  * `stores` are files by name. `subject` is a message id, a correlation id or an idempotency key. A cause comes before its effect,
  * whatever the clocks of two hosts say. Every ledger entry that is shown is checked. Rejects with `StoreError`.
  */
-export async function explainMessage(stores: ReadonlyMap<string, string>, subject: string): Promise<Outcome<Explanation>> {
+export function explainMessage(stores: ReadonlyMap<string, string>, subject: string): Promise<Outcome<Explanation>> {
   const hosts = new Map(Array.from(stores, ([name, path]): [string, History] => [name, new SqliteHistory(path)]));
+  return explainAcross(hosts, subject, 'host in this state directory');
+}
+
+/** `each` names one of the hosts, for the answer that none of them knows the message. */
+export async function explainAcross(
+  hosts: ReadonlyMap<string, History>,
+  subject: string,
+  each: string,
+): Promise<Outcome<Explanation>> {
   const trace = new Trace(hosts);
   await trace.follow(subject);
   const all = ordered(trace);
@@ -46,7 +55,7 @@ export async function explainMessage(stores: ReadonlyMap<string, string>, subjec
   const describe = ({ before }: { readonly before: number }): string =>
     `history before ${new Date(before).toISOString()} was pruned`;
   if (shown.length === 0) {
-    const what = `no host in this state directory has a record of message ${subject}`;
+    const what = `no ${each} has a record of message ${subject}`;
     const details = prunings.map((one) => `${one.name}: ${describe(one)}`);
     return refuse('missing', details.length === 0 ? what : `${what}; it may have been pruned`, details, 'skein verify --all');
   }

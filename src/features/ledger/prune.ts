@@ -36,7 +36,16 @@ export interface PrunedHost extends Omit<PrunePlan, 'record' | 'bytes'> {
   readonly error: string | null;
 }
 
-const NOTHING = { entries: 0, commits: 0, keptOpen: 0, keptDamaged: 0, blobs: 0, freedBytes: 0, note: null, error: null };
+export const NOTHING_PRUNED: Omit<PrunedHost, 'name' | 'live'> = {
+  entries: 0,
+  commits: 0,
+  keptOpen: 0,
+  keptDamaged: 0,
+  blobs: 0,
+  freedBytes: 0,
+  note: null,
+  error: null,
+};
 
 /** One host that fails does not keep the others from being pruned. */
 export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonly PrunedHost[]>> {
@@ -76,7 +85,7 @@ function unknownHost(host: string, stores: readonly (readonly [string, string])[
 }
 
 async function pruneHost(name: string, path: string, witness: string, { before, dryRun }: PruneOptions): Promise<PrunedHost> {
-  let report: PrunedHost = { name, live: false, ...NOTHING };
+  let report: PrunedHost = { name, live: false, ...NOTHING_PRUNED };
   try {
     const live = lookAtStore(path)?.opened?.alive === true;
     report = { ...report, live };

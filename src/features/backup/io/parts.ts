@@ -26,7 +26,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['soft', /\/socket-directory$/], // of an open host
   [
     'soft',
-    /^(?:\.gitignore$|runs\/for-|restoring(?:\.db|\.plan)?$|run\/|logs\/|hosts\/[0-9a-f]{12}\/requests\/|drills\/|backup-\d+\/|mesh\/processes\.jsonl$|memory\/[^/]+\.(?:index|vectors)$)/,
+    /^(?:\.gitignore$|runs\/for-|restoring(?:\.db|\.plan)?$|run\/|logs\/|cluster\/|hosts\/[0-9a-f]{12}\/requests\/|drills\/|backup-\d+\/|mesh\/processes\.jsonl$|memory\/[^/]+\.(?:index|vectors)$)/,
   ],
 ];
 

@@ -116,7 +116,7 @@ function encode(numbers: readonly number[]): Uint8Array {
 }
 
 /** FNV-1a over UTF-16 code units, with the high half folded into the bits that choose a bucket. It is part of the stored format. */
-function hashOf(key: string): number {
+export function hashOf(key: string): number {
   let hash = 0x811c_9dc5;
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x0100_0193);
   return (hash ^ (hash >>> 16)) >>> 0;

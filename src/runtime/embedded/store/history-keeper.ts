@@ -10,7 +10,7 @@ import { Pruning } from './prune-apply.ts';
 import { parsePruneRecord } from './prune-record.ts';
 import type { WriteAheadLog } from './write-ahead-log.ts';
 
-const WINDOW_BYTES_MAX = 256 * 1024 * 1024;
+export const WINDOW_BYTES_MAX: number = 256 * 1024 * 1024;
 const LOOK_EVERY_BYTES = 1024 * 1024; // committed bytes; a step then holds up commits for a few milliseconds
 const BLOCK_BYTES_MIN = 512 * 1024; // smaller blocks compress worse
 

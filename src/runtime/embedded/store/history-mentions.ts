@@ -44,7 +44,7 @@ function recentSegments(database: DatabaseSync): Iterable<SegmentRow> {
   return database.prepare('SELECT * FROM segment ORDER BY realm, host, first').iterate() as unknown as Iterable<SegmentRow>;
 }
 
-function inputsIn(rows: Iterable<JournalRow>, keys: ReadonlySet<string>): PlacedInput[] {
+export function inputsIn(rows: Iterable<JournalRow>, keys: ReadonlySet<string>): PlacedInput[] {
   const found: PlacedInput[] = [];
   for (const row of rows)
     for (const { n: _n, ...input } of parseInputs(row).inputs)
@@ -61,7 +61,7 @@ function entriesIn(rows: Iterable<SegmentRow>, keys: ReadonlySet<string>): Ledge
   return found;
 }
 
-function matchingEntries(entries: Iterable<LedgerEntry>, keys: ReadonlySet<string>): LedgerEntry[] {
+export function matchingEntries(entries: Iterable<LedgerEntry>, keys: ReadonlySet<string>): LedgerEntry[] {
   const found: LedgerEntry[] = [];
   for (const entry of entries)
     if (hasAny(keys, (own) => addEntryKeys(entry.header, entry.body, own))) found.push(ownBytes(entry));

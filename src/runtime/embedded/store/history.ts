@@ -119,7 +119,7 @@ function commitsAfter(
   return { commits: commitsOf(rows), cursor: group === null && bytes < PAGE_BYTES ? null : JSON.stringify(after) };
 }
 
-function commitsOf(rows: readonly JournalRow[]): CommitsPage['commits'] {
+export function commitsOf(rows: readonly JournalRow[]): CommitsPage['commits'] {
   const commits: JournalRow[][] = [];
   for (const row of rows) {
     if (row.sequence === 0) continue;

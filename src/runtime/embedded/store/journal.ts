@@ -95,19 +95,22 @@ function copyRecords(database: DatabaseSync): Opening {
 
 /** Every opening of the store that left something in its journal, oldest first. Throws `StoreError` when the file cannot be read. */
 export function readJournal(path: string): readonly JournaledLife[] {
-  return withSnapshot(path, (database) => {
-    if (layoutOf(database, path) < 2) return [];
-    const lives = new Map<number, Life>();
-    for (const row of journalRows(database)) {
-      let life = lives.get(row.incarnation);
-      if (life === undefined) lives.set(row.incarnation, (life = new Life(row.incarnation)));
-      life.take(row);
-    }
-    const pruned = prunedBefore(database);
-    const read: JournaledLife[] = [];
-    for (const life of lives.values()) read.push(life.read(read.at(-1), pruned));
-    return read;
-  });
+  return withSnapshot(path, (database) =>
+    layoutOf(database, path) < 2 ? [] : livesOf(journalRows(database), prunedBefore(database)),
+  );
+}
+
+/** `rows` are in order. `pruned` is the time before which history was pruned, or 0. */
+export function livesOf(rows: Iterable<JournalRow>, pruned: number): readonly JournaledLife[] {
+  const lives = new Map<number, Life>();
+  for (const row of rows) {
+    let life = lives.get(row.incarnation);
+    if (life === undefined) lives.set(row.incarnation, (life = new Life(row.incarnation)));
+    life.take(row);
+  }
+  const read: JournaledLife[] = [];
+  for (const life of lives.values()) read.push(life.read(read.at(-1), pruned));
+  return read;
 }
 
 class Life {

@@ -76,69 +76,94 @@ const primitives = nodeCrypto(() => {
 });
 const FINDINGS_MAX = 100; // enough to see a pattern; the first one is what matters
 
-type Find = (index: number, problem: LedgerFinding['problem'], detail: string) => void;
+export type Find = (index: number, problem: LedgerFinding['problem'], detail: string) => void;
+
+/** The checks that need only the entries, in the order of their indexes, wherever they are stored. */
+export class EntryCheck {
+  readonly #findings: LedgerFinding[] = [];
+  readonly find: Find = (index, problem, detail) => {
+    if (this.#findings.length < FINDINGS_MAX) this.#findings.push({ index, problem, detail: `entry ${index}: ${detail}` });
+  };
+  readonly #order = new Order(this.find);
+  readonly #tree = new Tree(this.find);
+  readonly #erasures = new Erasures();
+  readonly #prunings = new Prunings();
+  readonly #members = new KeyHistory(primitives);
+
+  get length(): number {
+    return this.#order.length;
+  }
+
+  get range(): MerkleRange {
+    return this.#tree.range;
+  }
+
+  /** The key that the log says it is signed with from here on. */
+  get namedKey(): string | null {
+    return this.#members.checkpoints;
+  }
+
+  next(row: StoredEntry): void {
+    this.#order.next(row);
+    this.#prunings.next(row);
+    if (!row.pruned) this.#erasures.next(row);
+    const wrong = row.pruned ? null : wrongBytes(row);
+    if (wrong !== null) this.find(row.index, 'changed', wrong);
+    this.#tree.next(row, wrong === null);
+    if (row.header[1] === LEDGER_KINDS.membership && row.body !== null) {
+      const refused = this.#members.next(row.body, Number(viewOf(row.header).getBigUint64(16)));
+      if (refused !== null) this.find(row.index, 'membership', refused);
+    }
+  }
+
+  /** Compares the end of the log with the last commit; null if there was none. */
+  endsAt(last: { readonly length: number; readonly root: Uint8Array | null; readonly chain: Uint8Array | null } | null): void {
+    const length = last?.length ?? 0;
+    if (this.length < length) {
+      this.find(this.length, 'truncated', `${length} entries were committed, the log ends after ${this.length}`);
+    } else if (this.length > length) {
+      this.find(length, 'changed', `only ${length} entries were committed, the log holds ${this.length}`);
+    } else if (last !== null && !this.#tree.endsWith(last.root, last.chain)) {
+      this.find(length, 'changed', 'the log does not end with the root that was committed last');
+    }
+  }
+
+  finish(): Omit<LedgerVerdict, 'checkpoint' | 'signed' | 'witnessed'> {
+    const erased = this.#erasures.finish(this.find);
+    const pruned = this.#prunings.finish(this.find);
+    const findings = this.#findings.toSorted((a, b) => a.index - b.index);
+    const [root, keys] = [hex(this.range.root()), this.#members.keys()];
+    return { sound: findings.length === 0, entries: this.length, ...erased, pruned, root, keys, findings };
+  }
+}
 
 /** Throws `StoreError` when the file cannot be read at all. */
 export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerVerdict {
   // First: beside a host that is at work, a witness that is asked later has seen more than the snapshot holds.
   const seen = options.witness === undefined ? null : readWitness(options.witness);
   return withSnapshot(path, (database) => {
-    const findings: LedgerFinding[] = [];
-    const find: Find = (index, problem, detail) => {
-      if (findings.length < FINDINGS_MAX) findings.push({ index, problem, detail: `entry ${index}: ${detail}` });
-    };
+    const check = new EntryCheck();
+    const { find } = check;
     const owner = database.prepare('SELECT * FROM host').get() as unknown as
       | (HostRow & { ledger_chain?: Uint8Array })
       | undefined;
     const notes = new Notes(database, path, owner, { ...options, seen }, find);
-    const order = new Order(find);
-    const tree = new Tree(find);
-    const erasures = new Erasures();
-    const members = new KeyHistory(primitives);
-    const prunings = new Prunings();
-    const onDamage = ({ message }: Error): void => find(order.length, 'changed', message);
+    const onDamage = ({ message }: Error): void => find(check.length, 'changed', message);
     for (const row of storedEntries(database, layoutOf(database, path), { onDamage })) {
       if (row.realm !== owner?.realm || row.host !== owner.host) {
         find(row.index, 'foreign', `is filed under host ${row.host} of realm ${row.realm}, which does not own this file`);
         continue;
       }
-      order.next(row);
-      prunings.next(row);
-      if (!row.pruned) erasures.next(row);
-      const wrong = row.pruned ? null : wrongBytes(row);
-      if (wrong !== null) find(row.index, 'changed', wrong);
-      tree.next(row, wrong === null);
-      if (row.header[1] === LEDGER_KINDS.membership && row.body !== null) {
-        const refused = members.next(row.body, Number(viewOf(row.header).getBigUint64(16)));
-        if (refused !== null) find(row.index, 'membership', refused);
-      }
-      notes.reached(tree.range, members.checkpoints);
+      check.next(row);
+      notes.reached(check.range, check.namedKey);
     }
-    const length = owner?.ledger_length ?? 0;
-    const root = tree.range.root();
-    if (order.length < length) {
-      find(order.length, 'truncated', `${length} entries were committed, the log ends after ${order.length}`);
-    } else if (order.length > length) {
-      find(length, 'changed', `only ${length} entries were committed, the log holds ${order.length}`);
-    } else if (owner !== undefined && !tree.endsWith(owner.ledger_root ?? null, owner.ledger_chain ?? null)) {
-      find(length, 'changed', 'the log does not end with the root that was committed last');
-    }
-    notes.finish(tree.range.size, owner);
-    const erased = erasures.finish(find);
-    const pruned = prunings.finish(find);
-    findings.sort((a, b) => a.index - b.index);
-    return {
-      sound: findings.length === 0,
-      entries: order.length,
-      ...erased,
-      pruned,
-      root: hex(root),
-      checkpoint: notes.newest,
-      signed: notes.signed,
-      witnessed: notes.witnessed,
-      keys: members.keys(),
-      findings,
-    };
+    check.endsAt(
+      owner === undefined
+        ? null
+        : { length: owner.ledger_length, root: owner.ledger_root ?? null, chain: owner.ledger_chain ?? null },
+    );
+    notes.finish(check.range.size, owner);
+    return { ...check.finish(), checkpoint: notes.newest, signed: notes.signed, witnessed: notes.witnessed };
   });
 }
 

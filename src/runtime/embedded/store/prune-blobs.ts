@@ -40,10 +40,7 @@ export function sweepBlobs({ path, before, assume }: BlobSweep): SweptBlobs {
   const unused = new Set(all.filter((name) => isOld(blobPath(directory, name))));
   const kept = all.filter((name) => !unused.has(name));
   const mark = (text: string): void => {
-    for (const run of text.match(/[0-9a-f]{64,}/g) ?? []) {
-      // In packed writes a hash may directly follow a key that ends in hexadecimal digits.
-      for (const name of [run.slice(0, 64), run.slice(-64)]) if (unused.delete(name)) kept.push(name);
-    }
+    for (const name of blobNamesIn(text)) if (unused.delete(name)) kept.push(name);
   };
   if (unused.size > 0)
     withSnapshot(path, (database) => {
@@ -71,6 +68,11 @@ export function sweepBlobs({ path, before, assume }: BlobSweep): SweptBlobs {
     swept.bytes += size;
   }
   return swept;
+}
+
+/** Whatever in a text may name a blob. In packed writes a hash may directly follow a key that ends in hexadecimal digits. */
+export function blobNamesIn(text: string): readonly string[] {
+  return (text.match(/[0-9a-f]{64,}/g) ?? []).flatMap((run) => [run.slice(0, 64), run.slice(-64)]);
 }
 
 /** `repair` puts back what a killed sweep had moved aside. */

@@ -24,19 +24,29 @@ export function planPrune(path: string, before: number): PrunePlan {
       throw new StoreError('failed', `${path} must be opened by its host once before it can be pruned`);
     const open = openKeys(database, owner);
     const { ranges, bytes, ...kept } = planLedger(database, owner, before, open);
-    const pruned = ranges
-      .toSorted((a, b) => b.to - b.from - (a.to - a.from))
-      .slice(0, RANGES_MAX)
-      .toSorted((a, b) => a.from - b.from);
     const journal = planJournal(database, before, open);
     return {
-      record: { before, pruned: pruned.map(({ from, to }) => [from, to]) },
-      entries: pruned.reduce((sum, { from, to }) => sum + to - from, 0),
+      ...recordOf(before, ranges),
       commits: journal.commits,
       ...kept,
       bytes: Math.round(bytes + journal.bytes),
     };
   });
+}
+
+/** `ranges` are the entries that may be pruned. */
+export function recordOf(
+  before: number,
+  ranges: readonly { readonly from: number; readonly to: number }[],
+): Pick<PrunePlan, 'record' | 'entries'> {
+  const pruned = ranges
+    .toSorted((a, b) => b.to - b.from - (a.to - a.from))
+    .slice(0, RANGES_MAX)
+    .toSorted((a, b) => a.from - b.from);
+  return {
+    record: { before, pruned: pruned.map(({ from, to }) => [from, to]) },
+    entries: pruned.reduce((sum, { from, to }) => sum + to - from, 0),
+  };
 }
 
 function planLedger(
@@ -74,11 +84,11 @@ function planLedger(
 const LEDGER_SIZE = `SELECT max(first + count) AS entries, sum(live) AS live, sum(length(data) - count * ${LEDGER_HASH_BYTES}) AS bytes FROM archive WHERE kind = 0`;
 
 /** The history of the keys, and every erasure or pruning with the entries whose bodies are gone. */
-function isNeededToVerify({ header, body }: StoredEntry): boolean {
+export function isNeededToVerify({ header, body }: StoredEntry): boolean {
   return body === null || header[1] === LEDGER_KINDS.membership || header[1] === LEDGER_KINDS.erasure;
 }
 
-function isOpen({ header, body }: StoredEntry, open: ReadonlySet<string>): boolean {
+export function isOpen({ header, body }: StoredEntry, open: ReadonlySet<string>): boolean {
   if (open.size === 0) return false;
   const keys = new Set<string>();
   addEntryKeys(header, body, keys);

@@ -8,13 +8,14 @@ import { type JournalRow, parseInputs } from './journal-rows.ts';
 type Range = PruneRecord['pruned'][number];
 
 /** The records that stand for unfinished work. */
-const OPEN_TABLES = [
+export const OPEN_TABLES: readonly (readonly [room: string, table: string])[] = [
   ['flow', 'item'],
+  ['flow', 'outbound'],
   ['host', 'activity'],
   ['host', 'outbox'],
   ['host', 'peer-outbox'],
   ['host', 'dead'],
-] as const;
+];
 /** A dead letter holds its message as text, so the quotes may be escaped. */
 const ID_FIELD = /"(?:id|correlation|causation)\\?":\\?"([0-9a-f]{32})/g;
 
@@ -74,12 +75,16 @@ export function openKeys(
     for (const { key, value } of select.iterate(realm, host, room, table) as unknown as Iterable<{
       key: string;
       value: string;
-    }>) {
-      addIds(key, keys);
-      for (const [, id] of value.matchAll(ID_FIELD)) keys.add(id!);
-      if (table === 'dead') keys.add(letterKey(key));
-    }
+    }>)
+      addOpenKeys(table, key, value, keys);
   return keys;
+}
+
+/** For one record of the `OPEN_TABLES`. */
+export function addOpenKeys(table: string, key: string, value: string, keys: Set<string>): void {
+  addIds(key, keys);
+  for (const [, id] of value.matchAll(ID_FIELD)) keys.add(id!);
+  if (table === 'dead') keys.add(letterKey(key));
 }
 
 /** The rows that a pruning keeps. A row without inputs has the time of the row before it; `since` is the time before the first. */

@@ -5,11 +5,14 @@ import { openState } from '../../shared/home.ts';
 import { backupKey, stepsOn } from '../steps.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { bytes, clean, plural } from '../../shared/terminal.ts';
+import { refuseCluster } from './backup-scope.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [name] = flags.words;
   if (name === undefined) return fail(surface, json, usage('skein backup needs the file to write', 'skein backup FILE').problem);
+  const cluster = refuseCluster('backup', 'pg_dump --schema=skein, or continuous archiving', flags, surface);
+  if (cluster !== null) return fail(surface, json, cluster);
   const passphrase = backupKey(surface, flags.on('keys'));
   if (passphrase === undefined)
     return fail(

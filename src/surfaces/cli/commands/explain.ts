@@ -1,6 +1,7 @@
 /** `skein explain`: every step on the way from what was observed to what came of it, for a task, a message or a halt. */
 import type { Fleet } from '../../../features/repo/index.ts';
 import type { Explanation, Outcome } from '../../../platform/types.ts';
+import { withCluster } from '../cluster/link.ts';
 import { participantName } from '../halt/participant-name.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { openState } from '../../shared/home.ts';
@@ -20,11 +21,22 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
       json,
       usage('skein explain requires a task id, a halt id, or the id or idempotency key of a message', 'skein explain 3').problem,
     );
+  if (!flags.on('local') && !subject.startsWith('halt/') && flags.text('run') === null) {
+    const code = await withCluster(flags, surface, async (link) => {
+      const { explainInCluster } = await import('../../../features/ledger/cluster.ts');
+      return print(subject, null, await explainInCluster(link, subject), json, surface);
+    });
+    if (code !== null) return code;
+  }
   const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
-  const isHalt = subject.startsWith('halt/');
   const { run, explained } = await explain(here.value, subject, flags.text('run'));
+  return print(subject, run, explained, json, surface);
+}
+
+function print(subject: string, run: string | null, explained: Outcome<Explanation>, json: boolean, surface: Surface): ExitCode {
   if (!explained.ok) return fail(surface, json, explained.problem);
+  const isHalt = subject.startsWith('halt/');
   const { lines, left } = explained.value;
   const start = lines[0]!.at;
   const steps = lines.map((line) => ({ ...line, at: iso(line.at) }));

@@ -1,10 +1,12 @@
 /** `skein prune`: deletes the old history of flows, shards, memories and other hosts. */
 import { pruneHosts, type PrunedHost } from '../../../features/ledger/prune.ts';
+import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
 import { iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { bytes, clean, plural, type Style } from '../../shared/terminal.ts';
+import { withCluster } from '../cluster/link.ts';
 
 const EXAMPLE = 'skein prune --older-than 30d --dry-run';
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 };
@@ -19,11 +21,27 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const host = flags.words[0] ?? null;
   if (host !== null && flags.on('all'))
     return fail(surface, json, usage('name one host or pass --all, not both', EXAMPLE).problem);
-  const home = homeOf(flags, surface);
-  if (!home.ok) return fail(surface, json, home.problem);
   const dryRun = flags.on('dry-run');
   const before = Math.max(0, Math.floor(Date.now() - Number(amount) * UNIT_MS[unit]!));
-  const pruned = await pruneHosts({ home: home.value, host, before, dryRun });
+  const options = { host, before, dryRun };
+  if (!flags.on('local')) {
+    const code = await withCluster(flags, surface, async (link) => {
+      const { pruneCluster } = await import('../../../features/ledger/cluster.ts');
+      return print(await pruneCluster(link, options), options, json, surface);
+    });
+    if (code !== null) return code;
+  }
+  const home = homeOf(flags, surface);
+  if (!home.ok) return fail(surface, json, home.problem);
+  return print(await pruneHosts({ ...options, home: home.value }), options, json, surface);
+}
+
+function print(
+  pruned: Outcome<readonly PrunedHost[]>,
+  { before, dryRun }: { readonly before: number; readonly dryRun: boolean },
+  json: boolean,
+  surface: Surface,
+): ExitCode {
   if (!pruned.ok) return fail(surface, json, pruned.problem);
   const hosts = pruned.value;
   const freedBytes = hosts.reduce((sum, one) => sum + one.freedBytes, 0);

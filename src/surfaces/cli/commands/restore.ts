@@ -6,11 +6,14 @@ import { homeOf } from '../../shared/home.ts';
 import { backupKey, stepsOn } from '../steps.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
+import { refuseCluster } from './backup-scope.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [name] = flags.words;
   if (name === undefined) return fail(surface, json, usage('skein restore requires a backup file', 'skein restore FILE').problem);
+  const cluster = refuseCluster('restore', 'pg_restore, or point-in-time recovery', flags, surface);
+  if (cluster !== null) return fail(surface, json, cluster);
   const passphrase = backupKey(surface, flags.on('keys'));
   if (passphrase === undefined)
     return fail(

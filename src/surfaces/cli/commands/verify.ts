@@ -1,16 +1,23 @@
 /** `skein verify`: recomputes a run's ledger from its file alone and says where it was changed; or proves one entry to others. */
 import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import type { Fleet } from '../../../features/repo/index.ts';
-import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { openState } from '../../shared/home.ts';
 import { chosenRun, emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
+import { withCluster } from '../cluster/link.ts';
+import { printCheckpoint, printProof, textOf } from './verify-output.ts';
 
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
+  // Runs, meshes, policies and hosts other than flows are never in a cluster.
+  if (!flags.on('local') && !/^(?:\d+$|policy$|mesh\/|host\/(?!flow\/))/.test(flags.words[0] ?? '')) {
+    const code = await withCluster(flags, surface, async (link) =>
+      (await import('../cluster/verify.ts')).verifyOn(link, flags, json, surface),
+    );
+    if (code !== null) return code;
+  }
   const here = await openState(flags, surface);
   if (!here.ok) return fail(surface, json, here.problem);
   const [word] = flags.words;
@@ -22,7 +29,7 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const run = isRun ? await chosenRun(here.value, word) : ({ ok: true, value: word } as const);
   if (!run.ok) return fail(surface, json, run.problem);
   const entry = flags.text('proof');
-  if (entry !== null) return prove(here.value, run.value, entry, json, surface);
+  if (entry !== null) return printProof(run.value, entry, (index) => here.value.prove(run.value, index), json, surface);
   const against = await textOf(surface, flags.text('against'));
   if (!against.ok) return fail(surface, json, against.problem);
   const keys = await textOf(surface, flags.text('keys'));
@@ -78,25 +85,6 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return sound ? 0 : 1;
 }
 
-/** The note itself is what somebody else keeps, so it stands alone on stdout. */
-function printCheckpoint(
-  run: string,
-  { sound, checkpoint }: { readonly sound: boolean; readonly checkpoint: string | null },
-  json: boolean,
-  surface: Surface,
-): ExitCode {
-  if (!sound || checkpoint === null) {
-    const what = sound
-      ? `${run === '--all' ? 'no ledger' : `no entry of run ${run}`} is signed yet`
-      : `${run === '--all' ? 'a ledger' : `the ledger of run ${run}`} failed verification, so no checkpoint is printed`;
-    return fail(surface, json, { kind: sound ? 'missing' : 'refused', what, details: [], next: `skein verify ${run}` });
-  }
-  surface.stdout.write(
-    json && surface.stdout.isTTY ? `${JSON.stringify({ schema: 'skein.checkpoint.v1', run, checkpoint })}\n` : checkpoint,
-  );
-  return 0;
-}
-
 async function verifyAll(fleet: Fleet, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode> {
   if (flags.text('keys') !== null)
     return fail(
@@ -126,32 +114,8 @@ async function verifyAll(fleet: Fleet, flags: Parsed, json: boolean, surface: Su
   return sound ? 0 : 1;
 }
 
-async function prove(fleet: Fleet, run: string, entry: string, json: boolean, surface: Surface): Promise<ExitCode> {
-  if (!/^\d{1,15}$/.test(entry))
-    return fail(
-      surface,
-      json,
-      usage(`--proof takes the number of a ledger entry, not "${entry}"`, `skein verify ${run} --proof 12`).problem,
-    );
-  const proven = await fleet.prove(run, Number(entry));
-  if (!proven.ok) return fail(surface, json, proven.problem);
-  // A document for somebody else: on a terminal too.
-  surface.stdout.write(`${JSON.stringify({ schema: 'skein.proof.v1', ...proven.value }, null, 2)}\n`);
-  return 0;
-}
-
 function day(ms: number): string {
   return ms === 0 ? 'the beginning' : new Date(ms).toISOString().slice(0, 16).replace('T', ' ');
-}
-
-async function textOf(surface: Surface, file: string | null): Promise<Outcome<string | null>> {
-  if (file === null) return { ok: true, value: null };
-  try {
-    return { ok: true, value: await readFile(resolve(surface.cwd, file), 'utf8') };
-  } catch (error) {
-    const what = `${file} cannot be read: ${(error as Error).message}`;
-    return { ok: false, problem: { kind: 'missing', what, details: [], next: 'check the path and its permissions' } };
-  }
 }
 
 function named(name: string, value: string | null): Record<string, string> {

@@ -1,0 +1,84 @@
+/** A node's work on history, outside the commit path: it signs and witnesses ledgers, and indexes and prunes those that it holds. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '../../../kernel/index.ts';
+import { StoreError } from '../../../ports/index.ts';
+import type { Retention } from '../../../runtime/embedded/store/retention.ts';
+import { readWitness } from '../../../runtime/embedded/store/witness.ts';
+import { indexHistory } from '../../../runtime/postgres/history-index.ts';
+import { inSnapshot, type LedgerHead, readableHeads } from '../../../runtime/postgres/history-rows.ts';
+import { migrateHistory } from '../../../runtime/postgres/history-tables.ts';
+import { applyPrunings, planPrune } from '../../../runtime/postgres/prune.ts';
+import { sweepBlobs } from '../../../runtime/postgres/prune-blobs.ts';
+import { pruneThroughOwner } from '../../../runtime/postgres/prune-request.ts';
+import { nodeWitnessPath, witnessLedgers } from '../../../runtime/postgres/witness.ts';
+import type { ClusterNode, NodePlugin } from './types.ts';
+
+const CLOSING_MS = 5000;
+const RETENTION_MS = { min: 1000, max: 3_600_000 } as const;
+
+/** Start it before the partitions: it then closes after them, and signs their last entries. */
+export async function startHistory(node: ClusterNode, retention: Retention | undefined): Promise<NodePlugin> {
+  const { database, fleet } = node;
+  await migrateHistory(database);
+  const path = nodeWitnessPath(node.home, fleet.name);
+  const stop = new AbortController();
+  const { signal } = stop;
+  const held = async (): Promise<LedgerHead[]> =>
+    (await readableHeads(database, fleet.name, node)).filter(({ name }) => node.holds(name));
+
+  let reported: readonly string[] = [];
+  const witness = async (maySign: (head: LedgerHead) => boolean): Promise<void> => {
+    const problems = await witnessLedgers(database, fleet.name, path, maySign);
+    for (const problem of problems) if (!reported.includes(problem)) node.report('error', `${problem}: run skein verify`);
+    reported = problems;
+  };
+  const index = async (): Promise<void> => {
+    for (const head of await held()) {
+      await indexHistory(database, head, { signal });
+      await applyPrunings(database, head, signal); // one that was interrupted
+    }
+  };
+  const retain = async (maxAgeMs: number): Promise<void> => {
+    const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
+    const heads = await held();
+    for (const head of heads) {
+      const { record, entries, commits } = await inSnapshot(database, (snapshot) => planPrune(snapshot, head, before));
+      if (entries + commits > 0)
+        await pruneThroughOwner(database, head, record, (request) => node.ask({ host: head.name }, request, { signal }), signal);
+    }
+    if (heads[0]?.name === fleet.name && heads[0].cipher == null)
+      await sweepBlobs(database, { fleet: fleet.name, before, signal });
+  };
+  const repeat = async (what: string, intervalMs: number, work: () => Promise<void>): Promise<void> => {
+    let failure = '';
+    for (let delay = Math.min(intervalMs, fleet.leaseMs); ; delay = intervalMs) {
+      if (!(await sleep(delay, true, { signal, ref: false }).catch(() => false))) return;
+      try {
+        await work();
+        failure = '';
+      } catch (error) {
+        const isOutage = error instanceof StoreError && error.code === 'busy'; // the node reports that itself
+        if (!signal.aborted && !isOutage && failure !== messageOf(error))
+          node.report('warn', `${what} failed: ${messageOf(error)}`);
+        failure = messageOf(error);
+      }
+    }
+  };
+
+  const signing = repeat('signing the ledgers', fleet.leaseMs, () => witness(({ name }) => node.holds(name)));
+  const others = [repeat('indexing the history', fleet.leaseMs, index)];
+  if (retention !== undefined) {
+    const intervalMs = Math.min(Math.max(retention.maxAgeMs / 10, RETENTION_MS.min), RETENTION_MS.max);
+    others.push(repeat('applying the retention', intervalMs, () => retain(retention.maxAgeMs)));
+  }
+  const unserve = node.serve({ witness: async () => ({ ok: true, reading: readWitness(path) }) });
+  return {
+    async close() {
+      stop.abort();
+      unserve();
+      // What cannot be signed now is signed by the next owner.
+      const last = signing.then(() => witness(({ isOpen }) => !isOpen)).catch(() => {});
+      await Promise.race([Promise.all([last, ...others]), sleep(CLOSING_MS, undefined, { ref: false })]);
+    },
+  };
+}

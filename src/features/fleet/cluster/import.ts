@@ -1,0 +1,99 @@
+/** Moves a stopped embedded fleet into PostgreSQL. It deletes nothing, and can be repeated after an interruption. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { checkArgument, SkeinError } from '../../../kernel/index.ts';
+import { witnessOf } from '../../../runtime/embedded/index.ts';
+import type { HostRow } from '../../../runtime/embedded/store/database.ts';
+import { isMoved, markMoved, unmarkMoved } from '../../../runtime/embedded/store/history-moved.ts';
+import { verifyLedger } from '../../../runtime/embedded/store/ledger-check.ts';
+import { lookAtStore, withSnapshot } from '../../../runtime/embedded/store/reading.ts';
+import { fleetHeads } from '../../../runtime/postgres/history-rows.ts';
+import { migrateHistory } from '../../../runtime/postgres/history-tables.ts';
+import { type ImportedStore, importStore, sourceOf } from '../../../runtime/postgres/import.ts';
+import type { Database } from '../../../runtime/postgres/index.ts';
+import { aFleetName, partitionDirectory } from '../names.ts';
+import { openDatabase } from './client.ts';
+import { importControl } from './control/import.ts';
+import { importMemory } from './memory.ts';
+import type { SecurityOptions } from './security/options.ts';
+import { settleFleet, storedFleets } from './settings.ts';
+
+export interface ImportOptions {
+  readonly home: string;
+  readonly fleet: string;
+  readonly store: string;
+  readonly security?: SecurityOptions | undefined;
+}
+
+export interface ImportedFleet {
+  /** Without credentials. */
+  readonly database: string;
+  /** Null if an earlier call has copied it. */
+  readonly copied: ImportedStore | null;
+}
+
+export async function importFleet({ home, fleet, store, security = {} }: ImportOptions): Promise<ImportedFleet> {
+  const path = embeddedStore(home, fleet);
+  const opened = lookAtStore(path)?.opened;
+  if (opened?.alive === true) throw refused(`the fleet ${fleet} is running in process ${opened.pid}: stop it first`);
+  const database = await openDatabase(store, security, { connections: 2 });
+  try {
+    await migrateHistory(database);
+    const isCopied = await isCopiedTo(database, fleet, path);
+    if (!isCopied) {
+      const [finding] = verifyLedger(path, { witness: witnessOf(home), name: `host/flow/${fleet}` }).findings;
+      if (finding !== undefined) throw refused(`the ledger of the fleet ${fleet} fails verification: ${finding.detail}`);
+      if (isMoved(path) && !(await storedFleets(database)).some(({ name }) => name === fleet))
+        throw refused(
+          `the fleet ${fleet} was moved to another database: run skein migrate ${fleet} --undo to use this copy again`,
+        );
+    }
+    // One partition keeps the order per key, the deduplication keys and the numbers of the outputs.
+    const settings = await settleFleet(database, fleet, { partitions: 1 });
+    await importControl(database, home);
+    markMoved(
+      path,
+      `the fleet ${fleet} was moved to PostgreSQL at ${database.name}: start it with --store, or run skein migrate ${fleet} --undo`,
+    );
+    const copied = isCopied
+      ? null
+      : await importStore(database, path, fleet).catch((cause: Error) => {
+          const next = `repeat the command, or run skein migrate ${fleet} --undo to start the embedded fleet again`;
+          throw new SkeinError('not-migrated', `${cause.message}; nothing is lost: ${next}`, { cause });
+        });
+    await importMemory(database, settings, home);
+    return { database: database.name, copied };
+  } finally {
+    await database.close();
+  }
+}
+
+/** Lets the embedded copy start again. False if it was not moved. */
+export function undoImport(home: string, fleet: string): boolean {
+  const path = embeddedStore(home, fleet);
+  if (!isMoved(path)) return false;
+  unmarkMoved(path);
+  return true;
+}
+
+/** Throws if the database holds another fleet of this name, or an older copy. */
+async function isCopiedTo(database: Database, fleet: string, path: string): Promise<boolean> {
+  const [head] = await fleetHeads(database, fleet);
+  const settings = (await storedFleets(database)).find(({ name }) => name === fleet);
+  if (head === undefined && (settings?.partitions ?? 1) === 1) return false;
+  const source = withSnapshot(path, (store) => sourceOf(store.prepare('SELECT * FROM host').get() as unknown as HostRow));
+  const same = 'SELECT 1 FROM skein.history_import WHERE host = $1 AND source = $2';
+  if ((await database.query(same, [head?.id ?? null, source])).length > 0) return true;
+  throw refused(`PostgreSQL at ${database.name} already holds a fleet ${fleet} with other data: use another database`);
+}
+
+function embeddedStore(home: string, fleet: string): string {
+  checkArgument('skein migrate', 'fleet', fleet, aFleetName);
+  const path = join(partitionDirectory(home, fleet, 0), 'store.db');
+  if (!existsSync(path) || lookAtStore(path) === null) throw refused(`${home} holds no embedded fleet ${fleet}`);
+  return path;
+}
+
+function refused(message: string): SkeinError {
+  return new SkeinError('not-migrated', message);
+}

@@ -1,0 +1,173 @@
+/**
+ * Indexes the ledger and the journal behind the commits, so that a commit pays nothing for it, and bounds the journal's window.
+ * One row holds the hashes of all keys that a block of rows mentions. Readers scan the rows after the last block.
+ */
+import { addEntryKeys, addInputKeys, hashOf } from '../embedded/store/history-index.ts';
+import { WINDOW_BYTES_MAX } from '../embedded/store/history-keeper.ts';
+import { type JournalRow, parseInputs } from '../embedded/store/journal-rows.ts';
+import type { StoredEntry } from '../embedded/store/segment.ts';
+import type { Database, Queryable } from './database.ts';
+import {
+  entriesIn,
+  inSnapshot,
+  journalIn,
+  type Place,
+  readableEntry,
+  type Span,
+  type StoredHost,
+  WHOLE_LOG,
+} from './history-rows.ts';
+
+export const LEDGER = 0 as const;
+export const JOURNAL = 1 as const;
+export type Log = typeof LEDGER | typeof JOURNAL;
+
+const BLOCK_ROWS = 335; // with the row after them, the first three pages of a cursor
+const BLOCK_BYTES = 2 ** 20;
+const SPAN = 'after::float8[] AS after, last::float8[] AS last';
+
+/** Rows that follow each other. The rows of one commit are never split. */
+export interface Block<Row> {
+  readonly rows: readonly Row[];
+  readonly last: Place;
+  /** False if the span ended first. */
+  readonly isFull: boolean;
+}
+
+/** With decrypted bodies. */
+export async function ledgerBlock(
+  within: Queryable,
+  host: StoredHost,
+  span: Span,
+  rowsMax: number = BLOCK_ROWS,
+): Promise<Block<StoredEntry>> {
+  const block = await blockOf(entriesIn(within, host, span), span, rowsMax, ({ index, body }) => [[0, index], body?.length ?? 0]);
+  return { ...block, rows: block.rows.map((entry) => readableEntry(host, entry)) };
+}
+
+export function journalBlock(
+  within: Queryable,
+  host: StoredHost,
+  span: Span,
+  rowsMax: number = BLOCK_ROWS,
+): Promise<Block<JournalRow>> {
+  return blockOf(journalIn(within, host, span), span, rowsMax, (row) => [[row.incarnation, row.sequence], bytesOf(row)]);
+}
+
+export function bytesOf({ inputs, writes }: JournalRow): number {
+  return inputs.length + writes.length;
+}
+
+async function blockOf<Row>(
+  all: AsyncIterable<Row>,
+  span: Span,
+  rowsMax: number,
+  measure: (row: Row) => [Place, number],
+): Promise<Block<Row>> {
+  const rows: Row[] = [];
+  let [last, bytes] = [span.after, 0];
+  for await (const row of all) {
+    const [place, size] = measure(row);
+    const isNext = place[0] !== last[0] || place[1] !== last[1];
+    if (isNext && (rows.length >= rowsMax || bytes >= BLOCK_BYTES)) return { rows, last, isFull: true };
+    rows.push(row);
+    [last, bytes] = [place, bytes + size];
+  }
+  return { rows, last: span.last, isFull: false };
+}
+
+/** What to read next: the rest of the first block after `after` that may match, or else the rows that are in no block. */
+export async function nextSpan(
+  within: Queryable,
+  { id }: StoredHost,
+  log: Log,
+  after: Place,
+  wanted: { readonly keys: readonly string[] } | { readonly from: number; readonly to: number },
+): Promise<Span> {
+  // Materialized, because the planner would otherwise walk the blocks in order instead of using the index of their keys.
+  const [matching, ...values] =
+    'keys' in wanted
+      ? [
+          'MATERIALIZED (SELECT host, log, after, last FROM skein.history_block WHERE keys && $4::integer[])',
+          hashesOf(wanted.keys),
+        ]
+      : ['(SELECT * FROM skein.history_block WHERE last_at >= $4 AND first_at <= $5)', wanted.from, wanted.to];
+  const [found] = await within.query<Span>(
+    `WITH matching AS ${matching} SELECT ${SPAN} FROM matching b
+     WHERE host = $1 AND log = $2 AND b.last > $3::bigint[] ORDER BY b.last LIMIT 1`,
+    [id, log, after, ...values],
+  );
+  const span = found ?? { after: await indexedTo(within, id, log), last: WHOLE_LOG.last };
+  return (after[0] - span.after[0] || after[1] - span.after[1]) > 0 ? { ...span, after } : span;
+}
+
+export interface IndexOptions {
+  readonly signal?: AbortSignal;
+  readonly blockRows?: number;
+  readonly windowBytesMax?: number;
+}
+
+/** Indexes all full blocks. Two processes that do so at once compute the same ones. */
+export async function indexHistory(database: Database, host: StoredHost, options: IndexOptions = {}): Promise<void> {
+  const { signal, blockRows = BLOCK_ROWS, windowBytesMax = WINDOW_BYTES_MAX } = options;
+  for (const log of [LEDGER, JOURNAL]) while (await indexBlock(database, host, log, blockRows)) signal?.throwIfAborted();
+  await boundWindow(database, host, windowBytesMax);
+}
+
+async function indexBlock(database: Database, host: StoredHost, log: Log, rowsMax: number): Promise<boolean> {
+  const span = { ...WHOLE_LOG, after: await indexedTo(database, host.id, log) };
+  const keys = new Set<string>();
+  let [firstAt, lastAt, windowBytes]: [number | null, number | null, number] = [null, null, 0];
+  const block = await inSnapshot(database, async (snapshot) => {
+    if (log === LEDGER) {
+      const entries = await ledgerBlock(snapshot, host, span, rowsMax);
+      if (entries.isFull) for (const { header, body } of entries.rows) addEntryKeys(header, body, keys);
+      return entries;
+    }
+    const commits = await journalBlock(snapshot, host, span, rowsMax);
+    for (const row of commits.isFull ? commits.rows : []) {
+      if (row.class > 0 && row.sequence > 0) windowBytes += bytesOf(row);
+      for (const input of parseInputs(row).inputs) {
+        addInputKeys(input, keys);
+        [firstAt, lastAt] = [Math.min(firstAt ?? input.at, input.at), Math.max(lastAt ?? input.at, input.at)];
+      }
+    }
+    return commits;
+  });
+  if (!block.isFull) return false;
+  const insert = 'INSERT INTO skein.history_block VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT DO NOTHING';
+  await database.query(insert, [host.id, log, span.after, block.last, firstAt, lastAt, windowBytes, hashesOf(keys)]);
+  return true;
+}
+
+/** Deletes the window's rows in the oldest blocks, and notes for each incarnation up to where they are gone. */
+async function boundWindow(database: Database, { id }: StoredHost, bytesMax: number): Promise<void> {
+  const excess = await database.query<Span>(
+    `SELECT ${SPAN} FROM (
+       SELECT after, last, sum(window_bytes) OVER (ORDER BY last DESC) AS total FROM skein.history_block
+       WHERE host = $1 AND window_bytes > 0
+     ) b WHERE total > $2 ORDER BY b.last`,
+    [id, bytesMax],
+  );
+  for (const { after, last } of excess)
+    await database.query(
+      `WITH dropped AS (
+         DELETE FROM skein.journal WHERE host = $1 AND class > 0 AND sequence > 0
+           AND (incarnation, sequence) > ($2, $3) AND (incarnation, sequence) <= ($4, $5) RETURNING incarnation, sequence
+       ), emptied AS (UPDATE skein.history_block SET window_bytes = 0 WHERE host = $1 AND log = ${JOURNAL} AND last = $6)
+       INSERT INTO skein.journal
+       SELECT $1, incarnation, 0, 1, convert_to('{"droppedTo":' || max(sequence) || '}', 'UTF8'), '' FROM dropped GROUP BY incarnation
+       ON CONFLICT (host, incarnation, sequence, class) DO UPDATE SET inputs = excluded.inputs`,
+      [id, ...after, ...last, last],
+    );
+}
+
+async function indexedTo(from: Queryable, id: number, log: Log): Promise<Place> {
+  const query = `SELECT ${SPAN} FROM skein.history_block b WHERE host = $1 AND log = $2 ORDER BY b.last DESC LIMIT 1`;
+  return (await from.query<Span>(query, [id, log]))[0]?.last ?? WHOLE_LOG.after;
+}
+
+/** Hashes collide, so readers check what they find. */
+function hashesOf(keys: Iterable<string>): number[] {
+  return Array.from(keys, (key) => hashOf(key) | 0);
+}

@@ -1,0 +1,37 @@
+/** The tables beside the store's that hold checkpoints, public keys, the index of the history, and the progress of pruning. */
+import type { Database } from './database.ts';
+import { migrate } from './migrate.ts';
+import { migrateStore } from './store-tables.ts';
+import { VIEWS } from './views.ts';
+
+/** The condition for entries of the kind `erasure`, as the partial index spells it. */
+export const IS_ERASURE: string = String.raw`substring(header FROM 2 FOR 1) = '\x0c'::bytea`;
+
+/**
+ * `history_block`: the hashes of the keys that a run of rows mentions. `log` is 0 for the ledger and 1 for the journal. The run lies
+ * after the position `after` and includes `last`; a position is an incarnation and a sequence, or 0 and an entry's index.
+ * `history_pruning`: the last recorded pruning that was carried out. No entry below `settled` can be pruned any more.
+ * `history_import`: the state of the embedded store from which a host was copied.
+ */
+const STEPS = [
+  `CREATE TABLE skein.ledger_key (host integer NOT NULL, key text NOT NULL, PRIMARY KEY (host, key));
+  CREATE TABLE skein.ledger_checkpoint (host integer NOT NULL, size bigint NOT NULL, note text NOT NULL, PRIMARY KEY (host, size));
+  CREATE TABLE skein.history_block (
+    host integer NOT NULL, log smallint NOT NULL, after bigint[] NOT NULL, last bigint[] NOT NULL,
+    first_at bigint, last_at bigint, window_bytes bigint NOT NULL, keys integer[] NOT NULL,
+    PRIMARY KEY (host, log, last)
+  );
+  CREATE INDEX history_block_keys ON skein.history_block USING gin (keys);
+  CREATE INDEX history_block_window ON skein.history_block (host, last) WHERE window_bytes > 0;
+  CREATE TABLE skein.history_pruning (
+    host integer PRIMARY KEY, entry bigint NOT NULL, cutoff bigint NOT NULL, settled bigint NOT NULL
+  );
+  CREATE TABLE skein.history_import (host integer PRIMARY KEY, source text NOT NULL);
+  CREATE INDEX ledger_erasure ON skein.ledger_entry (host, index) WHERE ${IS_ERASURE};
+  ${VIEWS}`,
+];
+
+export async function migrateHistory(database: Database): Promise<void> {
+  await migrateStore(database);
+  await migrate(database, 'history', STEPS);
+}

@@ -1,0 +1,81 @@
+/** The `History` port for a logical host in PostgreSQL. Each call reads one snapshot, and needs no lease. */
+import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from '../../ports/history.ts';
+import { type RecordWrite, StoreError } from '../../ports/index.ts';
+import { commitsOf } from '../embedded/store/history.ts';
+import { inputsIn, matchingEntries } from '../embedded/store/history-mentions.ts';
+import type { Database, Queryable } from './database.ts';
+import { databaseError } from './errors.ts';
+import { JOURNAL, journalBlock, LEDGER, ledgerBlock, type Log, nextSpan } from './history-index.ts';
+import { headOf, inSnapshot, type Place, type StoredHost, WHOLE_LOG } from './history-rows.ts';
+import { checkEntries } from './ledger-proofs.ts';
+import { planPrune, pruningOf } from './prune.ts';
+
+type Cursor = readonly [log: Log, after: Place];
+
+export class PostgresHistory implements History {
+  readonly #database: Database;
+  readonly #host: StoredHost;
+
+  constructor(database: Database, host: StoredHost) {
+    this.#database = database;
+    this.#host = host;
+  }
+
+  mentions(keys: readonly string[], cursor: string | null, done: HistoryDone<MentionsPage>): void {
+    this.#read(done, async (snapshot) => {
+      const [log, after] = cursor === null ? [LEDGER, WHOLE_LOG.after] : (JSON.parse(cursor) as Cursor);
+      const span = await nextSpan(snapshot, this.#host, log, after, { keys });
+      if (log === LEDGER) {
+        const { rows, last } = await ledgerBlock(snapshot, this.#host, span);
+        const next: Cursor = last === WHOLE_LOG.last ? [JOURNAL, WHOLE_LOG.after] : [LEDGER, last];
+        return { inputs: [], entries: matchingEntries(rows, new Set(keys)), cursor: JSON.stringify(next) };
+      }
+      const { rows, last } = await journalBlock(snapshot, this.#host, span);
+      return { inputs: inputsIn(rows, new Set(keys)), entries: [], cursor: journalCursor(last) };
+    });
+  }
+
+  commits(range: { readonly from: number; readonly to: number }, cursor: string | null, done: HistoryDone<CommitsPage>): void {
+    this.#read(done, async (snapshot) => {
+      const after = cursor === null ? WHOLE_LOG.after : (JSON.parse(cursor) as Cursor)[1];
+      const bounds = { from: Math.max(0, Math.floor(range.from)), to: Math.min(Number.MAX_SAFE_INTEGER, Math.ceil(range.to)) };
+      const { rows, last } = await journalBlock(
+        snapshot,
+        this.#host,
+        await nextSpan(snapshot, this.#host, JOURNAL, after, bounds),
+      );
+      const { cipher } = this.#host;
+      const readable = (write: RecordWrite): RecordWrite =>
+        cipher == null || write.value === null ? write : { ...write, value: cipher.decrypt(write.value) };
+      const commits = commitsOf(rows).map((commit) => Object.assign(commit, { writes: commit.writes.map(readable) }));
+      return { commits, cursor: journalCursor(last) };
+    });
+  }
+
+  check(indexes: readonly number[], done: HistoryDone<readonly string[]>): void {
+    this.#read(done, async (snapshot) => {
+      const head = await headOf(snapshot, this.#host);
+      if (head === null) throw new StoreError('corrupt', `the ledger of ${this.#host.name} was deleted: run skein verify`);
+      return checkEntries(snapshot, head, indexes);
+    });
+  }
+
+  prunedBefore(done: HistoryDone<number>): void {
+    this.#read(done, async (snapshot) => (await pruningOf(snapshot, this.#host)).cutoff);
+  }
+
+  planPrune(before: number, done: HistoryDone<PrunePlan>): void {
+    this.#read(done, (snapshot) => planPrune(snapshot, this.#host, before));
+  }
+
+  #read<T>(done: HistoryDone<T>, read: (snapshot: Queryable) => Promise<T>): void {
+    inSnapshot(this.#database, read).then(
+      (value) => process.nextTick(done, null, value),
+      (error: unknown) => process.nextTick(done, databaseError(this.#database.name, error), null),
+    );
+  }
+}
+
+function journalCursor(last: Place): string | null {
+  return last === WHOLE_LOG.last ? null : JSON.stringify([JOURNAL, last]);
+}

@@ -1,0 +1,178 @@
+/** Copies an embedded store with its blobs into PostgreSQL, in one transaction that commits only if the copy matches. */
+import { createHash, hash } from 'node:crypto';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { hex } from '../../kernel/index.ts';
+import { StoreError } from '../../ports/index.ts';
+import { type HostRow, layoutOf, storeError } from '../embedded/store/database.ts';
+import { prunedBefore } from '../embedded/store/history-blocks.ts';
+import { keyFile } from '../embedded/store/host-key.ts';
+import { journalRows } from '../embedded/store/journal-rows.ts';
+import { storedEntries } from '../embedded/store/segment.ts';
+import { byteaArray } from './array-parameter.ts';
+import type { Database, Queryable } from './database.ts';
+import { headOf, rowsOf, type StoredHost } from './history-rows.ts';
+import { verifyBlobs, verifyLedger } from './ledger-verify.ts';
+
+const [BATCH_ROWS, BATCH_BYTES] = [2000, 4 * 2 ** 20];
+
+type Cell = number | string | Uint8Array | null;
+interface Table {
+  readonly name: string;
+  /** After `host`. */
+  readonly columns: Readonly<Record<string, 'bigint' | 'text' | 'bytea'>>;
+  readonly rows: Iterable<readonly Cell[]>;
+}
+
+export interface ImportedStore {
+  readonly records: number;
+  readonly entries: number;
+  readonly commits: number;
+  readonly blobs: number;
+}
+
+/** Identifies the state of an embedded store. */
+export function sourceOf({ incarnation, commit_sequence: sequence, ledger_root: root }: HostRow): string {
+  return `${incarnation}/${sequence}/${hex(root)}`;
+}
+
+/** No process may write to the store at `path` meanwhile. Fails if the host exists. `name` is also the owner of the blobs. */
+export async function importStore(database: Database, path: string, name: string): Promise<ImportedStore> {
+  const source = new DatabaseSync(path, { readOnly: true, timeout: 5000 });
+  try {
+    return await database.transaction(async (transaction) => {
+      // It locks only rows that it creates.
+      await transaction.query('SET LOCAL idle_in_transaction_session_timeout = 0');
+      const host = await createHost(transaction, source, name);
+      const counts = new Map<string, number>();
+      for (const table of tablesOf(source, path)) counts.set(table.name, await copyTable(transaction, host, table));
+      await copyBlobs(transaction, join(dirname(path), 'blobs'), name);
+      const ledger = await verifyLedger(transaction, (await headOf(transaction, host))!, { kept: [] });
+      const { blobs, findings } = await verifyBlobs(transaction, name);
+      const problem = ledger.findings[0]?.detail ?? findings[0];
+      if (problem !== undefined) throw new StoreError('corrupt', `the copy of ${path} fails verification: ${problem}`);
+      return { records: counts.get('record')!, entries: ledger.entries, commits: counts.get('journal')!, blobs };
+    });
+  } catch (error) {
+    throw storeError(path, error);
+  } finally {
+    source.close();
+  }
+}
+
+async function createHost(transaction: Queryable, source: DatabaseSync, name: string): Promise<StoredHost> {
+  const row = source.prepare('SELECT * FROM host').get() as unknown as HostRow;
+  const { realm, host, incarnation, commit_sequence: sequence, committed_at: at, ledger_length: length, ledger_root: root } = row;
+  const [created] = await transaction.query<{ id: number }>(
+    `INSERT INTO skein.host (realm, host, name, incarnation, commit_sequence, committed_at, ledger_length, ledger_root)
+     VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT DO NOTHING RETURNING id`,
+    [realm, host, name, incarnation, sequence, at, length, Buffer.from(root)],
+  );
+  if (created === undefined) throw new StoreError('failed', `the database already holds the fleet ${name}: use another database`);
+  await transaction.query('INSERT INTO skein.history_import VALUES ($1, $2)', [created.id, sourceOf(row)]);
+  const cutoff = prunedBefore(source);
+  if (cutoff > 0) await transaction.query('INSERT INTO skein.history_pruning VALUES ($1, -1, $2, 0)', [created.id, cutoff]);
+  return { id: created.id, realm, host, name };
+}
+
+function* tablesOf(source: DatabaseSync, path: string): Generator<Table> {
+  const select = (query: string): Iterable<Cell[]> =>
+    mapped(source.prepare(query).iterate(), (row) => Object.values(row) as Cell[]);
+  yield {
+    name: 'record',
+    columns: { room: 'text', '"table"': 'text', key: 'bytea', version: 'bigint', value: 'text' },
+    rows: select('SELECT room, "table", CAST(key AS BLOB), version, value FROM record'),
+  };
+  yield {
+    name: 'ledger_entry',
+    columns: { index: 'bigint', header: 'bytea', body_hash: 'bytea', body: 'bytea', leaf: 'bytea', nodes: 'bytea' },
+    rows: mapped(storedEntries(source, layoutOf(source, path), { onDamage: fail }), (entry) => {
+      const { index, header, bodyHash, body, leaf, nodes } = entry;
+      return [index, header, bodyHash, body, leaf, nodes];
+    }),
+  };
+  yield {
+    name: 'journal',
+    columns: { incarnation: 'bigint', sequence: 'bigint', class: 'bigint', inputs: 'bytea', writes: 'bytea' },
+    rows: journalCells(source),
+  };
+  yield {
+    name: 'ledger_checkpoint',
+    columns: { size: 'bigint', note: 'text' },
+    rows: select('SELECT size, note FROM checkpoint'),
+  };
+  const keys = new Set(keyFile(path).split('\n'));
+  yield { name: 'ledger_key', columns: { key: 'text' }, rows: [...keys].filter((key) => key !== '').map((key) => [key]) };
+}
+
+/** Each dropped block of the window has left a note for its incarnation, and the last one counts. */
+function* journalCells(source: DatabaseSync): Generator<Cell[]> {
+  const notes = new Map<number, Cell[]>();
+  for (const { incarnation, sequence, class: kind, inputs, writes } of journalRows(source)) {
+    const cells = [incarnation, sequence, kind, inputs, writes];
+    if (sequence === 0 && kind === 1) notes.set(incarnation, cells);
+    else yield cells;
+  }
+  yield* notes.values();
+}
+
+function* mapped<T>(all: Iterable<T>, cellsOf: (one: T) => Cell[]): Generator<Cell[]> {
+  for (const one of all) yield cellsOf(one);
+}
+
+function fail(error: Error): never {
+  throw error;
+}
+
+/** Inserts the rows, reads them back and compares. Returns their number. */
+async function copyTable(transaction: Queryable, { id }: StoredHost, { name, columns, rows }: Table): Promise<number> {
+  const [names, types] = [Object.keys(columns).join(', '), Object.values(columns)];
+  const insert = `INSERT INTO skein.${name} (host, ${names})
+    SELECT $1, * FROM unnest(${types.map((type, i) => `$${i + 2}::${type}[]`).join(', ')})`;
+  const batch: (readonly Cell[])[] = [];
+  const flush = async (): Promise<void> => {
+    const cells = types.map((_, i) => batch.map((row) => row[i]!));
+    batch.length = 0;
+    await transaction.query(insert, [
+      id,
+      ...cells.map((all, i) => (types[i] === 'bytea' ? byteaArray(all as Uint8Array[]) : all)),
+    ]);
+  };
+  let [count, bytes, difference] = [0, 0, 0n];
+  for (const row of rows) {
+    difference += digestOf(row);
+    count += 1;
+    for (const cell of row) bytes += typeof cell === 'number' ? 0 : (cell?.length ?? 0);
+    if (batch.push(row) < BATCH_ROWS && bytes < BATCH_BYTES) continue;
+    await flush();
+    bytes = 0;
+  }
+  await flush();
+  for await (const row of rowsOf<object>(transaction, `SELECT ${names} FROM skein.${name} WHERE host = $1`, [id]))
+    difference -= digestOf(Object.values(row) as Cell[]);
+  if (difference !== 0n) throw new StoreError('corrupt', `the rows of skein.${name} differ from those that were copied`);
+  return count;
+}
+
+/** A number, so that the sum over a table does not depend on the order of its rows. */
+function digestOf(row: readonly Cell[]): bigint {
+  const digest = createHash('sha256');
+  for (const cell of row) {
+    const content = typeof cell === 'number' ? String(cell) : cell;
+    digest.update(`${content?.length}:`).update(content ?? '');
+  }
+  return BigInt(`0x${digest.digest('hex')}`);
+}
+
+async function copyBlobs(transaction: Queryable, directory: string, owner: string): Promise<void> {
+  for (const file of existsSync(directory) ? readdirSync(directory, { recursive: true, encoding: 'utf8' }) : []) {
+    // A sweep that was killed may have left a blob under the second name.
+    const [, head, tail] = /^([0-9a-f]{2})\/([0-9a-f]{62})(?:\.pruned\.new)?$/.exec(file) ?? [];
+    if (head === undefined) continue;
+    const content = readFileSync(join(directory, file));
+    if (hash('sha256', content) !== head + tail)
+      throw new StoreError('corrupt', `blob ${join(directory, file)} is corrupt: restore it from a backup`);
+    await transaction.query('INSERT INTO skein.blob VALUES ($1, $2, $3) ON CONFLICT DO NOTHING', [owner, head + tail, content]);
+  }
+}

@@ -1,0 +1,132 @@
+/** Signed checkpoints of a ledger in PostgreSQL, and the proofs that connect entries and checkpoints, in O(log n) rows each. */
+import { equalBytes, hex, InvariantError } from '../../kernel/index.ts';
+import type { Checkpoint, LedgerPlace, NoteKey, NoteSigner, OpenedNote } from '../../protocol/index.ts';
+import { checkpointText, noteKey, openNote, signNote } from '../../protocol/checkpoint.ts';
+import { ledgerNodes } from '../../protocol/ledger.ts';
+import type { ReadMerkleNode } from '../../structures/index.ts';
+import { checkConsistency, checkInclusion, consistencyPath, inclusionPath } from '../../structures/merkle.ts';
+import { sha256 } from '../embedded/crypto/sha256.ts';
+import { readKeys, verifySignature } from '../embedded/store/host-key.ts';
+import { wrongBytes } from '../embedded/store/ledger-check.ts';
+import { CHECKPOINT_EVERY, ledgerOrigin } from '../embedded/store/partition.ts';
+import { type EntryProof, PrunedEntryError } from '../embedded/store/proof.ts';
+import type { StoredEntry } from '../embedded/store/segment.ts';
+import type { Queryable } from './database.ts';
+import { ENTRIES, type EntryRow, type LedgerHead, storedEntry, type StoredHost } from './history-rows.ts';
+
+type Root = Pick<Checkpoint, 'size' | 'root'>;
+const NO_NODE = new Uint8Array(32);
+
+export function originOf({ realm, host }: StoredHost): string {
+  return ledgerOrigin(realm, host);
+}
+
+/** The public keys of all nodes that have signed this ledger. */
+export async function recordedKeys(from: Queryable, { id }: StoredHost): Promise<readonly NoteKey[]> {
+  const rows = await from.query<{ key: string }>('SELECT key FROM skein.ledger_key WHERE host = $1', [id]);
+  return readKeys(rows.map(({ key }) => key).join('\n'));
+}
+
+/** Accepts only a checkpoint of this ledger. */
+export function openCheckpoint(note: string, host: StoredHost, keys: readonly NoteKey[]): OpenedNote {
+  const opened = openNote(note, keys, verifySignature, sha256);
+  if (!opened.ok || opened.checkpoint.origin === originOf(host)) return opened;
+  return { ok: false, detail: `it belongs to ${opened.checkpoint.origin}, but this ledger is ${originOf(host)}` };
+}
+
+/**
+ * Signs the head, and stores the note with its key. The last checkpoint of every `CHECKPOINT_EVERY` entries is kept. The note has no
+ * time, because the clocks of two owners do not order their checkpoints.
+ */
+export async function signHead(database: Queryable, head: LedgerHead, signer: NoteSigner): Promise<string> {
+  const note = signNote(checkpointText({ origin: originOf(head), size: head.length, root: head.root }), signer, sha256);
+  await database.query(
+    `WITH recorded AS (INSERT INTO skein.ledger_key VALUES ($1, $4) ON CONFLICT DO NOTHING),
+      replaced AS (DELETE FROM skein.ledger_checkpoint WHERE host = $1 AND size > $5 AND size < $2)
+     INSERT INTO skein.ledger_checkpoint VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`,
+    [head.id, head.length, note, noteKey(signer, sha256), head.length - (head.length % CHECKPOINT_EVERY)],
+  );
+  return note;
+}
+
+/** The proof that `later` continues `earlier`; null if it does not. */
+export async function continuation(
+  from: Queryable,
+  host: StoredHost,
+  earlier: Root,
+  later: Root,
+): Promise<readonly Uint8Array[] | null> {
+  if (earlier.size === 0) return [];
+  if (earlier.size >= later.size) return earlier.size === later.size && equalBytes(earlier.root, later.root) ? [] : null;
+  const path = await withNodes(from, host, (nodes) => consistencyPath(earlier.size, later.size, nodes, sha256));
+  const claim = { before: earlier.size, rootBefore: earlier.root, size: later.size, root: later.root };
+  return path !== null && checkConsistency({ ...claim, path }, sha256).ok ? path : null;
+}
+
+/** One sentence for each problem. Entries that no checkpoint covers yet are checked against the root of the last commit. */
+export async function checkEntries(from: Queryable, head: LedgerHead, indexes: readonly number[]): Promise<readonly string[]> {
+  const opened = head.note === null ? null : openCheckpoint(head.note, head, await recordedKeys(from, head));
+  if (opened?.ok === false) return [`the newest checkpoint: ${opened.detail}`];
+  const problemOf = async (index: number): Promise<string | null> => {
+    const entry = await entryAt(from, head, index);
+    if (entry === null) return 'is missing';
+    if (entry.pruned) return null;
+    const wrong = wrongBytes(entry);
+    if (wrong !== null) return wrong;
+    const isSigned = opened !== null && index < opened.checkpoint.size;
+    const { size, root } = isSigned ? opened.checkpoint : { size: head.length, root: head.root };
+    const path = await withNodes(from, head, (nodes) => inclusionPath(index, size, nodes, sha256));
+    if (path !== null && checkInclusion({ index, size, root, leaf: entry.leaf, path }, sha256).ok) return null;
+    return `its proof does not lead to the root that was ${isSigned ? 'signed' : 'committed'} last`;
+  };
+  const problems: string[] = [];
+  for (const index of indexes.toSorted((a, b) => a - b)) {
+    const problem = await problemOf(index);
+    if (problem !== null) problems.push(`entry ${index}: ${problem}`);
+  }
+  return problems;
+}
+
+/** Null if the entry, or a node of its path, does not exist. */
+export async function proveEntry(from: Queryable, head: LedgerHead, index: number): Promise<EntryProof | null> {
+  const entry = await entryAt(from, head, index);
+  if (entry === null) return null;
+  if (entry.pruned) throw new PrunedEntryError(index);
+  const opened = head.note === null ? null : openCheckpoint(head.note, head, await recordedKeys(from, head));
+  const isSigned = opened?.ok === true && index < opened.checkpoint.size;
+  const { size, root } = isSigned ? opened.checkpoint : { size: head.length, root: head.root };
+  const path = await withNodes(from, head, (nodes) => inclusionPath(index, size, nodes, sha256));
+  if (path === null) return null;
+  return {
+    origin: originOf(head),
+    index,
+    header: hex(entry.header),
+    bodyHash: hex(entry.bodyHash),
+    body: entry.body === null ? null : hex(entry.body),
+    leaf: hex(entry.leaf),
+    size,
+    root: hex(root),
+    path: path.map(hex),
+    checkpoint: isSigned ? head.note : null,
+  };
+}
+
+async function entryAt(from: Queryable, host: StoredHost, index: number): Promise<StoredEntry | null> {
+  const [row] = await from.query<EntryRow>(`${ENTRIES} AND e.index = $2`, [host.id, index]);
+  return row === undefined ? null : storedEntry(host, row);
+}
+
+/** Runs `compute` once to learn which nodes it reads, and again with them. Null if the ledger does not have them. */
+async function withNodes<T>(from: Queryable, { id }: StoredHost, compute: (nodes: ReadMerkleNode) => T): Promise<T | null> {
+  try {
+    const needed: number[] = [];
+    compute((level, index) => (needed.push((index + 1) * 2 ** level - 1), NO_NODE));
+    const query = 'SELECT index, leaf, nodes FROM skein.ledger_entry WHERE host = $1 AND index = ANY($2)';
+    const rows = await from.query<LedgerPlace & { index: string }>(query, [id, needed]);
+    const places = new Map(rows.map((row) => [Number(row.index), row]));
+    return needed.every((index) => places.has(index)) ? compute(ledgerNodes((index) => places.get(index)!)) : null;
+  } catch (error) {
+    if (error instanceof InvariantError) return null;
+    throw error;
+  }
+}

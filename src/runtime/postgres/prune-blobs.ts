@@ -1,0 +1,81 @@
+/** Deletes the blobs of a fleet that no record, journaled input, ledger entry or kept blob of any partition names. */
+import type { PruneRecord } from '../../ports/history.ts';
+import { bufferOf } from '../embedded/store/history-blocks.ts';
+import { blobNamesIn, type SweptBlobs } from '../embedded/store/prune-blobs.ts';
+import { keptRows, Ranges, timeOf } from '../embedded/store/prune-record.ts';
+import { LIVE_BLOB_AGE_MS_MIN } from '../embedded/store/retention.ts';
+import type { Database, Queryable } from './database.ts';
+import { fleetHeads, inSnapshot, journalIn, rowsOf, type StoredHost, WHOLE_LOG } from './history-rows.ts';
+import { openKeys } from './prune.ts';
+
+const STATEMENT_ROWS = 200;
+/** Storing a blob again renews `used_at`. */
+const IS_OLD = `used_at < least(to_timestamp($2::float8 / 1000), now() - interval '${LIVE_BLOB_AGE_MS_MIN} milliseconds')`;
+
+export interface FleetSweep {
+  readonly fleet: string;
+  /** Blobs that were stored since then, or in the last hour, stay. */
+  readonly before: number;
+  /** For a dry run: nothing is deleted, and these prunings, by the id of their host, are taken as done. */
+  readonly assume?: ReadonlyMap<number, PruneRecord> | undefined;
+  readonly signal?: AbortSignal;
+}
+
+/** Not for an encrypted fleet: it looks for references in the stored bytes. */
+export async function sweepBlobs(database: Database, sweep: FleetSweep): Promise<SweptBlobs> {
+  const unused = await inSnapshot(database, (snapshot) => unusedBlobs(snapshot, sweep));
+  const swept = { blobs: 0, bytes: 0 };
+  const chosen = `FROM skein.blob WHERE owner = $1 AND ${IS_OLD} AND sha256 = ANY($3)`;
+  const size = 'octet_length(content) AS bytes';
+  const statement = sweep.assume === undefined ? `DELETE ${chosen} RETURNING ${size}` : `SELECT ${size} ${chosen}`;
+  for (let at = 0; at < unused.length; at += STATEMENT_ROWS) {
+    const rows = await database.query<{ bytes: number }>(statement, [
+      sweep.fleet,
+      sweep.before,
+      unused.slice(at, at + STATEMENT_ROWS),
+    ]);
+    swept.blobs += rows.length;
+    for (const { bytes } of rows) swept.bytes += bytes;
+  }
+  return swept;
+}
+
+async function unusedBlobs(snapshot: Queryable, { fleet, before, assume, signal }: FleetSweep): Promise<readonly string[]> {
+  const unused = new Set<string>();
+  const kept: string[] = [];
+  const all = `SELECT sha256, ${IS_OLD} AS "isOld" FROM skein.blob WHERE owner = $1`;
+  for await (const { sha256, isOld } of rowsOf<{ sha256: string; isOld: boolean }>(snapshot, all, [fleet, before]))
+    if (isOld) unused.add(sha256);
+    else kept.push(sha256);
+  const mark = (text: string): void => {
+    signal?.throwIfAborted();
+    for (const name of blobNamesIn(text)) if (unused.delete(name)) kept.push(name);
+  };
+  for (const host of unused.size === 0 ? [] : await fleetHeads(snapshot, fleet))
+    for await (const text of textsOf(snapshot, host, assume?.get(host.id))) {
+      mark(text);
+      if (unused.size === 0) return [];
+    }
+  for (const name of kept) {
+    if (unused.size === 0) break;
+    const query = 'SELECT content FROM skein.blob WHERE owner = $1 AND sha256 = $2';
+    for (const { content } of await snapshot.query<{ content: Buffer }>(query, [fleet, name])) mark(content.toString('latin1'));
+  }
+  return [...unused];
+}
+
+async function* textsOf(snapshot: Queryable, host: StoredHost, assume: PruneRecord | undefined): AsyncGenerator<string> {
+  const records = 'SELECT key, value FROM skein.record WHERE host = $1';
+  for await (const { key, value } of rowsOf<{ key: Buffer; value: string }>(snapshot, records, [host.id]))
+    yield* [value, key.toString()];
+  const open = assume === undefined ? new Set<string>() : await openKeys(snapshot, host);
+  let time = 0;
+  for await (const row of journalIn(snapshot, host, WHOLE_LOG)) {
+    if (assume !== undefined && keptRows([row], (time = timeOf(row) ?? time), assume.before, open).removed > 0) continue;
+    yield* [row.inputs, row.writes].map((bytes) => bufferOf(bytes).toString('latin1'));
+  }
+  const pruned = new Ranges(assume?.pruned ?? []);
+  const bodies = 'SELECT index, body FROM skein.ledger_entry WHERE host = $1 AND body IS NOT NULL';
+  for await (const { index, body } of rowsOf<{ index: string; body: Buffer }>(snapshot, bodies, [host.id]))
+    if (!pruned.has(Number(index))) yield body.toString('latin1');
+}

@@ -1,0 +1,57 @@
+/** Gets a pruning into the ledger of a logical host, through its owner or by opening it, and then carries it out. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { canonicalJson, idSource } from '../../kernel/index.ts';
+import type { PruneRecord } from '../../ports/history.ts';
+import { type Opened, StoreError, type TableName } from '../../ports/index.ts';
+import type { ControlAnswer, ControlRequest } from '../embedded/index.ts';
+import type { Database, Queryable } from './database.ts';
+import type { LedgerHead } from './history-rows.ts';
+import { applyPrunings } from './prune.ts';
+import { PostgresStore } from './store.ts';
+
+const POLL_MS = 50;
+const RECORDED_MS_MAX = 60_000;
+
+/** `ask` reaches the host's commands. `head` was read before the plan was made. */
+export async function pruneThroughOwner(
+  database: Database,
+  head: LedgerHead,
+  record: PruneRecord,
+  ask: (request: ControlRequest) => Promise<ControlAnswer>,
+  signal?: AbortSignal,
+): Promise<void> {
+  const answer = await ask({ verb: 'prune', record });
+  if (!answer.ok) throw new StoreError('busy', `its node did not take the request (${answer.detail})`);
+  const deadline = performance.now() + RECORDED_MS_MAX;
+  while ((await applyPrunings(database, head, signal)) < head.length) {
+    if (performance.now() > deadline) throw new StoreError('busy', 'its node has not recorded the pruning: try again');
+    await sleep(POLL_MS, undefined, signal === undefined ? {} : { signal });
+  }
+}
+
+/** `mayOpen` must refuse while a node has the host's lease. A node that gets the lease later fences this process. */
+export async function pruneWithoutOwner(
+  database: Database,
+  head: LedgerHead,
+  record: PruneRecord,
+  mayOpen: (transaction: Queryable) => Promise<boolean>,
+): Promise<void> {
+  const { realm, host, name } = head;
+  const store = new PostgresStore({ database, realm, host, name, journal: 'contracts', mayOpen });
+  const tables = 'SELECT DISTINCT room, "table" FROM skein.record WHERE host = $1';
+  const rows = await database.query<{ room: string; table: string }>(tables, [head.id]);
+  const unread = rows.map(({ room, table }): TableName => [room, table]);
+  const { incarnation } = await new Promise<Opened>((resolve, reject) =>
+    store.open((error, opened) => (opened === null ? reject(error!) : resolve(opened)), unread),
+  );
+  try {
+    const id = idSource(host, incarnation).next();
+    const entries = [{ kind: 'erasure', id, causation: null, time: Date.now(), body: canonicalJson(record) }] as const;
+    await new Promise<void>((resolve, reject) =>
+      store.commit({ sequence: 1, writes: [], entries }, (error) => (error === null ? resolve() : reject(error))),
+    );
+  } finally {
+    await new Promise<void>((resolve) => store.close(resolve));
+  }
+  await applyPrunings(database, head);
+}

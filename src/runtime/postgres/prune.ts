@@ -1,0 +1,167 @@
+/** Plans the pruning of a logical host, and carries out those that its ledger records. Every step can be repeated. */
+import type { PrunePlan, PruneRecord } from '../../ports/history.ts';
+import { LEDGER_KINDS } from '../../protocol/ledger.ts';
+import { bufferOf } from '../embedded/store/history-blocks.ts';
+import type { JournalRow } from '../embedded/store/journal-rows.ts';
+import { wrongBytes } from '../embedded/store/ledger-check.ts';
+import { isNeededToVerify, isOpen, recordOf } from '../embedded/store/prune-plan.ts';
+import { addOpenKeys, keptRows, OPEN_TABLES, parsePruneRecord, timeOf } from '../embedded/store/prune-record.ts';
+import type { Database, Queryable } from './database.ts';
+import { bytesOf, JOURNAL, LEDGER } from './history-index.ts';
+import {
+  ENTRIES,
+  entriesIn,
+  type EntryRow,
+  inSnapshot,
+  journalIn,
+  OF_FLEET,
+  readableEntry,
+  rowsOf,
+  storedEntry,
+  type StoredHost,
+  WHOLE_LOG,
+} from './history-rows.ts';
+import { IS_ERASURE } from './history-tables.ts';
+
+const STATEMENT_ROWS = 2000;
+const KEPT_KINDS = [LEDGER_KINDS.erasure, LEDGER_KINDS.membership].join(', ');
+
+interface Pruning {
+  /** The last entry that was carried out. */
+  readonly entry: number;
+  readonly cutoff: number;
+  readonly settled: number;
+}
+
+export async function pruningOf(from: Queryable, { id }: StoredHost): Promise<Pruning> {
+  const query = 'SELECT entry::float8, cutoff::float8, settled::float8 FROM skein.history_pruning WHERE host = $1';
+  return (await from.query<Pruning>(query, [id]))[0] ?? { entry: -1, cutoff: 0, settled: 0 };
+}
+
+export async function planPrune(snapshot: Queryable, host: StoredHost, before: number): Promise<PrunePlan> {
+  const open = await openKeys(snapshot, host);
+  const { settled } = await pruningOf(snapshot, host);
+  const ranges: { from: number; to: number }[] = [];
+  const plan = { commits: 0, keptOpen: 0, keptDamaged: 0, bytes: 0 };
+  for await (const entry of entriesIn(snapshot, host, { ...WHOLE_LOG, after: [0, settled - 1] })) {
+    const { index, header, bodyHash, body, pruned } = entry;
+    if (pruned) continue;
+    // Pruning a changed entry would destroy the evidence, and the ledger would verify again.
+    if (wrongBytes(entry) !== null) plan.keptDamaged += 1;
+    else if (Number(bufferOf(header).readBigUInt64BE(16)) >= before) break;
+    else if (isNeededToVerify(entry)) continue;
+    else if (isOpen(readableEntry(host, entry), open)) plan.keptOpen += 1;
+    else {
+      if (ranges.at(-1)?.to === index) ranges.at(-1)!.to += 1;
+      else ranges.push({ from: index, to: index + 1 });
+      plan.bytes += header.length + bodyHash.length + body!.length;
+    }
+  }
+  for await (const row of expiredRows(snapshot, host, before, open)) {
+    plan.commits += 1;
+    plan.bytes += bytesOf(row);
+  }
+  return { ...recordOf(before, ranges), ...plan };
+}
+
+/** Carries out the prunings that the ledger records and that are not done yet. Returns the index of the last one, or -1. */
+export async function applyPrunings(database: Database, host: StoredHost, signal?: AbortSignal): Promise<number> {
+  let { entry: done } = await pruningOf(database, host);
+  for (const row of await database.query<EntryRow>(`${ENTRIES} AND e.index > $2 AND ${IS_ERASURE} ORDER BY e.index`, [
+    host.id,
+    done,
+  ])) {
+    const isSound = row.body !== null && wrongBytes(storedEntry(host, row)) === null;
+    const record = isSound ? parsePruneRecord(row.body, row.index) : null;
+    if (record === null) continue;
+    await pruneLedger(database, host, record, signal);
+    await pruneJournal(database, host, record, signal);
+    await finish(database, host, (done = row.index), record);
+  }
+  return done;
+}
+
+/** The keys of unfinished work in all partitions of the fleet, because a message's history can span several. */
+export async function openKeys(snapshot: Queryable, { realm, name, cipher }: StoredHost): Promise<ReadonlySet<string>> {
+  const keys = new Set<string>();
+  const query = `SELECT key, value FROM skein.record
+    WHERE host = ANY (ARRAY(SELECT id FROM skein.host WHERE ${OF_FLEET})) AND room = $3 AND "table" = $4`;
+  for (const [room, table] of OPEN_TABLES)
+    for await (const { key, value } of rowsOf<{ key: Buffer; value: string }>(snapshot, query, [
+      realm,
+      name.split('/')[0],
+      room,
+      table,
+    ]))
+      addOpenKeys(table, key.toString(), cipher?.decrypt(value) ?? value, keys);
+  return keys;
+}
+
+/** The journal rows that a pruning removes. A row without inputs has the time of the row before it, or else of the first. */
+export async function* expiredRows(
+  snapshot: Queryable,
+  host: StoredHost,
+  before: number,
+  open: ReadonlySet<string>,
+): AsyncGenerator<JournalRow> {
+  const waiting: JournalRow[] = [];
+  let time: number | undefined;
+  for await (const row of journalIn(snapshot, host, WHOLE_LOG)) {
+    time = timeOf(row) ?? time;
+    waiting.push(row);
+    if (time === undefined) continue;
+    if (time >= before) return;
+    for (const one of waiting.splice(0)) if (keptRows([one], time, before, open).removed > 0) yield one;
+  }
+}
+
+async function pruneLedger(database: Database, { id }: StoredHost, { pruned }: PruneRecord, signal?: AbortSignal): Promise<void> {
+  const reduce = `UPDATE skein.ledger_entry SET header = '', body_hash = '', body = NULL
+    WHERE host = $1 AND index >= $2 AND index < $3 AND header <> ''`;
+  for (const [from, to] of pruned)
+    for (let index = from; index < to; index += STATEMENT_ROWS) {
+      signal?.throwIfAborted();
+      await database.query(reduce, [id, index, Math.min(to, index + STATEMENT_ROWS)]);
+    }
+}
+
+function pruneJournal(database: Database, host: StoredHost, { before }: PruneRecord, signal?: AbortSignal): Promise<void> {
+  const batch: (readonly [incarnation: number, sequence: number, kind: number])[] = [];
+  const flush = async (): Promise<void> => {
+    const rows = batch.splice(0);
+    await database.query(
+      `DELETE FROM skein.journal j USING unnest($2::bigint[], $3::bigint[], $4::smallint[]) AS old (incarnation, sequence, class)
+       WHERE j.host = $1 AND (j.incarnation, j.sequence, j.class) = (old.incarnation, old.sequence, old.class)`,
+      [host.id, ...[0, 1, 2].map((column) => rows.map((row) => row[column]))],
+    );
+  };
+  return inSnapshot(database, async (snapshot) => {
+    for await (const row of expiredRows(snapshot, host, before, await openKeys(snapshot, host))) {
+      signal?.throwIfAborted();
+      if (batch.push([row.incarnation, row.sequence, row.class]) === STATEMENT_ROWS) await flush();
+    }
+    await flush();
+  });
+}
+
+/** Deletes the index blocks that lead to nothing, except the last of each log, which marks the end of the index. */
+async function finish(database: Database, host: StoredHost, entry: number, { before }: PruneRecord): Promise<void> {
+  const { settled } = await pruningOf(database, host);
+  await database.query(
+    `WITH next AS (
+       SELECT coalesce((
+         SELECT index FROM skein.ledger_entry WHERE host = $1 AND index >= $4 AND index < $2
+           AND CASE WHEN body IS NULL OR length(header) < 2 THEN false ELSE get_byte(header, 1) NOT IN (${KEPT_KINDS}) END
+         ORDER BY index LIMIT 1), $2) AS settled
+     ), emptied AS (
+       DELETE FROM skein.history_block b USING next WHERE host = $1
+         AND EXISTS (SELECT 1 FROM skein.history_block later WHERE later.host = $1 AND later.log = b.log AND later.last > b.last)
+         AND (log = ${LEDGER} AND last[2] < next.settled OR log = ${JOURNAL} AND coalesce(first_at, 0) < $3 AND NOT EXISTS (
+           SELECT 1 FROM skein.journal j WHERE j.host = $1
+             AND (incarnation, sequence) > (after[1], after[2]) AND (incarnation, sequence) <= (last[1], last[2])))
+     )
+     INSERT INTO skein.history_pruning AS old SELECT $1, $2, $3, settled FROM next ON CONFLICT (host) DO UPDATE
+     SET entry = greatest(old.entry, excluded.entry), cutoff = greatest(old.cutoff, excluded.cutoff), settled = excluded.settled`,
+    [host.id, entry, before, settled],
+  );
+}

@@ -1,0 +1,63 @@
+/** The SQL views of docs/reference/sql-views.md. This text is a migration step: change a view in a new one. */
+import { LEDGER_KINDS } from '../../protocol/ledger.ts';
+
+const KINDS = Object.entries(LEDGER_KINDS).map(([name, number]) => `WHEN ${number} THEN '${name}'`);
+const headerNumber = (from: number, bytes: number): string =>
+  `('x' || encode(substring(e.header FROM ${from + 1} FOR ${bytes}), 'hex'))::bit(${bytes * 8})::bigint`;
+const PLACE = `split_part(h.name, '/', 1) AS fleet, coalesce(substring(h.name FROM '/([0-9]{1,9})$'), '0')::integer AS partition`;
+
+// jsonb holds neither U+0000 nor half of a surrogate pair, the only surrogates that JSON.stringify escapes. Escaped backslashes are
+// rewritten first, so that every remaining backslash starts an escape.
+const BACKSLASH = 'chr(92)';
+const STORABLE = `regexp_replace(
+  replace(given, ${BACKSLASH} || ${BACKSLASH}, ${BACKSLASH} || 'u005c'),
+  ${BACKSLASH} || ${BACKSLASH} || 'u(0000|d[89a-f][0-9a-f]{2})', ${BACKSLASH} || ${BACKSLASH} || 'ufffd', 'gi')`;
+
+export const VIEWS: string = `
+  CREATE FUNCTION skein.json_of(given text) RETURNS jsonb LANGUAGE plpgsql IMMUTABLE STRICT AS $$
+    BEGIN RETURN ${STORABLE}::jsonb;
+    EXCEPTION WHEN data_exception OR program_limit_exceeded THEN RETURN NULL; END $$;
+  CREATE FUNCTION skein.text_of(given bytea) RETURNS text LANGUAGE plpgsql IMMUTABLE STRICT AS $$
+    BEGIN RETURN convert_from(given, 'UTF8');
+    EXCEPTION WHEN data_exception THEN RETURN encode(given, 'escape'); END $$;
+
+  CREATE VIEW skein.ledger AS
+    SELECT ${PLACE}, e.index AS entry,
+      CASE WHEN e.header <> '' THEN CASE get_byte(e.header, 1) ${KINDS.join(' ')} END END AS kind,
+      CASE WHEN e.header <> '' THEN to_timestamp(${headerNumber(16, 8)} / 1000.0) END AS at,
+      nullif(nullif(encode(substring(e.header FROM 57 FOR 16), 'hex'), repeat('0', 32)), '') AS causation,
+      skein.json_of(skein.text_of(e.body)) AS body, encode(e.leaf, 'hex') AS hash, e.header = '' AS pruned
+    FROM skein.ledger_entry e JOIN skein.host h ON h.id = e.host AND h.realm = 'flow';
+
+  CREATE VIEW skein.messages AS
+    WITH item AS MATERIALIZED (
+      SELECT ${PLACE}, r.host, r.key, skein.json_of(r.value) AS item
+      FROM skein.host h JOIN skein.record r ON r.host = h.id AND r.room = 'flow' AND r."table" = 'item' WHERE h.realm = 'flow'
+    ), decision AS MATERIALIZED (SELECT fleet, partition, at, body FROM skein.ledger WHERE kind = 'decision')
+    SELECT fleet, partition, right(skein.text_of(key), 32) AS id, left(skein.text_of(key), -33) AS agent, item->>'type' AS type,
+      CASE WHEN jsonb_typeof(item) IS DISTINCT FROM 'object' THEN 'open' WHEN item->>'wait' = 'approval' THEN 'approval'
+        WHEN item->>'wait' = 'suspended' THEN 'waiting' WHEN item->>'running' = 'true' THEN 'running' ELSE 'queued' END AS state,
+      to_timestamp((item->>'at')::numeric / 1000) AS at,
+      (SELECT skein.json_of(skein.json_of(p.value) #>> '{}')->'data' FROM skein.record p
+        WHERE p.host = item.host AND p.room = 'flow' AND p."table" = 'payload' AND p.key = item.key) AS data
+    FROM item WHERE item->'remote' IS NULL AND substring(key FOR 6) <> 'skein-'
+    UNION ALL
+    SELECT fleet, partition, body->>'message', body->>'agent', body->>'took',
+      CASE WHEN body->'gave_up' IS NULL THEN 'completed' ELSE 'failed' END, at, NULL
+    FROM decision WHERE (body->'said' IS NOT NULL OR body->'gave_up' IS NOT NULL) AND body->>'agent' NOT LIKE 'skein-%';
+
+  CREATE VIEW skein.dead_letters AS
+    WITH dead AS MATERIALIZED (
+      SELECT ${PLACE}, skein.text_of(r.key) AS key, skein.json_of(r.value) AS letter
+      FROM skein.host h JOIN skein.record r ON r.host = h.id AND r.room = 'host' AND r."table" = 'dead' WHERE h.realm = 'flow'
+    )
+    SELECT fleet, partition, key, envelope->>'subject' AS agent, letter->>'type' AS type, envelope->>'correlation' AS correlation,
+      letter->>'reason' AS reason, letter->>'detail' AS detail, (letter->>'triesTotal')::bigint AS attempts,
+      to_timestamp((letter->>'at')::numeric / 1000) AS at, envelope->'data' AS data
+    FROM dead, skein.json_of(letter->>'bytes') AS envelope;
+
+  CREATE VIEW skein.costs AS
+    WITH decision AS MATERIALIZED (SELECT fleet, partition, at, body FROM skein.ledger WHERE kind = 'decision')
+    SELECT fleet, partition, body->>'message' AS id, body->>'agent' AS agent, body->>'took' AS type, at,
+      (body->'usage'->>'tokens')::numeric AS tokens, (body->'usage'->>'usd')::numeric AS usd
+    FROM decision WHERE body->'usage' IS NOT NULL`;

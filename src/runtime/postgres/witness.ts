@@ -1,0 +1,71 @@
+/**
+ * One node's part in securing a fleet's ledgers: it signs those that it owns, and countersigns the checkpoints of all of them in a
+ * witness file on its own disk. It signs nothing that does not continue what it has seen, so that file keeps the evidence.
+ */
+import { mkdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import type { Checkpoint } from '../../protocol/index.ts';
+import { parseNote } from '../../protocol/checkpoint.ts';
+import { signerBeside } from '../embedded/store/host-key.ts';
+import { readWitness, WitnessFile } from '../embedded/store/witness.ts';
+import type { Database } from './database.ts';
+import { fleetHeads, type LedgerHead, ledgerName } from './history-rows.ts';
+import { continuation, openCheckpoint, originOf, recordedKeys, signHead } from './ledger-proofs.ts';
+
+/** The witness file of a node. The key that signs checkpoints lies in `signer/` beside it. */
+export function nodeWitnessPath(home: string, fleet: string): string {
+  return join(home, 'cluster', fleet, 'witness', 'seen.db');
+}
+
+/** One pass over the fleet's ledgers. Returns what is wrong with them. */
+export async function witnessLedgers(
+  database: Database,
+  fleet: string,
+  path: string,
+  maySign: (head: LedgerHead) => boolean,
+): Promise<readonly string[]> {
+  const logs = readWitness(path)?.logs ?? [];
+  const heads = await fleetHeads(database, fleet);
+  const problems = logs
+    .filter(({ origin }) => !heads.some((head) => originOf(head) === origin))
+    .map(({ name }) => `the ledger ${name} was countersigned but is missing`);
+  const file = new WitnessFile(path);
+  try {
+    for (const head of heads) {
+      const known = parseNote(logs.find(({ origin }) => origin === originOf(head))?.note ?? '')?.checkpoint ?? null;
+      const problem = await witnessLedger(database, head, known, { file, path, maySign: maySign(head) });
+      if (problem !== null) problems.push(`the ledger ${ledgerName(head)} ${problem}`);
+    }
+  } finally {
+    file.close();
+  }
+  return problems;
+}
+
+async function witnessLedger(
+  database: Database,
+  head: LedgerHead,
+  known: Checkpoint | null,
+  { file, path, maySign }: { readonly file: WitnessFile; readonly path: string; readonly maySign: boolean },
+): Promise<string | null> {
+  const end = { origin: originOf(head), size: head.length, root: head.root };
+  const isContinued = async (earlier: Checkpoint): Promise<boolean> =>
+    (await continuation(database, head, earlier, end)) !== null;
+  if (known !== null && !(await isContinued(known))) return `does not continue the ${known.size} entries that this node has seen`;
+  let newest: { readonly note: string; readonly checkpoint: Checkpoint } | null = null;
+  if (head.note !== null && parseNote(head.note)?.checkpoint.size !== known?.size) {
+    const opened = openCheckpoint(head.note, head, await recordedKeys(database, head));
+    if (!opened.ok) return `has an invalid checkpoint: ${opened.detail}`;
+    if (!(await isContinued(opened.checkpoint))) return `does not continue its checkpoint at ${opened.checkpoint.size}`;
+    newest = { note: head.note, checkpoint: opened.checkpoint };
+  }
+  if (maySign && head.length > Math.max(newest?.checkpoint.size ?? 0, known?.size ?? 0)) {
+    const key = join(dirname(path), 'signer', 'host.key');
+    mkdirSync(dirname(key), { recursive: true });
+    newest = { note: await signHead(database, head, signerBeside(key, end.origin)), checkpoint: end };
+  }
+  if (newest === null || newest.checkpoint.size <= (known?.size ?? 0)) return null;
+  const proof = known === null ? [] : await continuation(database, head, known, newest.checkpoint);
+  const seen = file.look({ name: ledgerName(head), ...newest, prove: (before) => ({ before, path: proof ?? [] }) }, Date.now());
+  return seen.ok ? null : `was rewritten: ${seen.detail}`;
+}

@@ -1,0 +1,104 @@
+import { randomBytes } from 'node:crypto';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { livesOf } from '../../../src/runtime/embedded/store/journal.ts';
+import { PostgresHistory } from '../../../src/runtime/postgres/history.ts';
+import { indexHistory } from '../../../src/runtime/postgres/history-index.ts';
+import { inSnapshot, journalIn, WHOLE_LOG } from '../../../src/runtime/postgres/history-rows.ts';
+import { migrateHistory } from '../../../src/runtime/postgres/history-tables.ts';
+import { Database, PostgresStore } from '../../../src/runtime/postgres/index.ts';
+import { applyPrunings } from '../../../src/runtime/postgres/prune.ts';
+import { sweepBlobs } from '../../../src/runtime/postgres/prune-blobs.ts';
+import { historyConformance } from '../../ports/history.ts';
+import { journalConformance } from '../../ports/journal.ts';
+import { hasPostgres, usePostgres } from './server.ts';
+
+const close = (store) => new Promise((resolve) => store.close(resolve));
+const idOf = (n) => (n + 1).toString(16).padStart(32, '0');
+
+describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
+  const server = usePostgres(['fsync = off']);
+  let database;
+  let hosts = 0;
+  beforeAll(async () => {
+    database = await Database.open({ url: await server().createDatabase() });
+    await migrateHistory(database);
+  });
+  afterAll(() => database.close());
+
+  function bench() {
+    const host = { realm: 'flow', host: randomBytes(6).toString('hex'), name: `shop${(hosts += 1)}`, id: 0 };
+    const stores = [];
+    const mayOpen = async (transaction) => {
+      [{ id: host.id }] = await transaction.query('SELECT id FROM skein.host WHERE host = $1', [host.host]);
+      return true;
+    };
+    const crash = (store) => (store.abandon(), close(store));
+    const replace = `UPDATE skein.ledger_entry SET body = convert_to(replace(convert_from(body, 'UTF8'), $2, $3), 'UTF8') WHERE host = $1`;
+    return {
+      host,
+      store: () => stores[stores.push(new PostgresStore({ database, ...host, journal: 'contracts', mayOpen })) - 1],
+      history: () => new PostgresHistory(database, host),
+      age: () => indexHistory(database, host, { blockRows: 1 }),
+      pruned: () => applyPrunings(database, host),
+      tamper: (text, replacement) => database.query(replace, [host.id, text, replacement]),
+      crash,
+      lives: async () => livesOf(await inSnapshot(database, (within) => Array.fromAsync(journalIn(within, host, WHOLE_LOG))), 0),
+      wait: (promise) => promise,
+      dispose: () => Promise.all(stores.map(crash)),
+    };
+  }
+  historyConformance('a logical host', bench);
+  journalConformance('a logical host', bench);
+
+  async function filled(count, keep, value = () => '1') {
+    const one = bench();
+    const store = one.store();
+    await promisify(store.open.bind(store))();
+    const commits = Array.from({ length: count }, (_, n) => {
+      store.record({ room: 'work', input: { kind: 'timer', key: 't' }, at: 1000 + n, causation: idOf(n), ids: [] }, keep);
+      const entries = [{ kind: 'decision', id: idOf(n), causation: idOf(n), time: 1000 + n, body: '{}' }];
+      const writes = [{ room: 'work', table: 'last', key: 'n', version: 1, value: value(n) }];
+      return promisify(store.commit.bind(store))({ sequence: n + 1, writes, entries });
+    });
+    await Promise.all(commits);
+    await close(store);
+    return one;
+  }
+
+  it('a lookup reads the block that mentions the key and the rows after the last block, and no others', async () => {
+    const { host, history } = await filled(3000, 'full');
+    await indexHistory(database, host);
+    const pages = [];
+    const reader = history();
+    do pages.push(await promisify(reader.mentions.bind(reader))([idOf(1500)], pages.at(-1)?.cursor ?? null));
+    while (pages.at(-1).cursor !== null);
+    expect(pages.map(({ entries, inputs }) => entries.length + inputs.length)).toEqual([1, 0, 1, 0]);
+  });
+
+  it('the window of the journal is bounded, and the gap is named', async () => {
+    const { host, lives } = await filled(1500, 'window');
+    await indexHistory(database, host, { windowBytesMax: 100_000 });
+    const [{ commits, gaps }] = await lives();
+    expect(commits.at(-1).sequence).toBe(1500);
+    expect(commits.length).toBeLessThan(1000);
+    expect(gaps[0]).toBe(`the journal window was exceeded: inputs up to commit ${commits[0].sequence - 1} were discarded`);
+  });
+
+  it('a sweep keeps the blobs that are recent, or named by a record, the journal or a kept blob', async () => {
+    const [journaled, recorded, nested, recent, unused] = ['a', 'b', 'c', 'd', 'e'].map((digit) => digit.repeat(64));
+    const { host } = await filled(2, 'full', (n) => JSON.stringify([journaled, recorded][n]));
+    for (const name of [journaled, recorded, nested, recent, unused])
+      await database.query('INSERT INTO skein.blob VALUES ($1, $2, $3, $4)', [
+        host.name,
+        name,
+        Buffer.from(name === recorded ? nested : 'x'),
+        new Date(name === recent ? Date.now() : 0),
+      ]);
+    const sweep = { fleet: host.name, before: Date.now() + 1000 };
+    expect(await sweepBlobs(database, { ...sweep, assume: new Map() })).toEqual({ blobs: 1, bytes: 1 });
+    expect(await sweepBlobs(database, sweep)).toEqual({ blobs: 1, bytes: 1 });
+    const left = await database.query('SELECT sha256 FROM skein.blob WHERE owner = $1 ORDER BY 1', [host.name]);
+    expect(left.map(({ sha256 }) => sha256)).toEqual([journaled, recorded, nested, recent]);
+  });
+});
