@@ -14,6 +14,7 @@ import type { FleetDefinition, OpenFleetOptions, RunningFleet } from '../types.t
 import { connectCluster } from './client.ts';
 import { startControl } from './control/start.ts';
 import { refuseEmbeddedFleet } from './embedded-fleet.ts';
+import { startHistory } from './history.ts';
 import { recordPath } from './home.ts';
 import { joinCluster } from './join.ts';
 import { nodeReadiness } from './readiness.ts';
@@ -61,6 +62,7 @@ export async function startClusterFleet(
   });
 
   try {
+    plug(await startHistory(node, definition.retention));
     const telemetry = new Metrics();
     const control = plug(await startControl(node));
     const memory = plug(new FleetMemory(home, name, definition.embeddings()));

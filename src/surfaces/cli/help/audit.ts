@@ -1,6 +1,6 @@
 /** The commands that verify, replay and recover recorded work. */
 import { HOME } from '../../shared/flags.ts';
-import { ON_CLUSTER_FLEET } from './cluster-flags.ts';
+import { CLUSTER_HISTORY, ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
 export const AUDIT: Commands = {
@@ -10,6 +10,7 @@ export const AUDIT: Commands = {
     summary: 'Check that a ledger has not been altered',
     description: [
       'Recomputes the hashes and checks the signatures of a ledger: that of a run (default: the newest), of policy changes (`policy`), or of a host or mesh as `--all` names it. Without runs, the default is `--all`. Exits with 1 if anything was changed.',
+      'On a node of a cluster, or with `--store`, it checks every partition and blob of the fleet against the witnesses of its nodes.',
     ],
     flags: {
       against: {
@@ -26,6 +27,7 @@ export const AUDIT: Commands = {
       },
       checkpoint: { type: 'boolean', help: 'Print the newest signed checkpoint; with --all, one that covers every ledger' },
       proof: { type: 'string', value: 'N', help: 'Print an inclusion proof for entry N' },
+      ...CLUSTER_HISTORY,
       ...HOME,
     },
     examples: [
@@ -81,7 +83,8 @@ export const AUDIT: Commands = {
         default: 'the newest run and all hosts',
       },
       all: { type: 'boolean', help: 'With `retry`: every dead letter, oldest first' },
-      ...HOME, ...ON_CLUSTER_FLEET,
+      ...HOME,
+      ...ON_CLUSTER_FLEET,
     },
     examples: [
       ['skein dlq list --run host/flow/orders', 'List the dead letters of a flow'],
@@ -102,6 +105,7 @@ export const AUDIT: Commands = {
       'older-than': { type: 'string', value: 'AGE', help: 'Delete what is older than this, such as 12h or 30d (required)' },
       'dry-run': { type: 'boolean', help: 'Show what would be deleted, and delete nothing' },
       all: { type: 'boolean', help: 'Prune every host; the same as naming none' },
+      ...CLUSTER_HISTORY,
       ...HOME,
     },
     examples: [
@@ -110,6 +114,22 @@ export const AUDIT: Commands = {
     ],
     guide: 'guides/retention.md',
     load: () => import('../commands/prune.ts'),
+  },
+  migrate: {
+    usage: '<fleet>',
+    argumentsMax: 1,
+    summary: 'Move an embedded fleet into PostgreSQL',
+    description: [
+      'Copies a stopped fleet with its open messages, idempotency keys, blobs, ledger and journal, and verifies the copy. Deletes nothing; the embedded copy then refuses to start. Repeat the command after an interruption.',
+    ],
+    flags: {
+      store: CLUSTER_HISTORY['store']!,
+      undo: { type: 'boolean', help: 'Let the embedded copy start again; the database is not changed' },
+      ...HOME,
+    },
+    examples: [['skein migrate support --store postgres://db/skein', 'Move the fleet `support`']],
+    guide: 'guides/audit-clusters.md',
+    load: () => import('../cluster/import.ts'),
   },
   backup: {
     usage: '<file>',
@@ -120,6 +140,7 @@ export const AUDIT: Commands = {
     ],
     flags: {
       keys: { type: 'boolean', help: 'Include the private keys, encrypted with the passphrase in SKEIN_BACKUP_KEY' },
+      local: CLUSTER_HISTORY['local']!,
       ...HOME,
     },
     examples: [['skein backup ../project.backup', 'Write a backup']],
@@ -139,6 +160,7 @@ export const AUDIT: Commands = {
         type: 'boolean',
         help: 'Restore the private keys too, with the passphrase in SKEIN_BACKUP_KEY. The original must then never run again',
       },
+      local: CLUSTER_HISTORY['local']!,
       ...HOME,
     },
     examples: [['skein restore ../project.backup', 'Restore into a new clone']],

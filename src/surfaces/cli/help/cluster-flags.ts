@@ -17,3 +17,6 @@ export const ON_CLUSTER_FLEET: Flags = {
   ...ON_CLUSTER,
   fleet: { type: 'string', value: 'NAME', help: 'Fleet of a cluster', default: 'the only one' },
 };
+
+/** For the commands that read a fleet's history. They reach the cluster themselves, so `local` is not that of `ON_CLUSTER`. */
+export const CLUSTER_HISTORY: Flags = { ...ON_CLUSTER_FLEET, local: { ...ON_CLUSTER['local']! } };

@@ -1,7 +1,7 @@
 /** The commands that start, review, land and inspect runs. */
 import { REVIEW_KINDS } from '../../../protocol/review-kinds.ts';
 import { FAIL_ON, type Flags, HOME, KEY, LIMITS, LISTEN, REMOTE, RUN, YES } from '../../shared/flags.ts';
-import { ON_CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
+import { CLUSTER_HISTORY, ON_CLUSTER, ON_CLUSTER_FLEET } from './cluster-flags.ts';
 import type { Commands } from './command.ts';
 
 const NEWEST = 'The default is the newest run.';
@@ -73,7 +73,8 @@ export const RUNNING: Commands = {
       },
       last: { type: 'string', value: 'N', help: 'For a fleet or flow: number of past events to show', default: '100' },
       full: { type: 'boolean', help: 'Show tool input and output in full' },
-      ...HOME, ...ON_CLUSTER_FLEET,
+      ...HOME,
+      ...ON_CLUSTER_FLEET,
     },
     examples: [
       ['skein logs --follow', 'Watch the newest run'],
@@ -99,7 +100,8 @@ export const RUNNING: Commands = {
       reason: { type: 'string', value: 'TEXT', help: 'Reason for lifting the halt; only with halt/N' },
       ...KEY,
       ...YES,
-      ...HOME, ...ON_CLUSTER,
+      ...HOME,
+      ...ON_CLUSTER,
     },
     examples: [
       ['skein resume', 'Resume the newest run'],
@@ -116,7 +118,8 @@ const DECISION: Flags = {
   all: { type: 'boolean', help: 'Decide on every held change of the run' },
   yes: { type: 'boolean', help: 'Has no effect: this command never asks for confirmation' },
   key: { ...KEY.key, help: 'Sign the decision on a message with this operator key' },
-  ...HOME, ...ON_CLUSTER_FLEET,
+  ...HOME,
+  ...ON_CLUSTER_FLEET,
 };
 const WHICH_TASKS = `${NEWEST} If several changes are held, name the tasks or add \`--all\`.`;
 
@@ -294,6 +297,7 @@ export const INSPECT: Commands = {
     description: ['Lists every recorded step from the first input to the outcome, with its time and who decided it.'],
     flags: {
       run: { type: 'string', value: 'N', help: 'Run to search', default: 'the newest; for a message id, every host' },
+      ...CLUSTER_HISTORY,
       ...HOME,
     },
     examples: [
