@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, messageOf, SkeinError } from '../../../kernel/index.ts';
 import { hostAddress } from '../../../platform/host-address.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
-import type { Metrics } from '../../../runtime/embedded/index.ts';
+import { Metrics } from '../../../runtime/embedded/index.ts';
 import type { PartitionOptions, RateLimit } from '../../flow/core/index.ts';
 import type { Flow } from '../../flow/index.ts';
 import type { ClusterLink, ClusterNode, HeldHost, HostLease, LeasedHost } from '../cluster/types.ts';
@@ -86,7 +86,18 @@ export async function startPartitions(
   const limits = new NodeLimits(takeRate);
   const held = new Set<OpenPartition>();
 
+  // Each partition has its own, or the node would repeat every gauge for each partition that it has ever held.
+  const measured = new Map<Metrics, number>();
+  telemetry.gauges(function* () {
+    for (const [metrics, number] of measured)
+      for (const { metric, labels, value } of metrics.read())
+        yield [`${metric}{partition="${number}"${labels === '' ? '}' : `,${labels.slice(1)}`}`, value];
+  });
+
   const open = async (number: number, lease: HostLease): Promise<HeldHost> => {
+    const metrics = new Metrics();
+    if (!lease.lost.aborted) measured.set(metrics, number);
+    lease.lost.addEventListener('abort', () => measured.delete(metrics), { once: true });
     const partition = await openPartition({
       fleet,
       number,
@@ -98,7 +109,11 @@ export async function startPartitions(
       budgets: services.budgets?.(partitionHost(fleet, number), lease.lost),
       previousHolder: lease.wasAbandoned ? (lease.wasIsolating ? 'isolating' : 'died') : 'survived',
       options: { home: node.home, onFailed: (error) => lease.failed(error) },
+<<<<<<< ours
       internals: { backend: lease.backend, telemetry, isHeld: () => lease.isHeld(), isolate: (run) => lease.isolate(run) },
+=======
+      internals: { backend: lease.backend, telemetry: metrics, isolate: (run) => lease.isolate(run) },
+>>>>>>> theirs
     });
     held.add(partition);
     if (number === 0) {
