@@ -320,14 +320,15 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       },
     });
     opened.push(() => alerts.close());
-    const pruner = backend === undefined ? hostPruner(path, (entry) => host.audit(entry), plan.retention) : null;
-    opened.push(() => pruner?.close());
+    // On a backend the host only records prunings: its node plans them and carries them out.
+    const pruner = hostPruner(path, (entry) => host.audit(entry), backend === undefined ? plan.retention : undefined);
+    opened.push(() => pruner.close());
     if (plan.home !== undefined) {
       // Where there can be no socket its letters wait until it is closed.
       const commands: HostCommands = {
         ...letterCommands(spoken.say),
         ...hostHalts.commands(host),
-        ...pruner?.commands,
+        ...pruner.commands,
         metrics: async () => ({
           ok: true,
           measured: metrics.read(),

@@ -9,7 +9,7 @@ export interface JournalBench {
   /** The process that holds this handle dies now. */
   readonly crash: (store: Store & Journal) => Promise<void> | void;
   /** What is journaled, read while nobody holds the partition. */
-  readonly lives: () => readonly JournaledLife[];
+  readonly lives: () => readonly JournaledLife[] | Promise<readonly JournaledLife[]>;
   readonly wait: <T>(promise: Promise<T>) => Promise<T>;
   readonly dispose: () => Promise<void> | void;
 }
@@ -46,7 +46,7 @@ export function journalConformance(name: string, makeBench: () => JournalBench):
       second.record(timer(4), 'window');
       await commit(second, 1, 3);
       await close(second);
-      expect(bench.lives()).toEqual([
+      expect(await bench.lives()).toEqual([
         {
           incarnation,
           records: [],
@@ -76,7 +76,7 @@ export function journalConformance(name: string, makeBench: () => JournalBench):
       for (const input of inputs) store.record(input, 'full');
       await commit(store, 1, 1);
       await close(store);
-      expect(bench.lives().at(-1)).toMatchObject({ commits: [{ inputs }], gaps: [] });
+      expect((await bench.lives()).at(-1)).toMatchObject({ commits: [{ inputs }], gaps: [] });
     });
 
     it('drops what waits for a commit when its host dies', async () => {
@@ -89,10 +89,10 @@ export function journalConformance(name: string, makeBench: () => JournalBench):
       await open(next);
       await commit(next, 1, 2);
       await close(next);
-      expect(bench.lives().find((life) => life.incarnation === incarnation)!.commits).toEqual([
+      expect((await bench.lives()).find((life) => life.incarnation === incarnation)!.commits).toEqual([
         { sequence: 1, inputs: [], writes: [put(1)] },
       ]);
-      expect(bench.lives().at(-1)!.commits[0]!.inputs).toEqual([]);
+      expect((await bench.lives()).at(-1)!.commits[0]!.inputs).toEqual([]);
     });
 
     it('names inputs that a contract keeps out of it', async () => {
@@ -102,7 +102,9 @@ export function journalConformance(name: string, makeBench: () => JournalBench):
       store.record(timer(2), 'none');
       await commit(store, 1, 1);
       await close(store);
-      expect(bench.lives().at(-1)!.gaps).toEqual([expect.stringMatching(/^2 of timer before commit 1 were not journaled/)]);
+      expect((await bench.lives()).at(-1)!.gaps).toEqual([
+        expect.stringMatching(/^2 of timer before commit 1 were not journaled/),
+      ]);
     });
   });
 }

@@ -17,6 +17,7 @@ import { SEGMENT_TABLE } from './segment.ts';
  */
 export const LAYOUT: number = 4;
 const APPLICATION_ID = 0x536b6569; // "Skei"
+const RAISED_BY_TRIGGER = 1811;
 const BUSY_MS = 5000; // longer than any checkpoint; only openers and the owner ever write
 
 /** `note`: a signed checkpoint. `journal`: by commit, and by what may be dropped first (0 is kept, 1 is the window); sequence 0 holds the records of the opening (0, or 2
@@ -171,6 +172,7 @@ export function storeError(path: string, cause: unknown): StoreError {
       { cause },
     );
   }
+  if (extended === RAISED_BY_TRIGGER) return new StoreError('failed', text, { cause }); // see history-moved.ts
   if (code === BUSY) {
     return new StoreError('busy', `${path} is being written by another process (${text}): wait for it or end it`, { cause });
   }
