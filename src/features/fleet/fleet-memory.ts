@@ -6,7 +6,7 @@ import { ClosedError } from '../../kernel/index.ts';
 import { hostId } from '../../platform/host-address.ts';
 import { NonRetryableError } from '../flow/index.ts';
 import { MemoryRefused } from '../memory/errors.ts';
-import type { Embeddings, Memory } from '../memory/index.ts';
+import type { Embeddings, Memory, MemoryOptions } from '../memory/index.ts';
 import { MEMORY_REALM } from '../memory/location.ts';
 import { PendingLearns } from './fleet-memory-pending.ts';
 import { memoryHost } from './names.ts';
@@ -20,14 +20,14 @@ export class FleetMemory implements RecallStore {
   readonly pending: PendingLearns;
   readonly #home: string;
   readonly #host: string;
-  readonly #semantic: { readonly embeddings?: Embeddings };
+  readonly #options: Partial<MemoryOptions>;
   readonly #learning = new Set<Promise<unknown>>();
   #opening: Promise<Memory> | null = null;
   #memory: Memory | null = null;
   #isClosed = false;
 
-  constructor(home: string, fleet: string, embeddings?: Embeddings) {
-    this.#semantic = embeddings === undefined ? {} : { embeddings };
+  constructor(home: string, fleet: string, embeddings?: Embeddings, options: Partial<MemoryOptions> = {}) {
+    this.#options = embeddings === undefined ? options : { ...options, embeddings };
     this.#home = home;
     this.#host = memoryHost(fleet);
     this.pending = new PendingLearns(home, this.#host);
@@ -77,7 +77,7 @@ export class FleetMemory implements RecallStore {
   async #open(): Promise<Memory> {
     try {
       const { openMemory } = await import('../memory/open.ts');
-      const options = { home: this.#home, host: this.#host, config: { defaultScopes: SHARED }, ...this.#semantic };
+      const options = { home: this.#home, host: this.#host, config: { defaultScopes: SHARED }, ...this.#options };
       return (this.#memory = await openMemory(options));
     } catch (error) {
       this.#opening = null;
@@ -90,7 +90,7 @@ export class FleetMemory implements RecallStore {
     const request = await given;
     const opened = await this.open();
     // After a long outage the key may have expired, although the first attempt stored the memory.
-    const isOld = Date.now() - since > KEY_KEPT_MS;
+    const isOld = this.#options.shared === undefined && Date.now() - since > KEY_KEPT_MS;
     const stored = isOld
       ? opened.engrams().find((one) => one.author === agent && one.text === request.text && one.at >= since)
       : undefined;

@@ -21,6 +21,8 @@ export interface RecallStore {
   search(request: memory.RecallRequest, caller: Caller): Promise<readonly string[]>;
   /** Null once it is erased. Synchronous, so that a handler that runs again reaches its next stored step without a pause. */
   read(id: string): memory.EngramRecord | null;
+  /** Of a replica: fetches what other nodes have learned. */
+  catchUp?(signal: AbortSignal): Promise<void>;
   /** Stores a memory once per idempotency key and returns its id. `since` is when the agent committed it. */
   learn(request: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string>;
   /** Holds requests until they are learned, so that their text is not in the fleet's history. */
@@ -48,6 +50,8 @@ export function memoryMethods(
     async recall(query) {
       const request = accepted(memory.RecallIntent, query, 'the query of recall()');
       const ids = await ctx.step('recall', () => store.search(request, callerOf(ctx, address)), { ledger: true });
+      // The step may have run on another node.
+      if (store.catchUp !== undefined && ids.some((id) => store.read(id) === null)) await ctx.busy(store.catchUp(ctx.signal));
       return ids.flatMap((id) => store.read(id) ?? []);
     },
     learn(fact) {

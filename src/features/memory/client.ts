@@ -34,7 +34,8 @@ import type { Contract, Envelope } from '../../protocol/index.ts';
 import type { Metrics } from '../../runtime/embedded/index.ts';
 import { type Card, cardText } from './card.ts';
 import { guarded } from '../../platform/callbacks.ts';
-import type { OpenHost } from '../../platform/open-host.ts';
+import { awaitWrite, type Consistency, consistentRecall } from './consistency.ts';
+import type { MemoryHost, StoreLink } from './shared/link.ts';
 import type { CheckedOptions, MemoryOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
 import type { EmbeddingStatus } from './io/index.ts';
@@ -95,7 +96,9 @@ export interface MemoryCaller {
 export class Memory {
   readonly identity: MemoryIdentity;
   readonly agent: string;
-  readonly #host: OpenHost;
+  readonly #host: MemoryHost;
+  readonly #link: Pick<StoreLink, 'sync' | 'flush'> | null;
+  readonly #consistency: Consistency;
   readonly #index: { close(): void };
   readonly #metrics: Metrics;
   readonly #vectors: Pick<Memory, 'embed'>;
@@ -116,7 +119,8 @@ export class Memory {
     identity: MemoryIdentity,
     agent: string,
     opened: {
-      readonly host: OpenHost;
+      readonly host: MemoryHost;
+      readonly link: Pick<StoreLink, 'sync' | 'flush'> | null;
       readonly index: { close(): void };
       readonly metrics: Metrics;
       readonly vectors: { embed(options: { readonly timeoutMs?: number }): Promise<EmbeddingStatus> };
@@ -133,6 +137,8 @@ export class Memory {
     this.identity = identity;
     this.agent = agent;
     this.#host = opened.host;
+    this.#link = opened.link;
+    this.#consistency = { ...opened.plan.consistency };
     this.#index = opened.index;
     this.#metrics = opened.metrics;
     this.#vectors = opened.vectors;
@@ -160,6 +166,7 @@ export class Memory {
     checkArgument('learn', 'caller', caller, aCaller);
     const answer = (await this.#host.say(memory.LearnIntent, said, headersOf(caller))) as unknown as memory.MemoryAnswer;
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
+    await awaitWrite(this.#consistency, answer, (...args) => this.held(...args));
     return answer.id!;
   }
 
@@ -371,8 +378,12 @@ export class Memory {
   /**
    * Searches by keywords and filters. Returns up to `limit` memories (default: 20), and `gaps` that explain what was not found.
    */
-  async recall(request: memory.RecallRequest, caller?: MemoryCaller): Promise<memory.Recalled> {
-    return this.#requestEvent(memory.RecallIntent, withShortText(request), undefined, ANSWER_MS, caller);
+  async  recall(request: memory.RecallRequest, caller?: MemoryCaller): Promise<memory.Recalled> {
+    return consistentRecall(this.#consistency, withShortText(request), (asked) => {
+      // The actor waits as long for other replicas, and then says how many answered.
+      const within = (asked as memory.RecallRequest | null)?.level === undefined ? ANSWER_MS : 2 * ANSWER_MS;
+      return this.#requestEvent(memory.RecallIntent, asked, undefined, within, caller);
+    });
   }
 
   /**
@@ -526,6 +537,16 @@ export class Memory {
     return this.#requestEvent(memorySync.SyncIntent, { scope, peer }, () => `sync ${peer} ${scope}`);
   }
 
+  /** Syncs with the `redis` server, or with the cluster's database, and rejects if that fails. Without either it does nothing. */
+  async syncStore(): Promise<void> {
+    await this.#link?.sync();
+  }
+
+  /** @internal Like `syncStore`, but only if the store lacks something. */
+  async flushStore(): Promise<void> {
+    await this.#link?.flush();
+  }
+
   /** Routes messages for the peer's agent to that peer. */
   async meet(peer: Pick<Met, 'address' | 'agent'>): Promise<void> {
     checkArgument('meet', 'peer', peer, is.object);
@@ -648,6 +669,7 @@ export class Memory {
   ): Promise<Extract<memory.MemoryAnswer, { ok: true }>> {
     const answer = await this.say(contract, data, by);
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
+    await awaitWrite(this.#consistency, answer, (...args) => this.held(...args));
     return answer;
   }
 

@@ -2,6 +2,7 @@
 export { AUTHOR, type MemoryIdentity, memoryIdentity } from './keys.ts';
 export { Memory, type MemoryStats, type Placing } from './client.ts';
 export type { KeptMemory } from './core/index.ts';
+export type { Consistency } from './consistency.ts';
 export type { Erasure } from './forget.ts';
 export { openMemory } from './open.ts';
 export { type Sharing, sharing } from './sharing.ts';

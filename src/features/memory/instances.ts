@@ -32,7 +32,7 @@ export async function followInstances(
   opened: Memory,
   register: Register,
   records: RecordSource,
-  { home, config }: MemoryOptions,
+  { home, config, nats }: MemoryOptions,
 ): Promise<() => void> {
   const { address, keys } = opened.identity;
   const scopes = [`agent/${opened.agent.slice(opened.agent.indexOf('/') + 1)}`, 'universal'];
@@ -63,7 +63,7 @@ export async function followInstances(
 
   const adopt = async (other: Announcement): Promise<void> => {
     if (other.agent !== own.agent || other.address === address) return;
-    if (!existsSync(join(home, 'hosts', idOf(other.address)))) return; // it was deleted
+    if (nats === undefined && !existsSync(join(home, 'hosts', idOf(other.address)))) return; // it was deleted
     for (const [i, scope] of scopes.entries()) {
       // oxlint-disable-next-line no-await-in-loop -- each is one commit
       await opened.letHold(scope, other, { authors: [other.key, ...(other.authors[i] ?? [])] }).catch((error: unknown) => {

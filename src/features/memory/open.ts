@@ -27,6 +27,8 @@ import { Memory } from './client.ts';
 import { Vectors } from './embeddings-vectors.ts';
 import { MemoryMetrics } from './health.ts';
 import { followInstances } from './instances.ts';
+import { StoreLink } from './shared/link.ts';
+import { redisSharing } from './shared/redis.ts';
 import { StreamBus } from './stream-bus.ts';
 import { acceptStreams, syncCommands } from './stream-endpoint.ts';
 import { MemoryStore } from './storage/memory-store.ts';
@@ -77,6 +79,8 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const streams = new StreamBus(options);
   const opened = Promise.withResolvers<OpenHost>();
   const ready = Promise.withResolvers<Memory>();
+  const sharing = options.redis === undefined ? options.shared : redisSharing(options.redis, realm, agent, passphrase);
+  const link = sharing === undefined ? null : new StoreLink(sharing, opened.promise, () => remembered.settled());
   store.onDamaged = repairs(home, opened.promise, metrics);
   let file: SqliteStore | null = null;
   let scrubbing: Promise<void> = Promise.resolve();
@@ -88,11 +92,16 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     await new Promise<void>((resolve, reject) => file!.scrub((error) => (error === null ? resolve() : reject(error))));
   };
   const committed = (writes: readonly RecordWrite[], loaded: boolean): void => {
+    if (link !== null && writes.some(({ table }) => table === 'log')) link.changed();
     if (!due && !loaded && writes.some(({ table, value }) => table === memory.ERASED_TABLE && value !== null)) {
       due = true;
       scrubbing = scrubbing.catch(() => {}).then(scrub);
       scrubbing.catch(() => {}); // `erase` reports the error
     }
+  };
+  const scrubbed = async (): Promise<void> => {
+    await link?.sync();
+    await scrubbing;
   };
   const room = (): MemoryRoom => {
     const { address: host, keys: author, secret } = identity;
@@ -101,6 +110,8 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       listeners: options.onResolved === undefined ? [] : [agent],
       handler: options.onConflict !== undefined,
       arbiter: peers === 'machine' ? 'register' : 'ledger',
+      // Erasing from a compacted scope rewrites all of it in the shared store.
+      ...(link === null ? {} : { retention: Infinity }),
     };
     return new MemoryRoom({
       crypto,
@@ -112,6 +123,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       config: { ...own, ...config },
       folds: foldsOf(options),
       stored: records,
+      relay: link?.turns,
       isOffline: peers === 'none' && options.bus === undefined,
     });
   };
@@ -122,6 +134,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       rooms: [room],
       home,
       peers,
+      ...(options.nats === undefined ? {} : { nats: options.nats }),
       rules: [{ kind: 'effect', name: `${memory.MEMORY_ROOM}.*` }],
       policy: () => gate,
       activities: {
@@ -136,7 +149,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       onCommitted: committed,
       ...(options.onFailed === undefined ? {} : { onFailed: options.onFailed, waitsForSpace: true }),
       commands: () => ({
-        ...memoryCommands(ready.promise, () => scrubbing, passphrase, options),
+        ...memoryCommands(ready.promise, scrubbed, passphrase, options),
         ...(options.brief === true ? {} : syncCommands(ready.promise, passphrase, config.region ?? null)),
       }),
       overlay: streams,
@@ -159,21 +172,25 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       if ((error as { code?: string }).code !== 'busy') throw error; // the process that holds the store purges it on close
     });
   };
-  const remembered = new Memory(identity, agent, {
-    host,
+  const linked = link?.wrap(host) ?? host;
+  const remembered: Memory = new Memory(identity, agent, {
+    host: linked,
     index,
     metrics,
     stored: records,
     plan: options,
     settled,
-    scrubbed: () => scrubbing,
+    scrubbed,
+    link,
     vectors,
   });
   try {
     vectors.start();
     await remembered.settled(); // finishes the work of a process that was killed
+    await link?.start();
   } catch (error) {
-    await host.close();
+    await linked.close();
+    index.close();
     await vectors.close();
     throw error;
   }

@@ -3,11 +3,13 @@ import type { memory } from '../../contracts/index.ts';
 import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../../kernel/index.ts';
 import { withoutNulls } from '../../platform/host-options.ts';
 import type { ConflictRules, MemoryConfig } from './core/index.ts';
-import type { Bus, Membership } from '../../ports/index.ts';
+import type { Bus, Membership, NatsPlace } from '../../ports/index.ts';
 import type { Envelope, Refusal } from '../../protocol/index.ts';
+import type { Consistency } from './consistency.ts';
 import { anEmbeddings, type Embeddings } from './embeddings.ts';
 import type { Similar } from './io/index.ts';
 import { checkedRules, guardedMerge, type MergeFunction } from './merge-functions.ts';
+import type { Sharing } from './shared/link.ts';
 
 /** The options of `openMemory`. */
 export interface MemoryOptions {
@@ -23,6 +25,17 @@ export interface MemoryOptions {
   readonly config?: Partial<Omit<MemoryConfig, 'conflicts'>> & { readonly conflicts?: Partial<ConflictRules> };
   /** `machine`: sync shared scopes with the other hosts of this state directory. Default: `none`. */
   readonly peers?: 'machine' | 'none';
+  /**
+   * A NATS server, such as `nats://10.0.0.5:4222`. The agent's instances then sync live on all machines that reach the server and have
+   * the same `realm.seed` in their state directory.
+   */
+  readonly nats?: string | NatsPlace;
+  /** How many replicas a read or a write waits for. A call that does not reach them rejects with `MemoryRefused`. Default: none. */
+  readonly consistency?: Consistency;
+  /** A Redis or Valkey server, as `redis://` or `rediss://` URL, through which replicas sync without being open at the same time. */
+  readonly redis?: string;
+  /** @internal Shared stores other than `redis`. */
+  readonly shared?: Sharing;
   readonly bus?: Bus & Membership & { verify(envelope: Envelope, again: boolean): Refusal | null };
   /** Turns on semantic recall: an OpenAI-compatible endpoint or an AI SDK model. Default: the `SKEIN_EMBEDDINGS_*` variables, else off. */
   readonly embeddings?: Embeddings;
@@ -84,6 +97,8 @@ const CONFIG: OptionRules<MemoryConfig> = {
   arbiter: is.oneOf('ledger', 'register'),
 };
 
+const aLevel = is.oneOf('local', 'one', 'quorum', 'all');
+
 const RULES: OptionRules<MemoryOptions> = {
   home: is.required(is.path),
   agent: is.text,
@@ -91,6 +106,10 @@ const RULES: OptionRules<MemoryOptions> = {
   host: is.rule('a name that stays inside the state directory', (value) => typeof value === 'string' && isInside(value)),
   config: is.shape<MemoryConfig>(CONFIG),
   peers: is.oneOf('machine', 'none'),
+  nats: (value, name) => (typeof value === 'string' ? is.text : is.object)(value, name), // `openHost` checks the fields
+  consistency: is.shape<Consistency>({ read: aLevel, write: aLevel, timeoutMs: is.integer(1, 30_000) }),
+  redis: (value, name) => (isRedisUrl(value) ? null : `"${name}" must be a redis:// or rediss:// URL`), // it may hold a password
+  shared: is.object,
   bus: is.object,
   embeddings: anEmbeddings,
   similar: is.rule('an object with a method near()', (value) => typeof (value as Partial<Similar>).near === 'function'),
@@ -109,7 +128,9 @@ const RULES: OptionRules<MemoryOptions> = {
 export function checkedMemoryOptions(given: MemoryOptions, owner = 'openMemory'): CheckedOptions {
   const checked = withoutNulls(given);
   checkOptions<MemoryOptions>(owner, checked, RULES);
-  const { config, onConflict, ...rest } = checked;
+  if (checked.nats !== undefined && (checked.peers === 'none' || checked.bus !== undefined))
+    throw new InvalidOptionError(`${owner}: "nats" cannot be combined with "bus" or with peers: "none"`);
+  const { config, onConflict, ...rest } = checked.nats === undefined ? checked : { ...checked, peers: 'machine' as const };
   const options = { ...rest, ...(onConflict === undefined ? {} : { onConflict: guardedMerge(onConflict) }) };
   if (config === undefined) return options;
   const { conflicts, ...data } = withoutNulls(config, ['region', 'discovery']);
@@ -119,6 +140,10 @@ export function checkedMemoryOptions(given: MemoryOptions, owner = 'openMemory')
   } catch (cause) {
     throw new InvalidOptionError(`${owner}: "config" must be plain data (${messageOf(cause)})`, { cause });
   }
+}
+
+function isRedisUrl(value: unknown): boolean {
+  return typeof value === 'string' && /^rediss?:\/\//.test(value) && (URL.parse(value)?.hostname ?? '') !== '';
 }
 
 function isNumber(value: unknown): boolean {

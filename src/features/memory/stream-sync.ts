@@ -112,7 +112,8 @@ export async function syncOverStream(
     if (other.secret < own.secret) shareSecret(plan.home, other.secret); // both end up with the smaller one
     if (served === null) {
       const bus = { ...inProcessBus({ now: () => Date.now(), onUndelivered: () => {} }), verify: () => null };
-      opened = await openMemory({ ...plan, brief: true, bus });
+      const { nats: _, ...offline } = plan;
+      opened = await openMemory({ ...offline, ...(plan.nats === undefined ? {} : { peers: 'none' }), brief: true, bus });
       endpoint = await connectPeer(opened, route, transfer);
     } else endpoint = await served.connect(route, transfer, (reason) => line.abort(reason));
     const { memory } = endpoint;

@@ -16,6 +16,8 @@ export interface ScopeSettings {
   readonly replicas: readonly memory.Replica[];
   /** Keys of hosts that wrote to it too and are met by others. */
   readonly authors?: readonly string[];
+  /** It syncs through a shared store. Every key may then write to it, for any agent: access to the store is the credential. */
+  readonly isRelayed?: boolean;
   /** It never leaves this region; null: it may be anywhere. */
   readonly region: string | null;
   /** Of a federation; null where the name says whose it is. */
@@ -124,7 +126,7 @@ export function holdersOf(scope: string, { replicas, region, members }: ScopeSet
 /** Keys that may write here beside the host's own. */
 export function mayAuthor(key: string, scope: string, settings: ScopeSettings): boolean {
   const { members, former } = settings;
-  if (isLocal(scope)) return false;
+  if (isLocal(scope)) return settings.isRelayed === true;
   // The id of a federation ends with the key of who founded it, so that nobody else can write who is in it.
   if (scope.startsWith('control/')) return scope.endsWith(`~${key.slice(0, 16)}`);
   if (members !== null) {
@@ -133,8 +135,8 @@ export function mayAuthor(key: string, scope: string, settings: ScopeSettings): 
   return writesTo(key, settings);
 }
 
-function writesTo(key: string, { replicas, authors = [] }: ScopeSettings): boolean {
-  return replicas.some((each) => each.key === key) || authors.includes(key);
+function writesTo(key: string, { replicas, authors = [], isRelayed = false }: ScopeSettings): boolean {
+  return isRelayed || replicas.some((each) => each.key === key) || authors.includes(key);
 }
 
 /** How many operations of a log count. */

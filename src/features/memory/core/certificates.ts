@@ -14,15 +14,17 @@ import type { Scopes } from './scopes.ts';
 
 const CHECKED_MAX = 10_000;
 
-/** Whether a statement has the votes that these rules ask for; signatures are checked once. */
-export function certifier(config: MemoryConfig, own: Uint8Array): Reading['certified'] {
+/** Whether a statement has the votes that these rules ask for; signatures are checked once. `anyReplica`: without voters, any
+ *  replica's vote counts, or each new replica of a shared store would add one to every memory. */
+export function certifier(config: MemoryConfig, own: Uint8Array, anyReplica = false): Reading['certified'] {
   const voters = new Set(config.voters.length === 0 ? [hex(own)] : config.voters);
   const checked = new Map<string, boolean>();
   return (scope, statement, votes) => {
     const agreed = new Set<string>();
     for (const vote of votes) {
       const [key, signature] = Array.isArray(vote) ? (vote as readonly unknown[]) : [];
-      if (!(key instanceof Uint8Array) || !(signature instanceof Uint8Array) || !voters.has(hex(key))) continue;
+      if (!(key instanceof Uint8Array) || !(signature instanceof Uint8Array)) continue;
+      if (!voters.has(hex(key)) && !(anyReplica && config.voters.length === 0)) continue;
       const name = `${hex(statement)} ${hex(signature)} ${hex(key)}`;
       let holds = checked.get(name);
       if (holds === undefined) {

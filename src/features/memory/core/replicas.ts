@@ -156,6 +156,13 @@ export class Replicas implements Part {
     return this.#transfers.list();
   }
 
+  /** The scope was replaced, and not by a peer's snapshot. */
+  replaced(name: string, turn: Turn): void {
+    this.#equal.delete(name);
+    this.#cuts.delete(name);
+    for (const peer of this.#syncs.peersOf(name)) this.#syncs.beginAgain(peer, name, turn);
+  }
+
   /** Something was written or came: old operations may be cut. */
   moved(scope: string, turn: Turn): void {
     const { now, out } = turn;

@@ -30,6 +30,7 @@ import { Loading } from './lazy-load.ts';
 import type { Handling, Part, Turn } from './part.ts';
 import { Primaries } from './primaries.ts';
 import { Recalls } from './recalls.ts';
+import { Relay, type RelayJobs } from './relay.ts';
 import { Replicas, type Trouble } from './replicas.ts';
 import { Rights } from './rights.ts';
 import { Scopes } from './scopes.ts';
@@ -59,6 +60,8 @@ export interface MemoryOptions {
   readonly stored?: RecordSource;
   /** No peer is reached without a request, so replicated scopes need not be loaded either. */
   readonly isOffline?: boolean;
+  /** The work of syncing with shared stores. */
+  readonly relay?: RelayJobs | undefined;
 }
 
 export type MemoryQuestion =
@@ -105,6 +108,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
   readonly #federations: Federations;
   readonly #recalls: Recalls;
   readonly #replicas: Replicas;
+  readonly #relay: Relay | null;
   readonly #syncs: Syncs;
   readonly #parts: readonly Part[];
   readonly #handles: ReadonlyMap<string, Handling>;
@@ -129,12 +133,13 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     folds = new Map(),
     stored,
     isOffline = false,
+    relay,
   }: MemoryOptions) {
     const full = { ...DEFAULTS, ...config };
     const problem = configProblem(full);
     assert(problem === null, `invalid memory configuration: ${problem}`);
     const ceiling = (author: string): number => full.ceilings[author] ?? 1000;
-    const certified = certifier(full, keys.publicKey);
+    const certified = certifier(full, keys.publicKey, relay !== undefined);
     const rules = { conflicts: full.conflicts, functional: new Set(full.functional), ceiling, certified };
     this.#stored = stored;
     this.coldTables = stored === undefined ? [] : ['log', memory.ENGRAM_TABLE];
@@ -174,6 +179,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     const trust = new TrustBook(full, federations, this.#scopes);
     this.#replicas = new Replicas(this.#scopes, full, this.#syncs, host);
     this.#recalls = new Recalls(this.#scopes, engrams, trust, this.#replicas);
+    this.#relay = relay === undefined ? null : new Relay(this.#scopes, relay, (name, turn) => this.#replicas.replaced(name, turn));
     this.#parts = [
       engrams,
       federations,
@@ -189,6 +195,7 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
       new Loading(this.#scopes, (scope, turn) => this.#replicas.moved(scope, turn)),
       new Certificates(this.#scopes, full, primitives, keys),
       ...(primaries === null ? [] : [primaries]),
+      ...(this.#relay === null ? [] : [this.#relay]),
     ];
     const handles = this.#parts.flatMap((each) => each.handles);
     this.#handles = new Map(handles.map((each) => [each.contract.type, each]));
@@ -223,7 +230,10 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
       const { instance } = envelope.data as { readonly instance?: string };
       const speaker = speakerOf(envelope.source, instance, this.#operators);
       const answer = this.#handles.get(envelope.type)!.handle(envelope.data as never, { ...turn, speaker, envelope });
-      if (answer !== null) out.answer(answer);
+      if (answer !== null) {
+        this.#relay?.answered(envelope, answer, turn);
+        out.answer(answer);
+      }
     } else {
       const part = this.#parts.find(({ name }) => input.key.startsWith(`${name}/`));
       if (input.kind === 'timer') part?.timer?.(input.key, turn);

@@ -533,7 +533,7 @@ export class Scopes {
     const speaker: ScopeRules['speaker'] = (key, named) => {
       const text = texts.get(key) ?? hex(key);
       texts.set(key, text);
-      if (text === this.#own) return named;
+      if (text === this.#own || this.settings(name).isRelayed === true) return named;
       const elsewhere = wholeOf(name) === UNIVERSAL && !this.#voices.maySpeakFor(text, named);
       return !elsewhere && maySpeakFor(text, named, name, this.settings(name)) ? named : null;
     };

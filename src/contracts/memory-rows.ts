@@ -1,0 +1,45 @@
+/** Rows on a server that several replicas read in the order of their last change. */
+
+/** What a store has seen. */
+export interface RowsHead {
+  /** Random, chosen by the first write, so that a store that was emptied is recognized. Empty until then. */
+  readonly id: string;
+  /** The version of the row that was written last. */
+  readonly version: number;
+}
+
+export interface SharedRow {
+  readonly key: string;
+  /** Higher than that of every row that was written before it. */
+  readonly version: number;
+  readonly bytes: Uint8Array;
+}
+
+export interface RowWrite {
+  readonly key: string;
+  /** Null deletes the row. Readers are not told. */
+  readonly bytes: Uint8Array | null;
+  /** The version that the row must have; 0 if it must not exist; null if any will do. */
+  readonly expected: number | null;
+}
+
+export interface RowsWrite {
+  /** The `id` that the store must have. */
+  readonly id: string;
+  /** The version that the store must have; null if any will do. */
+  readonly version: number | null;
+  readonly rows: readonly RowWrite[];
+  /** Keys that must not be claimed yet, and their values. A claim is permanent. */
+  readonly claims: ReadonlyMap<string, string>;
+}
+
+export interface SharedRows {
+  /** For messages; without credentials. */
+  readonly name: string;
+  /** The first `limit` rows with a version above `after`, in order, and the head at the same moment. */
+  read(after: number, limit: number): Promise<{ readonly head: RowsHead; readonly rows: readonly SharedRow[] }>;
+  /** Atomic. False, with nothing written, if one of the conditions does not hold. */
+  write(write: RowsWrite): Promise<boolean>;
+  /** The value of a claim, or null. */
+  claimed(key: string): Promise<string | null>;
+}

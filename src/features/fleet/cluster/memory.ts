@@ -1,0 +1,80 @@
+/** A fleet's memory on a node: a local replica that PostgreSQL fills, and that writes to PostgreSQL before it acknowledges. */
+import { type Database, despiteOutage } from '../../../runtime/postgres/index.ts';
+import type { Embeddings, Memory } from '../../memory/index.ts';
+import { type Cipher, passphraseCipher } from '../../memory/shared/cipher.ts';
+import { FleetMemory } from '../fleet-memory.ts';
+import type { RecallStore } from '../recall.ts';
+import type { FleetDefinition } from '../types.ts';
+import { PendingRows } from './memory-pending.ts';
+import { PostgresRows } from './memory-tables.ts';
+import type { ClusterNode, FleetSettings, NodePlugin } from './types.ts';
+
+/** Encrypts the memory in the database. `passphrase` encrypts the node's replica. Default for both: `SKEIN_MEMORY_KEY`. */
+export type MemoryCipher = Cipher & { readonly passphrase?: string };
+
+export interface ClusterMemory extends RecallStore, NodePlugin {
+  open(): Promise<Memory>;
+}
+
+/** Resolves once the replica has everything that the database holds. `stopping` ends the waits for an unavailable database. */
+export async function startMemory(
+  node: ClusterNode,
+  definition: Pick<FleetDefinition, 'embeddings'>,
+  stopping: AbortSignal,
+  cipher?: MemoryCipher,
+): Promise<ClusterMemory> {
+  let problem: string | null = null;
+  const onProblem = (now: string | null): void => {
+    problem = now === null ? null : `the memory cannot sync: ${now}`;
+    if (problem !== null) node.report('warn', problem);
+  };
+  const { database, fleet, home } = node;
+  const parts = { database, fleet, home, cipher, embeddings: definition.embeddings(), stopping, onProblem };
+  const { replica, pending } = await replicaOf(parts);
+  const opened = await replica.open();
+  node.monitor({
+    degraded: () => (problem === null ? [] : [problem]),
+    metrics: () => Object.entries(replica.metrics()).map(([metric, value]) => ({ metric, labels: '', value })),
+  });
+  return {
+    pending,
+    open: () => replica.open(),
+    close: () => replica.close(),
+    read: (id) => replica.read(id),
+    catchUp: (signal) => despiteOutage(() => opened.syncStore(), signal),
+    search: (request, caller) =>
+      despiteOutage(async () => {
+        const ids = await replica.search(request, caller);
+        await opened.flushStore(); // the node that takes the handler over must find them
+        return ids;
+      }, caller.signal),
+    learn: (request, caller, since) => despiteOutage(() => replica.learn(request, caller, since), caller.signal),
+  };
+}
+
+/** Copies the memory of the stopped embedded fleet in `home` into the database. Repeating it changes nothing. */
+export async function importMemory(database: Database, fleet: FleetSettings, home: string, cipher?: MemoryCipher): Promise<void> {
+  const parts = { database, fleet, home, cipher, embeddings: false, stopping: AbortSignal.abort(), onProblem: () => {} } as const;
+  const { replica } = await replicaOf(parts);
+  await replica.openIfStored().finally(() => replica.close());
+}
+
+async function replicaOf(parts: {
+  readonly database: Database;
+  readonly fleet: FleetSettings;
+  readonly home: string;
+  readonly cipher: MemoryCipher | undefined;
+  readonly embeddings: Embeddings | undefined;
+  readonly stopping: AbortSignal;
+  readonly onProblem: (problem: string | null) => void;
+}): Promise<{ readonly replica: FleetMemory; readonly pending: PendingRows }> {
+  const { database, fleet, home, onProblem } = parts;
+  const cipher = parts.cipher ?? passphraseCipher(fleet.id);
+  const rows = await PostgresRows.open(database, fleet.name);
+  const pending = new PendingRows(database, fleet.name, cipher, parts.stopping);
+  await pending.adopt(home);
+  const stores = [{ rows, cipher, selects: (scope: string) => !/^(control|collective)\//.test(scope) }];
+  const passphrase = parts.cipher?.passphrase;
+  const options = { shared: { stores, isAuthoritative: true, onProblem }, ...(passphrase === undefined ? {} : { passphrase }) };
+  return { replica: new FleetMemory(home, fleet.name, parts.embeddings, options), pending };
+}

@@ -1,0 +1,277 @@
+/**
+ * What a shared store holds of a replica's scopes, and what it lacks. A row is a signed segment of one log, or the snapshot of a scope
+ * that was compacted. A snapshot replaces all earlier rows of its scope.
+ *
+ *   row   u8 kind · length of the scope's name · the name · a segment (`log`) or a snapshot (`snapshot`)
+ */
+import { memory } from '../../../contracts/index.ts';
+import { concat, hex, type Json, sha256Hex, utf8 } from '../../../kernel/index.ts';
+import type { RowWrite, SharedRow } from '../../../contracts/memory-rows.ts';
+import { wholeOf } from './access.ts';
+import type { EngramScope } from './engram-scope.ts';
+import { ByteReader, ByteWriter } from './lanes.ts';
+import { type Log, readSegment, type Segment, writeSegment } from './log.ts';
+import { KINDS, type LogName, OperationReader } from './operation.ts';
+import type { RelayTurn } from './relay.ts';
+import type { Scope } from './scope.ts';
+import { mergeSnapshot, readSnapshot, Snapshot } from './snapshot.ts';
+
+const [SEGMENT, SNAPSHOT] = [1, 2];
+const SEGMENT_BYTES = 131_072;
+const BATCH_BYTES = 4_194_304;
+const AUTHORS_MAX = 900; // the list is passed on to peers, whose contract takes 1,000
+/** What a step costs, in operations that are folded. */
+const [ROW_COST, RECORD_COST] = [20, 2];
+
+/** A row that cannot be taken. */
+export class BadRow extends Error {}
+
+export interface Outgoing {
+  readonly rows: readonly RowWrite[];
+  /** It replaces a whole scope, so the store must not have changed since it was read. */
+  readonly isExclusive: boolean;
+  /** The store lacks more than this. */
+  readonly hasMore: boolean;
+}
+
+interface StoredSegment {
+  readonly version: number;
+  readonly from: number;
+  readonly to: number;
+  readonly stripped: number;
+  readonly signature: Uint8Array;
+}
+
+interface StoredLog {
+  /** How far its rows reach without a gap. */
+  length: number;
+  readonly rows: Map<string, StoredSegment>;
+  /** Rows beyond a gap, by their first sequence. A rewritten row is read after those that follow it. */
+  readonly waiting: Map<number, { readonly row: SharedRow; readonly segment: Segment }[]>;
+  /** The number of erased operations at which all rows were last found to lack them. */
+  clean: number;
+}
+
+interface StoredScope {
+  readonly logs: Map<string, StoredLog>;
+  readonly isCompacted: boolean;
+}
+
+export class RelayIndex {
+  readonly #selects: (scope: string) => boolean;
+  readonly #stored: Map<string, StoredScope> = new Map();
+
+  constructor(selects: (scope: string) => boolean) {
+    this.#selects = selects;
+  }
+
+  /** Takes rows in the order of their versions. Yields what each step costs; `turn.at` is the current turn. @throws BadRow */
+  *take(rows: readonly SharedRow[], turn: { readonly at: RelayTurn }): Generator<number, void> {
+    for (const row of rows) {
+      const from = new ByteReader(row.bytes);
+      const kind = from.byte();
+      const name = String.fromCodePoint(...from.raw(from.whole()));
+      if (from.bad || (kind !== SEGMENT && kind !== SNAPSHOT)) throw new BadRow(`row ${row.key} has an unknown format`);
+      if (!this.shares(name, turn.at)) continue;
+      if (kind === SNAPSHOT) {
+        yield* this.#takeSnapshot(name, row.bytes.subarray(from.at), turn);
+        continue;
+      }
+      const segment = readSegment(from);
+      if (segment === null) throw new BadRow(`row ${row.key} of ${name} is damaged`);
+      yield* this.#takeSegment(name, row, segment, turn);
+    }
+  }
+
+  /** A scope that is restricted to a region, or belongs to a federation, has its own rules for who holds it. */
+  shares(name: string, { scopes }: RelayTurn): boolean {
+    const { region, members } = scopes.settings(name);
+    return region === null && members === null && this.#selects(wholeOf(name));
+  }
+
+  /** Whether the store has the operation that created this memory. */
+  has(id: string, { scopes }: RelayTurn): boolean {
+    const held = scopes.of(id);
+    const log = held?.scope.logOf(id.slice(0, 16)) ?? null;
+    return log !== null && this.#logOf(held!.name, log.name).length > Number.parseInt(id.slice(17), 36);
+  }
+
+  /** What to write next. Erased text is removed only once its erasure is in the store, or readers would wait for the text. */
+  outgoing(turn: RelayTurn): Outgoing {
+    const held = [...turn.scopes.names()].flatMap((name) => (this.shares(name, turn) ? (turn.scopes.get(name) ?? []) : []));
+    const whole = held.find((each) => this.#needsSnapshot(each));
+    if (whole !== undefined) return { rows: this.#replacement(whole), isExclusive: true, hasMore: true };
+    const rows: RowWrite[] = [];
+    let bytes = 0;
+    for (const { name, scope } of held) {
+      for (const log of scope.logs) {
+        for (const row of segmentRows(name, log, this.#logOf(name, log.name).length, 0)) {
+          if (bytes > BATCH_BYTES) return { rows, isExclusive: false, hasMore: true };
+          rows.push(row);
+          bytes += row.bytes!.length;
+        }
+      }
+    }
+    for (const { name, scope } of held) for (const log of scope.logs) for (const row of this.#erased(name, log)) rows.push(row);
+    return { rows, isExclusive: false, hasMore: false };
+  }
+
+  *#takeSegment(name: string, row: SharedRow, segment: Segment, turn: { readonly at: RelayTurn }): Generator<number, void> {
+    const stored = this.#logOf(name, segment.name);
+    if (segment.from > stored.length) {
+      const others = stored.waiting.get(segment.from) ?? [];
+      stored.waiting.set(segment.from, [...others.filter((each) => each.row.key !== row.key), { row, segment }]);
+      return;
+    }
+    const ready = [{ row, segment }];
+    for (let next = ready.pop(); next !== undefined; next = ready.pop()) {
+      const { from, count, stripped, signature } = next.segment;
+      const taken = admit(name, [segment.name], turn.at).scope.take(next.segment, turn.at.now, true);
+      if (!taken.ok) throw new BadRow(`row ${next.row.key} of ${name} is damaged (${taken.reason})`);
+      const to = from + count;
+      const { key, version } = next.row;
+      stored.rows.set(key, { version, from, to, stripped: stripped.length, signature: Uint8Array.from(signature) });
+      stored.clean = 0;
+      for (; stored.length < to; stored.length++) {
+        ready.push(...(stored.waiting.get(stored.length + 1) ?? []));
+        stored.waiting.delete(stored.length + 1);
+      }
+      yield ROW_COST + taken.added;
+    }
+  }
+
+  *#takeSnapshot(name: string, bytes: Uint8Array, turn: { readonly at: RelayTurn }): Generator<number, void> {
+    const older = admit(name, [], turn.at);
+    const cuts = yield* readSnapshot([bytes], older.scope, true);
+    if (cuts === null) throw new BadRow(`the snapshot of ${name} is damaged`);
+    const names = cuts.map((cut) => cut.name);
+    admit(name, names, turn.at);
+    const { scopes } = turn.at;
+    const next = scopes.arriving(name);
+    const put = (table: string, key: string, value: Json | null): void => turn.at.out.put(table, key, value);
+    const save = (): void => next.logs.save((key, value) => put('log', key, value), 1);
+    const { outcome, erased } = yield* mergeSnapshot(cuts, older.scope, next.scope, turn.at.now, save);
+    if (outcome === 'merged') {
+      const before = scopes.replace(name, next, turn.at);
+      turn.at.replaced(name);
+      for (const _ of scopes.tidy(before, put)) yield RECORD_COST;
+      while (next.behind) yield Infinity;
+      if (erased) put(memory.ERASED_TABLE, hex(next.scope.hash.subarray(0, 8)), name);
+    } else for (const _ of next.logs.forget((key) => put('log', key, null))) yield RECORD_COST;
+    if (outcome === 'forged') throw new BadRow(`the snapshot of ${name} contradicts what its authors signed`);
+    this.#stored.set(name, { logs: new Map(), isCompacted: cuts.length > 0 });
+    for (const cut of cuts) this.#logOf(name, cut.name).length = cut.mark.length;
+  }
+
+  /** Compacted operations cannot be written as segments, whether to add them or to remove their text. */
+  #needsSnapshot({ name, scope }: EngramScope): boolean {
+    const lengthOf = (log: Log): number => this.#logOf(name, log.name).length;
+    if (scope.logs.some((log) => log.base > lengthOf(log))) return true;
+    const isCompacted = this.#scopeOf(name).isCompacted || scope.logs.some(({ base }) => base > 0);
+    return isCompacted && scope.logs.some((log) => erases(log, lengthOf(log)) || this.#staleRows(name, log).length > 0);
+  }
+
+  #replacement({ name, scope }: EngramScope): RowWrite[] {
+    const snapshot = { key: sha256Hex(name), bytes: rowBytes(SNAPSHOT, name, snapshotOf(scope)), expected: null };
+    const rows = [snapshot, ...scope.logs.flatMap((log) => Array.from(segmentRows(name, log, log.base, null)))];
+    const kept = new Set(rows.map(({ key }) => key));
+    const old = [...this.#scopeOf(name).logs.values()].flatMap(({ rows: placed, waiting }) =>
+      Array.from(placed.keys()).concat([...waiting.values()].flat().map(({ row }) => row.key)),
+    );
+    return [...rows, ...old.filter((key) => !kept.has(key)).map((key) => ({ key, bytes: null, expected: null }))];
+  }
+
+  #erased(name: string, log: Log): RowWrite[] {
+    return this.#staleRows(name, log).map(([key, { from, to, signature, version }]) => ({
+      key,
+      bytes: segmentBytes(name, log.between(from, to, signature)),
+      expected: version,
+    }));
+  }
+
+  /** The rows that hold text which is erased here. */
+  #staleRows(name: string, log: Log): [string, StoredSegment][] {
+    const stored = this.#logOf(name, log.name);
+    if (log.stripped.size === stored.clean) return [];
+    const stale = [...stored.rows].filter(([, { from, to, stripped }]) => {
+      let count = 0;
+      for (let sequence = from; sequence < to; sequence++) if (log.stripped.has(sequence)) count += 1;
+      return count > stripped;
+    });
+    if (stale.length === 0) stored.clean = log.stripped.size;
+    return stale;
+  }
+
+  #scopeOf(name: string): StoredScope {
+    const stored = this.#stored.get(name) ?? { logs: new Map(), isCompacted: false };
+    this.#stored.set(name, stored);
+    return stored;
+  }
+
+  #logOf(name: string, log: LogName): StoredLog {
+    const [{ logs }, key] = [this.#scopeOf(name), keyOf(log)];
+    const stored = logs.get(key) ?? { length: 0, rows: new Map(), waiting: new Map(), clean: 0 };
+    logs.set(key, stored);
+    return stored;
+  }
+}
+
+/** Opens the scope for the authors of these logs. */
+function admit(name: string, logs: readonly LogName[], { scopes, now, out }: RelayTurn): EngramScope {
+  const settings = scopes.settings(name);
+  const { authors = [] } = settings;
+  const own = hex(scopes.keys.publicKey);
+  const added = logs.map(({ author }) => hex(author)).filter((key) => key !== own && !authors.includes(key));
+  if (settings.isRelayed !== true || (added.length > 0 && authors.length < AUTHORS_MAX)) {
+    const all = [...authors, ...[...new Set(added)].slice(0, Math.max(0, AUTHORS_MAX - authors.length))];
+    scopes.configure(wholeOf(name), { ...settings, isRelayed: true, authors: all }, now, out);
+  }
+  return scopes.use(name, out);
+}
+
+function* segmentRows(name: string, log: Log, start: number, expected: 0 | null): Generator<RowWrite, void> {
+  for (let from = start; from < log.signed;) {
+    const segment = log.segment(from, SEGMENT_BYTES);
+    if (segment === null) return;
+    const key = sha256Hex(`${name} ${keyOf(log.name)} ${from} ${segment.count}`);
+    yield { key, bytes: segmentBytes(name, segment), expected };
+    from += segment.count;
+  }
+}
+
+function erases(log: Log, from: number): boolean {
+  const operation = new OperationReader();
+  for (let sequence = from; sequence < log.signed; sequence++) {
+    log.read(sequence, operation);
+    if (KINDS[operation.kind] === 'erase') return true;
+  }
+  return false;
+}
+
+function snapshotOf(scope: Scope): Uint8Array {
+  const [snapshot, to] = [new Snapshot(scope), new ByteWriter()];
+  for (let part = 0; ; part++) {
+    const { bytes, last } = snapshot.part(part);
+    to.raw(bytes);
+    if (last) return to.taken();
+  }
+}
+
+function segmentBytes(name: string, segment: Segment): Uint8Array {
+  const to = new ByteWriter();
+  writeSegment(to, segment);
+  return rowBytes(SEGMENT, name, to.taken());
+}
+
+/** Names of scopes are ASCII. */
+function rowBytes(kind: number, name: string, content: Uint8Array): Uint8Array {
+  const to = new ByteWriter();
+  to.byte(kind);
+  to.whole(name.length);
+  to.raw(utf8(name));
+  return concat(to.taken(), content);
+}
+
+function keyOf({ author, epoch }: LogName): string {
+  return `${hex(author)}/${epoch}`;
+}

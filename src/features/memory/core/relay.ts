@@ -1,0 +1,76 @@
+/**
+ * Lets the code that exchanges operations with a shared store work on the scopes, in turns of the actor. Operations can be larger than
+ * a message, so the work is handed over beside the message that asks for a turn.
+ *
+ * Durable: the idempotency keys of memories that the shared store does not have yet (`claim`).
+ */
+import { memory } from '../../../contracts/index.ts';
+import { sha256Hex } from '../../../kernel/index.ts';
+import type { StoredRecord } from '../../../ports/index.ts';
+import { type Contract, defineContract, type Envelope, Type } from '../../../protocol/index.ts';
+import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
+import type { Scopes } from './scopes.ts';
+
+const CLAIM_TABLE = 'claim';
+
+/** Only a host's own process sends it. */
+export const RelayIntent: Contract<{ job: number }> = defineContract(
+  'memory.intent.relay.v1',
+  Type.Object({ job: Type.Integer() }, { additionalProperties: false }),
+  { durability: 'ephemeral', journal: 'none' },
+);
+
+export interface RelayTurn extends Turn {
+  readonly scopes: Scopes;
+  /** Idempotency keys by the id of their memory. */
+  readonly claims: ReadonlyMap<string, string>;
+  dropClaim(id: string): void;
+  /** The scope was replaced by its merge with a snapshot. */
+  replaced(scope: string): void;
+}
+
+export interface RelayJobs {
+  /** Whether a `learn` with an idempotency key is stored once among all replicas. */
+  readonly deduplicates: boolean;
+  run(job: number, turn: RelayTurn): void;
+}
+
+export class Relay implements Part {
+  readonly name = 'relay';
+  readonly handles: readonly Handling[] = [on(RelayIntent, ({ job }, heard) => this.#run(job, heard))];
+  readonly #scopes: Scopes;
+  readonly #jobs: RelayJobs;
+  readonly #replaced: (scope: string, turn: Turn) => void;
+  readonly #claims: Map<string, string> = new Map();
+
+  constructor(scopes: Scopes, jobs: RelayJobs, replaced: (scope: string, turn: Turn) => void) {
+    [this.#scopes, this.#jobs, this.#replaced] = [scopes, jobs, replaced];
+  }
+
+  load({ table, key, value }: StoredRecord): void {
+    if (table === CLAIM_TABLE) this.#claims.set(key, value as string);
+  }
+
+  /** Commits the key with the memory, so that a replica that returns after a crash can still find out that it lost. */
+  answered({ type, id, source, idempotencyKey }: Envelope, answer: memory.MemoryAnswer, { out }: Turn): void {
+    if (!this.#jobs.deduplicates || type !== memory.LearnIntent.type || idempotencyKey === id || !answer.ok) return;
+    const key = claimKey(source, idempotencyKey);
+    this.#claims.set(answer.id!, key);
+    out.put(CLAIM_TABLE, answer.id!, key);
+  }
+
+  #run(job: number, heard: Heard): memory.MemoryAnswer {
+    const { speaker, now, ctx, out } = heard;
+    if (!speaker.operator) return no('denied', `${speaker.name} may not sync with a shared store: only an operator may`);
+    const dropClaim = (id: string): void => {
+      if (this.#claims.delete(id)) out.put(CLAIM_TABLE, id, null);
+    };
+    const replaced = (scope: string): void => this.#replaced(scope, heard);
+    this.#jobs.run(job, { now, ctx, out, scopes: this.#scopes, claims: this.#claims, dropClaim, replaced });
+    return { ok: true };
+  }
+}
+
+export function claimKey(agent: string, idempotencyKey: string): string {
+  return sha256Hex(JSON.stringify([agent, idempotencyKey]));
+}

@@ -1,0 +1,130 @@
+/** Connects an open memory to its shared stores: syncs in the background, and makes requests wait for the stores where they must. */
+import { memory } from '../../../contracts/index.ts';
+import { type Json, messageOf } from '../../../kernel/index.ts';
+import type { OpenHost } from '../../../platform/open-host.ts';
+import type { Contract } from '../../../protocol/index.ts';
+import { claimKey } from '../core/relay.ts';
+import { Exchange, type SharedStore } from './exchange.ts';
+import { Turns } from './turns.ts';
+
+const POLL_MS = 1000;
+const CHANGED_MS = 50; // what is written together goes together
+const READS: ReadonlySet<string> = new Set([memory.RecallIntent.type, memory.ContextIntent.type]);
+
+export interface Sharing {
+  readonly stores: readonly SharedStore[];
+  /** Every read and write waits for the stores, and idempotency keys hold among all replicas. Otherwise only erasures wait. */
+  readonly isAuthoritative: boolean;
+  /** Called when a background sync fails for a new reason, and with null when one succeeds again. */
+  readonly onProblem: (problem: string | null) => void;
+  readonly close?: () => void;
+}
+
+export type MemoryHost = Pick<OpenHost, 'say' | 'ask' | 'bus' | 'address' | 'close'>;
+
+export class StoreLink {
+  readonly turns: Turns;
+  readonly #sharing: Sharing;
+  readonly #exchanges: readonly Exchange[];
+  #timer: NodeJS.Timeout | undefined;
+  #isSoon = false;
+  #isRunning = false;
+  #problem: string | null = null;
+
+  constructor(sharing: Sharing, host: Promise<OpenHost>, settled: () => Promise<void>) {
+    this.#sharing = sharing;
+    this.turns = new Turns(host, sharing.isAuthoritative);
+    const discard = async (id: string): Promise<void> => {
+      const opened = await host;
+      // If a policy forbids this, the duplicate stays.
+      await opened.say(memory.EraseIntent, { id, copies: false, reason: 'duplicate' }, { source: opened.address });
+      await settled();
+    };
+    this.#exchanges = sharing.stores.map((store) => new Exchange(store, { turns: this.turns, settled, discard }));
+  }
+
+  /** Resolves once the replica is filled. */
+  async start(): Promise<void> {
+    await this.sync();
+    this.#isRunning = true;
+    this.#schedule(POLL_MS);
+  }
+
+  /** Operations were committed. */
+  changed(): void {
+    for (const exchange of this.#exchanges) exchange.changed();
+    if (!this.#isSoon && this.#problem === null) this.#schedule(CHANGED_MS);
+  }
+
+  sync(): Promise<void> {
+    return allOf(this.#exchanges.map((exchange) => exchange.sync()));
+  }
+
+  flush(): Promise<void> {
+    return allOf(this.#exchanges.map((exchange) => exchange.flush()));
+  }
+
+  /** The host as the memory's client uses it. */
+  wrap(host: OpenHost): MemoryHost {
+    return {
+      address: host.address,
+      bus: host.bus,
+      ask: (room, question) => host.ask(room, question),
+      say: (contract, data, spoken) =>
+        this.#sharing.isAuthoritative ? this.#say(host, contract, data, spoken) : host.say(contract, data, spoken),
+      close: async () => {
+        const wasRunning = this.#isRunning;
+        this.#isRunning = false;
+        clearTimeout(this.#timer);
+        // The replica keeps what the stores lack, and sends it when it is next open.
+        if (wasRunning) await this.flush().catch((error: unknown) => this.#report(messageOf(error)));
+        this.#sharing.close?.();
+        await host.close();
+      },
+    };
+  }
+
+  async #say<T>(host: OpenHost, contract: Contract<T>, data: T, spoken: Parameters<typeof host.say<T>>[2]): Promise<Json> {
+    if (READS.has(contract.type)) {
+      await this.sync();
+      return host.say(contract, data, spoken);
+    }
+    const { source, idempotencyKey } = spoken ?? {};
+    const isKeyed = contract.type === memory.LearnIntent.type && source !== undefined && idempotencyKey !== undefined;
+    const claimed = async (): Promise<string | null> => (isKeyed ? this.#exchanges[0]!.store.rows.claimed(claimKey(source, idempotencyKey)) : null);
+    if (contract.type !== memory.LearnIntent.type) await this.sync(); // it may be about what another replica has just learned
+    const first = await claimed();
+    if (first !== null) return { ok: true, id: first, token: first };
+    const answer = (await host.say(contract, data, spoken)) as unknown as memory.MemoryAnswer;
+    if (!answer.ok) return answer;
+    for (const exchange of this.#exchanges) exchange.changed();
+    await this.sync();
+    const id = await claimed();
+    return (id === null ? answer : { ...answer, id, token: id }) as Json;
+  }
+
+  #schedule(ms: number): void {
+    if (!this.#isRunning) return;
+    clearTimeout(this.#timer);
+    this.#isSoon = ms === CHANGED_MS;
+    this.#timer = setTimeout(() => void this.#poll(), ms).unref();
+  }
+
+  async #poll(): Promise<void> {
+    this.#isSoon = false;
+    const problem = await this.sync().then(() => null, messageOf);
+    if (this.#isRunning) this.#report(problem);
+    if (!this.#isSoon) this.#schedule(POLL_MS);
+  }
+
+  #report(problem: string | null): void {
+    if (problem !== this.#problem) this.#sharing.onProblem(problem);
+    this.#problem = problem;
+  }
+}
+
+/** Rejects only once all have ended. */
+async function allOf(promises: readonly Promise<void>[]): Promise<void> {
+  await Promise.allSettled(promises);
+  await Promise.all(promises);
+}

@@ -1,0 +1,20 @@
+/** The shared stores behind the option `redis`: one for the realm's scope `universal`, and one for the agent's own. */
+import { sha256Hex } from '../../../kernel/index.ts';
+import { warn } from '../../../platform/callbacks.ts';
+import { RedisRows, RedisServer } from '../../../runtime/redis/index.ts';
+import { passphraseCipher } from './cipher.ts';
+import type { Sharing } from './link.ts';
+
+export function redisSharing(url: string, realm: string, agent: string, passphrase: string): Sharing {
+  const server = new RedisServer(url);
+  const cipher = passphraseCipher(realm, passphrase);
+  const stores = ['universal', `agent/${agent.slice(agent.indexOf('/') + 1)}`].map((scope) => ({
+    rows: new RedisRows(server, `skein:memory:{${realm}:${sha256Hex(scope).slice(0, 32)}}`),
+    cipher,
+    selects: (name: string) => name === scope,
+  }));
+  const onProblem = (problem: string | null): void => {
+    if (problem !== null) warn(`the memory of ${agent} keeps its changes until it can sync: ${problem}`);
+  };
+  return { stores, isAuthoritative: false, onProblem, close: () => server.close() };
+}

@@ -1,0 +1,62 @@
+/** Runs work on a memory's scopes in turns of its actor. */
+import type { memory } from '../../../contracts/index.ts';
+import type { OpenHost } from '../../../platform/open-host.ts';
+import { RelayIntent, type RelayJobs, type RelayTurn } from '../core/relay.ts';
+import { MemoryRefused } from '../errors.ts';
+
+const TURN_COST = 1000; // operations that are folded in one turn, or what costs as much
+
+export class Turns implements RelayJobs {
+  readonly deduplicates: boolean;
+  readonly #host: Promise<OpenHost>;
+  readonly #jobs = new Map<number, (turn: RelayTurn) => void>();
+  #count = 0;
+
+  constructor(host: Promise<OpenHost>, deduplicates: boolean) {
+    [this.#host, this.deduplicates] = [host, deduplicates];
+  }
+
+  run(job: number, turn: RelayTurn): void {
+    this.#jobs.get(job)?.(turn);
+  }
+
+  /** What `work` throws rejects the promise and does not stop the host. */
+  async once<T>(work: (turn: RelayTurn) => T): Promise<T> {
+    const [host, job] = [await this.#host, (this.#count += 1)];
+    const result = Promise.withResolvers<T>();
+    result.promise.catch(() => {}); // it is awaited once the turn is committed
+    this.#jobs.set(job, (turn) => {
+      try {
+        result.resolve(work(turn));
+      } catch (error) {
+        result.reject(error);
+      }
+    });
+    try {
+      const answer = (await host.say(RelayIntent, { job }, { source: host.address })) as unknown as memory.MemoryAnswer;
+      if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
+      return await result.promise;
+    } finally {
+      this.#jobs.delete(job);
+    }
+  }
+
+  /** Runs a generator that yields the cost of each step, over as many turns as that takes. */
+  async stepwise(begin: (turn: { readonly at: RelayTurn }) => Generator<number, void>): Promise<void> {
+    let running: { readonly turn: { at: RelayTurn }; readonly steps: Generator<number, void> } | undefined;
+    const step = (at: RelayTurn): boolean => {
+      const turn = running?.turn ?? { at };
+      if (turn.at.scopes !== at.scopes) throw new MemoryRefused('unavailable', 'the memory was reloaded during a sync: retry');
+      turn.at = at;
+      running ??= { turn, steps: begin(turn) };
+      for (let left = TURN_COST; left > 0;) {
+        const { done, value } = running.steps.next();
+        if (done === true) return true;
+        left -= value;
+      }
+      return false;
+    };
+    // oxlint-disable-next-line no-await-in-loop -- turn after turn
+    while (!(await this.once(step)));
+  }
+}

@@ -1,0 +1,61 @@
+/** A connection to Redis or Valkey that is opened by the first command, and again after it broke. */
+import { messageOf } from '../../kernel/index.ts';
+import { StoreError } from '../../ports/index.ts';
+
+const CONNECT_MS = 5000;
+const COMMAND_MS = 30_000;
+const REFUSED = /^(WRONGPASS|NOAUTH|NOPERM|WRONGTYPE|OOM|ERR)\b/;
+
+interface Connection {
+  send(command: readonly (string | Buffer)[]): Promise<unknown>;
+  destroy(): void;
+}
+
+export class RedisServer {
+  /** For messages; without the credentials. */
+  readonly name: string;
+  readonly #url: string;
+  #connection: Promise<Connection> | null = null;
+
+  constructor(url: string) {
+    this.#url = url;
+    this.name = `Redis at ${new URL(url).host}`;
+  }
+
+  /** Strings in the answer arrive as buffers. @throws StoreError */
+  async send(command: readonly (string | Buffer)[]): Promise<unknown> {
+    const connecting = (this.#connection ??= this.#connect());
+    const late = Promise.withResolvers<never>();
+    const timer = setTimeout(() => late.reject(new Error(`no answer within ${COMMAND_MS / 1000} s`)), COMMAND_MS);
+    try {
+      return await Promise.race([connecting.then((connection) => connection.send(command)), late.promise]);
+    } catch (cause) {
+      if (this.#connection === connecting) this.close();
+      if (cause instanceof StoreError) throw cause;
+      const why = messageOf(cause) || String((cause as NodeJS.ErrnoException).code);
+      if (REFUSED.test(why)) throw new StoreError('failed', `${this.name} refused the request: ${why}`, { cause });
+      throw new StoreError('busy', `${this.name} is unavailable: ${why}`, { cause });
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  close(): void {
+    void this.#connection?.then((connection) => connection.destroy()).catch(() => {}); // it never opened
+    this.#connection = null;
+  }
+
+  async #connect(): Promise<Connection> {
+    const { createClient, RESP_TYPES } = await import('@redis/client').catch((cause: unknown) => {
+      throw new StoreError('failed', 'syncing through Redis requires an optional package: run npm install @redis/client', { cause });
+    });
+    const client = createClient({ url: this.#url, RESP: 2, socket: { connectTimeout: CONNECT_MS, reconnectStrategy: false } });
+    client.on('error', () => {}); // the next command reports it
+    await client.connect();
+    client.unref(); // the timer of a command keeps the process alive
+    return {
+      send: (command) => client.sendCommand(command, { typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer } }),
+      destroy: () => client.destroy(),
+    };
+  }
+}
