@@ -33,13 +33,7 @@ export interface RowsWrite {
   readonly claims: ReadonlyMap<string, string>;
 }
 
-export interface SharedRows {
-  /** For messages; without credentials. */
-  readonly name: string;
-  /** The first `limit` rows with a version above `after`, in order, and the head at the same moment. */
-  read(after: number, limit: number): Promise<{ readonly head: RowsHead; readonly rows: readonly SharedRow[] }>;
-  /** Atomic. False, with nothing written, if one of the conditions does not hold. */
-  write(write: RowsWrite): Promise<boolean>;
-  /** The value of a claim, or null. */
-  claimed(key: string): Promise<string | null>;
+export interface RowsPage {
+  readonly head: RowsHead;
+  readonly rows: readonly SharedRow[];
 }

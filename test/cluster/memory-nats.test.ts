@@ -8,7 +8,7 @@ import { temporary } from '../features/run/repositories.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { until } from './cluster.ts';
 
-describe.skipIf(!hasNats)('memories on several machines (needs nats-server)', { timeout: 120_000 }, () => {
+describe.skipIf(!hasNats)('with NATS, memories on several machines', { timeout: 120_000 }, () => {
   let server;
   beforeAll(async () => void (server = await NatsServer.start()));
   afterAll(() => server.stop());
@@ -29,7 +29,11 @@ describe.skipIf(!hasNats)('memories on several machines (needs nats-server)', { 
   it('sync live, reach a quorum while a majority is up, and fail clearly without one', async () => {
     const [open, home] = [machines('levels'), temporary('machine')];
     const consistency = { read: 'quorum', write: 'quorum', timeoutMs: 30_000 };
-    const [a, b, c] = [await open('support', { home, consistency }), await open('support', { consistency }), await open('support')];
+    const [a, b, c] = [
+      await open('support', { home, consistency }),
+      await open('support', { consistency }),
+      await open('support'),
+    ];
     const first = await c.learn({ text: 'refunds take five days' });
     await until(() => a.get(first) !== null && b.get(first) !== null);
     await until(async () => new Set((await a.peers()).map(({ peer }) => peer)).size === 2);

@@ -66,7 +66,8 @@ describe.skipIf(!hasRedis)('with Redis, memories that are never open together', 
     const id = await within({ ...a, redis: undefined, config: { retention: -86_400_000 } }, async (memory) => {
       const secret = await memory.learn({ text: 'the marimba code' });
       const counter = await memory.learn({ text: 'count' });
-      for (let i = 0; i < 11; i++) await Promise.all(Array.from({ length: 100 }, () => memory.revise(counter, { text: `count ${i}` })));
+      for (let i = 0; i < 11; i++)
+        await Promise.all(Array.from({ length: 100 }, () => memory.revise(counter, { text: `count ${i}` })));
       await memory.settled({ cut: true });
       return secret;
     });
@@ -108,7 +109,9 @@ describe.skipIf(!hasRedis)('with Redis, memories that are never open together', 
   it('name the cause when the server cannot be used, without the password', async () => {
     const [a] = replicas(1);
     const failure = (redis) => within({ ...a, redis }, textsOf).catch(({ message }) => message);
-    expect(await failure(`redis://:hunter2@127.0.0.1:${server.port}`)).toMatch(/^Redis at [\d.:]+ refused the request: WRONGPASS/);
+    expect(await failure(`redis://:hunter2@127.0.0.1:${server.port}`)).toMatch(
+      /^Redis at [\d.:]+ refused the request: WRONGPASS/,
+    );
     expect(await failure(`redis://127.0.0.1:${await freePort()}`)).toMatch(/is unavailable: .*ECONNREFUSED/);
     expect(await failure('http://:hunter2@127.0.0.1')).toBe('openMemory: "redis" must be a redis:// or rediss:// URL');
   });

@@ -35,7 +35,8 @@ export async function consistentRecall(
   recall: (request: memory.RecallRequest) => Promise<memory.Recalled>,
 ): Promise<memory.Recalled> {
   if (read === 'local' || typeof request !== 'object' || request === null || request.level !== undefined) return recall(request);
-  const refusal = (why: string): MemoryRefused => new MemoryRefused('unavailable', `the read level "${read}" was not reached: ${why}`);
+  const refusal = (why: string): MemoryRefused =>
+    new MemoryRefused('unavailable', `the read level "${read}" was not reached: ${why}`);
   const late = Promise.withResolvers<never>();
   const expire = (): void => late.reject(refusal(`too few replicas responded within ${timeoutMs} ms`));
   const timer = setTimeout(expire, timeoutMs);

@@ -3,7 +3,7 @@
  * each call atomic.
  */
 import { randomUUID } from 'node:crypto';
-import type { SharedRow, SharedRows, RowsWrite } from '../../contracts/memory-rows.ts';
+import type { RowsPage, RowsWrite, SharedRow } from '../../contracts/memory-rows.ts';
 import type { RedisServer } from './server.ts';
 
 const READ = `
@@ -43,7 +43,7 @@ end
 for i = claims, #ARGV, 2 do redis.call('HSET', KEYS[4], ARGV[i], ARGV[i + 1]) end
 return 1`;
 
-export class RedisRows implements SharedRows {
+export class RedisRows {
   readonly name: string;
   readonly #server: RedisServer;
   readonly #keys: readonly string[];
@@ -53,16 +53,23 @@ export class RedisRows implements SharedRows {
     this.#keys = ['head', 'rows', 'versions', 'claims'].map((key) => `${prefix}:${key}`);
   }
 
-  async read(after: number, limit: number): ReturnType<SharedRows['read']> {
+  async read(after: number, limit: number): Promise<RowsPage> {
     const [id, version, ...found] = (await this.#run(READ, [`${after}`, `${limit}`])) as Buffer[];
     const rows: SharedRow[] = [];
-    for (let i = 0; i < found.length; i += 3) rows.push({ key: String(found[i]), version: Number(String(found[i + 1])), bytes: found[i + 2]! });
+    for (let i = 0; i < found.length; i += 3)
+      rows.push({ key: String(found[i]), version: Number(String(found[i + 1])), bytes: found[i + 2]! });
     return { head: { id: String(id), version: Number(String(version)) }, rows };
   }
 
   async write({ id, version, rows, claims }: RowsWrite): Promise<boolean> {
-    const written = rows.flatMap(({ key, expected, bytes }) => [key, `${expected ?? ''}`, bytes === null ? '' : Buffer.from(bytes)]);
-    return (await this.#run(WRITE, [id, `${version ?? ''}`, randomUUID(), `${rows.length}`, ...written, ...[...claims].flat()])) === 1;
+    const written = rows.flatMap(({ key, expected, bytes }) => [
+      key,
+      `${expected ?? ''}`,
+      bytes === null ? '' : Buffer.from(bytes),
+    ]);
+    return (
+      (await this.#run(WRITE, [id, `${version ?? ''}`, randomUUID(), `${rows.length}`, ...written, ...[...claims].flat()])) === 1
+    );
   }
 
   async claimed(key: string): Promise<string | null> {

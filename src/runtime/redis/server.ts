@@ -47,7 +47,9 @@ export class RedisServer {
 
   async #connect(): Promise<Connection> {
     const { createClient, RESP_TYPES } = await import('@redis/client').catch((cause: unknown) => {
-      throw new StoreError('failed', 'syncing through Redis requires an optional package: run npm install @redis/client', { cause });
+      throw new StoreError('failed', 'syncing through Redis requires an optional package: run npm install @redis/client', {
+        cause,
+      });
     });
     const client = createClient({ url: this.#url, RESP: 2, socket: { connectTimeout: CONNECT_MS, reconnectStrategy: false } });
     client.on('error', () => {}); // the next command reports it

@@ -1,8 +1,9 @@
 /** A fleet's memory in PostgreSQL: the signed operations of all replicas, and the requests of `ctx.learn` that are not stored yet. */
 import { randomUUID } from 'node:crypto';
-import type { RowsWrite, SharedRows } from '../../../contracts/memory-rows.ts';
+import type { RowsPage, RowsWrite } from '../../../contracts/memory-rows.ts';
 import { byteaArray } from '../../../runtime/postgres/array-parameter.ts';
 import { type Database, migrate, type Queryable } from '../../../runtime/postgres/index.ts';
+import type { SharedRows } from '../../memory/shared/rows.ts';
 
 const STEPS = [
   `CREATE TABLE skein.memory_head (fleet text PRIMARY KEY, id text NOT NULL, version bigint NOT NULL);
@@ -58,7 +59,7 @@ export class PostgresRows implements SharedRows {
     return `PostgreSQL at ${this.#database.name}`;
   }
 
-  async read(after: number, limit: number): ReturnType<SharedRows['read']> {
+  async read(after: number, limit: number): Promise<RowsPage> {
     type Found = { id: string; head: string; key: string | null; version: string; bytes: Buffer };
     const found = await this.#database.query<Found>(READ, [this.#fleet, after, limit]);
     if (found[0] === undefined) return createHead(this.#database, this.#fleet).then(() => this.read(after, limit));
@@ -67,7 +68,11 @@ export class PostgresRows implements SharedRows {
   }
 
   write({ id, version, rows, claims }: RowsWrite): Promise<boolean> {
-    const columns = [rows.map(({ key }) => key), rows.map(({ expected }) => expected), byteaArray(rows.map(({ bytes }) => bytes))];
+    const columns = [
+      rows.map(({ key }) => key),
+      rows.map(({ expected }) => expected),
+      byteaArray(rows.map(({ bytes }) => bytes)),
+    ];
     return this.#database.transaction(async (transaction) => {
       const lock = 'SELECT FROM skein.memory_head WHERE fleet = $1 AND id = $2 AND version = coalesce($3, version) FOR UPDATE';
       if ((await transaction.query(lock, [this.#fleet, id, version])).length === 0) return false;

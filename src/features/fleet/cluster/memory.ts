@@ -1,4 +1,5 @@
 /** A fleet's memory on a node: a local replica that PostgreSQL fills, and that writes to PostgreSQL before it acknowledges. */
+import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, despiteOutage } from '../../../runtime/postgres/index.ts';
 import type { Embeddings, Memory } from '../../memory/index.ts';
 import { type Cipher, passphraseCipher } from '../../memory/shared/cipher.ts';
@@ -9,9 +10,6 @@ import { PendingRows } from './memory-pending.ts';
 import { PostgresRows } from './memory-tables.ts';
 import type { ClusterNode, FleetSettings, NodePlugin } from './types.ts';
 
-/** Encrypts the memory in the database. `passphrase` encrypts the node's replica. Default for both: `SKEIN_MEMORY_KEY`. */
-export type MemoryCipher = Cipher & { readonly passphrase?: string };
-
 export interface ClusterMemory extends RecallStore, NodePlugin {
   open(): Promise<Memory>;
 }
@@ -21,7 +19,6 @@ export async function startMemory(
   node: ClusterNode,
   definition: Pick<FleetDefinition, 'embeddings'>,
   stopping: AbortSignal,
-  cipher?: MemoryCipher,
 ): Promise<ClusterMemory> {
   let problem: string | null = null;
   const onProblem = (now: string | null): void => {
@@ -29,6 +26,7 @@ export async function startMemory(
     if (problem !== null) node.report('warn', problem);
   };
   const { database, fleet, home } = node;
+  const cipher = await node.cipher();
   const parts = { database, fleet, home, cipher, embeddings: definition.embeddings(), stopping, onProblem };
   const { replica, pending } = await replicaOf(parts);
   const opened = await replica.open();
@@ -53,7 +51,7 @@ export async function startMemory(
 }
 
 /** Copies the memory of the stopped embedded fleet in `home` into the database. Repeating it changes nothing. */
-export async function importMemory(database: Database, fleet: FleetSettings, home: string, cipher?: MemoryCipher): Promise<void> {
+export async function importMemory(database: Database, fleet: FleetSettings, home: string, cipher: StoreCipher | null = null): Promise<void> {
   const parts = { database, fleet, home, cipher, embeddings: false, stopping: AbortSignal.abort(), onProblem: () => {} } as const;
   const { replica } = await replicaOf(parts);
   await replica.openIfStored().finally(() => replica.close());
@@ -63,18 +61,21 @@ async function replicaOf(parts: {
   readonly database: Database;
   readonly fleet: FleetSettings;
   readonly home: string;
-  readonly cipher: MemoryCipher | undefined;
+  readonly cipher: StoreCipher | null;
   readonly embeddings: Embeddings | undefined;
   readonly stopping: AbortSignal;
   readonly onProblem: (problem: string | null) => void;
 }): Promise<{ readonly replica: FleetMemory; readonly pending: PendingRows }> {
   const { database, fleet, home, onProblem } = parts;
-  const cipher = parts.cipher ?? passphraseCipher(fleet.id);
+  const cipher = passphraseCipher(fleet.id) ?? cipherOf(parts.cipher);
   const rows = await PostgresRows.open(database, fleet.name);
   const pending = new PendingRows(database, fleet.name, cipher, parts.stopping);
   await pending.adopt(home);
   const stores = [{ rows, cipher, selects: (scope: string) => !/^(control|collective)\//.test(scope) }];
-  const passphrase = parts.cipher?.passphrase;
-  const options = { shared: { stores, isAuthoritative: true, onProblem }, ...(passphrase === undefined ? {} : { passphrase }) };
+  const options = { shared: { stores, isAuthoritative: true, onProblem } };
   return { replica: new FleetMemory(home, fleet.name, parts.embeddings, options), pending };
+}
+
+function cipherOf(cipher: StoreCipher | null): Cipher | null {
+  return cipher && { seal: (bytes) => cipher.encryptBytes(bytes), open: (bytes) => cipher.decryptBytes(bytes) };
 }

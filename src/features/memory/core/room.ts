@@ -179,7 +179,8 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     const trust = new TrustBook(full, federations, this.#scopes);
     this.#replicas = new Replicas(this.#scopes, full, this.#syncs, host);
     this.#recalls = new Recalls(this.#scopes, engrams, trust, this.#replicas);
-    this.#relay = relay === undefined ? null : new Relay(this.#scopes, relay, (name, turn) => this.#replicas.replaced(name, turn));
+    this.#relay =
+      relay === undefined ? null : new Relay(this.#scopes, relay, (name, turn) => this.#replicas.replaced(name, turn));
     this.#parts = [
       engrams,
       federations,

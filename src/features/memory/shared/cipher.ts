@@ -32,7 +32,9 @@ export function passphraseCipher(name: string, passphrase: string = process.env.
 }
 
 export async function sealValue(cipher: Cipher | null, bytes: Uint8Array, context: string): Promise<Uint8Array> {
-  return Buffer.concat(cipher === null ? [Uint8Array.of(PLAIN), bytes] : [Uint8Array.of(ENCRYPTED), await cipher.seal(bytes, context)]);
+  return Buffer.concat(
+    cipher === null ? [Uint8Array.of(PLAIN), bytes] : [Uint8Array.of(ENCRYPTED), await cipher.seal(bytes, context)],
+  );
 }
 
 /** Returns a copy. `server` is named in errors. */

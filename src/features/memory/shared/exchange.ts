@@ -1,9 +1,10 @@
 /** Makes a replica and a shared store equal: reads the rows that changed, then writes what the store lacks. */
-import type { RowsHead, SharedRows } from '../../../contracts/memory-rows.ts';
+import type { RowsHead } from '../../../contracts/memory-rows.ts';
 import { BadRow, type Outgoing, RelayIndex } from '../core/relay-index.ts';
 import type { RelayTurn } from '../core/relay.ts';
 import { MemoryRefused } from '../errors.ts';
 import { type Cipher, openValue, sealValue } from './cipher.ts';
+import type { SharedRows } from './rows.ts';
 import type { Turns } from './turns.ts';
 
 const PAGE_ROWS = 256;
@@ -58,10 +59,12 @@ export class Exchange {
   async #round(): Promise<void> {
     try {
       // oxlint-disable-next-line no-await-in-loop -- each attempt builds on what the store has now
-      do await this.#pull(); while (this.#isChanged && !(await this.#push()));
+      do await this.#pull();
+      while (this.#isChanged && !(await this.#push()));
     } catch (error) {
       this.#forget(); // the server may come back with older data
-      if (error instanceof BadRow) throw new MemoryRefused('invalid', `cannot read the memory in ${this.store.rows.name}: ${error.message}`);
+      if (error instanceof BadRow)
+        throw new MemoryRefused('invalid', `cannot read the memory in ${this.store.rows.name}: ${error.message}`);
       throw error;
     }
   }
@@ -96,12 +99,17 @@ export class Exchange {
     const { outgoing, claims } = await this.#replica.turns.once((turn) => this.#collect(turn));
     if (outgoing.rows.length === 0) return true;
     const rows = await Promise.all(
-      outgoing.rows.map(async ({ key, bytes, expected }) => ({ key, expected, bytes: bytes && (await sealValue(cipher, bytes, key)) })),
+      outgoing.rows.map(async ({ key, bytes, expected }) => ({
+        key,
+        expected,
+        bytes: bytes && (await sealValue(cipher, bytes, key)),
+      })),
     );
     const { id, version } = this.#head;
     const winners = new Map(claims.map(([memory, key]) => [key, memory]));
     const isWritten =
-      winners.size === claims.length && (await store.write({ id, version: outgoing.isExclusive ? version : null, rows, claims: winners }));
+      winners.size === claims.length &&
+      (await store.write({ id, version: outgoing.isExclusive ? version : null, rows, claims: winners }));
     if (isWritten && !outgoing.hasMore) return true;
     this.#isChanged = true;
     await Promise.all(claims.map(([memory, key]) => this.#settleClaim(memory, key, winners.get(key)!)));

@@ -91,7 +91,8 @@ export class StoreLink {
     }
     const { source, idempotencyKey } = spoken ?? {};
     const isKeyed = contract.type === memory.LearnIntent.type && source !== undefined && idempotencyKey !== undefined;
-    const claimed = async (): Promise<string | null> => (isKeyed ? this.#exchanges[0]!.store.rows.claimed(claimKey(source, idempotencyKey)) : null);
+    const claimed = async (): Promise<string | null> =>
+      isKeyed ? this.#exchanges[0]!.store.rows.claimed(claimKey(source, idempotencyKey)) : null;
     if (contract.type !== memory.LearnIntent.type) await this.sync(); // it may be about what another replica has just learned
     const first = await claimed();
     if (first !== null) return { ok: true, id: first, token: first };
