@@ -12,6 +12,7 @@ import type { ClusterNode, FleetSettings, NodePlugin } from './types.ts';
 
 export interface ClusterMemory extends RecallStore, NodePlugin {
   open(): Promise<Memory>;
+  metrics(): Readonly<Record<string, number>>;
 }
 
 /** Resolves once the replica has everything that the database holds. `stopping` ends the waits for an unavailable database. */
@@ -30,13 +31,11 @@ export async function startMemory(
   const parts = { database, fleet, home, cipher, embeddings: definition.embeddings(), stopping, onProblem };
   const { replica, pending } = await replicaOf(parts);
   const opened = await replica.open();
-  node.monitor({
-    degraded: () => (problem === null ? [] : [problem]),
-    metrics: () => Object.entries(replica.metrics()).map(([metric, value]) => ({ metric, labels: '', value })),
-  });
+  node.monitor({ degraded: () => (problem === null ? [] : [problem]) });
   return {
     pending,
     open: () => replica.open(),
+    metrics: () => replica.metrics(),
     close: () => replica.close(),
     read: (id) => replica.read(id),
     catchUp: (signal) => despiteOutage(() => opened.syncStore(), signal),
