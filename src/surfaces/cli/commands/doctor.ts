@@ -5,8 +5,9 @@ import type { Fleet, Finding } from '../../../features/repo/index.ts';
 import { listHosts } from '../../../platform/home-hosts.ts';
 import type { HaltRow } from '../../../platform/index.ts';
 import { homeOf, isHomeNamed } from '../../shared/home.ts';
+import { clusterAddress } from '../cluster/link.ts';
 import { requestOf, settingsOf } from '../config/config.ts';
-import type { Parsed } from '../../shared/flags.ts';
+import { type Parsed, usage } from '../../shared/flags.ts';
 import type { DoctorDocument } from '../../shared/schema.ts';
 import { endOf, haltWords } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, skeinFile, type Surface, wantsJson } from '../../shared/surface.ts';
@@ -19,6 +20,17 @@ const LABELS: ReadonlyMap<string, string> = new Map([['at once', 'concurrency']]
 export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const home = homeOf(flags, surface);
+  const cluster = flags.on('local') ? null : clusterAddress(flags, surface);
+  if (cluster?.ok === false) return fail(surface, json, cluster.problem);
+  if (cluster !== null && cluster.value !== null) {
+    const { examineCluster } = await import('../cluster/doctor.ts');
+    const node = flags.text('node') ?? (surface.env['SKEIN_NODE'] || undefined);
+    const findings = await examineCluster({ ...cluster.value, node }, surface.now());
+    return report([...findings, nodeVersion(surface)], null, json, surface);
+  }
+  const stray = ['store', 'nats', 'node', 'fleet'].find((name) => flags.text(name) !== null);
+  if (stray !== undefined)
+    return fail(surface, json, usage(`--${stray} is for a cluster`, 'pass --store postgres://..., without --local').problem);
   if (!home.ok && isHomeNamed(flags, surface)) return fail(surface, json, home.problem);
   if (home.ok && !(basename(home.value) === '.skein' && existsSync(join(home.value, '..', '.git'))))
     return report(await examineWithoutGit(home.value, surface), null, json, surface);
@@ -47,8 +59,11 @@ function report(findings: Finding[], repository: string | null, json: boolean, s
 async function examineWithoutGit(home: string, surface: Surface): Promise<Finding[]> {
   const { examineHome } = await import('../../../features/repo/doctor.ts');
   const { findings, halts } = await examineHome(dirname(home), [], surface.now(), home);
-  const node: Finding = { about: 'node', state: 'fit', what: surface.versions.node, next: '' };
-  return [...halts.map(haltFinding), ...findings, ...(await examineHosts(home)), node];
+  return [...halts.map(haltFinding), ...findings, ...(await examineHosts(home)), nodeVersion(surface)];
+}
+
+function nodeVersion({ versions }: Surface): Finding {
+  return { about: 'node', state: 'fit', what: versions.node, next: '' };
 }
 
 /** Stores that cannot be read are reported by `examineHome`. */

@@ -1,0 +1,62 @@
+/** Judges whether PostgreSQL's settings keep acknowledged work through a crash and a failover. */
+import type { Finding } from '../../../features/repo/index.ts';
+
+export type DatabaseSettings = {
+  readonly commit: string;
+  readonly fsync: string;
+  readonly names: string;
+  /** The `sync_state` of each connected standby. Null for a user without `pg_monitor`. */
+  readonly standbys: readonly (string | null)[];
+  readonly permitted: boolean;
+};
+
+export const DATABASE_SETTINGS = `
+  SELECT current_setting('synchronous_commit') AS commit, current_setting('fsync') AS fsync,
+    current_setting('synchronous_standby_names') AS names, ARRAY(SELECT sync_state FROM pg_stat_replication) AS standbys,
+    coalesce((SELECT has_schema_privilege(oid, 'USAGE') FROM pg_namespace WHERE nspname = 'skein'),
+      has_database_privilege(current_database(), 'CREATE')) AS permitted`;
+
+const TURN_ON = 'ALTER ROLE CURRENT_USER SET synchronous_commit = on';
+
+export function databaseFindings(settings: DatabaseSettings): Finding[] {
+  const denied: Finding = {
+    about: 'permissions',
+    state: 'missing',
+    what: 'the PostgreSQL user can neither create nor use the schema skein',
+    next: 'make the user the owner of the database, or of the schema skein',
+  };
+  return [...(settings.permitted ? [] : [denied]), durability(settings), standby(settings)];
+}
+
+function durability({ commit, fsync }: DatabaseSettings): Finding {
+  const finding = (state: Finding['state'], what: string, next = ''): Finding => ({ about: 'durability', state, what, next });
+  if (commit === 'off')
+    return finding('missing', 'synchronous_commit is off, so a crash would lose acknowledged work, and nodes refuse it', TURN_ON);
+  if (fsync === 'off')
+    return finding('less', 'fsync is off, so a power failure can corrupt the database', 'set fsync = on in postgresql.conf');
+  return finding('fit', `synchronous_commit is ${commit}, and fsync is on`);
+}
+
+function standby({ commit, names, standbys }: DatabaseSettings): Finding {
+  const finding = (state: Finding['state'], what: string, next = ''): Finding => ({ about: 'standby', state, what, next });
+  if (names.trim() === '')
+    return finding(
+      'less',
+      standbys.length === 0
+        ? 'PostgreSQL has no synchronous standby, so losing its disk loses everything since the last backup'
+        : 'PostgreSQL has only asynchronous standbys, and promoting one loses acknowledged work',
+      'name a standby in synchronous_standby_names, unless your provider replicates the storage',
+    );
+  if (commit === 'off' || commit === 'local')
+    return finding('less', `synchronous_commit is ${commit}, so commits do not wait for a standby`, TURN_ON);
+  const required = Number(/^\s*(?:(?:first|any)\s+)?(\d+)\s*\(/i.exec(names)?.[1] ?? 1);
+  const candidates = standbys.filter((state) => state !== 'async');
+  if (candidates.length < required)
+    return finding(
+      'missing',
+      `commits are blocked: synchronous_standby_names (${names}) requires ${required}, and ${candidates.length} of them are connected`,
+      'start the standby, or change synchronous_standby_names',
+    );
+  const hidden = standbys.includes(null) ? '; grant pg_monitor to check that the connected standbys are the named ones' : '';
+  return finding('fit', `commits wait for a synchronous standby (${names})${hidden}`);
+}

@@ -1,0 +1,56 @@
+/** What `skein doctor` finds out about a cluster. It only reads. */
+import { X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { checkCluster, type CheckClusterOptions, type ClusterCheck } from '../../../features/fleet/cluster/checks.ts';
+import { openDatabase } from '../../../features/fleet/cluster/client.ts';
+import type { Finding } from '../../../features/repo/index.ts';
+import { messageOf } from '../../../kernel/index.ts';
+import { DATABASE_SETTINGS, type DatabaseSettings, databaseFindings } from './doctor-database.ts';
+
+const HOUR_MS = 3_600_000;
+const NOTICE_MS_MAX = 14 * 24 * HOUR_MS;
+const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
+/** In the released document, `node` is Node.js and `settings` is skein.yaml. */
+const ABOUT: Partial<Record<ClusterCheck['name'], string>> = { node: 'node name', settings: 'fleet', roster: 'nodes' };
+
+export async function examineCluster(options: CheckClusterOptions, now: number): Promise<Finding[]> {
+  const checks = await checkCluster(options);
+  const passed = (name: ClusterCheck['name']): boolean => checks.some((one) => one.name === name && one.ok);
+  const { tlsCa, tlsCert } = options.security ?? {};
+  return [
+    ...checks.map(({ name, ok, detail }): Finding => ({
+      about: ABOUT[name] ?? name,
+      state: ok ? 'fit' : 'missing',
+      what: detail,
+      next: '',
+    })),
+    ...(passed('certificate') ? [...expiryWarning(tlsCert, 'first', now), ...expiryWarning(tlsCa, 'last', now)] : []),
+    ...(passed('postgres') ? await examineDatabase(options) : []),
+  ];
+}
+
+async function examineDatabase({ store, security = {} }: CheckClusterOptions): Promise<Finding[]> {
+  try {
+    const database = await openDatabase(store, security, { connections: 1 });
+    const [settings] = await database.query<DatabaseSettings>(DATABASE_SETTINGS).finally(() => database.close());
+    return databaseFindings(settings!);
+  } catch (error) {
+    return [{ about: 'durability', state: 'missing', what: messageOf(error), next: '' }];
+  }
+}
+
+/**
+ * A chain ends with the first of its certificates to expire, and a bundle of authorities with the last. Issuers renew short-lived
+ * certificates at half or two thirds of their lifetime, so only the last quarter is worth a warning.
+ */
+function expiryWarning(path: string | undefined, endsWith: 'first' | 'last', now: number): Finding[] {
+  if (path === undefined) return [];
+  const byExpiry = (readFileSync(path, 'utf8').match(PEM) ?? [])
+    .map((pem) => new X509Certificate(pem))
+    .map(({ validFromDate, validToDate }) => ({ from: validFromDate.getTime(), to: validToDate.getTime() }))
+    .toSorted((a, b) => a.to - b.to);
+  const ending = byExpiry.at(endsWith === 'first' ? 0 : -1);
+  if (ending === undefined || ending.to - now > Math.min(NOTICE_MS_MAX, (ending.to - ending.from) / 4)) return [];
+  const what = `the certificate ${path} expires soon, on ${new Date(ending.to).toISOString()}`;
+  return [{ about: 'certificate', state: 'less', what, next: 'replace the file; running nodes read it again' }];
+}

@@ -1,0 +1,172 @@
+/** `skein doctor` of docs/guides/operations.md against real servers, with one fault at a time. */
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { Check } from 'typebox/value';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import desk from '../../examples/cluster/fleet.ts';
+import { openFleet } from '../../src/index.ts';
+import { Database } from '../../src/runtime/postgres/index.ts';
+import { databaseFindings } from '../../src/surfaces/cli/cluster/doctor-database.ts';
+import { main, processSurface } from '../../src/surfaces/cli/index.ts';
+import { SCHEMAS } from '../../src/surfaces/shared/index.ts';
+import { freePort, TOKEN } from '../runtime/nats/server.ts';
+import { PASSWORD } from '../runtime/postgres/server.ts';
+import { hasCluster, until, useCluster } from './cluster.ts';
+import { hasOpenssl, issue } from './security/certificates.ts';
+
+const DAY_MS = 86_400_000;
+
+async function doctor(cluster, args, env = {}, now = Date.now) {
+  let said = '';
+  const stream = (write) => ({ write, isTTY: false, columns: 100, rows: 24, colors: 1 });
+  const streams = { stdout: stream((text) => void (said += text)), stderr: stream(() => {}) };
+  const code = await main(['doctor', ...args], { ...processSurface(openFleet), cwd: cluster.directory, env, now, ...streams });
+  return reportOf(code, said);
+}
+
+function reportOf(code, stdout) {
+  const document = JSON.parse(stdout);
+  expect(Check(SCHEMAS['doctor.v1.json'], document), stdout).toBe(true);
+  for (const secret of [PASSWORD, TOKEN, 'not-the-secret']) expect(stdout).not.toContain(secret);
+  const of = (wanted) =>
+    Object.fromEntries(document.findings.filter(({ state }) => state === wanted).map(({ about, what }) => [about, what]));
+  return { code, problems: of('missing'), warnings: of('less'), fine: of('fit') };
+}
+
+async function connect(url) {
+  const database = await Database.open({ url });
+  onTestFinished(() => database.close());
+  return database;
+}
+
+const variables = ({ store, nats }) => ({ SKEIN_STORE: store, SKEIN_NATS: nats });
+const preload = (cluster, source) => ({
+  ...variables(cluster),
+  NODE_OPTIONS: `--import=${pathToFileURL(cluster.write('preload.mjs', source))}`,
+});
+
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
+  const servers = useCluster();
+
+  it('passes an empty database, warns of what could lose data, and creates nothing', async () => {
+    const cluster = await servers.create();
+    const { code, warnings, fine } = await doctor(cluster, ['--store', cluster.store, '--nats', cluster.nats]);
+    expect(code).toBe(0);
+    expect(Object.keys(fine)).toEqual(['postgres', 'nats', 'clock', 'node']);
+    expect(warnings).toEqual({
+      durability: expect.stringContaining('fsync is off'),
+      standby: expect.stringContaining('no synchronous standby'),
+    });
+    expect(await (await connect(cluster.store)).query("SELECT 1 FROM pg_namespace WHERE nspname = 'skein'")).toEqual([]);
+  });
+
+  it('names wrong credentials for both servers at once', async () => {
+    const cluster = await servers.create();
+    const [store, nats] = [cluster.store.replace(PASSWORD, 'not-the-secret'), cluster.nats.replace(TOKEN, 'not-the-secret')];
+    const { code, problems } = await doctor(cluster, [], variables({ store, nats }));
+    expect(code).toBe(4);
+    expect(problems).toEqual({
+      postgres: expect.stringContaining('refused the login'),
+      nats: expect.stringMatching(/login|credentials|authoriz/i),
+    });
+  });
+
+  it('names a server that is down', async () => {
+    const cluster = await servers.create();
+    const address = `127.0.0.1:${await freePort()}`;
+    const { problems } = await doctor(
+      cluster,
+      [],
+      variables({ store: `postgres://skein@${address}/a`, nats: `nats://${address}` }),
+    );
+    expect(problems).toEqual({
+      postgres: expect.stringContaining(`${address}/a cannot be reached`),
+      nats: expect.stringMatching(new RegExp(`cannot connect.*${address}`)),
+    });
+  });
+
+  it("needs no flags on a node, and names a duplicate of that node's name elsewhere", async () => {
+    const cluster = await servers.create({ leaseMs: 60_000 });
+    await cluster.open(desk, { node: 'a' });
+    await cluster.balanced(1);
+    const own = await doctor(cluster, ['--home', cluster.homeOf('a')], { SKEIN_NODE: 'a' });
+    expect(own.problems).toEqual({});
+    expect(own.fine).toMatchObject({ nodes: 'up in desk: a', 'node name': expect.any(String) });
+    const other = await doctor(cluster, ['--node', 'a', '--home', cluster.homeOf('new')], variables(cluster));
+    expect(other.problems['node name']).toContain('a node named a is already up');
+    const local = await doctor(cluster, ['--home', cluster.homeOf('a'), '--local']);
+    expect(local.fine).not.toHaveProperty('postgres');
+  });
+
+  it('names a skewed clock', async () => {
+    const cluster = await servers.create();
+    const { code, stdout } = await cluster.skein(
+      ['doctor'],
+      preload(cluster, 'const { now } = Date; Date.now = () => now() + 6e5;'),
+    );
+    expect(reportOf(code, stdout).problems).toEqual({ clock: expect.stringMatching(/clock is \d+ s ahead of PostgreSQL's/) });
+  });
+
+  it('names the packages to install', async () => {
+    const cluster = await servers.create();
+    const hide = `import { registerHooks } from 'node:module';
+      registerHooks({ resolve: (name, context, next) => next(/^(pg$|@nats-io)/.test(name) ? 'not-installed' : name, context) });`;
+    const { code, stdout } = await cluster.skein(['doctor'], preload(cluster, hide));
+    expect(reportOf(code, stdout).problems).toEqual({
+      postgres: expect.stringMatching(/npm install.* pg/),
+      nats: expect.stringMatching(/npm install.* @nats-io\/transport-node/),
+    });
+  });
+
+  it('fails with synchronous_commit off, and for a user who cannot create the schema', async () => {
+    const cluster = await servers.create();
+    const database = await connect(cluster.store);
+    await database.query(`CREATE ROLE guest LOGIN PASSWORD '${PASSWORD}'`);
+    await database.query('ALTER ROLE guest SET synchronous_commit = off');
+    const { problems } = await doctor(cluster, ['--store', cluster.store.replace('//skein:', '//guest:')]);
+    expect(problems).toEqual({
+      durability: expect.stringContaining('synchronous_commit is off'),
+      permissions: expect.stringContaining('schema skein'),
+    });
+  });
+
+  it('says that commits are blocked while the synchronous standby is away', async () => {
+    const cluster = await servers.create();
+    const database = await connect(cluster.store);
+    const nameStandbys = async (names) => {
+      await database.query(`ALTER SYSTEM SET synchronous_standby_names = '${names}'`);
+      await database.query('SELECT pg_reload_conf()');
+      await until(async () => (await database.query('SHOW synchronous_standby_names'))[0].synchronous_standby_names === names);
+    };
+    await nameStandbys('ANY 1 (s1, s2)');
+    const { problems } = await doctor(cluster, [], variables(cluster)).finally(() => nameStandbys(''));
+    expect(problems).toEqual({ standby: expect.stringContaining('commits are blocked') });
+  });
+
+  it.skipIf(!hasOpenssl)('names a certificate that has expired or soon will (needs openssl)', async () => {
+    const cluster = await servers.create();
+    const { tlsCa, tlsCert, tlsKey } = issue(join(cluster.directory, 'certs'), ['a'], { DAYS: '30' });
+    const env = { ...variables(cluster), SKEIN_TLS_CA: tlsCa, SKEIN_TLS_CERT: tlsCert, SKEIN_TLS_KEY: tlsKey };
+    const after = async (days) => (await doctor(cluster, [], env, () => Date.now() + days * DAY_MS)).warnings.certificate;
+    expect(await after(20)).toBeUndefined();
+    expect(await after(25)).toContain(`${tlsCert} expires soon`);
+    const later = preload(cluster, `const { now } = Date; Date.now = () => now() + ${31 * DAY_MS};`);
+    const { code, stdout } = await cluster.skein(['doctor'], { ...env, ...later });
+    expect(reportOf(code, stdout).problems).toEqual({ certificate: expect.stringContaining(`${tlsCert} expired on`) });
+  });
+});
+
+it.each([
+  ['on', 's1', ['sync'], 'fit'],
+  ['on', 's1', [null], 'fit'],
+  ['remote_apply', 'ANY 2 (a, b, c)', ['quorum', 'quorum'], 'fit'],
+  ['on', 'FIRST 2 (a, b)', ['sync', 'async'], 'missing'],
+  ['on', '2 (a, b)', [null], 'missing'],
+  ['local', 's1', ['sync'], 'less'],
+  ['on', '', ['async'], 'less'],
+])('judges synchronous_commit %s with the standby names "%s" and the states %j as %s', (commit, names, standbys, state) => {
+  expect(databaseFindings({ commit, names, standbys, fsync: 'on', permitted: true })).toMatchObject([
+    { about: 'durability', state: 'fit' },
+    { about: 'standby', state },
+  ]);
+});
