@@ -1,0 +1,33 @@
+# Prometheus rules for a cluster, in addition to those of `skein metrics --rules`. They assume one scrape job per fleet.
+groups:
+  - name: skein-cluster
+    rules:
+      - alert: SkeinNoNode
+        expr: absent(skein_cluster_lease_held)
+        for: 1m
+        labels: { severity: page }
+        annotations: { summary: No node reports metrics }
+      - alert: SkeinPartitionUnowned
+        expr: max by (job) (skein_cluster_partitions_unowned) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations: { summary: A partition has no node and its messages wait }
+      - alert: SkeinNoLease
+        expr: skein_cluster_lease_held == 0
+        for: 1m
+        labels: { severity: page }
+        annotations: { summary: A node cannot renew its lease in PostgreSQL }
+      - alert: SkeinNatsDisconnected
+        expr: skein_cluster_nats_connected == 0 and on (job, instance) skein_cluster_nodes > 1
+        for: 1m
+        labels: { severity: page }
+        annotations: { summary: A node is not connected to NATS }
+      - alert: SkeinLeaseFlapping
+        expr: increase(skein_cluster_leases_lost_total[30m]) > 2
+        labels: { severity: ticket }
+        annotations: { summary: A node keeps losing its lease }
+      - alert: SkeinClockSkew
+        expr: abs(skein_cluster_clock_skew_ms) > 2000
+        for: 5m
+        labels: { severity: ticket }
+        annotations: { summary: The clocks of a node and PostgreSQL differ }

@@ -1,0 +1,163 @@
+{{- $tls := .Values.tls }}
+{{- if and $tls.trustDomain (not (and $tls.existingSecret $tls.mutual)) }}
+{{- fail "tls.trustDomain requires tls.existingSecret and tls.mutual" }}
+{{- end }}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  {{- include "skein.metadata" . | nindent 2 }}
+spec:
+  replicas: {{ .Values.replicas }}
+  strategy:
+    type: RollingUpdate
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+  selector:
+    matchLabels:
+      {{- include "skein.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- merge (include "skein.selector" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      terminationGracePeriodSeconds: {{ add .Values.drainSeconds 15 }}
+      automountServiceAccountToken: false
+      # A Service named skein-store or skein-nats would otherwise add SKEIN_* variables.
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        seccompProfile:
+          type: RuntimeDefault
+      {{- range $key := list "serviceAccountName" "imagePullSecrets" "nodeSelector" "tolerations" "affinity" }}
+      {{- with get $.Values $key }}
+      {{- dict $key . | toYaml | nindent 6 }}
+      {{- end }}
+      {{- end }}
+      {{- with .Values.spreadOver }}
+      topologySpreadConstraints:
+        {{- range . }}
+        - topologyKey: {{ quote . }}
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              {{- include "skein.selector" $ | nindent 14 }}
+        {{- end }}
+      {{- end }}
+      containers:
+        - name: skein
+          image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            - up
+            - {{ quote .Values.fleetFile }}
+            - --listen=0.0.0.0:{{ .Values.port }}
+            - --drain-seconds={{ .Values.drainSeconds }}
+            {{- with .Values.partitions }}
+            - --partitions={{ . }}
+            {{- end }}
+            {{- with .Values.leaseSeconds }}
+            - --lease-seconds={{ . }}
+            {{- end }}
+            {{- range $name, $value := .Values.labels }}
+            - --label={{ $name }}={{ $value }}
+            {{- end }}
+          envFrom:
+            - secretRef:
+                name: {{ quote .Values.existingSecret }}
+          env:
+            - name: SKEIN_NODE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            {{- /* By key as well: without them a pod would run an embedded fleet on a disk that goes with it. */}}
+            {{- range list "SKEIN_STORE" "SKEIN_NATS" }}
+            - name: {{ . }}
+              valueFrom:
+                secretKeyRef:
+                  name: {{ quote $.Values.existingSecret }}
+                  key: {{ . }}
+            {{- end }}
+            {{- if $tls.existingSecret }}
+            - name: SKEIN_TLS_CA
+              value: /etc/skein/tls/ca.crt
+            {{- if $tls.mutual }}
+            - name: SKEIN_TLS_CERT
+              value: /etc/skein/tls/tls.crt
+            - name: SKEIN_TLS_KEY
+              value: /etc/skein/tls/tls.key
+            {{- end }}
+            {{- end }}
+            {{- with $tls.trustDomain }}
+            - name: SKEIN_TRUST_DOMAIN
+              value: {{ quote . }}
+            {{- end }}
+            {{- with .Values.env }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          ports:
+            - name: health
+              containerPort: {{ .Values.port }}
+          startupProbe:
+            httpGet:
+              path: /healthz
+              port: health
+            periodSeconds: 2
+            failureThreshold: 60
+          livenessProbe:
+            httpGet:
+              path: /healthz
+              port: health
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet:
+              path: /readyz
+              port: health
+            periodSeconds: 5
+            timeoutSeconds: 3
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          {{- with .Values.resources }}
+          resources:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
+          volumeMounts:
+            - name: state
+              mountPath: /var/lib/skein
+            - name: tmp
+              mountPath: /tmp
+            {{- if $tls.existingSecret }}
+            - name: tls
+              mountPath: /etc/skein/tls
+              readOnly: true
+            {{- end }}
+            {{- with .Values.volumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - name: state
+          emptyDir: {}
+        - name: tmp
+          emptyDir: {}
+        {{- with $tls.existingSecret }}
+        - name: tls
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 288 # 0440
+        {{- end }}
+        {{- with .Values.volumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}

@@ -1,0 +1,56 @@
+# Required: the image of your fleet, built with deploy/Dockerfile.
+image:
+  repository: ''
+  tag: ''
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Required: an existing Secret with the keys SKEIN_STORE and SKEIN_NATS.
+# Its other keys become variables too, such as SKEIN_ENCRYPTION_KEY or a model's API key.
+existingSecret: ''
+
+replicas: 3
+fleetFile: fleet.ts
+# null uses what the fleet has stored, at first 12 partitions and 10 seconds.
+partitions: null
+leaseSeconds: null
+# The time that running handlers get after SIGTERM. The pod's grace period is 15 seconds longer.
+drainSeconds: 25
+# Skein's labels for placement, such as `region: eu`.
+labels: {}
+# Of /healthz, /readyz and /metrics.
+port: 9464
+
+tls:
+  # An existing Secret with ca.crt, tls.crt and tls.key, as cert-manager writes it. Empty: TLS only as the URLs ask for it.
+  existingSecret: ''
+  # false needs only ca.crt, and presents no client certificate.
+  mutual: true
+  trustDomain: ''
+
+disruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+# Pods are spread evenly over each of these, where the scheduler can.
+spreadOver:
+  - kubernetes.io/hostname
+  - topology.kubernetes.io/zone
+
+resources:
+  requests:
+    cpu: 500m
+    memory: 512Mi
+  limits:
+    memory: 1Gi
+
+# As in a pod's specification.
+env: []
+volumes: []
+volumeMounts: []
+serviceAccountName: ''
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+affinity: {}
