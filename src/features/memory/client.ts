@@ -378,7 +378,7 @@ export class Memory {
   /**
    * Searches by keywords and filters. Returns up to `limit` memories (default: 20), and `gaps` that explain what was not found.
    */
-  async  recall(request: memory.RecallRequest, caller?: MemoryCaller): Promise<memory.Recalled> {
+  async recall(request: memory.RecallRequest, caller?: MemoryCaller): Promise<memory.Recalled> {
     return consistentRecall(this.#consistency, withShortText(request), (asked) => {
       // The actor waits as long for other replicas, and then says how many answered.
       const within = (asked as memory.RecallRequest | null)?.level === undefined ? ANSWER_MS : 2 * ANSWER_MS;
