@@ -109,7 +109,12 @@ export async function startPartitions(
       budgets: services.budgets?.(partitionHost(fleet, number), lease.lost),
       previousHolder: lease.wasAbandoned ? (lease.wasIsolating ? 'isolating' : 'died') : 'survived',
       options: { home: node.home, onFailed: (error) => lease.failed(error) },
-      internals: { backend: lease.backend, telemetry: metrics, isHeld: () => lease.isHeld(), isolate: (run) => lease.isolate(run) },
+      internals: {
+        backend: lease.backend,
+        telemetry: metrics,
+        isHeld: () => lease.isHeld(),
+        isolate: (run) => lease.isolate(run),
+      },
     });
     held.add(partition);
     if (number === 0) {
