@@ -138,7 +138,7 @@ export {
   readCard,
 } from './features/memory/card.ts';
 export { forgetMemory, rekeyMemory } from './features/memory/open.ts';
-export type { Erasure, KeptMemory, MergeFunction, MergeResult } from './features/memory/index.ts';
+export type { Consistency, Erasure, KeptMemory, MergeFunction, MergeResult } from './features/memory/index.ts';
 export { connectMemory, type MemoryConnection, type MemoryConnectionOptions } from './features/memory/connection.ts';
 export { MemoryImportError } from './features/memory/transfer/import.ts';
 export type {
