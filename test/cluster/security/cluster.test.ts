@@ -152,6 +152,39 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the security of a cluste
     expect((await dumpHas(cluster))(CARD)).toBe(false);
   });
 
+  it.each(['all', 'fields'])(
+    'explains, verifies, lists and prunes an encrypted fleet, and hides its memory: %s',
+    async (encrypt) => {
+      const cluster = await servers.create({ partitions: 2 });
+      const keySource = newKey(cluster, 'key');
+      const file = agent('file', { inputs: [Payment] }, ({ card, padding }, ctx) => {
+        if (padding === 'fail') throw new NonRetryableError('declined');
+        ctx.learn(`the card is ${encrypt === 'all' ? card : 'known'}`);
+      });
+      const a = await cluster.open(fleet({ name: 'bank', agents: [file] }), { node: 'a', security: { keySource, encrypt } });
+      const send = async (padding) => (await a.send(Payment, { note: NOTE, card: CARD, padding })).id;
+      const id = await send('x'.repeat(100_000));
+      await a.result(id);
+      await expect(a.result(await send('fail'))).rejects.toThrow(/declined/);
+      const skein = async (...args) => {
+        const run = await cluster.skein([...args, '--home', a.home]);
+        expect(run.code, run.stdout + run.stderr).toBe(0);
+        return run.stdout;
+      };
+      const outputs = await Promise.all([skein('explain', id), skein('dlq'), skein('status'), skein('verify', '--all')]);
+      expect(outputs.slice(0, 3)).toEqual([Payment.type, 'declined', 'file'].map((text) => expect.stringContaining(text)));
+      const { database } = await cluster.link();
+      const data = encrypt === 'all' ? null : { note: NOTE, padding: 'fail', card: expect.stringMatching(/^sealed\./) };
+      expect(await database.query('SELECT data FROM skein.dead_letters')).toEqual([{ data }]);
+      for (const view of ['messages', 'costs', 'ledger'])
+        expect(JSON.stringify(await database.query(`SELECT * FROM skein.${view}`))).not.toContain(CARD);
+      expect((await database.query('SELECT 1 FROM skein.memory_row')).length).toBeGreaterThan(0);
+      expect((await dumpHas(cluster))(CARD)).toBe(false);
+      await skein('prune', '--older-than', '1s');
+      await skein('verify', '--all');
+    },
+  );
+
   it('refuses to store an encrypted field without a key, and warns of data from before the key', async () => {
     const cluster = await servers.create({ partitions: 1 });
     await expect(cluster.open(bank)).rejects.toThrow(/has encrypted fields \(card\), and no key was given/);
