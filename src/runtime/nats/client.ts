@@ -25,21 +25,24 @@ const PACKAGES = `${TRANSPORT} @nats-io/jetstream@3.4.0`;
 export async function connectNats(
   place: string | NatsPlace,
   startCommand = 'nats-server',
+  pingMs: number = PING_MS,
 ): Promise<{ readonly connection: NatsConnection; readonly name: string; readonly copies: number }> {
   const given = typeof place === 'string' ? { servers: place } : place;
   const { options, name, copies } = readPlace(given);
   const transport = await loadPackage(import('@nats-io/transport-node'), TRANSPORT);
-  const connection = await transport.connect({ ...options, ...keyLogin(given, transport) }).catch((cause: unknown) => {
-    const words = wordsOf(cause).replace(OPENSSL_ERROR, '$1');
-    // In TLS 1.3 a server rejects a client's certificate after the handshake, and the client then only times out.
-    const fix = /certificate|tls|ssl/i.test(words)
-      ? 'check its TLS settings, and the certificates on both sides'
-      : options.tls !== undefined && /timeout|closed/i.test(words)
-        ? "check that it accepts this client's certificate, and its address"
-        : `start one with "${startCommand}", or check the address and credentials`;
-    const why = `cannot connect to the NATS server at ${name} (${words}): ${fix}`;
-    throw new RegisterError('unavailable', why, { cause });
-  });
+  const connection = await transport
+    .connect({ ...options, pingInterval: Math.min(PING_MS, pingMs), ...keyLogin(given, transport) })
+    .catch((cause: unknown) => {
+      const words = wordsOf(cause).replace(OPENSSL_ERROR, '$1');
+      // In TLS 1.3 a server rejects a client's certificate after the handshake, and the client then only times out.
+      const fix = /certificate|tls|ssl/i.test(words)
+        ? 'check its TLS settings, and the certificates on both sides'
+        : options.tls !== undefined && /timeout|closed/i.test(words)
+          ? "check that it accepts this client's certificate, and its address"
+          : `start one with "${startCommand}", or check the address and credentials`;
+      const why = `cannot connect to the NATS server at ${name} (${words}): ${fix}`;
+      throw new RegisterError('unavailable', why, { cause });
+    });
   return { connection, name, copies };
 }
 
@@ -154,7 +157,6 @@ function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; rea
     ...(user === '' ? {} : { user, pass: place.password ?? decodeURIComponent(password) }),
     ...(isSealed ? { tls: files } : {}),
     timeout: CONNECT_MS,
-    pingInterval: PING_MS,
     maxPingOut: 2,
     maxReconnectAttempts: -1,
     reconnectTimeWait: RETRY_MS,

@@ -8,7 +8,7 @@ import { connectCluster, type ConnectClusterOptions } from './client.ts';
 import { readRecord } from './home.ts';
 import type { ClusterLink } from './types.ts';
 
-const ANSWER_MS = 10_000;
+const [ANSWER_MS_MIN, ANSWER_MS_MAX] = [4000, 10_000]; // between them, a lease period
 const IDLE_MS = 1000;
 const RETRY_MS = 200;
 
@@ -39,6 +39,8 @@ class AnyNode {
   #options: ConnectClusterOptions;
   #link: Promise<ClusterLink> | null = null;
   #node: string | null = null;
+  /** The last node that did not answer. */
+  #silent: string | null = null;
   #busy = 0;
   #idle: NodeJS.Timeout | undefined;
 
@@ -53,7 +55,11 @@ class AnyNode {
     try {
       const link = await (this.#link ??= this.#connect());
       const node = (this.#node ??= await this.#choose(link));
-      const answer = await link.ask({ node }, { verb: 'fleet', request }, { timeoutMs: ANSWER_MS });
+      const timeoutMs = Math.min(ANSWER_MS_MAX, Math.max(ANSWER_MS_MIN, link.fleet.leaseMs));
+      const answer = await link.ask({ node }, { verb: 'fleet', request }, { timeoutMs }).catch((error: unknown) => {
+        this.#silent = node;
+        throw error;
+      });
       if (!answer.ok || 'error' in answer) this.#node = null; // it may be starting or stopping
       return answer.ok ? (answer as unknown as FleetAnswer) : `the node ${node} is starting or stopping`;
     } catch (error) {
@@ -87,10 +93,13 @@ class AnyNode {
   /** The node of this home needs no NATS. */
   async #choose(link: ClusterLink): Promise<string> {
     const up = (await link.nodes()).filter(({ state }) => state === 'up');
-    if (up.length === 0) throw new SkeinError('not-running', `no node of the fleet ${link.fleet.name} is up`, { retryable: true });
+    if (up.length === 0)
+      throw new SkeinError('not-running', `no node of the fleet ${link.fleet.name} is up`, { retryable: true });
     const { home } = this.#options;
     const session = home === undefined ? undefined : readRecord(home, link.fleet.name)?.session;
     const own = this.#options.nats === undefined ? up.find((node) => node.session === session) : undefined;
-    return (own ?? up[randomInt(up.length)]!).name;
+    const promising = up.filter(({ name, nats }) => nats !== 'down' && name !== this.#silent);
+    const candidates = promising.length > 0 ? promising : up;
+    return (own ?? candidates[randomInt(candidates.length)]!).name;
   }
 }

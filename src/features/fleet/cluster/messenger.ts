@@ -21,7 +21,8 @@ export class Messenger {
   }
 
   static async connect(place: string | NatsPlace, fleet: FleetSettings, seal: MessageSeal): Promise<Messenger> {
-    const { connection, name } = await connectNats(place);
+    // The third ping ends a connection that has gone silent, so that takes at most half a lease period.
+    const { connection, name } = await connectNats(place, undefined, fleet.leaseMs / 6);
     return new Messenger(name, new NatsRequests(connection, `skein.cluster.${fleet.id}`), seal);
   }
 

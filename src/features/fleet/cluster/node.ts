@@ -279,7 +279,7 @@ export function entryOf(
 ): NodeEntry {
   const { name, session, home, labels, fleet, messenger, spiffeId } = parts;
   const identity = spiffeId === null ? {} : { spiffeId };
-  const nats = messenger === null ? 'none' : (messenger.downMs ?? 0) >= fleet.leaseMs ? 'down' : 'up';
+  const nats = messenger === null ? 'none' : (messenger.downMs ?? 0) >= fleet.leaseMs / 2 ? 'down' : 'up';
   return {
     name,
     session,
