@@ -65,7 +65,7 @@ async function demonstrate(): Promise<number> {
   console.log(`The takeover took ${((performance.now() - killedAt) / 1000).toFixed(1)} s.`);
 
   console.log('\nThe customers reply.');
-  await Promise.all(messages.map((id) => desk.signal(id, 'reply', {})));
+  await Promise.all(messages.map(({ id }) => desk.signal(id, 'reply', {})));
   await until(async () => (await desk.status()).open === 0);
   const resolved: string[] = [];
   const routes: string[] = [];

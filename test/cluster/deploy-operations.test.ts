@@ -20,7 +20,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the operations guide', (
   it('restores the dump of a running fleet, which then finishes its open message', async () => {
     const [original, restored] = [await servers.create({ partitions: 2 }), await servers.create({ partitions: 2 })];
     const before = await original.open(desk);
-    const id = await before.send(Ticket, { id: 'open' }, 'key');
+    const { id } = await before.send(Ticket, { id: 'open' }, 'key');
     await until(async () => (await before.status()).agents.some(({ suspended }) => suspended === 1));
     await run(backup, original);
     await before.close();

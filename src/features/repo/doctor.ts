@@ -39,6 +39,7 @@ export const EXTRAS: readonly { readonly gives: string; readonly packages: reado
   { gives: 'model: agents', packages: ['ai', '@ai-sdk/openai-compatible'] },
   { gives: 'hosts on multiple machines', packages: ['@nats-io/jetstream', '@nats-io/transport-node'] },
   { gives: 'fleets on PostgreSQL', packages: ['pg'] },
+  { gives: 'memory sync through Redis', packages: ['@redis/client'] },
   { gives: 'skein mcp', packages: ['@modelcontextprotocol/server'] },
   { gives: 'skein a2a', packages: ['@a2a-js/sdk', 'express'] },
   { gives: '--goal codemod', packages: ['@ast-grep/napi'] },
