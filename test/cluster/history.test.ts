@@ -1,4 +1,4 @@
-import { readFileSync, rmSync } from 'node:fs';
+import { chmodSync, readFileSync, rmSync } from 'node:fs';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { importFleet, undoImport } from '../../src/features/fleet/cluster/import.ts';
 import { explainInCluster, pruneCluster } from '../../src/features/ledger/cluster.ts';
@@ -170,6 +170,26 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
     expect(await count(link, 'skein.ledger_checkpoint')).toBe(0);
   });
 
+  it('is explained and pruned with the key if it is encrypted, and verified without', async () => {
+    const cluster = await servers.create({ partitions: 1 });
+    const key = cluster.write('key', 'ab'.repeat(32));
+    chmodSync(key, 0o600);
+    const security = { keySource: `file:${key}` };
+    const node = await cluster.open(shop(), { security });
+    const [link, keyless] = [await cluster.link({ security }), await cluster.link()];
+    await node.result((await node.send(Order, { text: 'acme' }, 'done')).id);
+    await node.send(Order, { text: `wait${LARGE}` }, 'open');
+    await until(async () => (await story(link, 'open')).includes('count'));
+    await expect(story(keyless, 'done')).rejects.toMatchObject({ code: 'key-missing' });
+    const [pruned] = (await pruneCluster(link, { host: null, before: Date.now(), dryRun: false })).value;
+    expect([pruned.error, pruned.entries > 0, await story(link, 'open')]).toEqual([null, true, expect.stringContaining('count')]);
+    await node.close();
+    expect(await verify(link)).toMatchObject({ sound: true, blobs: 1 });
+    expect(await verify(keyless)).toMatchObject({ sound: true, blobs: 0, uncheckedBlobs: 1 });
+    for (const view of ['messages', 'dead_letters', 'costs', 'ledger'])
+      expect(JSON.stringify(await link.database.query(`SELECT * FROM skein.${view}`))).not.toContain('acme');
+  });
+
   it('begins with an embedded fleet that is moved in', async () => {
     const cluster = await servers.create({ partitions: 1 });
     const place = { home: cluster.homeOf('a'), fleet: 'shop', store: cluster.store };
@@ -178,6 +198,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
     const { id } = await embedded.send(Order, order, 'order-1');
     await embedded.result((await embedded.send(Order, { text: ODD }, 'order-2')).id);
     await until(() => steps === step);
+    const learned = await (await embedded.memory()).learn({ text: 'the kettle is new' });
     await expect(importFleet(place)).rejects.toThrow(/is running in process/);
     await embedded.drain();
 
@@ -197,11 +218,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
     expect((await importFleet(place)).copied).toBeNull();
     await expect(shop().open({ home: place.home })).rejects.toThrow(/was moved to PostgreSQL at .*--store/);
 
-    const node = await cluster.open(shop(), { node: 'a' });
+    const node = await cluster.open(shop(), { node: 'elsewhere' });
+    await until(async () => (await node.memory()).get(learned));
     expect(await node.send(Order, order, 'order-1')).toMatchObject({ id });
     await node.signal(id, 'go', 'now');
     expect(await node.result(id)).toEqual([step, order.text.length, 'now']);
     await node.close();
+    await (await cluster.open(shop(), { node: 'a' })).close();
     const link = await cluster.link({ fleet: 'shop' });
     expect(await story(link, 'order-2')).toMatch(/clerk[^]*biller/);
     const [pruned] = (await pruneCluster(link, { host: null, before: Date.now(), dryRun: false })).value;

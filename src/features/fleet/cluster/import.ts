@@ -14,6 +14,7 @@ import type { Database } from '../../../runtime/postgres/index.ts';
 import { aFleetName, partitionDirectory } from '../names.ts';
 import { openDatabase } from './client.ts';
 import { importControl } from './control/import.ts';
+import { importMemory } from './memory.ts';
 import type { SecurityOptions } from './security/options.ts';
 import { settleFleet, storedFleets } from './settings.ts';
 
@@ -48,7 +49,7 @@ export async function importFleet({ home, fleet, store, security = {} }: ImportO
         );
     }
     // One partition keeps the order per key, the deduplication keys and the numbers of the outputs.
-    await settleFleet(database, fleet, { partitions: 1 });
+    const settings = await settleFleet(database, fleet, { partitions: 1 });
     await importControl(database, home);
     markMoved(
       path,
@@ -60,6 +61,7 @@ export async function importFleet({ home, fleet, store, security = {} }: ImportO
           const next = `repeat the command, or run skein migrate ${fleet} --undo to start the embedded fleet again`;
           throw new SkeinError('not-migrated', `${cause.message}; nothing is lost: ${next}`, { cause });
         });
+    await importMemory(database, settings, home);
     return { database: database.name, copied };
   } finally {
     await database.close();
