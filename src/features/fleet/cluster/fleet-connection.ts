@@ -20,13 +20,15 @@ export async function connectToNodes(
 ): Promise<{ readonly connection: FleetConnection; close(): Promise<void> }> {
   const nodes = new AnyNode(options);
   try {
-    for (const until = Date.now() + waitMs; ; await sleep(RETRY_MS)) {
+    for (const started = Date.now(); ; await sleep(RETRY_MS)) {
       const answer = await nodes.exchange({ op: 'describe' });
       if (typeof answer !== 'string' && 'error' in answer) throw decodeError(answer.error);
       if (typeof answer !== 'string' && 'value' in answer) {
         const connection = new FleetConnection(answer.value as FleetSummary, (request) => nodes.exchange(request), reconnectMs);
         return { connection, close: () => nodes.close() };
       }
+      // A node that has just died is still in the roster, and another may be up.
+      const until = started + (nodes.hasFoundNode ? Math.max(waitMs, reconnectMs) : waitMs);
       if (typeof answer === 'string' && Date.now() >= until) throw new SkeinError('not-running', answer, { retryable: true });
     }
   } catch (error) {
@@ -36,6 +38,8 @@ export async function connectToNodes(
 }
 
 class AnyNode {
+  /** Whether the roster had a node that is up when it was last read. */
+  hasFoundNode = false;
   #options: ConnectClusterOptions;
   #link: Promise<ClusterLink> | null = null;
   #node: string | null = null;
@@ -93,6 +97,7 @@ class AnyNode {
   /** The node of this home needs no NATS. */
   async #choose(link: ClusterLink): Promise<string> {
     const up = (await link.nodes()).filter(({ state }) => state === 'up');
+    this.hasFoundNode = up.length > 0;
     if (up.length === 0)
       throw new SkeinError('not-running', `no node of the fleet ${link.fleet.name} is up`, { retryable: true });
     const { home } = this.#options;
