@@ -4,7 +4,15 @@ export type { Left } from './residence.ts';
 export { type KeptRecords, openKeptRecords } from './kept-records.ts';
 export { allHosts, CannotStart, type HostOptions, type HostPlan, type HostRule, openHost, type OpenHost } from './open-host.ts';
 export { hostAddress, hostId } from './host-address.ts';
-export { endFollowing, followHalts, type FollowRequest, isFollowing, serveLeases } from './halt/leases.ts';
+export {
+  endFollowing,
+  followHalts,
+  type FollowRequest,
+  isFollowing,
+  serveLeases,
+  haltAnswers,
+  openHalts,
+} from './halt/leases.ts';
 export {
   activatePolicy,
   type ActivationReport,
@@ -31,12 +39,12 @@ export {
 export { acceptCapability, type CapabilityFile, grantCapability } from './policy/capabilities.ts';
 export { type PolicyCase, readCases } from './policy/cases.ts';
 export { locateHome, meshPlace } from './home-location.ts';
-export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport } from './halt/types.ts';
+export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport, HaltAnswer } from './halt/types.ts';
 export type { Outcome, Problem, DeadLetterDone, RaisedLimit, Explanation, ExplanationLine, Allowances } from './types.ts';
 export { changedAllowances, NOTHING_SAID, raisedLimits, usualAllowances } from './default-limits.ts';
 export { deadLettersOf, settleLetter } from './dead-letters.ts';
 export { storePath, storeDirectory } from './mesh-store-path.ts';
-export { POLICY_LEDGER, policyStore } from './policy/ledger.ts';
+export { POLICY_LEDGER, policyStore, appendPolicy, policyVersion } from './policy/ledger.ts';
 export { refuse } from './problem.ts';
 export { forgetLedger } from './witness.ts';
 export { commitOnce } from './new-store.ts';
@@ -52,4 +60,6 @@ export { loadRestriction, type Vocabulary } from './policy/restriction.ts';
 export { guarded, warn } from './callbacks.ts';
 export { withoutNulls } from './host-options.ts';
 export { NewerPolicyFormatError, PolicyFiles } from './policy/state.ts';
-export { type RecordedDecision, readDecisions } from './host-decisions.ts';
+export { type RecordedDecision, readDecisions, decisionsAmong } from './host-decisions.ts';
+export { type OrderRecord, changeOperators, resumeHalt, rowOf, freezesOf, operatorsOf } from './halt/orders.ts';
+export { CLUSTER_NODE } from './halt/automatic-halts.ts';

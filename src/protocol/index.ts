@@ -219,6 +219,8 @@ export {
   type SignedHaltOrder,
   signHaltOrder,
   withAncestors,
+  ANY_KEY,
+  rolesOf,
 } from './halt-order.ts';
 export { type Confirmed, type HaltInForce, HaltLog } from './halt-log.ts';
 export { type KeyFact, KeyHistory } from './key-history.ts';

@@ -82,7 +82,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a takeover', { timeout: 
     const { id } = await a.send(Job, { n: 1 });
     const b = await cluster.open(after, { node: 'b' });
     await a.drain();
-    await until(async () => (await b.readiness()).reasons.some((reason) => /no node can hold the partition jobs.*waits/.test(reason)));
+    await until(async () =>
+      (await b.readiness()).reasons.some((reason) => /no node can hold the partition jobs.*waits/.test(reason)),
+    );
     const c = await cluster.open(before, { node: 'c' });
     expect(await c.signal(id, 'go', 7)).toBe(true);
     expect(await c.result(id)).toBe(7);

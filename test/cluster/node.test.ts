@@ -46,7 +46,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     });
     const text = `é${randomBytes(12_000_000).toString('base64')}`;
     expect((await a.ask({ node: b.name }, { verb: 'echo', text })).text === text).toBe(true);
-    await expect(a.ask({ node: b.name }, { verb: 'echo', text: text + text })).rejects.toMatchObject({ code: 'payload-too-large' });
+    await expect(a.ask({ node: b.name }, { verb: 'echo', text: text + text })).rejects.toMatchObject({
+      code: 'payload-too-large',
+    });
     expect(await a.ask({ node: b.name }, { verb: 'grow' })).toEqual({ ok: false, detail: expect.stringMatching(/16 MiB/) });
     expect(await a.ask({ node: b.name }, { verb: 'fail' })).toEqual({ ok: false, detail: 'no' });
     expect(await a.ask({ node: b.name }, { verb: 'toString' })).toMatchObject({ ok: false });
@@ -89,7 +91,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     const held = new Set();
     const labels = (index) => (index === 0 ? { region: 'eu' } : {});
     const old = await holding(cluster, held, { node: 'old', labels: { region: 'us' } }, { count: 3, labels });
-    expect(old.degraded()).toEqual(['no node can hold the partition h0, so its messages wait (old: it lacks the label region=eu)']);
+    expect(old.degraded()).toEqual([
+      'no node can hold the partition h0, so its messages wait (old: it lacks the label region=eu)',
+    ]);
     await expect(old.ask({ host: 'h0' }, { verb: 'who' }, { timeoutMs: 1 })).rejects.toThrow(/lacks the label region=eu/);
     const onOpen = (index) => {
       if (index > 0) throw new Error('no agent bill');

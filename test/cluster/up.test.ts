@@ -45,7 +45,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein up --store', { tim
     const again = await cluster.up(file, { node: 'a' });
     await cluster.balanced(2);
     const { url } = b.events.find(({ event }) => event === 'started');
-    expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^skein_agent_waiting\{agent="bill"\}.*^skein_cluster_nodes \d$/ms);
+    expect(await (await fetch(`${url}/metrics`)).text()).toMatch(
+      /^skein_agent_waiting\{agent="bill"\}.*^skein_cluster_nodes \d$/ms,
+    );
     expect(await b.kill('SIGTERM')).toBe(0);
 
     for (const id of ids.slice(1)) expect(await client.signal(id, 'go', 10)).toBe(true);

@@ -82,7 +82,9 @@ export class FleetConnection {
       }
       if (Date.now() - lastSeen >= this.#reconnectMs) {
         const why = this.fleet.node !== undefined && typeof answer === 'string' ? ` (${answer})` : '';
-        throw new ClosedError(`the fleet ${this.fleet.name} has not answered for ${this.#reconnectMs} ms${why}: start it with skein up`);
+        throw new ClosedError(
+          `the fleet ${this.fleet.name} has not answered for ${this.#reconnectMs} ms${why}: start it with skein up`,
+        );
       }
       await sleep(RETRY_MS);
     }

@@ -4,7 +4,11 @@ import { messageOf } from '../../kernel/index.ts';
 import { exposition, HaltRegister, type Metrics, type Readiness } from '../../runtime/embedded/index.ts';
 import type { Flow } from '../flow/index.ts';
 
-export async function metricsOf(flow: Pick<Flow, 'status'>, telemetry: Metrics, ofMemory: Readonly<Record<string, number>>): Promise<string> {
+export async function metricsOf(
+  flow: Pick<Flow, 'status'>,
+  telemetry: Metrics,
+  ofMemory: Readonly<Record<string, number>>,
+): Promise<string> {
   const { agents } = await flow.status();
   const queues = agents.flatMap(({ name, waiting, running, done, failed, given_up: dead }) =>
     Object.entries({ waiting, running, completed_total: done, failed_attempts_total: failed, dead_letters_total: dead }).map(

@@ -7,7 +7,12 @@ import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index
 import { INLINE_BYTES_MAX, REQUEST_FOLDER } from './wire.ts';
 
 /** Text if nothing answered. */
-export async function askSocket(store: string, verb: string, request: unknown, timeoutMs?: number): Promise<ControlAnswer | string> {
+export async function askSocket(
+  store: string,
+  verb: string,
+  request: unknown,
+  timeoutMs?: number,
+): Promise<ControlAnswer | string> {
   const text = JSON.stringify(request);
   if (Buffer.byteLength(text) <= INLINE_BYTES_MAX) return askHost(store, { verb, request }, timeoutMs);
   const [folder, file] = [join(dirname(store), REQUEST_FOLDER), randomUUID()];

@@ -97,7 +97,9 @@ export function waitingIn(flows: readonly (FlowApprovals | StoredApprovals)[]): 
     .flatMap((flow) =>
       flow.records
         .filter(({ decision }) => decision === null)
-        .map((one) => requestOf(flow.name, one, 'load' in flow ? flow.load(one.message.data) : payloadIn(flow.store, one.message.data))),
+        .map((one) =>
+          requestOf(flow.name, one, 'load' in flow ? flow.load(one.message.data) : payloadIn(flow.store, one.message.data)),
+        ),
     )
     .toSorted((a, b) => a.requestedAt - b.requestedAt);
 }

@@ -34,9 +34,9 @@ export type { FlowPort } from './port.ts';
 export { fuzzAgent, type Fuzzed, type FuzzFinding } from './fuzz.ts';
 export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow, replayWith, type ReplayFlowOptions } from './replay.ts';
 export { decideEdition, type EditionDecided, type FlowReading, readFlows, FLOW_REALM } from './inspect.ts';
-export { acceptPayload } from './payloads.ts';
+export { acceptPayload, loadPayload } from './payloads.ts';
 export { type ApprovalSetup, setUpApprovals } from './approval-setup.ts';
-export { readApprovers, signDecision } from './approval-signature.ts';
+export { readApprovers, signDecision, approversOf } from './approval-signature.ts';
 export {
   type ApprovalRequest,
   waitingIn,
@@ -45,6 +45,11 @@ export {
   findApproval,
   type FlowApprovals,
   readApprovals,
+  type Signers,
+  signersOf,
 } from './approval-store.ts';
-export type { FlowClient } from './client.ts';
+export { type FlowClient, inputsOf, type Input, acceptInput, anId, inputFor } from './client.ts';
 export { warnOfConflict } from './key-conflict.ts';
+export type { FlowHalt } from './halt-state.ts';
+export { aName } from './operations.ts';
+export { newId, resultWithin } from './real-time.ts';

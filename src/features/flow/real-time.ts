@@ -4,10 +4,17 @@ import { checkOptions, type Id, is, type OptionRule, TimeoutError, TIMER_MS_MAX 
 import type { FlowClient } from './client.ts';
 import type { ResultOptions } from './flow.ts';
 
-export const aTimeout: OptionRule = is.rule('a number of milliseconds or Infinity', (value) => typeof value === 'number' && value >= 0);
+export const aTimeout: OptionRule = is.rule(
+  'a number of milliseconds or Infinity',
+  (value) => typeof value === 'number' && value >= 0,
+);
 
 /** `result` with the caller's options. */
-export async function resultWithin(client: Pick<FlowClient, 'result'>, id: string, options: ResultOptions = {}): Promise<unknown> {
+export async function resultWithin(
+  client: Pick<FlowClient, 'result'>,
+  id: string,
+  options: ResultOptions = {},
+): Promise<unknown> {
   checkOptions<ResultOptions>('result', options, {
     timeoutMs: aTimeout,
     signal: is.rule('an AbortSignal', (one) => one instanceof AbortSignal),

@@ -5,3 +5,5 @@ export { explainRun } from './explain.ts';
 export { explainMessage } from './explain-message.ts';
 export { type PrunedHost, pruneHosts } from './prune.ts';
 export { stateAt, writeFork } from './fork.ts';
+export { type ClusterLedgers, proveInCluster, verifyCluster } from './verify-cluster.ts';
+export { explainInCluster, pruneCluster } from './cluster.ts';

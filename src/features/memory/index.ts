@@ -30,3 +30,5 @@ export {
 } from './transfer/import.ts';
 export { hostNames, listMemories, type StoredMemory } from './stored.ts';
 export { anEmbeddings } from './embeddings.ts';
+export { type Cipher, openValue, sealValue, passphraseCipher } from './shared/cipher.ts';
+export type { SharedRows } from './shared/rows.ts';

@@ -1,6 +1,6 @@
 /** Reads the logical hosts of a fleet, and their ledger and journal rows in order, in bounded memory. */
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
-import { bufferOf } from '../embedded/store/history-blocks.ts';
+import { bufferOf } from '../embedded/crypto/stream-key.ts';
 import type { JournalRow } from '../embedded/store/journal-rows.ts';
 import type { StoredEntry } from '../embedded/store/segment.ts';
 import type { Database, Queryable } from './database.ts';

@@ -1,6 +1,6 @@
 /** Deletes the blobs of a fleet that no record, journaled input, ledger entry or kept blob of any partition names. */
 import type { PruneRecord } from '../../ports/history.ts';
-import { bufferOf } from '../embedded/store/history-blocks.ts';
+import { bufferOf } from '../embedded/crypto/stream-key.ts';
 import { blobNamesIn, type SweptBlobs } from '../embedded/store/prune-blobs.ts';
 import { keptRows, Ranges, timeOf } from '../embedded/store/prune-record.ts';
 import { LIVE_BLOB_AGE_MS_MIN } from '../embedded/store/retention.ts';

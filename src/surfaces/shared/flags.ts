@@ -210,7 +210,9 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
 /** For printing a command line: the value of `--store` or `--nats` may hold a password. */
 function withoutLogin(argument: string, index: number, all: readonly string[]): string {
   const isAddress = /^--(store|nats)=/.test(argument) || /^--(store|nats)$/.test(all[index - 1] ?? '');
-  return isAddress ? argument.replace(/^((?:--\w+=)?(?:\w+:\/\/)?).*@/s, '$1***@').replace(/(password=)[^&]*/g, '$1***') : argument;
+  return isAddress
+    ? argument.replace(/^((?:--\w+=)?(?:\w+:\/\/)?).*@/s, '$1***@').replace(/(password=)[^&]*/g, '$1***')
+    : argument;
 }
 
 export function usage(what: string, next: string): { readonly ok: false; readonly problem: Problem } {

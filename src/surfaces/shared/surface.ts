@@ -60,7 +60,8 @@ export function emit(surface: Surface, json: boolean, document: unknown, lines: 
 /** `more` goes into the document only. */
 export function fail(surface: Surface, json: boolean, given: Problem, more: Pick<ProblemDocument, 'rehearsal'> = {}): ExitCode {
   // The address of a server may be quoted as a misplaced argument or a missing file.
-  const hidden = (text: string): string => text.replaceAll(/\b((?:postgres(?:ql)?|nats|tls):\/\/?)(?!user:password@)\S+@/g, '$1***@');
+  const hidden = (text: string): string =>
+    text.replaceAll(/\b((?:postgres(?:ql)?|nats|tls):\/\/?)(?!user:password@)\S+@/g, '$1***@');
   const problem = { ...given, what: hidden(given.what), details: given.details.map(hidden) };
   const exit = EXIT[problem.kind];
   const document: ProblemDocument = {

@@ -29,7 +29,9 @@ export async function enterRoster(
       const skew = clockProblem(roster);
       if (skew !== null) throw new SkeinError('clock-skew', skew);
       // A home that was copied names a session that may be alive.
-      const ended = roster.nodes.find((one) => one.session === replaces && one.machine === entry.machine && one.home === entry.home);
+      const ended = roster.nodes.find(
+        (one) => one.session === replaces && one.machine === entry.machine && one.home === entry.home,
+      );
       if (ended !== undefined) await removeNode(transaction, fleet.name, ended.session);
       const conflicts = roster.nodes.flatMap((other) => {
         const error = other === ended ? null : conflictWith(entry, other);
@@ -37,7 +39,8 @@ export async function enterRoster(
       });
       for (const { other, error } of conflicts) {
         if (other.expiresAt > (firstSeen.get(other.session) ?? Infinity)) throw error;
-        if (firstSeen.size === 0) onWait(`waiting up to ${fleet.leaseMs / 1000} s to see whether the node ${other.name} has ended`);
+        if (firstSeen.size === 0)
+          onWait(`waiting up to ${fleet.leaseMs / 1000} s to see whether the node ${other.name} has ended`);
         firstSeen.set(other.session, other.expiresAt);
       }
       return conflicts.length === 0 && writeNode(transaction, fleet, entry);
@@ -51,7 +54,10 @@ export function conflictWith(node: Pick<NodeEntry, 'name' | 'nats'>, other: Node
   if (!isLive(other)) return null;
   const where = `process ${other.pid} on ${other.machine}`;
   if (other.name === node.name)
-    return new SkeinError('duplicate-node', `a node named ${other.name} is already up (${where}): stop it, or pass another --node`);
+    return new SkeinError(
+      'duplicate-node',
+      `a node named ${other.name} is already up (${where}): stop it, or pass another --node`,
+    );
   if (node.nats === 'none')
     return new SkeinError(
       'nats-required',

@@ -2,7 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { assignHosts } from './assignment.ts';
 
 const hostsOf = (count) => Array.from({ length: count }, (_, index) => `h${index}`);
-const nodesOf = (count, accepts) => Array.from({ length: count }, (_, n) => ({ name: `n${n}`, state: 'up', nats: 'up', accepts }));
+const nodesOf = (count, accepts) =>
+  Array.from({ length: count }, (_, n) => ({ name: `n${n}`, state: 'up', nats: 'up', accepts }));
 const ownersOf = (plan) => [...plan].map(([host, node]) => ({ host, node }));
 const unowned = (hosts) => hosts.map((host) => ({ host, node: null }));
 const loadsOf = (nodes, plan) => nodes.map(({ name }) => [...plan.values()].filter((node) => node === name).length);

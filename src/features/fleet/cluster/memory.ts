@@ -50,7 +50,12 @@ export async function startMemory(
 }
 
 /** Copies the memory of the stopped embedded fleet in `home` into the database. Repeating it changes nothing. */
-export async function importMemory(database: Database, fleet: FleetSettings, home: string, cipher: StoreCipher | null = null): Promise<void> {
+export async function importMemory(
+  database: Database,
+  fleet: FleetSettings,
+  home: string,
+  cipher: StoreCipher | null = null,
+): Promise<void> {
   const parts = { database, fleet, home, cipher, embeddings: false, stopping: AbortSignal.abort(), onProblem: () => {} } as const;
   const { replica } = await replicaOf(parts);
   await replica.openIfStored().finally(() => replica.close());

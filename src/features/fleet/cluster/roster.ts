@@ -120,7 +120,8 @@ export class Leases {
   }
 
   async release(host: string): Promise<void> {
-    const update = 'UPDATE skein.cluster_lease SET session = NULL, isolating = false WHERE fleet = $1 AND session = $2 AND host = $3';
+    const update =
+      'UPDATE skein.cluster_lease SET session = NULL, isolating = false WHERE fleet = $1 AND session = $2 AND host = $3';
     await this.#database.query(update, [...this.#key, host]);
   }
 }

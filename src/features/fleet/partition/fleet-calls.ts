@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CancelledError, SkeinError } from '../../../kernel/index.ts';
 import { InterruptedError } from '../../../runtime/embedded/index.ts';
-import type { Receipt } from '../../flow/flow.ts';
+import type { Receipt } from '../../flow/index.ts';
 import { NonRetryableError } from '../../flow/index.ts';
 import type { ClusterLink } from '../cluster/types.ts';
 import { shardName } from '../names.ts';

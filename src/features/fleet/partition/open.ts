@@ -5,7 +5,7 @@ import { ClosedError } from '../../../kernel/index.ts';
 import { type FlowClient, inputsOf } from '../../flow/client.ts';
 import type { FlowPlan, PartitionOptions } from '../../flow/core/index.ts';
 import { type FlowInternals, guarded } from '../../flow/describe.ts';
-import type { Drained, DrainOptions, Flow, FlowOptions } from '../../flow/flow.ts';
+import type { Drained, DrainOptions, Flow, FlowOptions } from '../../flow/index.ts';
 import { type HostInternals, openFlowWith } from '../../flow/open.ts';
 import { CursorRoom } from '../core/index.ts';
 import { partitionHost } from '../names.ts';

@@ -5,7 +5,7 @@
 import type { Id } from '../../../kernel/index.ts';
 import type { Contract } from '../../../protocol/index.ts';
 import { type FlowAgent, type Layout, orderingKeyOf, ownerOf, spread } from '../../flow/core/index.ts';
-import type { Receipt } from '../../flow/flow.ts';
+import type { Receipt } from '../../flow/index.ts';
 import { decodeError } from '../wire.ts';
 import type { PartitionLink } from './link.ts';
 import { fitting, type Outcome, type SentInput } from './requests.ts';

@@ -5,7 +5,7 @@ import type { Contract } from '../../../protocol/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import type { FlowClient } from '../../flow/client.ts';
 import { FLOW_ROOM, type FlowStatus, OUTPUT_PARTITION, type StreamTotals } from '../../flow/core/index.ts';
-import type { Flow, Receipt } from '../../flow/flow.ts';
+import type { Flow, Receipt } from '../../flow/index.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import { decodeError, encodeError } from '../wire.ts';
 import { fitting, isPassing, type Outcome, type PartitionAnswer, type PartitionRequest } from './requests.ts';

@@ -76,7 +76,11 @@ export class Budgets {
   #asksAgainAt = Infinity;
 
   /** `agents`: those that budgets apply to, so not the system agents. `whole`: the budget of the flow. */
-  constructor(agents: readonly { readonly name: string; readonly budget?: Budget | undefined }[], whole: Budget | null = null, shared?: SharedBudgets) {
+  constructor(
+    agents: readonly { readonly name: string; readonly budget?: Budget | undefined }[],
+    whole: Budget | null = null,
+    shared?: SharedBudgets,
+  ) {
     this.#shared = shared;
     for (const { name, budget = null } of agents) this.#limits.set(name, budget);
     this.#limits.set(WHOLE, whole);

@@ -21,6 +21,9 @@ export {
   type Spend,
   BUDGET_TABLE,
   budgetStatus,
+  type Account,
+  type SharedBudgets,
+  totalBudget,
 } from './budgets.ts';
 export { type Decided, decideRelease, type Release, type Tally } from './canary.ts';
 export { EVENT_TABLE, type FlowEvent } from './events.ts';

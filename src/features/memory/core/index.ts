@@ -47,3 +47,5 @@ export { recordsOf } from './scopes.ts';
 export { type PeerState, type SyncHealth, syncHealth, type SyncMetrics, syncMetrics } from './health.ts';
 export { RECORD_VERSION, SUMMARY_TABLE } from './cold-summary.ts';
 export { LoadIntent } from './lazy-load.ts';
+export { BadRow, type Outgoing, RelayIndex } from './relay-index.ts';
+export { type RelayTurn, claimKey, RelayIntent, type RelayJobs } from './relay.ts';

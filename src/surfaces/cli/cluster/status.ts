@@ -1,6 +1,11 @@
 /** `skein status` for a cluster: its nodes, partitions, queues, halts, budgets and policy. */
 import { activePolicy } from '../../../features/fleet/cluster/control/policy-mirror.ts';
-import { askNodes, type ClusterStatus, type NodeReply, readClusterStatus } from '../../../features/fleet/cluster/control/status.ts';
+import {
+  askNodes,
+  type ClusterStatus,
+  type NodeReply,
+  readClusterStatus,
+} from '../../../features/fleet/cluster/control/status.ts';
 import type { NodeInfo } from '../../../features/fleet/cluster/types.ts';
 import { formatDuration } from '../../../kernel/duration.ts';
 import type { HaltRow } from '../../../platform/index.ts';

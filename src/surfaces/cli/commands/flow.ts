@@ -26,7 +26,12 @@ export interface Flows {
   readonly home: string | null;
   readonly flows: readonly Reading[];
   readonly unreadable: readonly string[];
-  decide(name: string, canary: { agent: string; edition: string }, to: 'promoted' | 'rolled-back', by: string): ReturnType<typeof decideEdition>;
+  decide(
+    name: string,
+    canary: { agent: string; edition: string },
+    to: 'promoted' | 'rolled-back',
+    by: string,
+  ): ReturnType<typeof decideEdition>;
 }
 
 const DATA_SHOWN_MAX = 300;

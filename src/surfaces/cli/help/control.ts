@@ -10,7 +10,8 @@ const TARGETS =
 const ORDER: Flags = {
   reason: { type: 'string', value: 'TEXT', help: 'Reason to record and sign with the order' },
   key: { ...KEY.key, default: 'SKEIN_OPERATOR_KEY, or the key of the state directory' },
-  ...HOME, ...ON_CLUSTER,
+  ...HOME,
+  ...ON_CLUSTER,
 };
 
 export const CONTROL: Commands = {
@@ -96,7 +97,8 @@ export const CONTROL: Commands = {
     flags: {
       needs: { type: 'string', value: 'M', help: 'set: number of different roles needed to lift a halt', default: '1' },
       ...KEY,
-      ...HOME, ...ON_CLUSTER,
+      ...HOME,
+      ...ON_CLUSTER,
     },
     examples: [
       ['skein operators key ~/.skein-operator', 'Create your key'],
@@ -162,7 +164,8 @@ export const CONTROL: Commands = {
       limit: { type: 'string', multiple: true, value: 'FIELD=N', help: 'grant: maximum value of an input field' },
       hours: { type: 'string', value: 'N', help: 'grant: hours until the capability expires', default: '8' },
       as: { type: 'string', value: 'WHO', help: 'accept: the principal, such as `agent:desk/trader`' },
-      ...HOME, ...ON_CLUSTER,
+      ...HOME,
+      ...ON_CLUSTER,
     },
     examples: [
       ['skein policy test --coverage', 'Test the policies'],

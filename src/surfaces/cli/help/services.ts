@@ -139,7 +139,8 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['rollback <flow> <agent>', "Send all messages to the agent's previous version"],
     ],
     flags: {
-      ...HOME, ...ON_CLUSTER_FLEET,
+      ...HOME,
+      ...ON_CLUSTER_FLEET,
       agent: { type: 'string', value: 'NAME', help: 'replay, fuzz: only this agent of the module' },
       next: { type: 'boolean', help: "replay: use each agent's canary version" },
       from: { type: 'string', value: 'TIME', help: 'replay: only messages completed at or after this ISO 8601 time' },

@@ -91,7 +91,9 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
   const stopServing = node.serve({
     metrics: async () => (health === null ? starting : { ok: true, text: await health.metrics() }),
     health: async () =>
-      health === null ? starting : { ok: true, reasons: (await health.readiness()).reasons, halts: localHalts(mirror.register.read()) },
+      health === null
+        ? starting
+        : { ok: true, reasons: (await health.readiness()).reasons, halts: localHalts(mirror.register.read()) },
   });
   return {
     expose: (given) => (health = given),

@@ -98,11 +98,7 @@ export interface NodeReply {
 }
 
 /** The answer of each node, or why there is none. */
-export function askNodes(
-  link: ClusterLink,
-  nodes: readonly NodeInfo[],
-  verb: 'health' | 'metrics',
-): Promise<NodeReply[]> {
+export function askNodes(link: ClusterLink, nodes: readonly NodeInfo[], verb: 'health' | 'metrics'): Promise<NodeReply[]> {
   const ask = (node: NodeInfo): Promise<ControlAnswer> =>
     link.ask({ node: node.name }, { verb }, { timeoutMs: ANSWER_MS }).catch((error: unknown) => {
       if (!(error instanceof SkeinError)) throw error;

@@ -1,5 +1,5 @@
 /** The fields that a fleet's contracts list as `encrypted`. Embedded fleets load this file too. */
-import type { Agent } from '../../../flow/agent.ts';
+import type { Agent } from '../../../flow/index.ts';
 import type { Contract } from '../../../../protocol/index.ts';
 
 export function encryptedFields(fleet: {

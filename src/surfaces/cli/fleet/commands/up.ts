@@ -31,7 +31,13 @@ export async function verb(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (!loaded.ok) return refused(loaded.problem);
 
   const log = eventLog(surface, json);
-  const supervisor = new Supervisor({ home: home.value, cluster: cluster.value, drainMs: Math.round(Number(seconds) * 1000), load, log });
+  const supervisor = new Supervisor({
+    home: home.value,
+    cluster: cluster.value,
+    drainMs: Math.round(Number(seconds) * 1000),
+    load,
+    log,
+  });
   const health = address.value === null ? null : await serve(address.value, supervisor);
   if (health?.ok === false) return refused(health.problem);
   const stopListening = surface.onSignal((signal) => supervisor.stop(signal));
