@@ -73,7 +73,7 @@ async function scaleRounds(bin: string, count: number): Promise<ScaleRound[]> {
       );
     return await measureNodes({ store, nats }, count);
   } finally {
-    await Promise.all(nodes.map((node) => node.kill('SIGKILL') && once(node, 'exit')));
+    await Promise.all(nodes.filter((node) => node.kill('SIGKILL')).map((node) => once(node, 'exit')));
     await Promise.all([postgres.stop(), broker.stop()]);
     rmSync(top, { recursive: true, force: true });
   }

@@ -10,6 +10,8 @@ export interface HostMeasured {
   readonly metrics: Metrics;
   /** What its rooms take: each promises a time. */
   readonly contracts: readonly Contract[];
+  /** No commit latency target is below this. */
+  readonly targetMsMin: number;
   /** Live hosts and wardens that owe an answer to a halt. */
   readonly silent: () => number;
   /** Nobody else can be reached. */
@@ -23,11 +25,11 @@ export class HostAlerts {
   readonly #firing = new Map<string, Alert>();
   readonly #timer: NodeJS.Timeout;
 
-  constructor({ metrics, contracts, silent, isAway, say }: HostMeasured) {
+  constructor({ metrics, contracts, targetMsMin, silent, isAway, say }: HostMeasured) {
     metrics.gauges(function* () {
       yield ['skein_halt_silent_hosts', silent()];
       yield ['skein_bus_away', isAway() ? 1 : 0];
-      for (const { type, p95 } of contracts) yield [`skein_host_durable_slo_ms{contract="${type}"}`, p95];
+      for (const { type, p95 } of contracts) yield [`skein_host_durable_slo_ms{contract="${type}"}`, Math.max(p95, targetMsMin)];
     });
     const watch = new AlertWatch();
     watch.begin(metrics.read());

@@ -74,6 +74,7 @@ import { Residence } from './residence.ts';
 import { HostAlerts } from './host-alerts.ts';
 
 const anAgent = is.matching(/^.{1,255}$/s, 'an address of at most 255 characters');
+const REMOTE_COMMIT_MS = 250; // contracts' latency targets assume a local disk
 const FULL_MS = 1; // a host whose inbox is full has turns enough to work on meanwhile
 
 export type { HostOptions, HostPlan, HostRule, OpenHost };
@@ -305,6 +306,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     const alerts = new HostAlerts({
       metrics,
       contracts: contracts(),
+      targetMsMin: backend === undefined ? 0 : REMOTE_COMMIT_MS,
       isAway: () => bus.isAway === true,
       silent() {
         try {

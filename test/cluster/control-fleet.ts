@@ -9,7 +9,7 @@ export const Ticket = defineContract(
 );
 
 /** `started` lists the ids of the tickets whose handler has started, on any node. */
-export function desk({ handle = () => {}, options = {}, ...more } = {}) {
+export function desk({ handle = (): unknown => undefined, options = {}, ...more } = {}) {
   const started = [];
   const clerk = agent('clerk', { inputs: [Ticket], ...options }, async (ticket, ctx) => {
     started.push(ticket.id);

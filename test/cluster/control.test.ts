@@ -137,7 +137,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     await cluster.balanced(1);
 
     const { approvals } = (await skein(cluster, ['review', '--store', cluster.store])).json;
-    expect(approvals.map(({ id }) => id).toSorted()).toEqual(asked.map(({ id }) => id).toSorted());
+    expect(approvals.map(({ id }) => id).toSorted()).toEqual(asked.map(({ id }) => String(id)).toSorted());
     expect(approvals[0].data.note).toBe(LONG_NOTE);
     expect(await b.approvals()).toHaveLength(4);
     expect((await skein(cluster, ['approve', asked[0].id, ...remote(cluster)])).code).toBe(0);
@@ -151,7 +151,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     expect((await skein(cluster, ['approve', '--all', ...on(cluster, 'b')])).code).toBe(3);
     expect((await skein(cluster, ['approve', '--all', '--key', key, ...on(cluster, 'b')])).json.approvals).toHaveLength(3);
     await b.settled();
-    expect(started.toSorted()).toEqual(['p', 'q', 'r', 's']);
+    expect(started.map(String).toSorted()).toEqual(['p', 'q', 'r', 's']);
     expect(asked).toHaveLength(4);
 
     const { id } = (await skein(cluster, ['halt', '--store', cluster.store])).json;

@@ -42,7 +42,7 @@ async function connect(url) {
 const variables = ({ store, nats }) => ({ SKEIN_STORE: store, SKEIN_NATS: nats });
 const preload = (cluster, source) => ({
   ...variables(cluster),
-  NODE_OPTIONS: `--import=${pathToFileURL(cluster.write('preload.mjs', source))}`,
+  NODE_OPTIONS: `--import=${pathToFileURL(cluster.write('preload.mjs', source)).href}`,
 });
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
@@ -139,6 +139,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein doctor', () => {
       await until(async () => (await database.query('SHOW synchronous_standby_names'))[0].synchronous_standby_names === names);
     };
     await nameStandbys('ANY 1 (s1, s2)');
+    // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
     const { problems } = await doctor(cluster, [], variables(cluster)).finally(() => nameStandbys(''));
     expect(problems).toEqual({ standby: expect.stringContaining('commits are blocked') });
   });

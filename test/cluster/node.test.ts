@@ -8,7 +8,7 @@ import { PASSWORD } from '../runtime/postgres/server.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
 /** Hosts without a store, which answer with the name of their node. `held` has the nodes on which each is open. */
-function hostsOf(node, held, { count = 6, labels = () => ({}), onOpen = () => {} } = {}) {
+function hostsOf(node, held, { count = 6, labels = () => ({}), onOpen = (): unknown => undefined } = {}) {
   return Array.from({ length: count }, (_, index) => ({
     name: `h${index}`,
     labels: labels(index),
@@ -149,7 +149,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
       (await checkCluster({ ...cluster.settings, ...options })).filter(({ ok }) => !ok).map(({ name }) => name);
     expect(await failing({ node: 'a', home: a.home })).toEqual([]);
     expect(await failing({ node: 'a', partitions: 5 })).toEqual(['settings', 'node']);
-    expect(await failing({ ...refusals[4][0], ...refusals[6][0] })).toEqual(['postgres', 'nats']);
+    expect(await failing(Object.assign({}, refusals[4][0], refusals[6][0]))).toEqual(['postgres', 'nats']);
     const now = Date.now;
     const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + 600_000);
     onTestFinished(() => clock.mockRestore());

@@ -89,7 +89,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a flee
     const answer = agent('answer', { offers: [Ask] }, async ({ key }, ctx) => {
       const id = await ctx.step('note', () => ((steps += 1), ctx.message.id));
       waiting.resolve(id);
-      return `${key} ${await ctx.waitForSignal('go')}`;
+      return `${key} ${(await ctx.waitForSignal('go')) as string}`;
     });
     const waiting = Promise.withResolvers();
     const bank = fleet({ name: 'bank', agents: [answer] });

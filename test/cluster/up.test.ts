@@ -32,11 +32,11 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein up --store', { tim
     const b = await cluster.up(file, { node: 'b', args: ['--listen', '0'] });
     await cluster.balanced(2);
 
-    a.kill('SIGSTOP');
+    void a.kill('SIGSTOP');
     await cluster.balanced(1);
     const sent = await cluster.skein(['send', 'order', '{"n":0}', '--key', 'k0', '--home', b.home]);
     expect(JSON.parse(sent.stdout).id, sent.stderr).toBe(ids[0]);
-    a.kill('SIGCONT');
+    void a.kill('SIGCONT');
     await a.waitFor(({ change }) => change === 'lease-renewed');
     await cluster.balanced(2);
 

@@ -48,5 +48,6 @@ export class PendingLearns {
 
 async function syncDirectory(path: string): Promise<void> {
   const directory = await open(path, 'r');
+  // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
   await directory.sync().finally(() => directory.close());
 }

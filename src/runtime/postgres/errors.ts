@@ -23,7 +23,7 @@ const CONNECTION_LOST = /connection terminated|timeout|not queryable|connection 
 
 export function databaseError(server: string, cause: unknown): StoreError {
   if (cause instanceof StoreError) return cause;
-  const state = String((cause as { code?: unknown } | null)?.code ?? '');
+  const state = String((cause as { code?: string | number } | null)?.code ?? '');
   const message = messageOf(cause) || state;
   const [, code, what] =
     KNOWN.find(([pattern]) => pattern.test(state)) ??

@@ -5,6 +5,7 @@
  * - handlers: `effect` (a step runs), `stored` (Skein has returned a step's result), `tick` (see ticks.ts)
  * - the test: `approving`, `isolated` (a node had no lease), `resumed` (every partition answered again), `status`
  */
+/* oxlint-disable typescript/restrict-template-expressions -- log entries are untyped JSON */
 
 /** The violations in a finished history, each as `rule: detail`. */
 export function check(entries) {

@@ -41,7 +41,8 @@ const orders = {
 };
 
 // No request is repeated here: a failure that reaches a client ends this process, and with it the test.
-process.on('message', async ({ number, order, argument }) => process.send({ number, value: await orders[order](argument) }));
+const obey = async ({ number, order, argument }) => process.send({ number, value: await orders[order](argument) });
+process.on('message', (message) => void obey(message));
 process.send({ number: 0 });
 await reader.subscribe({ name: 'checker' }, (data, { number, message }) =>
   history.add('output', { number, message: message.id, type: message.type.split('.')[2], data }),

@@ -32,7 +32,7 @@ export class Databases {
   }
 
   get url() {
-    const servers = this.machines.map(({ address }) => `${address}:5432`).toSorted();
+    const servers = this.machines.map(({ address }) => `${String(address)}:5432`).toSorted();
     return `postgres://skein@${servers.join(',')}/postgres`;
   }
 

@@ -14,7 +14,7 @@ startTicking(SKEIN_STORE, () => history.add('tick', { node }));
 /** The steps of one run of a handler. Every execution of a step has a result of its own, so a second commit would show. */
 function stepsOf(id, ctx) {
   const runAt = now();
-  return async (step, work = () => {}) => {
+  return async (step, work: () => unknown = () => {}) => {
     const requestedAt = now();
     const token = await ctx.step(step, async ({ idempotencyKey }) => {
       const fresh = randomUUID();

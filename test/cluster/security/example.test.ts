@@ -85,7 +85,11 @@ describe.skipIf(!hasCluster || !hasOpenssl)('with PostgreSQL and NATS, under mut
   });
 
   it('refuses a NATS server without TLS or with a certificate for another name, and logs in with an NKey', async () => {
-    const { store, directory: home, skein } = await create().then((one) => ({ ...one, skein: one.skein.bind(one) }));
+    const {
+      store,
+      directory: home,
+      skein,
+    } = await create().then((one) => ({ store: one.store, directory: one.directory, skein: one.skein.bind(one) }));
     issue(certs, ['elsewhere']);
     const user = nkeys.createUser();
     const natsNkey = join(home, 'user.nk');

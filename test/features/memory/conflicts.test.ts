@@ -16,6 +16,7 @@ async function open(options) {
 
 async function using(options, use) {
   const memory = await openMemory(options);
+  // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
   return Promise.resolve(use(memory)).finally(() => memory.close());
 }
 

@@ -181,7 +181,7 @@ class World {
     const erased = new Set([...hub.events].flatMap(({ kind, id }) => (kind === 'erase' ? [id] : [])));
     const taken = this.ben.memory.engrams().flatMap(({ scope, text }) => (scope === 'agent/ben' ? [text] : []));
     const kept = this.accepted.flatMap(({ origin, word }) => (erased.has(origin) ? [] : [word]));
-    expect([...new Set(taken)].toSorted(), 'the shares at ben').toEqual([...new Set(kept)].toSorted());
+    expect([...new Set(taken)].map(String).toSorted(), 'the shares at ben').toEqual([...new Set(kept)].map(String).toSorted());
     for (const home of this.homes) await this.close(home);
     const gone = [...erased].flatMap((id) => wordsOf(hub.events, id));
     for (const home of this.homes) this.expectNowhere(home, gone, 'erased');
@@ -225,7 +225,7 @@ class World {
       .map(({ id, scope, text }) => ({ id, scope, text }))
       .toSorted((a, b) => (a.id < b.id ? -1 : 1));
     const expected = alive(home).map(({ id }) => id);
-    expect(view.map(({ id }) => id).join(' '), `the memories of ${home.name}`).toBe(expected.toSorted().join(' '));
+    expect(view.map(({ id }) => id).join(' '), `the memories of ${home.name}`).toBe(expected.map(String).toSorted().join(' '));
     const sides = (await opened.conflicts()).flatMap((conflict) => conflict.sides.map(({ text }) => text)).join(' ');
     for (const { id, text } of view) {
       const replaced = [...home.events].flatMap((event) => (event.id === id ? (event.replaces ?? []) : []));
@@ -239,7 +239,10 @@ class World {
 
   expectNowhere(home, words, why) {
     for (const word of new Set(words))
-      expect(filesHolding(home.options.home, word).join(' '), `files of ${home.name} with the ${why} word ${word}`).toBe('');
+      expect(
+        filesHolding(home.options.home, word).join(' '),
+        `files of ${home.name} with the ${String(why)} word ${String(word)}`,
+      ).toBe('');
   }
 
   add(agent, events) {

@@ -16,6 +16,7 @@ export async function syncPair(asks, serves, { hooks = {}, offers = sharing, cut
   });
   const serving = syncOverStream({ readable: far, writable: far }, serves, offers(serves), 'serves');
   const asking = syncOverStream({ readable: near.pipe(readable), writable: near }, asks, offers(asks), 'asks', hooks);
+  // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
   const [result] = await Promise.all([asking, serving]).finally(() => Promise.allSettled([asking, serving]));
   return result;
 }

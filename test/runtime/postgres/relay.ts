@@ -8,7 +8,7 @@ export async function relayTo(port) {
   const relay = { port: 0, repliesToLose: 0 };
   const server = createServer((client) => {
     const upstream = connect(port, '127.0.0.1');
-    const end = () => void [client, upstream].forEach((socket) => socket.destroy());
+    const end = () => [client, upstream].forEach((socket) => socket.destroy());
     for (const socket of [client, upstream]) sockets.add(socket.on('error', end).on('close', end));
     client.pipe(upstream);
     upstream.on('data', (bytes) => {

@@ -58,6 +58,7 @@ export async function importMemory(
 ): Promise<void> {
   const parts = { database, fleet, home, cipher, embeddings: false, stopping: AbortSignal.abort(), onProblem: () => {} } as const;
   const { replica } = await replicaOf(parts);
+  // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
   await replica.openIfStored().finally(() => replica.close());
 }
 

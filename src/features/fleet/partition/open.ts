@@ -137,6 +137,7 @@ export async function openPartition(place: PartitionPlace): Promise<OpenPartitio
       // Not before the flow has stopped starting handlers.
       await Promise.race([drained, flow.status().catch(() => {})]);
       stopping.abort();
+      // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
       return drained.finally(close);
     },
     close,

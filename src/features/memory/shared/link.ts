@@ -101,7 +101,7 @@ export class StoreLink {
     for (const exchange of this.#exchanges) exchange.changed();
     await this.sync();
     const id = await claimed();
-    return (id === null ? answer : { ...answer, id, token: id }) as Json;
+    return id === null ? answer : { ...answer, id, token: id };
   }
 
   #schedule(ms: number): void {

@@ -2,7 +2,7 @@
 import type { fleet } from '../../../contracts/index.ts';
 import { sha256Hex } from '../../../kernel/index.ts';
 
-export function checksumOf({ need_type: capability, input = '', entity_id: entity }: fleet.Asked): string {
+export function checksumOf({ need_type: capability, input, entity_id: entity }: fleet.Asked): string {
   // The name of a payload file differs each time, and ends with the hash of its content.
   const content = input.startsWith('file:') ? input.slice(input.lastIndexOf('-')) : input;
   return sha256Hex(JSON.stringify([capability, entity ?? null, content])).slice(0, 8);

@@ -32,6 +32,7 @@ export async function examineCluster(options: CheckClusterOptions, now: number):
 async function examineDatabase({ store, security = {} }: CheckClusterOptions): Promise<Finding[]> {
   try {
     const database = await openDatabase(store, security, { connections: 1 });
+    // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
     const [settings] = await database.query<DatabaseSettings>(DATABASE_SETTINGS).finally(() => database.close());
     return databaseFindings(settings!);
   } catch (error) {

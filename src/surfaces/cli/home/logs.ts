@@ -143,6 +143,7 @@ async function follow(tails: readonly Tail[], print: (events: readonly FlowEvent
   const stopPolling = surface.every(POLL_MS, () => {
     polling ??= poll().then(() => (polling = null), ended.reject);
   });
+  // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
   await ended.promise.finally(() => {
     stopPolling();
     stopListening();

@@ -124,6 +124,7 @@ export async function decided(
   const input = JSON.stringify(conflict);
   const asked = spawnSync('/bin/sh', ['-c', command], { input, encoding: 'utf8', timeout: DECISION_MS, killSignal: 'SIGKILL' });
   const failure = (what: string): Error => new Error(`${command} ${what}; conflict ${conflict.id.slice(0, 8)} stays open`);
+  // oxlint-disable-next-line typescript/no-unnecessary-type-assertion -- `Error` has no `code`
   if ((asked.error as NodeJS.ErrnoException | undefined)?.code === 'ETIMEDOUT')
     throw failure(`did not finish within ${DECISION_MS / 1000} s`);
   if (asked.status !== 0) throw failure(`exited with ${asked.status ?? asked.signal}: ${asked.stderr.trim().slice(-500)}`);

@@ -36,7 +36,7 @@ export async function learn(opened: MemoryAccess, words: readonly string[], flag
     tags: [...flags.all('tag')],
     ...(scope === null ? {} : { scope }),
     ...(percent === null ? {} : { confidence: Math.round(percent * 10) }),
-    ...(fact === undefined ? {} : { subject: fact[0]!, relation: 'is', object: fact[1]! }),
+    ...(fact === undefined ? {} : { subject: fact[0], relation: 'is', object: fact[1] }),
   });
   if (!answer.ok) return refused(answer);
   const { id = '', scope: where = '' } = answer;

@@ -76,6 +76,7 @@ export async function sync(
       const serving = syncOverStream(both(far), other, offered, 'serves');
       const asking = syncOverStream(both(near), options, wanted, 'asks', hooks);
       // The side that fails first has the cause, and both must have closed before the command ends.
+      // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
       [result] = await Promise.all([asking, serving]).finally(() => Promise.allSettled([asking, serving]));
     } else {
       const child = spawn('/bin/sh', ['-c', where], { stdio: ['pipe', 'pipe', 'pipe'] });

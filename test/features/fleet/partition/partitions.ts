@@ -36,7 +36,7 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
   const ask = async (number, request) => {
     const text = JSON.stringify(request);
     if (random() < faults) throw lost();
-    if (random() < faults) setTimeout(() => deliver(number, text).catch(() => {}), random() * 50);
+    if (random() < faults) setTimeout(() => void deliver(number, text).catch(() => {}), random() * 50);
     const answer = await deliver(number, text);
     if (random() < faults) throw lost();
     return answer;

@@ -5,7 +5,7 @@
 import type { ActivationRecord } from '../../../../governance/index.ts';
 import { canonicalJson, type Json, SkeinError } from '../../../../kernel/index.ts';
 import { appendPolicy } from '../../../../platform/policy/ledger.ts';
-import { policyState } from '../../../../platform/policy/state.ts';
+import { policyState } from '../../../../platform/policy/policy.ts';
 import type { PolicyFiles } from '../../../../runtime/embedded/index.ts';
 import type { Database, Queryable } from '../../../../runtime/postgres/index.ts';
 
