@@ -9,13 +9,14 @@ import type { MerkleRange } from '../../structures/index.ts';
 import { sha256 } from '../embedded/crypto/sha256.ts';
 import { type JournalTexts, type LedgerEnd, Packet, unpack } from '../embedded/store/packing.ts';
 import { byteaArray } from './array-parameter.ts';
+import type { Prepared } from './database.ts';
 
 const COMMITS_MAX = 1000;
 const BYTES_MAX = 4 * 2 ** 20;
+const FIRST_BYTES = 8192; // most groups hold one or two commits
 const NOTHING = new Uint8Array(0);
 
-/** Returns one row if it has written. */
-export const COMMIT_GROUP = `
+const SQL = `
   WITH fence AS (
     UPDATE skein.host SET commit_sequence = $5, committed_at = greatest(committed_at, $6), ledger_length = $7, ledger_root = $8
     WHERE id = $1 AND incarnation = $2 AND holder = $3 AND commit_sequence = $4 RETURNING id
@@ -37,6 +38,9 @@ export const COMMIT_GROUP = `
     INSERT INTO skein.journal SELECT $1, $2, j.* FROM fence, unnest($24::bigint[], $25::smallint[], $26::bytea[], $27::bytea[]) AS j
   ) SELECT id FROM fence`;
 
+/** Returns one row if it has written. Planning it takes longer than running it. */
+export const COMMIT_GROUP: Prepared = { name: 'skein_commit_group', text: SQL };
+
 /** One opening of a host. */
 export interface Tenure {
   /** The id of the host's row. */
@@ -57,7 +61,7 @@ export class CommitGroup {
 
   constructor(tenure: Tenure, first: number) {
     this.#tenure = tenure;
-    this.#packet = new Packet(tenure.ledger, null);
+    this.#packet = new Packet(tenure.ledger, new ArrayBuffer(FIRST_BYTES));
     this.first = this.last = first;
   }
 

@@ -11,6 +11,8 @@ const QUERY_MS = 30_000;
 const IDLE_TRANSACTION_MS = 5000; // a paused process must not keep its locks from its successor
 const CONNECTIONS = 10;
 const OVERDUE_MS = 1000;
+// A plan that is cached while a table is small must still use its index. The penalty for a scan would trigger JIT compilation.
+const SESSION_SETTINGS = 'SET enable_seqscan = off; SET jit = off';
 
 export interface DatabaseOptions {
   /** `postgres://user:password@host:5432/database`. Several `host:port` may be separated by commas. */
@@ -23,13 +25,20 @@ export interface DatabaseOptions {
   readonly connections?: number;
 }
 
+/** A statement that each connection parses and plans once. */
+export interface Prepared {
+  readonly name: string;
+  readonly text: string;
+}
+
 export interface Queryable {
   /** `bigint` columns arrive as strings. Without `values`, `text` may hold several statements and no rows are returned for them. */
-  query<Row = Record<string, unknown>>(text: string, values?: readonly unknown[]): Promise<Row[]>;
+  query<Row = Record<string, unknown>>(text: string | Prepared, values?: readonly unknown[]): Promise<Row[]>;
 }
 
 export class Database implements Queryable {
   readonly #pool: Pg.Pool;
+  readonly #configured = new WeakSet<Pg.PoolClient>();
   readonly #servers: readonly ServerAddress[];
   readonly #primary: Primary;
   /** The connections in use, and since when. */
@@ -78,7 +87,7 @@ export class Database implements Queryable {
     return this.#servers[this.#primary.current]!.name;
   }
 
-  query<Row = Record<string, unknown>>(text: string, values?: readonly unknown[]): Promise<Row[]> {
+  query<Row = Record<string, unknown>>(text: string | Prepared, values?: readonly unknown[]): Promise<Row[]> {
     return this.#withConnection((connection) => connection.query<Row>(text, values));
   }
 
@@ -109,9 +118,12 @@ export class Database implements Queryable {
       throw error;
     });
     this.#busy.set(client, performance.now());
-    const query = async <Row>(text: string, values?: readonly unknown[]): Promise<Row[]> => {
+    const query = async <Row>(text: string | Prepared, values?: readonly unknown[]): Promise<Row[]> => {
       try {
-        return ((await client.query(text, values as unknown[])).rows as Row[] | undefined) ?? [];
+        return (
+          ((await client.query(typeof text === 'string' ? text : { ...text }, values as unknown[])).rows as Row[] | undefined) ??
+          []
+        );
       } catch (error) {
         throw databaseError(this.name, error);
       }
@@ -144,6 +156,8 @@ export class Database implements Queryable {
 
   async #checkedWritable(client: Pg.PoolClient): Promise<Pg.PoolClient> {
     try {
+      if (!this.#configured.has(client)) await client.query(SESSION_SETTINGS);
+      this.#configured.add(client);
       if (await this.#primary.accepts(client)) return client;
       throw new StoreError('busy', `PostgreSQL at ${this.name} is a standby: add the primary to the URL`);
     } catch (error) {
