@@ -1,6 +1,7 @@
 /** The store of one logical host in PostgreSQL. While the database is unavailable, commits and reads wait instead of failing. */
 import { hash, randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { assert } from '../../kernel/index.ts';
 import {
   type Commit,
@@ -160,13 +161,13 @@ export class PostgresStore implements Store, Ledger, Journal {
   }
 
   async #writeAll(session: Session): Promise<void> {
-    await Promise.resolve(); // commits of the same turn share a statement
-    for (let next = session.waiting.shift(); next !== undefined; next = session.waiting.shift()) {
-      const { group, dones } = next;
+    do {
+      await nextTurn(); // what the last acknowledgements set off shares a statement
+      const { group, dones } = session.waiting.shift()!;
       const error: StoreError | null = session.failure ?? (await this.#write(session, group));
       session.failure ??= error;
       process.nextTick(() => dones.forEach((done, index) => done(error, group.first + index)));
-    }
+    } while (session.waiting.length > 0);
     session.writing = null;
   }
 
