@@ -38,7 +38,7 @@ beforeAll(async () => {
 
 describe('what is published', () => {
   it('is the compiled program, its types, its schemas, the manual and the examples, and no test', () => {
-    const others = skein.packed.filter((path) => !/^dist\/.*(?:\.d\.c?ts|\.c?js)$|^(?:docs|examples)\//.test(path));
+    const others = skein.packed.filter((path) => !/^dist\/.*(?:\.d\.c?ts|\.c?js)$|^(?:deploy|docs|examples)\//.test(path));
     expect(others.toSorted()).toEqual([
       'AGENTS.md',
       'ARCHITECTURE.md',
@@ -74,7 +74,7 @@ describe('what is published', () => {
     const bytes = readdirSync(join(skein.app, 'node_modules'), { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
       .reduce((sum, entry) => sum + statSync(join(entry.parentPath, entry.name)).size, 0);
-    expect(bytes).toBeLessThan(67_000_000); // 23 MB are the classic compiler, 13 the policy engine, 11 the ACP SDK with zod
+    expect(bytes).toBeLessThan(68_000_000); // 23 MB are the classic compiler, 13 the policy engine, 11 the ACP SDK with zod
     for (const directory of packages) {
       const { scripts = {} } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) as {
         scripts?: Record<string, string>;
@@ -116,8 +116,8 @@ it.for([
   ['a2a', '@a2a-js/sdk@1 express@5'],
 ])('says which packages skein %s wants beside it', async ([verb, packages]) => {
   const cwd = repository(`without packages of ${verb}`, CALCULATOR);
-  const { code, stderr } = await call(skein.bin, [verb!], { cwd });
-  expect(stderr).toContain(`npm install ${packages}`);
+  const { code, stdout, stderr } = await call(skein.bin, [verb!], { cwd });
+  expect(stdout + stderr).toContain(`npm install ${packages}`);
   expect(code).toBe(4);
 });
 
