@@ -283,7 +283,7 @@ describe('memory', () => {
   });
 
   test.each([
-    [{ nats: 'nats://127.0.0.1:4222' }, 'unknown option "nats"'],
+    [{ kafka: 'orders' }, 'unknown option "kafka"'],
     [{ config: { syncEvry: 5 } }, 'did you mean "syncEvery"?'],
     [{ host: '../out' }, '"host" must be'],
   ])('openMemory refuses %j before it writes anything', async (wrong, message) => {
