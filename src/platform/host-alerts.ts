@@ -11,7 +11,7 @@ export interface HostMeasured {
   /** What its rooms take: each promises a time. */
   readonly contracts: readonly Contract[];
   /** No commit latency target is below this. */
-  readonly targetMsMin: number;
+  readonly targetMsMin?: number;
   /** Live hosts and wardens that owe an answer to a halt. */
   readonly silent: () => number;
   /** Nobody else can be reached. */
@@ -25,7 +25,7 @@ export class HostAlerts {
   readonly #firing = new Map<string, Alert>();
   readonly #timer: NodeJS.Timeout;
 
-  constructor({ metrics, contracts, targetMsMin, silent, isAway, say }: HostMeasured) {
+  constructor({ metrics, contracts, targetMsMin = 0, silent, isAway, say }: HostMeasured) {
     metrics.gauges(function* () {
       yield ['skein_halt_silent_hosts', silent()];
       yield ['skein_bus_away', isAway() ? 1 : 0];
