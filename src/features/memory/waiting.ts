@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { StoreError } from '../../ports/index.ts';
-import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
+import { EmptyStoreError, lookAtStore } from '../../runtime/embedded/store/reading.ts';
 import type { MemoryOptions } from './options.ts';
 import { findHolder, storeOf } from './remote.ts';
 
@@ -18,6 +18,7 @@ export async function whenAvailable<T>(open: () => Promise<T>, options: MemoryOp
     try {
       return await open();
     } catch (cause) {
+      if (cause instanceof EmptyStoreError && (await wait.pause(false))) continue;
       if (!isBusy(cause) || options.onWanted !== undefined) throw cause; // a connection uses the holder instead of waiting
       const holder = await findHolder(options, true).catch(() => null);
       if (await wait.pause(holder?.brief === true)) continue;

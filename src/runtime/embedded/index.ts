@@ -241,7 +241,7 @@ export { holdClusterLease } from './halt/cluster-lease.ts';
 export { isMoved, markMoved, unmarkMoved } from './store/history-moved.ts';
 export { type StoreCipher, decryptRecords, encryptCommit, encryptJournal } from './crypto/store-cipher.ts';
 export { type HostRow, layoutOf, compareRecords } from './store/database.ts';
-export { withSnapshot } from './store/reading.ts';
+export { withSnapshot, EmptyStoreError } from './store/reading.ts';
 export { bufferOf, StreamKey } from './crypto/stream-key.ts';
 export { readKeys, keyFile, signerBeside } from './store/host-key.ts';
 export type { WitnessReading } from './store/witness.ts';

@@ -1,7 +1,7 @@
 /** Programs, commands and MCP clients on one memory, starting and stopping in any order. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Client } from '@modelcontextprotocol/client';
 import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
@@ -38,6 +38,16 @@ it.each(['before', 'after'])('learns exactly once when the holder is killed %s t
   expect(await command(home, 'learn', 'only once')).toMatchObject({ code: 0, text: 'only once' });
   expect(await ended).toEqual([null, 'SIGKILL']);
   expect(await textsIn(home)).toEqual(['only once']);
+});
+
+it('waits for a store that another process is still creating', async () => {
+  const home = temporary('creating');
+  await (await openMemory({ home })).close();
+  const store = join(home, 'hosts', readdirSync(join(home, 'hosts'))[0], 'store.db');
+  renameSync(store, `${store}.whole`);
+  writeFileSync(store, '');
+  setTimeout(() => renameSync(`${store}.whole`, store), 500);
+  expect(await textsIn(home)).toEqual([]);
 });
 
 it('imports each entry once when the holder is killed in the middle', async () => {

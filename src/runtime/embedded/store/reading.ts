@@ -80,6 +80,13 @@ export function lookAtStore(path: string): StoreLook | null {
   });
 }
 
+/** The file has no tables. Another process may be creating them. */
+export class EmptyStoreError extends StoreError {
+  constructor(path: string) {
+    super('corrupt', `${path} is empty: its host never finished opening it`);
+  }
+}
+
 const READ_ONLY = 8;
 const CANNOT_OPEN = 14;
 
@@ -87,7 +94,7 @@ const CANNOT_OPEN = 14;
 export function withSnapshot<T>(path: string, look: (database: DatabaseSync) => T): T {
   if (!existsSync(path)) throw new StoreError('failed', `there is no store at ${path}: nothing was run here, or it was dropped`);
   return readFrom(path, (database) => {
-    if (layoutOf(database, path) === 0) throw new StoreError('corrupt', `${path} is empty: its host never finished opening it`);
+    if (layoutOf(database, path) === 0) throw new EmptyStoreError(path);
     return look(database);
   });
 }
