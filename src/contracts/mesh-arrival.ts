@@ -12,7 +12,8 @@ import { closed, Count, Key, Permille, Span, Text, Time, Who, Word } from './wor
 
 /** Rows of one message: 30,000 agents of a host in one tick are eight messages, and none is handled for longer than a millisecond. */
 export const ROWS_MAX = 4_096;
-const ANSWER_MAX = 200;
+/** Characters of an answer in a message. A longer answer of a module travels beside the bus; the message carries a stand-in. */
+export const ANSWER_MAX = 200;
 const ANSWERS_MAX = 32;
 const PHASES_MAX = 8;
 
@@ -23,6 +24,33 @@ const Column = Type.Array(Count, { maxItems: ROWS_MAX });
 const Classes = Type.Array(Type.Enum(['A', 'B', 'C', 'D', 'E', 'F']), { maxItems: 6 });
 const Units = Type.Integer({ minimum: 0, maximum: 32_768 });
 export const MeshVerb = Type.Enum(['observe', 'orient', 'decide', 'act', 'record', 'sync']);
+
+/**
+ * When agents that run a module commit. Absent: at `target`, without a decision.
+ * - `at-once`: as soon as the call returns. `target` is the start, and `target + window_ms` the deadline.
+ * - `decided`: at `target`, and only after a COMMIT has arrived.
+ * - `decided-open`: like `decided`, but `target` is only the deadline, and the COMMIT names T.
+ */
+const Timing = Type.Enum(['at-once', 'decided', 'decided-open']);
+export type Timing = Static<typeof Timing>;
+
+/** What user code did in a two-phase operation. The counts add up to the invited agents. */
+const Outcomes = Type.Object(
+  {
+    /** `commit` returned, inside the window or not. */
+    committed: Count,
+    /** Prepared, and `abort` was called because the decision was to abort. */
+    aborted: Count,
+    /** Offline, halted, not prepared in time, or without the decision at T. */
+    missed: Count,
+    /** `prepare` or `commit` threw. */
+    failed: Count,
+    /** Prepared, but no report arrived: it may have committed. */
+    unknown: Count,
+  },
+  closed,
+);
+export type Outcomes = Static<typeof Outcomes>;
 
 /** Who is invited: everybody but people, narrowed by each field that is there. */
 const Where = Type.Object(
@@ -72,6 +100,11 @@ const Begin = Type.Object(
     waits_ms: Type.Optional(Span),
     /** A person who said yes, where the mode of the mesh asks for one. */
     approved_by: Type.Optional(Who),
+    timing: Type.Optional(Timing),
+    /** How long the slowest agents are waited for once `minimum` is reached, at least. Absent: until the deadline. */
+    grace_ms: Type.Optional(Span),
+    /** Standby calls allowed, per thousand agents. Absent: as many as the plan needs. */
+    hedge: Type.Optional(Permille),
   },
   closed,
 );
@@ -96,6 +129,8 @@ const Instruct = Type.Object(
     /** A coordinator that is silent: for whoever is the second parent of its clusters. */
     stands_in_for: Type.Optional(Count),
     priority: Count,
+    timing: Type.Optional(Timing),
+    hedge: Type.Optional(Permille),
   },
   closed,
 );
@@ -116,6 +151,7 @@ const Prepare = Type.Object(
     runs: Type.Array(Count, { maxItems: ROWS_MAX }),
     /** For standbys, by agent in the order of the runs: whose slot it is. */
     stands_for: Type.Optional(Agents),
+    timing: Type.Optional(Timing),
   },
   closed,
 );
@@ -152,6 +188,12 @@ const Committed = Type.Object(
     off_us: Type.Array(Signed, { maxItems: ROWS_MAX }),
     /** Of those whom a recount was about: their agents are not at it, and nothing will come. */
     nothing: Type.Optional(Agents),
+    /** Two-phase operations; none of these is in `agents`. Prepared agents whose `abort` ran after an ABORT. */
+    aborted: Type.Optional(Agents),
+    /** Agents that were not prepared in time, or had no decision at T. */
+    missed: Type.Optional(Agents),
+    /** Agents whose `commit` threw. */
+    failed: Type.Optional(Agents),
   },
   closed,
 );
@@ -166,7 +208,7 @@ const Turn = Type.Object(
   {
     operation: Key,
     epoch: Count,
-    action: Type.Enum(['SLIDE', 'ABORT']),
+    action: Type.Enum(['SLIDE', 'ABORT', 'COMMIT']),
     target: Time,
   },
   closed,
@@ -178,7 +220,7 @@ const Retime = Type.Object(
   {
     operation: Key,
     epoch: Count,
-    action: Type.Enum(['SLIDE', 'ABORT', 'STAND_DOWN']),
+    action: Type.Enum(['SLIDE', 'ABORT', 'STAND_DOWN', 'COMMIT']),
     target: Time,
     /** Who stands down, and for whom they would have committed. */
     agents: Type.Optional(Agents),
@@ -217,6 +259,7 @@ const Tally = Type.Object(
     /** Ready, and nothing is known of their commit yet; committed, and not in the window. */
     unheard: Type.Optional(Count),
     outside: Type.Optional(Count),
+    outcomes: Type.Optional(Outcomes),
     answers: Type.Optional(Answers),
     /** Where nobody could be invited. */
     why: Type.Optional(Text),
@@ -243,6 +286,7 @@ const Phase = Type.Object(
     extra: Count,
     /** As many were counted on when the last word before T was due. */
     forecast: Count,
+    outcomes: Type.Optional(Outcomes),
     why: Text,
   },
   closed,
