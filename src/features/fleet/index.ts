@@ -32,3 +32,5 @@ export { rotateKeys } from './cluster/security/keyring.ts';
 export { createToken, listMembers, revokeNode, unlockFleet } from './cluster/security/members.ts';
 export { askNodes, readClusterStatus, readOutlines, type ClusterStatus, type NodeReply } from './cluster/control/status.ts';
 export type { SignalState } from './wire.ts';
+export type { AnswerContext, JoinedMesh, JoinMeshOptions } from './mesh/join-types.ts';
+export type { ActCounts, ActOptions, ActResult, FleetMesh, MemberOutcome, MemberSelector, MeshMember } from './mesh/types.ts';

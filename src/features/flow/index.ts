@@ -53,3 +53,4 @@ export { warnOfConflict } from './key-conflict.ts';
 export type { FlowHalt } from './halt-state.ts';
 export { aName } from './operations.ts';
 export { newId, resultWithin } from './real-time.ts';
+export type { ActingOptions, ActionContext, ActionHandlers } from './actions.ts';

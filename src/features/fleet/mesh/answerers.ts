@@ -1,0 +1,13 @@
+/** What scatter-gather needs of the mesh: the members that answer a contract, and a call of one of them. */
+import type { Json } from '../../../kernel/index.ts';
+import type { MemberSelector, MeshMember } from './types.ts';
+
+export interface Answerers {
+  /** The members that offer the contract and match, including quarantined ones, ordered by name. */
+  list(type: string, selector: MemberSelector): Promise<readonly MeshMember[]>;
+  /**
+   * Resolves with the member's whole answer, which the caller has to validate. `id` is the member's idempotency key. Rejects with the
+   * member's error, or with the reason of `signal`, which also cancels the member's work.
+   */
+  call(member: MeshMember, type: string, payload: Json, how: { readonly id: string; readonly signal: AbortSignal }): Promise<unknown>;
+}

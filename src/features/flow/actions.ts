@@ -1,0 +1,44 @@
+/** The types of an acting agent, which takes part in the coordinated actions of its fleet instead of handling messages. */
+import type { Contract, DataOf } from '../../protocol/index.ts';
+
+/** What `prepare`, `commit` and `abort` know about the action. */
+export interface ActionContext {
+  /** The name of the member, such as `gateway` or `gateway@node1`. */
+  readonly member: string;
+  /** The type of the action's contract. */
+  readonly type: string;
+  /** The id of the operation. It is the same for all of its members. */
+  readonly idempotencyKey: string;
+  /** The target time in milliseconds since the epoch, on this process's clock. */
+  readonly at: number;
+  /** Aborted when the member will not commit, and when its time is up. */
+  readonly signal: AbortSignal;
+}
+
+/** The functions of a member that acts on the contracts `A`. `P` is what `prepare` returns. */
+export interface ActionHandlers<A extends readonly Contract[] = readonly Contract[], P = unknown> {
+  /** Does the slow part ahead of the target time, without a visible effect. Throwing votes against the action. */
+  prepare?(payload: DataOf<A[number]>, ctx: ActionContext): P | Promise<P>;
+  /** Makes the action take effect. It is called at the target time, at most once, and should return quickly. */
+  commit(payload: DataOf<A[number]>, prepared: P, ctx: ActionContext): unknown;
+  /** Releases what `prepare` returned, if `commit` will not be called. */
+  abort?(payload: DataOf<A[number]>, prepared: P, ctx: ActionContext): unknown;
+}
+
+/** The options of an acting agent. */
+export interface ActingOptions<A extends readonly Contract[] = readonly Contract[]> {
+  /** The contracts of the actions that it takes part in. */
+  readonly actions: A;
+  /** Runs this many members with the same functions, named `<agent>.1` and so on. Default: one, with the agent's name. */
+  readonly instances?: number;
+  /** Labels by which `act` can choose it. */
+  readonly labels?: Readonly<Record<string, string>>;
+  /** In a cluster, only nodes with all of these labels run it. Default: every node. */
+  readonly placement?: Readonly<Record<string, string>>;
+  /** Halt scopes that stop this agent in addition to `agent/<name>`, such as `venue/x`. */
+  readonly scopes?: readonly string[];
+}
+
+export interface Acting extends ActingOptions {
+  readonly handlers: ActionHandlers;
+}
