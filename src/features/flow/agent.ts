@@ -1,7 +1,8 @@
 /** Defines an agent: a handler function, the contracts of its inputs and outputs, and its limits. */
 import { types } from 'node:util';
-import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule, sha256Hex } from '../../kernel/index.ts';
-import { aContract, type Contract, type DataOf, type ResultOf } from '../../protocol/index.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is, isPlainObject, type OptionRule, sha256Hex } from '../../kernel/index.ts';
+import { aContract, type Contract, type DataOf, isContract, type ResultOf } from '../../protocol/index.ts';
+import type { Acting, ActingOptions, ActionHandlers } from './actions.ts';
 import { eitherName } from './aliases.ts';
 import type { AgentContext } from './context.ts';
 import {
@@ -29,6 +30,7 @@ const MAX_ATTEMPTS = 5;
 const RETRY_MS = { baseMs: 100, capMs: 10_000 } as const;
 const CANARY_SHARE_PERCENT = 5;
 const MAX_FAILURE_PERCENT = 1;
+const INSTANCES_MAX = 100_000;
 export const SCOPES_MAX = 15; // an activity has 16, of which one names its agent
 
 type Contracts = readonly Contract[];
@@ -60,6 +62,8 @@ export interface AgentOptions<I extends Contracts, M, O extends Contracts = Cont
   readonly order?: 'key' | 'all';
   /** Never call the handler twice for one message: after an error, timeout, halt or crash it is a dead letter. Default: false. */
   readonly atMostOnce?: boolean;
+  /** The handler may get one request twice, as two messages, which allows `mesh.gather` to hedge. Default: false. */
+  readonly idempotent?: boolean;
   /** The maximum number of running handlers, in a cluster on each node. Default: 8 for an `async` function, 256 for any other. */
   readonly concurrency?: number;
   /** The length of the agent's queue at which the agents before it pause. Default: 1,024. */
@@ -134,6 +138,10 @@ export interface Agent<I extends Contracts = Contracts, O extends Contracts = Co
   readonly outputs: O;
   /** The contracts that it can be called with. */
   readonly offers: F;
+  /** @internal */
+  readonly isIdempotent: boolean;
+  /** @internal Set for an acting agent. */
+  readonly acting?: Acting;
   /** Its options with their defaults. Internal. */
   readonly plan: FlowAgent;
   /** Runs the handler once. Only within a flow can it be suspended. Internal. */
@@ -154,7 +162,8 @@ const aLimit = is.rule(
 export const aBudget: OptionRule = (value) => findInvalidBudget(value);
 
 const LABEL = /^[A-Za-z0-9][\w./-]{0,127}$/;
-const aPlacement = is.rule(
+/** The rule for a `placement` or `labels` option. */
+export const someLabels: OptionRule = is.rule(
   `an object of labels such as { region: 'eu' }, whose names and values have at most 128 letters, digits, ".", "/", "-" and "_"`,
   (value) => {
     const words = typeof value === 'object' && value !== null && !Array.isArray(value) ? Object.entries(value).flat() : [];
@@ -170,6 +179,7 @@ const RULES = {
   memory: is.anything,
   order: is.oneOf('key', 'all'),
   atMostOnce: is.boolean,
+  idempotent: is.boolean,
   concurrency: aLimit,
   waitingMax: aLimit,
   timeoutMs: is.rule('a positive number or Infinity', (value) => typeof value === 'number' && value > 0),
@@ -182,12 +192,26 @@ const RULES = {
   budget: aBudget,
   slo: is.shape({ p95: is.required(is.number(0)) }),
   scopes: is.listOf(is.text, 0, SCOPES_MAX),
-  placement: aPlacement,
+  placement: someLabels,
   takes: contracts,
   says: contracts,
   once: is.boolean,
   atOnce: aLimit,
   tries: aLimit,
+};
+
+/** The rule for the contract of an action. Nothing could approve a gated one. */
+export const anAction: OptionRule = is.rule(
+  'a contract from defineContract() that is not gated',
+  (value) => isContract(value) && value.risk !== 'gated',
+);
+
+const ACTING_RULES = {
+  actions: is.required(is.listOf(anAction, 1)),
+  instances: is.integer(1, INSTANCES_MAX),
+  labels: someLabels,
+  placement: someLabels,
+  scopes: RULES.scopes,
 };
 
 const aCanary = is.shape<CanaryOptions<unknown>>({
@@ -199,6 +223,21 @@ const aCanary = is.shape<CanaryOptions<unknown>>({
   costMax: is.number(0, 100),
 });
 
+/**
+ * Defines an acting agent for `fleet`. It takes part in the actions of `mesh.act`, and handles no messages.
+ *
+ * @throws InvalidOptionError if an option is unknown or invalid.
+ * @example
+ * const gateway = agent('gateway', { actions: [Switch] }, {
+ *   prepare: ({ version }) => loadRoutes(version),
+ *   commit: (_payload, routes) => router.use(routes),
+ * });
+ */
+export function agent<const A extends Contracts, P = undefined>(
+  name: string,
+  options: ActingOptions<A>,
+  handlers: ActionHandlers<NoInfer<A>, P>,
+): Agent<readonly [], readonly [], readonly []>;
 /**
  * Defines an agent with the option names of the first release.
  *
@@ -230,8 +269,31 @@ export function agent<
   handler: NoInfer<Handler<I, M, O, F>>,
   release?: NoInfer<AgentRelease<Handler<I, M, O, F>>>,
 ): Agent<NoInfer<I>, NoInfer<O>, NoInfer<F>>;
-export function agent(name: string, options: AnyOptions, handler: AnyHandler, release: AgentRelease<AnyHandler> = {}): Agent {
+export function agent(
+  name: string,
+  options: AnyOptions | ActingOptions,
+  handler: AnyHandler | ActionHandlers,
+  release: AgentRelease<AnyHandler> = {},
+): Agent {
   checkArgument('agent', 'name', name, is.text);
+  return (options as Partial<ActingOptions> | null)?.actions === undefined
+    ? handlingAgent(name, options, handler as AnyHandler, release)
+    : actingAgent(name, options as ActingOptions, handler as ActionHandlers);
+}
+
+/** In its fleet's flow it is an agent without inputs, which gives it a name, a status, a halt scope and a place in policies. */
+function actingAgent(name: string, options: ActingOptions, handlers: ActionHandlers): Agent {
+  const owner = `acting agent ${name}`;
+  checkOptions<ActingOptions>(owner, options, ACTING_RULES);
+  checkArgument(owner, 'handlers', handlers, is.rule('an object with prepare, commit and abort', (one) => isPlainObject(one)));
+  checkOptions<ActionHandlers>(owner, handlers, { prepare: is.function, commit: is.required(is.function), abort: is.function });
+  const { actions, ...others } = options;
+  const acting = { ...structuredClone(others), actions: [...actions], handlers: { ...handlers } };
+  const idle = handlingAgent(name, { inputs: [], scopes: options.scopes ?? [] }, () => {}, {});
+  return { ...idle, plan: { ...idle.plan, actions: acting.actions }, acting };
+}
+
+function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, release: AgentRelease<AnyHandler>): Agent {
   const owner = `agent ${name}`;
   checkOptions<AnyOptions>(owner, options, RULES);
   checkArgument(owner, 'handler', handler, is.function);
@@ -248,7 +310,8 @@ export function agent(name: string, options: AnyOptions, handler: AnyHandler, re
     const chosen = canary !== undefined && payload.edition === plan.next?.edition ? canary.handler : handler;
     return runHandler({ plan, handler: chosen, initialState }, payload, io, flow);
   };
-  return { inputs: [...(inputs ?? [])], outputs: plan.says, offers: plan.offers ?? [], plan, run: run as Agent['run'] };
+  const lists = { inputs: [...(inputs ?? [])], outputs: plan.says, offers: plan.offers ?? [] };
+  return { ...lists, isIdempotent: options.idempotent === true, plan, run: run as Agent['run'] };
 }
 
 /** The rule for an option that is an agent. */

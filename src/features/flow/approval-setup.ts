@@ -26,6 +26,7 @@ interface AgentContracts {
   readonly takes: readonly Contract[];
   readonly says: readonly Contract[];
   readonly offers?: readonly Contract[];
+  readonly actions?: readonly Contract[];
 }
 
 export interface ApprovalOptions {
@@ -166,6 +167,11 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
   };
 }
 
+/** The gate of the fleet's own policy alone, or null if it has none. */
+export function fleetRestriction(options: ApprovalOptions): PolicyGate | null {
+  return restrictionOf(options, vocabularyOf(options, new PolicyNames(options.address, options.name)));
+}
+
 function restrictionOf({ name, restriction }: ApprovalOptions, vocabulary: Vocabulary): PolicyGate | null {
   if (restriction === undefined) return null;
   const loaded = loadRestriction(`fleet ${name}`, restriction, vocabulary);
@@ -176,7 +182,13 @@ function restrictionOf({ name, restriction }: ApprovalOptions, vocabulary: Vocab
 function vocabularyOf({ agents: all, inputs, outputs }: ApprovalOptions, names: PolicyNames): Vocabulary {
   const agents = all
     .filter(({ name }) => names.agent(name) !== names.outside)
-    .map(({ name, takes, says, offers = [] }) => ({ name, who: names.agent(name), takes: [...takes, ...offers], says, offers }));
+    .map(({ name, takes, says, offers = [], actions = [] }) => ({
+      name,
+      who: names.agent(name),
+      takes: [...takes, ...offers, ...actions],
+      says,
+      offers,
+    }));
   const offered = agents.flatMap(({ offers }) => offers);
   // Any agent, and the program itself, can call a contract that is offered.
   const sides = [...agents, { who: names.outside, takes: outputs, says: inputs }].map(({ who, takes, says }) => ({

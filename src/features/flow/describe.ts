@@ -97,6 +97,8 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   const owner = `flow ${name}`;
   const own = Object.keys(DEFINITION_RULES).map((key) => [key, options[key as keyof FlowDefinition]]);
   checkOptions<FlowDefinition>(owner, Object.fromEntries(own), DEFINITION_RULES);
+  const acting = fleet === undefined ? options.agents.find(({ plan }) => plan.actions !== undefined) : undefined;
+  if (acting !== undefined) throw new InvalidOptionError(`${owner}: the agent ${acting.plan.name} has actions, which need fleet()`);
   const takes = eitherName(owner, options, 'inputs', 'takes');
   const says = eitherName(owner, options, 'outputs', 'says') ?? [];
   const onOutput = eitherName(owner, options, 'onOutput', 'onSaid');

@@ -1,4 +1,4 @@
-/** What scatter-gather needs of the mesh: the members that answer a contract, and a call of one of them. */
+/** For scatter-gather: the members that have joined this node and answer a contract, and a call of one of them. */
 import type { Json } from '../../../kernel/index.ts';
 import type { MemberSelector, MeshMember } from './types.ts';
 

@@ -14,6 +14,8 @@ export interface FlowAgent {
   readonly says: readonly Contract[];
   /** The contracts that it can be called with. */
   readonly offers?: readonly Contract[];
+  /** The contracts of an acting agent, which receives no messages. */
+  readonly actions?: readonly Contract[];
   readonly rateLimit?: RateLimit;
   readonly budget?: Budget;
   /** In a cluster: the labels of the nodes that may run it. */
@@ -75,7 +77,7 @@ export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
       offerers.set(type, name);
     }
   const names = new Set<string>();
-  for (const { name, takes: taken, next } of agents) {
+  for (const { name, takes: taken, next, actions } of agents) {
     if (next !== undefined && !(Number.isInteger(next.share) && next.share >= 1 && next.share <= 50))
       problems.push(`the canary share of ${name} is ${next.share}: it must be a whole percentage from 1 to 50`);
     if (!NAME.test(name) || name === WHOLE)
@@ -83,7 +85,8 @@ export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
         `"${name}" is not a valid agent name: use lower-case letters, digits and hyphens, such as price-watch ("flow" is reserved)`,
       );
     if (names.has(name)) problems.push(`two agents are called ${name}`);
-    if (taken.length === 0 && !isSystemAgent(name)) problems.push(`${name} has no inputs, so it would never run`);
+    if (taken.length === 0 && actions === undefined && !isSystemAgent(name))
+      problems.push(`${name} has no inputs, so it would never run`);
     names.add(name);
   }
   const sides = [{ name: 'the flow', takes: says, says: takes }, ...agents]; // what comes in is said by the world
