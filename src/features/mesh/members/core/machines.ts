@@ -1,0 +1,115 @@
+/** How the three state machines are driven: their options, inputs and effects. */
+import type { Json } from '../../../../kernel/index.ts';
+import type { Frame, MeshFailure } from './messages.ts';
+import type { ActRequest, ActResult, MemberInfo, MemberSelection, MemberSpec, OperationRecords } from './types.ts';
+
+/**
+ * A driver passes inputs to `handle`, calls `poll` soon afterwards (once for many inputs), performs the effects in order, and
+ * sets one timer for `wakeAt()`, at which it polls again. `now` is in milliseconds since the epoch and never goes back.
+ */
+export interface Machine<Input, Effect> {
+  handle(input: Input, now: number): void;
+  poll(now: number): Effect[];
+  /** Valid after `poll`; Infinity if nothing is scheduled. Polling early is harmless. */
+  wakeAt(): number;
+}
+
+export interface MachineOptions {
+  /** Different for every machine that is ever created, such as a random id. */
+  readonly incarnation: string;
+  /** How long a link may be silent before it counts as lost. Default 10,000. */
+  readonly linkTimeoutMs?: number;
+}
+
+/** Write each given part unless the operation already has it, then answer with every part that it has. No parts: only read. */
+export interface StoreEffect {
+  readonly type: 'store';
+  readonly id: string;
+  readonly records: OperationRecords;
+}
+
+/** Exactly one for each `StoreEffect`. The machine retries after a failure. */
+export type StoreInput =
+  | { readonly type: 'stored'; readonly id: string; readonly records: OperationRecords }
+  | { readonly type: 'store-failed'; readonly id: string; readonly message: string };
+
+export type HostInput =
+  | { readonly type: 'frame'; readonly frame: Frame }
+  /** The connection to the coordinator broke. The host joins its members again over the next one. */
+  | { readonly type: 'closed' }
+  | { readonly type: 'join'; readonly member: MemberSpec }
+  | { readonly type: 'leave'; readonly name: string }
+  | { readonly type: 'prepared'; readonly run: string; readonly name: string }
+  /** `calledAt`: the clock, read just before the member's `commit` was called. */
+  | { readonly type: 'committed'; readonly run: string; readonly name: string; readonly calledAt: number }
+  /** `prepare` threw, or `commit` did, in which case `calledAt` is given. */
+  | { readonly type: 'threw'; readonly run: string; readonly name: string; readonly reason: string; readonly calledAt?: number }
+  /** A halt, policy or budget kept `prepare` or `commit` from being called. It does not count towards quarantine. */
+  | { readonly type: 'refused'; readonly run: string; readonly name: string; readonly reason: string }
+  /** `abort` returned or threw. */
+  | { readonly type: 'aborted'; readonly run: string; readonly name: string };
+
+/** The same object in every effect of one operation. */
+export interface HostOperation {
+  readonly run: string;
+  readonly id: string;
+  readonly action: string;
+  readonly payload: Json;
+}
+
+export type HostEffect =
+  | { readonly type: 'send'; readonly frame: Frame }
+  /** The coordinator has these members. Repeated after a reconnection. */
+  | { readonly type: 'joined'; readonly names: readonly string[] }
+  /** Another member of the node has each of these names, so they did not join. */
+  | { readonly type: 'name-taken'; readonly names: readonly string[] }
+  /** Answer for each name with `prepared`, `threw` or `refused`. `at` is T on this clock, if it is known yet. */
+  | { readonly type: 'prepare'; readonly operation: HostOperation; readonly names: readonly string[]; readonly at: number | null }
+  /** It is T, which is `at` on this clock. Answer for each name with `committed`, `threw` or `refused`. */
+  | { readonly type: 'commit'; readonly operation: HostOperation; readonly names: readonly string[]; readonly at: number }
+  /** Once for a member that was told to prepare and did not commit; its `prepare` may still run. Answer with `aborted`. */
+  | { readonly type: 'abort'; readonly operation: HostOperation; readonly names: readonly string[]; readonly reason: string }
+  /** No effect of this operation follows, and later answers are ignored. */
+  | { readonly type: 'finished'; readonly operation: HostOperation };
+
+export interface CoordinatorOptions extends MachineOptions {
+  readonly node: string;
+  /** False for an embedded fleet: the coordinator conducts every operation itself, and sends nothing to a root. */
+  readonly hasRoot: boolean;
+}
+
+export type CoordinatorInput =
+  /** `host` is the driver's name for a connection. The frame is validated. */
+  | { readonly type: 'host-frame'; readonly host: string; readonly frame: unknown }
+  | { readonly type: 'host-closed'; readonly host: string }
+  | { readonly type: 'root-frame'; readonly frame: Frame }
+  /** Optional: another root has taken over, so connect now instead of at the next ping. */
+  | { readonly type: 'root-changed' }
+  /** Answered by one `result` or `failed` for the id, also across a change of root. `local`: this sector only, without the root. */
+  | { readonly type: 'act'; readonly request: ActRequest; readonly local?: boolean }
+  /** Aborts the operation unless it is decided. Its `result` still follows. */
+  | { readonly type: 'cancel'; readonly id: string }
+  /** Lists members, or with `heal` ends the quarantine of members and lists those. Without a root: this sector's only. */
+  | { readonly type: 'survey'; readonly query: number; readonly selection: MemberSelection; readonly heal: boolean }
+  | StoreInput;
+
+export type CoordinatorEffect =
+  | { readonly type: 'send-host'; readonly host: string; readonly frame: Frame }
+  | { readonly type: 'send-root'; readonly frame: Frame }
+  /** The host sent something invalid. Its members are gone; close the connection. */
+  | { readonly type: 'drop-host'; readonly host: string; readonly reason: string }
+  | { readonly type: 'result'; readonly result: ActResult }
+  | { readonly type: 'failed'; readonly id: string; readonly failure: MeshFailure; readonly message: string }
+  | { readonly type: 'members'; readonly query: number; readonly members: readonly MemberInfo[] }
+  | { readonly type: 'quarantined'; readonly name: string; readonly reason: string }
+  | StoreEffect;
+
+export type RootInput =
+  | { readonly type: 'frame'; readonly node: string; readonly frame: Frame }
+  /** The nodes that are alive. An operation waits for their coordinators to connect, and stops waiting for a node that is removed. */
+  | { readonly type: 'nodes'; readonly nodes: readonly string[] }
+  /** Optional: the store has this operation without a result. Coordinators also name those that they take part in. */
+  | { readonly type: 'recover'; readonly id: string }
+  | StoreInput;
+
+export type RootEffect = { readonly type: 'send'; readonly node: string; readonly frame: Frame } | StoreEffect;

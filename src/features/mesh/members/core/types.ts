@@ -1,0 +1,171 @@
+/** The data that callers of the member protocol see: members, requests, results and stored records. All of it is JSON. */
+import type { Json } from '../../../../kernel/index.ts';
+import type { ImpedanceClass } from '../../core/index.ts';
+
+/** What a member declares when it joins. */
+export interface MemberSpec {
+  /** Unique on its node. */
+  readonly name: string;
+  /** The names of the contracts that it acts on. */
+  readonly actions: readonly string[];
+  readonly labels?: Readonly<Record<string, string>>;
+  /** An estimate of how long `prepare` takes, used until it has been measured. */
+  readonly prepareMs?: number;
+}
+
+/** Which members are meant. A member must match every field that is given. */
+export interface MemberSelection {
+  /** The name of a contract that the member acts on. */
+  readonly action?: string;
+  /** Member names. */
+  readonly members?: readonly string[];
+  /** Labels that the member must have, with these values. */
+  readonly labels?: Readonly<Record<string, string>>;
+}
+
+/** A member of the mesh, with what has been measured of it. */
+export interface MemberInfo {
+  /** Unique on its node. */
+  readonly name: string;
+  /** The node through which it joined. */
+  readonly node: string;
+  /** The names of the contracts that it acts on. */
+  readonly actions: readonly string[];
+  /** The labels that it declared. */
+  readonly labels: Readonly<Record<string, string>>;
+  /** A quarantined member is not invited until it is healed. */
+  readonly state: 'active' | 'quarantined';
+  /** The one-way delay from the root. */
+  readonly delayMs: number;
+  /** The measured duration of its slowest `prepare`; null before its first operation. */
+  readonly prepareMs: number | null;
+  /** `delayMs` plus `prepareMs`. */
+  readonly impedanceMs: number;
+  /** The class that its impedance falls in, from A (fastest) to F. */
+  readonly class: ImpedanceClass;
+  /** Its clock minus the root's. */
+  readonly clockOffsetMs: number;
+  /** The most by which `clockOffsetMs` can be wrong. */
+  readonly clockBoundMs: number;
+}
+
+/** An operation as it is asked for. The caller has validated it. */
+export interface ActRequest extends MemberSelection {
+  /** The idempotency key, or a fresh unique id. */
+  readonly id: string;
+  readonly action: string;
+  readonly payload: Json;
+  /** T, on the root's clock. Without it, T is chosen when the members have prepared. */
+  readonly at?: number;
+  /** The share of invited members that must have prepared, from 0 to 1. Default 0.95. */
+  readonly quorum?: number;
+  /** Default 50. */
+  readonly windowMs?: number;
+  /** The limit for preparing if T is automatic, and for `commit`. Default: 60,000 more than is predicted. */
+  readonly timeoutMs?: number;
+  /** Time allowed for stalls, on top of the measured delays. Default 100. */
+  readonly marginMs?: number;
+}
+
+/**
+ * `committed`: `commit` returned. `aborted`: the decision was to abort, or the member was refused or left. `missed`: it was not
+ * prepared or lacked the decision at T. `failed`: `prepare` or `commit` threw. `unknown`: it may or may not have committed.
+ */
+export type MemberOutcome = 'committed' | 'aborted' | 'missed' | 'failed' | 'unknown';
+
+/** What one member did in an operation. */
+export interface MemberResult {
+  /** The member's name. */
+  readonly name: string;
+  /** Its node; null for a requested name that no active member has. */
+  readonly node: string | null;
+  /** How the operation ended for it. */
+  readonly outcome: MemberOutcome;
+  /** Why it did not commit. */
+  readonly reason?: string;
+  /** How long `prepare` took, if it succeeded. */
+  readonly prepareMs?: number;
+  /** How long after T `commit` was called, on the member's corrected clock. */
+  readonly lateMs?: number;
+  /** The most by which `lateMs` can be wrong. */
+  readonly clockBoundMs?: number;
+}
+
+/** `invited` is the sum of `committed`, `aborted`, `missed`, `failed` and `unknown`. */
+export interface ActCounts {
+  /** Members that were selected. */
+  readonly invited: number;
+  /** Members whose `prepare` is known to have succeeded. */
+  readonly prepared: number;
+  /** Members whose `commit` returned. */
+  readonly committed: number;
+  /** Committed members whose measured time is within `windowMs` of T. */
+  readonly inWindow: number;
+  /** Those of `inWindow` whose clock bound is too wide to prove it. */
+  readonly uncertain: number;
+  /** Members that were told to abort, were refused by a halt or a policy, or left. */
+  readonly aborted: number;
+  /** Members that were not prepared or lacked the decision at T. */
+  readonly missed: number;
+  /** Members whose `prepare` or `commit` threw. */
+  readonly failed: number;
+  /** Members whose report was lost, or whose `commit` did not return. */
+  readonly unknown: number;
+  /** Members that matched but were not invited because they are quarantined. */
+  readonly quarantined: number;
+}
+
+/** How an operation ended. */
+export interface ActResult {
+  /** The idempotency key, or a generated id. */
+  readonly id: string;
+  /** The name of the contract. */
+  readonly action: string;
+  /** The stored decision. */
+  readonly decision: 'commit' | 'abort';
+  /** Why it was taken. */
+  readonly reason: string;
+  /** T in milliseconds since the epoch, on the root's clock; null if the operation was aborted before it had one. */
+  readonly at: number | null;
+  /** How far from T a commit counts as inside the window. */
+  readonly windowMs: number;
+  /** Exact counts. */
+  readonly counts: ActCounts;
+  /** Nodes that did not answer the invitation or did not report. The latter's members count as `unknown` and are not listed. */
+  readonly unreachable: readonly string[];
+  /** Each member's outcome. */
+  readonly members: readonly MemberResult[];
+}
+
+/** Stored before any member prepares. */
+export interface BeginRecord {
+  /** Names the one attempt that may run under this operation's id. */
+  readonly run: string;
+  readonly action: string;
+  /** Of the action and the payload, to detect an idempotency key that is used for something else. */
+  readonly digest: string;
+  readonly at: number | null;
+  readonly windowMs: number;
+  readonly sectors: readonly { readonly node: string; readonly invited: number }[];
+  /** Requested names that no active member has. */
+  readonly absent: readonly string[];
+  readonly quarantined: number;
+  readonly unreachable: readonly string[];
+}
+
+/** Stored before anyone hears it. */
+export interface DecisionRecord {
+  readonly decision: 'commit' | 'abort';
+  /** T, on the clock of the root that began the operation. */
+  readonly at: number | null;
+  readonly reason: string;
+  /** Whether the root gave up waiting for members that were still preparing. */
+  readonly timedOut: boolean;
+}
+
+/** What is stored under an operation's id. Each part is written at most once and never changes. */
+export interface OperationRecords {
+  readonly begin?: BeginRecord;
+  readonly decision?: DecisionRecord;
+  readonly result?: ActResult;
+}
