@@ -4,7 +4,7 @@
  *
  *   sealed   16 B salt, 6 B counter, ciphertext, 16 B tag
  */
-import { createHmac, randomBytes } from 'node:crypto';
+import { createHmac, createSecretKey, type KeyObject, randomBytes } from 'node:crypto';
 import { openAtRest, sealAtRest } from './aes-gcm.ts';
 
 const SALT_BYTES = 16;
@@ -23,8 +23,8 @@ export interface OpenedItem {
 export class StreamKey {
   readonly #key: Uint8Array;
   readonly #salt = randomBytes(SALT_BYTES);
-  readonly #own: Uint8Array;
-  readonly #subkeys = new Map<string, Uint8Array>();
+  readonly #own: KeyObject;
+  readonly #subkeys = new Map<string, KeyObject>();
   #counter = 0;
 
   constructor(key: Uint8Array) {
@@ -51,8 +51,8 @@ export class StreamKey {
     return { plain: bufferOf(plain), stream, counter: counter.readUIntBE(0, COUNTER_BYTES) };
   }
 
-  #derive(salt: Uint8Array): Buffer {
-    return createHmac('sha256', this.#key).update(salt).digest();
+  #derive(salt: Uint8Array): KeyObject {
+    return createSecretKey(createHmac('sha256', this.#key).update(salt).digest());
   }
 }
 
