@@ -8,7 +8,7 @@ const SERVICES = ['budget', 'governance', 'host'];
 /** A feature in this list may import the ones after it. Any other feature imports none. */
 const FEATURE_CHAIN = ['repo', 'backup', 'ledger', 'run', 'memory'];
 /** `features/fleet` is the one place that composes these. */
-const FLEET_PARTS = ['flow', 'shards', 'memory'];
+const FLEET_PARTS = ['flow', 'shards', 'memory', 'mesh'];
 const FEATURE_PARTS = ['core', 'io', 'goals'];
 const SURFACE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   cli: ['shared', 'console', 'report', 'mcp', 'a2a'],
