@@ -3,10 +3,9 @@ import { agentAddress, partitionHost } from './names.ts';
 import { Learn, memoryAgent, memoryMethods } from './recall.ts';
 import { callAgent, callMethods } from './remote-calls.ts';
 import { ClockReport, scheduleAgent } from './schedules.ts';
-import type { ComposedFleet, FleetDefinition, FleetOptions, FleetServices, SharedFlowOptions } from './types.ts';
+import type { ComposedFleet, FleetDefinition, FleetServices, SharedFlowOptions } from './types.ts';
 
 interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay' | 'embeddings'> {
-  readonly policy: FleetOptions['policy'];
   readonly shared: SharedFlowOptions;
 }
 

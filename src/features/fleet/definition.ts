@@ -59,13 +59,14 @@ export function fleet<S extends readonly unknown[] = []>(options: FleetOptions<S
     offers,
     outputs: distinct([...leaving, ...outputs]),
     timetables,
+    policy,
     retention: shared.retention,
   };
   const definition: FleetDefinition = {
     ...parts,
     [FLEET_BRAND]: true,
     embeddings: () => embeddings, // a function, so that logging the definition prints no key
-    compose: (services) => composeFleet({ ...parts, policy, shared }, services),
+    compose: (services) => composeFleet({ ...parts, shared }, services),
     open: async (how = {}) => (await import('./open.ts')).startFleet(definition, how),
     replay: async (how = {}) => (await import('./replay.ts')).replayFleet(definition, how),
   };

@@ -55,6 +55,8 @@ export interface FleetDefinition {
   /** @internal */
   readonly retention: Retention | undefined;
   /** @internal */
+  readonly policy: FleetOptions['policy'];
+  /** @internal */
   readonly embeddings: () => Embeddings | undefined;
   /** @internal */
   readonly timetables: readonly Timetable[];

@@ -1,0 +1,52 @@
+/** The clock of a mesh, and a timer that is accurate to a fraction of a millisecond. */
+import { TIMER_MS_MAX } from '../../../kernel/index.ts';
+
+/** Milliseconds with a fraction. It never goes back. */
+export type MeshClock = () => number;
+
+/** Node's timers are up to a millisecond early or late, so the last stretch polls between the turns of the event loop. */
+const POLL_MS = 2;
+
+/** Starts at the wall-clock time, and then runs at the monotonic rate. */
+export function systemClock(): MeshClock {
+  const offset = Date.now() - performance.now();
+  return () => performance.now() + offset;
+}
+
+/** One pending wake-up. It never fires before its time, and never during `set`. */
+export class Alarm {
+  readonly #clock: MeshClock;
+  readonly #onWake: () => void;
+  readonly #pollMs: number;
+  #at: number | null = null;
+  #cancel: () => void = () => {};
+
+  constructor(clock: MeshClock, onWake: () => void, precision: 'exact' | 'coarse') {
+    this.#clock = clock;
+    this.#onWake = onWake;
+    this.#pollMs = precision === 'exact' ? POLL_MS : 0;
+  }
+
+  set(at: number | null): void {
+    if (at === this.#at) return;
+    this.#cancel();
+    this.#at = at;
+    if (at !== null) this.#arm(at);
+  }
+
+  #arm(at: number): void {
+    const check = (): void => {
+      if (this.#clock() < at) return this.#arm(at);
+      this.#at = null;
+      this.#onWake();
+    };
+    const sleepMs = at - this.#clock() - this.#pollMs;
+    if (sleepMs > 0) {
+      const timer = setTimeout(check, Math.min(sleepMs, TIMER_MS_MAX));
+      this.#cancel = () => clearTimeout(timer);
+    } else {
+      const immediate = setImmediate(check);
+      this.#cancel = () => clearImmediate(immediate);
+    }
+  }
+}

@@ -1,0 +1,113 @@
+/** Whether a member may act or answer at this moment, according to the halts and the policies of its node. */
+import { join } from 'node:path';
+import type { PolicyAction, SelectiveGate } from '../../../governance/index.ts';
+import { ruleGate } from '../../../host/index.ts';
+import { type Json, messageOf } from '../../../kernel/index.ts';
+import { ownScopes } from '../../../platform/halt/host-halts.ts';
+import { hostAddress } from '../../../platform/host-address.ts';
+import { CannotStart } from '../../../platform/open-host.ts';
+import { gateInForce } from '../../../platform/policy/gate.ts';
+import { withAncestors } from '../../../protocol/halt-order.ts';
+import { LEASE_LIFE } from '../../../protocol/index.ts';
+import { HaltRegister, PolicyFiles } from '../../../runtime/embedded/index.ts';
+import { fleetRestriction } from '../../flow/approval-setup.ts';
+import { FLOW_REALM } from '../../flow/inspect.ts';
+import { agentAddress } from '../names.ts';
+import type { FleetDefinition } from '../types.ts';
+
+/** What a member is asked to do. */
+export interface Deed {
+  readonly id: string;
+  readonly type: string;
+  readonly payload: Json;
+}
+
+/** Why the agent or joined member of this name may not do the deed, or null. */
+export type Veto = (name: string) => string | null;
+
+export class MemberGuard {
+  readonly #fleet: string;
+  readonly #halts: HaltRegister;
+  readonly #gates: readonly SelectiveGate[];
+  readonly #fleetScopes: readonly string[];
+  readonly #agentScopes: ReadonlyMap<string, readonly string[]>;
+  readonly #hasLease: () => boolean;
+
+  /** @throws CannotStart if the active policy cannot be read. */
+  constructor({ name, agents, inputs, outputs, policy }: FleetDefinition, home: string, hasLease: () => boolean) {
+    const active = gateInForce(new PolicyFiles(home), ruleGate([]), () => []);
+    if (!active.ok) throw new CannotStart(active.problem);
+    const address = hostAddress(FLOW_REALM, name);
+    const own = fleetRestriction({ name, address, agents: agents.map(({ plan }) => plan), inputs, outputs, restriction: policy });
+    this.#gates = [active.value as SelectiveGate, ...(own === null ? [] : [own])];
+    this.#fleet = name;
+    this.#fleetScopes = withAncestors(['global', 'mesh', `agent/${name}`, ...ownScopes(FLOW_REALM, name, undefined)]);
+    this.#agentScopes = new Map(agents.map(({ plan }) => [plan.name, withAncestors(plan.scopes)]));
+    this.#hasLease = hasLease;
+    this.#halts = new HaltRegister({ path: join(home, 'halt.db') });
+  }
+
+  /** Reads the halts once, for all the members that are checked at this instant. */
+  vetoOf(deed: Deed): Veto {
+    const halts = this.#haltsInForce();
+    if (typeof halts === 'string') return () => halts;
+    const haltOf = (scopes: readonly string[]): string | undefined =>
+      scopes.map((scope) => halts.get(scope)).find((found) => found !== undefined);
+    const ofFleet = haltOf(this.#fleetScopes);
+    if (ofFleet !== undefined) return () => ofFleet;
+    const scopesOf = (name: string): string[] => [
+      `agent/${name}`,
+      `agent/${this.#fleet}:${name}`,
+      ...(this.#agentScopes.get(name) ?? []),
+    ];
+    let last: readonly [name: string, veto: string | null] = ['', null]; // the instances of an agent come in a row
+    return (name) => {
+      if (name !== last[0]) last = [name, (halts.size > 0 ? haltOf(scopesOf(name)) : null) ?? this.#objection(name, deed)];
+      return last[1];
+    };
+  }
+
+  close(): void {
+    this.#halts.close();
+  }
+
+  /** A description of each halt by its scope, or why nobody may act. */
+  #haltsInForce(): ReadonlyMap<string, string> | string {
+    try {
+      const found = this.#halts.read().inForce(null);
+      if (!this.#hasLease() || this.#halts.heardAgo >= LEASE_LIFE) return 'its node has no lease';
+      return new Map(found.toReversed().map(({ level, order }) => [order.scope, `${order.scope} is ${level}`]));
+    } catch (error) {
+      return messageOf(error);
+    }
+  }
+
+  /** Asks the same two questions as a flow does before a handler starts. An action cannot wait for an approval. */
+  #objection(name: string, { id, type, payload }: Deed): string | null {
+    for (const gate of this.#gates)
+      for (const kind of ['message', 'effect'] as const) {
+        const scope = { kind, name: kind === 'message' ? type : `flow.${name}` };
+        if (!gate.appliesTo(scope)) continue;
+        const resource = agentAddress(this.#fleet, name);
+        const asked =
+          kind === 'message'
+            ? { principal: `fleet:${this.#fleet}`, input: payload }
+            : { principal: resource, input: { message: { type, data: payload } } };
+        const common = { id: `${id}/${name}`, resource, approvals: [], at: Date.now(), retried: false, granted: true } as const;
+        const objection = objectionOf(gate, { ...scope, ...asked, ...common });
+        if (objection !== null) return objection;
+      }
+    return null;
+  }
+}
+
+function objectionOf(gate: SelectiveGate, action: PolicyAction): string | null {
+  try {
+    const decision = gate.decide(action);
+    if (decision.verdict === 'allow') return null;
+    if (decision.verdict === 'ask') return `a policy requires an approval, which a member cannot wait for: ${decision.why}`;
+    return `a policy forbids it: ${(decision.verdict === 'deny' ? decision.policies?.join(', ') : undefined) ?? decision.reason}`;
+  } catch (error) {
+    return `the policy could not be evaluated: ${messageOf(error)}`;
+  }
+}

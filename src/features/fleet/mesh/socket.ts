@@ -1,0 +1,51 @@
+/** The socket through which other processes join a node's mesh, and the file in the state directory that holds its path. */
+import { createHash } from 'node:crypto';
+import { chmodSync, lstatSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { privateDirectory } from '../../../runtime/embedded/control/server.ts';
+import { socketHome } from '../../../runtime/embedded/places.ts';
+
+const PATH_BYTES_MAX = 103; // macOS; Linux allows 107
+
+export function socketPointer(home: string, fleet: string): string {
+  return join(home, `members-${fleet}.path`);
+}
+
+/** Throws if no socket of this user is at the recorded path. */
+export function findMemberSocket(home: string, fleet: string): string {
+  const path = readFileSync(socketPointer(home, fleet), 'utf8');
+  if (lstatSync(path).uid !== process.getuid?.()) throw new Error(`${path} belongs to another user`);
+  return path;
+}
+
+/** Call it only while this process has the fleet open in `home`, so that an existing socket is a dead one. Returns how to stop. */
+export async function listenForMembers(home: string, fleet: string, onConnection: (socket: Socket) => void): Promise<() => void> {
+  const hash = createHash('sha256').update(socketPointer(realpathSync(home), fleet));
+  const directory = socketHome();
+  const path = join(directory, `${hash.digest('hex').slice(0, 16)}.sock`);
+  if (Buffer.byteLength(path) > PATH_BYTES_MAX)
+    throw new Error(`${path} is longer than ${PATH_BYTES_MAX} bytes: set XDG_RUNTIME_DIR or TMPDIR to a shorter path`);
+  privateDirectory(directory);
+  rmSync(path, { force: true });
+  const sockets = new Set<Socket>();
+  const server = createServer((socket) => {
+    sockets.add(socket);
+    socket.on('error', () => socket.destroy()).once('close', () => sockets.delete(socket));
+    onConnection(socket);
+  });
+  const stop = (): void => {
+    server.close(); // removes the socket file
+    for (const socket of sockets) socket.destroy();
+    rmSync(socketPointer(home, fleet), { force: true });
+  };
+  await new Promise<void>((resolve, reject) => server.on('error', reject).listen(path, resolve));
+  try {
+    chmodSync(path, 0o600);
+    writeFileSync(socketPointer(home, fleet), path, { mode: 0o600 });
+  } catch (error) {
+    stop();
+    throw error;
+  }
+  return stop;
+}
