@@ -4,6 +4,13 @@ import type { Flags } from '../../shared/flags.ts';
 export const CLUSTER: Flags = {
   store: { type: 'string', value: 'URL', help: 'PostgreSQL database of a cluster', default: 'SKEIN_STORE' },
   nats: { type: 'string', value: 'URL', help: 'NATS servers of a cluster, separated by commas', default: 'SKEIN_NATS' },
+  'region-store': {
+    type: 'string',
+    multiple: true,
+    value: 'REGION=URL',
+    help: "PostgreSQL database of a region's partitions",
+    default: 'SKEIN_REGION_STORES',
+  },
 };
 
 /** For the commands that `home/cluster-commands.ts` runs on a cluster. These cover every fleet of its database. */
