@@ -1,0 +1,134 @@
+/** The calling side of `gather-wire.ts`. */
+import type { GatherRequest, GatherTarget } from '../../mesh/gather/types.ts';
+import { gatherFrom, type GatherMethod } from './gather-method.ts';
+import type { CallOutcome, GatherExchange, OpenedSession, SessionAddress, SessionRequest } from './gather-wire.ts';
+
+const CLEANUP_MS = 5_000;
+
+/** `mesh.gather` of a fleet in another process. `idle` resolves once the fleet has heard of every gather that has ended. */
+export function gatherThrough(connection: { request: GatherExchange }): GatherMethod & { idle(): Promise<void> } {
+  const cleanups = new Cleanups();
+  const exchange: GatherExchange = (request, signal) => connection.request(request, signal);
+  const gather = gatherFrom((request, ended) => remoteTargets(exchange, request, false, ended, cleanups));
+  return Object.assign(gather, { idle: () => cleanups.idle() });
+}
+
+/** Work that goes on after a gather has returned, such as cancelling its calls. */
+export class Cleanups {
+  readonly #running = new Set<Promise<unknown>>();
+
+  add(work: Promise<unknown>): void {
+    const done: Promise<unknown> = work.catch(() => {}).then(() => this.#running.delete(done));
+    this.#running.add(done);
+  }
+
+  /** Gives up after a few seconds. */
+  async idle(): Promise<void> {
+    const late = Promise.withResolvers<void>();
+    const timer = setTimeout(late.resolve, CLEANUP_MS);
+    await Promise.race([Promise.all(this.#running), late.promise]);
+    clearTimeout(timer);
+  }
+}
+
+/** `isLocal`: only the members that have joined through that node. */
+export async function remoteTargets(
+  exchange: GatherExchange,
+  request: GatherRequest,
+  isLocal: boolean,
+  ended: AbortSignal,
+  cleanups: Cleanups,
+): Promise<GatherTarget[]> {
+  const opened = (await exchange({ op: 'gather', do: 'open', request, isLocal }, ended)) as OpenedSession;
+  if (opened === null || ended.aborted) return []; // a session without calls expires
+  const session = new RemoteSession(exchange, opened.address, ended);
+  ended.addEventListener('abort', () => cleanups.add(session.close()));
+  return opened.members.map((member, index) => ({ ...member, call: (signal) => session.call(index, signal) }));
+}
+
+class RemoteSession {
+  readonly #exchange: GatherExchange;
+  readonly #address: SessionAddress;
+  readonly #ended: AbortSignal;
+  /** By number. */
+  readonly #open = new Map<number, PromiseWithResolvers<unknown>>();
+  /** Not sent yet. */
+  #calls: number[] = [];
+  #aborts: number[] = [];
+  #count = 0;
+  #isWriting = false;
+  #isReading = false;
+  #after = 0;
+
+  constructor(exchange: GatherExchange, address: SessionAddress, ended: AbortSignal) {
+    this.#exchange = exchange;
+    this.#address = address;
+    this.#ended = ended;
+  }
+
+  call(member: number, signal: AbortSignal): Promise<unknown> {
+    const [number, call] = [this.#count++, Promise.withResolvers<unknown>()];
+    this.#open.set(number, call);
+    this.#calls.push(member);
+    signal.addEventListener('abort', () => {
+      this.#open.delete(number);
+      this.#aborts.push(number);
+      this.#wake();
+    });
+    this.#wake();
+    return call.promise;
+  }
+
+  close(): Promise<unknown> {
+    return this.#ask({ do: 'close' }, AbortSignal.timeout(CLEANUP_MS));
+  }
+
+  #wake(): void {
+    if (this.#ended.aborted) return;
+    if (!this.#isWriting) void this.#write();
+    if (!this.#isReading) void this.#read();
+  }
+
+  async #write(): Promise<void> {
+    this.#isWriting = true;
+    try {
+      await Promise.resolve(); // the rest of the batch
+      while (this.#calls.length + this.#aborts.length > 0) {
+        const batch = { first: this.#count - this.#calls.length, calls: this.#calls, aborts: this.#aborts };
+        [this.#calls, this.#aborts] = [[], []];
+        await this.#ask({ do: 'call', ...batch }, this.#ended);
+      }
+    } catch (error) {
+      this.#fail(error);
+    }
+    this.#isWriting = false;
+  }
+
+  async #read(): Promise<void> {
+    this.#isReading = true;
+    try {
+      while (this.#open.size > 0) {
+        const outcomes = (await this.#ask({ do: 'read', after: this.#after }, this.#ended)) as readonly CallOutcome[];
+        this.#after += outcomes.length;
+        for (const outcome of outcomes) {
+          const call = this.#open.get(outcome.call);
+          this.#open.delete(outcome.call);
+          if ('error' in outcome) call?.reject(new Error(outcome.error));
+          else call?.resolve(outcome.value);
+        }
+      }
+    } catch (error) {
+      this.#fail(error);
+    }
+    this.#isReading = false;
+  }
+
+  #fail(error: unknown): void {
+    for (const { reject } of this.#open.values()) reject(error);
+    this.#open.clear();
+  }
+
+  #ask(request: SessionRequest, signal: AbortSignal): Promise<unknown> {
+    return this.#exchange({ op: 'gather', ...this.#address, ...request }, signal);
+  }
+}

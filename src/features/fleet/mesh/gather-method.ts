@@ -1,0 +1,40 @@
+/** `mesh.gather` over any source of members. */
+import { randomUUID } from 'node:crypto';
+import { checkArgument } from '../../../kernel/index.ts';
+import { aContract, type Contract } from '../../../protocol/index.ts';
+import { acceptPayload } from '../../flow/payloads.ts';
+import { startGather } from '../../mesh/gather/engine.ts';
+import type { Gather, GatherOptions, GatherRequest, GatherSource } from '../../mesh/gather/types.ts';
+
+/** The type of `mesh.gather`. */
+export interface GatherMethod {
+  /**
+   * Sends a request to every member that offers the contract, and collects their answers until a quorum is reached. A missed quorum
+   * is a result, not an error: check `reached`.
+   *
+   * @throws InvalidDataError if the payload violates the contract, and InvalidOptionError for an invalid option.
+   * @throws SkeinError with the code `no-members` if no member matches, or a named one is missing.
+   * @example
+   * const { reached, agreed } = await app.mesh.gather(Vote, { text }, { quorum: { count: 3 }, agreeOn: (vote) => vote.verdict });
+   */
+  <T, R, I = never>(contract: Contract<T, R, I>, payload: NoInfer<T | I>, options?: GatherOptions<NoInfer<R>>): Gather<R>;
+  /** The same with only the contract's type, such as `app.intent.vote.v1`. Only the fleet and its members validate the data. */
+  (type: string, payload: unknown, options?: GatherOptions): Gather;
+}
+
+export function gatherFrom(source: GatherSource, closed?: AbortSignal): GatherMethod {
+  return (given: Contract | string, payload: unknown, options?: GatherOptions): Gather<never> => {
+    const contract = typeof given === 'string' ? undefined : given;
+    const request = (): GatherRequest => {
+      if (typeof given !== 'string') checkArgument('gather', 'contract', given, aContract);
+      const type = contract?.type ?? (given as string);
+      return { id: randomUUID(), type, data: acceptPayload(payload, type, contract) };
+    };
+    const accept = (answer: unknown, member: string): never => acceptAnswer(answer, member, contract) as never;
+    return startGather({ request, source, accept, closed }, options);
+  };
+}
+
+export function acceptAnswer(answer: unknown, member: string, contract: Contract | undefined): unknown {
+  return acceptPayload(answer ?? null, `the answer of ${member}`, contract?.result);
+}

@@ -1,0 +1,79 @@
+/** The serving side of `gather-wire.ts`: the calls of one gather that runs in another process. */
+import { CancelledError, messageOf } from '../../../kernel/index.ts';
+import type { GatherTarget } from '../../mesh/gather/types.ts';
+import { fitting } from '../partition/requests.ts';
+import type { CallOutcome, SessionRequest } from './gather-wire.ts';
+
+/** Short, because the polls of one client share a few connections. */
+const POLL_MS = 250;
+/** A caller that is silent for this long has died. */
+const EXPIRY_MS = 30_000;
+
+export class GatherSession {
+  readonly #targets: readonly GatherTarget[];
+  readonly #ended: AbortController;
+  /** By number. */
+  readonly #open = new Map<number, AbortController>();
+  /** Those after the first `#read`. */
+  readonly #outcomes: CallOutcome[] = [];
+  readonly #unneeded = new CancelledError('the gather no longer needs this answer');
+  readonly #expiry = setTimeout(() => this.close(), EXPIRY_MS).unref();
+  #count = 0;
+  #read = 0;
+  #wake: (() => void) | null = null;
+
+  /** Aborts `ended` when it closes. */
+  constructor(targets: readonly GatherTarget[], ended: AbortController) {
+    this.#targets = targets;
+    this.#ended = ended;
+  }
+
+  async answer(request: SessionRequest): Promise<readonly CallOutcome[] | null> {
+    this.#expiry.refresh();
+    if (request.do === 'read') return this.#outcomesAfter(request.after);
+    if (request.do === 'close') this.close();
+    else {
+      for (const [i, member] of request.calls.entries()) if (request.first + i >= this.#count) this.#call(request.first + i, member);
+      for (const call of request.aborts) {
+        this.#open.get(call)?.abort(this.#unneeded);
+        this.#open.delete(call);
+      }
+    }
+    return null;
+  }
+
+  close(): void {
+    clearTimeout(this.#expiry);
+    this.#ended.abort(this.#unneeded);
+    for (const call of this.#open.values()) call.abort(this.#unneeded);
+    this.#open.clear();
+    this.#wake?.();
+  }
+
+  #call(call: number, member: number): void {
+    const abort = new AbortController();
+    this.#count = call + 1;
+    this.#open.set(call, abort);
+    const end = (outcome: CallOutcome): void => {
+      if (!this.#open.delete(call)) return;
+      this.#outcomes.push(outcome);
+      this.#wake?.();
+    };
+    this.#targets[member]!.call(abort.signal).then(
+      (value) => end({ call, value }),
+      (error: unknown) => end({ call, error: messageOf(error) }),
+    );
+  }
+
+  async #outcomesAfter(after: number): Promise<readonly CallOutcome[]> {
+    this.#read += this.#outcomes.splice(0, after - this.#read).length;
+    if (this.#outcomes.length === 0) {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const timer = setTimeout(resolve, POLL_MS);
+      this.#wake = resolve;
+      await promise;
+      clearTimeout(timer);
+    }
+    return fitting(this.#outcomes);
+  }
+}

@@ -1,0 +1,127 @@
+/** The gathers of a fleet's process: its own, and those that clients and other nodes relay through it. */
+import { randomUUID } from 'node:crypto';
+import { setMaxListeners } from 'node:events';
+import { ClosedError, type Json, SkeinError } from '../../../kernel/index.ts';
+import type { Agent } from '../../flow/agent.ts';
+import { acceptPayload } from '../../flow/payloads.ts';
+import type { GatherRequest, GatherTarget } from '../../mesh/gather/types.ts';
+import type { ClusterNode } from '../cluster/types.ts';
+import { decodeError, type FleetAnswer } from '../wire.ts';
+import type { Answerers } from './answerers.ts';
+import { type AgentCalls, agentTarget } from './gather-agents.ts';
+import { Cleanups, remoteTargets } from './gather-client.ts';
+import { acceptAnswer, gatherFrom, type GatherMethod } from './gather-method.ts';
+import { GatherSession } from './gather-session.ts';
+import type { GatherWireRequest, OpenedSession } from './gather-wire.ts';
+
+export interface FleetGathersOptions {
+  readonly agents: readonly Agent[];
+  readonly flow: Promise<AgentCalls>;
+  /** The members that have joined through this process. */
+  readonly joined: Answerers;
+  readonly cluster?: Pick<ClusterNode, 'name' | 'nodes' | 'ask'> | undefined;
+}
+
+export class FleetGathers {
+  readonly gather: GatherMethod;
+  readonly #options: FleetGathersOptions;
+  readonly #closed = new AbortController();
+  readonly #cleanups = new Cleanups();
+  readonly #sessions = new Map<string, GatherSession>();
+
+  constructor(options: FleetGathersOptions) {
+    this.#options = options;
+    setMaxListeners(0, this.#closed.signal);
+    this.gather = gatherFrom((request, ended) => this.#targets(request, false, ended), this.#closed.signal);
+  }
+
+  async answer(request: GatherWireRequest): Promise<unknown> {
+    const { cluster } = this.#options;
+    if (request.do === 'open') return this.#open(request.request, request.isLocal);
+    // A client of a cluster may change its node at any time.
+    if (cluster !== undefined && request.node !== null && request.node !== cluster.name)
+      return this.#askNode(request.node, request, this.#closed.signal);
+    const session = this.#sessions.get(request.session);
+    if (session === undefined) throw lost(request.node);
+    return session.answer(request);
+  }
+
+  /** Call it while the flow is still open: a call that is not cancelled would resume at the next start. */
+  close(): Promise<void> {
+    this.#closed.abort(new ClosedError('the fleet is closed'));
+    for (const session of this.#sessions.values()) session.close();
+    return this.#cleanups.idle();
+  }
+
+  async #open(request: GatherRequest, isLocal: boolean): Promise<OpenedSession> {
+    const [session, ended] = [randomUUID(), new AbortController()];
+    const targets = await this.#targets(request, isLocal, AbortSignal.any([ended.signal, this.#closed.signal]));
+    this.#closed.signal.throwIfAborted();
+    if (targets.length === 0) return null;
+    this.#sessions.set(session, new GatherSession(targets, ended));
+    ended.signal.addEventListener('abort', () => this.#sessions.delete(session));
+    const members = targets.map(({ name, labels, idempotent }) => ({ name, labels, idempotent }));
+    return { address: { session, node: this.#options.cluster?.name ?? null }, members };
+  }
+
+  /** `isLocal`: without the agents and the members of other nodes. */
+  async #targets(asked: GatherRequest, isLocal: boolean, ended: AbortSignal): Promise<GatherTarget[]> {
+    const { agents, joined } = this.#options;
+    const { id, type } = asked;
+    const offering = agents.filter(({ offers }) => offers.some((one) => one.type === type));
+    const contract = offering[0]?.offers.find((one) => one.type === type);
+    const request = contract === undefined ? asked : { id, type, data: acceptPayload(asked.data, type, contract) };
+    const [flow, members, elsewhere] = await Promise.all([
+      this.#options.flow,
+      joined.list(type, {}),
+      isLocal ? [] : this.#otherNodes(request, ended),
+    ]);
+    const here = members
+      .filter(({ state }) => state === 'up')
+      .map(
+        (member): GatherTarget => ({
+          name: member.name,
+          labels: member.labels,
+          idempotent: member.idempotent,
+          call: async (signal) =>
+            acceptAnswer(await joined.call(member, type, request.data as Json, { id, signal }), member.name, contract),
+        }),
+      );
+    return [...(isLocal ? [] : offering.map((agent) => agentTarget(agent, flow, request, this.#cleanups))), ...here, ...elsewhere];
+  }
+
+  async #otherNodes(request: GatherRequest, ended: AbortSignal): Promise<GatherTarget[]> {
+    const { cluster } = this.#options;
+    if (cluster === undefined) return [];
+    setMaxListeners(0, ended);
+    const live = async (): Promise<string[]> =>
+      (await cluster.nodes()).filter(({ name, state }) => name !== cluster.name && state !== 'dead').map(({ name }) => name);
+    const lists = (await live()).map((node) =>
+      remoteTargets((asked, signal) => this.#askNode(node, asked, signal), request, true, ended, this.#cleanups).catch(
+        async (error: unknown) => {
+          // Leaving out the members of a live node would lower a quorum that is a share.
+          const hasNone = error instanceof SkeinError && ['lost', 'closed', 'unsupported'].includes(error.code);
+          if (hasNone || (!ended.aborted && !(await live()).includes(node))) return [];
+          throw error;
+        },
+      ),
+    );
+    return (await Promise.all(lists)).flat();
+  }
+
+  /** Waits for as long as the node has its lease. */
+  async #askNode(node: string, request: GatherWireRequest, signal: AbortSignal): Promise<unknown> {
+    for (;;) {
+      const asked = await this.#options.cluster!.ask({ node }, { verb: 'fleet', request }, { timeoutMs: Infinity, signal });
+      if (!asked.ok) throw lost(node); // it is starting or stopping
+      const answer = asked as unknown as FleetAnswer;
+      if ('value' in answer) return answer.value;
+      if ('error' in answer) throw decodeError(answer.error);
+    }
+  }
+}
+
+function lost(node: string | null): SkeinError {
+  const where = node === null ? 'the fleet' : `the node ${node}`;
+  return new SkeinError('lost', `the call was lost: ${where} has stopped or restarted, or has not heard from the caller`);
+}

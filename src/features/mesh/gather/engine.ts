@@ -1,0 +1,215 @@
+/** Runs one gather: finds its members, calls them, feeds the tally, and aborts what is still open at the end. */
+import {
+  CancelledError,
+  canonicalJson,
+  copyJson,
+  messageOf,
+  TimeoutError,
+  TIMER_MS_MAX,
+} from '../../../kernel/index.ts';
+import { checkGatherOptions, invite, ruleFor } from './options.ts';
+import { Tally } from './tally.ts';
+import type {
+  Gather,
+  GatherAnswer,
+  GatherOptions,
+  GatherOutcome,
+  GatherRequest,
+  GatherResult,
+  GatherSource,
+  GatherTarget,
+} from './types.ts';
+
+const TIMEOUT_MS = 60_000;
+
+export interface GatherPlan<R> {
+  /** What it throws rejects the gather. */
+  readonly request: () => GatherRequest;
+  readonly source: GatherSource;
+  /** Validates and copies an answer. What it throws fails that member. */
+  readonly accept: (answer: unknown, member: string) => R;
+  /** Acts like the caller's signal. */
+  readonly closed?: AbortSignal;
+}
+
+/** Never throws: every error rejects the gather. */
+export function startGather<R>(plan: GatherPlan<R>, options: GatherOptions<R> = {}): Gather<R> {
+  const run = new GatherRun(plan, options);
+  return Object.assign(run.result, { [Symbol.asyncIterator]: () => run.iterate() });
+}
+
+class GatherRun<R> {
+  readonly result: Promise<GatherResult<R>>;
+  readonly #plan: GatherPlan<R>;
+  readonly #options: GatherOptions<R>;
+  readonly #settle = Promise.withResolvers<GatherResult<R>>();
+  readonly #ended = new AbortController();
+  readonly #outcomes: GatherOutcome<R>[] = [];
+  readonly #answers = new Map<number, GatherAnswer<R>>();
+  /** The calls in flight, by `2 * member`, and one more for a hedge. */
+  readonly #calls = new Map<number, AbortController>();
+  readonly #unneeded = new CancelledError('the gather no longer needs this answer');
+  #changed: PromiseWithResolvers<void> | null = null;
+  #targets: readonly GatherTarget[] = [];
+  #tally: Tally | null = null;
+  #needed = 0;
+  #startedAt = 0;
+  #deadline = 0;
+  #deadlineTimer: NodeJS.Timeout | undefined;
+  #hedgeTimer: NodeJS.Timeout | undefined;
+
+  constructor(plan: GatherPlan<R>, options: GatherOptions<R>) {
+    this.#plan = plan;
+    this.#options = options;
+    this.result = this.#settle.promise;
+    this.#start().catch((error: unknown) => this.#reject(error));
+  }
+
+  iterate(): AsyncIterator<GatherOutcome<R>> {
+    this.result.catch(() => {}); // the iteration throws it
+    return this.#each();
+  }
+
+  async *#each(): AsyncGenerator<GatherOutcome<R>> {
+    try {
+      for (let next = 0; next < this.#outcomes.length || !this.#ended.signal.aborted;)
+        if (next < this.#outcomes.length) yield this.#outcomes[next++]!;
+        // oxlint-disable-next-line no-await-in-loop -- until the next outcome
+        else await (this.#changed ??= Promise.withResolvers()).promise;
+      await this.result;
+    } finally {
+      this.#finish('stopped');
+    }
+  }
+
+  async #start(): Promise<void> {
+    checkGatherOptions(this.#options);
+    const request = this.#plan.request();
+    const { timeoutMs = TIMEOUT_MS, signal: own } = this.#options;
+    const { signal: ended } = this.#ended;
+    for (const signal of [own, this.#plan.closed]) {
+      signal?.throwIfAborted();
+      signal?.addEventListener('abort', () => this.#reject(signal.reason), { signal: ended });
+    }
+    this.#deadline = performance.now() + timeoutMs;
+    this.#deadlineTimer = setTimeout(() => {
+      if (this.#tally !== null) this.#finish('timeout');
+      else this.#reject(new TimeoutError(`gather: the members that offer ${request.type} were not listed within ${timeoutMs} ms`));
+    }, timeoutMs);
+    const offering = await this.#plan.source(request, ended);
+    if (ended.aborted) return;
+    this.#targets = invite(request.type, offering, this.#options);
+    const rule = ruleFor(this.#targets, this.#options);
+    this.#needed = rule.needed;
+    this.#tally = new Tally(rule);
+    this.#startedAt = performance.now();
+    this.#advance();
+    for (const member of this.#targets.keys()) this.#call(member, false);
+  }
+
+  #call(member: number, hedged: boolean): void {
+    if (this.#ended.signal.aborted) return;
+    const [key, call, target] = [2 * member + Number(hedged), new AbortController(), this.#targets[member]!];
+    this.#calls.set(key, call);
+    const answer = async (): Promise<R> => {
+      const value = await target.call(call.signal);
+      call.signal.throwIfAborted();
+      return this.#plan.accept(value, target.name);
+    };
+    answer()
+      .then(
+        (value) => this.#counts(key) && this.#answered(member, value, hedged),
+        (error: unknown) => this.#counts(key) && this.#failed(member, error),
+      )
+      .catch((error: unknown) => this.#reject(error));
+  }
+
+  /** False for a call that was aborted, or that ended after the deadline while the timer was held up. */
+  #counts(key: number): boolean {
+    if (!this.#calls.delete(key)) return false;
+    if (performance.now() > this.#deadline) this.#finish('timeout');
+    return !this.#ended.signal.aborted;
+  }
+
+  #answered(member: number, value: R, hedged: boolean): void {
+    const latencyMs = this.#elapsed();
+    this.#tally!.answered(member, this.#keyOf(value), latencyMs);
+    const twin = 2 * member + Number(!hedged);
+    this.#calls.get(twin)?.abort(this.#unneeded);
+    this.#calls.delete(twin);
+    const answer = { ok: true, member: this.#targets[member]!.name, latencyMs, value, hedged } as const;
+    this.#answers.set(member, answer);
+    this.#outcomes.push(answer);
+    this.#advance();
+  }
+
+  #failed(member: number, error: unknown): void {
+    const latencyMs = this.#elapsed();
+    if (!this.#tally!.failed(member, latencyMs)) return;
+    this.#outcomes.push({ ok: false, member: this.#targets[member]!.name, latencyMs, error: messageOf(error) });
+    this.#advance();
+  }
+
+  #keyOf(value: R): string | null {
+    const { agreeOn } = this.#options;
+    if (agreeOn === undefined) return '';
+    const key = agreeOn(value);
+    return key === undefined ? null : canonicalJson(copyJson(key, 'what agreeOn returned'));
+  }
+
+  #advance(): void {
+    const tally = this.#tally!;
+    const { verdict, hedgeAt } = tally;
+    if (verdict !== null) return this.#finish(verdict);
+    if (hedgeAt !== null)
+      this.#hedgeTimer ??= setTimeout(
+        () => {
+          for (const member of tally.hedge()) this.#call(member, true);
+        },
+        Math.min(Math.max(0, hedgeAt - this.#elapsed()), TIMER_MS_MAX),
+      );
+    this.#wake();
+  }
+
+  #finish(reason: GatherResult['reason']): void {
+    const tally = this.#tally;
+    if (this.#ended.signal.aborted) return;
+    const reached = reason === 'quorum';
+    this.#settle.resolve({
+      reached,
+      reason,
+      invited: this.#targets.length,
+      needed: this.#needed,
+      answers: [...this.#answers.values()],
+      agreed: reached ? tally!.leading.map((member) => this.#answers.get(member)!) : [],
+      failures: this.#outcomes.filter((outcome) => !outcome.ok),
+      unanswered: this.#targets.filter((_, member) => tally!.isOpen(member)).map(({ name }) => name),
+      hedges: tally?.hedges ?? 0,
+      durationMs: tally === null ? 0 : this.#elapsed(),
+    });
+    this.#end();
+  }
+
+  #reject(error: unknown): void {
+    this.#settle.reject(error);
+    this.#end();
+  }
+
+  #end(): void {
+    clearTimeout(this.#deadlineTimer);
+    clearTimeout(this.#hedgeTimer);
+    this.#ended.abort(this.#unneeded);
+    for (const call of this.#calls.values()) call.abort(this.#unneeded);
+    this.#calls.clear();
+    this.#wake();
+  }
+
+  #wake(): void {
+    this.#changed?.resolve();
+    this.#changed = null;
+  }
+
+  #elapsed(): number {
+    return performance.now() - this.#startedAt;
+  }
+}

@@ -1,0 +1,62 @@
+/** Checks the options of a gather, and applies them to the members that offer its contract. */
+import { checkOptions, InvalidOptionError, is, type OptionRule, SkeinError, TIMER_MS_MAX } from '../../../kernel/index.ts';
+import { countOf, type TallyRule } from './tally.ts';
+import type { GatherOptions, GatherTarget, HedgeOptions } from './types.ts';
+
+const HEDGE_BUDGET = 0.1;
+const NAMES_SHOWN = 5;
+
+const aShare = is.rule(
+  'a share above 0 and at most 1, or a number of members as in { count: 3 }',
+  (value) => typeof value === 'number' && value > 0 && value <= 1,
+);
+const aCount = is.shape({ count: is.required(is.integer(1)) });
+const anAmount: OptionRule = (value, name) => (typeof value === 'object' ? aCount : aShare)(value, name);
+const aHedge = is.shape<HedgeOptions>({ budget: anAmount, afterMs: is.number(0, TIMER_MS_MAX) });
+
+export function checkGatherOptions(options: unknown): void {
+  checkOptions<GatherOptions>('gather', options, {
+    quorum: anAmount,
+    agreeOn: is.function,
+    timeoutMs: is.number(1, TIMER_MS_MAX),
+    hedge: (value, name) => (typeof value === 'boolean' ? null : aHedge(value, name)),
+    members: is.listOf(is.text, 1),
+    labels: is.recordOf(is.string),
+    signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
+  });
+}
+
+/** A named member that is missing is an error, because leaving it out would lower a quorum that is a share. */
+export function invite(type: string, offering: readonly GatherTarget[], options: GatherOptions<never>): GatherTarget[] {
+  const named = new Set(options.members);
+  const absent = named.difference(new Set(offering.map(({ name }) => name)));
+  if (absent.size > 0) throw new SkeinError('no-members', `gather: no available member called ${some([...absent])} offers ${type}`);
+  const wanted = Object.entries(options.labels ?? {});
+  const invited = offering.filter(
+    ({ name, labels }) => (named.size === 0 || named.has(name)) && wanted.every(([key, value]) => labels?.[key] === value),
+  );
+  if (invited.length > 0) return invited;
+  const which = wanted.length === 0 ? '' : ` with the labels ${wanted.map((label) => label.join('=')).join(',')}`;
+  throw new SkeinError('no-members', `gather: no available member${which} offers ${type}`);
+}
+
+export function ruleFor(targets: readonly GatherTarget[], { quorum, hedge = false }: GatherOptions<never>): TallyRule {
+  const unsafe = hedge === false ? [] : targets.filter(({ idempotent }) => !idempotent).map(({ name }) => name);
+  if (unsafe.length > 0)
+    throw new InvalidOptionError(
+      `gather: hedging may call a member twice, which is not declared safe for ${some(unsafe)}: set idempotent: true where the member is defined, or do not hedge`,
+    );
+  const invited = targets.length;
+  const { budget = HEDGE_BUDGET, afterMs } = typeof hedge === 'object' ? hedge : {};
+  return {
+    invited,
+    needed: countOf(quorum ?? 1, invited),
+    waitsForAll: quorum === undefined,
+    hedgeBudget: hedge === false ? 0 : countOf(budget, invited),
+    hedgeAfterMs: afterMs,
+  };
+}
+
+function some(names: readonly string[]): string {
+  return names.slice(0, NAMES_SHOWN).join(', ') + (names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : '');
+}
