@@ -21,6 +21,7 @@ import {
   STEP_TABLE,
   type StepEntry,
 } from './core/index.ts';
+import { findAmbiguity, offerersOf } from './core/plan.ts';
 import type { StepLink } from './execution.ts';
 import { type FlowPort, readAll } from './port.ts';
 import { type FlowServices, type RunIo, runtimeOf } from './run-handler.ts';
@@ -68,12 +69,14 @@ export class FlowActivities {
 
   constructor(agents: readonly PlannedAgent[], port: FlowPort, hooks: Hooks) {
     const offered = new Map(agents.flatMap(({ plan }) => plan.offers ?? []).map((one) => [one.type, one]));
+    const offerers = offerersOf(agents.map(({ plan }) => plan));
     const services: Omit<FlowServices, 'plan' | 'link' | 'runtime' | 'isCancelled'> = {
       holds: hooks.holds,
       extendContext: hooks.extendContext,
       blobs: port.blobs,
       readState: async (owner) => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value as StatePart),
-      findUncallable: (contract) => findUncallable(contract, offered.get(contract.type)),
+      findUncallable: (contract) =>
+        findAmbiguity(contract.type, offerers.get(contract.type)) ?? findUncallable(contract, offered.get(contract.type)),
       onSignalContract: (contract) => void this.signalContracts.set(contract.type, contract),
     };
     this.#port = port;

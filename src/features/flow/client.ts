@@ -17,6 +17,7 @@ import {
   type SaidOutside,
   type StreamTotals,
 } from './core/index.ts';
+import { ADDRESSED_PREFIX } from './core/plan.ts';
 import { answerIn, isReceiptForOther } from './core/receipt.ts';
 import { namesSignal } from './core/waits.ts';
 import { errorFrom } from './failures.ts';
@@ -43,6 +44,8 @@ export interface Input {
   readonly value: Json;
   readonly id: Id;
   readonly idempotencyKey: string;
+  /** The only agent that gets it. It has to offer the contract. */
+  readonly to?: string;
 }
 
 /** The contracts that may be sent to a flow, by type. */
@@ -304,8 +307,8 @@ export class FlowClient {
     return receipt;
   }
 
-  async #submit(contract: Contract, { type, value, id, idempotencyKey }: Input, causation: Id | null): Promise<Receipt> {
-    const spoken = { id, idempotencyKey, causation };
+  async #submit(contract: Contract, { type, value, id, idempotencyKey, to }: Input, causation: Id | null): Promise<Receipt> {
+    const spoken = { id, idempotencyKey, causation, subject: to === undefined ? '' : ADDRESSED_PREFIX + to };
     const isPlain = staysInline(value, contract) && this.#sends.isIdle;
     const stored = isPlain ? value : await this.#sends.add(() => storePayload(this.#port.blobs, value, type, contract));
     if (this.#isStopping) throw closing();

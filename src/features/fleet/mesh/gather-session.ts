@@ -33,7 +33,8 @@ export class GatherSession {
     if (request.do === 'read') return this.#outcomesAfter(request.after);
     if (request.do === 'close') this.close();
     else {
-      for (const [i, member] of request.calls.entries()) if (request.first + i >= this.#count) this.#call(request.first + i, member);
+      for (const [i, member] of request.calls.entries())
+        if (request.first + i >= this.#count) this.#call(request.first + i, member);
       for (const call of request.aborts) {
         this.#open.get(call)?.abort(this.#unneeded);
         this.#open.delete(call);

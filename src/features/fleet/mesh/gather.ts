@@ -55,12 +55,12 @@ export class FleetGathers {
 
   async #open(request: GatherRequest, isLocal: boolean): Promise<OpenedSession> {
     const [session, ended] = [randomUUID(), new AbortController()];
-    const targets = await this.#targets(request, isLocal, AbortSignal.any([ended.signal, this.#closed.signal]));
+    const targets = await this.#targets(request, isLocal, ended.signal);
     this.#closed.signal.throwIfAborted();
     if (targets.length === 0) return null;
     this.#sessions.set(session, new GatherSession(targets, ended));
     ended.signal.addEventListener('abort', () => this.#sessions.delete(session));
-    const members = targets.map(({ name, labels, idempotent }) => ({ name, labels, idempotent }));
+    const members = targets.map(({ name, node, labels, idempotent }) => ({ name, node, labels, idempotent }));
     return { address: { session, node: this.#options.cluster?.name ?? null }, members };
   }
 
@@ -78,16 +78,19 @@ export class FleetGathers {
     ]);
     const here = members
       .filter(({ state }) => state === 'up')
-      .map(
-        (member): GatherTarget => ({
-          name: member.name,
-          labels: member.labels,
-          idempotent: member.idempotent,
-          call: async (signal) =>
-            acceptAnswer(await joined.call(member, type, request.data as Json, { id, signal }), member.name, contract),
-        }),
-      );
-    return [...(isLocal ? [] : offering.map((agent) => agentTarget(agent, flow, request, this.#cleanups))), ...here, ...elsewhere];
+      .map((member): GatherTarget => ({
+        name: member.name,
+        node: member.node,
+        labels: member.labels,
+        idempotent: member.idempotent,
+        call: async (signal) =>
+          acceptAnswer(await joined.call(member, type, request.data as Json, { id, signal }), member.name, contract),
+      }));
+    return [
+      ...(isLocal ? [] : offering.map((agent) => agentTarget(agent, flow, request, this.#cleanups))),
+      ...here,
+      ...elsewhere,
+    ];
   }
 
   async #otherNodes(request: GatherRequest, ended: AbortSignal): Promise<GatherTarget[]> {

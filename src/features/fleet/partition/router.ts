@@ -4,7 +4,7 @@ import type { host as own } from '../../../contracts/index.ts';
 import { checkArgument, ClosedError, is, MessageFailedError } from '../../../kernel/index.ts';
 import { type Contract, isContract } from '../../../protocol/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
-import { acceptInput, anId, inputFor, inputsOf } from '../../flow/client.ts';
+import { acceptInput, anId, type FlowClient, inputFor, inputsOf } from '../../flow/client.ts';
 import { type FlowPlan, type FlowStatus, type Layout, OUTPUT_PARTITION } from '../../flow/core/index.ts';
 import type { Flow, FlowOutput, Receipt, ResultOptions } from '../../flow/index.ts';
 import { warnOfConflict } from '../../flow/key-conflict.ts';
@@ -36,6 +36,12 @@ export interface RouterOptions {
 export class FleetRouter {
   readonly methods: RoutedMethods;
   readonly log: OutputLog;
+  /** For inputs that are validated already. */
+  readonly calls: Pick<FlowClient, 'submit' | 'result' | 'cancel'> = {
+    submit: (input) => this.#sender.send(inputFor(this.#inputs, input.type), { ...input, isCall: true }),
+    result: (id, signal) => this.#result(id, signal),
+    cancel: (id) => this.#cancel(id),
+  };
   readonly #link: PartitionLink;
   readonly #stopping: AbortSignal;
   readonly #inputs: ReadonlyMap<string, Contract>;

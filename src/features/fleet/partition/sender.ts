@@ -62,7 +62,7 @@ export class Sender {
 
   send(contract: Contract, input: SentInput): Promise<Receipt> {
     const layout = this.#layout;
-    const receivers = this.#receivers.get(input.type)!;
+    const receivers = this.#receivers.get(input.type)!.filter(({ name }) => name === (input.to ?? name));
     const key = orderingKeyOf(contract, input.value);
     const send: Send = {
       ...Promise.withResolvers<Receipt>(),

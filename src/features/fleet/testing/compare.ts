@@ -1,6 +1,7 @@
 /** `skein simulate fleet.ts`: sends the same inputs with and without faults, and reports where the results differ. */
 import { canonicalJson, type Json, seededRandom } from '../../../kernel/index.ts';
 import { type Contract, sampleDocuments } from '../../../protocol/index.ts';
+import { findAmbiguity, offerersOf } from '../../flow/core/plan.ts';
 import type { FleetDefinition } from '../types.ts';
 import { simulateFleet } from './simulate-fleet.ts';
 import type { SimulatedFleet } from './types.ts';
@@ -37,9 +38,11 @@ const STEP_MS = 3_600_000;
 const HORIZON_MS = 31 * 86_400_000;
 
 /** Valid documents for the fleet's inputs and offers. Empty if their schemas give none. */
-export function generateInputs({ inputs, offers }: FleetDefinition, count: number): readonly SimulatedInput[] {
+export function generateInputs({ agents, inputs, offers }: FleetDefinition, count: number): readonly SimulatedInput[] {
   const random = seededRandom('fleet inputs');
+  const offerers = offerersOf(agents.map(({ plan }) => plan));
   const pools = [...new Set([...inputs, ...offers])]
+    .filter(({ type }) => findAmbiguity(type, offerers.get(type)) === null)
     .map((contract) => ({ contract, documents: sampleDocuments(contract.schema, SAMPLES).filter(contract.check) }))
     .filter(({ documents }) => documents.length > 0);
   return Array.from({ length: pools.length === 0 ? 0 : count }, (_, i) => {

@@ -15,7 +15,7 @@ import type { Release } from './canary.ts';
 import { RELEASE_TABLE } from './editions.ts';
 import { EVENT_TABLE } from './events.ts';
 import { type Item, ITEM_TABLE, messageFrom, PAYLOAD_TABLE } from './items.ts';
-import { FLOW_ROOM, misfits } from './plan.ts';
+import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ROOM, misfits } from './plan.ts';
 import { Rate, RATE_TABLE } from './rate.ts';
 import { receiptOf } from './receipt.ts';
 import { Runs } from './runs.ts';
@@ -254,7 +254,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const isWrapped = envelope.type === flow.TakeIntent.type || envelope.type === flow.TakeAnyIntent.type;
     const { type, data } = isWrapped ? (envelope.data as flow.Take) : envelope;
     const isOwn = envelope.source.startsWith(`${address}/${FLOW_ROOM}`);
-    const contract = takes.some((one) => one.type === type) || work.isOffered(type) ? work.contracts.get(type) : undefined;
+    const contract = takes.some((one) => one.type === type) || work.offerers.has(type) ? work.contracts.get(type) : undefined;
     // A gated message has to come under its own contract, and what agents send each other cannot come from outside.
     if (isWrapped ? contract === undefined || contract.risk === 'gated' : contract === undefined && !isOwn)
       return out.answer({
@@ -262,6 +262,11 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       });
     if (isWrapped && !contract!.check(data))
       return out.answer({ refused: `${type} violates its contract: ${contract!.explain(data).join('; ')}` });
+    const to = subject.startsWith(ADDRESSED_PREFIX) ? subject.slice(ADDRESSED_PREFIX.length) : undefined;
+    const offerers = work.offerers.get(type);
+    if (to !== undefined && offerers?.includes(to) !== true) return out.answer({ refused: `no agent ${to} offers ${type}` });
+    const ambiguity = isOwn || to !== undefined ? null : findAmbiguity(type, offerers);
+    if (ambiguity !== null) return out.answer({ refused: ambiguity });
     if (!isOwn) work.follow(correlation, context.now);
     const from = envelope.source === `${address}/${FLOW_ROOM}` && work.lines.has(subject) ? subject : undefined;
     const [, only] = envelope.audience.split(`/${FLOW_ROOM}/`);
@@ -269,7 +274,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals };
     if (only === undefined) {
       if (!isOwn) out.answer(envelope.idempotencyKey === id ? id : receiptOf(id, type, data as Json)); // a duplicate gets the same answer, and so the id of the first
-      return work.route(message, { from, resultId: isOwn ? undefined : id }, context, out);
+      return work.route(message, { from, only: to, resultId: isOwn ? undefined : id }, context, out);
     }
     if (work.lines.has(only)) return work.route(message, { only, resultId: resultIdOf(envelope) }, context, out);
     return work.bury(

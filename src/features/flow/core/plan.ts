@@ -64,18 +64,29 @@ export function isSystemAgent(name: string): boolean {
   return name.startsWith('skein-');
 }
 
+/** By type: the agents that offer it. */
+export function offerersOf(agents: readonly FlowAgent[]): ReadonlyMap<string, readonly string[]> {
+  const offerers = new Map<string, string[]>();
+  for (const { name, offers = [] } of agents)
+    for (const type of new Set(offers.map((one) => one.type))) offerers.set(type, [...(offerers.get(type) ?? []), name]);
+  return offerers;
+}
+
+/** Why a contract with these offerers cannot be sent or called, or null. */
+export function findAmbiguity(type: string, offerers: readonly string[] = []): string | null {
+  if (offerers.length < 2) return null;
+  return `${type} is offered by both ${offerers[0]} and ${offerers[1]}: a call needs one result, so ask them with mesh.gather of a fleet`;
+}
+
+/** An input whose subject is this and the name of an agent goes to that agent alone. */
+export const ADDRESSED_PREFIX = 'to:';
+
 /** Why these agents are no flow, each with its name; empty = they are one. */
 export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
   const problems: string[] = [];
   const count = agents.filter(({ name }) => !isSystemAgent(name)).length;
   if (agents.length === 0 || count > AGENTS_MAX) problems.push(`a flow must have 1 to ${AGENTS_MAX} agents, not ${count}`);
-  const offerers = new Map<string, string>();
-  for (const { name, offers = [] } of agents)
-    for (const { type } of offers) {
-      const other = offerers.get(type) ?? name;
-      if (other !== name) problems.push(`${type} is offered by both ${other} and ${name}: a call needs one result`);
-      offerers.set(type, name);
-    }
+  const offerers = offerersOf(agents);
   const names = new Set<string>();
   for (const { name, takes: taken, next, actions } of agents) {
     if (next !== undefined && !(Number.isInteger(next.share) && next.share >= 1 && next.share <= 50))

@@ -17,7 +17,7 @@ import { type Item, Items, PAYLOAD_TABLE } from './items.ts';
 import { destinationOf, orderingKeyOf } from './layout.ts';
 import { Line } from './line.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
-import { consumersOf, FLOW_ROOM, type FlowAgent, type FlowPlan } from './plan.ts';
+import { consumersOf, FLOW_ROOM, type FlowAgent, type FlowPlan, offerersOf } from './plan.ts';
 import type { FlowMessage } from './speech.ts';
 import { Counters } from './status.ts';
 import type { Ending, Operation, StoredError } from './steps.ts';
@@ -52,7 +52,7 @@ export interface FlowRoomOptions extends FlowPlan {
 export interface Route {
   /** The agent that emitted it. */
   readonly from?: string | undefined;
-  /** The only agent that gets it: a retried dead letter goes to the agent that failed. */
+  /** The only agent that gets it: that of a gather's call, or the one that failed on a retried dead letter. */
   readonly only?: string | undefined;
   readonly resultId?: Id | undefined;
   /** If it is an output of the flow, it needs approval. */
@@ -75,8 +75,8 @@ export class Workload {
   /** Recent inputs. */
   readonly followed: PassingMap<Id, Followed> = new PassingMap();
   /** By type. */
+  readonly offerers: ReturnType<typeof offerersOf>;
   readonly #takers = new Map<string, string[]>();
-  readonly #offerers = new Map<string, string>();
   #events = 0;
 
   constructor(options: FlowRoomOptions) {
@@ -96,10 +96,9 @@ export class Workload {
     this.calls = new Calls(this.items);
     this.archive = new Archive(options.keepOutputs, options.keepResultsMs);
     this.approvals = new Approvals(options.address);
-    for (const { name, takes, offers = [] } of agents) {
+    this.offerers = offerersOf(agents);
+    for (const { name, takes } of agents)
       for (const type of new Set(takes.map((one) => one.type))) this.#takers.set(type, [...(this.#takers.get(type) ?? []), name]);
-      for (const { type } of offers) this.#offerers.set(type, name);
-    }
   }
 
   lineOf(item: Item): Line {
@@ -114,10 +113,6 @@ export class Workload {
   /** The agents whose queues are full. */
   get congested(): string[] {
     return [...this.lines].flatMap(([name, { isCongested }]) => (isCongested ? [name] : []));
-  }
-
-  isOffered(type: string): boolean {
-    return this.#offerers.has(type);
   }
 
   /** The contract of a stored item. */
@@ -281,7 +276,7 @@ export class Workload {
     const { now } = context;
     const operation = { at, kind, name: type };
     const { correlation } = caller.record;
-    const agent = this.#offerers.get(type)!;
+    const agent = this.offerers.get(type)![0]!;
     const list = caller.takeStaged(at);
     const loop = this.calls.isRecursive(caller, agent) ? this.#countLoop(correlation, type, agent, now) : null;
     if (loop !== null) return this.endOperation(caller, operation, { error: failureOf(agent, type, loop) }, out);
@@ -456,7 +451,7 @@ export class Workload {
     const takers = this.#takers.get(type) ?? [];
     const isOnly = takers.length === 1;
     const isLast = isOnly || takers.every((one) => this.items.get(`${one}/${item.id}`)?.record.resultId === undefined);
-    const isOffered = this.#offerers.get(type) === agent;
+    const isOffered = this.offerers.get(type)?.includes(agent) === true;
     this.archive.putResult(resultId, agent, { ...ending, isOffered, isLast, isOnly }, context.now, out);
   }
 

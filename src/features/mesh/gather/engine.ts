@@ -1,12 +1,5 @@
 /** Runs one gather: finds its members, calls them, feeds the tally, and aborts what is still open at the end. */
-import {
-  CancelledError,
-  canonicalJson,
-  copyJson,
-  messageOf,
-  TimeoutError,
-  TIMER_MS_MAX,
-} from '../../../kernel/index.ts';
+import { CancelledError, canonicalJson, copyJson, messageOf, TimeoutError, TIMER_MS_MAX } from '../../../kernel/index.ts';
 import { checkGatherOptions, invite, ruleFor } from './options.ts';
 import { Tally } from './tally.ts';
 import type {
@@ -29,7 +22,7 @@ export interface GatherPlan<R> {
   /** Validates and copies an answer. What it throws fails that member. */
   readonly accept: (answer: unknown, member: string) => R;
   /** Acts like the caller's signal. */
-  readonly closed?: AbortSignal;
+  readonly closed?: AbortSignal | undefined;
 }
 
 /** Never throws: every error rejects the gather. */
@@ -94,7 +87,8 @@ class GatherRun<R> {
     this.#deadline = performance.now() + timeoutMs;
     this.#deadlineTimer = setTimeout(() => {
       if (this.#tally !== null) this.#finish('timeout');
-      else this.#reject(new TimeoutError(`gather: the members that offer ${request.type} were not listed within ${timeoutMs} ms`));
+      else
+        this.#reject(new TimeoutError(`gather: the members that offer ${request.type} were not listed within ${timeoutMs} ms`));
     }, timeoutMs);
     const offering = await this.#plan.source(request, ended);
     if (ended.aborted) return;
@@ -137,7 +131,8 @@ class GatherRun<R> {
     const twin = 2 * member + Number(!hedged);
     this.#calls.get(twin)?.abort(this.#unneeded);
     this.#calls.delete(twin);
-    const answer = { ok: true, member: this.#targets[member]!.name, latencyMs, value, hedged } as const;
+    const { name, node = null } = this.#targets[member]!;
+    const answer = { ok: true, member: name, node, latencyMs, value, hedged } as const;
     this.#answers.set(member, answer);
     this.#outcomes.push(answer);
     this.#advance();
@@ -146,7 +141,8 @@ class GatherRun<R> {
   #failed(member: number, error: unknown): void {
     const latencyMs = this.#elapsed();
     if (!this.#tally!.failed(member, latencyMs)) return;
-    this.#outcomes.push({ ok: false, member: this.#targets[member]!.name, latencyMs, error: messageOf(error) });
+    const { name, node = null } = this.#targets[member]!;
+    this.#outcomes.push({ ok: false, member: name, node, latencyMs, error: messageOf(error) });
     this.#advance();
   }
 

@@ -29,8 +29,9 @@ export function checkGatherOptions(options: unknown): void {
 /** A named member that is missing is an error, because leaving it out would lower a quorum that is a share. */
 export function invite(type: string, offering: readonly GatherTarget[], options: GatherOptions<never>): GatherTarget[] {
   const named = new Set(options.members);
-  const absent = named.difference(new Set(offering.map(({ name }) => name)));
-  if (absent.size > 0) throw new SkeinError('no-members', `gather: no available member called ${some([...absent])} offers ${type}`);
+  const present = new Set(offering.map(({ name }) => name));
+  const absent = [...named].filter((name) => !present.has(name));
+  if (absent.length > 0) throw new SkeinError('no-members', `gather: no available member called ${some(absent)} offers ${type}`);
   const wanted = Object.entries(options.labels ?? {});
   const invited = offering.filter(
     ({ name, labels }) => (named.size === 0 || named.has(name)) && wanted.every(([key, value]) => labels?.[key] === value),

@@ -36,6 +36,8 @@ export interface HedgeOptions {
 export interface GatherReply {
   /** The member's name. */
   readonly member: string;
+  /** The node of a cluster through which the member has joined, else null. */
+  readonly node: string | null;
   /** The milliseconds since the member was first called. */
   readonly latencyMs: number;
 }
@@ -101,6 +103,7 @@ export interface GatherRequest {
 /** A member as one gather sees it. */
 export interface GatherTarget {
   readonly name: string;
+  readonly node?: string | null | undefined;
   readonly labels?: Readonly<Record<string, string>> | undefined;
   /** Whether the member has declared that it may be called twice with one request. */
   readonly idempotent: boolean;
