@@ -6,6 +6,7 @@ import type { OpenHost } from '../../../platform/open-host.ts';
 import { Metrics } from '../../../runtime/embedded/index.ts';
 import type { PartitionOptions, RateLimit } from '../../flow/core/index.ts';
 import type { Flow } from '../../flow/index.ts';
+import type { HostInternals } from '../../flow/open.ts';
 import type { ClusterLink, ClusterNode, HeldHost, HostLease, LeasedHost } from '../cluster/types.ts';
 import { partitionHost } from '../names.ts';
 import type { RecallStore } from '../recall.ts';
@@ -35,12 +36,15 @@ export interface PartitionServices {
   readonly budgets?: (host: string, lost: AbortSignal) => PartitionOptions['budgets'];
   /** Connects to another fleet of the same database. */
   readonly connect: (fleet: string) => Promise<ClusterLink>;
+  /** Further actors and commands of the first partition. */
+  readonly ofFirst?: Pick<HostInternals, 'rooms' | 'commands'>;
 }
 
 export interface Partitions {
   readonly hosts: readonly LeasedHost[];
   /** All partitions as one flow. */
   readonly flow: RoutedMethods & Pick<Flow, 'host'>;
+  readonly calls: FleetRouter['calls'];
   /** Only the partitions that this node holds. */
   readonly local: Pick<Flow, 'host' | 'status'>;
   readonly log: OutputLog;
@@ -110,6 +114,7 @@ export async function startPartitions(
       previousHolder: lease.wasAbandoned ? (lease.wasIsolating ? 'isolating' : 'died') : 'survived',
       options: { home: node.home, onFailed: (error) => lease.failed(error) },
       internals: {
+        ...(number === 0 ? services.ofFirst : {}),
         backend: lease.backend,
         telemetry: metrics,
         isHeld: () => lease.isHeld(),
@@ -135,6 +140,7 @@ export async function startPartitions(
       open: (lease) => open(number, lease),
     })),
     flow: { ...router.methods, host },
+    calls: router.calls,
     local: { host, status },
     log: router.log,
     close() {
