@@ -20,6 +20,7 @@ import {
   OUTPUT_AGENT,
   type PartitionOptions,
 } from './core/index.ts';
+import { findAmbiguity, offerersOf } from './core/plan.ts';
 import type { FlowDefinition } from './flow.ts';
 import { acceptPayload } from './payloads.ts';
 import type { FlowPort } from './port.ts';
@@ -98,7 +99,8 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
   const own = Object.keys(DEFINITION_RULES).map((key) => [key, options[key as keyof FlowDefinition]]);
   checkOptions<FlowDefinition>(owner, Object.fromEntries(own), DEFINITION_RULES);
   const acting = fleet === undefined ? options.agents.find(({ plan }) => plan.actions !== undefined) : undefined;
-  if (acting !== undefined) throw new InvalidOptionError(`${owner}: the agent ${acting.plan.name} has actions, which need fleet()`);
+  if (acting !== undefined)
+    throw new InvalidOptionError(`${owner}: the agent ${acting.plan.name} has actions, which need fleet()`);
   const takes = eitherName(owner, options, 'inputs', 'takes');
   const says = eitherName(owner, options, 'outputs', 'says') ?? [];
   const onOutput = eitherName(owner, options, 'onOutput', 'onSaid');
@@ -106,7 +108,8 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     throw new InvalidOptionError(`${owner}: "inputs" is required; list the contracts that send() accepts`);
   const agents = planAgents(options);
   const plan: FlowPlan = { agents: agents.map((one) => one.plan), takes: [...(takes ?? [])], says: [...says] };
-  const problems = misfits(options.agents.length === 0 ? { ...plan, agents: [] } : plan);
+  const problems = [...misfits(options.agents.length === 0 ? { ...plan, agents: [] } : plan)];
+  if (fleet === undefined) problems.push(...[...offerersOf(plan.agents)].flatMap((offer) => findAmbiguity(...offer) ?? []));
   if (problems.length > 0)
     throw new CannotStart({
       kind: 'usage',
