@@ -181,7 +181,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
     await node.send(Order, { text: `wait${LARGE}` }, 'open');
     await until(async () => (await story(link, 'open')).includes('count'));
     await expect(story(keyless, 'done')).rejects.toMatchObject({ code: 'key-missing' });
+    await link.database.query("INSERT INTO skein.blob VALUES ('shop', repeat('0', 64), 'unused')");
+    await link.database.query("UPDATE skein.blob SET used_at = now() - interval '2 hours'");
     const [pruned] = (await pruneCluster(link, { host: null, before: Date.now(), dryRun: false })).value;
+    expect(pruned.blobs).toBe(1);
     expect([pruned.error, pruned.entries > 0, await story(link, 'open')]).toEqual([null, true, expect.stringContaining('count')]);
     await node.close();
     expect(await verify(link)).toMatchObject({ sound: true, blobs: 1 });

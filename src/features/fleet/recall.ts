@@ -25,6 +25,8 @@ export interface RecallStore {
   catchUp?(signal: AbortSignal): Promise<void>;
   /** Stores a memory once per idempotency key and returns its id. `since` is when the agent committed it. */
   learn(request: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string>;
+  /** The store of one agent, if that is not this one. */
+  of?(agent: string): RecallStore;
   /** Holds requests until they are learned, so that their text is not in the fleet's history. */
   readonly pending: {
     put(key: string, request: memory.LearnRequest): Promise<void>;
@@ -40,7 +42,7 @@ export const Learn: Contract<{ author: string; key: string }> = defineContract(
 );
 
 export function memoryMethods(
-  store: RecallStore,
+  all: RecallStore,
   ctx: AgentContext,
   address: string,
   beforeCommit: (task: () => Promise<void>) => void,
@@ -48,6 +50,7 @@ export function memoryMethods(
   let learned = 0;
   return {
     async recall(query) {
+      const store = all.of?.(address) ?? all;
       const request = accepted(memory.RecallIntent, query, 'the query of recall()');
       const ids = await ctx.step('recall', () => store.search(request, callerOf(ctx, address)), { ledger: true });
       // The step may have run on another node.
@@ -59,13 +62,14 @@ export function memoryMethods(
       // The same in a replay, and different for an attempt that learns something else.
       const key = sha256Hex(canonicalJson([ctx.idempotencyKey, learned++, request]));
       ctx.emit(Learn, { author: address, key });
-      beforeCommit(() => store.pending.put(key, request));
+      beforeCommit(() => (all.of?.(address) ?? all).pending.put(key, request));
     },
   };
 }
 
-export function memoryAgent(store: RecallStore): Agent {
+export function memoryAgent(all: RecallStore): Agent {
   return agent('skein-memory', { inputs: [Learn], concurrency: 64, maxAttempts: 20 }, async ({ author, key }, ctx) => {
+    const store = all.of?.(author) ?? all;
     await ctx.step('learn', () => store.learn(store.pending.get(key), callerOf(ctx, author), ctx.message.time), { ledger: true });
     await ctx.busy(store.pending.remove(key));
   });

@@ -4,14 +4,9 @@ import { refuse } from '../../platform/problem.ts';
 import type { Explanation, Outcome } from '../../platform/types.ts';
 import type { History, PruneRecord } from '../../ports/history.ts';
 import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index.ts';
+import { type FleetStores, type LocatedHead, locatedHeads, unreachedLedgers } from '../../runtime/postgres/fleet-stores.ts';
 import { PostgresHistory } from '../../runtime/postgres/history.ts';
-import {
-  type CipherSource,
-  inSnapshot,
-  type LedgerHead,
-  ledgerName,
-  readableHeads,
-} from '../../runtime/postgres/history-rows.ts';
+import { type CipherSource, inSnapshot, ledgerName } from '../../runtime/postgres/history-rows.ts';
 import { migrateHistory } from '../../runtime/postgres/history-tables.ts';
 import type { Database } from '../../runtime/postgres/index.ts';
 import { applyPrunings, planPrune } from '../../runtime/postgres/prune.ts';
@@ -24,6 +19,7 @@ import { NOTHING_PRUNED, type PrunedHost, type PruneOptions } from './prune.ts';
 export interface Cluster extends CipherSource {
   readonly database: Database;
   readonly fleet: { readonly name: string };
+  stores(): Promise<FleetStores>;
   nodes(): Promise<readonly { readonly name: string; readonly state: string }[]>;
   owners(): Promise<readonly { readonly host: string; readonly node: string | null }[]>;
   ask(
@@ -33,40 +29,64 @@ export interface Cluster extends CipherSource {
   ): Promise<ControlAnswer>;
 }
 
-/** All partitions, or the one with this name: `host/flow/shop/3` or `shop/3`. The name of the fleet alone means all. */
+/**
+ * All partitions that this process reaches, or the one with this name: `host/flow/shop/3` or `shop/3`. The name of the fleet alone
+ * means all.
+ */
 export async function partitionsOf(
-  { database, fleet }: Cluster,
+  cluster: Cluster,
   name: string | null,
   keys: CipherSource | null = null,
-): Promise<Outcome<readonly LedgerHead[]>> {
-  await migrateHistory(database);
-  const all = await readableHeads(database, fleet.name, keys);
+): Promise<Outcome<readonly LocatedHead[]>> {
+  const { fleet } = cluster;
+  const { databases, unreached } = await cluster.stores();
+  for (const database of databases) await migrateHistory(database);
+  const all = await locatedHeads(databases, fleet.name, keys);
   if (name === null || name === fleet.name) return { ok: true, value: all };
   const named = all.filter((head) => head.name === name || ledgerName(head) === name);
   if (named.length > 0) return { ok: true, value: named };
+  const away = unreached.find((one) => one.partitions.includes(name) || unreachedLedgers([one]).has(name));
+  if (away !== undefined) return refuse('missing', away.problem, [], 'skein doctor');
   return refuse('missing', `the fleet ${fleet.name} has no partition ${name}`, [], 'skein verify --all');
 }
 
 export async function explainInCluster(cluster: Cluster, subject: string): Promise<Outcome<Explanation>> {
   const heads = await partitionsOf(cluster, null, cluster);
   if (!heads.ok) return heads;
-  const hosts = new Map<string, History>(
-    heads.value.map((head) => [ledgerName(head), new PostgresHistory(cluster.database, head)]),
-  );
-  return explainAcross(hosts, subject, `partition of the fleet ${cluster.fleet.name}`);
+  const hosts = new Map<string, History>(heads.value.map((head) => [ledgerName(head), new PostgresHistory(head.database, head)]));
+  const unread = (await cluster.stores()).unreached.map(({ problem }) => problem);
+  const each = `partition of the fleet ${cluster.fleet.name}${unread.length === 0 ? '' : ' that was read'}`;
+  const explained = await explainAcross(hosts, subject, each);
+  if (!explained.ok) return { ok: false, problem: { ...explained.problem, details: [...explained.problem.details, ...unread] } };
+  const { lines } = explained.value;
+  const notes = unread.map((what) => ({ ...lines.at(-1)!, entry: null, kind: 'incomplete', who: 'explain', what }));
+  return { ok: true, value: { ...explained.value, lines: [...lines, ...notes] } };
 }
 
-/** One partition that fails does not keep the others from being pruned. The fleet's blobs are counted with the first. */
+/** One partition that fails does not keep the others from being pruned. The blobs of a database are counted with its first. */
 export async function pruneCluster(
   cluster: Cluster,
   { host, before, dryRun }: Omit<PruneOptions, 'home'>,
 ): Promise<Outcome<readonly PrunedHost[]>> {
-  const { database, fleet } = cluster;
   const heads = await partitionsOf(cluster, host, cluster);
   if (!heads.ok) return heads;
   const pruned: PrunedHost[] = [];
+  for (const [database, own] of Map.groupBy(heads.value, (head) => head.database))
+    pruned.push(...(await pruneDatabase(cluster, database, own, { before, dryRun })));
+  for (const region of host === null || host === cluster.fleet.name ? (await cluster.stores()).unreached : [])
+    for (const name of unreachedLedgers([region])) pruned.push({ name, live: false, ...NOTHING_PRUNED, error: region.problem });
+  return { ok: true, value: pruned };
+}
+
+async function pruneDatabase(
+  cluster: Cluster,
+  database: Database,
+  heads: readonly LocatedHead[],
+  { before, dryRun }: Pick<PruneOptions, 'before' | 'dryRun'>,
+): Promise<PrunedHost[]> {
+  const pruned: PrunedHost[] = [];
   const records = new Map<number, PruneRecord>();
-  for (const head of heads.value) {
+  for (const head of heads) {
     const isFree = async (): Promise<boolean> =>
       (await cluster.owners()).every((one) => one.host !== head.name || one.node === null);
     const report = { name: ledgerName(head), live: !(await isFree()), ...NOTHING_PRUNED };
@@ -84,8 +104,7 @@ export async function pruneCluster(
       pruned.push({ ...report, error: error.message });
     }
   }
-  const [first, ...rest] = pruned;
-  if (first === undefined || heads.value[0]!.cipher != null) return { ok: true, value: pruned };
-  const { blobs, bytes } = await sweepBlobs(database, { fleet: fleet.name, before, assume: dryRun ? records : undefined });
-  return { ok: true, value: [{ ...first, blobs, freedBytes: first.freedBytes + bytes }, ...rest] };
+  const sweep = { fleet: cluster.fleet.name, before, keys: cluster, assume: dryRun ? records : undefined };
+  const { blobs, bytes } = await sweepBlobs(database, sweep);
+  return pruned.with(0, { ...pruned[0]!, blobs, freedBytes: pruned[0]!.freedBytes + bytes });
 }

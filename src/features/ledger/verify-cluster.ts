@@ -5,6 +5,7 @@ import type { Outcome } from '../../platform/types.ts';
 import { parseNote, splitNotes } from '../../protocol/checkpoint.ts';
 import { readKeys } from '../../runtime/embedded/store/host-key.ts';
 import { readWitness, WITNESS_NAME, type WitnessReading } from '../../runtime/embedded/store/witness.ts';
+import { unreachedLedgers, type UnreachedRegion } from '../../runtime/postgres/fleet-stores.ts';
 import { headOf, inSnapshot, type LedgerHead, ledgerName } from '../../runtime/postgres/history-rows.ts';
 import { originOf, proveEntry } from '../../runtime/postgres/ledger-proofs.ts';
 import { type KeptNote, verifyBlobs, verifyLedger } from '../../runtime/postgres/ledger-verify.ts';
@@ -28,6 +29,8 @@ export interface VerifyClusterOptions {
 
 export interface ClusterLedgers extends FleetLedgers {
   readonly ledgers: readonly (FleetLedgers['ledgers'][number] & { readonly signed: number; readonly pruned: number })[];
+  /** Their ledgers and blobs were not verified, so `sound` is false. */
+  readonly unreached: readonly UnreachedRegion[];
   readonly blobs: number;
   /** Encrypted blobs that this process has no key for. */
   readonly uncheckedBlobs: number;
@@ -42,7 +45,7 @@ interface Witness {
 }
 
 export async function verifyCluster(cluster: Cluster, options: VerifyClusterOptions): Promise<Outcome<ClusterLedgers>> {
-  const { database, fleet } = cluster;
+  const { fleet } = cluster;
   // The combined root of an embedded fleet's checkpoint is signed by a witness that the cluster does not have.
   const saved = splitNotes(options.against ?? '').filter((note) => !note.startsWith(`${WITNESS_NAME}\n`));
   if (options.against !== null && (saved.length === 0 || saved.some((note) => parseNote(note) === null)))
@@ -61,7 +64,7 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
         .map(({ note }) => ({ note, what: `the checkpoint that ${who} countersigned` })),
     );
     const own = saved.filter((note) => note.startsWith(`${origin}\n`)).map((note) => ({ note, what: 'the saved checkpoint' }));
-    const { sound, entries, signed, pruned, checkpoint, findings } = await inSnapshot(database, async (snapshot) =>
+    const { sound, entries, signed, pruned, checkpoint, findings } = await inSnapshot(host.database, async (snapshot) =>
       verifyLedger(snapshot, (await headOf(snapshot, host)) ?? host, { kept: [...seen, ...own], keys }),
     );
     const witnessed = Math.max(0, ...seen.map(({ note }) => parseNote(note)?.checkpoint.size ?? 0));
@@ -73,20 +76,25 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
     if (error instanceof SkeinError && error.code === 'key-missing') return 'no-key' as const;
     throw error;
   });
-  const stored = isWhole
-    ? await inSnapshot(database, (snapshot) => verifyBlobs(snapshot, fleet.name, cipher))
-    : { blobs: 0, unchecked: 0, findings: [] };
-  const findings = [...contradictions(heads.value, witnesses, saved, isWhole), ...stored.findings];
+  const { databases, unreached } = isWhole ? await cluster.stores() : { databases: [], unreached: [] };
+  const stored = await Promise.all(
+    databases.map((one) => inSnapshot(one, (snapshot) => verifyBlobs(snapshot, fleet.name, cipher))),
+  );
+  const findings = [
+    ...contradictions(heads.value, witnesses, saved, isWhole, unreached),
+    ...stored.flatMap((one) => one.findings),
+  ];
   return {
     ok: true,
     value: {
-      sound: findings.length === 0 && ledgers.every(({ sound }) => sound),
+      sound: findings.length + unreached.length === 0 && ledgers.every(({ sound }) => sound),
       root: null,
       ledgers,
       findings,
       checkpoint: notes.length === 0 ? null : notes.join('\n'),
-      blobs: stored.blobs,
-      uncheckedBlobs: stored.unchecked,
+      unreached,
+      blobs: stored.reduce((sum, { blobs }) => sum + blobs, 0),
+      uncheckedBlobs: stored.reduce((sum, { unchecked }) => sum + unchecked, 0),
       witnesses: witnesses.map(({ name, problem }) => ({ name, problem })),
     },
   };
@@ -107,7 +115,7 @@ export async function proveInCluster(
       [],
       `skein verify host/flow/${cluster.fleet.name} --proof ${index}`,
     );
-  const proof = await proveEntry(cluster.database, head, index);
+  const proof = await proveEntry(head.database, head, index);
   return proof === null
     ? refuse('missing', `${ledgerName(head)} has no entry ${index}`, [], 'skein verify')
     : { ok: true, value: proof };
@@ -119,16 +127,18 @@ function contradictions(
   witnesses: readonly Witness[],
   saved: readonly string[],
   isWhole: boolean,
+  unreached: readonly UnreachedRegion[],
 ): ReadonlySet<string> {
-  const origins = new Set(heads.map(originOf));
+  const [origins, away] = [new Set(heads.map(originOf)), unreachedLedgers(unreached)];
   const found = new Set<string>();
   for (const { name: who, reading } of witnesses) {
     for (const { origin, detail } of reading?.splits ?? [])
       if (origins.has(origin)) found.add(`${who} saw a different history of ${origin}: ${detail}`);
     for (const { origin, name } of reading?.logs ?? [])
-      if (isWhole && !origins.has(origin)) found.add(`the ledger ${name} ${GONE}`);
+      if (isWhole && !origins.has(origin) && !away.has(name)) found.add(`the ledger ${name} ${GONE}`);
   }
   const absent = saved.map((note) => parseNote(note)!.checkpoint.origin).filter((origin) => !origins.has(origin));
+  if (unreached.length > 0) return found; // the absent ones may be there
   if (isWhole) for (const origin of absent) found.add(`the ledger ${origin} is in the saved checkpoint but is missing here`);
   else if (absent.length > 0 && absent.length === saved.length) found.add('the saved checkpoint does not cover this ledger');
   return found;

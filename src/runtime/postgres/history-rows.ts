@@ -73,7 +73,7 @@ export async function headOf(from: Queryable, { id }: StoredHost): Promise<Ledge
 }
 
 /** As `skein verify` prints it. */
-export function ledgerName({ realm, name }: StoredHost): string {
+export function ledgerName({ realm, name }: Pick<StoredHost, 'realm' | 'name'>): string {
   return `host/${realm}/${name}`;
 }
 

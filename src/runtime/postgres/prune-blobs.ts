@@ -1,11 +1,22 @@
 /** Deletes the blobs of a fleet that no record, journaled input, ledger entry or kept blob of any partition names. */
+import { hash } from 'node:crypto';
 import type { PruneRecord } from '../../ports/history.ts';
 import { bufferOf } from '../embedded/crypto/stream-key.ts';
+import { unpackWrites } from '../embedded/store/packing.ts';
 import { blobNamesIn, type SweptBlobs } from '../embedded/store/prune-blobs.ts';
 import { keptRows, Ranges, timeOf } from '../embedded/store/prune-record.ts';
 import { LIVE_BLOB_AGE_MS_MIN } from '../embedded/store/retention.ts';
 import type { Database, Queryable } from './database.ts';
-import { fleetHeads, inSnapshot, journalIn, rowsOf, type StoredHost, WHOLE_LOG } from './history-rows.ts';
+import {
+  type CipherSource,
+  decrypted,
+  inSnapshot,
+  journalIn,
+  readableHeads,
+  rowsOf,
+  type StoredHost,
+  WHOLE_LOG,
+} from './history-rows.ts';
 import { openKeys } from './prune.ts';
 
 const STATEMENT_ROWS = 200;
@@ -16,12 +27,13 @@ export interface FleetSweep {
   readonly fleet: string;
   /** Blobs that were stored since then, or in the last hour, stay. */
   readonly before: number;
+  /** References are looked for in the decrypted text. */
+  readonly keys: CipherSource | null;
   /** For a dry run: nothing is deleted, and these prunings, by the id of their host, are taken as done. */
   readonly assume?: ReadonlyMap<number, PruneRecord> | undefined;
   readonly signal?: AbortSignal;
 }
 
-/** Not for an encrypted fleet: it looks for references in the stored bytes. */
 export async function sweepBlobs(database: Database, sweep: FleetSweep): Promise<SweptBlobs> {
   const unused = await inSnapshot(database, (snapshot) => unusedBlobs(snapshot, sweep));
   const swept = { blobs: 0, bytes: 0 };
@@ -40,7 +52,7 @@ export async function sweepBlobs(database: Database, sweep: FleetSweep): Promise
   return swept;
 }
 
-async function unusedBlobs(snapshot: Queryable, { fleet, before, assume, signal }: FleetSweep): Promise<readonly string[]> {
+async function unusedBlobs(snapshot: Queryable, { fleet, before, keys, assume, signal }: FleetSweep): Promise<readonly string[]> {
   const unused = new Set<string>();
   const kept: string[] = [];
   const all = `SELECT sha256, ${IS_OLD} AS "isOld" FROM skein.blob WHERE owner = $1`;
@@ -51,7 +63,8 @@ async function unusedBlobs(snapshot: Queryable, { fleet, before, assume, signal 
     signal?.throwIfAborted();
     for (const name of blobNamesIn(text)) if (unused.delete(name)) kept.push(name);
   };
-  for (const host of unused.size === 0 ? [] : await fleetHeads(snapshot, fleet))
+  const hosts = unused.size === 0 ? [] : await readableHeads(snapshot, fleet, keys);
+  for (const host of hosts)
     for await (const text of textsOf(snapshot, host, assume?.get(host.id))) {
       mark(text);
       if (unused.size === 0) return [];
@@ -59,23 +72,28 @@ async function unusedBlobs(snapshot: Queryable, { fleet, before, assume, signal 
   for (const name of kept) {
     if (unused.size === 0) break;
     const query = 'SELECT content FROM skein.blob WHERE owner = $1 AND sha256 = $2';
-    for (const { content } of await snapshot.query<{ content: Buffer }>(query, [fleet, name])) mark(content.toString('latin1'));
+    for (const { content } of await snapshot.query<{ content: Buffer }>(query, [fleet, name])) {
+      const plain = hash('sha256', content) === name ? content : ((await hosts[0]?.cipher?.decryptBytes(content)) ?? content);
+      mark(plain.toString('latin1'));
+    }
   }
   return [...unused];
 }
 
 async function* textsOf(snapshot: Queryable, host: StoredHost, assume: PruneRecord | undefined): AsyncGenerator<string> {
+  const { cipher } = host;
   const records = 'SELECT key, value FROM skein.record WHERE host = $1';
   for await (const { key, value } of rowsOf<{ key: Buffer; value: string }>(snapshot, records, [host.id]))
-    yield* [value, key.toString()];
+    yield* [cipher?.decrypt(value) ?? value, key.toString()];
   const open = assume === undefined ? new Set<string>() : await openKeys(snapshot, host);
   let time = 0;
   for await (const row of journalIn(snapshot, host, WHOLE_LOG)) {
     if (assume !== undefined && keptRows([row], (time = timeOf(row) ?? time), assume.before, open).removed > 0) continue;
     yield* [row.inputs, row.writes].map((bytes) => bufferOf(bytes).toString('latin1'));
+    if (cipher != null) for (const { value } of unpackWrites(row.writes)) yield cipher.decrypt(value ?? '');
   }
   const pruned = new Ranges(assume?.pruned ?? []);
   const bodies = 'SELECT index, body FROM skein.ledger_entry WHERE host = $1 AND body IS NOT NULL';
   for await (const { index, body } of rowsOf<{ index: string; body: Buffer }>(snapshot, bodies, [host.id]))
-    if (!pruned.has(Number(index))) yield body.toString('latin1');
+    if (!pruned.has(Number(index))) yield bufferOf(decrypted(host, body)).toString('latin1');
 }

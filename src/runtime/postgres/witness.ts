@@ -9,7 +9,8 @@ import { parseNote } from '../../protocol/checkpoint.ts';
 import { signerBeside } from '../embedded/store/host-key.ts';
 import { readWitness, WitnessFile } from '../embedded/store/witness.ts';
 import type { Database } from './database.ts';
-import { fleetHeads, type LedgerHead, ledgerName } from './history-rows.ts';
+import { type FleetStores, locatedHeads, unreachedLedgers } from './fleet-stores.ts';
+import { type LedgerHead, ledgerName } from './history-rows.ts';
 import { continuation, openCheckpoint, originOf, recordedKeys, signHead } from './ledger-proofs.ts';
 
 /** The witness file of a node. The key that signs checkpoints lies in `signer/` beside it. */
@@ -17,15 +18,16 @@ export function nodeWitnessPath(home: string, fleet: string): string {
   return join(home, 'cluster', fleet, 'witness', 'seen.db');
 }
 
-/** One pass over the fleet's ledgers. Returns what is wrong with them. */
+/** One pass over the ledgers that the node reaches. Returns what is wrong with them. */
 export async function witnessLedgers(
-  database: Database,
+  { databases, unreached }: FleetStores,
   fleet: string,
   path: string,
   maySign: (head: LedgerHead) => boolean,
 ): Promise<readonly string[]> {
-  const logs = readWitness(path)?.logs ?? [];
-  const heads = await fleetHeads(database, fleet);
+  const away = unreachedLedgers(unreached);
+  const logs = (readWitness(path)?.logs ?? []).filter(({ name }) => !away.has(name));
+  const heads = await locatedHeads(databases, fleet, null);
   const problems = logs
     .filter(({ origin }) => !heads.some((head) => originOf(head) === origin))
     .map(({ name }) => `the ledger ${name} was countersigned but is missing`);
@@ -33,7 +35,7 @@ export async function witnessLedgers(
   try {
     for (const head of heads) {
       const known = parseNote(logs.find(({ origin }) => origin === originOf(head))?.note ?? '')?.checkpoint ?? null;
-      const problem = await witnessLedger(database, head, known, { file, path, maySign: maySign(head) });
+      const problem = await witnessLedger(head.database, head, known, { file, path, maySign: maySign(head) });
       if (problem !== null) problems.push(`the ledger ${ledgerName(head)} ${problem}`);
     }
   } finally {

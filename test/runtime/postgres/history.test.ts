@@ -95,7 +95,7 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
         Buffer.from(name === recorded ? nested : 'x'),
         new Date(name === recent ? Date.now() : 0),
       ]);
-    const sweep = { fleet: host.name, before: Date.now() + 1000 };
+    const sweep = { fleet: host.name, before: Date.now() + 1000, keys: null };
     expect(await sweepBlobs(database, { ...sweep, assume: new Map() })).toEqual({ blobs: 1, bytes: 1 });
     expect(await sweepBlobs(database, sweep)).toEqual({ blobs: 1, bytes: 1 });
     const left = await database.query('SELECT sha256 FROM skein.blob WHERE owner = $1 ORDER BY 1', [host.name]);

@@ -1,10 +1,12 @@
 /** A link to a cluster for a process that is no node. It connects to NATS only when it first asks a node of another home. */
 import { SkeinError } from '../../../kernel/index.ts';
-import type { Database } from '../../../runtime/postgres/index.ts';
+import type { Database, FleetStores } from '../../../runtime/postgres/index.ts';
 import { askSocket } from '../socket-request.ts';
 import { Asker, type Carrier } from './asker.ts';
 import { readRecord, recordPath } from './home.ts';
 import { Messenger } from './messenger.ts';
+import type { RegionUrls } from './options.ts';
+import { RegionStores } from './regions/stores.ts';
 import { readRoster } from './roster.ts';
 import { Keyring } from './security/keyring.ts';
 import { openSeal } from './security/message-key.ts';
@@ -20,9 +22,16 @@ export interface ConnectClusterOptions extends ClusterAddress {
   readonly fleet?: string | undefined;
   /** A node that runs in this home is asked over its socket. */
   readonly home?: string | undefined;
+  readonly regionStores?: RegionUrls | undefined;
 }
 
-export async function connectCluster(options: ConnectClusterOptions): Promise<ClusterLink> {
+/** A link that also reads the databases of regions. */
+export interface ClusterClient extends ClusterLink {
+  /** The databases as they were found at the first call. */
+  stores(): Promise<FleetStores>;
+}
+
+export async function connectCluster(options: ConnectClusterOptions): Promise<ClusterClient> {
   const { store, nats, home, security = {} } = options;
   const database = await openDatabase(store, security, { connections: 4 });
   try {
@@ -49,17 +58,26 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
       return messenger.send(node, envelope, signal);
     };
     const asker = new Asker(database, fleet, await readRoster(database, fleet.name), carry, () => messenger?.problem ?? null);
+    const regions = new RegionStores(database, fleet, options.regionStores, (url) =>
+      openDatabase(url, security, { connections: 4 }),
+    );
+    let stores: Promise<FleetStores> | null = null;
     let closing: Promise<unknown> | null = null;
     return {
       database,
       fleet,
       cipher,
+      stores: () => (stores ??= regions.read()),
       nodes: async () => (await asker.read()).nodes,
       owners: async () => (await asker.read()).owners,
       ask: (target, request, how) => asker.ask(target, request, how),
       async close() {
         asker.close();
-        await (closing ??= Promise.all([database.close(), connecting?.then((one) => one.close()).catch(() => {})]));
+        await (closing ??= Promise.all([
+          database.close(),
+          regions.close(),
+          connecting?.then((one) => one.close()).catch(() => {}),
+        ]));
       },
     };
   } catch (error) {

@@ -4,8 +4,9 @@ import { messageOf } from '../../../kernel/index.ts';
 import { StoreError } from '../../../ports/index.ts';
 import type { Retention } from '../../../runtime/embedded/store/retention.ts';
 import { readWitness } from '../../../runtime/embedded/store/witness.ts';
+import { type FleetStores, type LocatedHead, locatedHeads } from '../../../runtime/postgres/fleet-stores.ts';
 import { indexHistory } from '../../../runtime/postgres/history-index.ts';
-import { inSnapshot, type LedgerHead, readableHeads } from '../../../runtime/postgres/history-rows.ts';
+import { inSnapshot, type LedgerHead } from '../../../runtime/postgres/history-rows.ts';
 import { migrateHistory } from '../../../runtime/postgres/history-tables.ts';
 import { applyPrunings, planPrune } from '../../../runtime/postgres/prune.ts';
 import { sweepBlobs } from '../../../runtime/postgres/prune-blobs.ts';
@@ -17,37 +18,42 @@ const CLOSING_MS = 5000;
 const RETENTION_MS = { min: 1000, max: 3_600_000 } as const;
 
 /** Start it before the partitions: it then closes after them, and signs their last entries. */
-export async function startHistory(node: ClusterNode, retention: Retention | undefined): Promise<NodePlugin> {
-  const { database, fleet } = node;
-  await migrateHistory(database);
+export async function startHistory(
+  node: ClusterNode,
+  retention: Retention | undefined,
+  stores: () => Promise<FleetStores> = async () => ({ databases: [node.database], unreached: [] }),
+): Promise<NodePlugin> {
+  const { fleet } = node;
+  await migrateHistory(node.database);
   const path = nodeWitnessPath(node.home, fleet.name);
   const stop = new AbortController();
   const { signal } = stop;
-  const held = async (): Promise<LedgerHead[]> =>
-    (await readableHeads(database, fleet.name, node)).filter(({ name }) => node.holds(name));
+  const heads = async (): Promise<LocatedHead[]> => locatedHeads((await stores()).databases, fleet.name, node);
+  const isHeld = ({ name }: LedgerHead): boolean => node.holds(name);
 
   let reported: readonly string[] = [];
   const witness = async (maySign: (head: LedgerHead) => boolean): Promise<void> => {
-    const problems = await witnessLedgers(database, fleet.name, path, maySign);
+    const problems = await witnessLedgers(await stores(), fleet.name, path, maySign);
     for (const problem of problems) if (!reported.includes(problem)) node.report('error', `${problem}: run skein verify`);
     reported = problems;
   };
   const index = async (): Promise<void> => {
-    for (const head of await held()) {
-      await indexHistory(database, head, { signal });
-      await applyPrunings(database, head, signal); // one that was interrupted
+    for (const head of (await heads()).filter(isHeld)) {
+      await indexHistory(head.database, head, { signal });
+      await applyPrunings(head.database, head, signal); // one that was interrupted
     }
   };
   const retain = async (maxAgeMs: number): Promise<void> => {
     const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
-    const heads = await held();
-    for (const head of heads) {
+    const all = await heads();
+    for (const head of all.filter(isHeld)) {
+      const { database } = head;
       const { record, entries, commits } = await inSnapshot(database, (snapshot) => planPrune(snapshot, head, before));
       if (entries + commits > 0)
         await pruneThroughOwner(database, head, record, (request) => node.ask({ host: head.name }, request, { signal }), signal);
     }
-    if (heads[0]?.name === fleet.name && heads[0].cipher == null)
-      await sweepBlobs(database, { fleet: fleet.name, before, signal });
+    for (const [database, [first]] of Map.groupBy(all, (head) => head.database))
+      if (isHeld(first!)) await sweepBlobs(database, { fleet: fleet.name, before, keys: node, signal });
   };
   const repeat = async (what: string, intervalMs: number, work: () => Promise<void>): Promise<void> => {
     let failure = '';
@@ -65,7 +71,7 @@ export async function startHistory(node: ClusterNode, retention: Retention | und
     }
   };
 
-  const signing = repeat('signing the ledgers', fleet.leaseMs, () => witness(({ name }) => node.holds(name)));
+  const signing = repeat('signing the ledgers', fleet.leaseMs, () => witness(isHeld));
   const others = [repeat('indexing the history', fleet.leaseMs, index)];
   if (retention !== undefined) {
     const intervalMs = Math.min(Math.max(retention.maxAgeMs / 10, RETENTION_MS.min), RETENTION_MS.max);

@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFile
 import { dirname, join } from 'node:path';
 import { InvalidOptionError } from '../../../kernel/index.ts';
 import type { NatsPlace } from '../../../ports/index.ts';
+import type { RegionUrls } from './options.ts';
 import type { SecurityOptions } from './security/options.ts';
 
 const FOLDER = 'cluster';
@@ -12,6 +13,7 @@ export interface NodeRecord {
   readonly node: string;
   readonly session: string;
   readonly store: string;
+  readonly regionStores?: RegionUrls | undefined;
   readonly nats?: string | NatsPlace | undefined;
   readonly security?: SecurityOptions;
 }

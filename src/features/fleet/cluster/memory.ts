@@ -1,34 +1,74 @@
 /** A fleet's memory on a node: a local replica that PostgreSQL fills, and that writes to PostgreSQL before it acknowledges. */
+import { checkOptions, InvalidOptionError, is } from '../../../kernel/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, despiteOutage } from '../../../runtime/postgres/index.ts';
 import type { Embeddings, Memory } from '../../memory/index.ts';
 import { type Cipher, passphraseCipher } from '../../memory/shared/cipher.ts';
 import { FleetMemory } from '../fleet-memory.ts';
+import { agentAddress } from '../names.ts';
 import type { RecallStore } from '../recall.ts';
 import type { FleetDefinition } from '../types.ts';
 import { PendingRows } from './memory-pending.ts';
 import { PostgresRows } from './memory-tables.ts';
+import { regionalMemory } from './regions/memory.ts';
+import type { OwnRegion } from './regions/start.ts';
 import type { ClusterNode, FleetSettings, NodePlugin } from './types.ts';
 
 export interface ClusterMemory extends RecallStore, NodePlugin {
-  open(): Promise<Memory>;
+  /** The fleet's memory, or that of the node's region. */
+  open(options?: { readonly region?: string }): Promise<Memory>;
   metrics(): Readonly<Record<string, number>>;
 }
 
-/** Resolves once the replica has everything that the database holds. `stopping` ends the waits for an unavailable database. */
+/** Resolves once the replicas have everything that the databases hold. `stopping` ends the waits for an unavailable database. */
 export async function startMemory(
   node: ClusterNode,
-  definition: Pick<FleetDefinition, 'embeddings'>,
+  definition: Pick<FleetDefinition, 'embeddings' | 'agents'>,
   stopping: AbortSignal,
+  region: OwnRegion | null = null,
+): Promise<ClusterMemory> {
+  const shared = await startReplica(node, definition.embeddings(), stopping, null);
+  const own =
+    region &&
+    (await startReplica(node, definition.embeddings(), stopping, region).catch(async (error: unknown) => {
+      await shared.close();
+      throw error;
+    }));
+  const open: ClusterMemory['open'] = async (options = {}) => {
+    checkOptions('memory', options, { region: is.text });
+    if (options.region === undefined) return shared.open();
+    if (options.region === region?.name) return own!.open();
+    throw new InvalidOptionError(
+      `the node ${node.name} has no memory of the region ${options.region}: only the nodes of a region with its own database do`,
+    );
+  };
+  if (own === null) return { ...shared, open };
+  const placed = definition.agents.filter(({ plan }) => plan.placement?.['region'] === region?.name);
+  const addresses = new Set(placed.map(({ plan }) => agentAddress(node.fleet.name, plan.name)));
+  const regional = regionalMemory(own, shared);
+  return {
+    ...shared,
+    open,
+    of: (agent) => (addresses.has(agent) ? regional : shared),
+    close: async () => void (await Promise.all([shared.close(), own.close()])),
+  };
+}
+
+async function startReplica(
+  node: ClusterNode,
+  embeddings: Embeddings | undefined,
+  stopping: AbortSignal,
+  region: OwnRegion | null,
 ): Promise<ClusterMemory> {
   let problem: string | null = null;
   const onProblem = (now: string | null): void => {
-    problem = now === null ? null : `the memory cannot sync: ${now}`;
+    problem = now === null ? null : `the memory${region === null ? '' : ` of the region ${region.name}`} cannot sync: ${now}`;
     if (problem !== null) node.report('warn', problem);
   };
-  const { database, fleet, home } = node;
+  const { fleet, home } = node;
+  const { database } = region ?? node;
   const cipher = await node.cipher();
-  const parts = { database, fleet, home, cipher, embeddings: definition.embeddings(), stopping, onProblem };
+  const parts = { database, fleet, home, cipher, embeddings, stopping, onProblem, region: region?.name };
   const { replica, pending } = await replicaOf(parts);
   const opened = await replica.open();
   node.monitor({ degraded: () => (problem === null ? [] : [problem]) });
@@ -65,20 +105,22 @@ export async function importMemory(
 async function replicaOf(parts: {
   readonly database: Database;
   readonly fleet: FleetSettings;
+  readonly region?: string | undefined;
   readonly home: string;
   readonly cipher: StoreCipher | null;
   readonly embeddings: Embeddings | undefined;
   readonly stopping: AbortSignal;
   readonly onProblem: (problem: string | null) => void;
 }): Promise<{ readonly replica: FleetMemory; readonly pending: PendingRows }> {
-  const { database, fleet, home, onProblem } = parts;
+  const { database, fleet, home, region, onProblem } = parts;
   const cipher = passphraseCipher(fleet.id) ?? cipherOf(parts.cipher);
   const rows = await PostgresRows.open(database, fleet.name);
   const pending = new PendingRows(database, fleet.name, cipher, parts.stopping);
-  await pending.adopt(home);
+  if (region === undefined) await pending.adopt(home);
   const stores = [{ rows, cipher, selects: (scope: string) => !/^(control|collective)\//.test(scope) }];
   const options = { shared: { stores, isAuthoritative: true, onProblem } };
-  return { replica: new FleetMemory(home, fleet.name, parts.embeddings, options), pending };
+  const name = region === undefined ? fleet.name : `${fleet.name}_${region}`; // no fleet's name has an underscore
+  return { replica: new FleetMemory(home, name, parts.embeddings, options), pending };
 }
 
 function cipherOf(cipher: StoreCipher | null): Cipher | null {

@@ -1,15 +1,23 @@
 /** The public options and events of a clustered fleet. Embedded fleets load this file too, so it imports no cluster code. */
-import { is, type OptionRules } from '../../../kernel/index.ts';
+import { InvalidOptionError, is, type OptionRules } from '../../../kernel/index.ts';
 import type { NatsPlace } from '../../../ports/index.ts';
 import type { SecurityOptions } from './security/options.ts';
 
 /** Names and values that describe a node, such as `{ region: 'eu' }`. */
 export type Labels = Readonly<Record<string, string>>;
 
+/** PostgreSQL URLs by the name of a region. */
+export type RegionUrls = Readonly<Record<string, string>>;
+
 /** The options of `FleetDefinition.open` that make the process a node of a cluster. All but `store` require `store`. */
 export interface ClusterOptions {
   /** The PostgreSQL URL of the cluster's database. Default: the fleet is embedded, and stores its data in `home`. */
   readonly store?: string;
+  /**
+   * By region, the PostgreSQL URL of the database for the agents with `placement: { region }`. A node needs only that of the region in
+   * its `labels`. Default: all data is in `store`.
+   */
+  readonly regionStores?: Readonly<Record<string, string>>;
   /** The NATS servers over which nodes reach each other. A single node needs none. */
   readonly nats?: string | NatsPlace;
   /** The node's name, unique in the fleet. Default: the name that it last had in this `home`, else the machine's name with a suffix. */
@@ -44,6 +52,8 @@ const WORD = /^[A-Za-z0-9][\w./-]{0,127}$/;
 // These rules see passwords, so a value of the right type always passes; the code that parses it does not quote it.
 export const CLUSTER_RULES: OptionRules<ClusterOptions> = {
   store: is.string,
+  // Whether it is an object of URLs is checked without quoting it, by `checkRegionUrls`.
+  regionStores: is.rule('an object', () => true),
   nats: is.rule(
     'a NATS URL, or an object with `servers`',
     (value) => typeof value === 'string' || typeof (value as Partial<NatsPlace> | null)?.servers === 'string',
@@ -61,3 +71,13 @@ export const CLUSTER_RULES: OptionRules<ClusterOptions> = {
   partitions: is.integer(1, 256),
   security: is.object,
 };
+
+/** Quotes nothing, because a misplaced URL holds a password. */
+export function checkRegionUrls(urls: unknown): void {
+  const isPlain =
+    typeof urls === 'object' && urls !== null && [Object.prototype, null].includes(Object.getPrototypeOf(urls) as object);
+  if (!isPlain || !Object.entries(urls).every(([name, url]) => /^[A-Za-z0-9][\w-]{0,63}$/.test(name) && typeof url === 'string'))
+    throw new InvalidOptionError(
+      'regionStores must be an object of PostgreSQL URLs, by names of at most 64 letters, digits, "-" and "_"',
+    );
+}

@@ -1,4 +1,4 @@
-/** The tables of the fleets, their rosters and their leases. A lease is valid while the node of its session has not expired. */
+/** The tables of the fleets, their rosters, leases and regions. A lease is valid while the node of its session has not expired. */
 import { type Database, migrate } from '../../../runtime/postgres/index.ts';
 
 const STEPS = [
@@ -14,7 +14,12 @@ const STEPS = [
   CREATE TABLE skein.cluster_lease (
     fleet text NOT NULL, host text NOT NULL, session text, isolating boolean NOT NULL DEFAULT false,
     PRIMARY KEY (fleet, host)
-  )`,
+  );
+  CREATE TABLE skein.cluster_region (fleet text NOT NULL, region text NOT NULL, id text, database text, PRIMARY KEY (fleet, region));
+  CREATE TABLE skein.cluster_progress (
+    fleet text NOT NULL, name text NOT NULL, incarnation bigint NOT NULL, sequence bigint NOT NULL, accounts jsonb NOT NULL,
+    PRIMARY KEY (fleet, name)
+  ) WITH (fillfactor = 20)`,
 ];
 
 export function migrateCluster(database: Database): Promise<void> {

@@ -1,10 +1,12 @@
 /** Carries the committed transfers of one partition to the others. It never gives up, and is no handler, so it has no attempts. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { flow as contracts } from '../../../contracts/index.ts';
-import { messageOf } from '../../../kernel/index.ts';
+import { ClosedError, messageOf } from '../../../kernel/index.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import type { RecordWrite } from '../../../ports/index.ts';
+import type { Blobs } from '../../../runtime/embedded/index.ts';
 import { FLOW_ROOM, OUTBOUND_TABLE, type TransferBatch, type TransferReceipt } from '../../flow/core/index.ts';
+import { sendBlobs } from './blob-transfer.ts';
 import type { PartitionLink } from './link.ts';
 
 const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [20, 1_000];
@@ -23,10 +25,12 @@ export class Forwarder {
   readonly #from: number;
   readonly #link: PartitionLink;
   readonly #host: Promise<Pick<OpenHost, 'ask' | 'say'>>;
+  readonly #blobs: Blobs;
   readonly #ended: AbortSignal;
   readonly #streams: readonly Stream[];
 
-  constructor(from: number, link: PartitionLink, host: Promise<Pick<OpenHost, 'ask' | 'say'>>, ended: AbortSignal) {
+  constructor(from: number, link: PartitionLink, host: Promise<Pick<OpenHost, 'ask' | 'say'>>, blobs: Blobs, ended: AbortSignal) {
+    this.#blobs = blobs;
     this.#from = from;
     this.#link = link;
     this.#host = host;
@@ -49,7 +53,8 @@ export class Forwarder {
     stream.isRunning = true;
     for (let pauseMs = PAUSE_MS_MIN; !this.#ended.aborted && (stream.hasNews || stream.receipt.congested.length > 0);) {
       const hasAdvanced = await this.#step(stream).catch((error: unknown) => {
-        if (!this.#ended.aborted) this.#link.notice(stream.to, messageOf(error));
+        // A closed host is this partition's own, which is stopping. Its next holder sends the transfers.
+        if (!this.#ended.aborted && !(error instanceof ClosedError)) this.#link.notice(stream.to, messageOf(error));
         stream.hasNews = true;
         return false;
       });
@@ -67,6 +72,8 @@ export class Forwarder {
     const batch = (await host.ask(FLOW_ROOM, { ask: 'transfers', to, after: before.upTo })) as TransferBatch;
     const isEmpty = batch.transfers.length === 0;
     if (isEmpty && before.congested.length === 0) return true;
+    if (this.#link.crossesRegions(this.#from, to))
+      await sendBlobs(this.#blobs, batch, (request) => this.#link.insist(to, request, this.#ended));
     const question = { op: 'ask', room: FLOW_ROOM, question: { ask: 'congested' } } as const;
     const { upTo, congested, problem }: TransferReceipt = isEmpty
       ? { upTo: before.upTo, congested: await this.#link.insist<string[]>(to, question, this.#ended) }

@@ -16,6 +16,8 @@ export type AskPartition = (partition: number, request: ControlRequest, signal: 
 export interface LinkOptions {
   readonly fleet: string;
   readonly count: number;
+  /** By partition: the region of its placement. */
+  readonly regions?: readonly (string | undefined)[];
   readonly ask: AskPartition;
   /** How long a takeover may last. After that `request` fails, and `insist` reports the delay. */
   readonly patienceMs: number;
@@ -39,6 +41,11 @@ export class PartitionLink {
   /** Its reason is a `ClosedError`. */
   get closed(): AbortSignal {
     return this.#closed.signal;
+  }
+
+  /** Whether the two partitions may be in different databases. */
+  crossesRegions(from: number, to: number): boolean {
+    return this.#options.regions?.[from] !== this.#options.regions?.[to];
   }
 
   /** Rejects with the code `unreachable` if the partition stays away. */

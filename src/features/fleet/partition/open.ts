@@ -2,6 +2,7 @@
 import { setMaxListeners } from 'node:events';
 import { flow as contracts } from '../../../contracts/index.ts';
 import { ClosedError } from '../../../kernel/index.ts';
+import type { HostBackend } from '../../../platform/host-backend.ts';
 import { type FlowClient, inputsOf } from '../../flow/client.ts';
 import type { FlowPlan, PartitionOptions } from '../../flow/core/index.ts';
 import { type FlowInternals, guarded } from '../../flow/describe.ts';
@@ -27,7 +28,7 @@ export interface PartitionPlace extends Omit<PartitionOptions, 'limits'> {
   readonly onEvent: ((event: FleetEvent) => void) | undefined;
   /** What the node adds to the options of the flow. */
   readonly options: Pick<FlowOptions, 'home' | 'halts' | 'onFailed'>;
-  readonly internals: FlowInternals & HostInternals;
+  readonly internals: FlowInternals & HostInternals & { readonly backend: HostBackend };
 }
 
 export interface OpenPartition {
@@ -61,7 +62,8 @@ export async function openPartition(place: PartitionPlace): Promise<OpenPartitio
     opened.promise,
     plan.says.map(({ type }) => type),
   );
-  const forwarder = new Forwarder(number, link, host, ended.signal);
+  const { blobs } = place.internals.backend;
+  const forwarder = new Forwarder(number, link, host, blobs, ended.signal);
   const wake = (): void => {
     host
       .then((open) => open.say(contracts.LookIntent, {}, { priority: 0 }))
@@ -116,7 +118,7 @@ export async function openPartition(place: PartitionPlace): Promise<OpenPartitio
     throw error;
   });
   opened.resolve(flow);
-  const served = new PartitionServer({ flow, client: await client.promise, log, inputs: inputsOf(plan) });
+  const served = new PartitionServer({ flow, client: await client.promise, log, blobs, inputs: inputsOf(plan) });
   server.resolve(served);
   const close = async (): Promise<void> => {
     stopping.abort();

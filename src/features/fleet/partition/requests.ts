@@ -23,6 +23,8 @@ export type PartitionRequest =
   | { readonly op: 'ask'; readonly room: string; readonly question: unknown }
   | { readonly op: 'status' | 'settled' | 'approvals' | 'dead-letters' | 'flush-outputs' }
   | ({ readonly op: 'transfer'; readonly from: number } & TransferBatch)
+  /** The content of a blob that a later transfer names. */
+  | { readonly op: 'blob'; readonly value: Json }
   // Of the partition that has the output log:
   | { readonly op: 'outputs'; readonly after: number; readonly limit: number }
   | { readonly op: 'start'; readonly name: string; readonly from?: 'earliest' | 'latest' }

@@ -2,12 +2,13 @@
 import { flow as contracts } from '../../../contracts/index.ts';
 import { OverloadedError, SkeinError } from '../../../kernel/index.ts';
 import type { Contract } from '../../../protocol/index.ts';
-import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
+import type { Blobs, ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import type { FlowClient } from '../../flow/client.ts';
 import { FLOW_ROOM, type FlowStatus, OUTPUT_PARTITION, type StreamTotals } from '../../flow/core/index.ts';
 import type { Flow, Receipt } from '../../flow/index.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import { decodeError, encodeError } from '../wire.ts';
+import { receiveBlob } from './blob-transfer.ts';
 import { fitting, isPassing, type Outcome, type PartitionAnswer, type PartitionRequest } from './requests.ts';
 import { ResultWatch } from './result-watch.ts';
 
@@ -17,6 +18,7 @@ export interface ServedPartition {
   readonly flow: Flow;
   readonly client: FlowClient;
   readonly log: OutputLog;
+  readonly blobs: Blobs;
   /** The contracts that this code accepts, by type. */
   readonly inputs: ReadonlyMap<string, Contract>;
 }
@@ -76,6 +78,8 @@ export class PartitionServer {
         const transfers = request.transfers as unknown as Record<string, unknown>[];
         return client.guard(() => flow.host.say(contracts.TransferIntent, { from, first, transfers }, { priority: 0 }));
       }
+      case 'blob':
+        return receiveBlob(this.#served.blobs, request.value);
       case 'signal':
         return client.signal(request.id, request.name, request.data, request.key);
       case 'cancel':

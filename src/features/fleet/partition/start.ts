@@ -1,4 +1,5 @@
 /** The partitions of a fleet on a node: the hosts that the node may hold, and the router that reaches all of them. */
+import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, messageOf, SkeinError } from '../../../kernel/index.ts';
 import { hostAddress } from '../../../platform/host-address.ts';
@@ -62,15 +63,18 @@ export async function startPartitions(
   const { memory, onEvent, telemetry, stopping } = services;
   const { partitions: count, leaseMs } = node.fleet;
   refuseCanaries(definition, count);
+  const closed = new AbortController();
+  setMaxListeners(0, closed.signal);
+  const tables = new FleetTables(node.database, fleet, closed.signal);
+  const { layout, placements } = await tables.settle(definition, count);
   const link = new PartitionLink({
     fleet,
     count,
+    regions: placements.map((labels) => labels?.['region']),
     ask: (number, request, signal) => node.ask({ host: partitionHost(fleet, number) }, request, { timeoutMs: ASK_MS, signal }),
     patienceMs: Math.max(PATIENCE_MS_MIN, 3 * leaseMs),
     onNotice: (detail) => node.report('warn', detail),
   });
-  const tables = new FleetTables(node.database, fleet, link.closed);
-  const { layout, placements } = await tables.settle(definition, count);
   const calls = new FleetCalls((type) => tables.findOfferer(type), services.connect);
   const compose = (until: AbortSignal): ComposedFleet => definition.compose({ memory, remote: calls.until(until) });
   const router = new FleetRouter({
@@ -145,6 +149,7 @@ export async function startPartitions(
     log: router.log,
     close() {
       link.close();
+      closed.abort(link.closed.reason);
       return calls.close();
     },
   };

@@ -11,14 +11,34 @@ const HELP = 'skein help up';
 export function givenAddress(
   flags: Parsed,
   surface: Surface,
-): Outcome<({ readonly store: string; readonly nats?: string } & Pick<ClusterOptions, 'security'>) | null> {
+): Outcome<({ readonly store: string; readonly nats?: string } & Pick<ClusterOptions, 'security' | 'regionStores'>) | null> {
   const store = flags.text('store') ?? variable(surface, 'SKEIN_STORE');
   const nats = flags.text('nats') ?? variable(surface, 'SKEIN_NATS');
   const security = securityOf(surface);
+  const regions = regionStoresOf(flags, surface);
+  if (!regions.ok) return regions;
+  const regionStores = regions.value === null ? {} : { regionStores: regions.value };
   if (store !== null)
-    return { ok: true, value: { store, ...(nats === null ? {} : { nats }), ...(security === null ? {} : { security }) } };
+    return {
+      ok: true,
+      value: { store, ...regionStores, ...(nats === null ? {} : { nats }), ...(security === null ? {} : { security }) },
+    };
   if (flags.text('nats') === null) return { ok: true, value: null };
   return usage('--nats requires --store', 'pass --store postgres://..., or set SKEIN_STORE');
+}
+
+/** From `--region-store`, or else its variable, in which spaces separate the regions. Null without either. */
+export function regionStoresOf(flags: Parsed, surface: Surface): Outcome<Readonly<Record<string, string>> | null> {
+  const given = flags.all('region-store');
+  const source = given.length > 0 ? '--region-store' : 'SKEIN_REGION_STORES';
+  const urls = new Map<string, string>();
+  for (const pair of given.length > 0 ? given : (variable(surface, source)?.match(/\S+/g) ?? [])) {
+    const [, region, url] = /^([A-Za-z0-9][\w-]{0,63})=(.+)$/s.exec(pair) ?? [];
+    if (region === undefined) return usage(`${source} takes REGION=URL, such as eu=postgres://db.eu/skein`, HELP);
+    if (urls.has(region)) return usage(`${source} names the region ${region} twice`, HELP);
+    urls.set(region, url!);
+  }
+  return { ok: true, value: urls.size === 0 ? null : Object.fromEntries(urls) };
 }
 
 /** The options of `skein up` that make the process a node. Empty without a store. */
@@ -27,12 +47,11 @@ export function nodeOptions(flags: Parsed, surface: Surface): Outcome<ClusterOpt
   if (!address.ok) return address;
   if (address.value === null) {
     const flag = ['node', 'lease-seconds', 'partitions'].find((name) => flags.text(name) !== null);
-    const stray = flag !== undefined ? `--${flag}` : flags.all('label').length > 0 ? '--label' : securityVariable(surface);
-    if (stray === null && variable(surface, 'SKEIN_NATS') === null) return { ok: true, value: {} };
-    return usage(
-      `${stray ?? 'SKEIN_NATS'} is for a cluster, and requires --store`,
-      'pass --store postgres://..., or set SKEIN_STORE',
-    );
+    const list = ['label', 'region-store'].find((name) => flags.all(name).length > 0);
+    const set = ['SKEIN_NATS', 'SKEIN_REGION_STORES'].find((name) => variable(surface, name) !== null);
+    const stray = (flag ?? list) !== undefined ? `--${flag ?? list}` : (securityVariable(surface) ?? set);
+    if (stray === undefined) return { ok: true, value: {} };
+    return usage(`${stray} is for a cluster, and requires --store`, 'pass --store postgres://..., or set SKEIN_STORE');
   }
   const labels = new Map<string, string>();
   for (const label of flags.all('label')) {

@@ -1,6 +1,7 @@
 /** `skein review`, `approve` and `reject` for the messages of a clustered fleet. */
 import { readClusterApprovals } from '../../../features/fleet/cluster/control/approvals.ts';
 import { ClusterHaltLog } from '../../../features/fleet/cluster/control/halt-log.ts';
+import { unreadRegions } from '../../../features/fleet/cluster/control/stored.ts';
 import { migrateControl } from '../../../features/fleet/cluster/control/tables.ts';
 import { approversOf } from '../../../features/flow/approval-signature.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -23,7 +24,7 @@ export async function approvals(
     await migrateControl(link.database);
     const { authority } = await (await ClusterHaltLog.open(link.database)).read();
     const flows = await readClusterApprovals(link, ({ id }) => decision === null && (ids.length === 0 || ids.includes(id)));
-    const selected = selectFrom(flows, [], ids, () => ({
+    const selected = selectFrom(flows, await unreadRegions(link), ids, () => ({
       own: signerOf(null, flags, surface),
       approvers: approversOf(authority),
     }));

@@ -2,6 +2,7 @@
 import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../contracts/host.ts';
 import { tellPartition } from '../../../features/fleet/cluster/control/approvals.ts';
 import { readPartitions } from '../../../features/fleet/cluster/control/stored.ts';
+import { refuse } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { deadLetterCommand, type DeadLetters } from '../commands/dlq.ts';
@@ -17,6 +18,9 @@ export function dlq(flags: Parsed, surface: Surface): Promise<ExitCode | null> {
       const named = flags.text('run')?.replace(/^(?:host\/flow|fleet|flow)\//, '') ?? fleet;
       const all = await readPartitions(link, HOST_ROOM, [DEAD_TABLE]);
       const partitions = all.filter(({ name }) => named === fleet || name === named);
+      const { unreached } = await link.stores();
+      const unreadable = unreached.flatMap((one) => (named === fleet || one.partitions.includes(named) ? [one.problem] : []));
+      if (named !== fleet && unreadable.length > 0) return refuse('missing', unreadable[0]!, [], 'skein doctor');
       if (partitions.length === 0 && named !== fleet)
         return usage(`the fleet ${fleet} has no partition ${named}`, 'skein status');
       const hosts = partitions.map(({ name, records }) => ({
@@ -27,7 +31,7 @@ export function dlq(flags: Parsed, surface: Surface): Promise<ExitCode | null> {
         const told = await tellPartition(link, run.slice(PREFIX.length), { verb: 'dead-letter', action, key }, 'skein dlq');
         return told.ok ? { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' } : told;
       };
-      return { ok: true, value: { place: `the fleet ${fleet}`, main: null, hosts, unreadable: [], settle } };
+      return { ok: true, value: { place: `the fleet ${fleet}`, main: null, hosts, unreadable, settle } };
     }),
   );
 }

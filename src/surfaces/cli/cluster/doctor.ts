@@ -5,6 +5,7 @@ import { checkCluster, type CheckClusterOptions, type ClusterCheck } from '../..
 import { openDatabase } from '../../../features/fleet/cluster/client.ts';
 import type { Finding } from '../../../features/repo/index.ts';
 import { messageOf } from '../../../kernel/index.ts';
+import { examineRegions } from './doctor-regions.ts';
 import { DATABASE_SETTINGS, type DatabaseSettings, databaseFindings } from './doctor-database.ts';
 
 const HOUR_MS = 3_600_000;
@@ -25,7 +26,7 @@ export async function examineCluster(options: CheckClusterOptions, now: number):
       next: '',
     })),
     ...(passed('certificate') ? [...expiryWarning(tlsCert, 'first', now), ...expiryWarning(tlsCa, 'last', now)] : []),
-    ...(passed('postgres') ? await examineDatabase(options) : []),
+    ...(passed('postgres') ? [...(await examineDatabase(options)), ...(await examineRegions(options))] : []),
   ];
 }
 

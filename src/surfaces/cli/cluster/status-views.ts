@@ -1,7 +1,7 @@
 /** `skein flow`, `metrics` and `logs` for a clustered fleet. */
 import { tellPartition } from '../../../features/fleet/cluster/control/approvals.ts';
 import { askNodes, readClusterStatus, readOutlines } from '../../../features/fleet/cluster/control/status.ts';
-import { readStoredDecisions } from '../../../features/fleet/cluster/control/stored.ts';
+import { readStoredDecisions, unreadRegions } from '../../../features/fleet/cluster/control/stored.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
@@ -19,7 +19,10 @@ export async function flow(flags: Parsed, surface: Surface): Promise<ExitCode | 
         const told = await tellPartition(link, name, { verb: 'decide', ...canary, to, by }, `skein flow show ${name}`);
         return told.ok ? { ok: true, value: 'live' } : told;
       };
-      return { ok: true, value: { home: null, flows: [(await readClusterStatus(link)).flow], unreadable: [], decide } };
+      return {
+        ok: true,
+        value: { home: null, flows: [(await readClusterStatus(link)).flow], unreadable: await unreadRegions(link), decide },
+      };
     }),
   );
 }
@@ -45,6 +48,7 @@ export async function metrics(flags: Parsed, surface: Surface): Promise<ExitCode
 export function logs(flags: Parsed, surface: Surface): Promise<ExitCode | null> {
   return withCluster(flags, surface, async (link) => {
     const { partitions, agents } = await readOutlines(link);
+    for (const problem of await unreadRegions(link)) surface.stderr.write(`${clean(problem)}\n`);
     const ledgers = partitions.map((partition): FlowLedger => ({
       fleet: link.fleet.name,
       partition: partition.name,

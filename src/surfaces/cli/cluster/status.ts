@@ -45,6 +45,7 @@ export function status(flags: Parsed, surface: Surface): Promise<ExitCode | null
       attention,
       nodes,
       partitions,
+      unreached: read.unreached,
       flows: [documentOf(flow)],
       halts: halts.map((halt) => ({ ...halt, at: iso(halt.at) })),
       policy,
@@ -75,7 +76,7 @@ function nodeRow({ node, answer }: NodeReply, read: ClusterStatus): NodeRow {
   return { name, state, labels, machine, pid, startedAt: iso(startedAt), partitions, answered: answer.ok, ...said };
 }
 
-function attentionOf({ flow, partitions, halts }: ClusterStatus, nodes: readonly NodeRow[]): Attention[] {
+function attentionOf({ flow, partitions, halts, unreached }: ClusterStatus, nodes: readonly NodeRow[]): Attention[] {
   const found = halts.map((halt): Attention => ({ kind: 'halt', subject: halt.id, what: haltWords(halt), next: endOf(halt) }));
   const add = (kind: Attention['kind'], subject: string, what: string, next = ''): void =>
     void found.push({ kind, subject, what, next });
@@ -87,10 +88,11 @@ function attentionOf({ flow, partitions, halts }: ClusterStatus, nodes: readonly
     for (const halt of localHalts)
       add('node', subject, `only there, ${haltWords(halt)}`, endOf(halt) && `${endOf(halt)} --local, in the home of that node`);
   }
+  for (const { region, problem } of unreached) add('unreadable', `region ${region}`, problem);
   const unheld = partitions.filter(({ node }) => node === null).map(({ name }) => name);
   if (flow.nodes.length === 0) add('partition', flow.name, 'no node is running', 'skein up');
   else if (unheld.length > 0) add('partition', flow.name, `no node holds ${unheld.join(', ')}`);
-  const dead = partitions.reduce((sum, { deadLetters }) => sum + deadLetters, 0);
+  const dead = partitions.reduce((sum, { deadLetters }) => sum + (deadLetters ?? 0), 0);
   if (dead > 0) add('dead-letters', `host/flow/${flow.name}`, plural(dead, 'dead letter'), 'skein dlq');
   return [...found, ...attentionOfFlow(flow)];
 }

@@ -1,6 +1,6 @@
 /** `skein verify` on a cluster. */
 import { type ClusterLedgers, proveInCluster, verifyCluster } from '../../../features/ledger/verify-cluster.ts';
-import type { ClusterLink } from '../../../features/fleet/cluster/types.ts';
+import type { ClusterClient } from '../../../features/fleet/cluster/client.ts';
 import type { Problem } from '../../../platform/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { homeOf } from '../../shared/home.ts';
@@ -8,7 +8,7 @@ import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
 import { printCheckpoint, printProof, textOf } from '../commands/verify-output.ts';
 
-export async function verifyOn(link: ClusterLink, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode | Problem> {
+export async function verifyOn(link: ClusterClient, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode | Problem> {
   const partition = flags.on('all') ? null : (flags.words[0] ?? null);
   const entry = flags.text('proof');
   if (entry !== null)
@@ -24,6 +24,9 @@ export async function verifyOn(link: ClusterLink, flags: Parsed, json: boolean, 
     home: home.ok ? home.value : undefined,
   });
   if (!verified.ok) return verified.problem;
+  const [away] = verified.value.unreached;
+  if (flags.on('checkpoint') && away !== undefined)
+    return { kind: 'missing', what: away.problem, details: [], next: 'skein doctor' };
   if (flags.on('checkpoint')) return printCheckpoint('--all', verified.value, json, surface);
   const fleet = link.fleet.name;
   emit(surface, json, { schema: 'skein.verify-all.v1', fleet, ...verified.value }, (style) =>
@@ -34,19 +37,23 @@ export async function verifyOn(link: ClusterLink, flags: Parsed, json: boolean, 
 
 function linesOf(
   fleet: string,
-  { sound, ledgers, findings, blobs, uncheckedBlobs, witnesses }: ClusterLedgers,
+  { sound, ledgers, findings, blobs, uncheckedBlobs, witnesses, unreached }: ClusterLedgers,
   style: Style,
 ): readonly string[] {
   const compared = witnesses.filter(({ problem }) => problem === null).map(({ name }) => clean(name));
+  const failure =
+    findings.length === 0 && ledgers.every((one) => one.sound)
+      ? 'is incomplete'
+      : 'failed: a ledger or blob was changed or is missing';
   return [
     sound
       ? `${style.paint('strong', `fleet ${fleet}`)}  ${plural(ledgers.length, 'ledger')} and ${plural(blobs, 'blob')}, none changed, truncated or missing`
-      : style.paint('alarm', `verification of the fleet ${fleet} failed: a ledger or blob was changed or is missing`),
+      : style.paint('alarm', `verification of the fleet ${fleet} ${failure}`),
     ...ledgers.map(({ name, entries, signed, witnessed, pruned, finding }) => {
       const state = `${signed} signed, ${witnessed} countersigned${pruned > 0 ? `, ${pruned} pruned` : ''}`;
       return `  ${clean(name)}  ${plural(entries, 'entry', 'entries')}, ${finding === null ? state : style.paint('alarm', clean(finding))}`;
     }),
-    ...findings.map((finding) => `  ${style.paint('alarm', clean(finding))}`),
+    ...[...findings, ...unreached.map(({ problem }) => problem)].map((finding) => `  ${style.paint('alarm', clean(finding))}`),
     ...(uncheckedBlobs > 0 ? [`not checked without the fleet's key: ${plural(uncheckedBlobs, 'encrypted blob')}`] : []),
     ...witnesses.flatMap(({ name, problem }) =>
       problem === null ? [] : [`not compared with ${clean(name)}: ${clean(problem)}`],

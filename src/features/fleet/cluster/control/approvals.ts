@@ -8,13 +8,14 @@ import type { FlowApprovals } from '../../../flow/approval-store.ts';
 import { APPROVAL_TABLE, type ApprovalRecord } from '../../../flow/core/approvals.ts';
 import { FLOW_ROOM } from '../../../flow/core/plan.ts';
 import { loadPayload } from '../../../flow/payloads.ts';
+import type { ClusterClient } from '../client.ts';
 import { isLive } from '../roster.ts';
 import type { ClusterLink } from '../types.ts';
 import { readPartitions, storedBlobs } from './stored.ts';
 
 /** One for each partition. `load` knows the data of the requests that `isShown` picks. */
 export async function readClusterApprovals(
-  link: ClusterLink,
+  link: ClusterClient,
   isShown: (record: ApprovalRecord) => boolean,
 ): Promise<FlowApprovals[]> {
   const partitions = await readPartitions(link, FLOW_ROOM, [APPROVAL_TABLE]);
@@ -29,9 +30,11 @@ export async function readClusterApprovals(
       return told.ok ? { ok: true, value: { by: decision.by, applied: 'now' } } : told;
     },
   }));
-  const blobs = await storedBlobs(link);
-  for (const { id, message } of flows.flatMap(({ records }) => records.filter(isShown)))
-    loaded.set(message.data, await loadPayload(blobs, message.data, `the message of ${id}`));
+  for (const [i, { records }] of flows.entries()) {
+    const blobs = await storedBlobs(link, partitions[i]!);
+    for (const { id, message } of records.filter(isShown))
+      loaded.set(message.data, await loadPayload(blobs, message.data, `the message of ${id}`));
+  }
   return flows;
 }
 

@@ -9,8 +9,8 @@ import { PolicyFiles } from '../../../../platform/policy/state.ts';
 import { StoreError } from '../../../../ports/index.ts';
 import { holdClusterLease } from '../../../../runtime/embedded/halt/cluster-lease.ts';
 import { despiteOutage, migrateStore } from '../../../../runtime/postgres/index.ts';
-import { type Account, BUDGET_TABLE, type SharedBudgets, totalBudget } from '../../../flow/core/budgets.ts';
-import { FLOW_ROOM, WHOLE } from '../../../flow/core/plan.ts';
+import { type Account, type SharedBudgets, totalBudget } from '../../../flow/core/budgets.ts';
+import { WHOLE } from '../../../flow/core/plan.ts';
 import type { RunningFleet } from '../../types.ts';
 import { isLive } from '../roster.ts';
 import type { ClusterNode, LeasedHost, NodePlugin } from '../types.ts';
@@ -20,7 +20,7 @@ import { ClusterHaltLog } from './halt-log.ts';
 import { HaltMirror, localHalts } from './halt-mirror.ts';
 import { mirrorPolicy, policyRevision } from './policy-mirror.ts';
 import { NodeBudgets, READ_MS } from './shared-budgets.ts';
-import { readPartitions } from './stored.ts';
+import { readAccounts } from './stored.ts';
 import { migrateControl } from './tables.ts';
 
 const RENEW_MS_MAX = 200;
@@ -136,12 +136,8 @@ function shareBudgets(
   const { ended } = repeat(READ_MS, stopping, async () => {
     const readAt = performance.now();
     // After a failure the last reading ages, which pauses the agents.
-    const partitions = isNeeded ? await readPartitions(node, FLOW_ROOM, [BUDGET_TABLE]).catch(() => null) : null;
-    if (partitions === null) return;
-    const accounts = new Map<string, Map<string, Account>>();
-    for (const { name, records } of partitions)
-      for (const { key, value } of records)
-        accounts.set(key, (accounts.get(key) ?? new Map<string, Account>()).set(name, value as unknown as Account));
+    const accounts = isNeeded ? await readAccounts(node).catch(() => null) : null;
+    if (accounts === null) return;
     budgets.learn(accounts, readAt, node.view.nodes.filter(isLive).length);
     exhausted = [...accounts].flatMap(([who, all]) => {
       const [{ limit }] = [...all.values()] as [Account];

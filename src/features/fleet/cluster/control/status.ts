@@ -5,17 +5,19 @@ import { SkeinError } from '../../../../kernel/index.ts';
 import { rowOf } from '../../../../platform/halt/orders.ts';
 import type { HaltRow } from '../../../../platform/halt/types.ts';
 import type { ControlAnswer } from '../../../../runtime/embedded/index.ts';
-import { type Account, BUDGET_TABLE, type BudgetStatus, totalBudget } from '../../../flow/core/budgets.ts';
+import type { UnreachedRegion } from '../../../../runtime/postgres/index.ts';
+import { type BudgetStatus, totalBudget } from '../../../flow/core/budgets.ts';
 import { FLOW_ROOM, WHOLE } from '../../../flow/core/plan.ts';
 import { readStatus, STATUS_TABLES } from '../../../flow/core/status.ts';
 import type { FlowHalt } from '../../../flow/halt-state.ts';
 import type { FlowReading } from '../../../flow/inspect.ts';
 import { partitionHost } from '../../names.ts';
 import { mergeStatus } from '../../partition/status.ts';
+import type { ClusterClient } from '../client.ts';
 import { isLive } from '../roster.ts';
 import type { ClusterLink, NodeInfo } from '../types.ts';
 import { ClusterHaltLog } from './halt-log.ts';
-import { readPartitions, type StoredPartition } from './stored.ts';
+import { readAccounts, readPartitions, type StoredPartition } from './stored.ts';
 import { migrateControl } from './tables.ts';
 
 const ANSWER_MS = 3000;
@@ -24,8 +26,9 @@ export interface PartitionRow {
   readonly name: string;
   /** Null while no node holds it. */
   readonly node: string | null;
-  readonly open: number;
-  readonly deadLetters: number;
+  /** Both are null if the database of its region was not read. */
+  readonly open: number | null;
+  readonly deadLetters: number | null;
 }
 
 export interface ClusterStatus {
@@ -34,28 +37,28 @@ export interface ClusterStatus {
   readonly nodes: readonly NodeInfo[];
   readonly partitions: readonly PartitionRow[];
   readonly halts: readonly HaltRow[];
+  /** The counts in `flow` leave these out; its budgets do not. */
+  readonly unreached: readonly UnreachedRegion[];
 }
 
-export async function readClusterStatus(link: ClusterLink): Promise<ClusterStatus> {
+export async function readClusterStatus(link: ClusterClient): Promise<ClusterStatus> {
   const { database, fleet } = link;
   await migrateControl(database);
-  const [nodes, owners, stored, dead, log] = await Promise.all([
+  const [nodes, owners, stored, dead, log, accounts, { unreached }] = await Promise.all([
     link.nodes(),
     link.owners(),
     readPartitions(link, FLOW_ROOM, STATUS_TABLES),
     readPartitions(link, HOST_ROOM, [DEAD_TABLE]),
     ClusterHaltLog.open(database).then((halts) => halts.read()),
+    readAccounts(link),
+    link.stores(),
   ]);
   const statuses = new Map(stored.map(({ name, records }) => [name, readStatus(records)?.status]));
   const merged = mergeStatus([...statuses.values()].filter((one) => one !== undefined));
-  const accounts = Map.groupBy(
-    stored.flatMap(({ records }) => records.filter(({ table }) => table === BUDGET_TABLE)),
-    ({ key }) => key,
-  );
   // A stored account may be of a window that has ended since.
   const budgetOf = (who: string): BudgetStatus | null => {
-    const own = accounts.get(who)?.map(({ value }) => value as unknown as Account);
-    return own === undefined ? null : totalBudget(own, own[0]!.limit, Date.now());
+    const own = [...(accounts.get(who)?.values() ?? [])];
+    return own.length === 0 ? null : totalBudget(own, own[0]!.limit, Date.now());
   };
   const agents = merged.agents.map((agent) => ({ ...agent, budget: budgetOf(agent.name) }));
   const letters = Map.groupBy(
@@ -66,6 +69,7 @@ export async function readClusterStatus(link: ClusterLink): Promise<ClusterStatu
   const partitions = Array.from({ length: fleet.partitions }, (_, number): PartitionRow => {
     const name = partitionHost(fleet.name, number);
     const node = owners.find(({ host }) => host === name)?.node ?? null;
+    if (unreached.some((one) => one.partitions.includes(name))) return { name, node, open: null, deadLetters: null };
     return {
       name,
       node,
@@ -82,11 +86,11 @@ export async function readClusterStatus(link: ClusterLink): Promise<ClusterStatu
     status: { ...merged, agents, budget: budgetOf(WHOLE) },
     letters: Object.fromEntries([...letters].map(([agent, own]) => [agent, own.length])),
   };
-  return { flow, nodes, partitions, halts };
+  return { flow, nodes, partitions, halts, unreached };
 }
 
 /** The partitions that were ever opened, and the names of their agents. */
-export async function readOutlines(link: ClusterLink): Promise<{ partitions: StoredPartition[]; agents: string[] }> {
+export async function readOutlines(link: ClusterClient): Promise<{ partitions: StoredPartition[]; agents: string[] }> {
   const partitions = await readPartitions(link, FLOW_ROOM, ['outline']);
   const agents = partitions.flatMap(({ records }) => readStatus(records)?.status.agents.map(({ name }) => name) ?? []);
   return { partitions, agents: [...new Set(agents)] };

@@ -5,15 +5,18 @@ import { decisionsAmong, type RecordedDecision } from '../../../../platform/host
 import type { StoredRecord } from '../../../../ports/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/index.ts';
 import { postgresBlobs } from '../../../../runtime/postgres/blobs.ts';
-import { readLedger } from '../../../../runtime/postgres/index.ts';
+import { type Database, readLedger } from '../../../../runtime/postgres/index.ts';
+import type { Account } from '../../../flow/core/budgets.ts';
 import { partitionHost } from '../../names.ts';
-import type { ClusterLink } from '../types.ts';
+import type { ClusterClient } from '../client.ts';
+import { readStoredAccounts } from '../regions/progress.ts';
 
-type Link = Pick<ClusterLink, 'database' | 'fleet' | 'cipher'>;
+type Link = Pick<ClusterClient, 'database' | 'fleet' | 'cipher' | 'stores'>;
 
 export interface StoredPartition {
   /** `<fleet>` or `<fleet>/<number>` */
   readonly name: string;
+  readonly database: Database;
   /** The id of its row. */
   readonly id: number;
   /** The time of its last commit. */
@@ -21,16 +24,24 @@ export interface StoredPartition {
   readonly records: readonly StoredRecord[];
 }
 
-/** The partitions that were ever opened, in order, with their records in some tables of one actor, all as of one moment. */
+/**
+ * The partitions that were ever opened, in order, with their records in some tables of one actor, as of one moment in each database.
+ * Those of a region that is not reached are left out: see `unreadRegions`.
+ */
 export async function readPartitions(link: Link, room: string, tables: readonly string[]): Promise<StoredPartition[]> {
-  const { database, fleet } = link;
+  const { fleet } = link;
   const names = Array.from({ length: fleet.partitions }, (_, number) => partitionHost(fleet.name, number));
   type Row = { host: string; id: number; at: string; table: string | null; key: Buffer; version: number; value: string };
-  const rows = await database.query<Row>(
-    `SELECT h.host, h.id, h.committed_at AS at, r."table", r.key, r.version, r.value FROM skein.host h
+  const read = (database: Database): Promise<Row[]> =>
+    database.query<Row>(
+      `SELECT h.host, h.id, h.committed_at AS at, r."table", r.key, r.version, r.value FROM skein.host h
       LEFT JOIN skein.record r ON r.host = h.id AND r.room = $2 AND r."table" = ANY($3)
       WHERE h.realm = 'flow' AND h.host = ANY($1)`,
-    [names.map((name) => hostId('flow', name)), room, tables],
+      [names.map((name) => hostId('flow', name)), room, tables],
+    );
+  const { databases } = await link.stores();
+  const rows = (await Promise.all(databases.map(read))).flatMap((own, i) =>
+    own.map((row) => Object.assign(row, { database: databases[i]! })),
   );
   const cipher = await link.cipher(); // after the rows, so that it has their keys
   const byHost = Map.groupBy(rows, ({ host }) => host);
@@ -40,18 +51,33 @@ export async function readPartitions(link: Link, room: string, tables: readonly 
     const records = own.flatMap(({ table, key, version, value }) =>
       table === null ? [] : [{ table, key: key.toString(), version, value: JSON.parse(cipher?.decrypt(value) ?? value) as Json }],
     );
-    return [{ name, id: own[0]!.id, asOf: Number(own[0]!.at), records }];
+    return [{ name, database: own[0]!.database, id: own[0]!.id, asOf: Number(own[0]!.at), records }];
   });
+}
+
+/** One sentence for each region whose partitions `readPartitions` leaves out. */
+export async function unreadRegions(link: Link): Promise<string[]> {
+  return (await link.stores()).unreached.map(({ problem }) => problem);
+}
+
+/** The budget accounts of all regions, by agent or `WHOLE` and then by partition. It needs only the main database. */
+export async function readAccounts(link: Omit<Link, 'stores'>): Promise<Map<string, Map<string, Account>>> {
+  const rows = await readStoredAccounts(link.database, link.fleet.name);
+  const cipher = await link.cipher();
+  const all = new Map<string, Map<string, Account>>();
+  for (const { name, accounts } of rows)
+    for (const [who, text] of Object.entries(accounts))
+      all.set(who, (all.get(who) ?? new Map<string, Account>()).set(name, JSON.parse(cipher?.decrypt(text) ?? text) as Account));
+  return all;
 }
 
 /** The decisions among `count` ledger entries of a partition, and the length of its ledger. */
 export async function readStoredDecisions(
   link: Link,
-  { id }: StoredPartition,
+  { id, database }: StoredPartition,
   index: number,
   count: number,
 ): Promise<{ readonly length: number; readonly decisions: readonly RecordedDecision[] }> {
-  const { database } = link;
   const [row] = await database.query<{ length: string }>('SELECT ledger_length AS length FROM skein.host WHERE id = $1', [id]);
   const stored = await readLedger(database, id, { index, count });
   const cipher = await link.cipher();
@@ -63,6 +89,6 @@ export async function readStoredDecisions(
 }
 
 /** Does not wait out an outage. */
-export async function storedBlobs(link: Link): Promise<Pick<Blobs, 'get'>> {
-  return postgresBlobs(link.database, link.fleet.name, AbortSignal.abort(), await link.cipher());
+export async function storedBlobs(link: Link, { database }: StoredPartition): Promise<Pick<Blobs, 'get'>> {
+  return postgresBlobs(database, link.fleet.name, AbortSignal.abort(), await link.cipher());
 }

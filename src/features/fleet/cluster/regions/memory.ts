@@ -1,0 +1,19 @@
+/** The memory of an agent whose region has a database: it learns into the region's memory, and recalls from the fleet's too. */
+import type { RecallStore } from '../../recall.ts';
+
+const RECALL_LIMIT = 20; // the default of a recall
+
+export function regionalMemory(own: RecallStore, fleet: RecallStore): RecallStore {
+  return {
+    pending: own.pending,
+    learn: (...asked) => own.learn(...asked),
+    read: (id) => own.read(id) ?? fleet.read(id),
+    catchUp: async (signal) => void (await Promise.all([own.catchUp?.(signal), fleet.catchUp?.(signal)])),
+    async search(request, caller) {
+      const found = await Promise.all([own.search(request, caller), fleet.search(request, caller)]);
+      // The scores of two indexes cannot be compared, so their results alternate by rank.
+      const ranked = found.flatMap((ids) => [...ids.entries()]).toSorted(([a], [b]) => a - b);
+      return ranked.slice(0, request.limit ?? RECALL_LIMIT).map(([, id]) => id);
+    },
+  };
+}

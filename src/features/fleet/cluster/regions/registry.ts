@@ -1,0 +1,95 @@
+/**
+ * Binds a region to its database, once. The main database records a random id and the region's database holds the same id, so a
+ * database is recognised under any URL, and no other is taken for it.
+ */
+import { randomUUID } from 'node:crypto';
+import { StoreError } from '../../../../ports/index.ts';
+import { type Database, migrate, migrateHistory, type Queryable } from '../../../../runtime/postgres/index.ts';
+import { storedFleets } from '../settings.ts';
+import type { FleetSettings } from '../types.ts';
+
+const STEPS = [
+  'CREATE TABLE skein.region_store (fleet text PRIMARY KEY, fleet_id text NOT NULL, region text NOT NULL, id text NOT NULL)',
+];
+
+export interface Region {
+  readonly name: string;
+  /** Null if its partitions are in the main database. */
+  readonly id: string | null;
+  /** Where its database was first found, without credentials. */
+  readonly database: string | null;
+}
+
+interface Marker {
+  readonly fleet_id: string;
+  readonly region: string;
+  readonly id: string;
+}
+
+export function readRegions(main: Queryable, fleet: string): Promise<Region[]> {
+  return main.query('SELECT region AS name, id, database FROM skein.cluster_region WHERE fleet = $1 ORDER BY region', [fleet]);
+}
+
+/** Records where a new region is stored: in `own`, or without it in the main database. Throws if it is stored elsewhere. */
+export async function settleRegion(main: Database, fleet: FleetSettings, name: string, own: Database | null): Promise<Region> {
+  const find = async (): Promise<Region | undefined> => (await readRegions(main, fleet.name)).find((one) => one.name === name);
+  if ((await find()) === undefined) {
+    const [id, database] = own === null ? [null, null] : [await mark(own, fleet, name), own.name];
+    const insert = 'INSERT INTO skein.cluster_region VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING';
+    await main.query(insert, [fleet.name, name, id, database]);
+  }
+  const region = (await find())!;
+  if (own !== null) await checkRegion(own, own.name, fleet, region);
+  else if (region.id !== null) throw failed(`this node is in the region ${name}, but ${missingUrl(region)}`);
+  return region;
+}
+
+export function missingUrl({ name, database }: Region): string {
+  return `has no URL for its database (${database}): pass --region-store ${name}=URL, or set SKEIN_REGION_STORES`;
+}
+
+/** Throws unless `within` is the database of the region. `server` is its name. */
+export async function checkRegion(within: Queryable, server: string, fleet: FleetSettings, region: Region): Promise<void> {
+  const { name, id, database } = region;
+  if (id === null)
+    throw failed(
+      `the region ${name} of the fleet ${fleet.name} has stored its data in the main database, and cannot be moved: leave out --region-store ${name}, or create a new fleet`,
+    );
+  const marker = await readMarker(within, fleet.name);
+  if (marker?.id === id) return;
+  throw failed(
+    `PostgreSQL at ${server} is not the database of the region ${name}: ${describe(marker, fleet)}; pass the URL of the database that was first used (${database}), or restore that one`,
+  );
+}
+
+async function mark(own: Database, fleet: FleetSettings, name: string): Promise<string> {
+  const refused = (why: string): Error =>
+    failed(`PostgreSQL at ${own.name} cannot be the database of the region ${name}: ${why}; use a database of its own`);
+  if ((await storedFleets(own)).some((one) => one.name === fleet.name))
+    throw refused(`it is the main database of a fleet ${fleet.name}`);
+  await migrate(own, 'region', STEPS);
+  const insert = 'INSERT INTO skein.region_store VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING';
+  await own.query(insert, [fleet.name, fleet.id, name, randomUUID()]);
+  const marker = (await readMarker(own, fleet.name))!;
+  if (marker.fleet_id !== fleet.id || marker.region !== name) throw refused(describe(marker, fleet));
+  await migrateHistory(own);
+  return marker.id;
+}
+
+async function readMarker(within: Queryable, fleet: string): Promise<Marker | undefined> {
+  const exists = await within.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'region_store'");
+  return exists.length === 0
+    ? undefined
+    : (await within.query<Marker>('SELECT * FROM skein.region_store WHERE fleet = $1', [fleet]))[0];
+}
+
+function describe(marker: Marker | undefined, fleet: FleetSettings): string {
+  if (marker === undefined) return `it holds no region of the fleet ${fleet.name}`;
+  return marker.fleet_id === fleet.id
+    ? `it was set up for the region ${marker.region}`
+    : `it belongs to another fleet called ${fleet.name}`;
+}
+
+function failed(message: string): StoreError {
+  return new StoreError('failed', message);
+}

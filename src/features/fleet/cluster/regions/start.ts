@@ -1,0 +1,110 @@
+/** The regions on a node: it checks their databases, and keeps the partitions of its own region in that region's database. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { InvalidOptionError, messageOf } from '../../../../kernel/index.ts';
+import { type Database, type FleetStores, migrateHistory, postgresBackend } from '../../../../runtime/postgres/index.ts';
+import type { FleetDefinition } from '../../types.ts';
+import { openDatabase } from '../client.ts';
+import { READ_MS } from '../control/shared-budgets.ts';
+import { checkRegionUrls, type ClusterOptions } from '../options.ts';
+import { Leases } from '../roster.ts';
+import type { ClusterNode, LeasedHost, NodePlugin } from '../types.ts';
+import { checkProgress, progressCopier } from './progress.ts';
+import { checkRegion, readRegions, type Region, settleRegion } from './registry.ts';
+import { RegionStores } from './stores.ts';
+
+/** The region of a node, if that has a database of its own. */
+export interface OwnRegion {
+  readonly name: string;
+  readonly database: Database;
+}
+
+export interface NodeRegions extends NodePlugin {
+  readonly own: OwnRegion | null;
+  readonly stores: () => Promise<FleetStores>;
+  /** The same host, stored in the database of its region. */
+  readonly place: (host: LeasedHost) => LeasedHost;
+}
+
+/** Throws if the database of the node's region, or of another that it has a URL for, is missing or is not the one in use. */
+export async function startRegions(
+  node: ClusterNode,
+  { agents }: Pick<FleetDefinition, 'agents'>,
+  { regionStores = {}, security = {} }: Pick<ClusterOptions, 'regionStores' | 'security'>,
+): Promise<NodeRegions> {
+  checkRegionUrls(regionStores);
+  const { database: main, fleet } = node;
+  const [here, given] = [node.labels['region'], Object.keys(regionStores)];
+  const placed = agents.map(({ plan }) => plan.placement?.['region']);
+  const stores = new RegionStores(main, fleet, regionStores, (url) => openDatabase(url, security));
+  const regions: NodeRegions = { own: null, stores: () => stores.read(), place: (host) => host, close: () => stores.close() };
+  try {
+    const known = given.length === 0 ? [] : (await readRegions(main, fleet.name)).map(({ name }) => name);
+    const unknown = given.find((name) => !placed.includes(name) && !known.includes(name));
+    if (unknown !== undefined)
+      throw new InvalidOptionError(
+        `the region ${unknown} is given a database, but no agent of the fleet ${fleet.name} has the placement region=${unknown}`,
+      );
+    for (const name of given) await settleRegion(main, fleet, name, await stores.connect(name));
+    if (here === undefined) return regions;
+    const database = await stores.connect(here);
+    const region = await settleRegion(main, fleet, here, database);
+    if (database === null) {
+      if (placed.includes(here))
+        node.report('warn', `the region ${here} has no database of its own, so its data is in PostgreSQL at ${main.name}`);
+      return regions;
+    }
+    await migrateHistory(database);
+    const stopCopying = copyProgress(node, here, database);
+    return {
+      ...regions,
+      own: { name: here, database },
+      place: (host) => (host.labels?.['region'] === here ? storedIn(database, region, node, host) : host),
+      close: () => stopCopying().then(() => stores.close()),
+    };
+  } catch (error) {
+    await stores.close();
+    throw error;
+  }
+}
+
+function storedIn(database: Database, region: Region, node: ClusterNode, host: LeasedHost): LeasedHost {
+  const { database: main, fleet } = node;
+  const leases = new Leases(main, fleet.name, node.session);
+  return {
+    ...host,
+    async open(lease) {
+      const { lost } = lease;
+      const backend = postgresBackend({
+        database,
+        cipher: await node.cipher(),
+        owner: fleet.name,
+        lost,
+        // The transaction has locked the host's row. A node that gets the lease after this check waits for that lock, so it has
+        // the higher incarnation and fences this one.
+        async mayOpen(transaction) {
+          await checkRegion(transaction, database.name, fleet, region);
+          await checkProgress(transaction, database.name, main, fleet.name, host.name);
+          return !lost.aborted && leases.isHeld(main, host.name);
+        },
+      });
+      return host.open({ ...lease, backend: { ...lease.backend, ...backend } });
+    },
+  };
+}
+
+/** Returns the function that stops it, after a last copy. */
+function copyProgress(node: ClusterNode, region: string, database: Database): () => Promise<void> {
+  const copy = progressCopier(database, node.database, node.fleet.name);
+  const stop = new AbortController();
+  let failure: string | null = null;
+  node.monitor({ degraded: () => (failure === null ? [] : [failure]) });
+  const running = (async () => {
+    for (let isLast = false; !isLast;) {
+      isLast = await sleep(READ_MS, false, { signal: stop.signal }).catch(() => true);
+      const problem = await copy().then(() => null, messageOf);
+      if (problem !== null && failure === null) node.report('warn', `the region ${region} cannot work: ${problem}`);
+      failure = problem && `the region ${region} cannot work: ${problem}`;
+    }
+  })();
+  return () => (stop.abort(), running);
+}

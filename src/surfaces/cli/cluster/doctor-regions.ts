@@ -1,0 +1,62 @@
+/** What `skein doctor` finds out about the databases of a cluster's regions. It only reads. */
+import type { CheckClusterOptions } from '../../../features/fleet/cluster/checks.ts';
+import { openDatabase } from '../../../features/fleet/cluster/client.ts';
+import { checkRegion, missingUrl, readRegions, type Region } from '../../../features/fleet/cluster/regions/registry.ts';
+import { storedFleets } from '../../../features/fleet/cluster/settings.ts';
+import type { FleetSettings } from '../../../features/fleet/cluster/types.ts';
+import type { Finding } from '../../../features/repo/index.ts';
+import { messageOf } from '../../../kernel/index.ts';
+import { DATABASE_SETTINGS, type DatabaseSettings, databaseFindings } from './doctor-database.ts';
+
+type Use = readonly [fleet: FleetSettings, region: Region];
+
+export async function examineRegions(options: CheckClusterOptions): Promise<Finding[]> {
+  const urls = new Map(Object.entries(options.regionStores ?? {}));
+  const uses = await usesOf(options).catch(messageOf);
+  if (typeof uses === 'string') return [{ about: 'regions', state: 'missing', what: uses, next: '' }];
+  const findings: Finding[] = [];
+  for (const [, region] of uses)
+    if (region.id !== null && !urls.has(region.name))
+      findings.push({
+        about: `region ${region.name}`,
+        state: 'less',
+        what: `not checked: this command ${missingUrl(region)}`,
+        next: '',
+      });
+  for (const [name, url] of urls) {
+    const own = uses.filter(([, region]) => region.name === name);
+    const found = await examine(url, own, options).catch((error: unknown) => [
+      { state: 'missing', what: messageOf(error), next: '' } as const,
+    ]);
+    findings.push(...found.map((one) => ({ ...one, about: `region ${name}` })));
+  }
+  return findings;
+}
+
+async function usesOf({ store, security = {}, fleet: named }: CheckClusterOptions): Promise<Use[]> {
+  const main = await openDatabase(store, security, { connections: 1 });
+  try {
+    const uses: Use[] = [];
+    for (const fleet of (await storedFleets(main)).filter(({ name }) => name === (named ?? name)))
+      for (const region of await readRegions(main, fleet.name)) uses.push([fleet, region]);
+    return uses;
+  } finally {
+    await main.close();
+  }
+}
+
+async function examine(
+  url: string,
+  uses: readonly Use[],
+  { security = {} }: CheckClusterOptions,
+): Promise<Omit<Finding, 'about'>[]> {
+  const database = await openDatabase(url, security, { connections: 1 });
+  try {
+    for (const [fleet, region] of uses) await checkRegion(database, database.name, fleet, region);
+    const [settings] = await database.query<DatabaseSettings>(DATABASE_SETTINGS);
+    const what = `PostgreSQL at ${database.name} answers, and ${uses.length > 0 ? "is the region's database" : 'no node has used the region yet'}`;
+    return [{ state: 'fit', what, next: '' }, ...databaseFindings(settings!)];
+  } finally {
+    await database.close();
+  }
+}
