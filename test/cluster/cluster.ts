@@ -55,11 +55,17 @@ export function useCluster() {
   return servers;
 }
 
-/** Resolves with the first truthy value of `condition`. The test's timeout bounds it. */
+/** Resolves with the first truthy value of `condition`. The test's timeout bounds it. A long wait prints its caller. */
 export async function until(condition) {
-  for (; ; await sleep(25)) {
-    const value = await condition();
-    if (value) return value;
+  const { stack } = new Error('still waiting after a minute');
+  const overdue = setTimeout(() => console.error(stack), 60_000).unref();
+  try {
+    for (; ; await sleep(25)) {
+      const value = await condition();
+      if (value) return value;
+    }
+  } finally {
+    clearTimeout(overdue);
   }
 }
 

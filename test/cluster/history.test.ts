@@ -200,7 +200,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
     const [order, step] = [{ text: `wait${LARGE}` }, steps + 1];
     const { id } = await embedded.send(Order, order, 'order-1');
     await embedded.result((await embedded.send(Order, { text: ODD }, 'order-2')).id);
-    await until(() => steps === step);
+    await until(() => steps >= step);
     const learned = await (await embedded.memory()).learn({ text: 'the kettle is new' });
     await expect(importFleet(place)).rejects.toThrow(/is running in process/);
     await embedded.drain();

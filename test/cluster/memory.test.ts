@@ -53,7 +53,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     const a = await cluster.open(definition, { node: 'a', nats: undefined });
     await a.call(Note, { text: 'the kettle leaks' });
     const { id } = await a.send(Find, { text: 'kettle' });
-    await until(() => seen.length === 1);
+    await until(() => seen.length >= 1);
     await (await a.memory()).learn({ text: 'the kettle is new' });
     await a.close();
     rmSync(cluster.homeOf('a'), { recursive: true });

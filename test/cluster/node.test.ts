@@ -102,7 +102,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     expect((await cluster.balanced(2)).map(({ node }) => node)).toEqual(['next', 'old', 'old']);
     await old.close();
     await until(() => next.degraded().some((reason) => /hold the partition h2.*next: no agent bill/.test(reason)));
-    expect((await next.owners()).map(({ node }) => node)).toEqual(['next', null, null]);
+    await expect.poll(async () => (await next.owners()).map(({ node }) => node)).toEqual(['next', null, null]);
   });
 
   it('stops before its lease ends while PostgreSQL is away, and comes back, also after a restart of NATS', async () => {
@@ -115,7 +115,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', { timeout: 120_
     await servers.postgres.kill();
     await until(() => held.size === 0 && !a.hasLease);
     expect(leases.every(({ lost }) => lost.aborted)).toBe(true);
-    expect(a.notReady()).toEqual([expect.stringMatching(/no lease: PostgreSQL at/)]);
+    await expect.poll(() => a.notReady()).toEqual([expect.stringMatching(/no lease: PostgreSQL at/)]);
     await servers.nats.kill();
     const asking = Promise.all(leases.map((_, index) => b.ask({ host: `h${index}` }, { verb: 'who' }, { timeoutMs: Infinity })));
     await Promise.all([servers.postgres.run(), servers.nats.run()]);

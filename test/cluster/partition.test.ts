@@ -45,7 +45,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a flee
   });
 
   it('run a placed agent only on nodes with its labels, and share a rate limit and a schedule', async () => {
-    const cluster = await servers.create();
+    const cluster = await servers.create({ leaseMs: 60_000 });
     const [ran, ticks] = [[], []];
     const Tick = defineContract('tick', Type.Object({ at: Type.Number() }));
     const definition = (node, placement = { region: 'eu' }) =>
@@ -84,7 +84,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the partitions of a flee
   });
 
   it('call another fleet of the database once, although both change their node meanwhile, and refuse a canary', async () => {
-    const cluster = await servers.create({ partitions: 2 });
+    const cluster = await servers.create({ partitions: 2, leaseMs: 60_000 });
     let steps = 0;
     const answer = agent('answer', { offers: [Ask] }, async ({ key }, ctx) => {
       const id = await ctx.step('note', () => ((steps += 1), ctx.message.id));

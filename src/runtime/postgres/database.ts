@@ -43,6 +43,8 @@ export class Database implements Queryable {
   readonly #primary: Primary;
   /** The connections in use, and since when. */
   readonly #busy = new Map<Pg.Client, number>();
+  /** Rejects a request that waits for a connection. A pool that ends would leave it waiting for ever. */
+  readonly #waiting = new Set<(error: Error) => void>();
 
   private constructor(pg: typeof Pg, { url, tls, queryMs = QUERY_MS, connections = CONNECTIONS }: DatabaseOptions) {
     this.#servers = serverAddresses(url);
@@ -107,7 +109,10 @@ export class Database implements Queryable {
   }
 
   close(): Promise<void> {
-    return this.#pool.end().finally(() => this.#primary.close());
+    return this.#pool.end().finally(() => {
+      for (const reject of this.#waiting) reject(new Error('the connection pool is closed'));
+      this.#primary.close();
+    });
   }
 
   /** A connection on which something failed is closed, which also rolls back its transaction. */
@@ -144,7 +149,7 @@ export class Database implements Queryable {
   async #connect(triesLeft: number = this.#servers.length): Promise<Pg.PoolClient> {
     const [tried, name] = [this.#primary.current, this.name];
     try {
-      return await this.#checkedWritable(await this.#pool.connect());
+      return await this.#checkedWritable(await this.#take());
     } catch (cause) {
       const error = databaseError(name, cause);
       if (!error.retryable) throw error;
@@ -152,6 +157,17 @@ export class Database implements Queryable {
       if (triesLeft === 1) throw error;
       return this.#connect(triesLeft - 1);
     }
+  }
+
+  #take(): Promise<Pg.PoolClient> {
+    return new Promise((resolve, reject) => {
+      this.#waiting.add(reject);
+      this.#pool.connect((error, client) => {
+        this.#waiting.delete(reject);
+        if (client === undefined) reject(error!);
+        else resolve(client);
+      });
+    });
   }
 
   async #checkedWritable(client: Pg.PoolClient): Promise<Pg.PoolClient> {

@@ -27,6 +27,13 @@ describe.skipIf(!hasPostgres)('with PostgreSQL, a database', () => {
     }
   });
 
+  it('rejects the queries that wait for a connection when it is closed', async () => {
+    const database = await Database.open({ url: await server().createDatabase(), connections: 2 });
+    const queries = Promise.allSettled([1, 2, 3].map(() => database.query('SELECT 1')));
+    await database.close();
+    expect((await queries).map(({ status }) => status)).toEqual(['rejected', 'rejected', 'rejected']);
+  });
+
   it('uses the server of a list that answers, and connects again after a restart', async () => {
     const database = await open((await server().createDatabase()).replace('@', `@127.0.0.1:${await freePort()},`));
     await server().kill();
