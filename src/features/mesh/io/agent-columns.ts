@@ -1,6 +1,6 @@
 /**
  * What every agent of a mesh is and knows, by number, in memory that all its threads share: a host thread that dies takes none of it
- * along, and a halt counts at once, also where a loop hangs. 14 B an agent; pages that nobody touched cost nothing.
+ * along, and a halt counts at once, also where a loop hangs. 16 B an agent; pages that nobody touched cost nothing.
  */
 export interface AgentColumns {
   readonly alive: Uint8Array;
@@ -14,6 +14,8 @@ export interface AgentColumns {
   readonly depth: Uint16Array;
   /** Calls of its program that have not ended. Counted before its halt is looked at, so that whoever halts it sees one or prevents it. */
   readonly calls: Uint16Array;
+  /** Those of `calls` that are no longer awaited. */
+  readonly abandoned: Uint16Array;
 }
 
 export function agentColumns(agentsMax: number): AgentColumns {
@@ -25,5 +27,6 @@ export function agentColumns(agentsMax: number): AgentColumns {
     done: new Uint32Array(column(4)),
     depth: new Uint16Array(column(2)),
     calls: new Uint16Array(column(2)),
+    abandoned: new Uint16Array(column(2)),
   };
 }

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { mkdirSync } from 'node:fs';
 import { extname, join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
-import { Worker } from 'node:worker_threads';
+import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads';
 import { embeddedClock } from '../../../runtime/embedded/clock.ts';
 import { openCrypto } from '../../../runtime/embedded/crypto/index.ts';
 import { machineMs } from './machine-time.ts';
@@ -15,15 +15,19 @@ import { socketHome } from '../../../runtime/embedded/places.ts';
 import { SocketHub } from '../../../runtime/embedded/bus/socket-hub.ts';
 import { type AgentColumns, agentColumns } from './agent-columns.ts';
 import type { HostFigures, HostStart, LocalAnswer, LocalOrder } from './host-thread.ts';
-import type { InHand } from './agent-rows.ts';
+import type { AnswerBatch } from './answers.ts';
+import { culpritOf, poisonKey, PULSE, type Suspect, suspectIn } from './blame.ts';
+import type { AgentFault, InHand } from './module-calls.ts';
 import { admitAll, identityOf, meshAddress } from './membership.ts';
 import { type Mix, type TrafficRoom, Sink, type Traffic, type Undelivered } from './traffic.ts';
-import type { WorkName } from './work.ts';
+import type { ModuleShape, WorkName } from './work.ts';
 
 /** A clock that was set is followed so soon, and a loop that hangs is looked for so often. */
 const LOOK_MS = 250;
 /** Five beats missed. The agents were taken for lost after three; what holds a loop for so long will not let go of it. */
 const HUNG_MS = 5_000;
+/** From this long after the last beat, the agent that is running is sampled. */
+const SUSPECT_MS = 2_000;
 /** Programs of halted agents have so long to end by themselves: with what comes before and after it, a halt takes less than a second. */
 const HALTED_MS = 500;
 /** Between a death and the next start: none at first, then more and more for one that keeps dying. */
@@ -49,6 +53,10 @@ export interface AgentHostsOptions {
   readonly onUndelivered: (undelivered: Undelivered) => void;
   /** Its thread is gone, and the next one is on its way. */
   readonly onEnded: (ended: HostEnded) => void;
+  /** Receives every non-empty answer of a module, whole. */
+  readonly onAnswers?: (batch: AnswerBatch) => void;
+  /** An agent's code failed outside any call, and the agent should be quarantined. Its thread keeps running. */
+  readonly onFault?: (fault: AgentFault) => void;
 }
 
 export interface HostEnded {
@@ -64,8 +72,11 @@ type Answer = Extract<LocalAnswer, { readonly ask: number }>;
 /** The threads of one host, one after another. */
 interface Line {
   readonly host: number;
-  readonly start: Omit<HostStart, 'agents' | 'incarnation'>;
+  readonly start: Omit<HostStart, 'agents' | 'incarnation' | 'answers' | 'poison'>;
   worker: Worker | null;
+  answers: MessagePort | null;
+  /** Who was running each time the blocked thread was looked at. */
+  suspects: (Suspect | null)[];
   isUp: boolean;
   incarnation: number;
   startedAt: number;
@@ -82,6 +93,9 @@ interface Line {
 export class AgentHosts {
   readonly bus: SocketHub;
   readonly columns: AgentColumns;
+  /** What the module exports; null for synthetic agents. */
+  module: ModuleShape | null = null;
+  readonly #poison = new Set<string>();
   readonly #options: AgentHostsOptions;
   readonly #lines: readonly Line[];
   readonly #looking: NodeJS.Timeout;
@@ -99,6 +113,8 @@ export class AgentHosts {
       host,
       start,
       worker: null,
+      answers: null,
+      suspects: [],
       isUp: false,
       incarnation: 0,
       startedAt: 0,
@@ -144,7 +160,7 @@ export class AgentHosts {
     const columns = agentColumns(classOf.length);
     const starts = Array.from({ length: hosts }, (_, host) => {
       for (const agent of agentsOn(host)) columns.alive[agent] = 1;
-      const pulse = new Int32Array(new SharedArrayBuffer(12));
+      const pulse = new Int32Array(new SharedArrayBuffer(4 * Object.keys(PULSE).length));
       return { index: host + 1, admitted: members[host + 1]!, socket: path, columns, pulse, classOf, work, ahead };
     });
     const all = new AgentHosts(options, bus, starts, settle);
@@ -182,9 +198,23 @@ export class AgentHosts {
     return Atomics.load(this.columns.calls, agent) !== 0;
   }
 
+  /** Like `goesOn`, without the calls that outlived their time limit. */
+  isBusy(agent: number): boolean {
+    return Atomics.load(this.columns.calls, agent) > Atomics.load(this.columns.abandoned, agent);
+  }
+
+  /** Passes every answer that has been sent so far to `onAnswers`. */
+  flushAnswers(): void {
+    for (const { answers } of this.#lines) {
+      if (answers === null) continue;
+      for (let next = receiveMessageOnPort(answers); next !== undefined; next = receiveMessageOnPort(answers))
+        this.#options.onAnswers?.(next.message as AnswerBatch);
+    }
+  }
+
   /** Somebody may have committed whose halt was not seen yet. Over in a moment, and never for one who was halted before. */
   get isCommitting(): boolean {
-    return this.#lines.some(({ start }) => Atomics.load(start.pulse, 2) !== 0);
+    return this.#lines.some(({ start }) => Atomics.load(start.pulse, PULSE.committing) !== 0);
   }
 
   /** On purpose: the thread of a host ends, or never comes back to its loop. */
@@ -250,16 +280,23 @@ export class AgentHosts {
   #start(line: Line): Promise<void> {
     line.incarnation += 1;
     line.start.pulse.fill(0);
+    const { port1, port2 } = new MessageChannel();
+    port1.on('message', (batch: AnswerBatch) => this.#options.onAnswers?.(batch));
     const workerData: HostStart = {
       ...line.start,
       agents: this.#options.agentsOn(line.host),
       incarnation: line.incarnation,
+      answers: port2,
+      poison: this.#poison,
     };
     const worker = new Worker(new URL(`./host-thread${extname(import.meta.url)}`, import.meta.url), {
       workerData,
+      transferList: [port2],
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB },
     });
     line.worker = worker;
+    line.answers = port1;
+    line.suspects = [];
     line.startedAt = performance.now();
     line.beats = 0;
     line.halted = '';
@@ -267,17 +304,21 @@ export class AgentHosts {
     worker.on('error', (error) => (said = error instanceof Error ? error.message : String(error))); // `exit` follows
     return new Promise((resolve, reject) => {
       worker.on('message', (answer: LocalAnswer) => {
-        if (answer === 'ready') {
+        if ('ready' in answer) {
+          this.module = answer.ready;
           [line.isUp, line.beatAt] = [true, performance.now()];
           return resolve();
         }
         if ('undelivered' in answer) answer.undelivered.forEach((each) => this.#undelivered(each));
-        else line.waiting.get(answer.ask)?.(answer);
+        else if ('fault' in answer) {
+          this.#poison.add(poisonKey(answer.fault.agent, answer.fault.textHash));
+          this.#options.onFault?.(answer.fault);
+        } else line.waiting.get(answer.ask)?.(answer);
       });
       worker.once('exit', (code) => {
         const { isUp, beatAt, incarnation } = line;
-        [line.worker, line.isUp, line.start.pulse[2]] = [null, false, 0];
-        for (const agent of this.#options.agentsOn(line.host)) this.columns.calls[agent] = 0;
+        [line.worker, line.isUp, line.start.pulse[PULSE.committing]] = [null, false, 0];
+        for (const agent of this.#options.agentsOn(line.host)) this.columns.calls[agent] = this.columns.abandoned[agent] = 0;
         for (const answer of line.waiting.values()) answer(null);
         const hung = isUp && performance.now() - beatAt > HUNG_MS;
         const cause = line.halted || said;
@@ -288,7 +329,7 @@ export class AgentHosts {
               ? `its event loop was blocked for ${HUNG_MS / 1_000} s`
               : `its thread exited with code ${code}`;
         if (!isUp) reject(new Error(why));
-        if (!this.#isClosing && (isUp || incarnation > 1)) this.#ended(line, why);
+        if (!this.#isClosing && (isUp || incarnation > 1)) this.#ended(line, why, hung && said === '');
       });
     });
   }
@@ -298,10 +339,12 @@ export class AgentHosts {
     this.#sink?.refuse(undelivered);
   }
 
-  #ended(line: Line, why: string): void {
-    const holding = line.halted === '' ? line.start.pulse[1]! : 0; // whoever was halted did nothing wrong
+  #ended(line: Line, why: string, wasBlocked: boolean): void {
+    const found = wasBlocked ? culpritOf(line.suspects) : suspectIn(line.start.pulse);
+    const culprit = line.halted === '' ? found : null; // a halted agent did nothing wrong
+    if (culprit !== null) this.#poison.add(poisonKey(culprit.agent, culprit.textHash));
     line.deaths = performance.now() - line.startedAt > STEADY_MS ? 1 : line.deaths + 1;
-    this.#options.onEnded({ host: line.host, why, agent: holding === 0 ? null : holding - 1 });
+    this.#options.onEnded({ host: line.host, why, agent: culprit?.agent ?? null });
     const wait = line.deaths === 1 ? 0 : Math.min(AGAIN_MS_MAX, AGAIN_MS * 2 ** (line.deaths - 2));
     line.again = setTimeout(() => {
       line.again = null;
@@ -324,9 +367,10 @@ export class AgentHosts {
     const late = Math.max(0, now - this.#lookedAt - 2 * LOOK_MS);
     this.#lookedAt = now;
     for (const line of this.#lines) {
-      const beats = Atomics.load(line.start.pulse, 0);
-      if (beats !== line.beats) [line.beats, line.beatAt] = [beats, now];
+      const beats = Atomics.load(line.start.pulse, PULSE.beats);
+      if (beats !== line.beats) [line.beats, line.beatAt, line.suspects] = [beats, now, []];
       else line.beatAt += late;
+      if (line.isUp && now - line.beatAt > SUSPECT_MS) line.suspects.push(suspectIn(line.start.pulse));
       if (line.isUp && now - line.beatAt > HUNG_MS) void line.worker?.terminate();
     }
   }

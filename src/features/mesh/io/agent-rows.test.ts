@@ -1,12 +1,16 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { mesh } from '../../../contracts/index.ts';
 import { agentColumns } from './agent-columns.ts';
-import { AgentRows, type RowsOptions, type Said } from './agent-rows.ts';
+import { AgentRows, type RowsOptions } from './agent-rows.ts';
+import { Deliveries } from './deliveries.ts';
+import { ModuleCalls } from './module-calls.ts';
+import type { Said } from './reports.ts';
 import { contextText, nextContext } from './context.ts';
 import { commitParked, type GateOrder } from './gate.ts';
 import type { AgentCall, Work } from './work.ts';
 
 let now = 0;
+let calls: ModuleCalls;
 let said: Said[] = [];
 let soon: (() => void)[] = [];
 let later: { readonly at: number; readonly turn: () => void }[] = [];
@@ -19,12 +23,16 @@ beforeEach(() => {
 function rowsOf(work: Work = { ms: () => 0, call: null }, agents = 10): AgentRows {
   const columns = agentColumns(agents);
   columns.alive.fill(1);
+  const clock = { now: () => now, later: (turn, ms) => void later.push({ at: now + ms, turn }) };
+  calls = new ModuleCalls({ ...clock, columns, runAs: (_, run) => run(), onFault() {} });
   const options: RowsOptions = {
+    ...clock,
+    module: work.call && { calls, deliveries: new Deliveries(work.call, calls, clock.now, () => false) },
+    onAnswers() {},
     columns,
     agents: Uint32Array.from({ length: agents }, (_, agent) => agent),
     work,
     committing: new Int32Array(1),
-    now: () => now,
     say: (one) => {
       // Whatever is said keeps its contract.
       expect((one.contract as typeof mesh.PreparedEvent).explain(one.data)).toEqual([]);
@@ -32,7 +40,6 @@ function rowsOf(work: Work = { ms: () => 0, call: null }, agents = 10): AgentRow
     },
     gate: { arm: (order) => void armed.set(order.id, order), disarm: (id) => void armed.delete(id) },
     soon: (turn) => void soon.push(turn),
-    later: (turn, ms) => void later.push({ at: now + ms, turn }),
     machineAhead: () => 0,
   };
   return new AgentRows(options);
@@ -102,7 +109,8 @@ describe('agents as rows', () => {
     until(rows, 1_010);
     await new Promise((resolve) => setImmediate(resolve)); // two are parked, one is at work
     rows.held.fill(1, 1);
-    rows.halted();
+    rows.drop((agent) => agent > 0);
+    calls.cancel(({ agent }) => agent > 0, 'halted');
     rows.held.fill(0);
     await new Promise((resolve) => setImmediate(resolve));
     until(rows, 1_120);
@@ -183,8 +191,8 @@ describe('agents as rows', () => {
   });
 
   test('who begins anew knows nothing, also of what it was ready for, and is told how much is left out', async () => {
-    const calls: Pick<AgentCall, 'agent' | 'text' | 'context' | 'leftOut'>[] = [];
-    const call = ({ agent, text, context, leftOut }: AgentCall): void => void calls.push({ agent, text, context, leftOut });
+    const seen: Pick<AgentCall, 'agent' | 'text' | 'context' | 'leftOut'>[] = [];
+    const call = ({ agent, text, context, leftOut }: AgentCall): void => void seen.push({ agent, text, context, leftOut });
     const rows = rowsOf({ ms: () => 0, call }, 2);
     const tell = async (operation: string, payload: unknown, target: number): Promise<void> => {
       rows.prepare(prepare({ operation, verb: 'sync', payload, target, runs: [0, 2] }), 'root', now);
@@ -198,15 +206,15 @@ describe('agents as rows', () => {
     expect([...rows.context]).toEqual([one, 0]);
     expect(agentsIn(committed())).toEqual([0]);
 
-    calls.length = 0;
+    seen.length = 0;
     await tell('p', { texts: ['two', 'three'], context: one, left_out: 1 }, 1_200);
     until(rows, 1_220);
     const two = nextContext(one, 'two');
-    expect(calls.filter(({ agent }) => agent === 1)).toEqual([
+    expect(seen.filter(({ agent }) => agent === 1)).toEqual([
       { agent: 1, text: 'two', context: 0, leftOut: 1 },
       { agent: 1, text: 'three', context: two, leftOut: 0 },
     ]);
-    expect(calls.find(({ agent }) => agent === 0)).toEqual({ agent: 0, text: 'two', context: one, leftOut: 0 });
+    expect(seen.find(({ agent }) => agent === 0)).toEqual({ agent: 0, text: 'two', context: one, leftOut: 0 });
     expect([...rows.context]).toEqual([nextContext(two, 'three'), nextContext(two, 'three')]);
   });
 

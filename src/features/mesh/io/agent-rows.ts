@@ -9,25 +9,23 @@
 import { mesh } from '../../../contracts/index.ts';
 import { TimingWheel } from '../../../structures/index.ts';
 import type { AgentColumns } from './agent-columns.ts';
-import { contextText, type Heard, heardIn, stageBefore, textOf } from './context.ts';
+import { type AnswerBatch, digestOf, type Refusal, refusalOf } from './answers.ts';
+import { buildsOn, contextText, divergenceOf, type Heard, heardIn, isProbe, textOf } from './context.ts';
+import type { Deliveries } from './deliveries.ts';
 import { commitParked, COMMITTED, type GateOrder, PARKED } from './gate.ts';
-import { Given } from './given.ts';
-import type { AgentCall, Work } from './work.ts';
+import { Cancelled, type InHand, type ModuleCalls } from './module-calls.ts';
+import { agentsOf, conflictReports, REPORTED_AT_ONCE, type Said, TICK_MS } from './reports.ts';
+import type { Work } from './work.ts';
 
 const SLICE_MS = 1;
-const TICK_MS = 10;
 /** Agents between two looks at the clock: 10 us of the simplest work. */
 const AT_ONCE = 256;
-/** Rows of one report: whoever folds it is busy for half a millisecond. */
-const REPORTED_AT_ONCE = 1_024;
 /** After T: then it is this loop that commits. A gate that is well has done so within one. */
 const GATE_LATE_MS = 5;
-/** Said of who heard and cannot. */
-const CONFLICTS_MAX = 256;
 /** At work at once; more wait in their order. */
 const JOBS_MAX = 65_536;
-/** Programs of the user that wait for something at once. */
-const CALLS_MAX = 1_024;
+/** A call may run for this long after the window around T has closed. */
+const OVERTIME_MS = 1_000;
 /** Tables under way: one for an operation, or two where standbys or latecomers did not fit. */
 const TABLES_MAX = 1_024;
 const TABLE_ROWS_MIN = 1_024;
@@ -49,7 +47,11 @@ export interface RowsOptions {
   /** The agents of this host, by number: heartbeats count them in this order. */
   readonly agents: Uint32Array;
   readonly columns: AgentColumns;
-  readonly work: Work;
+  readonly work: Pick<Work, 'ms'>;
+  /** Null for synthetic agents. */
+  readonly module: { readonly calls: ModuleCalls; readonly deliveries: Deliveries } | null;
+  /** Receives whole answers before the report that mentions them. */
+  readonly onAnswers: (batch: AnswerBatch) => void;
   /** Shared with the gate, see there. */
   readonly committing: Int32Array;
   /** Host time in ms with its fraction. */
@@ -63,13 +65,6 @@ export interface RowsOptions {
   readonly machineAhead: () => number;
 }
 
-export type Said =
-  | { readonly contract: typeof mesh.PreparedEvent; readonly to: string; readonly data: mesh.Prepared }
-  | { readonly contract: typeof mesh.CommittedEvent; readonly to: string; readonly data: mesh.Committed }
-  | { readonly contract: typeof mesh.ConflictEvent; readonly to: string; readonly data: mesh.Conflicts };
-
-type Refused = Omit<mesh.Conflict, 'agent' | 'context'>;
-
 /** Who was told to prepare for one operation. A row is an agent in a place: its own, or one that it stands by for. */
 interface Table {
   readonly id: number;
@@ -79,6 +74,11 @@ interface Table {
   /** Of a broadcast that all are to know. */
   readonly told: Heard | null;
   readonly weight: number;
+  readonly windowMs: number;
+  /** It has no T: an agent commits as soon as it is ready. */
+  readonly isImmediate: boolean;
+  /** Its agents call the module. */
+  readonly isCalling: boolean;
   /** Who is answered. */
   readonly to: string;
   readonly agent: Uint32Array;
@@ -105,19 +105,9 @@ interface Table {
     readonly waitUs: number;
     readonly serviceUs: number;
     readonly answer: string;
-    readonly conflict: Refused | null;
+    readonly conflict: Refusal | null;
   }[];
   late: number[];
-}
-
-/** What an agent is at, for whoever asks what is stuck. */
-export interface InHand {
-  readonly agent: number;
-  readonly operation: string;
-  readonly text: string;
-  /** In words of the agent's own program, or what it is known to wait for. */
-  readonly waitingOn: string;
-  readonly sinceMs: number;
 }
 
 export class AgentRows {
@@ -135,13 +125,9 @@ export class AgentRows {
   readonly #jobTable: (Table | null)[] = [];
   readonly #jobRow = new Uint32Array(JOBS_MAX);
   readonly #jobSince = new Float64Array(JOBS_MAX);
-  readonly #waits = new Map<number, string>();
-  readonly #signals = new Map<number, AbortController>();
-  readonly #given = new Given();
   readonly #free: number[] = [];
   readonly #unsaid = new Set<Table>();
   #jobs = 0;
-  #calls = 0;
   #ids = 0;
   #isTurning = false;
   #isTicking = false;
@@ -154,7 +140,7 @@ export class AgentRows {
     ({ alive: this.alive, held: this.held, context: this.context, done: this.done, depth: this.depth } = options.columns);
     // What a thread before this one had in hand ended with it, and what its programs remembered.
     for (const agent of options.agents) this.depth[agent] = 0;
-    if (options.work.call !== null) this.#beginAnew(options.agents);
+    if (options.module !== null) this.#beginAnew(options.agents);
   }
 
   /** These live here from now on, and no others. Who is new begins. */
@@ -162,7 +148,7 @@ export class AgentRows {
     const known = new Set(this.agents);
     const fresh = agents.filter((agent) => !known.has(agent));
     for (const agent of fresh) this.alive[agent] = 1;
-    if (this.#options.work.call !== null) this.#beginAnew(fresh);
+    if (this.#options.module !== null) this.#beginAnew(fresh);
     this.agents = agents;
   }
 
@@ -170,7 +156,7 @@ export class AgentRows {
   #beginAnew(agents: Iterable<number>): void {
     for (const agent of agents) {
       this.context[agent] = 0;
-      this.#given.forget(agent);
+      this.#options.module?.deliveries.given.forget(agent);
     }
   }
 
@@ -202,8 +188,10 @@ export class AgentRows {
         table.target = said.target;
         this.#arm(table);
       } else if (said.action === 'ABORT') this.#end(table);
-      else this.#standDown(table, said);
+      else if (said.action === 'STAND_DOWN') this.#standDown(table, said);
     }
+    if (said.action === 'ABORT')
+      this.#options.module?.calls.cancel(({ operation }) => operation === said.operation, 'the operation has ended');
   }
 
   /** The gate has committed who was parked. */
@@ -213,24 +201,27 @@ export class AgentRows {
     table.hasFired = true;
     const committed: number[] = [];
     // The gate does not know who died while it waited.
-    for (let row = 0; row < table.size; row++)
+    for (let row = 0; row < table.size; row++) {
       if (table.state[row] === COMMITTED && this.alive[table.agent[row]!] === 1) committed.push(row);
+      else if (table.state[row] === PARKED) table.late.push(row); // it became ready just after the gate had passed
+    }
     this.#sayReady(table); // what was prepared in this tick comes before its commit
     this.#sayCommitted(table, committed);
     this.#endIfDone(table);
   }
 
   /** Whoever was gone, or knows something wrong, begins anew: that others know it is no reason to believe that this one does. */
-  restore({ agents, reload = false }: mesh.Restore): void {
+  restore({ agents, reload = false }: mesh.Restore): ReadonlySet<number> {
     // A thread that was started anew has agents who are well.
     const gone = new Set(agents.filter((agent) => reload || this.alive[agent] === 0));
-    this.#drop((agent) => gone.has(agent));
+    this.drop((agent) => gone.has(agent));
     for (const agent of gone) this.alive[agent] = 1;
     this.#beginAnew(gone);
+    return gone;
   }
 
   /** What these have in hand comes to nothing. */
-  #drop(isMeant: (agent: number) => boolean): void {
+  drop(isMeant: (agent: number) => boolean): void {
     for (const table of this.#tables.values())
       for (let row = 0; row < table.size; row++) {
         if (!isMeant(table.agent[row]!)) continue;
@@ -245,35 +236,28 @@ export class AgentRows {
     return this.alive[agent] === 0 || this.held[agent] !== 0 || state[row] === STOPPED;
   }
 
-  /** What halted agents have in hand comes to nothing, and their programs hear of it. */
-  halted(): void {
-    this.#drop((agent) => this.held[agent] !== 0);
-    for (const [job, signal] of this.#signals) {
-      const agent = this.#jobTable[job]!.agent[this.#jobRow[job]!]!;
-      if (this.held[agent] !== 0) signal.abort(new Error(`agent/${agent} was halted`));
-    }
-  }
-
   /** The longest first. */
   inHand(max: number): readonly InHand[] {
+    if (this.#options.module !== null) return this.#options.module.calls.inHand(max);
     const now = this.#options.now();
     const jobs: number[] = [];
     for (let job = 0; job < this.#jobs; job++) if (this.#jobTable[job] !== null) jobs.push(job);
     jobs.sort((a, b) => this.#jobSince[a]! - this.#jobSince[b]!);
     return jobs.slice(0, max).map((job) => {
       const { operation, payload, agent } = this.#jobTable[job]!;
-      const waitingOn = this.#waits.get(job) ?? 'its own work';
       return {
         agent: agent[this.#jobRow[job]!]!,
         operation,
         text: textOf(payload),
-        waitingOn,
+        waitingOn: 'its own work',
         sinceMs: now - this.#jobSince[job]!,
       };
     });
   }
 
-  #tableFor({ operation, verb, payload, weight, epoch, target }: mesh.Prepare, to: string, rows: number): Table | null {
+  #tableFor(said: mesh.Prepare, to: string, rows: number): Table | null {
+    const { operation, verb, payload, weight, epoch, target } = said;
+    const isImmediate = said.timing === 'at-once';
     let room = Math.max(TABLE_ROWS_MIN, Math.ceil(1.5 * rows)); // for who is told later, and for standbys
     for (const table of this.#tables.values()) {
       if (table.operation !== operation || table.isOver) continue;
@@ -290,6 +274,9 @@ export class AgentRows {
       payload,
       told: verb === 'sync' ? heardIn(payload) : null,
       weight,
+      windowMs: said.window_ms,
+      isImmediate,
+      isCalling: this.#options.module !== null && !isProbe(payload),
       to,
       epoch,
       target,
@@ -302,14 +289,14 @@ export class AgentRows {
       size: 0,
       next: 0,
       open: 0,
-      hasFired: false,
+      hasFired: isImmediate,
       isOver: false,
       rows: null,
       ready: [],
       late: [],
     };
     this.#tables.set(table.id, table);
-    this.#arm(table);
+    if (!isImmediate) this.#arm(table);
     return table;
   }
 
@@ -347,7 +334,8 @@ export class AgentRows {
     let hasPlace = true;
     while (hasPlace && this.#queue.length > 0 && now() < until) {
       const table = this.#queue[0]!;
-      for (let i = 0; hasPlace && i < AT_ONCE && table.next < table.size && !table.isOver; i++) {
+      const atOnce = table.isCalling ? 1 : AT_ONCE;
+      for (let i = 0; hasPlace && i < atOnce && table.next < table.size && !table.isOver; i++) {
         hasPlace = this.#begin(table, table.next);
         if (hasPlace) table.next += 1;
       }
@@ -362,24 +350,24 @@ export class AgentRows {
   /** False: no place for one more. */
   #begin(table: Table, row: number): boolean {
     const agent = table.agent[row]!;
+    // A broadcast is delivered however late; other work is not started after its time limit.
+    if (table.isCalling && table.told === null && this.#options.now() >= deadlineOf(table)) table.state[row] = STOPPED;
     if (this.#isOut(table, row)) {
       this.depth[agent]! -= 1;
       return true;
     }
     const { work, now } = this.#options;
-    if (table.told !== null && !this.#buildsOn(table.told, agent)) {
+    if (table.told !== null && !buildsOn(table.told, this.context[agent]!)) {
       // Whoever heard this already is ready: it was told again by somebody who did not know.
       const isKnown = this.context[agent] === table.told.after;
-      const [expected, received] = [contextText(table.told.context), contextText(this.context[agent]!)];
-      this.#ready(table, row, 0, 0, '', isKnown ? null : { type: 'CONTEXT_DIVERGENCE', extent: 1, expected, received });
+      this.#ready(table, row, 0, 0, '', isKnown ? null : divergenceOf(table.told, this.context[agent]!));
       return true;
     }
     const takes = work.ms(agent, table.weight);
-    if (takes === 0 && work.call === null) {
+    if (takes === 0 && !table.isCalling) {
       this.#ready(table, row, 0, 0, this.#answer(table, agent), null);
       return true;
     }
-    if (work.call !== null && this.#calls >= CALLS_MAX) return false;
     const job = this.#free.pop() ?? (this.#jobs < JOBS_MAX ? this.#jobs++ : -1);
     if (job === -1) return false;
     this.#jobTable[job] = table;
@@ -387,77 +375,53 @@ export class AgentRows {
     this.#jobSince[job] = now();
     table.state[row] = AT_WORK;
     table.open += 1;
-    if (work.call === null) this.#timers.arm(job, now() + takes);
-    else this.#call(job, table, agent, work.call);
+    if (table.isCalling) this.#call(job, table, row);
+    else this.#timers.arm(job, now() + takes);
     return true;
   }
 
-  #call(job: number, table: Table, agent: number, call: (asked: AgentCall) => unknown): void {
-    const row = this.#jobRow[job]!;
-    const { calls } = this.#options.columns;
-    Atomics.add(calls, agent, 1);
-    if (Atomics.load(this.held, agent) !== 0) {
-      Atomics.sub(calls, agent, 1);
-      table.state[row] = STOPPED;
-      return this.#finish(job, null, null);
-    }
-    this.#calls += 1;
-    const { verb, payload, told } = table;
-    const text = textOf(payload);
-    const ending = new AbortController();
-    this.#signals.set(job, ending);
-    const asked: AgentCall = {
-      agent,
-      verb,
-      text,
-      ...stageBefore(payload),
-      context: this.context[agent]!,
-      leftOut: 0,
-      waitingOn: (what) => void this.#waits.set(job, what.slice(0, 200)),
-      signal: ending.signal,
-    };
-    const over = (answer: string, conflict: Refused | null): void => {
-      this.#calls -= 1;
-      Atomics.sub(calls, agent, 1);
+  #call(job: number, table: Table, row: number): void {
+    const { module, say } = this.#options;
+    const { operation, verb, payload, told, to } = table;
+    const agent = table.agent[row]!;
+    const over = (answer: string, conflict: Refusal | null): void => {
       this.#finish(job, answer, conflict);
       this.#turnSoon();
     };
-    // A program that throws heard and cannot: that is information for whoever asked, not a failure of the host.
-    const answered =
-      told === null
-        ? new Promise((resolve) => resolve(call(asked)))
-        : this.#given.give(agent, told.context, told.texts, async (each, context) => {
-            if (this.#isOut(table, row)) throw new Error('it was stopped');
-            const isFirst = asked.context === 0 && context === told.context;
-            try {
-              return await call({ ...asked, text: each, context: isFirst ? 0 : context, leftOut: isFirst ? told.leftOut : 0 });
-            } catch (error) {
-              if (!told.isAgain || this.#isOut(table, row)) throw error;
-              // One text that it cannot take is no reason to hear no other: it goes on without it, and the log says so.
-              const conflicts = [{ agent, context, ...refusedBy(error, each) }];
-              this.#options.say({ contract: mesh.ConflictEvent, to: table.to, data: { operation: table.operation, conflicts } });
-              return '';
-            }
-          });
-    answered.then(
-      (answer) => over(textOf(answer), null),
-      (error: unknown) => over('', refusedBy(error, text)),
-    );
+    module!.deliveries
+      .deliver({
+        agent,
+        operation,
+        verb,
+        payload,
+        told,
+        context: this.context[agent]!,
+        at: table.isImmediate ? null : table.target,
+        deadline: () => deadlineOf(table),
+        isStopped: () => (table.isOver && told?.isAgain === true) || this.#isOut(table, row),
+        onSkipped: (error, text, context) =>
+          conflictReports(operation, to, [{ agent, context, ...refusalOf(error, text) }]).forEach(say),
+      })
+      .then(
+        (answer) => over(answer, null),
+        (error: unknown) => {
+          if (error instanceof Cancelled) table.state[row] = STOPPED;
+          over('', refusalOf(error, textOf(payload)));
+        },
+      );
   }
 
-  #finish(job: number, answer: string | null, conflict: Refused | null): void {
+  #finish(job: number, answer: string | null, conflict: Refusal | null): void {
     const table = this.#jobTable[job]!;
     const row = this.#jobRow[job]!;
     const since = this.#jobSince[job]!;
     this.#jobTable[job] = null;
-    this.#waits.delete(job);
-    this.#signals.delete(job);
     this.#free.push(job);
     table.open -= 1;
     const agent = table.agent[row]!;
     if (table.isOver || this.#isOut(table, row)) {
       this.depth[agent] = Math.max(0, this.depth[agent]! - 1);
-      return;
+      return this.#tickSoon(table); // it may have been the last one
     }
     const wait = Math.max(0, Math.round((since - table.heardAt[row]!) * 1_000));
     const service = Math.max(0, Math.round((this.#options.now() - since) * 1_000));
@@ -465,7 +429,7 @@ export class AgentRows {
     this.#tickSoon(table);
   }
 
-  #ready(table: Table, row: number, waitUs: number, serviceUs: number, answer: string, conflict: Refused | null): void {
+  #ready(table: Table, row: number, waitUs: number, serviceUs: number, answer: string, conflict: Refusal | null): void {
     this.depth[table.agent[row]!]! -= 1;
     table.ready.push({ row, waitUs, serviceUs, answer, conflict });
     if (conflict !== null) table.state[row] = REPORTED;
@@ -477,8 +441,8 @@ export class AgentRows {
   }
 
   /** An agent without a program of its own answers with what it knows: the hash of its context. */
-  #answer({ verb }: Table, agent: number): string {
-    return verb === 'observe' ? contextText(this.context[agent]!) : '';
+  #answer({ verb, payload }: Table, agent: number): string {
+    return verb === 'observe' && !isProbe(payload) ? contextText(this.context[agent]!) : '';
   }
 
   #tickSoon(table: Table): void {
@@ -512,22 +476,29 @@ export class AgentRows {
         wait_us: part.map(({ waitUs }) => waitUs),
         service_us: part.map(({ serviceUs }) => serviceUs),
         ...(conflicts.length === 0 ? {} : { conflicts }),
-        ...(part.some(({ answer }) => answer !== '') ? { answers: part.map(({ answer }) => answer.slice(0, 200)) } : {}),
+        ...(part.some(({ answer }) => answer !== '') ? { answers: part.map(({ answer }) => digestOf(answer)) } : {}),
       };
-      this.#options.say({ contract: mesh.PreparedEvent, to, data });
-      for (let first = 0; first < conflicts.length; first += CONFLICTS_MAX) {
-        const told = conflicts.slice(first, first + CONFLICTS_MAX).map((i) => {
-          const agent = data.agents[i]!;
-          return { agent, context: this.context[agent]!, ...part[i]!.conflict! };
-        });
-        this.#options.say({ contract: mesh.ConflictEvent, to, data: { operation, conflicts: told } });
+      const answered = table.isCalling ? part.filter(({ answer }) => answer !== '') : [];
+      if (answered.length > 0) {
+        const { agents, stands_for: owners } = placesOf(table, answered.map(({ row }) => row));
+        const answers = answered.map(({ answer }) => answer);
+        this.#options.onAnswers({ operation, agents, ...(owners === undefined ? {} : { owners }), answers });
       }
+      this.#options.say({ contract: mesh.PreparedEvent, to, data });
+      const logged = conflicts.map((i) => {
+        const agent = data.agents[i]!;
+        return { agent, context: this.context[agent]!, ...part[i]!.conflict! };
+      });
+      conflictReports(operation, to, logged).forEach(this.#options.say);
     }
     table.ready = [];
     if (table.late.length === 0) return;
     const { committing, now } = this.#options;
     Atomics.add(committing, 0, 1);
-    const late = table.late.splice(0).filter((row) => !this.#isOut(table, row));
+    // The gate's thread may be committing the same rows.
+    const late = table.late
+      .splice(0)
+      .filter((row) => !this.#isOut(table, row) && Atomics.compareExchange(table.state, row, PARKED, TOLD) === PARKED);
     for (const row of late) table.offUs[row] = Math.round((now() - table.target) * 1_000);
     this.#sayCommitted(table, late);
     Atomics.sub(committing, 0, 1);
@@ -572,14 +543,9 @@ export class AgentRows {
 
   #learn({ told, agent: agents }: Table, row: number): void {
     const agent = agents[row]!;
-    if (told === null || !this.#buildsOn(told, agent)) return;
+    if (told === null || !buildsOn(told, this.context[agent]!)) return;
     this.context[agent] = told.after;
-    this.#given.committed(agent);
-  }
-
-  /** Whether this is the next that this agent hears. Who is new begins with the first that is kept. */
-  #buildsOn({ context, leftOut }: Heard, agent: number): boolean {
-    return this.context[agent] === context || (leftOut > 0 && this.context[agent] === 0);
+    this.#options.module?.deliveries.given.committed(agent);
   }
 
   #standDown(table: Table, { agents = [], stands_for: owners = [] }: mesh.Retime): void {
@@ -605,7 +571,7 @@ export class AgentRows {
     this.#over.push(table);
     if (this.#over.length > OVER_MAX) this.#over.shift();
     this.#unsaid.delete(table);
-    this.#options.gate.disarm(table.id);
+    if (!table.isImmediate) this.#options.gate.disarm(table.id);
     for (; table.next < table.size; table.next++) this.depth[table.agent[table.next]!]! -= 1;
   }
 
@@ -625,23 +591,11 @@ export class AgentRows {
   }
 }
 
-/** In the words of its program. */
-function refusedBy(error: unknown, text: string): Refused {
-  const received = (error instanceof Error ? error.message : String(error)).slice(0, 1_000);
-  return { type: 'DATA_CONTRADICTION', extent: 1, expected: text.slice(0, 1_000), received };
+function deadlineOf({ target, windowMs, isImmediate }: Table): number {
+  return target + windowMs + (isImmediate ? 0 : OVERTIME_MS);
 }
 
 function placesOf({ agent, owner }: Table, rows: readonly number[]): Pick<mesh.Prepared, 'agents' | 'stands_for'> {
   const agents = rows.map((row) => agent[row]!);
   return rows.every((row) => agent[row] === owner[row]) ? { agents } : { agents, stands_for: rows.map((row) => owner[row]!) };
-}
-
-/** `first, count, first, count`. */
-export function agentsOf(runs: readonly number[]): Uint32Array {
-  let count = 0;
-  for (let i = 1; i < runs.length; i += 2) count += runs[i]!;
-  const agents = new Uint32Array(count);
-  let at = 0;
-  for (let i = 0; i < runs.length; i += 2) for (let n = 0; n < runs[i + 1]!; n++) agents[at++] = runs[i]! + n;
-  return agents;
 }

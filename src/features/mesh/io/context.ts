@@ -2,6 +2,7 @@
  * What an agent knows, in 32 bits: a hash over everything that it was told, in order. Two agents with one hash heard the same; one
  * that missed something shows it by its next answer. No proof of anything: for that there is the ledger.
  */
+import type { Refusal } from './answers.ts';
 
 /** What a broadcast carries: a text, and the context that it builds on. Whoever has another one says so instead of going on. */
 export interface ToldFirst {
@@ -58,8 +59,26 @@ export function heardIn(payload: unknown): Heard | null {
   return { texts, context: told.context, after, leftOut, isAgain };
 }
 
-/** In a pipeline: what the stage before said, else nothing. */
-export function stageBefore(payload: unknown): { readonly before?: string } {
-  const isSaid = typeof payload === 'object' && payload !== null && 'before' in payload && typeof payload.before === 'string';
-  return isSaid ? { before: payload.before as string } : {};
+/** Whether this broadcast is the next one for an agent with this context. A new agent begins with the first that is retained. */
+export function buildsOn(told: Heard, context: number): boolean {
+  return context === told.context || (told.leftOut > 0 && context === 0);
+}
+
+export function divergenceOf(told: Heard, context: number): Refusal {
+  return { type: 'CONTEXT_DIVERGENCE', extent: 1, expected: contextText(told.context), received: contextText(context) };
+}
+
+/** The fields of a module's argument that come from the payload. Each call gets its own copy of `data`. */
+export function fieldsOf(payload: unknown): { readonly text: string; readonly before?: string; readonly data?: unknown } {
+  const { before, data, texts } = (payload ?? {}) as Readonly<Record<string, unknown>>;
+  return {
+    text: texts === undefined ? textOf(payload) : '',
+    ...(typeof before === 'string' ? { before } : {}),
+    ...(typeof data === 'string' ? { data: JSON.parse(data) as unknown } : {}),
+  };
+}
+
+/** A measurement of the path to an agent, which calls no user code. */
+export function isProbe(payload: unknown): boolean {
+  return (payload as { readonly probe?: unknown } | null | undefined)?.probe === true;
 }

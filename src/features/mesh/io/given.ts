@@ -26,7 +26,7 @@ export class Given {
     const life = this.#lives.get(agent) ?? { context: before, open: 0, end: Promise.resolve() };
     this.#lives.set(agent, life);
     life.open += 1;
-    const given = life.end.then(async () => {
+    const run = async (): Promise<unknown> => {
       let context = before;
       const next = texts.map((text) => (context = nextContext(context, text)));
       const from = next.indexOf(life.context) + 1;
@@ -38,7 +38,9 @@ export class Given {
         life.context = next[at]!;
       }
       return answer;
-    });
+    };
+    // Called at once if possible, so that the caller's time slice covers it.
+    const given = life.open === 1 ? run() : life.end.then(run);
     const over = (): void => void (life.open -= 1);
     life.end = given.then(over, over);
     return given;

@@ -3,7 +3,7 @@
  * second. What its parent says beside the bus is for the machine only: faults on purpose, figures, the end.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { parentPort, workerData } from 'node:worker_threads';
+import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { host as between, mesh } from '../../../contracts/index.ts';
 import { base64, idSource } from '../../../kernel/index.ts';
 import { type Contract, type Envelope, makeEnvelope } from '../../../protocol/index.ts';
@@ -14,10 +14,17 @@ import { SocketSpoke } from '../../../runtime/embedded/bus/socket-spoke.ts';
 import { Gate } from './gate.ts';
 import { hashKey, KeyTable, QuantileSketch } from '../../../structures/index.ts';
 import type { AgentColumns } from './agent-columns.ts';
-import { AgentRows, agentsOf, BOUND_US, type InHand } from './agent-rows.ts';
+import { AgentRows, BOUND_US } from './agent-rows.ts';
+import type { AnswerBatch } from './answers.ts';
+import { trackOrigins } from './attribution.ts';
+import { poisonKey, PULSE } from './blame.ts';
+import { Deliveries } from './deliveries.ts';
+import { type AgentFault, type InHand, ModuleCalls } from './module-calls.ts';
+import { agentsOf, type Said } from './reports.ts';
+import { TwoPhase } from './two-phase.ts';
 import { type Admitted, meshAddress, identityOf } from './membership.ts';
 import { addTo, kindsOf, type Mix, type Undelivered } from './traffic.ts';
-import { type AgentProgram, workOf, type WorkName } from './work.ts';
+import { type AgentProgram, type ModuleShape, workOf, type WorkName } from './work.ts';
 
 export interface HostStart {
   readonly index: number;
@@ -28,8 +35,12 @@ export interface HostStart {
   /** Goes up with each thread that takes the place of one that died. */
   readonly incarnation: number;
   readonly columns: AgentColumns;
-  /** Shared: beats of this loop, the agent whose program has it now, plus one, and commits that are under way. */
+  /** Shared; see `PULSE`. */
   readonly pulse: Int32Array;
+  /** Carries whole answers to the parent. They may be larger than a frame of the bus. */
+  readonly answers: MessagePort;
+  /** Broadcasts that are not replayed to an agent, by `poisonKey`. */
+  readonly poison: ReadonlySet<string>;
   /** Shared, by number, for the whole mesh; filled further when it grows. */
   readonly classOf: Uint8Array;
   readonly work: WorkName;
@@ -66,7 +77,8 @@ export interface HostFigures {
   readonly refused: number;
 }
 export type LocalAnswer =
-  | 'ready'
+  | { readonly ready: ModuleShape | null }
+  | { readonly fault: AgentFault }
   | { readonly ask: number; readonly inHand?: readonly InHand[]; readonly figures?: HostFigures }
   /** Since the last time that there were any. */
   | { readonly undelivered: readonly Undelivered[] };
@@ -86,7 +98,7 @@ const me = meshAddress(start.index);
 const now = (): number => machineMs() + start.ahead[0]!;
 schemaLibrary(); // now, and not with the first message
 const { crypto } = await openCrypto();
-const { call, ...work } = await workOf(start.work, (agent) => start.classOf[agent]!, me);
+const work = await workOf(start.work, (agent) => start.classOf[agent]!, me);
 const ids = idSource(start.admitted.host, start.incarnation);
 const bornAt = now();
 const lag = monitorEventLoopDelay({ resolution: LAG_SAMPLE_MS });
@@ -115,35 +127,58 @@ function say<T>(contract: Contract<T>, audience: string, data: T, priority: 0 | 
   );
 }
 
-const committing = start.pulse.subarray(2);
+const committing = start.pulse.subarray(PULSE.committing);
 const gate = new Gate({ held: start.columns.held, committing }, (fired) => {
   gateLate.add(Math.max(0, fired.lateUs));
   rows.fired(fired.id);
   beatSoon(); // what agents know now: whoever is healed next gets it
 });
-const rows: AgentRows = new AgentRows({
-  agents: start.agents,
+const shared = {
   columns: start.columns,
-  work: { ...work, call: call === null ? null : named(call) },
-  committing,
   now,
-  say: ({ contract, to, data }) => say(contract as Contract<typeof data>, to, data, 1),
+  say({ contract, to, data }: Said): void {
+    say(contract as Contract<typeof data>, to, data, 1);
+    // No gate fires for these commits, so the new contexts are announced from here.
+    if (module !== null && contract === mesh.CommittedEvent) beatSoon();
+  },
+  onAnswers: (batch: AnswerBatch): void => start.answers.postMessage(batch),
+  soon: (turn: () => void): void => void setImmediate(turn),
+  later: (turn: () => void, ms: number): void => void setTimeout(turn, ms).unref(),
+};
+const module = work.call === null ? null : hostModule(work.call);
+const rows: AgentRows = new AgentRows({
+  ...shared,
+  agents: start.agents,
+  work,
+  module,
+  committing,
   gate,
-  soon: (turn) => void setImmediate(turn),
-  later: (turn, ms) => void setTimeout(turn, ms),
   machineAhead: () => -start.ahead[0]!,
 });
+const twoPhase = module && work.actions ? new TwoPhase({ ...shared, actions: work.actions, calls: module.calls }) : null;
 
-/** Whoever finds this loop hanging sees whose program it was. */
-function named(program: AgentProgram): AgentProgram {
-  return (asked) => {
-    start.pulse[1] = asked.agent + 1;
-    try {
-      return program(asked);
-    } finally {
-      start.pulse[1] = 0;
-    }
-  };
+function hostModule(program: AgentProgram): { readonly calls: ModuleCalls; readonly deliveries: Deliveries } {
+  const poison = new Set(start.poison);
+  const calls = new ModuleCalls({
+    ...shared,
+    runAs: trackOrigins((origin) => {
+      start.pulse[PULSE.agent] = origin === null ? 0 : origin.agent + 1;
+      start.pulse[PULSE.textHash] = origin?.textHash ?? 0;
+    }),
+    onFault(fault) {
+      poison.add(poisonKey(fault.agent, fault.textHash));
+      port.postMessage({ fault } satisfies LocalAnswer);
+      stop((agent) => agent === fault.agent, 'the agent was quarantined');
+    },
+  });
+  return { calls, deliveries: new Deliveries(program, calls, now, (agent, hash) => poison.has(poisonKey(agent, hash))) };
+}
+
+/** The matching agents commit nothing that they have been told so far, and their signals are aborted. */
+function stop(matches: (agent: number) => boolean, why: string): void {
+  rows.drop(matches);
+  module?.calls.cancel(({ agent, isCleanup }) => matches(agent) && isCleanup !== true, why);
+  twoPhase?.drop(matches, why);
 }
 
 const known = new KeyTable(KNOWN_MAX);
@@ -165,17 +200,19 @@ function take(envelope: Envelope): void {
     case mesh.PrepareIntent.type:
       // Said to the thread before this one, which may have died of it: its agents are silent, and standbys are told.
       if ((data as mesh.Prepare).sent < bornAt) return;
-      if (!mesh.PrepareIntent.check(data) || !rows.prepare(data, hostPart(source), now())) refused += 1;
+      if (!mesh.PrepareIntent.check(data)) refused += 1;
+      else if (twoPhase !== null && TwoPhase.takes(data)) twoPhase.prepare(data, hostPart(source), now());
+      else if (!rows.prepare(data, hostPart(source), now())) refused += 1;
       return;
     case mesh.RetimeIntent.type:
-      if (mesh.RetimeIntent.check(data)) rows.retime(data);
+      if (mesh.RetimeIntent.check(data)) (twoPhase?.has(data.operation) === true ? twoPhase : rows).retime(data);
       return;
     case mesh.RecountIntent.type:
-      if (mesh.RecountIntent.check(data)) rows.recount(data, hostPart(source));
-      return;
+      if (!mesh.RecountIntent.check(data)) return;
+      return twoPhase?.has(data.operation) === true ? twoPhase.recount(data) : rows.recount(data, hostPart(source));
     case mesh.RestoreIntent.type:
       if (!mesh.RestoreIntent.check(data)) return;
-      rows.restore(data);
+      restore(data);
       beatSoon();
       return say(
         mesh.RestoredEvent,
@@ -200,6 +237,11 @@ function take(envelope: Envelope): void {
     default:
       refused += 1;
   }
+}
+
+function restore(request: mesh.Restore): void {
+  const restarted = rows.restore(request);
+  stop((agent) => restarted.has(agent), 'the agent was restarted');
 }
 
 /** A durable message stays in its sender's outbox until it hears this. */
@@ -289,7 +331,7 @@ port.on('message', (order: LocalOrder) => {
       if (order.how === 'exit') process.exit(1);
       for (;;);
     case 'halted':
-      return rows.halted();
+      return stop((agent) => start.columns.held[agent] !== 0, 'the agent was halted');
     case 'in-hand':
       return port.postMessage({ ask: order.ask, inHand: rows.inHand(order.max) } satisfies LocalAnswer);
     case 'figures': {
@@ -310,6 +352,7 @@ port.on('message', (order: LocalOrder) => {
       return void traffic(order);
     case 'close':
       clearInterval(beating);
+      if (module !== null) stop(() => true, 'the mesh was closed');
       spoke.close();
       void gate.close().then(() => port.close());
   }
@@ -320,7 +363,7 @@ spoke.attach(me, (envelope) => {
   return true;
 });
 const beating = setInterval(() => {
-  Atomics.add(start.pulse, 0, 1);
+  Atomics.add(start.pulse, PULSE.beats, 1);
   const lateUs = Math.round(beatLag.percentile(99) / 1e3 - LAG_SAMPLE_MS * 1e3);
   wakeLateUs = Math.max(0, lateUs, Math.round(WAKE_LATE_KEPT * wakeLateUs));
   beatLag.reset();
@@ -329,4 +372,4 @@ const beating = setInterval(() => {
   undelivered.clear();
 }, HEARTBEAT_MS);
 await gate.ready;
-port.postMessage('ready' satisfies LocalAnswer);
+port.postMessage({ ready: work.shape ?? null } satisfies LocalAnswer);

@@ -1,8 +1,9 @@
 /** The worker threads that hold the agents of a mesh. */
 export { meshHostName, MESH_REALM, meshAddress } from './membership.ts';
 export { nextContext, type ToldAgain, contextText } from './context.ts';
-export type { InHand } from './agent-rows.ts';
-export { usualMs, type WorkName, type AgentCall, type AgentProgram } from './work.ts';
+export type { InHand } from './module-calls.ts';
+export type { AnswerBatch } from './answers.ts';
+export { usualMs, type WorkName, type AgentActions, type AgentCall, type AgentProgram } from './work.ts';
 export { AgentHosts } from './agent-hosts.ts';
 export type { HostFigures } from './host-thread.ts';
 export type { Mix, Traffic, TrafficRoom } from './traffic.ts';

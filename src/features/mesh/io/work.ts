@@ -1,45 +1,81 @@
-/**
- * What the agents of a host do when they are asked: nothing, wait as long as agents of their class usually take, or run a program
- * of the user. Chosen for a whole mesh; a program is a module whose default export is called for each agent.
- */
+/** What the agents of a mesh do when they are asked: nothing, wait as long as their class usually takes, or call a user's module. */
 import { pathToFileURL } from 'node:url';
 import { naturalExp, seededRandom } from '../../../kernel/index.ts';
 
 /** `none`: ready at once. `pace`: a timer as long as the class usually takes, and no work. Else the path of a module. */
 export type WorkName = 'none' | 'pace' | (string & {});
 
-/** The argument of a `work` module's default export. */
+/** The first argument of every function of a `work` module. */
 export interface AgentCall {
   /** The agent's number. */
   readonly agent: number;
-  /** `sync` (broadcast to all), `record` (targeted broadcast), `observe` (question or measurement) or `act` (task). */
+  /** `sync` (broadcast to all), `record` (targeted broadcast), `observe` (question) or `act` (task). */
   readonly verb: string;
+  /** The message. */
   readonly text: string;
+  /** A copy of the operation's `data` option. */
+  readonly data?: unknown;
   /** In a pipeline: the answer of the previous stage. */
   readonly before?: string;
+  /** The target time T in milliseconds since the epoch. Absent if the operation has none, or while it is still to be chosen. */
+  readonly at?: number;
+  /** The id of the operation. It is the same for all of its agents. */
+  readonly idempotencyKey: string;
   /** A 32-bit hash of the broadcasts that this agent has received; 0 after a restart. */
   readonly context: number;
   /** Number of earlier broadcasts that are no longer retained, so this agent will never receive them. */
   readonly leftOut: number;
+  /** True for an earlier broadcast that the agent missed or lost in a restart. Only the default export receives those. */
+  readonly replay: boolean;
   /** Names what the agent is waiting for, for `skein top`. */
   readonly waitingOn: (what: string) => void;
-  /** Aborted when the agent is halted. If the call is still running 500 ms later, its thread is terminated. */
+  /**
+   * Aborted when the operation or its time limit ends, when the agent will not commit, and when it is halted. If a halted agent's
+   * call is still running 500 ms later, its thread is terminated.
+   */
   readonly signal: AbortSignal;
 }
 
 /**
- * The default export of a `work` module. It is called when the message arrives, before the target time. The return value is the
- * agent's answer, cut to 200 characters. A thrown error is recorded as a conflict.
+ * The default export of a `work` module. It is called when the message arrives. The return value is the agent's answer: a string or
+ * a JSON value of at most 1 MiB. A thrown error is recorded as a conflict.
  * @example
  * const agent: AgentProgram = ({ agent, text }) => `agent ${agent} got ${text}`;
  * export default agent;
  */
 export type AgentProgram = (asked: AgentCall) => unknown;
 
+/**
+ * The functions of a `work` module that acts at the target time, as named exports or as its default export. They handle broadcasts
+ * and tasks. `P` is what `prepare` returns.
+ * @example
+ * const actions: AgentActions<Routes> = {
+ *   prepare: ({ text }) => loadRoutes(text),
+ *   commit: ({ agent }, routes) => void active.set(agent, routes),
+ * };
+ * export default actions;
+ */
+export interface AgentActions<P = unknown> {
+  /** Does the slow part ahead of the target time, without a visible effect. Throwing votes against the action. */
+  prepare?(call: AgentCall): P | Promise<P>;
+  /** Makes the action take effect. It is called at the target time, at most once. Its return value is the agent's answer. */
+  commit(call: AgentCall, prepared: P): unknown;
+  /** Releases what `prepare` returned, if `commit` will not be called. */
+  abort?(call: AgentCall, prepared: P): unknown;
+}
+
+/** What a `work` module exports. */
+export interface ModuleShape {
+  readonly twoPhase: boolean;
+  readonly hasDefault: boolean;
+}
+
 export interface Work {
   /** How long this agent takes now, in ms; 0: at once. */
   ms(agent: number, weight: number): number;
   readonly call: AgentProgram | null;
+  readonly actions?: AgentActions;
+  readonly shape?: ModuleShape;
 }
 
 /** Of A to F, ms: the middle of what the class is said to take, and how far two thirds are from it, as a logarithm. */
@@ -65,8 +101,28 @@ export async function workOf(name: WorkName, classOf: (agent: number) => number,
       call: null,
     };
   }
-  const module = (await import(pathToFileURL(name).href)) as { readonly default?: unknown };
-  if (typeof module.default !== 'function')
-    throw new Error(`${name} must default-export a function, which is called for each agent`);
-  return { ms: () => 0, call: module.default as AgentProgram };
+  return moduleWork(name, (await import(pathToFileURL(name).href)) as Exports);
+}
+
+type Exports = Readonly<Record<string, unknown>>;
+
+export function moduleWork(name: string, module: Exports): Work {
+  const call = typeof module['default'] === 'function' ? (module['default'] as AgentProgram) : null;
+  const holders = [module, call === null ? (module['default'] as Exports | null | undefined) : null];
+  const actions = holders.find((each) => typeof each?.['commit'] === 'function');
+  const shape = { twoPhase: Boolean(actions), hasDefault: call !== null };
+  if (!actions) {
+    if (call !== null) return { ms: () => 0, call, shape };
+    const found = Object.keys(module).join(', ') || 'nothing';
+    throw new Error(
+      `${name} must default-export a function, or export a function commit (with optional prepare and abort); it exports ${found}`,
+    );
+  }
+  for (const key of ['prepare', 'abort'])
+    if (actions[key] !== undefined && typeof actions[key] !== 'function')
+      throw new Error(`the export ${key} of ${name} must be a function, but is of type ${typeof actions[key]}`);
+  const withoutDefault: AgentProgram = ({ replay }) => {
+    if (!replay) throw new Error(`${name} cannot answer questions, because it has no default function`);
+  };
+  return { ms: () => 0, call: call ?? withoutDefault, actions: actions as unknown as AgentActions, shape };
 }

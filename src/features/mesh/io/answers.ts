@@ -1,0 +1,54 @@
+/** Turns what a module returned or threw into text that can be reported. */
+import { hash } from 'node:crypto';
+import { mesh } from '../../../contracts/index.ts';
+import { messageOf } from '../../../kernel/index.ts';
+
+export const ANSWER_BYTES_MAX: number = 1024 * 1024;
+const EXCERPT_MAX = 1_000;
+
+/** The whole answers of some agents to one operation. */
+export interface AnswerBatch {
+  readonly operation: string;
+  readonly agents: number[];
+  /** Present if any of them is a standby: whose place each agent has. */
+  readonly owners?: number[];
+  readonly answers: string[];
+}
+
+/** Why an agent could not do what it was asked. */
+export type Refusal = Omit<mesh.Conflict, 'agent' | 'context'>;
+
+/** A string or `{ text }` as it is, `null` and `undefined` as no answer, and anything else as JSON. */
+export function encodeAnswer(value: unknown): string {
+  let answer: string;
+  try {
+    answer = serialize(value);
+  } catch (error) {
+    throw new Error(`the call returned, but its answer is not a JSON value: ${messageOf(error)}`, { cause: error });
+  }
+  const bytes = Buffer.byteLength(answer);
+  if (bytes <= ANSWER_BYTES_MAX) return answer;
+  throw new Error(`the call returned, but its answer has ${bytes} bytes; the limit is ${ANSWER_BYTES_MAX}`);
+}
+
+function serialize(value: unknown): string {
+  if (value === undefined || value === null) return '';
+  const text = typeof value === 'object' && 'text' in value && Object.keys(value).length <= 1 ? value.text : value;
+  const answer = typeof text === 'string' ? text : (JSON.stringify(value) as string | undefined);
+  if (answer === undefined) throw new Error(`it is of type ${typeof value}`);
+  return answer;
+}
+
+/** What a report carries for an answer. It fits into a message, and is equal for equal answers. */
+export function digestOf(answer: string): string {
+  if (answer.length <= mesh.ANSWER_MAX && answer.isWellFormed()) return answer;
+  return `${answer.slice(0, mesh.ANSWER_MAX - 20).toWellFormed()}… ${hash('sha256', answer).slice(0, 16)}`;
+}
+
+export function refusalOf(error: unknown, text: string): Refusal {
+  return { type: 'DATA_CONTRADICTION', extent: 1, expected: excerptOf(text), received: excerptOf(messageOf(error)) };
+}
+
+export function excerptOf(text: string): string {
+  return (text.length > EXCERPT_MAX ? `${text.slice(0, EXCERPT_MAX - 1)}…` : text).toWellFormed();
+}

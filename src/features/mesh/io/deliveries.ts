@@ -1,0 +1,88 @@
+/** Passes messages to the default export of a `work` module: broadcasts once and in order, anything else as it comes. */
+import { encodeAnswer } from './answers.ts';
+import { fieldsOf, type Heard } from './context.ts';
+import { Given } from './given.ts';
+import { Cancelled, type ModuleCalls } from './module-calls.ts';
+import type { AgentCall, AgentProgram } from './work.ts';
+
+/** The time limit of a replayed broadcast, and how long a first delivery is still awaited after its signal was aborted. */
+export const BROADCAST_MS_MAX = 60_000;
+
+export interface Delivery {
+  readonly agent: number;
+  readonly operation: string;
+  readonly verb: string;
+  readonly payload: unknown;
+  /** Set for a mesh-wide broadcast. */
+  readonly told: Heard | null;
+  readonly context: number;
+  readonly at: number | null;
+  readonly deadline: () => number;
+  /** Whether the agent was halted or restarted since. */
+  readonly isStopped: () => boolean;
+  /** The agent continues without a replayed text. */
+  readonly onSkipped: (error: unknown, text: string, context: number) => void;
+}
+
+export class Deliveries {
+  readonly given: Given = new Given();
+  readonly #program: AgentProgram;
+  readonly #calls: ModuleCalls;
+  readonly #now: () => number;
+  readonly #isPoison: (agent: number, textHash: number) => boolean;
+
+  /** `isPoison`: whether the agent was quarantined because of this text. */
+  constructor(
+    program: AgentProgram,
+    calls: ModuleCalls,
+    now: () => number,
+    isPoison: (agent: number, textHash: number) => boolean,
+  ) {
+    this.#program = program;
+    this.#calls = calls;
+    this.#now = now;
+    this.#isPoison = isPoison;
+  }
+
+  /** Resolves with the answer. Rejects with `Cancelled` if the call was cut short. */
+  async deliver(delivery: Delivery): Promise<string> {
+    const { agent, told, isStopped } = delivery;
+    if (told === null) return this.#call(delivery, {}, delivery.deadline, 0);
+    const answer = await this.given.give(agent, told.context, told.texts, async (text, context) => {
+      if (isStopped()) throw new Cancelled('the agent was stopped');
+      const isFirst = delivery.context === 0 && context === told.context;
+      const fields = { text, context: isFirst ? 0 : context, leftOut: isFirst ? told.leftOut : 0, replay: told.isAgain };
+      if (!told.isAgain) return this.#call(delivery, fields, delivery.deadline, BROADCAST_MS_MAX);
+      try {
+        if (this.#isPoison(agent, this.#calls.hashOf(text)))
+          throw new Error('not replayed, because the agent was quarantined for it');
+        const deadline = this.#now() + BROADCAST_MS_MAX;
+        return await this.#call(delivery, fields, () => deadline, 0);
+      } catch (error) {
+        if (isStopped()) throw error;
+        delivery.onSkipped(error, text, context); // one bad text must not hold up the later ones
+        return '';
+      }
+    });
+    return typeof answer === 'string' ? answer : '';
+  }
+
+  async #call(delivery: Delivery, own: Partial<AgentCall>, deadline: () => number, graceMs: number): Promise<string> {
+    const { agent, operation, verb, payload, context, at } = delivery;
+    const controller = new AbortController();
+    const { signal } = controller;
+    const time = at === null || own.replay === true ? {} : { at };
+    const call = { agent, verb, ...fieldsOf(payload), ...time, context, leftOut: 0, replay: false, signal, ...own };
+    const program = this.#program;
+    try {
+      return await this.#calls.run(
+        { agent, operation, text: call.text, controller, deadline, graceMs },
+        (waitingOn) => program({ ...call, idempotencyKey: operation, waitingOn }),
+        encodeAnswer,
+      );
+    } catch (error) {
+      // Whatever a module throws in response to its signal is no conflict.
+      throw graceMs > 0 && signal.aborted && (error as Error).cause !== undefined ? signal.reason : error;
+    }
+  }
+}

@@ -1,0 +1,392 @@
+/**
+ * Broadcasts and tasks on a module with `prepare`, `commit` and `abort`. An agent commits at T only if it is prepared and the
+ * decision has arrived by then. Every `prepare` that returns is followed by either `commit` or `abort`, once.
+ *
+ *   preparing ─▶ prepared ─▶ ending (in commit or abort) ─▶ committed | failed | aborted | missed
+ *       └─▶ refused (prepare threw) | missed
+ */
+import { mesh } from '../../../contracts/index.ts';
+import { messageOf } from '../../../kernel/index.ts';
+import type { AgentColumns } from './agent-columns.ts';
+import { type AnswerBatch, encodeAnswer, type Refusal, refusalOf } from './answers.ts';
+import { buildsOn, divergenceOf, fieldsOf, type Heard, heardIn, textOf } from './context.ts';
+import { type CallRequest, Cancelled, type ModuleCalls } from './module-calls.ts';
+import { agentsOf, chunks, conflictReports, REPORTED_AT_ONCE, type Said, TICK_MS } from './reports.ts';
+import type { AgentActions, AgentCall } from './work.ts';
+
+/** The time limit of `commit` and `abort`, unless the operation's window is longer. */
+export const ENDING_MS_MAX = 10_000;
+/** How long a cancelled `prepare` is awaited, so that `abort` can release its result. */
+const PREPARE_GRACE_MS = 60_000;
+/** How long the outcomes of a finished operation are kept for recounts. */
+const KEPT_MS = 10_000;
+/** The event loop gets a turn after this long. */
+const SLICE_MS = 1;
+
+export interface TwoPhaseOptions {
+  readonly actions: AgentActions;
+  readonly calls: ModuleCalls;
+  readonly columns: AgentColumns;
+  readonly now: () => number;
+  readonly soon: (turn: () => void) => void;
+  readonly later: (turn: () => void, ms: number) => void;
+  readonly say: (said: Said) => void;
+  readonly onAnswers: (batch: AnswerBatch) => void;
+}
+
+type Outcome = 'committed' | 'failed' | 'aborted' | 'missed' | 'refused';
+
+/** One agent's part in an operation. */
+interface Part extends CallRequest {
+  readonly action: Action;
+  readonly heardAt: number;
+  readonly forwardUs: number;
+  state: 'preparing' | 'prepared' | 'ending' | Outcome;
+  prepared: unknown;
+  /** When `commit` was called, after T. */
+  offUs: number;
+}
+
+interface Action {
+  readonly order: mesh.Prepare;
+  readonly to: string;
+  readonly told: Heard | null;
+  readonly parts: Map<number, Part>;
+  target: number;
+  /** False while `target` is only the start or the deadline. */
+  hasT: boolean;
+  /** `closed`: T has passed or the operation was aborted. */
+  stage: 'undecided' | 'decided' | 'closed';
+  /** Parts without an outcome. */
+  open: number;
+  /** Not reported yet. */
+  ready: { readonly part: Part; readonly waitUs: number; readonly serviceUs: number }[];
+  ended: { readonly part: Part; readonly answer: string }[];
+  conflicts: mesh.Conflict[];
+}
+
+export class TwoPhase {
+  readonly #options: TwoPhaseOptions;
+  readonly #actions = new Map<string, Action>();
+  readonly #unreported = new Set<Action>();
+  /** Calls that are due, in any order. Commits go before the rest. */
+  readonly #commits: (() => void)[] = [];
+  readonly #others: (() => void)[] = [];
+  #isTurning = false;
+
+  constructor(options: TwoPhaseOptions) {
+    this.#options = options;
+  }
+
+  /** Questions and replayed broadcasts are no actions: they go to the default export. */
+  static takes({ verb, payload }: mesh.Prepare): boolean {
+    return verb !== 'observe' && !(verb === 'sync' && heardIn(payload)?.isAgain === true);
+  }
+
+  has(operation: string): boolean {
+    return this.#actions.has(operation);
+  }
+
+  prepare(order: mesh.Prepare, to: string, heardAt: number): void {
+    const action = this.#actions.get(order.operation) ?? this.#open(order, to);
+    const shared = { action, operation: order.operation, text: textOf(order.payload), heardAt, deadline: () => Infinity };
+    const forwardUs = Math.round((heardAt - order.sent) * 1_000);
+    for (const agent of agentsOf(order.runs)) {
+      if (action.parts.has(agent)) continue;
+      const controller = new AbortController();
+      const part: Part = { ...shared, agent, forwardUs, controller, state: 'preparing', prepared: undefined, offUs: 0 };
+      action.parts.set(agent, part);
+      action.open += 1;
+      this.#options.columns.depth[agent]! += 1;
+      this.#enqueue(this.#others, () => this.#prepare(part));
+    }
+  }
+
+  retime({ operation, action: decision, target }: mesh.Retime): void {
+    const action = this.#actions.get(operation);
+    if (action === undefined || action.stage === 'closed') return;
+    if (decision === 'ABORT') return this.#close(action, 'aborted', 'the operation was aborted');
+    if (decision !== 'COMMIT' || action.stage === 'decided') return;
+    [action.target, action.hasT] = [target, true];
+    if (this.#options.now() > target) return this.#close(action, 'missed', 'the decision arrived after the target time');
+    action.stage = 'decided';
+    this.#arm(action);
+  }
+
+  /** Reports known outcomes again, and names the agents that this host was never told about. */
+  recount({ operation, owners }: mesh.Recount): void {
+    const action = this.#actions.get(operation)!;
+    this.#report(action);
+    const parts = owners.flatMap((agent) => action.parts.get(agent) ?? []);
+    this.#sayOutcomes(action, parts, { nothing: owners.filter((agent) => !action.parts.has(agent)) });
+  }
+
+  /** The matching agents commit nothing that they have been told so far. */
+  drop(matches: (agent: number) => boolean, why: string): void {
+    const reason = new Cancelled(why);
+    for (const { parts } of this.#actions.values())
+      for (const part of parts.values()) if (matches(part.agent)) this.#withdraw(part, 'missed', reason);
+  }
+
+  #open(order: mesh.Prepare, to: string): Action {
+    const action: Action = {
+      order,
+      to,
+      told: order.verb === 'sync' ? heardIn(order.payload) : null,
+      parts: new Map(),
+      target: order.target,
+      hasT: order.timing !== 'at-once' && order.timing !== 'decided-open',
+      stage: order.timing === 'at-once' ? 'decided' : 'undecided',
+      open: 0,
+      ready: [],
+      ended: [],
+      conflicts: [],
+    };
+    this.#actions.set(order.operation, action);
+    this.#arm(action);
+    return action;
+  }
+
+  /** T, or the deadline of an operation that has none. */
+  #closesAt({ order, target }: Action): number {
+    return order.timing === 'at-once' ? target + order.window_ms : target;
+  }
+
+  #arm(action: Action): void {
+    const { later, now } = this.#options;
+    const { operation } = action.order; // a far timer must not keep the parts alive
+    later(() => this.#onTime(operation), Math.max(0, Math.ceil(this.#closesAt(action) - now())));
+  }
+
+  #onTime(operation: string): void {
+    const action = this.#actions.get(operation);
+    if (action === undefined || action.stage === 'closed') return;
+    if (this.#options.now() < this.#closesAt(action)) return this.#arm(action); // timers may fire early
+    if (action.stage === 'undecided') return this.#close(action, 'missed', 'no decision had arrived at the target time');
+    action.stage = 'closed';
+    const parts = [...action.parts.values()];
+    for (const part of parts) if (part.state === 'prepared') this.#enqueue(this.#commits, () => this.#commit(part));
+    const reason = new Cancelled('the agent was not prepared in time');
+    for (const part of parts) if (part.state === 'preparing') this.#withdraw(part, 'missed', reason);
+    this.#reportSoon(action);
+  }
+
+  #close(action: Action, outcome: 'aborted' | 'missed', why: string): void {
+    action.stage = 'closed';
+    const reason = new Cancelled(why);
+    for (const part of action.parts.values()) this.#withdraw(part, outcome, reason);
+    this.#reportSoon(action);
+  }
+
+  #prepare(part: Part): void {
+    const { actions, calls, columns, now } = this.#options;
+    const { action, agent } = part;
+    if (part.state !== 'preparing') return;
+    if (action.stage === 'closed' || now() >= this.#closesAt(action) || this.#isOut(agent)) return this.#end(part, 'missed');
+    const since = now();
+    const ready = (refusal: Refusal | null): void => {
+      const waitUs = Math.max(0, Math.round((since - part.heardAt) * 1_000));
+      action.ready.push({ part, waitUs, serviceUs: Math.round((now() - since) * 1_000) });
+      this.#reportSoon(action);
+      if (refusal === null) return;
+      this.#log(part, refusal);
+      this.#end(part, 'refused');
+    };
+    const context = columns.context[agent]!;
+    if (action.told !== null && !buildsOn(action.told, context)) return ready(divergenceOf(action.told, context));
+    const request = { ...part, deadline: () => this.#closesAt(action), graceMs: PREPARE_GRACE_MS };
+    calls
+      .run(
+        request,
+        (waitingOn) => actions.prepare?.(this.#callOf(part, waitingOn)),
+        (value) => ({ value }),
+      )
+      .then(
+        ({ value }) => {
+          part.prepared = value;
+          if (part.state !== 'preparing') return void this.#abort(part);
+          part.state = 'prepared';
+          if (now() >= this.#closesAt(action))
+            return this.#withdraw(part, 'missed', new Cancelled('the agent was not prepared in time'));
+          ready(null);
+          if (action.order.timing === 'at-once') this.#enqueue(this.#commits, () => this.#commit(part));
+        },
+        (error: unknown) => {
+          if (part.state !== 'preparing') return;
+          if (error instanceof Cancelled || this.#isOut(agent) || now() >= this.#closesAt(action)) this.#end(part, 'missed');
+          else ready(refusalOf(error, part.text));
+        },
+      );
+  }
+
+  #commit(part: Part): void {
+    const { actions, calls, columns, now } = this.#options;
+    const { action, agent } = part;
+    if (part.state !== 'prepared') return;
+    const skip = (): void => {
+      part.state = 'prepared';
+      this.#withdraw(part, 'missed', new Cancelled(`agent/${agent} was stopped`));
+    };
+    if (this.#isOut(agent)) return skip();
+    part.state = 'ending';
+    let isCalled = false;
+    const commit = (waitingOn: AgentCall['waitingOn']): unknown => {
+      const call = this.#callOf(part, waitingOn);
+      isCalled = true;
+      part.offUs = Math.round((now() - action.target) * 1_000);
+      return actions.commit(call, part.prepared);
+    };
+    calls.run(this.#endingOf(part), commit, encodeAnswer).then(
+      (answer) => {
+        columns.done[agent]! += 1;
+        if (action.told !== null && buildsOn(action.told, columns.context[agent]!)) columns.context[agent] = action.told.after;
+        this.#end(part, 'committed', answer);
+      },
+      (error: unknown) => {
+        if (!isCalled) return skip(); // halted at the last moment
+        this.#log(part, refusalOf(`commit failed: ${messageOf(error)}`, part.text));
+        this.#end(part, 'failed');
+      },
+    );
+  }
+
+  /** Takes an agent out unless its `commit` or `abort` has begun. `outcome` applies if it was prepared. */
+  #withdraw(part: Part, outcome: 'aborted' | 'missed', reason: Cancelled): void {
+    if (part.state !== 'preparing' && part.state !== 'prepared') return;
+    const isPrepared = part.state === 'prepared';
+    if (isPrepared) part.state = 'ending';
+    else this.#end(part, 'missed');
+    this.#enqueue(this.#others, () => {
+      this.#options.calls.abort(part, reason);
+      if (isPrepared) void this.#abort(part).then(() => this.#end(part, outcome));
+    });
+  }
+
+  async #abort(part: Part): Promise<void> {
+    const { actions, calls } = this.#options;
+    const abort = (waitingOn: AgentCall['waitingOn']): unknown => actions.abort?.(this.#callOf(part, waitingOn), part.prepared);
+    try {
+      await calls.run({ ...this.#endingOf(part), isCleanup: true }, abort, () => null);
+    } catch (error) {
+      this.#log(part, refusalOf(`abort failed: ${messageOf(error)}`, part.text));
+    }
+  }
+
+  #endingOf(part: Part): CallRequest {
+    const { target, order } = part.action;
+    const deadline = Math.max(this.#options.now() + ENDING_MS_MAX, part.controller.signal.aborted ? 0 : target + order.window_ms);
+    return { ...part, deadline: () => deadline };
+  }
+
+  #callOf({ action, agent, controller }: Part, waitingOn: AgentCall['waitingOn']): AgentCall {
+    const { operation, verb, payload } = action.order;
+    return {
+      agent,
+      verb,
+      ...fieldsOf(payload),
+      ...(action.hasT ? { at: action.target } : {}),
+      idempotencyKey: operation,
+      context: this.#options.columns.context[agent]!,
+      leftOut: 0,
+      replay: false,
+      waitingOn,
+      signal: controller.signal,
+    };
+  }
+
+  #isOut(agent: number): boolean {
+    const { alive, held } = this.#options.columns;
+    return alive[agent] === 0 || held[agent] !== 0;
+  }
+
+  #log({ action, agent }: Part, refusal: Refusal): void {
+    action.conflicts.push({ agent, context: this.#options.columns.context[agent]!, ...refusal });
+    this.#reportSoon(action);
+  }
+
+  #end(part: Part, outcome: Outcome, answer = ''): void {
+    const { action, agent } = part;
+    const { depth } = this.#options.columns;
+    part.state = outcome;
+    part.prepared = undefined;
+    depth[agent] = Math.max(0, depth[agent]! - 1);
+    action.open -= 1;
+    action.ended.push({ part, answer });
+    this.#reportSoon(action);
+  }
+
+  #enqueue(queue: (() => void)[], call: () => void): void {
+    queue.push(call);
+    if (!this.#isTurning) this.#turnSoon();
+  }
+
+  #turnSoon(): void {
+    const { soon, now } = this.#options;
+    this.#isTurning = true;
+    soon(() => {
+      for (const until = now() + SLICE_MS; now() < until;) {
+        const call = this.#commits.pop() ?? this.#others.pop();
+        if (call === undefined) return void (this.#isTurning = false);
+        call();
+      }
+      this.#turnSoon();
+    });
+  }
+
+  #reportSoon(action: Action): void {
+    const { later } = this.#options;
+    if (this.#unreported.has(action)) return;
+    this.#unreported.add(action);
+    later(() => {
+      this.#unreported.delete(action);
+      this.#report(action);
+      if (action.open > 0 || (action.stage !== 'closed' && action.order.timing !== 'at-once')) return;
+      later(() => void (action.open === 0 && this.#actions.delete(action.order.operation)), KEPT_MS);
+    }, TICK_MS);
+  }
+
+  #report(action: Action): void {
+    const { say, onAnswers } = this.#options;
+    const { order, to } = action;
+    const { operation, epoch } = order;
+    for (const rows of chunks(action.ready.splice(0), REPORTED_AT_ONCE)) {
+      const conflicts = rows.flatMap(({ part }, i) => (part.state === 'refused' ? [i] : []));
+      const data: mesh.Prepared = {
+        operation,
+        epoch,
+        agents: rows.map(({ part }) => part.agent),
+        forward_us: rows.map(({ part }) => part.forwardUs),
+        bound_us: 0,
+        wait_us: rows.map(({ waitUs }) => waitUs),
+        service_us: rows.map(({ serviceUs }) => serviceUs),
+        ...(conflicts.length === 0 ? {} : { conflicts }),
+      };
+      say({ contract: mesh.PreparedEvent, to, data });
+    }
+    conflictReports(operation, to, action.conflicts.splice(0)).forEach(say);
+    for (const rows of chunks(action.ended.splice(0), REPORTED_AT_ONCE)) {
+      const answered = rows.filter(({ answer }) => answer !== '');
+      if (answered.length > 0)
+        onAnswers({ operation, agents: answered.map(({ part }) => part.agent), answers: answered.map(({ answer }) => answer) });
+      this.#sayOutcomes(
+        action,
+        rows.map(({ part }) => part),
+      );
+    }
+  }
+
+  #sayOutcomes({ order: { operation, epoch }, to }: Action, parts: readonly Part[], more: Partial<mesh.Committed> = {}): void {
+    const having = (outcome: Outcome): number[] => parts.flatMap(({ state, agent }) => (state === outcome ? [agent] : []));
+    const data: mesh.Committed = {
+      operation,
+      epoch,
+      agents: having('committed'),
+      off_us: parts.flatMap(({ state, offUs }) => (state === 'committed' ? [offUs] : [])),
+      failed: having('failed'),
+      aborted: having('aborted'),
+      missed: having('missed'),
+      ...more,
+    };
+    this.#options.say({ contract: mesh.CommittedEvent, to, data });
+  }
+}
