@@ -480,7 +480,10 @@ export class AgentRows {
       };
       const answered = table.isCalling ? part.filter(({ answer }) => answer !== '') : [];
       if (answered.length > 0) {
-        const { agents, stands_for: owners } = placesOf(table, answered.map(({ row }) => row));
+        const { agents, stands_for: owners } = placesOf(
+          table,
+          answered.map(({ row }) => row),
+        );
         const answers = answered.map(({ answer }) => answer);
         this.#options.onAnswers({ operation, agents, ...(owners === undefined ? {} : { owners }), answers });
       }

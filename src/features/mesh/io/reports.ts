@@ -14,7 +14,11 @@ export type Said =
   | { readonly contract: typeof mesh.ConflictEvent; readonly to: string; readonly data: mesh.Conflicts };
 
 export function conflictReports(operation: string, to: string, all: readonly mesh.Conflict[]): Said[] {
-  return chunks(all, CONFLICTS_AT_ONCE).map((conflicts) => ({ contract: mesh.ConflictEvent, to, data: { operation, conflicts } }));
+  return chunks(all, CONFLICTS_AT_ONCE).map((conflicts) => ({
+    contract: mesh.ConflictEvent,
+    to,
+    data: { operation, conflicts },
+  }));
 }
 
 export function chunks<T>(items: readonly T[], size: number): T[][] {
