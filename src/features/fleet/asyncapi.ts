@@ -3,10 +3,12 @@ import { sha256Hex } from '../../kernel/index.ts';
 import { type AsyncApi, asyncApiOf, ContractRegistry, type Contract } from '../../protocol/index.ts';
 import type { FleetDefinition } from './types.ts';
 
-/** Operations are from the fleet's side: it receives its inputs and offers, and sends its outputs. */
+/** Operations are from the fleet's side: it receives its inputs, offers and actions, and sends its outputs. */
 export function describeFleetApi({ name, agents, inputs, offers, outputs }: FleetDefinition): AsyncApi {
   const registry = new ContractRegistry();
   for (const { plan } of agents) for (const contract of [...plan.takes, ...plan.says]) registry.add(contract);
+  const actions = agents.flatMap(({ plan }) => plan.actions ?? []);
+  for (const contract of actions) registry.add(contract);
   const general = asyncApiOf(registry, { title: name, version: '1' });
   const [messages, schemas] = [{ ...general.components.messages }, { ...general.components.schemas }];
   const channels: Record<string, Tree> = {};
@@ -24,6 +26,7 @@ export function describeFleetApi({ name, agents, inputs, offers, outputs }: Flee
     addChannel(type, type);
   }
   for (const { type } of inputs) operations[`receive.${type}`] = { action: 'receive', ...on(type) };
+  for (const { type } of actions) operations[`act.${type}`] = { action: 'receive', ...on(type) };
   for (const { type } of outputs) operations[`send.${type}`] = { action: 'send', ...on(type) };
   for (const contract of offers) {
     const { type, result } = contract;

@@ -7,6 +7,9 @@ import type { Receipt } from '../flow/flow.ts';
 import { warnOfConflict } from '../flow/key-conflict.ts';
 import { CLUSTER_RULES, type ClusterOptions } from './cluster/options.ts';
 import { connectInHome, type FleetConnection } from './connection.ts';
+import { type MeshClient, meshOver } from './mesh/api.ts';
+import { gatherThrough } from './mesh/gather-client.ts';
+import type { FleetMesh } from './mesh/types.ts';
 import { aFleetName, stateDirectory } from './names.ts';
 import { subscribe, type SubscribeOptions, type Subscriber } from './subscriptions.ts';
 
@@ -27,6 +30,8 @@ export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 
 export interface FleetClient {
   /** The fleet's name. */
   readonly name: string;
+  /** The fleet's members: coordinated actions and scatter-gather. */
+  readonly mesh: FleetMesh;
   /** Sends a message and resolves once it is durable. A repeated idempotency `key` returns the id of the first message, with `conflict` if that had different data. */
   send<T, I = never>(
     contract: Contract<T, unknown, I>,
@@ -70,9 +75,14 @@ export async function connectFleet(options: ConnectOptions = {}): Promise<FleetC
   return clientOf((await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs)).connection);
 }
 
+export function meshOf(connection: FleetConnection): MeshClient {
+  return meshOver((request, signal) => connection.request(request, signal), gatherThrough(connection));
+}
+
 export function clientOf(connection: FleetConnection): FleetClient {
   const client: FleetClient = {
     name: connection.fleet.name,
+    mesh: meshOf(connection),
     async send(contract, data, key) {
       checkArgument('send', 'contract', contract, aContract);
       checkArgument('send', 'key', key, is.optional(is.string));

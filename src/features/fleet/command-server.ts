@@ -3,6 +3,7 @@ import { InvalidOptionError, SkeinError } from '../../kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index.ts';
 import { FLOW_ROOM } from '../flow/core/index.ts';
 import type { Flow, FlowOutput } from '../flow/index.ts';
+import type { MeshService } from './mesh/service.ts';
 import { socketRequest } from './socket-request.ts';
 import type { OutputLog } from './subscriptions.ts';
 import type { FleetDefinition } from './types.ts';
@@ -18,11 +19,13 @@ export class CommandServer {
   readonly #directory: string;
   readonly #flow: Promise<ServedFlow>;
   readonly #log: OutputLog;
+  readonly #mesh: MeshService;
   readonly #node: Pick<FleetSummary, 'node'>;
   /** Sends that wait for a full queue, by token. A repeat joins the first instead of queueing behind it. */
   readonly #sending = new Map<string, Promise<unknown>>();
 
-  constructor(definition: FleetDefinition, directory: string, flow: Promise<ServedFlow>, log: OutputLog, node?: string) {
+  constructor(definition: FleetDefinition, directory: string, flow: Promise<ServedFlow>, log: OutputLog, mesh: MeshService, node?: string) {
+    this.#mesh = mesh;
     this.#node = node === undefined ? {} : { node };
     this.#definition = definition;
     this.#directory = directory;
@@ -67,15 +70,19 @@ export class CommandServer {
         return fitting(await log.read(request.after, request.wait));
       case 'acknowledge':
         return log.acknowledge(request.name, request.number);
+      case 'mesh':
+      case 'gather':
+        return this.#mesh.answer(request);
       default:
         throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
     }
   }
 
   #summary(): FleetSummary {
-    const { name, inputs, offers, outputs } = this.#definition;
+    const { name, agents, inputs, offers, outputs } = this.#definition;
     const accepts = [...new Set([...inputs, ...offers].map(({ type }) => type))];
-    return { name, pid: process.pid, ...this.#node, accepts, outputs: outputs.map(({ type }) => type) };
+    const actions = [...new Set(agents.flatMap(({ plan }) => plan.actions ?? []).map(({ type }) => type))];
+    return { name, pid: process.pid, ...this.#node, accepts, actions, outputs: outputs.map(({ type }) => type) };
   }
 
   #send(flow: ServedFlow, { type, data, key, token }: Extract<FleetRequest, { op: 'send' }>): Promise<unknown> {

@@ -1,7 +1,7 @@
 /** Fleets: one definition that composes a flow, a memory and a shard, and the clients of a running one. */
 export { describeFleetApi } from './asyncapi.ts';
 export { isFleet } from './brand.ts';
-export { connectFleet, type ConnectOptions, type FleetClient } from './client.ts';
+export { connectFleet, type ConnectOptions, type FleetClient, meshOf } from './client.ts';
 export type { ComposedFleet, FleetServices } from './types.ts';
 export { checkCluster, type CheckClusterOptions, type ClusterCheck } from './cluster/checks.ts';
 export { connectCluster, type ConnectClusterOptions, openDatabase } from './cluster/client.ts';
@@ -34,3 +34,4 @@ export { askNodes, readClusterStatus, readOutlines, type ClusterStatus, type Nod
 export type { SignalState } from './wire.ts';
 export type { AnswerContext, JoinedMesh, JoinMeshOptions } from './mesh/join-types.ts';
 export type { ActCounts, ActOptions, ActResult, FleetMesh, MemberOutcome, MemberSelector, MeshMember } from './mesh/types.ts';
+export { joinMesh } from './mesh/join.ts';

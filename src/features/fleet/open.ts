@@ -7,8 +7,9 @@ import { StoreError } from '../../ports/store.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
 import type { FlowClient } from '../flow/client.ts';
 import { guarded } from '../flow/describe.ts';
-import type { Flow } from '../flow/index.ts';
-import { openFlowWith } from '../flow/open.ts';
+import type { DrainOptions, Flow } from '../flow/index.ts';
+import { DRAIN_MS, openFlowWith } from '../flow/open.ts';
+import { aTimeout } from '../flow/real-time.ts';
 import { recordPath } from './cluster/home.ts';
 import { CLUSTER_RULES } from './cluster/options.ts';
 import { encryptedFields } from './cluster/security/fields.ts';
@@ -17,6 +18,7 @@ import { findFleet } from './connection.ts';
 import { CursorRoom } from './core/index.ts';
 import { FleetMemory } from './fleet-memory.ts';
 import { FleetShard } from './fleet-shard.ts';
+import { MeshService } from './mesh/service.ts';
 import { metricsOf, readinessOf } from './monitoring.ts';
 import { partitionDirectory, stateDirectory } from './names.ts';
 import { LocalOutputLog } from './output-log.ts';
@@ -26,7 +28,7 @@ import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts
 
 export async function startFleet(definition: FleetDefinition, how: OpenFleetOptions): Promise<RunningFleet> {
   const { name } = definition;
-  checkOptions<OpenFleetOptions>(`fleet ${name}: open`, how, { home: is.path, onEvent: is.function, ...CLUSTER_RULES });
+  checkOptions<OpenFleetOptions>(`fleet ${name}: open`, how, { home: is.path, onEvent: is.function, clock: is.function, ...CLUSTER_RULES });
   const home = stateDirectory(`fleet ${name}`, how.home);
   const { store } = how;
   if (store !== undefined) return (await import('./cluster/open.ts')).startClusterFleet(definition, { ...how, store, home });
@@ -49,7 +51,8 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
     opened.promise,
     definition.outputs.map(({ type }) => type),
   );
-  const server = new CommandServer(definition, partitionDirectory(home, name, 0), opened.promise, log);
+  const mesh = new MeshService({ definition, home, calls: client.promise, clock: how.clock, onEvent: report });
+  const server = new CommandServer(definition, partitionDirectory(home, name, 0), opened.promise, log, mesh);
   const telemetry = new Metrics();
   const { options, internals } = definition.compose({ memory, remote: shard });
 
@@ -57,6 +60,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
   let closing: Promise<void> | null = null;
   const closeAll = async (): Promise<void> => {
     stopping.abort();
+    await mesh.close().catch(() => {}); // the flow must close in any case
     await flow?.close();
     log.wake();
     await Promise.all([shard.close(), memory.close()]);
@@ -100,6 +104,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
     );
     opened.resolve(flow);
     if (definition.offers.length > 0) await shard.open();
+    await mesh.open();
   } catch (error) {
     await close();
     throw error;
@@ -112,6 +117,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
     ...methods,
     name,
     home,
+    mesh: mesh.mesh,
     memory: () => memory.open(),
     subscribe: (subscription, subscriber) =>
       subscribe(log, subscription, subscriber).catch((error: unknown) => {
@@ -119,7 +125,9 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
       }),
     metrics: () => metricsOf(running, telemetry, memory.metrics()),
     readiness: () => readinessOf(running, home, name, stopping.signal.aborted),
-    async drain(drainOptions) {
+    async drain(drainOptions = {}) {
+      checkOptions<DrainOptions>('drain', drainOptions, { timeoutMs: aTimeout });
+      const acted = mesh.drain(drainOptions.timeoutMs ?? DRAIN_MS);
       const drained = running.drain(drainOptions);
       // Not before the flow has accepted the options and stopped starting handlers.
       await Promise.race([drained, running.status().catch(() => {})]);
@@ -127,6 +135,7 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
       try {
         return await drained;
       } finally {
+        await acted;
         await close();
       }
     },

@@ -9,6 +9,7 @@ import type { ReplayFlowOptions } from '../flow/replay.ts';
 import type { Embeddings, Memory } from '../memory/index.ts';
 import type { ClusterEvent, ClusterOptions } from './cluster/options.ts';
 import type { Readiness } from './health.ts';
+import type { FleetMesh } from './mesh/types.ts';
 import type { RecallStore } from './recall.ts';
 import type { RemoteCalls } from './remote-calls.ts';
 import type { Schedule, Timetable } from './schedules.ts';
@@ -82,6 +83,8 @@ export interface OpenFleetOptions extends ClusterOptions {
   readonly home?: string;
   /** Called for each event that is worth a log line. */
   readonly onEvent?: (event: FleetEvent) => void;
+  /** @internal The clock of the mesh, in milliseconds with a fraction. It must not go back. */
+  readonly clock?: () => number;
 }
 
 /** Something that happened in a running fleet. */
@@ -91,6 +94,8 @@ export type FleetEvent =
   | { readonly kind: 'output'; readonly number: number; readonly type: string; readonly correlation: string }
   | { readonly kind: 'approval'; readonly request: ApprovalRequest }
   | { readonly kind: 'alert'; readonly alert: Alert }
+  /** A warning about the mesh, for example that a member is quarantined. */
+  | { readonly kind: 'mesh'; readonly detail: string }
   /** The fleet has stopped for good, for example because the disk is full. */
   | { readonly kind: 'crashed'; readonly detail: string };
 
@@ -100,6 +105,8 @@ export interface RunningFleet extends Omit<Flow, 'tell' | 'said'> {
   readonly name: string;
   /** The absolute path of the state directory. */
   readonly home: string;
+  /** The fleet's members: coordinated actions and scatter-gather. */
+  readonly mesh: FleetMesh;
   /** The memory behind `ctx.recall` and `ctx.learn`, for example to seed or erase it. It is closed with the fleet. */
   memory(): Promise<Memory>;
   /**

@@ -12,6 +12,8 @@ import {
   SkeinError,
   TimeoutError,
 } from '../../kernel/index.ts';
+import type { MeshRequest } from './mesh/api.ts';
+import type { GatherWireRequest } from './mesh/gather-wire.ts';
 
 export type { SignalState } from '../flow/core/steps.ts';
 
@@ -21,6 +23,8 @@ export const REQUEST_FOLDER = 'requests';
 
 /** Every request may be repeated: `token` makes a repeat the same request where no key of the caller does. */
 export type FleetRequest =
+  | MeshRequest
+  | GatherWireRequest
   | { readonly op: 'describe' | 'status' }
   | { readonly op: 'send'; readonly type: string; readonly data: unknown; readonly key?: string; readonly token: string }
   | { readonly op: 'result' | 'cancel' | 'signals'; readonly id: string }
@@ -40,6 +44,8 @@ export interface FleetSummary {
   readonly node?: string;
   /** What `send` accepts. */
   readonly accepts: readonly string[];
+  /** What its agents act on. Absent if the fleet runs a version without a mesh. */
+  readonly actions?: readonly string[];
   readonly outputs: readonly string[];
 }
 

@@ -9,8 +9,8 @@ export interface ActionContext {
   readonly type: string;
   /** The id of the operation. It is the same for all of its members. */
   readonly idempotencyKey: string;
-  /** The target time in milliseconds since the epoch, on this process's clock. */
-  readonly at: number;
+  /** The target time in milliseconds since the epoch, on this process's clock. Null until it has been chosen. */
+  readonly at: number | null;
   /** Aborted when the member will not commit, and when its time is up. */
   readonly signal: AbortSignal;
 }
@@ -33,6 +33,8 @@ export interface ActingOptions<A extends readonly Contract[] = readonly Contract
   readonly instances?: number;
   /** Labels by which `act` can choose it. */
   readonly labels?: Readonly<Record<string, string>>;
+  /** A call that blocks the fleet's process for this many milliseconds is interrupted and fails. May be `Infinity`. Default: 5,000. */
+  readonly spinLimitMs?: number;
   /** In a cluster, only nodes with all of these labels run it. Default: every node. */
   readonly placement?: Readonly<Record<string, string>>;
   /** Halt scopes that stop this agent in addition to `agent/<name>`, such as `venue/x`. */

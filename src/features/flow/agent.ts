@@ -210,6 +210,7 @@ const ACTING_RULES = {
   actions: is.required(is.listOf(anAction, 1)),
   instances: is.integer(1, INSTANCES_MAX),
   labels: someLabels,
+  spinLimitMs: is.rule('1 to 3,600,000, or Infinity', (ms) => ms === Infinity || is.number(1, 3_600_000)(ms, '') === null),
   placement: someLabels,
   scopes: RULES.scopes,
 };

@@ -32,7 +32,7 @@ export {
 } from './agent.ts';
 export type { Flow, FlowOptions, FlowOutput } from './flow.ts';
 
-const DRAIN_MS = 30_000;
+export const DRAIN_MS = 30_000;
 const STOP_MS = 2_000; // a host that cannot commit must not keep the flow from closing
 
 /** What `fleet()` adds to the host of a flow. */

@@ -7,10 +7,25 @@ export type MeshClock = () => number;
 /** Node's timers are up to a millisecond early or late, so the last stretch polls between the turns of the event loop. */
 const POLL_MS = 2;
 
-/** Starts at the wall-clock time, and then runs at the monotonic rate. */
+/** `Date.now()` has no fraction, so a smaller difference from it means nothing. */
+const SKEW_MS_MIN = 2;
+
+/** The wall clock, with a fraction. It follows a step forward, and goes on at the monotonic rate after a step back. */
 export function systemClock(): MeshClock {
-  const offset = Date.now() - performance.now();
-  return () => performance.now() + offset;
+  let offset = performance.timeOrigin;
+  offset += wallSkew(() => performance.now() + offset);
+  return () => {
+    const wall = Date.now(); // first, so that a pause between the two readings cannot move the clock ahead
+    const reading = performance.now();
+    if (wall - reading > offset + SKEW_MS_MIN) offset = wall - reading;
+    return reading + offset;
+  };
+}
+
+/** How far the wall clock is ahead of this one. */
+export function wallSkew(clock: MeshClock): number {
+  const [before, wall, after] = [clock(), Date.now(), clock()];
+  return wall > after + SKEW_MS_MIN ? wall - after : wall < before - SKEW_MS_MIN ? wall - before : 0;
 }
 
 /** One pending wake-up. It never fires before its time, and never during `set`. */

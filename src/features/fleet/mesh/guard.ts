@@ -67,6 +67,12 @@ export class MemberGuard {
     };
   }
 
+  /** Changes whenever a halt, the lease or the active policy does. */
+  version(): string {
+    const halts = this.#haltsInForce();
+    return `${typeof halts === 'string' ? halts : [...halts.keys()].join(' ')} ${this.#gates[0]!.policy}`;
+  }
+
   close(): void {
     this.#halts.close();
   }

@@ -12,7 +12,7 @@ export interface JoinMeshOptions<A extends Contracts = Contracts, F extends Cont
   readonly fleet?: string;
   /** The state directory of the fleet, or of a node of its cluster. Default: `SKEIN_HOME`, else the nearest `.skein` upwards. */
   readonly home?: string;
-  /** The names of the members: letters, digits, `.`, `_` and `-`. Each must be unique in the fleet. */
+  /** The names of the members: letters, digits, `.`, `_` and `-`. Each must be unique on its node. */
   readonly members: readonly string[];
   /** Labels by which `act` and `gather` can choose them. */
   readonly labels?: Readonly<Record<string, string>>;

@@ -1,43 +1,39 @@
-/** The durable store of a mesh's operations: a host of its own, with its own ledger, in the state directory or a cluster's database. */
+/** The durable store of an embedded fleet's operations: a host of its own in the state directory, with its own ledger. */
 import { join } from 'node:path';
 import type { Json } from '../../../kernel/index.ts';
 import { hostId } from '../../../platform/host-address.ts';
-import { type HostOptions, openHost } from '../../../platform/open-host.ts';
+import { openHost } from '../../../platform/open-host.ts';
 import { fileBlobs } from '../../../runtime/embedded/index.ts';
 import { loadPayload, storePayload } from '../../flow/payloads.ts';
-import type { OperationStore } from './link.ts';
-import { OPERATION_ROOM, OPERATION_TABLE, OperationRoom, StoreOperation } from './operation-room.ts';
+import type { OperationRecords } from '../../mesh/members/core/index.ts';
+import type { FleetDefinition } from '../types.ts';
+import { ledgerEntry, PARTS } from './ledger-entry.ts';
+import type { MeshLink } from './link.ts';
+import { OPERATION_ROOM, OperationRoom, PART_TABLE, StorePart } from './operation-room.ts';
 
-export const OPERATIONS_REALM = 'actions';
+const REALM = 'actions';
 
-export interface OperationLogOptions extends Pick<HostOptions, 'backend' | 'onFailed' | 'retention' | 'commands'> {
-  readonly home: string;
-  readonly fleet: string;
-}
-
-export interface OperationLog extends OperationStore {
+export interface OperationLog extends Pick<MeshLink, 'store'> {
   close(): Promise<void>;
 }
 
-export function operationDirectory(home: string, fleet: string): string {
-  return join(home, 'hosts', hostId(OPERATIONS_REALM, fleet));
-}
-
-export async function openOperationLog({ fleet, ...options }: OperationLogOptions): Promise<OperationLog> {
+export async function openOperationLog({ name, retention }: FleetDefinition, home: string): Promise<OperationLog> {
   const rooms = [(): OperationRoom => new OperationRoom()];
+  const kept = retention === undefined ? {} : { retention };
   // It starts no effect, so no policy applies to it.
-  const host = await openHost({ ...options, realm: OPERATIONS_REALM, name: fleet, rooms, peers: 'none', policy: null });
-  const blobs = options.backend?.blobs ?? fileBlobs(join(operationDirectory(options.home, fleet), 'blobs'));
-  const get = async (id: string): Promise<Json | null> => {
-    const [found] = await host.read(OPERATION_ROOM, { table: OPERATION_TABLE, keys: [id] });
-    return found === undefined ? null : loadPayload(blobs, found.value, `the operation ${id}`);
-  };
+  const host = await openHost({ home, realm: REALM, name, rooms, peers: 'none', policy: null, ...kept });
+  const blobs = fileBlobs(join(home, 'hosts', hostId(REALM, name), 'blobs'));
   return {
-    get,
-    unfinished: async () => Promise.all(((await host.ask(OPERATION_ROOM, null)) as readonly string[]).map(get)),
-    async put(id, record, how) {
-      const stored = await storePayload(blobs, record, `the operation ${id}`);
-      await host.say(StoreOperation, { id, record: stored, ...how }, { priority: 0 });
+    async store(id, records) {
+      const what = `the operation ${id}`;
+      for (const part of PARTS) {
+        if (records[part] === undefined) continue;
+        const record = await storePayload(blobs, JSON.parse(JSON.stringify(records[part])) as Json, what);
+        await host.say(StorePart, { id, part, record, entry: ledgerEntry(id, part, records) }, { priority: 0 });
+      }
+      const found = await host.read(OPERATION_ROOM, { table: PART_TABLE, keys: PARTS.map((part) => `${part}/${id}`) });
+      const parts = found.map(async ({ key, value }) => [key.slice(0, key.indexOf('/')), await loadPayload(blobs, value, what)]);
+      return Object.fromEntries(await Promise.all(parts)) as OperationRecords;
     },
     close: () => host.close(),
   };

@@ -1,60 +1,63 @@
-/** The actor that stores the coordinated operations of a fleet's mesh, and writes their ledger entries. */
+/** The actor that stores the operations of an embedded fleet's mesh. Each part of an operation is written once, with a ledger entry. */
 import type { Json, Millis } from '../../../kernel/index.ts';
 import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../ports/index.ts';
 import { type Contract, defineContract, Type } from '../../../protocol/index.ts';
 
 export const OPERATION_ROOM = 'operations';
-export const OPERATION_TABLE = 'operation';
+/** Keyed by `<part>/<id>`. */
+export const PART_TABLE = 'part';
 const INDEX_TABLE = 'index';
-const FINISHED_MAX = 10_000; // each has a small index record that is read when the store opens
+const OPERATIONS_MAX = 10_000; // each has a small index record that is read when the store opens
 
-export interface OperationWrite {
+interface PartWrite {
   readonly id: string;
+  readonly part: string;
   readonly record: unknown;
-  readonly isFinished: boolean;
-  readonly entry?: unknown;
+  readonly entry: unknown;
 }
 
-export const StoreOperation: Contract<OperationWrite> = defineContract(
+type Indexed = { readonly order: number; readonly parts: readonly string[] };
+
+export const StorePart: Contract<PartWrite> = defineContract(
   'skein.intent.store-operation.v1',
-  Type.Object({ id: Type.String(), record: Type.Unknown(), isFinished: Type.Boolean(), entry: Type.Optional(Type.Unknown()) }),
+  Type.Object({ id: Type.String(), part: Type.String(), record: Type.Unknown(), entry: Type.Unknown() }),
 );
 
-/** Answers any query with the ids of the unfinished operations. */
-export class OperationRoom implements Room<RoomInput, unknown, readonly string[]> {
+export class OperationRoom implements Room {
   readonly name: string = OPERATION_ROOM;
   readonly recordVersion = 1;
-  readonly contracts: readonly Contract[] = [StoreOperation];
-  readonly coldTables: readonly string[] = [OPERATION_TABLE];
-  readonly #unfinished = new Set<string>();
+  readonly contracts: readonly Contract[] = [StorePart];
+  readonly coldTables: readonly string[] = [PART_TABLE];
   /** Oldest first. */
-  readonly #finished = new Set<string>();
-  #sequence = 0;
+  readonly #index = new Map<string, Indexed>();
+  #order = 0;
 
-  /** An index record holds the position of a finished operation, or 0. */
   load(records: Iterable<StoredRecord>, _now: Millis, _out: Effects): void {
-    for (const { key, value } of [...records].toSorted((a, b) => (a.value as number) - (b.value as number))) {
-      (value === 0 ? this.#unfinished : this.#finished).add(key);
-      this.#sequence = value as number;
+    const all = [...records].map(({ key, value }) => [key, value as Indexed] as const);
+    for (const [id, indexed] of all.toSorted((a, b) => a[1].order - b[1].order)) {
+      this.#index.set(id, indexed);
+      this.#order = indexed.order;
     }
   }
 
   handle(input: RoomInput, _context: Context, out: Effects): void {
     if (input.kind !== 'message') return;
-    const { id, record, isFinished, entry } = input.envelope.data as OperationWrite;
-    if (this.#finished.has(id)) return;
-    out.put(OPERATION_TABLE, id, record as Json);
-    out.put(INDEX_TABLE, id, isFinished ? ++this.#sequence : 0);
-    if (entry !== undefined) out.audit({ kind: 'decision', body: entry as Json });
-    this.#unfinished.delete(id);
-    (isFinished ? this.#finished : this.#unfinished).add(id);
-    if (this.#finished.size <= FINISHED_MAX) return;
-    const oldest = this.#finished.values().next().value!;
-    this.#finished.delete(oldest);
-    for (const table of [OPERATION_TABLE, INDEX_TABLE]) out.put(table, oldest, null);
+    const { id, part, record, entry } = input.envelope.data as PartWrite;
+    const { order, parts } = this.#index.get(id) ?? { order: ++this.#order, parts: [] };
+    if (parts.includes(part)) return;
+    const indexed = { order, parts: [...parts, part] };
+    this.#index.set(id, indexed);
+    out.put(INDEX_TABLE, id, indexed);
+    out.put(PART_TABLE, `${part}/${id}`, record as Json);
+    out.audit({ kind: 'decision', body: entry as Json });
+    if (this.#index.size <= OPERATIONS_MAX) return;
+    const [oldest, { parts: expired }] = this.#index.entries().next().value!;
+    this.#index.delete(oldest);
+    out.put(INDEX_TABLE, oldest, null);
+    for (const one of expired) out.put(PART_TABLE, `${one}/${oldest}`, null);
   }
 
-  query(): readonly string[] {
-    return [...this.#unfinished];
+  query(): null {
+    return null;
   }
 }

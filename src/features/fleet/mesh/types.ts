@@ -1,5 +1,6 @@
 /** The public types of a fleet's mesh: its members, and the actions that they commit at a common time. */
 import type { Contract } from '../../../protocol/index.ts';
+import type { GatherMethod } from './gather-method.ts';
 
 /** The members of a fleet: its agents, and the processes that have joined it. */
 export interface FleetMesh {
@@ -8,9 +9,11 @@ export interface FleetMesh {
    * once the outcome is stored, also if the decision was to abort. Commit is not atomic across members: check `counts`.
    *
    * @throws InvalidDataError if the payload violates the contract, and InvalidOptionError for an invalid option.
-   * @throws SkeinError with the code `no-members` if no member matches.
+   * @throws SkeinError with the code `conflict` if the idempotency key was used with another action or payload.
    */
   act<T, I = never>(contract: Contract<T, unknown, I>, payload: NoInfer<T | I>, options?: ActOptions): Promise<ActResult>;
+  /** Asks every member that offers the contract, and collects the answers until a quorum is reached. */
+  readonly gather: GatherMethod;
   /** Every member, ordered by name. */
   members(): Promise<readonly MeshMember[]>;
   /** Ends the quarantine of these members, or of all. Resolves with the names of those that were quarantined. */
@@ -33,8 +36,12 @@ export interface ActOptions extends MemberSelector {
   readonly quorum?: number;
   /** A commit is inside the window if it is at most this many milliseconds from the target time. Default: 50. */
   readonly windowMs?: number;
-  /** The longest time that members get to prepare, in milliseconds. Default: 30,000. */
+  /** The time limit for preparing without `at`, and for `commit`, in milliseconds. Default: a minute more than is predicted. */
   readonly timeoutMs?: number;
+  /** The time that is allowed for stalls between the decision and the target time, in milliseconds. Default: 100. */
+  readonly marginMs?: number;
+  /** In a cluster, only the members of one node, which then needs no root: this node, or the one that a client asks. Default: false. */
+  readonly local?: boolean;
   /** A repeated key returns the result of the first operation, and nothing runs again. */
   readonly idempotencyKey?: string;
   /** Aborts the operation if it has not been decided yet, and rejects the call with the signal's reason. */
@@ -49,14 +56,16 @@ export interface ActResult {
   readonly type: string;
   /** `commit` if a quorum was prepared in time. */
   readonly decision: 'commit' | 'abort';
-  /** Why the decision was to abort. */
-  readonly reason?: string;
-  /** The target time in milliseconds since the epoch. */
-  readonly at: number;
+  /** Why it was decided so. */
+  readonly reason: string;
+  /** The target time in milliseconds since the epoch. Null if the operation was aborted before it had one. */
+  readonly at: number | null;
   /** The half-width of the window, in milliseconds. */
   readonly windowMs: number;
   /** How many members ended in each way. */
   readonly counts: ActCounts;
+  /** The nodes that did not answer the invitation or did not report. The members of the latter count as `unknown` and are not listed. */
+  readonly unreachable: readonly string[];
   /** The outcome of each invited member, ordered by name. */
   readonly members: readonly MemberOutcome[];
 }
@@ -65,30 +74,40 @@ export interface ActResult {
 export interface ActCounts {
   /** The members that were asked to prepare. */
   readonly invited: number;
-  /** Those that were prepared when the decision was made. */
+  /** Those whose `prepare` is known to have succeeded. */
   readonly prepared: number;
   /** Those whose `commit` succeeded. */
   readonly committed: number;
   /** Those of the committed whose `commit` was called inside the window. */
   readonly insideWindow: number;
-  /** Those that did not commit because the decision was to abort. */
+  /** Those of `insideWindow` whose clock bound is too wide to prove it. */
+  readonly uncertain: number;
+  /** Those that were told to abort, were stopped by a halt or a policy, or left. */
   readonly aborted: number;
   /** Those that were not prepared, or did not have the decision, at the target time. */
   readonly missed: number;
-  /** Those that threw or timed out, or that a halt or a policy stopped. */
+  /** Those whose `prepare` or `commit` threw. */
   readonly failed: number;
-  /** Those whose report was lost. They may have committed. */
+  /** Those whose report was lost, or whose `commit` did not return. They may have committed. */
   readonly unknown: number;
+  /** The members that matched, but were not invited because they are quarantined. */
+  readonly quarantined: number;
 }
 
 /** What one member did in an operation. */
 export interface MemberOutcome {
   /** The member's name. */
   readonly name: string;
+  /** Its node. Null in an embedded fleet, and for a requested name that no member has. */
+  readonly node: string | null;
   /** As in `ActCounts`. */
   readonly outcome: 'committed' | 'aborted' | 'missed' | 'failed' | 'unknown';
   /** How many milliseconds after the target time its `commit` was called, on its own clock. */
   readonly lateMs?: number;
+  /** The largest possible error of `lateMs`. */
+  readonly clockBoundMs?: number;
+  /** How many milliseconds its `prepare` took, if it succeeded. */
+  readonly prepareMs?: number;
   /** Why it did not commit. */
   readonly reason?: string;
 }

@@ -1,0 +1,60 @@
+/** Runs the instances of one acting agent in the process of its fleet. */
+import { randomUUID } from 'node:crypto';
+import type { Acting } from '../../flow/actions.ts';
+import { type HostEffect, type HostInput, MemberHost } from '../../mesh/members/core/index.ts';
+import { Driver } from './driver.ts';
+import { AGENT_LABEL } from './member-info.ts';
+import { Runner } from './runner.ts';
+import type { Sector } from './sector.ts';
+
+const SPIN_LIMIT_MS = 5_000;
+
+export interface AgentHost {
+  /** Resolves once the coordinator has the instances. */
+  readonly joined: Promise<void>;
+  close(): Promise<void>;
+}
+
+export function hostAgent(sector: Sector, agent: string, acting: Acting, node: string | null): AgentHost {
+  const { handlers, actions, instances, spinLimitMs = SPIN_LIMIT_MS } = acting;
+  const { clock, guard } = sector;
+  const warn = (detail: string): void => sector.warn(detail);
+  const joined = Promise.withResolvers<void>();
+  let awaited = instances ?? 1;
+  const runner = new Runner({
+    handlers,
+    actions,
+    clock,
+    spinLimitMs,
+    warn,
+    report: (input) => driver.handle(input),
+    vetoOf({ id, action, payload }) {
+      const reason = guard.vetoOf({ id, type: action, payload })(agent);
+      return () => reason;
+    },
+  });
+  const perform = (effect: HostEffect): void => {
+    if (effect.type === 'send') link.send(effect.frame);
+    else if ('operation' in effect) runner.perform(effect);
+    else if ((awaited -= effect.names.length) <= 0) joined.resolve();
+  };
+  const driver: Driver<HostInput, HostEffect> = new Driver(new MemberHost({ incarnation: randomUUID() }), clock, perform, 'exact');
+  const link = sector.attach({
+    receive: (frame) => driver.handle({ type: 'frame', frame }),
+    dropped: (reason) => joined.reject(new Error(`the agent ${agent} cannot join the mesh: ${reason}`)),
+  });
+  const spec = { actions: actions.map(({ type }) => type), labels: { ...sector.labels, ...acting.labels, [AGENT_LABEL]: agent } };
+  for (let number = 1; number <= (instances ?? 1); number += 1) {
+    const name = `${agent}${instances === undefined ? '' : `.${number}`}${node === null ? '' : `@${node}`}`;
+    driver.handle({ type: 'join', member: { name, ...spec } });
+  }
+  return {
+    joined: joined.promise,
+    close() {
+      joined.resolve();
+      driver.close();
+      link.detach();
+      return runner.close('the fleet is stopping');
+    },
+  };
+}

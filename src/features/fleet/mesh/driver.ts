@@ -1,0 +1,44 @@
+/** Runs one of the mesh's state machines in real time: it polls once after a burst of inputs, and at the machine's next deadline. */
+import type { Machine } from '../../mesh/members/core/index.ts';
+import { Alarm, type MeshClock } from './alarm.ts';
+
+export class Driver<Input, Effect> {
+  readonly #machine: Machine<Input, Effect>;
+  readonly #clock: MeshClock;
+  readonly #perform: (effect: Effect) => void;
+  readonly #alarm: Alarm;
+  #isClosed = false;
+
+  /** `exact` is for a machine that commits. */
+  constructor(
+    machine: Machine<Input, Effect>,
+    clock: MeshClock,
+    perform: (effect: Effect) => void,
+    precision: 'exact' | 'coarse' = 'coarse',
+  ) {
+    this.#machine = machine;
+    this.#clock = clock;
+    this.#perform = perform;
+    this.#alarm = new Alarm(clock, () => this.poll(), precision);
+    this.#alarm.set(-Infinity);
+  }
+
+  handle(input: Input): void {
+    if (this.#isClosed) return;
+    this.#machine.handle(input, this.#clock());
+    this.#alarm.set(-Infinity);
+  }
+
+  poll(): void {
+    if (this.#isClosed) return;
+    const effects = this.#machine.poll(this.#clock());
+    const next = this.#machine.wakeAt();
+    this.#alarm.set(next === Infinity ? null : next); // first, because an effect may bring an input
+    for (const effect of effects) if (!this.#isClosed) this.#perform(effect);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#alarm.set(null);
+  }
+}

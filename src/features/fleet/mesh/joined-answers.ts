@@ -1,0 +1,45 @@
+/** Answers the requests of gathers for the members of a joined process. */
+import { CancelledError, messageOf } from '../../../kernel/index.ts';
+import { acceptPayload } from '../../flow/payloads.ts';
+import type { JoinMeshOptions } from './join-types.ts';
+import type { AskLine, ClientLine } from './member-lines.ts';
+import { frozen, received } from './runner.ts';
+
+export class JoinedAnswers {
+  readonly #options: Pick<JoinMeshOptions, 'offers' | 'answer'>;
+  readonly #send: (line: ClientLine) => void;
+  /** By the number of the call, which is unique on one connection. */
+  readonly #open = new Map<number, AbortController>();
+
+  constructor(options: Pick<JoinMeshOptions, 'offers' | 'answer'>, send: (line: ClientLine) => void) {
+    this.#options = options;
+    this.#send = send;
+  }
+
+  ask({ id, contract: type, payload, calls }: AskLine): void {
+    const contract = this.#options.offers?.find((one) => one.type === type);
+    let data: unknown;
+    for (const { call, member } of calls) {
+      const controller = new AbortController();
+      this.#open.set(call, controller);
+      const ctx = { member, type, idempotencyKey: id, signal: controller.signal };
+      const work = async (): Promise<ClientLine> => {
+        const answer = await this.#options.answer!((data ??= frozen(received(contract, payload))), ctx);
+        // The fleet and the caller parse it. Parsing here too would apply a transformation once more.
+        return { type: 'answer', call, value: acceptPayload(answer ?? null, `the answer of ${member}`) };
+      };
+      void work()
+        .catch((error: unknown): ClientLine => ({ type: 'answer', call, error: messageOf(error) }))
+        .then((line) => !controller.signal.aborted && this.#open.delete(call) && this.#send(line));
+    }
+  }
+
+  cancel(call: number): void {
+    this.#open.get(call)?.abort(new CancelledError('the answer is no longer needed'));
+    this.#open.delete(call);
+  }
+
+  cancelAll(): void {
+    for (const call of this.#open.keys()) this.cancel(call);
+  }
+}

@@ -1,0 +1,191 @@
+/** The members of one `joinMesh` call: their member host, which commits on this process's clock, and its connection to the node. */
+import { randomUUID } from 'node:crypto';
+import { connect, type Socket } from 'node:net';
+import { messageOf, SkeinError, TIMER_MS_MAX } from '../../../kernel/index.ts';
+import { guarded } from '../../flow/describe.ts';
+import { type HostEffect, type HostInput, MemberHost } from '../../mesh/members/core/index.ts';
+import { systemClock } from './alarm.ts';
+import { Driver } from './driver.ts';
+import type { JoinedMesh, JoinMeshOptions } from './join-types.ts';
+import { JoinedAnswers } from './joined-answers.ts';
+import { readLines, writeLine } from './lines.ts';
+import { offerLabels } from './member-info.ts';
+import { type ClientLine, FRAMES_VERSION, type NodeLine, reservedAmong, takenText } from './member-lines.ts';
+import { Runner } from './runner.ts';
+
+const RETRY_MS = 200;
+/** How long leaving waits for a node that does not close its side. */
+const LEAVE_MS = 2_000;
+
+export class JoinedProcess {
+  readonly #options: JoinMeshOptions;
+  readonly #locate: () => string | number;
+  readonly #id = randomUUID();
+  readonly #driver: Driver<HostInput, HostEffect>;
+  readonly #runner: Runner;
+  readonly #answers: JoinedAnswers;
+  readonly #onError: (error: Error) => void;
+  /** By run, then by member. */
+  readonly #vetoes = new Map<string, Map<string, string>>();
+  /** Null once all members have joined for the first time. */
+  #starting: PromiseWithResolvers<void> | null = Promise.withResolvers();
+  #socket: Socket | null = null;
+  #isWelcome = false;
+  /** How many members the node has neither accepted nor refused on this connection. */
+  #unanswered = Infinity;
+  /** The labels that the members were declared with, as JSON. */
+  #declared = '';
+  readonly #taken = new Set<string>();
+  #problem = 'it has not answered';
+  #retry: NodeJS.Timeout | undefined;
+  #leaving: Promise<void> | null = null;
+
+  constructor(options: JoinMeshOptions, locate: () => string | number) {
+    const { clock = systemClock(), actions = [] } = options;
+    this.#options = options;
+    this.#locate = locate;
+    this.#onError = guarded('onError of joinMesh', options.onError) ?? ((error) => process.emitWarning(error.message, 'SkeinWarning'));
+    this.#driver = new Driver(new MemberHost({ incarnation: this.#id }), clock, (effect) => this.#perform(effect), 'exact');
+    this.#answers = new JoinedAnswers(options, (line) => this.#send(line));
+    this.#runner = new Runner({
+      handlers: { commit() {}, ...options },
+      actions,
+      clock,
+      spinLimitMs: Infinity,
+      vetoOf: ({ run }) => (member) => this.#vetoes.get(run)?.get(member) ?? null,
+      report: (input) => this.#driver.handle(input),
+      warn: (detail) => this.#onError(new Error(detail)),
+    });
+  }
+
+  async start(timeoutMs: number): Promise<JoinedMesh> {
+    const { promise, reject } = this.#starting!;
+    const expire = (): void => reject(new SkeinError('not-running', `cannot join the mesh: ${this.#problem}`, { retryable: true }));
+    const timer = setTimeout(expire, Math.min(timeoutMs, TIMER_MS_MAX));
+    this.#connect();
+    try {
+      await promise;
+    } catch (error) {
+      await this.#leave();
+      throw error;
+    } finally {
+      clearTimeout(timer);
+    }
+    this.#starting = null;
+    const isConnected = (): boolean => this.#unanswered <= 0 && this.#leaving === null;
+    return {
+      get isConnected() {
+        return isConnected();
+      },
+      leave: () => this.#leave(),
+    };
+  }
+
+  #connect(): void {
+    let address: string | number;
+    try {
+      address = this.#locate();
+    } catch (error) {
+      return this.#lost(problemOf(error));
+    }
+    const socket = (this.#socket = connect(typeof address === 'string' ? { path: address } : { host: '127.0.0.1', port: address, noDelay: true }));
+    this.#problem = 'it has not answered';
+    socket.on('error', (error) => (this.#problem = problemOf(error))).once('close', () => this.#lost(this.#problem));
+    this.#send({ type: 'hello', version: FRAMES_VERSION, host: this.#id });
+    readLines(socket, (text) => {
+      let line: NodeLine;
+      try {
+        line = JSON.parse(text ?? '') as NodeLine;
+      } catch {
+        return void socket.destroy(new Error('the node sent an invalid line'));
+      }
+      this.#receive(line);
+    });
+  }
+
+  #lost(problem: string): void {
+    const wasWelcome = this.#isWelcome;
+    [this.#socket, this.#isWelcome, this.#unanswered, this.#problem] = [null, false, Infinity, problem];
+    if (this.#leaving !== null) return;
+    this.#retry = setTimeout(() => this.#connect(), RETRY_MS);
+    if (!wasWelcome) return;
+    this.#answers.cancelAll();
+    this.#driver.handle({ type: 'closed' });
+    if (this.#starting === null) this.#onError(new SkeinError('closed', 'the connection to the mesh was lost; reconnecting', { retryable: true }));
+  }
+
+  #receive(line: NodeLine): void {
+    if (line.type === 'frame') this.#driver.handle(line);
+    else if (line.type === 'welcome') this.#declare(line.labels, line.reserved);
+    else if (line.type === 'ask' && this.#leaving === null) this.#answers.ask(line);
+    else if (line.type === 'cancel') this.#answers.cancel(line.call);
+    else if (line.type === 'error') this.#fail(new SkeinError(line.code, `the node of the mesh says: ${line.message}`));
+    else if (line.type === 'veto') {
+      const vetoes = this.#vetoes.get(line.run) ?? new Map<string, string>();
+      this.#vetoes.set(line.run, vetoes);
+      for (const name of line.members) vetoes.set(name, line.reason);
+    }
+  }
+
+  /** The member host joins its members again by itself. A node that has restarted may have other labels, though. */
+  #declare(nodeLabels: Readonly<Record<string, string>>, agents: readonly string[]): void {
+    const { members, actions = [], offers = [], idempotent = false } = this.#options;
+    const labels = { ...nodeLabels, ...this.#options.labels, ...offerLabels(this.#id, offers.map(({ type }) => type), idempotent) };
+    const [before, now] = [this.#declared, JSON.stringify(labels)];
+    const reserved = reservedAmong(members, agents);
+    if (reserved.length > 0) this.#fail(new SkeinError('name-taken', takenText(reserved)));
+    if (reserved.length > 0 && this.#starting !== null) return;
+    [this.#declared, this.#isWelcome, this.#unanswered] = [now, true, members.length];
+    if (before !== '' && before !== now) for (const name of members) this.#driver.handle({ type: 'leave', name });
+    const spec = { actions: actions.map(({ type }) => type), labels };
+    for (const name of before === now ? this.#taken : members) this.#driver.handle({ type: 'join', member: { name, ...spec } });
+    this.#taken.clear();
+    this.#driver.handle({ type: 'closed' }); // makes it connect now
+  }
+
+  #perform(effect: HostEffect): void {
+    if (effect.type === 'send') {
+      if (this.#isWelcome) this.#send({ type: 'frame', frame: effect.frame });
+    } else if ('operation' in effect) {
+      this.#runner.perform(effect);
+      if (effect.type === 'finished') this.#vetoes.delete(effect.operation.run);
+    } else {
+      if (effect.type === 'name-taken') {
+        for (const name of effect.names) this.#taken.add(name);
+        this.#fail(new SkeinError('name-taken', takenText(effect.names)));
+      }
+      if ((this.#unanswered -= effect.names.length) <= 0) this.#starting?.resolve();
+    }
+  }
+
+  #fail(error: Error): void {
+    if (this.#starting === null) this.#onError(error);
+    else this.#starting.reject(error);
+  }
+
+  #send(line: ClientLine): void {
+    if (this.#socket !== null) writeLine(this.#socket, line);
+  }
+
+  #leave(): Promise<void> {
+    return (this.#leaving ??= (async (): Promise<void> => {
+      clearTimeout(this.#retry);
+      this.#answers.cancelAll();
+      await Promise.resolve(); // `commit` may be the caller
+      for (const name of this.#options.members) this.#driver.handle({ type: 'leave', name });
+      this.#driver.poll();
+      await this.#runner.close('its process has left the mesh');
+      this.#driver.poll(); // the last reports
+      this.#driver.close();
+      const socket = this.#socket;
+      if (socket === null) return;
+      socket.setTimeout(LEAVE_MS, () => socket.destroy());
+      await new Promise((resolve) => socket.once('close', resolve).end());
+    })());
+  }
+}
+
+function problemOf(error: unknown): string {
+  const { code } = error as NodeJS.ErrnoException;
+  return code === 'ENOENT' || code === 'ECONNREFUSED' ? `the fleet is not running (${messageOf(error)})` : messageOf(error);
+}

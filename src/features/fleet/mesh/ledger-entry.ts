@@ -1,0 +1,14 @@
+/** The ledger entry for each stored part of an operation. The outcomes of the members may be many, so it has their hash. */
+import { canonicalJson, copyJson, type Json, sha256Hex } from '../../../kernel/index.ts';
+import type { OperationRecords } from '../../mesh/members/core/index.ts';
+
+export const PARTS = ['begin', 'decision', 'result'] as const;
+
+/** `records` must have the part. */
+export function ledgerEntry(id: string, part: keyof OperationRecords, { begin, decision, result }: OperationRecords): Json {
+  const entry = (fields: object): Json => copyJson({ operation: id, part, ...fields }, 'a ledger entry');
+  if (part === 'begin') return entry({ action: begin!.action, digest: begin!.digest, sectors: begin!.sectors });
+  if (part === 'decision') return entry({ decision: decision!.decision, at: decision!.at, reason: decision!.reason });
+  const { members, ...summary } = result!;
+  return entry({ ...summary, membersSha256: sha256Hex(canonicalJson(JSON.parse(JSON.stringify(members)) as Json)) });
+}

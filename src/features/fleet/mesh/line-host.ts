@@ -1,0 +1,131 @@
+/** The member host of a connection that speaks the plain line protocol. It runs in the node, so that a client needs little logic. */
+import { randomUUID } from 'node:crypto';
+import { type HostEffect, type HostInput, MemberHost } from '../../mesh/members/core/index.ts';
+import { wallSkew } from './alarm.ts';
+import { Driver } from './driver.ts';
+import { offerLabels } from './member-info.ts';
+import { type JoinLine, type NodeLine, type ReportLine, reservedAmong, takenText } from './member-lines.ts';
+import { brief } from './runner.ts';
+import type { AttachedHost, HostLink, Sector } from './sector.ts';
+import { VetoWatch } from './veto-watch.ts';
+
+interface Run {
+  /** The last step that the client was told to take, for the members that have not ended. */
+  readonly told: Map<string, 'prepare' | 'commit'>;
+  readonly vetoes: Map<string, string>;
+}
+
+export class LineHost {
+  readonly #sector: Sector;
+  readonly #id: string;
+  readonly #send: (line: NodeLine) => void;
+  readonly #driver: Driver<HostInput, HostEffect>;
+  readonly #link: HostLink;
+  readonly #watch: VetoWatch;
+  readonly #names = new Set<string>();
+  readonly #runs = new Map<string, Run>();
+
+  constructor(sector: Sector, id: string, send: (line: NodeLine) => void, dropped: AttachedHost['dropped']) {
+    this.#sector = sector;
+    this.#id = id;
+    this.#send = send;
+    // The client hears the decision at once, and waits for the target time on its own clock.
+    const machine = new MemberHost({ incarnation: randomUUID(), commitLeadMs: Infinity });
+    this.#driver = new Driver(machine, sector.clock, (effect) => this.#perform(effect));
+    this.#link = sector.attach({ receive: (frame) => this.#driver.handle({ type: 'frame', frame }), dropped });
+    this.#watch = new VetoWatch(sector.guard, sector.clock, (run, names, reason) => this.#veto(run, names, reason));
+  }
+
+  join({ members, actions = [], offers = [], labels, idempotent = false }: JoinLine): void {
+    const spec = { actions, labels: { ...this.#sector.labels, ...labels, ...offerLabels(this.#id, offers, idempotent) } };
+    const reserved = new Set(reservedAmong(members, this.#sector.agents));
+    const taken: string[] = [];
+    for (const name of members)
+      if (reserved.has(name) || this.#names.has(name)) taken.push(name);
+      else {
+        this.#names.add(name);
+        this.#driver.handle({ type: 'join', member: { name, ...spec } });
+      }
+    if (taken.length > 0) this.#send(nameTaken(taken));
+  }
+
+  leave(names: readonly string[]): void {
+    for (const name of names) if (this.#names.delete(name)) this.#driver.handle({ type: 'leave', name });
+  }
+
+  /** A report that does not fit what the member was told is ignored: it may have crossed an `abort`. */
+  report(line: ReportLine): void {
+    const { run, member: name } = line;
+    const { told, vetoes } = this.#runs.get(run) ?? {};
+    const step = told?.get(name);
+    const handle = (input: HostInput): void => this.#driver.handle(input);
+    if (step === 'prepare') {
+      if (line.type === 'prepared') handle({ type: 'prepared', run, name });
+      if (line.type === 'failed') handle({ type: 'threw', run, name, reason: brief(line.error) });
+      if (line.type === 'aborted' && told!.delete(name)) handle({ type: 'aborted', run, name });
+    } else if (step === 'commit' && line.type !== 'prepared') {
+      const { clock } = this.#sector;
+      const calledAt = 'at' in line ? line.at - wallSkew(clock) : clock();
+      told!.delete(name);
+      if (line.type === 'committed') handle({ type: 'committed', run, name, calledAt });
+      else if (line.type === 'failed') handle({ type: 'threw', run, name, reason: brief(line.error), calledAt });
+      else if (line.type === 'aborted') handle({ type: 'refused', run, name, reason: vetoes!.get(name) ?? 'it declined to commit' });
+      else handle({ type: 'refused', run, name, reason: 'the decision reached it after the target time', missed: true });
+    }
+  }
+
+  close(): void {
+    this.#driver.poll(); // sends the last reports
+    this.#driver.close();
+    this.#watch.close();
+    this.#link.detach();
+  }
+
+  #perform(effect: HostEffect): void {
+    if (effect.type === 'send') return this.#link.send(effect.frame);
+    if (effect.type === 'joined') return this.#send({ type: 'joined', members: effect.names });
+    if (effect.type === 'name-taken') {
+      for (const name of effect.names) this.#names.delete(name);
+      return this.#send(nameTaken(effect.names));
+    }
+    const { run, id, action: contract, payload } = effect.operation;
+    if (!this.#runs.has(run)) this.#runs.set(run, { told: new Map(), vetoes: new Map() });
+    const { told, vetoes } = this.#runs.get(run)!;
+    const skew = wallSkew(this.#sector.clock);
+    if (effect.type === 'finished') {
+      this.#runs.delete(run);
+      this.#watch.endAt(run, -Infinity);
+    } else if (effect.type === 'abort') {
+      const members = effect.names.filter((name) => told.has(name));
+      if (members.length > 0) this.#send({ type: 'abort', run, members, reason: effect.reason });
+      for (const name of effect.names) if (!told.has(name)) this.#driver.handle({ type: 'aborted', run, name });
+    } else if (effect.type === 'commit') {
+      const members = this.#watch.check(run, effect.names);
+      for (const name of members) told.set(name, 'commit');
+      if (members.length > 0) this.#send({ type: 'commit', run, members, at: effect.at + skew });
+      for (const name of effect.names) if (vetoes.has(name)) this.#refuse(run, name, vetoes.get(name)!);
+    } else {
+      const members = this.#watch.add(run, { id, type: contract, payload }, effect.names, Infinity);
+      for (const name of members) told.set(name, 'prepare');
+      const at = effect.at === null ? null : effect.at + skew;
+      if (members.length > 0) this.#send({ type: 'prepare', run, id, contract, payload, members, at });
+    }
+  }
+
+  #veto(run: string, names: readonly string[], reason: string): void {
+    const { told, vetoes } = this.#runs.get(run) ?? {};
+    for (const name of names) vetoes?.set(name, reason);
+    // Only the client knows whether this comes in time.
+    const members = names.filter((name) => told?.get(name) === 'commit');
+    if (members.length > 0) this.#send({ type: 'abort', run, members, reason });
+    for (const name of names) if (told?.get(name) !== 'commit') this.#refuse(run, name, reason);
+  }
+
+  #refuse(run: string, name: string, reason: string): void {
+    this.#driver.handle({ type: 'refused', run, name, reason: brief(reason) });
+  }
+}
+
+function nameTaken(members: readonly string[]): NodeLine {
+  return { type: 'error', code: 'name-taken', message: takenText(members), members };
+}

@@ -1,0 +1,119 @@
+/** The node's side of one connection to its member socket. Nothing that a client sends affects another connection. */
+import { randomUUID } from 'node:crypto';
+import type { Socket } from 'node:net';
+import { InvalidDataError, type Json, messageOf } from '../../../kernel/index.ts';
+import type { Frame, SectorToHost } from '../../mesh/members/core/index.ts';
+import type { Deed } from './guard.ts';
+import { LineHost } from './line-host.ts';
+import { LINE_BYTES_MAX, readLines, writeLine } from './lines.ts';
+import { type AskLine, type ClientLine, type NodeLine, parseClientLine } from './member-lines.ts';
+import type { HostLink, Sector } from './sector.ts';
+import { VetoWatch } from './veto-watch.ts';
+
+const UNREAD_BYTES_MAX = 8 * LINE_BYTES_MAX;
+/** A member may be late, and a veto is still of use then. */
+const WATCH_AFTER_MS = 1_000;
+
+export class MemberConnection {
+  /** The value of `HOST_LABEL` of its members. */
+  id: string = randomUUID();
+  readonly #socket: Socket;
+  readonly #sector: Sector;
+  /** A client has one or the other: `joinMesh` runs its own member host, and exchanges frames. */
+  #lines: LineHost | null = null;
+  #frames: { readonly link: HostLink; readonly watch: VetoWatch } | null = null;
+  readonly #calls = new Map<number, { resolve(value: unknown): void; reject(error: Error): void }>();
+  #lastCall = 0;
+  #batch: AskLine | null = null;
+
+  constructor(socket: Socket, sector: Sector) {
+    this.#socket = socket;
+    this.#sector = sector;
+    socket.once('close', () => this.#closed());
+    readLines(socket, (text) => {
+      if (text === null) return this.#send({ type: 'error', code: 'line-too-long', message: `a line must be at most ${LINE_BYTES_MAX} bytes` });
+      try {
+        this.#receive(parseClientLine(text));
+      } catch (error) {
+        this.#send({ type: 'error', code: 'invalid-line', message: messageOf(error) });
+      }
+    });
+  }
+
+  /** The calls of one gather that are made in one tick share a line. */
+  ask(member: string, { id, type, payload }: Deed, signal: AbortSignal): Promise<unknown> {
+    const call = ++this.#lastCall;
+    if (this.#batch?.id !== id) {
+      const batch: AskLine = (this.#batch = { type: 'ask', id, contract: type, payload, calls: [] });
+      queueMicrotask(() => {
+        this.#batch = null;
+        this.#send(batch);
+      });
+    }
+    this.#batch.calls.push({ call, member });
+    return new Promise((resolve, reject) => {
+      this.#calls.set(call, { resolve, reject });
+      signal.addEventListener('abort', () => {
+        if (this.#calls.delete(call)) queueMicrotask(() => this.#send({ type: 'cancel', call }));
+        reject(signal.reason);
+      });
+    });
+  }
+
+  #receive(line: ClientLine): void {
+    if (line.type === 'answer') return this.#answered(line.call, line.value ?? null, line.error);
+    if (line.type === 'hello' && this.#lines === null && this.#frames === null) return this.#welcome(line.host);
+    if (line.type === 'frame' && this.#frames !== null) return this.#frames.link.send(line.frame);
+    if (line.type === 'hello' || line.type === 'frame' || this.#frames !== null)
+      throw new InvalidDataError(`a ${line.type} line is not expected on this connection`);
+    this.#lines ??= new LineHost(this.#sector, this.id, (sent) => this.#send(sent), (reason) => this.#drop(reason));
+    if (line.type === 'join') this.#lines.join(line);
+    else if (line.type === 'leave') this.#lines.leave(line.members);
+    else this.#lines.report(line);
+  }
+
+  #answered(call: number, value: Json, error: string | undefined): void {
+    const waiting = this.#calls.get(call);
+    this.#calls.delete(call);
+    if (error === undefined) waiting?.resolve(value);
+    else waiting?.reject(new Error(error));
+  }
+
+  #welcome(host: string): void {
+    const { guard, clock, labels, agents } = this.#sector;
+    const watch = new VetoWatch(guard, clock, (run, members, reason) => this.#send({ type: 'veto', run, members, reason }));
+    const receive = (frame: Frame): void => {
+      const message = frame.message as SectorToHost | undefined;
+      // A veto goes ahead of the frame that it concerns.
+      if (message?.type === 'prepare')
+        watch.add(message.run, { id: message.id, type: message.action, payload: message.payload }, message.members, message.expiresAt);
+      if (message?.type === 'decide') {
+        if (message.decision === 'commit') watch.check(message.run);
+        watch.endAt(message.run, message.decision === 'commit' ? message.at! + WATCH_AFTER_MS : -Infinity);
+      }
+      this.#send({ type: 'frame', frame });
+    };
+    this.id = host;
+    this.#frames = { watch, link: this.#sector.attach({ receive, dropped: (reason) => this.#drop(reason) }) };
+    this.#send({ type: 'welcome', labels, reserved: agents });
+  }
+
+  #send(line: NodeLine): void {
+    if (this.#socket.writableLength <= UNREAD_BYTES_MAX) return writeLine(this.#socket, line);
+    if (!this.#socket.destroyed) this.#sector.warn('a process of the mesh was disconnected, because it does not read its socket');
+    this.#socket.destroy();
+  }
+
+  #drop(reason: string): void {
+    this.#send({ type: 'error', code: 'invalid-line', message: reason });
+    this.#socket.destroySoon();
+  }
+
+  #closed(): void {
+    this.#lines?.close();
+    this.#frames?.watch.close();
+    this.#frames?.link.detach();
+    for (const waiting of this.#calls.values()) waiting.reject(new Error('its process has left the mesh'));
+    this.#calls.clear();
+  }
+}

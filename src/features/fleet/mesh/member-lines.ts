@@ -1,0 +1,111 @@
+/** The lines of a node's member socket. docs/reference/member-protocol.md describes all but those that only `joinMesh` uses. */
+import { checkOptions, InvalidDataError, is, isPlainObject, type Json, type OptionRule, type OptionRules } from '../../../kernel/index.ts';
+import { someLabels } from '../../flow/agent.ts';
+import type { Frame } from '../../mesh/members/core/index.ts';
+
+/** The version of what `joinMesh` and a node exchange. */
+export const FRAMES_VERSION = 1;
+
+type Names = readonly string[];
+
+export interface JoinLine {
+  readonly type: 'join';
+  readonly members: Names;
+  readonly actions?: Names;
+  readonly offers?: Names;
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly idempotent?: boolean;
+}
+
+export type ReportLine = { readonly run: string; readonly member: string } & (
+  | { readonly type: 'prepared' | 'aborted' | 'missed' }
+  | { readonly type: 'committed'; readonly at: number }
+  | { readonly type: 'failed'; readonly error: string; readonly at?: number }
+);
+
+export type ClientLine =
+  | JoinLine
+  | ReportLine
+  | { readonly type: 'leave'; readonly members: Names }
+  | { readonly type: 'answer'; readonly call: number; readonly value?: Json; readonly error?: string }
+  | { readonly type: 'hello'; readonly version: number; readonly host: string }
+  | { readonly type: 'frame'; readonly frame: Frame };
+
+export interface AskLine {
+  readonly type: 'ask';
+  readonly id: string;
+  readonly contract: string;
+  readonly payload: Json;
+  readonly calls: { readonly call: number; readonly member: string }[];
+}
+
+export type NodeLine =
+  | { readonly type: 'joined'; readonly members: Names }
+  | { readonly type: 'error'; readonly code: string; readonly message: string; readonly members?: Names }
+  | {
+      readonly type: 'prepare';
+      readonly run: string;
+      readonly id: string;
+      readonly contract: string;
+      readonly payload: Json;
+      readonly members: Names;
+      readonly at: number | null;
+    }
+  | { readonly type: 'commit'; readonly run: string; readonly members: Names; readonly at: number }
+  | { readonly type: 'abort' | 'veto'; readonly run: string; readonly members: Names; readonly reason: string }
+  | AskLine
+  | { readonly type: 'cancel'; readonly call: number }
+  | { readonly type: 'welcome'; readonly labels: Readonly<Record<string, string>>; readonly reserved: Names }
+  | { readonly type: 'frame'; readonly frame: Frame };
+
+export const someMemberNames: OptionRule = is.listOf(
+  is.matching(/^[A-Za-z0-9][\w.-]{0,127}$/, 'at most 128 letters, digits, ".", "_" and "-", starting with a letter or digit'),
+  1,
+);
+export const aContractType: OptionRule = is.matching(
+  /^[a-z][a-z0-9-]*\.[a-z]+\.[a-z][a-z0-9-]*\.v\d{1,9}$/,
+  'the type of a contract, such as app.intent.switch.v1',
+);
+/** Also accepts none. */
+export const anyLabels: OptionRule = (value, name) =>
+  isPlainObject(value) && Object.keys(value).length === 0 ? null : someLabels(value, name);
+
+const report = { run: is.required(is.text), member: is.required(is.text) };
+const RULES: Readonly<Record<ClientLine['type'], OptionRules>> = {
+  join: {
+    members: is.required(someMemberNames),
+    actions: is.listOf(aContractType),
+    offers: is.listOf(aContractType),
+    labels: anyLabels,
+    idempotent: is.boolean,
+  },
+  leave: { members: is.required(someMemberNames) },
+  prepared: report,
+  aborted: report,
+  missed: report,
+  committed: { ...report, at: is.required(is.number(0, 1e15)) },
+  failed: { ...report, error: is.required(is.string), at: is.number(0, 1e15) },
+  answer: { call: is.required(is.integer(0)), value: is.anything, error: is.string },
+  hello: { version: is.required(is.oneOf(FRAMES_VERSION)), host: is.required(is.text) },
+  frame: { frame: is.required(is.object) },
+};
+
+/** Throws an error that says what is wrong with the line. */
+export function parseClientLine(text: string): ClientLine {
+  const line: unknown = JSON.parse(text);
+  const { type, ...fields } = isPlainObject(line) ? line : { type: undefined };
+  if (typeof type !== 'string' || !Object.hasOwn(RULES, type))
+    throw new InvalidDataError('a line must be an object whose "type" is join, leave, prepared, committed, failed, missed, aborted or answer');
+  checkOptions(type, fields, RULES[type as ClientLine['type']]);
+  return line as ClientLine;
+}
+
+/** The names that a joined member may not have: those of the fleet's agents, and of their instances. */
+export function reservedAmong(names: Names, agents: Names): string[] {
+  return names.filter((name) => agents.includes(name.replace(/\.\d+$/, '')));
+}
+
+export function takenText(names: readonly string[]): string {
+  const more = names.length > 1 ? ` (and ${names.length - 1} more)` : '';
+  return `the name ${names[0]}${more} is taken by an agent of the fleet or by another member of this node`;
+}

@@ -1,0 +1,249 @@
+/** The mesh in the process of a fleet or node: its coordinator, the hosts of its acting agents, and the processes that have joined. */
+import { randomUUID } from 'node:crypto';
+import type { Socket } from 'node:net';
+import { canonicalJson, ClosedError, messageOf, sha256Hex, SkeinError, StorageError, TimeoutError } from '../../../kernel/index.ts';
+import type * as protocol from '../../mesh/members/core/index.ts';
+import { Coordinator } from '../../mesh/members/core/index.ts';
+import type { FleetDefinition } from '../types.ts';
+import { type AgentHost, hostAgent } from './agent-host.ts';
+import { type MeshClock, systemClock } from './alarm.ts';
+import type { Answerers } from './answerers.ts';
+import { Driver } from './driver.ts';
+import { MemberGuard } from './guard.ts';
+import type { MeshLink } from './link.ts';
+import { MemberConnection } from './member-connection.ts';
+import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMember } from './member-info.ts';
+import { type OperationLog, openOperationLog } from './operation-log.ts';
+import type { AttachedHost, HostLink, Sector } from './sector.ts';
+import type { ActResult, MeshMember } from './types.ts';
+
+export interface MeshNodeOptions {
+  readonly definition: FleetDefinition;
+  readonly home: string;
+  /** Absent in an embedded fleet. */
+  readonly link?: MeshLink | undefined;
+  readonly clock?: MeshClock | undefined;
+}
+
+interface OpenAct extends PromiseWithResolvers<ActResult> {
+  readonly digest: string;
+  isCancelled: boolean;
+}
+
+export class MeshNode implements Sector {
+  readonly clock: MeshClock;
+  readonly guard: MemberGuard;
+  readonly labels: Sector['labels'];
+  readonly agents: readonly string[];
+  readonly warn: Sector['warn'];
+  readonly #options: MeshNodeOptions;
+  readonly #coordinator: Coordinator;
+  readonly #driver: Driver<protocol.CoordinatorInput, protocol.CoordinatorEffect>;
+  readonly #hosts = new Map<string, AttachedHost>();
+  readonly #agentHosts: AgentHost[] = [];
+  readonly #connections = new Set<MemberConnection>();
+  readonly #acts = new Map<string, OpenAct>();
+  readonly #surveys = new Map<number, PromiseWithResolvers<readonly protocol.MemberInfo[]>>();
+  /** The connection of each member that `answerers` has listed. */
+  readonly #listed = new WeakMap<MeshMember, MemberConnection | undefined>();
+  #log: Promise<OperationLog> | null = null;
+  #count = 0;
+  #closed: ClosedError | null = null;
+
+  constructor(options: MeshNodeOptions, warn: Sector['warn']) {
+    const { definition, home, link } = options;
+    this.#options = options;
+    this.warn = warn;
+    this.clock = options.clock ?? systemClock();
+    this.guard = new MemberGuard(definition, home, () => link?.hasLease() ?? true);
+    this.labels = link?.labels ?? {};
+    this.agents = definition.agents.map(({ plan }) => plan.name);
+    this.#coordinator = new Coordinator({ incarnation: randomUUID(), node: link?.node ?? 'local', hasRoot: link !== undefined });
+    this.#driver = new Driver(this.#coordinator, this.clock, (effect) => this.#perform(effect));
+  }
+
+  /** Resolves once the acting agents of this node are members. */
+  async start(): Promise<void> {
+    const { definition, link } = this.#options;
+    await link?.start({
+      onFrame: (frame) => this.#driver.handle({ type: 'root-frame', frame }),
+      onRootChanged: () => this.#driver.handle({ type: 'root-changed' }),
+    });
+    for (const { plan, acting } of definition.agents) {
+      const isPlaced = Object.entries(acting?.placement ?? {}).every(([key, value]) => link === undefined || link.labels[key] === value);
+      if (acting !== undefined && isPlaced) this.#agentHosts.push(hostAgent(this, plan.name, acting, link?.node ?? null));
+    }
+    await Promise.all(this.#agentHosts.map(({ joined }) => joined));
+  }
+
+  attach(attached: AttachedHost): HostLink {
+    const host = String(++this.#count);
+    this.#hosts.set(host, attached);
+    return {
+      send: (frame) => void (this.#hosts.has(host) && this.#driver.handle({ type: 'host-frame', host, frame })),
+      detach: () => void (this.#hosts.delete(host) && this.#driver.handle({ type: 'host-closed', host })),
+    };
+  }
+
+  accept(socket: Socket): void {
+    if (socket.destroyed) return;
+    const connection = new MemberConnection(socket, this);
+    this.#connections.add(connection);
+    socket.once('close', () => this.#connections.delete(connection));
+  }
+
+  /** A repeat of an open request joins it. */
+  act(request: protocol.ActRequest, local: boolean): Promise<ActResult> {
+    const { id } = request;
+    const digest = sha256Hex(canonicalJson([request.action, request.payload]));
+    const open = this.#acts.get(id);
+    if (open !== undefined && open.digest !== digest)
+      throw new SkeinError('conflict', `the idempotency key ${id} belongs to an operation with another action or payload`);
+    if (open !== undefined) return open.promise;
+    if (this.#closed !== null) throw this.#closed;
+    const act: OpenAct = { ...Promise.withResolvers<ActResult>(), digest, isCancelled: false };
+    this.#acts.set(id, act);
+    const begin = async (): Promise<void> => {
+      await this.#store(); // opening it takes longer than the protocol expects of a write
+      const members = request.members === undefined ? {} : { members: await this.#expand(request.members, local) };
+      this.#driver.handle({ type: 'act', request: { ...request, ...members }, local });
+      if (act.isCancelled) this.cancel(id);
+    };
+    begin().catch((error: unknown) => this.#endAct(id)?.reject(error));
+    return act.promise;
+  }
+
+  isOpen(id: string): boolean {
+    return this.#acts.has(id);
+  }
+
+  cancel(id: string): void {
+    const open = this.#acts.get(id);
+    if (open !== undefined) open.isCancelled = true;
+    this.#driver.handle({ type: 'cancel', id });
+  }
+
+  async members(): Promise<MeshMember[]> {
+    const { definition, link } = this.#options;
+    const handling = definition.agents.filter(({ acting }) => acting === undefined).map((agent) => handlingMember(agent));
+    const others = (await this.#survey({}, false)).map((info) => publicMember(info, link !== undefined));
+    return [...handling, ...others].toSorted(byName);
+  }
+
+  async heal(names: readonly string[] | undefined): Promise<string[]> {
+    const healed = await this.#survey(names === undefined ? {} : { members: await this.#expand(names, false) }, true);
+    return healed.map(({ name }) => name).toSorted();
+  }
+
+  readonly answerers: Answerers = {
+    list: async (type, selector) => {
+      const connections = new Map([...this.#connections].map((one) => [one.id, one]));
+      return this.#coordinator.members(selector, this.clock()).flatMap((info) => {
+        if (info.labels[HOST_LABEL] === undefined) return [];
+        const member = publicMember(info, this.#options.link !== undefined);
+        this.#listed.set(member, connections.get(info.labels[HOST_LABEL]));
+        return member.offers.includes(type) ? [member] : [];
+      }).toSorted(byName);
+    },
+    call: async (member, type, payload, { id, signal }) => {
+      const connection = this.#listed.get(member);
+      if (connection === undefined || !this.#connections.has(connection)) throw new Error('its process has left the mesh');
+      const deed = { id, type, payload };
+      const veto = this.guard.vetoOf(deed)(member.name);
+      if (veto !== null) throw new Error(veto);
+      signal.throwIfAborted();
+      return connection.ask(member.name, deed, signal);
+    },
+  };
+
+  /** Resolves when the operations that were started here have ended. */
+  async idle(): Promise<void> {
+    await Promise.allSettled([...this.#acts.values()].map(({ promise }) => promise));
+  }
+
+  /** Resolves when the store is closed. `aborted`: when the agents have aborted what they had prepared. */
+  async close(): Promise<{ readonly aborted: Promise<unknown> }> {
+    this.#closed ??= new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
+    const aborted = Promise.all(this.#agentHosts.map((host) => host.close()));
+    this.#driver.close();
+    for (const { reject } of [...this.#acts.values(), ...this.#surveys.values()]) reject(this.#closed);
+    this.#acts.clear();
+    this.guard.close();
+    await (await this.#log?.catch(() => null))?.close();
+    return { aborted };
+  }
+
+  #perform(effect: protocol.CoordinatorEffect): void {
+    switch (effect.type) {
+      case 'send-host':
+        return this.#hosts.get(effect.host)?.receive(effect.frame);
+      case 'send-root':
+        return this.#options.link?.sendRoot(effect.frame);
+      case 'drop-host':
+        this.#hosts.get(effect.host)?.dropped(effect.reason);
+        return void this.#hosts.delete(effect.host);
+      case 'result':
+        return this.#endAct(effect.result.id)?.resolve(publicResult(effect.result, this.#options.link !== undefined));
+      case 'failed':
+        return this.#endAct(effect.id)?.reject(errorOf(effect.failure, effect.message));
+      case 'members':
+        this.#surveys.get(effect.query)?.resolve(effect.members);
+        return void this.#surveys.delete(effect.query);
+      case 'quarantined':
+        return this.warn(`the member ${effect.name} is quarantined until it is healed: ${effect.reason}`);
+      case 'store': {
+        const { id } = effect;
+        return void this.#store()
+          .then((store) => store.store(id, effect.records))
+          .then(
+            (records) => this.#driver.handle({ type: 'stored', id, records }),
+            (error: unknown) => this.#driver.handle({ type: 'store-failed', id, message: messageOf(error) }),
+          );
+      }
+    }
+  }
+
+  async #store(): Promise<Pick<MeshLink, 'store'>> {
+    const { definition, home, link } = this.#options;
+    if (this.#closed !== null) throw this.#closed;
+    return link ?? (this.#log ??= openOperationLog(definition, home).catch((error: unknown) => {
+      this.#log = null;
+      throw error;
+    }));
+  }
+
+  #endAct(id: string): OpenAct | undefined {
+    const act = this.#acts.get(id);
+    this.#acts.delete(id);
+    return act;
+  }
+
+  async #survey(selection: protocol.MemberSelection, heal: boolean): Promise<readonly protocol.MemberInfo[]> {
+    if (this.#closed !== null) throw this.#closed;
+    const [query, answer] = [++this.#count, Promise.withResolvers<readonly protocol.MemberInfo[]>()];
+    this.#surveys.set(query, answer);
+    this.#driver.handle({ type: 'survey', query, selection, heal });
+    return answer.promise;
+  }
+
+  /** Replaces the name of an agent by those of its instances, if it has any. */
+  async #expand(names: readonly string[], local: boolean): Promise<string[]> {
+    const lists = names.map(async (name) => {
+      if (!this.agents.includes(name)) return [name];
+      const selection = { labels: { [AGENT_LABEL]: name } };
+      const found = local ? this.#coordinator.members(selection, this.clock()) : await this.#survey(selection, false);
+      return found.length === 0 ? [name] : found.map((one) => one.name);
+    });
+    return [...new Set((await Promise.all(lists)).flat())];
+  }
+}
+
+function publicResult({ action, counts, members, ...rest }: protocol.ActResult, isCluster: boolean): ActResult {
+  const { inWindow, ...others } = counts;
+  const outcomes = members.map((one) => ({ ...one, node: isCluster ? one.node : null })).toSorted(byName);
+  return { ...rest, type: action, counts: { ...others, insideWindow: inWindow }, members: outcomes };
+}
+
+function errorOf(failure: protocol.MeshFailure, message: string): Error {
+  return failure === 'timeout' ? new TimeoutError(message) : failure === 'storage' ? new StorageError(message) : new SkeinError(failure, message);
+}

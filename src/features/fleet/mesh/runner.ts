@@ -1,0 +1,235 @@
+/** Calls the `prepare`, `commit` and `abort` of members that share these functions, as a member host tells it to. */
+import { CancelledError, messageOf } from '../../../kernel/index.ts';
+import type { Contract } from '../../../protocol/index.ts';
+import type { ActionContext, ActionHandlers } from '../../flow/actions.ts';
+import type { HostEffect, HostInput, HostOperation } from '../../mesh/members/core/index.ts';
+import type { MeshClock } from './alarm.ts';
+import { forEachWithin } from './spin-limit.ts';
+
+const REASON_CHARS_MAX = 500; // it is stored for each member
+
+export interface RunnerOptions {
+  readonly handlers: ActionHandlers;
+  readonly actions: readonly Contract[];
+  readonly clock: MeshClock;
+  readonly spinLimitMs: number;
+  /** Asked right before a batch of `prepare` or `commit` calls: why a member may not, or null. */
+  readonly vetoOf: (operation: HostOperation) => (member: string) => string | null;
+  readonly report: (input: HostInput) => void;
+  /** An error that is part of no outcome. */
+  readonly warn: (detail: string) => void;
+}
+
+interface Run {
+  readonly operation: HostOperation;
+  readonly payload: unknown;
+  /** Why the payload violates this process's contract. */
+  readonly invalid: string | null;
+  readonly seats: Map<string, Seat>;
+  at: number | null;
+}
+
+export class Runner {
+  readonly #options: RunnerOptions;
+  readonly #runs = new Map<string, Run>();
+  /** The calls of `abort` that have not ended. */
+  readonly #aborting = new Set<Promise<void>>();
+  #isClosed = false;
+
+  constructor(options: RunnerOptions) {
+    this.#options = options;
+  }
+
+  perform(effect: HostEffect): void {
+    if (!('operation' in effect) || this.#isClosed) return;
+    const run = this.#runOf(effect.operation);
+    if (effect.type === 'finished') return this.#end(run, 'the operation has ended');
+    if (effect.type === 'abort') return this.#abort(this.#seatsOf(run, effect.names), effect.reason);
+    run.at = effect.at;
+    const veto = this.#options.vetoOf(run.operation);
+    const seats = this.#seatsOf(run, effect.names).filter(({ member }) => {
+      const reason = run.invalid ?? veto(member);
+      if (reason !== null) this.#options.report({ type: 'refused', run: run.operation.run, name: member, reason: brief(reason) });
+      return reason === null;
+    });
+    if (effect.type === 'prepare') this.#prepare(run, seats);
+    else this.#commit(run, seats);
+  }
+
+  /** Aborts what is open. Resolves when the calls of `abort` that this starts have ended. */
+  async close(reason: string): Promise<void> {
+    this.#isClosed = true;
+    for (const run of this.#runs.values()) this.#end(run, reason);
+    await Promise.all(this.#aborting);
+  }
+
+  #prepare({ operation: { run }, payload }: Run, seats: readonly Seat[]): void {
+    const { handlers, report } = this.#options;
+    this.#callEach(
+      seats,
+      (seat) => ((seat.state = 'preparing'), handlers.prepare?.(payload, seat.context)),
+      (seat, isOk, value) => {
+        const name = seat.member;
+        [seat.state, seat.prepared] = isOk ? ['prepared', value] : ['ended', undefined];
+        if (seat.abortReason !== null) return this.#abort([seat], seat.abortReason);
+        report(isOk ? { type: 'prepared', run, name } : { type: 'threw', run, name, reason: brief(messageOf(value)) });
+      },
+    );
+  }
+
+  #commit({ operation: { run }, payload }: Run, seats: readonly Seat[]): void {
+    const { handlers, report, clock } = this.#options;
+    this.#callEach(
+      seats,
+      (seat) => {
+        seat.state = 'committing';
+        seat.calledAt = clock();
+        return handlers.commit(payload, seat.prepared, seat.context);
+      },
+      (seat, isOk, value) => {
+        const about = { run, name: seat.member, calledAt: seat.calledAt };
+        seat.state = 'committed';
+        report(isOk ? { type: 'committed', ...about } : { type: 'threw', ...about, reason: brief(messageOf(value)) });
+      },
+    );
+  }
+
+  /** A member whose `prepare` still runs comes here again when that has ended. */
+  #abort(seats: readonly Seat[], reason: string): void {
+    const { handlers, report, warn } = this.#options;
+    const done = ({ run, member }: Seat): void => report({ type: 'aborted', run: run.operation.run, name: member });
+    for (const seat of seats) if (seat.state !== 'committed') seat.abort(reason);
+    for (const seat of seats) if (seat.state === 'idle' || seat.state === 'ended') done(seat);
+    const prepared = seats.filter(({ state }) => state === 'prepared');
+    for (const seat of prepared) seat.state = 'aborted';
+    let open = prepared.length;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    if (open > 0) this.#aborting.add(promise);
+    this.#callEach(
+      prepared,
+      (seat) => handlers.abort?.(seat.run.payload, seat.prepared, seat.context),
+      (seat, isOk, value) => {
+        if (!isOk) warn(`the abort of ${seat.member} threw: ${messageOf(value)}`);
+        done(seat);
+        if (--open === 0 && this.#aborting.delete(promise)) resolve();
+      },
+    );
+  }
+
+  #end(run: Run, reason: string): void {
+    this.#runs.delete(run.operation.run);
+    this.#abort([...run.seats.values()], reason);
+  }
+
+  /** Makes all calls before it looks at any result, so that nothing comes between two of them. */
+  #callEach(seats: readonly Seat[], call: (seat: Seat) => unknown, onEnd: (seat: Seat, isOk: boolean, value: unknown) => void): void {
+    const { spinLimitMs } = this.#options;
+    const results = new Map<Seat, readonly [isOk: boolean, value: unknown]>();
+    const attempt = (seat: Seat): void => {
+      try {
+        const value = call(seat);
+        const isAsync = typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function';
+        if (!isAsync) return void results.set(seat, [true, value]);
+        Promise.resolve(value).then(
+          (settled) => onEnd(seat, true, settled),
+          (error: unknown) => onEnd(seat, false, error),
+        );
+      } catch (error) {
+        results.set(seat, [false, error]);
+      }
+    };
+    const spun = `it blocked the process for more than ${spinLimitMs} ms (spinLimitMs), and was interrupted`;
+    forEachWithin(seats, spinLimitMs, attempt, (seat) => results.set(seat, [false, spun]));
+    for (const [seat, [isOk, value]] of results) onEnd(seat, isOk, value);
+  }
+
+  #runOf(operation: HostOperation): Run {
+    let run = this.#runs.get(operation.run);
+    if (run !== undefined) return run;
+    const contract = this.#options.actions.find(({ type }) => type === operation.action);
+    let [payload, invalid]: [unknown, string | null] = [null, null];
+    try {
+      payload = frozen(received(contract, operation.payload));
+    } catch (error) {
+      invalid = messageOf(error);
+    }
+    this.#runs.set(operation.run, (run = { operation, payload, invalid, seats: new Map(), at: null }));
+    return run;
+  }
+
+  #seatsOf(run: Run, names: readonly string[]): Seat[] {
+    return names.map((name) => run.seats.get(name) ?? run.seats.set(name, new Seat(run, name)).get(name)!);
+  }
+}
+
+/** A copy of a payload that another process sent, which need not have had the contract. Throws if it is invalid. */
+export function received(contract: Contract | undefined, payload: unknown): unknown {
+  return contract === undefined || contract.check(payload) ? structuredClone(payload) : contract.parse(payload, contract.type);
+}
+
+/** The members of a process share one payload, so none may change it. */
+export function frozen<T>(value: T): T {
+  if (typeof value === 'object' && value !== null) for (const part of Object.values(Object.freeze(value))) frozen(part);
+  return value;
+}
+
+export function brief(reason: string): string {
+  return reason.length > REASON_CHARS_MAX ? `${reason.slice(0, REASON_CHARS_MAX)}...`.toWellFormed() : reason.toWellFormed();
+}
+
+/** One member in one operation. */
+class Seat {
+  readonly run: Run;
+  readonly member: string;
+  readonly context: ActionContext = new Context(this);
+  state: 'idle' | 'preparing' | 'prepared' | 'committing' | 'committed' | 'aborted' | 'ended' = 'idle';
+  prepared: unknown;
+  calledAt = 0;
+  abortReason: string | null = null;
+  /** Made on first use: most members never read their signal. */
+  #controller: AbortController | null = null;
+
+  constructor(run: Run, member: string) {
+    this.run = run;
+    this.member = member;
+  }
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.abortReason !== null) this.abort(this.abortReason);
+    return this.#controller.signal;
+  }
+
+  abort(reason: string): void {
+    this.abortReason ??= reason;
+    this.#controller?.abort(new CancelledError(this.abortReason));
+  }
+}
+
+class Context implements ActionContext {
+  readonly #seat: Seat;
+
+  constructor(seat: Seat) {
+    this.#seat = seat;
+  }
+
+  get member(): string {
+    return this.#seat.member;
+  }
+
+  get type(): string {
+    return this.#seat.run.operation.action;
+  }
+
+  get idempotencyKey(): string {
+    return this.#seat.run.operation.id;
+  }
+
+  get at(): number | null {
+    return this.#seat.run.at;
+  }
+
+  get signal(): AbortSignal {
+    return this.#seat.signal;
+  }
+}

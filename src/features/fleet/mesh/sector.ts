@@ -1,0 +1,28 @@
+/** What the member hosts of a node see of it. */
+import type { Frame } from '../../mesh/members/core/index.ts';
+import type { MeshClock } from './alarm.ts';
+import type { MemberGuard } from './guard.ts';
+
+export interface Sector {
+  readonly clock: MeshClock;
+  readonly guard: MemberGuard;
+  /** The node's labels. */
+  readonly labels: Readonly<Record<string, string>>;
+  /** The names of the fleet's agents. */
+  readonly agents: readonly string[];
+  /** Connects a member host to the coordinator. */
+  attach(host: AttachedHost): HostLink;
+  warn(detail: string): void;
+}
+
+export interface AttachedHost {
+  receive(frame: Frame): void;
+  /** The coordinator has removed the host for an invalid frame. */
+  dropped(reason: string): void;
+}
+
+export interface HostLink {
+  send(frame: Frame): void;
+  /** Its members leave the mesh. */
+  detach(): void;
+}

@@ -1,0 +1,73 @@
+/** Checks halts and policies for the members of another process, from their invitation until the target time. */
+import type { MeshClock } from './alarm.ts';
+import type { Deed, MemberGuard } from './guard.ts';
+
+const POLL_MS = 20;
+
+interface Watched {
+  readonly deed: Deed;
+  /** Those without a veto so far. */
+  readonly names: Set<string>;
+  until: number;
+}
+
+export class VetoWatch {
+  readonly #guard: MemberGuard;
+  readonly #clock: MeshClock;
+  readonly #onVeto: (run: string, names: readonly string[], reason: string) => void;
+  readonly #runs = new Map<string, Watched>();
+  #timer: NodeJS.Timeout | undefined;
+  #version = '';
+
+  constructor(guard: MemberGuard, clock: MeshClock, onVeto: (run: string, names: readonly string[], reason: string) => void) {
+    this.#guard = guard;
+    this.#clock = clock;
+    this.#onVeto = onVeto;
+  }
+
+  /** Checks these members at once, and returns those that may prepare. */
+  add(run: string, deed: Deed, names: readonly string[], until: number): string[] {
+    if (this.#timer === undefined) {
+      this.#version = this.#guard.version();
+      this.#timer = setInterval(() => this.#poll(), POLL_MS);
+    }
+    const watched = this.#runs.get(run) ?? { deed, names: new Set<string>(), until };
+    this.#runs.set(run, watched);
+    for (const name of names) watched.names.add(name);
+    return this.check(run, names);
+  }
+
+  /** Checks these members of the run again, by default all, and returns those that may go on. */
+  check(run: string, among?: readonly string[]): string[] {
+    const watched = this.#runs.get(run);
+    if (watched === undefined) return [];
+    const veto = this.#guard.vetoOf(watched.deed);
+    const names = among?.filter((name) => watched.names.has(name)) ?? watched.names;
+    const byReason = Map.groupBy(names, (name) => veto(name));
+    for (const [reason, vetoed] of byReason) {
+      if (reason === null) continue;
+      for (const name of vetoed) watched.names.delete(name);
+      this.#onVeto(run, vetoed, reason);
+    }
+    return byReason.get(null) ?? [];
+  }
+
+  endAt(run: string, until: number): void {
+    const watched = this.#runs.get(run);
+    if (watched !== undefined) watched.until = until;
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+    this.#timer = undefined;
+    this.#runs.clear();
+  }
+
+  #poll(): void {
+    for (const [run, { until }] of this.#runs) if (until < this.#clock()) this.#runs.delete(run);
+    if (this.#runs.size === 0) return this.close();
+    const before = this.#version;
+    this.#version = this.#guard.version();
+    if (this.#version !== before) for (const run of this.#runs.keys()) this.check(run);
+  }
+}
