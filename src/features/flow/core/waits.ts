@@ -81,7 +81,7 @@ export class Waits {
    */
   signal(id: string, name: string, data: Json, out: Effects, isReturned = false): 'taken' | 'not-open' | 'full' {
     if (this.deliver(id, name, data, out) || this.#remote?.pass(id, name, data, out) === true) return 'taken';
-    if (!this.#isOpen(id)) return 'not-open';
+    if (!this.isOpen(id)) return 'not-open';
     const early = this.#early.get(id) ?? [];
     if (early.length >= EARLY_SIGNALS_MAX && !isReturned) return 'full';
     const signal = { id, number: isReturned ? (early[0]?.number ?? 2) - 1 : (early.at(-1)?.number ?? 0) + 1, name, data };
@@ -148,7 +148,7 @@ export class Waits {
     if (this.#early.has(id)) out.timer(SIGNAL_TIMER + id, now + LINGER_MS);
   }
 
-  #isOpen(id: string): boolean {
+  isOpen(id: string): boolean {
     for (const { record } of this.#items.causedBy(id))
       if (record.cancelled === undefined && record.remote === undefined) return true;
     return this.#remote?.isOpen(id) === true;
