@@ -105,18 +105,15 @@ export interface RunningFleet extends Omit<Flow, 'tell' | 'said'> {
   readonly name: string;
   /** The absolute path of the state directory. */
   readonly home: string;
-<<<<<<< ours
   /** The fleet's members: coordinated actions and scatter-gather. */
   readonly mesh: FleetMesh;
   /** The memory behind `ctx.recall` and `ctx.learn`, for example to seed or erase it. It is closed with the fleet. */
   memory(): Promise<Memory>;
-=======
   /**
    * The memory behind `ctx.recall` and `ctx.learn`, for example to seed or erase it. It is closed with the fleet. On a node of a region
    * that has its own database, `region` selects the memory of that region.
    */
   memory(options?: { readonly region?: string }): Promise<Memory>;
->>>>>>> theirs
   /**
    * Calls `subscriber` for each output after a stored cursor, in order and at least once. Resolves when `signal` is aborted or the
    * fleet closes. If `subscriber` throws, rejects with its error and leaves the cursor before that output.
