@@ -5,7 +5,7 @@ import { checkArgument, ClosedError, is, MessageFailedError } from '../../../ker
 import { type Contract, isContract } from '../../../protocol/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
 import { acceptInput, anId, type FlowClient, inputFor, inputsOf } from '../../flow/client.ts';
-import { type FlowPlan, type FlowStatus, type Layout, OUTPUT_PARTITION } from '../../flow/core/index.ts';
+import { FLOW_ROOM, type FlowPlan, type FlowStatus, type Layout, OUTPUT_PARTITION } from '../../flow/core/index.ts';
 import type { Flow, FlowOutput, Receipt, ResultOptions } from '../../flow/index.ts';
 import { warnOfConflict } from '../../flow/key-conflict.ts';
 import { aName } from '../../flow/operations.ts';
@@ -119,8 +119,14 @@ export class FleetRouter {
   /** The partition of an input reaches all its work, except a retried dead letter. That, or an emitted message, can be anywhere. */
   async #whereOpen(id: string, request: PartitionRequest): Promise<boolean> {
     const home = this.#homeOf(id);
-    if (await this.#link.insist<boolean>(home, request)) return true;
-    for (const other of this.#link.all) if (other !== home && (await this.#link.request<boolean>(other, request))) return true;
+    // A partition journals a signal that it does not take, so its data must not be offered to other regions.
+    const asksFirst = request.op === 'signal' && this.#link.all.some((one) => this.#link.crossesRegions(0, one));
+    const question = { op: 'ask', room: FLOW_ROOM, question: { ask: 'takes-signal', id } } as const;
+    for (const partition of [home, ...this.#link.all.filter((one) => one !== home)]) {
+      const ask = (asked: PartitionRequest): Promise<boolean | null> =>
+        partition === home ? this.#link.insist(partition, asked) : this.#link.request(partition, asked);
+      if ((!asksFirst || (await ask(question)) !== false) && (await ask(request)) === true) return true;
+    }
     return false;
   }
 

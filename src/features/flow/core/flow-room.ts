@@ -51,7 +51,7 @@ export type FlowQuestion =
   | { readonly ask: 'running' }
   /** Whether the result of this input is still to come. */
   | { readonly ask: 'pending'; readonly id: string }
-  | { readonly ask: 'signals'; readonly id: string }
+  | { readonly ask: 'signals' | 'takes-signal'; readonly id: string }
   /** Of a partition: the next transfers to another one. */
   | { readonly ask: 'transfers'; readonly to: number; readonly after: number }
   | { readonly ask: 'streams' | 'congested' };
@@ -143,6 +143,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
         return [...items.causedBy(question.id)].some(({ record }) => record.resultId === question.id);
       case 'signals':
         return this.#work.waits.describe(question.id);
+      case 'takes-signal':
+        return partition?.spans.isBranch(question.id) !== true && this.#work.waits.isOpen(question.id);
       case 'transfers':
         return partition!.streams.batch(question.to, question.after);
       case 'congested':
