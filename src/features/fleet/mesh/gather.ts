@@ -27,6 +27,8 @@ export class FleetGathers {
   readonly #options: FleetGathersOptions;
   readonly #closed = new AbortController();
   readonly #cleanups = new Cleanups();
+  /** By the id of the request. A repeat joins the listing that is under way. */
+  readonly #opening = new Map<string, Promise<OpenedSession>>();
   readonly #sessions = new Map<string, GatherSession>();
 
   constructor(options: FleetGathersOptions) {
@@ -37,7 +39,15 @@ export class FleetGathers {
 
   async answer(request: GatherWireRequest): Promise<unknown> {
     const { cluster } = this.#options;
-    if (request.do === 'open') return this.#open(request.request, request.isLocal);
+    if (request.do === 'open') {
+      const key = `${request.request.id} ${request.isLocal}`;
+      if (!this.#opening.has(key))
+        this.#opening.set(
+          key,
+          this.#open(request.request, request.isLocal).finally(() => this.#opening.delete(key)),
+        );
+      return this.#opening.get(key);
+    }
     // A client of a cluster may change its node at any time.
     if (cluster !== undefined && request.node !== null && request.node !== cluster.name)
       return this.#askNode(request.node, request, this.#closed.signal);
