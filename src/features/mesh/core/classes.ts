@@ -21,3 +21,11 @@ export const SEED_SERVICE_MS: readonly number[] = [10, 50, 200, 100, 150, 60_000
 export function unitsOf({ weight = 0, tokens = 0 }: { readonly weight?: number; readonly tokens?: number }): readonly number[] {
   return CLASSES.map((each) => (each === 'D' ? tokens : weight));
 }
+
+/** The highest impedance of classes A to E, in ms. */
+const IMPEDANCE_MS_MAX: readonly number[] = [20, 150, 300, 500, 10_000];
+
+/** The class of a member whose delay plus processing time has been measured. */
+export function classOfImpedance(impedanceMs: number): ImpedanceClass {
+  return CLASSES[IMPEDANCE_MS_MAX.findIndex((most) => impedanceMs <= most)] ?? 'F';
+}

@@ -20,7 +20,7 @@ export interface ClockEstimate {
 
 export type Heard = 'kept' | 'jumped' | 'impossible';
 
-const DRIFT_PPM = 200; // an uncompensated crystal; a disciplined clock claims its own, smaller bound
+export const DRIFT_PPM = 200; // an uncompensated crystal; a disciplined clock claims its own, smaller bound
 const KEPT = 8; // exchanges: at one in 5 s, 40 s, over which drift adds 8 us
 /** No clock of software is read more exactly; who claims a bound of 0 gets this. */
 export const BOUND_MIN_MS = 0.05;

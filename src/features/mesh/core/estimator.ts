@@ -49,6 +49,11 @@ export function criticalTau(lateCost: number, holdCost: number): number {
   return lateCost / (lateCost + holdCost);
 }
 
+/** How far an estimate of the tau-quantile moves after one sample: down a little if it covered the sample, else up. */
+export function quantileStep(tau: number, isCovered: boolean, step: number): number {
+  return step * (isCovered ? tau - 1 : tau);
+}
+
 export class Estimator {
   readonly registry: Registry;
   readonly #wait = new Float64Array(CLASSES.length * WAITS); // in service times
@@ -228,7 +233,7 @@ export class Estimator {
       const cold = i === 0 ? 1 : (COLD[count] ?? 1);
       const isCovered = residual <= this.#logRatio[at + i]! + (cold === 1 ? 0 : naturalLog(cold));
       const step = Math.max(STEPS_MIN[i]!, stepMax);
-      this.#logRatio[at + i]! += step * (isCovered ? TAUS[i]! - 1 : TAUS[i]!);
+      this.#logRatio[at + i]! += quantileStep(TAUS[i]!, isCovered, step);
       this.#covered[at + i]! += weight * ((isCovered ? 1 : 0) - this.#covered[at + i]!);
     }
     // Each quantile is tracked alone; they must not cross.
@@ -242,7 +247,7 @@ function bucketOf(depth: number): number {
 }
 
 /** Between 1 / CLAMP and CLAMP, so many times over, as logarithms. */
-function clampLog(value: number, times: number): number {
+export function clampLog(value: number, times: number): number {
   const most = times * Math.LN2;
   return Math.max(-most, Math.min(most, value));
 }

@@ -85,3 +85,9 @@ export {
   SETTLED_AFTER,
 } from './registry.ts';
 export { AGENTS_MAX, type Growth, mixOf, type Shape, SHAPE, Topology } from './topology.ts';
+export { Coordinator } from './members/coordinator.ts';
+export { MemberHost } from './members/host.ts';
+export type * from './members/machines.ts';
+export type { Frame, MeshFailure, SectorToHost } from './members/messages.ts';
+export { Root } from './members/root.ts';
+export type * from './members/types.ts';

@@ -2,6 +2,12 @@
 import type { Json } from '../../../../kernel/index.ts';
 import type { ActRequest, ActResult, DecisionRecord, MemberInfo, MemberResult, MemberSelection, MemberSpec } from './types.ts';
 
+export const TIMEOUT_MS = 60_000;
+/** Votes are sent at most this often, except the last. */
+export const VOTE_INTERVAL_MS = 10;
+/** A longer error message is cut, and says so. */
+export const REASON_LENGTH_MAX = 1_000;
+
 /** The unit of transport. Drivers pass it on unread, and may lose, repeat or reorder it. */
 export interface Frame {
   /** Chosen by the lower tier for each connection attempt. */
@@ -102,7 +108,12 @@ export type SectorToRoot =
   | { readonly type: 'forgotten'; readonly run: string };
 
 export type RootToSector =
-  | { readonly type: 'invite'; readonly run: string; readonly id: string; readonly selection: MemberSelection & { readonly action: string } }
+  | {
+      readonly type: 'invite';
+      readonly run: string;
+      readonly id: string;
+      readonly selection: MemberSelection & { readonly action: string };
+    }
   | Plan
   /** `at` is on the clock of the root that began the operation, which is the sender's if `isOwn`. */
   | ({ readonly type: 'decide'; readonly run: string; readonly isOwn: boolean } & DecisionRecord)

@@ -33,6 +33,11 @@ export type StoreInput =
   | { readonly type: 'stored'; readonly id: string; readonly records: OperationRecords }
   | { readonly type: 'store-failed'; readonly id: string; readonly message: string };
 
+export interface HostOptions extends MachineOptions {
+  /** How long before T the `commit` effect comes, for members that wait for T themselves. Default 0. */
+  readonly commitLeadMs?: number;
+}
+
 export type HostInput =
   | { readonly type: 'frame'; readonly frame: Frame }
   /** The connection to the coordinator broke. The host joins its members again over the next one. */
@@ -44,8 +49,8 @@ export type HostInput =
   | { readonly type: 'committed'; readonly run: string; readonly name: string; readonly calledAt: number }
   /** `prepare` threw, or `commit` did, in which case `calledAt` is given. */
   | { readonly type: 'threw'; readonly run: string; readonly name: string; readonly reason: string; readonly calledAt?: number }
-  /** A halt, policy or budget kept `prepare` or `commit` from being called. It does not count towards quarantine. */
-  | { readonly type: 'refused'; readonly run: string; readonly name: string; readonly reason: string }
+  /** A halt, policy or budget kept `prepare` or `commit` from being called. `missed`: T had passed instead. Neither is a fault. */
+  | { readonly type: 'refused'; readonly run: string; readonly name: string; readonly reason: string; readonly missed?: boolean }
   /** `abort` returned or threw. */
   | { readonly type: 'aborted'; readonly run: string; readonly name: string };
 
@@ -85,7 +90,10 @@ export type CoordinatorInput =
   | { readonly type: 'root-frame'; readonly frame: Frame }
   /** Optional: another root has taken over, so connect now instead of at the next ping. */
   | { readonly type: 'root-changed' }
-  /** Answered by one `result` or `failed` for the id, also across a change of root. `local`: this sector only, without the root. */
+  /**
+   * Answered by one `result` or `failed`, also across a change of root; until then, another `act` with the id is ignored.
+   * `local`: this sector only, without the root.
+   */
   | { readonly type: 'act'; readonly request: ActRequest; readonly local?: boolean }
   /** Aborts the operation unless it is decided. Its `result` still follows. */
   | { readonly type: 'cancel'; readonly id: string }

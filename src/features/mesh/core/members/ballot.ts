@@ -1,0 +1,94 @@
+/** The timing of one operation: when its votes are due, when to decide, what to decide, and T. */
+import { QUORUM, trinaryQuorum } from '../quorum.ts';
+import { driftMs } from './link.ts';
+import { type Plan, TIMEOUT_MS } from './messages.ts';
+import type { ActRequest, DecisionRecord } from './types.ts';
+
+const MARGIN_MS = 100;
+/** A distant T is decided no earlier than this, because clocks drift and members leave in the meantime. */
+const DECIDE_AHEAD_MS = 5_000;
+/** How long members wait for a decision after the root's own time limit. */
+const EXPIRY_GRACE_MS = 5_000;
+/** The least time that members beyond the quorum are given, with and without a prediction. */
+const STRAGGLER_MS = 250;
+const COLD_STRAGGLER_MS = 1_000;
+
+export interface Forecast {
+  /** From now until the last predicted vote is at the root. */
+  readonly leadMs: number;
+  readonly isCold: boolean;
+}
+
+export interface VoteCount {
+  readonly invited: number;
+  readonly prepared: number;
+  /** Neither prepared nor out of the operation. */
+  readonly pending: number;
+}
+
+export class Ballot {
+  readonly plan: Plan;
+  /** When `verdict` may change without a new vote. */
+  wakeAt: number = Infinity;
+  readonly #quorum: number;
+  readonly #marginMs: number;
+  readonly #forecast: Forecast;
+  readonly #openedAt: number;
+  readonly #timeoutAt: number;
+  readonly #driftMs: number;
+  #metAt: number | undefined;
+
+  /** `reachMs`: what a decision needs to be stored and to reach the slowest host. */
+  constructor(run: string, request: ActRequest, askedAt: number, forecast: Forecast, reachMs: number, now: number) {
+    const { at = null, payload, timeoutMs, marginMs = MARGIN_MS } = request;
+    this.#quorum = request.quorum ?? QUORUM.readyMin;
+    this.#marginMs = marginMs;
+    this.#forecast = forecast;
+    this.#openedAt = now;
+    this.#timeoutAt = askedAt + (timeoutMs ?? TIMEOUT_MS + 2 * forecast.leadMs);
+    this.#driftMs = 2 * driftMs((at ?? now) - now);
+    // Late votes only delay an automatic T, but they abort a fixed one, which therefore gets more slack.
+    const votesBy =
+      at === null
+        ? now + Math.min(forecast.leadMs, (this.#timeoutAt - now) * 0.75)
+        : at - reachMs - 2 * (marginMs + this.#driftMs) - forecast.leadMs / 4;
+    const expiresAt = at ?? this.#timeoutAt + reachMs + marginMs + EXPIRY_GRACE_MS;
+    this.plan = { type: 'plan', run, payload, votesBy, at, expiresAt, commitTimeoutMs: timeoutMs ?? TIMEOUT_MS };
+  }
+
+  /** null: keep waiting. */
+  verdict({ invited, prepared, pending }: VoteCount, reachMs: number, now: number): DecisionRecord | null {
+    const { at, votesBy } = this.plan;
+    const tally = `${prepared} of ${invited} members prepared`;
+    const needed = `the quorum is ${this.#quorum}`;
+    const abort = (reason: string, timedOut = false): DecisionRecord => ({ decision: 'abort', at, reason, timedOut });
+    if (invited === 0) return abort('no active member matches');
+    if (!this.#isQuorum(prepared + pending, invited))
+      return abort(`${invited - prepared - pending} of ${invited} members cannot commit, and ${needed}`);
+    const isMet = this.#isQuorum(prepared, invited);
+    if (at !== null) {
+      const decideBy = at - reachMs - this.#driftMs - Math.min(this.#marginMs, MARGIN_MS) / 2;
+      if (now >= decideBy) {
+        const reason = `a decision needs ${Math.ceil(at - decideBy)} ms to reach every member before T; by then ${tally}`;
+        return abort(`${reason}, and ${needed}`, !isMet);
+      }
+      const decideFrom = decideBy - this.#marginMs - DECIDE_AHEAD_MS;
+      this.wakeAt = now < decideFrom ? decideFrom : decideBy;
+      return isMet && now >= decideFrom ? { decision: 'commit', at, reason: tally, timedOut: false } : null;
+    }
+    this.wakeAt = this.#timeoutAt;
+    if (!isMet) return now >= this.#timeoutAt ? abort(`${tally} within the time limit, and ${needed}`, true) : null;
+    this.#metAt ??= now;
+    const { isCold, leadMs } = this.#forecast;
+    const graceMs = isCold ? Math.max(COLD_STRAGGLER_MS, this.#metAt - this.#openedAt) : Math.max(STRAGGLER_MS, leadMs / 4);
+    this.wakeAt = Math.min(this.#timeoutAt, Math.max(votesBy, this.#metAt) + Math.max(graceMs, 2 * this.#marginMs));
+    if (pending > 0 && now < this.wakeAt) return null;
+    return { decision: 'commit', at: Math.ceil(now + reachMs + this.#marginMs), reason: tally, timedOut: false };
+  }
+
+  #isQuorum(ready: number, invited: number): boolean {
+    // The tolerance makes 7 of 100 meet 0.07, whose product with 100 is a little above 7.
+    const rule = { readyMin: this.#quorum - 1e-12, conflictMax: 1, transitMax: 1 };
+    return trinaryQuorum({ invited, ready, conflict: 0, transit: 0 }, rule).decision === 'PROCEED';
+  }
+}

@@ -1,0 +1,210 @@
+/**
+ * The middle tier: one for each node. It keeps the node's members, takes part in operations for them, and passes callers' requests
+ * to the root. A root of its own conducts the operations that are limited to this sector.
+ */
+import { classOfImpedance } from '../classes.ts';
+import { Downlinks, earliest, Uplink } from './connections.ts';
+import { chunks } from './link.ts';
+import type { CoordinatorEffect, CoordinatorInput, CoordinatorOptions, Machine } from './machines.ts';
+import type { RootToSector } from './messages.ts';
+import { Requests } from './requests.ts';
+import { Root } from './root.ts';
+import { isQuarantined, type Member, Roster } from './roster.ts';
+import { type RootLink, type Sector, SectorRun } from './sector-run.ts';
+import type { MemberInfo, MemberSelection } from './types.ts';
+import { isFrame, isHostMessage } from './validate.ts';
+
+interface RootConnection {
+  readonly uplink: RootLink;
+  readonly requests: Requests;
+}
+
+export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect> {
+  readonly #options: CoordinatorOptions;
+  readonly #sector: Sector;
+  readonly #runs = new Map<string, SectorRun>();
+  readonly #remote: RootConnection | undefined;
+  #local: (RootConnection & { readonly root: Root }) | undefined;
+  #effects: CoordinatorEffect[] = [];
+
+  constructor(options: CoordinatorOptions) {
+    this.#options = options;
+    this.#sector = {
+      node: options.node,
+      roster: new Roster(),
+      hosts: new Downlinks(options, {
+        up: () => {},
+        down: (host) => {
+          this.#sector.roster.removeHost(host);
+          for (const run of this.#runs.values()) run.loseHost(host);
+        },
+        message: (host, message, now) => this.#hearHost(host, message, now),
+      }),
+      emit: (effect) => this.#effects.push(effect),
+    };
+    this.#remote = options.hasRoot ? this.#connect() : undefined;
+  }
+
+  hasRootLink(): boolean {
+    return this.#remote?.uplink.link.isReady ?? false;
+  }
+
+  /** This sector's members. Without a link to the root, delays and offsets are relative to this node. */
+  members(selection: MemberSelection, now: number): MemberInfo[] {
+    return this.#sector.roster.select(selection).map((member) => this.#describe(member, now));
+  }
+
+  handle(input: CoordinatorInput, now: number): void {
+    switch (input.type) {
+      case 'host-frame':
+        if (isFrame(input.frame)) return this.#sector.hosts.receive(input.host, input.frame, now);
+        return this.#dropHost(input.host, 'it sent an invalid frame', now);
+      case 'host-closed':
+        return this.#sector.hosts.close(input.host, now);
+      case 'root-frame':
+        return this.#remote?.uplink.receive(input.frame, now);
+      case 'root-changed':
+        return this.#remote?.uplink.reset(now);
+      case 'act':
+        return ((input.local === true ? undefined : this.#remote) ?? this.#localRoot()).requests.act(input.request, now);
+      case 'cancel':
+        this.#remote?.requests.cancel(input.id);
+        return this.#local?.requests.cancel(input.id);
+      case 'survey':
+        if (this.hasRootLink()) return this.#remote?.requests.survey(input);
+        return this.#sector.emit({ type: 'members', query: input.query, members: this.#survey(input, now) });
+      default:
+        return this.#local?.root.handle(input, now);
+    }
+  }
+
+  poll(now: number): CoordinatorEffect[] {
+    const { hosts, emit } = this.#sector;
+    hosts.expire(now);
+    do {
+      for (const [id, run] of this.#runs) {
+        run.poll(now);
+        if (now >= run.forgetAt) this.#runs.delete(id);
+      }
+    } while (this.#exchangeLocally(now));
+    for (const [host, frame] of hosts.flush(now)) emit({ type: 'send-host', host, frame });
+    for (const frame of this.#remote?.uplink.flush(now) ?? []) emit({ type: 'send-root', frame });
+    this.#remote?.requests.poll(now);
+    const effects = this.#effects;
+    this.#effects = [];
+    return effects;
+  }
+
+  wakeAt(): number {
+    const parts = [this.#remote?.uplink.link, this.#remote?.requests, this.#local?.uplink.link, this.#local?.root];
+    return earliest([this.#sector.hosts, ...this.#runs.values(), ...parts.filter((part) => part !== undefined)]);
+  }
+
+  #connect(): RootConnection {
+    const uplink: RootLink = new Uplink(this.#options, {
+      up: () => {
+        for (const [run, { id, via }] of this.#runs) if (via === uplink) uplink.send({ type: 'unfinished', id, run });
+        requests.resend();
+      },
+      down: (now) => {
+        for (const run of this.#runs.values()) run.loseRoot(uplink);
+        for (const survey of requests.disconnect(now))
+          this.#sector.emit({ type: 'members', query: survey.query, members: this.#survey(survey, now) });
+      },
+      message: (message, now) => this.#hearRoot({ uplink, requests }, message, now),
+    });
+    const requests: Requests = new Requests(uplink, this.#sector.emit);
+    return { uplink, requests };
+  }
+
+  #localRoot(): RootConnection {
+    const { incarnation, node } = this.#options;
+    return (this.#local ??= { ...this.#connect(), root: new Root({ incarnation: `${incarnation}.local` }, node) });
+  }
+
+  /** Carries frames between this coordinator and its own root. False if there were none. */
+  #exchangeLocally(now: number): boolean {
+    if (this.#local === undefined) return false;
+    const { uplink, root } = this.#local;
+    const frames = uplink.flush(now);
+    for (const frame of frames) root.handle({ type: 'frame', node: this.#sector.node, frame }, now);
+    const effects = root.poll(now);
+    for (const effect of effects) {
+      if (effect.type === 'send') uplink.receive(effect.frame, now);
+      else this.#sector.emit(effect);
+    }
+    return frames.length + effects.length > 0;
+  }
+
+  #hearRoot({ uplink, requests }: RootConnection, message: RootToSector, now: number): void {
+    switch (message.type) {
+      case 'invite': {
+        const run = this.#runs.get(message.run) ?? new SectorRun(this.#sector, uplink, message, now);
+        this.#runs.set(message.run, run);
+        return uplink.send(run.offer);
+      }
+      case 'plan':
+      case 'decide': {
+        const run = this.#runs.get(message.run);
+        if (run === undefined) return uplink.send({ type: 'forgotten', run: message.run });
+        return message.type === 'plan' ? run.plan(message, now) : run.decide(uplink, message, now);
+      }
+      case 'release':
+        return void this.#runs.delete(message.run);
+      case 'survey': {
+        const { query } = message;
+        for (const members of chunks(this.#survey(message, now))) uplink.send({ type: 'members', query, members, isLast: false });
+        return uplink.send({ type: 'members', query, members: [], isLast: true });
+      }
+      default:
+        return requests.hear(message);
+    }
+  }
+
+  #hearHost(host: string, message: unknown, now: number): void {
+    const { roster, hosts } = this.#sector;
+    if (!isHostMessage(message)) return this.#dropHost(host, 'it sent an invalid message', now);
+    if (message.type === 'join') {
+      const [members, taken]: [string[], string[]] = [[], []];
+      for (const spec of message.members) (roster.join(host, spec) ? members : taken).push(spec.name);
+      hosts.send(host, { type: 'joined', members, taken });
+    } else if (message.type === 'leave') for (const name of message.members) roster.leave(host, name);
+    else if (this.#runs.get(message.run)?.hear(host, message) === false)
+      this.#dropHost(host, 'it reported something that it was not asked to do', now);
+  }
+
+  #dropHost(host: string, reason: string, now: number): void {
+    this.#sector.hosts.close(host, now);
+    this.#sector.emit({ type: 'drop-host', host, reason });
+  }
+
+  #survey({ selection, heal }: { readonly selection: MemberSelection; readonly heal: boolean }, now: number): MemberInfo[] {
+    if (!heal) return this.members(selection, now);
+    const healed = this.#sector.roster.select(selection).filter(isQuarantined);
+    for (const member of healed) member.faults = 0;
+    return healed.map((member) => this.#describe(member, now));
+  }
+
+  #describe(member: Member, now: number): MemberInfo {
+    const down = this.#sector.hosts.links.get(member.host)!;
+    const up = this.#remote?.uplink.link;
+    const [host, root] = [down.clock(now), up?.clock(now)];
+    const measured = member.measuredMs.filter((ms) => !Number.isNaN(ms));
+    const prepareMs = measured.length === 0 ? null : Math.max(...measured);
+    const delayMs = down.delayMs + (up?.delayMs ?? 0);
+    const impedanceMs = delayMs + (prepareMs ?? 0);
+    return {
+      name: member.name,
+      node: this.#sector.node,
+      actions: [...member.actions],
+      labels: { ...member.labels },
+      state: isQuarantined(member) ? 'quarantined' : 'active',
+      delayMs,
+      prepareMs,
+      impedanceMs,
+      class: classOfImpedance(impedanceMs),
+      clockOffsetMs: host.offsetMs - (root?.offsetMs ?? 0),
+      clockBoundMs: host.boundMs + (root?.boundMs ?? 0),
+    };
+  }
+}

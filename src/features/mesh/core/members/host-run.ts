@@ -1,0 +1,224 @@
+/** One operation in a member host: when each member prepares, whether it commits at T, and what it reports. */
+import type { ClockEstimate } from '../clock-bound.ts';
+import { chunks, driftMs } from './link.ts';
+import type { HostEffect, HostInput, HostOperation } from './machines.ts';
+import { type HostResult, type HostToSector, type Prepare, REASON_LENGTH_MAX, VOTE_INTERVAL_MS } from './messages.ts';
+import type { DecisionRecord, MemberOutcome } from './types.ts';
+
+/** How long a report waits for `abort` to return. */
+const ABORT_WAIT_MS = 5_000;
+/** Members that are due within this time start together. */
+const START_GRAIN_MS = 4;
+
+interface Participant {
+  readonly startAt: number;
+  readonly leadMs: number;
+  readonly result: { -readonly [Key in keyof HostResult]: HostResult[Key] };
+  phase: 'waiting' | 'preparing' | 'prepared' | 'committing' | 'aborting' | 'done';
+  startedAt: number;
+}
+
+export class HostRun {
+  readonly operation: HostOperation;
+  readonly #participants = new Map<string, Participant>();
+  /** Those that have not started, the earliest last. */
+  readonly #queue: Participant[];
+  readonly #aborts = new Map<string, string[]>();
+  readonly #commitTimeoutMs: number;
+  readonly #commitLeadMs: number;
+  /** Prepared members that have not been told to commit. */
+  #ready: Participant[] = [];
+  #isCommitting = false;
+  #send: (message: HostToSector) => void;
+  #at: number | null;
+  #boundMs = 0;
+  /** `open`: no decision yet. `armed`: it will commit at T. `closing`: it only waits for calls to return. */
+  #phase: 'open' | 'armed' | 'closing' = 'open';
+  /** When the present phase ends. */
+  #until: number;
+  #prepared = 0;
+  #declined = 0;
+  #done = 0;
+  #hasNewVotes = false;
+  #votedAt = -Infinity;
+  #decisionLateMs = 0;
+
+  constructor(prepare: Prepare, clock: ClockEstimate, commitLeadMs: number, send: (message: HostToSector) => void) {
+    const { run, id, action, payload } = prepare;
+    this.operation = { run, id, action, payload };
+    this.#send = send;
+    this.#commitLeadMs = commitLeadMs;
+    this.#at = prepare.at === null ? null : prepare.at - clock.offsetMs;
+    this.#until = prepare.expiresAt - clock.offsetMs;
+    this.#commitTimeoutMs = prepare.commitTimeoutMs;
+    for (const [i, name] of prepare.members.entries()) {
+      const leadMs = prepare.leadsMs[i] ?? null;
+      const startAt = leadMs === null ? 0 : prepare.readyBy - clock.offsetMs - leadMs;
+      const result = { name, outcome: 'unknown' } as const;
+      this.#participants.set(name, { startAt, leadMs: leadMs ?? 0, result, phase: 'waiting', startedAt: 0 });
+    }
+    this.#queue = [...this.#participants.values()].toSorted((a, b) => a.startAt - b.startAt).toReversed();
+  }
+
+  get isFinished(): boolean {
+    return this.#done === this.#participants.size;
+  }
+
+  decide(decision: DecisionRecord & { readonly boundMs: number }, clock: ClockEstimate, now: number): void {
+    if (this.#phase !== 'open') return;
+    if (decision.decision === 'abort' || decision.at === null)
+      return this.#close('aborted', decision.reason, decision.timedOut, now);
+    const at = decision.at - clock.offsetMs;
+    if (now > at) {
+      this.#decisionLateMs = now - at;
+      return this.#close('missed', `the decision arrived ${Math.ceil(now - at)} ms after T`, false, now);
+    }
+    this.#phase = 'armed';
+    this.#until = this.#at = at;
+    this.#boundMs = decision.boundMs + clock.boundMs + driftMs(at - now);
+  }
+
+  /** The link is gone, and with it any use for a report. A decision that is in hand is still carried out. */
+  detach(now: number): void {
+    this.#send = () => {};
+    if (this.#phase === 'open') this.#close('missed', 'the connection to the coordinator was lost', false, now);
+  }
+
+  leave(name: string): void {
+    const member = this.#participants.get(name);
+    if (member !== undefined && isUncommitted(member)) this.#withdraw(member, 'aborted', 'the member left');
+  }
+
+  answer(input: Extract<HostInput, { run: string }>, now: number): void {
+    const member = this.#participants.get(input.name);
+    if (member === undefined) return;
+    const { phase, result } = member;
+    if (input.type === 'aborted') {
+      if (phase === 'aborting') this.#finish(member);
+    } else if (input.type === 'prepared') {
+      if (phase !== 'preparing') return;
+      result.prepareMs = round(now - member.startedAt);
+      member.phase = 'prepared';
+      this.#ready.push(member);
+      this.#prepared += 1;
+      this.#hasNewVotes = true;
+    } else if (input.type === 'refused') {
+      if (phase === 'preparing' || phase === 'committing')
+        this.#withdraw(member, input.missed === true ? 'missed' : 'aborted', shorten(input.reason));
+    } else if (phase === 'committing') {
+      result.outcome = input.type === 'committed' ? 'committed' : 'failed';
+      if (input.type === 'threw') Object.assign(result, { reason: shorten(input.reason), fault: 'threw' });
+      if (input.calledAt !== undefined) {
+        result.lateMs = round(input.calledAt - this.#at!);
+        result.clockBoundMs = round(this.#boundMs + 0.001);
+      }
+      this.#finish(member);
+    } else if (phase === 'preparing' && input.type === 'threw') {
+      result.fault = 'threw';
+      this.#withdraw(member, 'failed', shorten(input.reason));
+    }
+  }
+
+  poll(now: number, effects: HostEffect[]): void {
+    const { operation } = this;
+    if (now >= this.#commitAt()) this.#commit(effects);
+    if (now >= this.#until) this.#endPhase(now);
+    const names: string[] = [];
+    while (this.#queue.length > 0 && this.#queue.at(-1)!.startAt <= now + START_GRAIN_MS) {
+      const member = this.#queue.pop()!;
+      if (member.phase !== 'waiting') continue;
+      member.phase = 'preparing';
+      member.startedAt = now;
+      names.push(member.result.name);
+    }
+    if (names.length > 0) effects.push({ type: 'prepare', operation, names, at: this.#at });
+    for (const [reason, aborted] of this.#aborts) effects.push({ type: 'abort', operation, names: aborted, reason });
+    this.#aborts.clear();
+    if (now >= this.#voteAt()) {
+      this.#send({ type: 'votes', run: operation.run, prepared: this.#prepared, declined: this.#declined });
+      this.#hasNewVotes = false;
+      this.#votedAt = now;
+    }
+    if (!this.isFinished) return;
+    for (const members of chunks(Array.from(this.#participants.values(), (member) => member.result)))
+      this.#send({ type: 'report', run: operation.run, members, decisionLateMs: this.#decisionLateMs });
+    effects.push({ type: 'finished', operation });
+  }
+
+  wakeAt(): number {
+    return Math.min(this.#until, this.#queue.at(-1)?.startAt ?? Infinity, this.#voteAt(), this.#commitAt());
+  }
+
+  #commitAt(): number {
+    return this.#phase === 'armed' && this.#ready.length > 0 ? this.#until - this.#commitLeadMs : Infinity;
+  }
+
+  #commit(effects: HostEffect[]): void {
+    const members = this.#ready.filter((member) => member.phase === 'prepared');
+    this.#ready = [];
+    if (members.length === 0) return;
+    for (const member of members) member.phase = 'committing';
+    this.#isCommitting = true;
+    effects.push({ type: 'commit', operation: this.operation, names: members.map(({ result }) => result.name), at: this.#until });
+  }
+
+  #voteAt(): number {
+    if (!this.#hasNewVotes || this.#phase !== 'open') return Infinity;
+    return this.#prepared + this.#declined === this.#participants.size ? -Infinity : this.#votedAt + VOTE_INTERVAL_MS;
+  }
+
+  #endPhase(now: number): void {
+    if (this.#phase === 'open') return this.#close('missed', 'no decision arrived in time', false, now);
+    if (this.#phase === 'armed') return this.#close('missed', 'it was not prepared at T', true, now);
+    const reason = `commit did not return within ${this.#commitTimeoutMs} ms`;
+    for (const member of this.#participants.values()) {
+      if (member.phase === 'committing') Object.assign(member.result, { reason, fault: 'hung' });
+      if (member.phase !== 'done') this.#finish(member);
+    }
+  }
+
+  /** Withdraws every member that has not been told to commit. `wasAwaited`: an overdue `prepare` is the member's fault. */
+  #close(outcome: MemberOutcome, reason: string, wasAwaited: boolean, now: number): void {
+    this.#phase = 'closing';
+    this.#until = now + (this.#isCommitting ? this.#commitTimeoutMs : ABORT_WAIT_MS);
+    this.#queue.length = 0;
+    for (const member of this.#participants.values()) {
+      if (wasAwaited && member.phase === 'preparing' && now - member.startedAt > member.leadMs) member.result.fault = 'hung';
+      if (!isUncommitted(member)) continue;
+      const isBusy = member.phase === 'preparing';
+      this.#withdraw(member, outcome, reason);
+      // Its `abort` may wait for a `prepare` that never returns.
+      if (isBusy) this.#finish(member);
+    }
+  }
+
+  #withdraw(member: Participant, outcome: MemberOutcome, reason: string): void {
+    Object.assign(member.result, { outcome, reason });
+    if (member.phase === 'prepared') this.#prepared -= 1;
+    this.#declined += 1;
+    this.#hasNewVotes = true;
+    if (member.phase === 'waiting') return this.#finish(member);
+    member.phase = 'aborting';
+    if (!this.#aborts.has(reason)) this.#aborts.set(reason, []);
+    this.#aborts.get(reason)!.push(member.result.name);
+  }
+
+  #finish(member: Participant): void {
+    member.phase = 'done';
+    this.#done += 1;
+  }
+}
+
+function isUncommitted({ phase }: Participant): boolean {
+  return phase === 'waiting' || phase === 'preparing' || phase === 'prepared';
+}
+
+/** To microseconds, which keeps reports short. Adding zero removes a negative zero. */
+function round(ms: number): number {
+  return Math.round(ms * 1000) / 1000 + 0;
+}
+
+function shorten(reason: string): string {
+  if (reason.length <= REASON_LENGTH_MAX) return reason;
+  return `${reason.slice(0, REASON_LENGTH_MAX).replace(/[\ud800-\udbff]$/, '')}... (${reason.length} characters)`;
+}

@@ -1,0 +1,148 @@
+/**
+ * One session between two tiers. It turns frames that may be lost, repeated or reordered into messages that arrive once and in
+ * order, and measures the delay and the peer's clock with pings.
+ */
+import { ClockBound, type ClockEstimate, DRIFT_PPM } from '../clock-bound.ts';
+import type { Frame } from './messages.ts';
+
+export const LINK_TIMEOUT_MS = 10_000;
+const PING_MS = 1_000;
+const PINGS_KEPT = 8;
+/** The first pings follow each other at once, so that a new link is soon usable. */
+const QUICK_PINGS = 4;
+const RETRANSMIT_MS_MIN = 30;
+const RETRANSMIT_MS_MAX = 2_000;
+/** A smaller offset that the bound does not tell from zero is noise, as between two processes of one machine. */
+const SAME_CLOCK_MS = 2;
+const MEMBERS_PER_MESSAGE = 250;
+
+/** Splits a list so that no frame is large. An empty list gives no part. */
+export function chunks<T>(items: readonly T[]): T[][] {
+  const parts: T[][] = [];
+  for (let from = 0; from < items.length; from += MEMBERS_PER_MESSAGE) parts.push(items.slice(from, from + MEMBERS_PER_MESSAGE));
+  return parts;
+}
+
+/** The most by which two clocks drift apart in this time. */
+export function driftMs(durationMs: number): number {
+  return (Math.max(0, durationMs) * DRIFT_PPM) / 1_000_000;
+}
+
+export class Link<Out> {
+  readonly session: string;
+  accepted: string | undefined;
+  /** The usual one-way delay. */
+  delayMs = 0;
+  /** A one-way delay that is seldom exceeded: all the jitter of a slow round trip is counted in one direction. */
+  slowDelayMs = 0;
+  readonly #timeoutMs: number;
+  readonly #clock = new ClockBound();
+  readonly #trips: number[] = [];
+  readonly #early = new Map<number, unknown>();
+  readonly #unacknowledged: Out[] = [];
+  #acknowledged = 0;
+  #transmitted = 0;
+  #received = 0;
+  #owesAck = false;
+  #pongs: (readonly [number, number])[] = [];
+  #pingAt = -Infinity;
+  #retransmitAt = Infinity;
+  #retries = 0;
+  /** Counted in pings sent, so that a stall of this process does not count against the peer. */
+  #silentMs = 0;
+
+  constructor(session: string, accepted: string | undefined, timeoutMs: number) {
+    this.session = session;
+    this.accepted = accepted;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** Messages flow once the peer's clock is known. */
+  get isReady(): boolean {
+    return this.#trips.length > 0;
+  }
+
+  get isLost(): boolean {
+    return this.#silentMs > this.#timeoutMs;
+  }
+
+  /** The peer's clock minus ours. */
+  clock(now: number): ClockEstimate {
+    const measured = this.#clock.at(now) ?? { offsetMs: 0, boundMs: 0 };
+    const size = Math.abs(measured.offsetMs);
+    return size <= Math.min(SAME_CLOCK_MS, measured.boundMs) ? { offsetMs: 0, boundMs: measured.boundMs + size } : measured;
+  }
+
+  send(message: Out): void {
+    this.#unacknowledged.push(message);
+  }
+
+  /** Returns the messages that are now in order. */
+  receive(frame: Frame, now: number): unknown[] {
+    this.#silentMs = 0;
+    if (frame.ping !== undefined) this.#pongs.push([frame.ping, now]);
+    if (frame.pong !== undefined) this.#measure(frame.pong, now);
+    if (frame.ack !== undefined && frame.ack > this.#acknowledged && frame.ack <= this.#transmitted) {
+      this.#unacknowledged.splice(0, frame.ack - this.#acknowledged);
+      this.#acknowledged = frame.ack;
+      this.#retries = 0;
+      this.#retransmitAt = Infinity;
+    }
+    if (frame.seq !== undefined) {
+      this.#owesAck = true;
+      if (frame.seq >= this.#received) this.#early.set(frame.seq, frame.message);
+    }
+    const messages: unknown[] = [];
+    while (this.isReady && this.#early.has(this.#received)) {
+      messages.push(this.#early.get(this.#received));
+      this.#early.delete(this.#received++);
+      this.#owesAck = true;
+    }
+    return messages;
+  }
+
+  flush(now: number): Frame[] {
+    if (now < this.wakeAt()) return [];
+    const head = { session: this.session, ...(this.accepted !== undefined && { accepted: this.accepted }), ack: this.#received };
+    const frames: Frame[] = this.#pongs.map(([sent, received]) => ({ ...head, pong: [sent, received, now] }));
+    this.#pongs = [];
+    if (now >= this.#pingAt) {
+      const intervalMs = Math.min(this.#timeoutMs / 10, this.#trips.length < PINGS_KEPT ? PING_MS / 4 : PING_MS);
+      this.#pingAt = now + intervalMs;
+      this.#silentMs += intervalMs;
+      frames.push({ ...head, ping: now });
+    }
+    const isRetry = now >= this.#retransmitAt;
+    const end = this.#acknowledged + this.#unacknowledged.length;
+    for (let seq = isRetry ? this.#acknowledged : this.#transmitted; seq < end; seq++)
+      frames.push({ ...head, seq, message: this.#unacknowledged[seq - this.#acknowledged] });
+    this.#transmitted = end;
+    if (isRetry) this.#retries = Math.min(this.#retries + 1, 8);
+    if (isRetry || (this.#retransmitAt === Infinity && end > this.#acknowledged)) {
+      const backoffMs = Math.min(RETRANSMIT_MS_MAX, RETRANSMIT_MS_MIN << this.#retries);
+      this.#retransmitAt = now + this.delayMs + this.slowDelayMs + backoffMs;
+    }
+    if (this.#owesAck && frames.length === 0) frames.push(head);
+    this.#owesAck = false;
+    return frames;
+  }
+
+  wakeAt(): number {
+    const inFlight = this.#transmitted - this.#acknowledged;
+    const hasNews = this.#owesAck || this.#pongs.length > 0 || this.#unacknowledged.length > inFlight;
+    if (hasNews || (inFlight > 0 && this.#retransmitAt === Infinity)) return -Infinity;
+    return Math.min(this.#pingAt, this.#retransmitAt);
+  }
+
+  #measure([sent, received, answered]: readonly [number, number, number], now: number): void {
+    // Drift can make the peer's holding time exceed a very short round trip.
+    const tripMs = Math.max(0, now - sent - (answered - received));
+    if (this.#clock.hear({ sent: now - tripMs, received: answered, answered, returned: now }) === 'impossible') return;
+    if (this.#trips.push(tripMs) > PINGS_KEPT) this.#trips.shift();
+    if (this.#trips.length < QUICK_PINGS) this.#pingAt = -Infinity;
+    const sorted = this.#trips.toSorted((a, b) => a - b);
+    this.delayMs = sorted[(sorted.length - 1) >> 1]! / 2;
+    // One stall among the kept pings is ignored.
+    this.slowDelayMs = sorted.at(sorted.length > QUICK_PINGS ? -2 : -1)! - sorted[0]! / 2;
+  }
+}

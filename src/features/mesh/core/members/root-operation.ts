@@ -1,0 +1,293 @@
+/**
+ * One operation at the root: invite, store the beginning, collect votes, store the decision, collect reports, store the result.
+ * The store's answer always prevails, and a root never decides to commit an operation that it did not begin.
+ */
+import { sha256Hex, sortedJson } from '../../../../kernel/index.ts';
+import { Ballot } from './ballot.ts';
+import type { Downlinks } from './connections.ts';
+import { chunks } from './link.ts';
+import type { StoreEffect, StoreInput } from './machines.ts';
+import type { MeshFailure, Offer, RootToSector, SectorToRoot } from './messages.ts';
+import { resultOf } from './result.ts';
+import type { ActRequest, ActResult, BeginRecord, DecisionRecord, MemberResult, OperationRecords } from './types.ts';
+
+const WINDOW_MS = 50;
+/** How long an invitation waits for a node that is neither answering nor known to be gone. */
+const INVITE_MS = 5_000;
+const STORE_RETRY_MS = 500;
+const STORE_ATTEMPTS = 20;
+const EXTRA_MS_MAX = 10_000;
+
+/** What the operations of one root share. */
+export interface RootContext {
+  readonly sectors: Downlinks<RootToSector>;
+  /** Set for a coordinator's own root, which may conduct only that sector. */
+  readonly onlyNode: string | undefined;
+  /** The recent peak of the store's latency. */
+  storeMs: number;
+  /** Added to the margin after decisions have arrived late. */
+  extraMs: number;
+  /** The nodes that are connected or expected. */
+  nodes(): string[];
+  isGone(node: string, now: number): boolean;
+  emit(effect: StoreEffect): void;
+}
+
+interface Part {
+  offer: Offer | undefined;
+  invited: number;
+  prepared: number;
+  declined: number;
+  report: MemberResult[];
+  /** Its coordinator has restarted, and knows nothing of the operation. */
+  isForgotten: boolean;
+}
+
+export class RootOperation {
+  /** The run that sectors know it by. It changes if another root began the operation. */
+  run: string;
+  isDone = false;
+  readonly #root: RootContext;
+  readonly #id: string;
+  readonly #ownRun: string;
+  readonly #parts = new Map<string, Part>();
+  /** The digest of each calling node's request. */
+  readonly #callers = new Map<string, string>();
+  /** Runs that sectors hold under this id. */
+  readonly #held: [node: string, run: string][] = [];
+  #asked: { readonly request: ActRequest; readonly digest: string; readonly at: number } | undefined;
+  #phase: 'storing' | 'inviting' | 'voting' | 'reporting' = 'storing';
+  #write = { records: {} as OperationRecords, startedAt: 0, attempts: 0 };
+  /** When the invitation ends or the store is tried again. */
+  #until = Infinity;
+  #begin: BeginRecord | undefined;
+  #decision: DecisionRecord | undefined;
+  #ballot: Ballot | undefined;
+  #isCancelled = false;
+  #decisionLateMs = 0;
+
+  constructor(root: RootContext, id: string, run: string, now: number) {
+    this.#root = root;
+    this.#id = id;
+    this.run = this.#ownRun = run;
+    this.#store({}, now);
+  }
+
+  ask(node: string, request: ActRequest, now: number): void {
+    const digest = sha256Hex(sortedJson([request.action, request.payload]));
+    this.#callers.set(node, digest);
+    this.#asked ??= { request, digest, at: now };
+  }
+
+  cancel(): void {
+    this.#isCancelled = true;
+  }
+
+  noteUnfinished(node: string, run: string): void {
+    this.#held.push([node, run]);
+  }
+
+  /** Sends a sector what it needs in the present phase. That is safe to repeat. */
+  brief(node: string): void {
+    const part = this.#parts.get(node);
+    if (part === undefined) return;
+    const { sectors } = this.#root;
+    const { run } = this;
+    if (this.#phase === 'inviting') {
+      const { action, members, labels } = this.#asked!.request;
+      const selection = { action, ...(members && { members }), ...(labels && { labels }) };
+      if (part.offer === undefined) sectors.send(node, { type: 'invite', run, id: this.#id, selection });
+    } else if (this.#phase === 'voting') sectors.send(node, this.#ballot!.plan);
+    else if (this.#phase === 'reporting' && part.report.length < part.invited) {
+      part.report = [];
+      sectors.send(node, { type: 'decide', run, isOwn: run === this.#ownRun, ...this.#decision! });
+    }
+  }
+
+  disconnect(node: string): void {
+    this.#callers.delete(node);
+  }
+
+  hear(node: string, message: Extract<SectorToRoot, { type: 'offer' | 'votes' | 'report' | 'forgotten' }>): void {
+    const part = this.#parts.get(node);
+    if (part === undefined) return;
+    if (message.type === 'forgotten') part.isForgotten = true;
+    else if (message.type === 'votes') Object.assign(part, { prepared: message.prepared, declined: message.declined });
+    else if (message.type === 'offer') {
+      if (this.#phase === 'inviting') Object.assign(part, { offer: message, invited: message.invited });
+    } else if (this.#phase === 'reporting') {
+      part.report.push(...message.members);
+      this.#decisionLateMs = Math.max(this.#decisionLateMs, message.decisionLateMs);
+    }
+  }
+
+  stored(input: StoreInput, now: number): void {
+    const written = this.#write.records;
+    if (input.type === 'store-failed') {
+      if (this.#write.attempts < STORE_ATTEMPTS) this.#until = now + STORE_RETRY_MS;
+      // The result is true even if it cannot be stored. The sectors keep their reports for a later attempt.
+      else if (written.result !== undefined) this.#answer(written.result);
+      else this.#fail('storage', `Operation ${this.#id} could not be stored: ${input.message}`);
+      return;
+    }
+    if (written.begin !== undefined || written.decision !== undefined)
+      this.#root.storeMs = Math.max(now - this.#write.startedAt, this.#root.storeMs / 2);
+    const { begin, decision, result } = input.records;
+    if (begin === undefined) {
+      if (this.#asked !== undefined) return this.#invite(this.#asked.request, now);
+      this.#release();
+      this.isDone = true;
+      return;
+    }
+    if (this.#begin === undefined) this.#adopt(begin);
+    const { onlyNode } = this.#root;
+    if (result !== undefined) {
+      this.#release();
+      this.#answer(result);
+    } else if (onlyNode !== undefined && begin.sectors.some(({ node }) => node !== onlyNode))
+      this.#fail('conflict', `Operation ${this.#id} includes other nodes, so only the root can finish it.`);
+    else if (decision !== undefined) {
+      this.#decision = decision;
+      this.#enter('reporting');
+    } else if (begin.run === this.#ownRun) this.#openBallot(now);
+    else this.#store({ decision: this.#abort('the root changed before the decision') }, now);
+  }
+
+  poll(now: number): void {
+    if (this.isDone) return;
+    if (this.#phase === 'storing') {
+      if (now >= this.#until) this.#store(this.#write.records, now);
+    } else if (this.#phase === 'voting') {
+      const decision = this.#verdict(now);
+      if (decision !== null) this.#store({ decision }, now);
+    } else if (this.#phase === 'inviting') {
+      if (now >= this.#until || !this.#awaits((part) => part.offer === undefined, now))
+        this.#store({ begin: this.#beginning() }, now);
+    } else if (!this.#awaits((part) => part.report.length < part.invited, now)) {
+      this.#root.extraMs = Math.min(EXTRA_MS_MAX, this.#root.extraMs * 0.8 + 1.5 * this.#decisionLateMs);
+      this.#store({ result: resultOf(this.#id, this.#begin!, this.#decision!, (node) => this.#parts.get(node)!.report) }, now);
+    }
+  }
+
+  wakeAt(): number {
+    return this.#phase === 'voting' ? this.#ballot!.wakeAt : this.#until;
+  }
+
+  #store(records: OperationRecords, now: number): void {
+    this.#write = { records, startedAt: now, attempts: records === this.#write.records ? this.#write.attempts + 1 : 1 };
+    this.#phase = 'storing';
+    this.#until = Infinity;
+    this.#root.emit({ type: 'store', id: this.#id, records });
+  }
+
+  #enter(phase: 'inviting' | 'voting' | 'reporting'): void {
+    this.#phase = phase;
+    for (const node of this.#parts.keys()) this.brief(node);
+  }
+
+  #invite({ at, timeoutMs = Infinity }: ActRequest, now: number): void {
+    for (const node of this.#root.nodes()) this.#parts.set(node, newPart(0));
+    this.#until = now + Math.min(INVITE_MS, at === undefined ? timeoutMs : at > now ? (at - now) / 2 : INVITE_MS);
+    this.#enter('inviting');
+  }
+
+  #beginning(): BeginRecord {
+    const { request, digest } = this.#asked!;
+    const parts = [...this.#parts];
+    const found = new Set(parts.flatMap(([, part]) => part.offer?.found ?? []));
+    return {
+      run: this.#ownRun,
+      action: request.action,
+      digest,
+      at: request.at ?? null,
+      windowMs: request.windowMs ?? WINDOW_MS,
+      sectors: parts.filter(([, part]) => part.invited > 0).map(([node, { invited }]) => ({ node, invited })),
+      absent: [...new Set(request.members)].filter((name) => !found.has(name)),
+      quarantined: parts.reduce((sum, [, part]) => sum + (part.offer?.quarantined ?? 0), 0),
+      unreachable: parts.filter(([, part]) => part.offer === undefined).map(([node]) => node),
+    };
+  }
+
+  /** From here on, the operation consists of the sectors that the stored record names. */
+  #adopt(begin: BeginRecord): void {
+    for (const [node, { invited }] of this.#parts) {
+      if (invited > 0 && begin.run === this.#ownRun) continue;
+      this.#root.sectors.send(node, { type: 'release', run: this.#ownRun });
+      this.#parts.delete(node);
+    }
+    for (const { node, invited } of begin.sectors) if (!this.#parts.has(node)) this.#parts.set(node, newPart(invited));
+    this.#begin = begin;
+    this.run = begin.run;
+  }
+
+  #openBallot(now: number): void {
+    const { request, at } = this.#asked!;
+    let [leadMs, isCold] = [0, false];
+    for (const [node, { offer }] of this.#parts) {
+      leadMs = Math.max(leadMs, 2 * (this.#root.sectors.links.get(node)?.delayMs ?? 0) + offer!.leadMs);
+      isCold ||= offer!.isCold;
+    }
+    this.#ballot = new Ballot(this.run, request, at, { leadMs, isCold }, this.#reachMs(), now);
+    const decision = this.#verdict(now);
+    // An operation that cannot succeed is aborted before any member prepares.
+    if (decision?.decision === 'abort') this.#store({ decision }, now);
+    else this.#enter('voting');
+  }
+
+  #verdict(now: number): DecisionRecord | null {
+    const { absent, unreachable } = this.#begin!;
+    const { quorum, members } = this.#asked!.request;
+    if (this.#isCancelled) return this.#abort('the caller cancelled it');
+    if (quorum === 1 && members === undefined && unreachable.length > 0)
+      return this.#abort(`every member is required, but these nodes did not answer: ${unreachable.join(', ')}`);
+    const count = { invited: absent.length, prepared: 0, pending: 0 };
+    for (const [node, part] of this.#parts) {
+      count.invited += part.invited;
+      if (part.isForgotten || this.#root.isGone(node, now)) continue;
+      count.prepared += part.prepared;
+      count.pending += part.invited - part.prepared - part.declined;
+    }
+    return this.#ballot!.verdict(count, this.#reachMs(), now);
+  }
+
+  #reachMs(): number {
+    let downMs = 0;
+    for (const [node, { offer }] of this.#parts)
+      downMs = Math.max(downMs, (this.#root.sectors.links.get(node)?.slowDelayMs ?? 0) + offer!.downMs);
+    return this.#root.storeMs + downMs + this.#root.extraMs;
+  }
+
+  #awaits(isMissing: (part: Part) => boolean, now: number): boolean {
+    return [...this.#parts].some(([node, part]) => isMissing(part) && !part.isForgotten && !this.#root.isGone(node, now));
+  }
+
+  #abort(reason: string): DecisionRecord {
+    return { decision: 'abort', at: this.#begin!.at, reason, timedOut: false };
+  }
+
+  #release(): void {
+    for (const node of this.#parts.keys()) this.#held.push([node, this.run]);
+    for (const [node, run] of this.#held) this.#root.sectors.send(node, { type: 'release', run });
+  }
+
+  #answer({ members, ...result }: ActResult): void {
+    const { sectors } = this.#root;
+    for (const [node, digest] of this.#callers) {
+      if (digest !== this.#begin!.digest) continue;
+      for (const part of chunks(members)) sectors.send(node, { type: 'outcomes', id: this.#id, members: part });
+      sectors.send(node, { type: 'result', result });
+      this.#callers.delete(node);
+    }
+    this.#fail('conflict', `The idempotency key ${this.#id} was already used with another action or payload.`);
+  }
+
+  /** Ends the operation, and tells the callers that have no answer yet. */
+  #fail(failure: MeshFailure, message: string): void {
+    for (const node of this.#callers.keys()) this.#root.sectors.send(node, { type: 'failed', id: this.#id, failure, message });
+    this.isDone = true;
+  }
+}
+
+function newPart(invited: number): Part {
+  return { offer: undefined, invited, prepared: 0, declined: 0, report: [], isForgotten: false };
+}

@@ -1,0 +1,144 @@
+/** The top tier. It conducts operations and collects member lists, and knows only sectors, so a new root needs no handover. */
+import { Downlinks, earliest } from './connections.ts';
+import { chunks, LINK_TIMEOUT_MS } from './link.ts';
+import type { Machine, MachineOptions, RootEffect, RootInput } from './machines.ts';
+import type { SectorToRoot } from './messages.ts';
+import { type RootContext, RootOperation } from './root-operation.ts';
+import type { MemberInfo } from './types.ts';
+
+interface Survey {
+  readonly caller: string;
+  readonly asked: Extract<SectorToRoot, { type: 'survey' }>;
+  readonly answers: Map<string, { members: MemberInfo[]; isComplete: boolean }>;
+}
+
+export class Root implements Machine<RootInput, RootEffect> {
+  readonly #options: MachineOptions;
+  readonly #context: RootContext;
+  readonly #operations = new Map<string, RootOperation>();
+  readonly #surveys = new Map<number, Survey>();
+  /** Until when each node that has not connected yet is waited for. */
+  readonly #awaited = new Map<string, number>();
+  #liveNodes: ReadonlySet<string> | undefined;
+  /** Until then, a root that has not been given the live nodes waits for any node. */
+  #startupUntil: number | undefined;
+  #polledAt = -Infinity;
+  #serial = 0;
+  #effects: RootEffect[] = [];
+
+  /** `onlyNode` is for a coordinator's own root. */
+  constructor(options: MachineOptions, onlyNode?: string) {
+    this.#options = options;
+    const sectors: RootContext['sectors'] = new Downlinks(options, {
+      up: (node) => this.#connect(node),
+      down: (node) => {
+        for (const operation of this.#operations.values()) operation.disconnect(node);
+        for (const [query, { caller }] of this.#surveys) if (caller === node) this.#surveys.delete(query);
+      },
+      message: (node, message, now) => this.#hear(node, message as SectorToRoot, now),
+    });
+    this.#context = {
+      sectors,
+      onlyNode,
+      storeMs: 0,
+      extraMs: 0,
+      nodes: () => [...new Set([...sectors.links.keys(), ...(this.#liveNodes ?? [])])].toSorted(),
+      isGone: (node, now) => !sectors.links.has(node) && now >= (this.#awaited.get(node) ?? this.#startupUntil ?? now),
+      emit: (effect) => this.#effects.push(effect),
+    };
+  }
+
+  handle(input: RootInput, now: number): void {
+    const patienceUntil = now + (this.#options.linkTimeoutMs ?? LINK_TIMEOUT_MS);
+    this.#startupUntil ??= patienceUntil;
+    switch (input.type) {
+      case 'frame':
+        return this.#context.sectors.receive(input.node, input.frame, now);
+      case 'nodes':
+        for (const node of input.nodes) if (!this.#liveNodes?.has(node)) this.#awaited.set(node, patienceUntil);
+        for (const node of this.#liveNodes ?? []) {
+          if (input.nodes.includes(node)) continue;
+          this.#awaited.delete(node);
+          this.#context.sectors.close(node, now);
+        }
+        this.#liveNodes = new Set(input.nodes);
+        this.#startupUntil = -Infinity;
+        return;
+      case 'recover':
+        return void this.#operation(input.id, now);
+      default: {
+        const operation = this.#operations.get(input.id);
+        operation?.stored(input, now);
+        if (operation?.isDone) this.#operations.delete(input.id);
+      }
+    }
+  }
+
+  poll(now: number): RootEffect[] {
+    const { sectors, isGone } = this.#context;
+    this.#polledAt = now;
+    sectors.expire(now);
+    for (const operation of this.#operations.values()) operation.poll(now);
+    for (const [key, { caller, asked, answers }] of this.#surveys) {
+      if ([...answers].some(([node, answer]) => !answer.isComplete && !isGone(node, now))) continue;
+      const { query } = asked;
+      for (const members of chunks([...answers.values()].flatMap((answer) => (answer.isComplete ? answer.members : []))))
+        sectors.send(caller, { type: 'members', query, members, isLast: false });
+      sectors.send(caller, { type: 'members', query, members: [], isLast: true });
+      this.#surveys.delete(key);
+    }
+    const effects = this.#effects;
+    this.#effects = [];
+    for (const [node, frame] of sectors.flush(now)) effects.push({ type: 'send', node, frame });
+    return effects;
+  }
+
+  wakeAt(): number {
+    const waits = [...this.#awaited.values(), this.#startupUntil ?? Infinity].filter((at) => at > this.#polledAt);
+    return Math.min(this.#context.sectors.wakeAt(), earliest(this.#operations.values()), ...waits);
+  }
+
+  #connect(node: string): void {
+    for (const operation of this.#operations.values()) operation.brief(node);
+    for (const [query, { asked, answers }] of this.#surveys) {
+      if (answers.get(node)?.isComplete !== false) continue;
+      answers.set(node, { members: [], isComplete: false });
+      this.#context.sectors.send(node, { ...asked, query });
+    }
+  }
+
+  #operation(id: string, now: number): RootOperation {
+    if (!this.#operations.has(id))
+      this.#operations.set(id, new RootOperation(this.#context, id, `${this.#options.incarnation}.${this.#serial++}`, now));
+    return this.#operations.get(id)!;
+  }
+
+  #hear(node: string, message: SectorToRoot, now: number): void {
+    switch (message.type) {
+      case 'act':
+        return this.#operation(message.request.id, now).ask(node, message.request, now);
+      case 'cancel':
+        return this.#operations.get(message.id)?.cancel();
+      case 'unfinished':
+        return this.#operation(message.id, now).noteUnfinished(node, message.run);
+      case 'survey': {
+        const query = this.#serial++;
+        const survey: Survey = { caller: node, asked: message, answers: new Map() };
+        for (const each of this.#context.nodes()) {
+          survey.answers.set(each, { members: [], isComplete: false });
+          this.#context.sectors.send(each, { ...message, query });
+        }
+        return void this.#surveys.set(query, survey);
+      }
+      case 'members': {
+        const answer = this.#surveys.get(message.query)?.answers.get(node);
+        if (answer === undefined) return;
+        answer.members.push(...message.members);
+        answer.isComplete = message.isLast;
+        return;
+      }
+      default:
+        for (const operation of this.#operations.values()) if (operation.run === message.run) operation.hear(node, message);
+    }
+  }
+}

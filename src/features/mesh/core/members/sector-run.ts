@@ -1,0 +1,206 @@
+/** One operation in a sector coordinator: it passes the plan and the decision down, and adds up votes and reports. */
+import type { ClockEstimate } from '../clock-bound.ts';
+import type { Downlinks, Uplink } from './connections.ts';
+import { chunks, driftMs } from './link.ts';
+import type { CoordinatorEffect } from './machines.ts';
+import {
+  type HostToSector,
+  type Offer,
+  type Plan,
+  type RootToSector,
+  type SectorToHost,
+  type SectorToRoot,
+  VOTE_INTERVAL_MS,
+} from './messages.ts';
+import { FAULTS_BEFORE_QUARANTINE, isQuarantined, type Member, type Roster } from './roster.ts';
+import type { DecisionRecord, MemberResult } from './types.ts';
+
+/** How long a connected host may overrun its own time limits before its report is given up. */
+const REPORT_GRACE_MS = 30_000;
+/** How long an operation that no root has released is kept after its end. */
+const RETENTION_MS = 600_000;
+
+export type RootLink = Uplink<SectorToRoot, RootToSector>;
+
+export interface Sector {
+  readonly node: string;
+  readonly roster: Roster;
+  readonly hosts: Downlinks<SectorToHost>;
+  emit(effect: CoordinatorEffect): void;
+}
+
+/** The invited members of one host. It is complete when it has a result for each. */
+interface Group {
+  readonly members: Member[];
+  readonly results: MemberResult[];
+  prepared: number;
+  declined: number;
+  mayCommit: boolean;
+}
+
+export class SectorRun {
+  readonly id: string;
+  /** The link over which the invitation came. */
+  readonly via: RootLink;
+  readonly offer: Offer;
+  forgetAt: number;
+  readonly #sector: Sector;
+  readonly #action: string;
+  readonly #groups = new Map<string, Group>();
+  readonly #reportTo = new Set<RootLink>();
+  /** With the clock of the root that began the operation, by which a decision that a later root passes on is translated. */
+  #plan: { readonly clock: ClockEstimate; readonly at: number; readonly commitTimeoutMs: number } | undefined;
+  #isDecided = false;
+  #giveUpAt = Infinity;
+  #hasNewVotes = false;
+  #votedAt = -Infinity;
+  #decisionLateMs = 0;
+
+  constructor(sector: Sector, via: RootLink, { run, id, selection }: Extract<RootToSector, { type: 'invite' }>, now: number) {
+    this.#sector = sector;
+    this.via = via;
+    this.id = id;
+    this.#action = selection.action;
+    this.forgetAt = now + RETENTION_MS;
+    const matching = sector.roster.select(selection);
+    const invited = matching.filter((member) => !isQuarantined(member));
+    for (const member of invited) {
+      if (!this.#groups.has(member.host))
+        this.#groups.set(member.host, { members: [], results: [], prepared: 0, declined: 0, mayCommit: false });
+      this.#groups.get(member.host)!.members.push(member);
+    }
+    let [isCold, leadMs, downMs] = [false, 0, 0];
+    for (const [host, { members }] of this.#groups) {
+      const { delayMs, slowDelayMs } = sector.hosts.links.get(host)!;
+      downMs = Math.max(downMs, slowDelayMs);
+      for (const each of sector.roster.leadsMs(members, this.#action)) {
+        isCold ||= each === null;
+        leadMs = Math.max(leadMs, 2 * delayMs + (each ?? 0));
+      }
+    }
+    const found = selection.members === undefined ? [] : invited.map((member) => member.name);
+    // A quarantined member that is asked for by name counts as invited and missed instead.
+    const quarantined = selection.members === undefined ? matching.length - invited.length : 0;
+    this.offer = { type: 'offer', run, invited: invited.length, quarantined, found, isCold, leadMs, downMs };
+  }
+
+  plan(plan: Plan, now: number): void {
+    this.#hasNewVotes = true;
+    if (this.#plan !== undefined || this.#isDecided) return;
+    const { run, payload, commitTimeoutMs } = plan;
+    const clock = this.via.link.clock(now);
+    this.#plan = { clock, at: now, commitTimeoutMs };
+    const expiresAt = plan.expiresAt - clock.offsetMs;
+    const at = plan.at === null ? null : plan.at - clock.offsetMs;
+    const common = { type: 'prepare', run, id: this.id, action: this.#action, payload, at, expiresAt, commitTimeoutMs } as const;
+    this.forgetAt = expiresAt + RETENTION_MS;
+    for (const [host, group] of this.#incomplete()) {
+      const link = this.#sector.hosts.links.get(host)!;
+      link.send({
+        ...common,
+        members: group.members.map((member) => member.name),
+        leadsMs: this.#sector.roster.leadsMs(group.members, this.#action),
+        readyBy: plan.votesBy - clock.offsetMs - this.via.link.delayMs - link.delayMs,
+      });
+    }
+  }
+
+  decide(from: RootLink, decision: DecisionRecord & { readonly isOwn: boolean }, now: number): void {
+    this.#reportTo.add(from);
+    if (this.#isDecided) return;
+    this.#isDecided = true;
+    const { reason, timedOut } = decision;
+    const plan = this.#plan;
+    if (plan === undefined) {
+      const isAbort = decision.decision === 'abort';
+      for (const [, group] of this.#incomplete())
+        this.#fill(group, isAbort ? 'aborted' : 'missed', isAbort ? reason : 'its node did not receive the plan');
+      return;
+    }
+    const clock = decision.isOwn ? from.link.clock(now) : plan.clock;
+    const at = decision.at === null ? null : decision.at - clock.offsetMs;
+    const boundMs = clock.boundMs + driftMs((at ?? now) - (decision.isOwn ? now : plan.at));
+    const mayCommit = decision.decision === 'commit';
+    this.#giveUpAt = (mayCommit ? Math.max(now, at ?? now) + plan.commitTimeoutMs : now) + REPORT_GRACE_MS;
+    this.forgetAt = this.#giveUpAt + RETENTION_MS;
+    const message = { type: 'decide', run: this.offer.run, decision: decision.decision, at, boundMs, reason, timedOut } as const;
+    for (const [host, group] of this.#incomplete()) {
+      group.mayCommit = mayCommit;
+      this.#sector.hosts.send(host, message);
+    }
+  }
+
+  /** False if the message contradicts what the host was asked. */
+  hear(host: string, message: Extract<HostToSector, { run: string }>): boolean {
+    const group = this.#groups.get(host);
+    if (group === undefined || group.results.length === group.members.length) return true;
+    this.#hasNewVotes = true;
+    if (message.type === 'votes') {
+      if (message.prepared + message.declined > group.members.length) return false;
+      group.prepared = message.prepared;
+      group.declined = message.declined;
+      return true;
+    }
+    this.#decisionLateMs = Math.max(this.#decisionLateMs, message.decisionLateMs);
+    for (const result of message.members) {
+      const member = group.members[group.results.length];
+      if (member?.name !== result.name || (result.outcome === 'committed' && !group.mayCommit)) return false;
+      const { name, fault, ...rest } = result;
+      group.results.push({ name, ...rest, node: this.#sector.node });
+      if (!this.#sector.roster.observe(member, this.#action, result)) continue;
+      const last = fault === 'hung' ? 'it did not return in time' : result.reason;
+      this.#sector.emit({ type: 'quarantined', name, reason: `${FAULTS_BEFORE_QUARANTINE} faults in a row, the last: ${last}` });
+    }
+    return true;
+  }
+
+  loseHost(host: string): void {
+    const group = this.#groups.get(host);
+    if (group === undefined) return;
+    if (group.mayCommit) this.#fill(group, 'unknown', 'its process did not report');
+    else this.#fill(group, 'missed', 'its process was disconnected');
+    this.#hasNewVotes = true;
+  }
+
+  /** A report goes only to a root that asks for it over its present link. */
+  loseRoot(link: RootLink): void {
+    this.#reportTo.delete(link);
+  }
+
+  poll(now: number): void {
+    const { run, invited } = this.offer;
+    if (now >= this.#giveUpAt) {
+      this.#giveUpAt = Infinity;
+      for (const host of this.#groups.keys()) this.loseHost(host);
+    }
+    if (this.#hasNewVotes && !this.#isDecided) {
+      let [prepared, declined] = [0, 0];
+      for (const group of this.#groups.values()) {
+        // Results before the decision mean that the host has given up.
+        prepared += group.results.length > 0 ? 0 : group.prepared;
+        declined += group.results.length > 0 ? group.members.length : group.declined;
+      }
+      if (prepared + declined < invited && now < this.#votedAt + VOTE_INTERVAL_MS) return;
+      this.via.send({ type: 'votes', run, prepared, declined });
+      this.#votedAt = now;
+    }
+    this.#hasNewVotes = false;
+    if (this.#reportTo.size === 0 || this.#incomplete().length > 0) return;
+    for (const members of chunks([...this.#groups.values()].flatMap((group) => group.results)))
+      for (const link of this.#reportTo) link.send({ type: 'report', run, members, decisionLateMs: this.#decisionLateMs });
+    this.#reportTo.clear();
+  }
+
+  wakeAt(): number {
+    return Math.min(this.forgetAt, this.#giveUpAt, this.#hasNewVotes ? this.#votedAt + VOTE_INTERVAL_MS : Infinity);
+  }
+
+  #incomplete(): [string, Group][] {
+    return [...this.#groups].filter(([, group]) => group.results.length < group.members.length);
+  }
+
+  #fill(group: Group, outcome: MemberResult['outcome'], reason: string): void {
+    for (const { name } of group.members.slice(group.results.length))
+      group.results.push({ name, node: this.#sector.node, outcome, reason });
+  }
+}
