@@ -1,6 +1,7 @@
 /**
  * Request and reply on core NATS, for messages of any size: each is split into frames that fit the server's `max_payload`. NATS
  * delivers at most once, so a request is sent again until it is answered, and the receiver ignores repeats while it works on one.
+ * One-way messages are framed in the same way, and are not repeated.
  */
 import { randomInt, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -88,6 +89,20 @@ export class NatsRequests {
       signal.addEventListener('abort', () => end(null), { once: true });
       send(0);
     });
+  }
+
+  /** Receives what is posted to `address`. Resolves once the server has the subscription. */
+  receive(address: string, onMessage: (message: Uint8Array, from: string) => void): Promise<void> {
+    this.#listen(`${this.#prefix}.post.${address}.*`, ({ subject, data }) => {
+      const message = this.#assemble(subject, data);
+      if (message !== null) onMessage(message, subject.slice(subject.lastIndexOf('.') + 1));
+    });
+    return this.#connection.flush();
+  }
+
+  /** At most once, and in order. `from` has no dot. */
+  post(address: string, from: string, message: Uint8Array): void {
+    this.#publish(`${this.#prefix}.post.${address}.${from}`, message);
   }
 
   async close(): Promise<void> {

@@ -1,4 +1,4 @@
-/** Carries requests between the processes of a cluster over NATS, sealed. */
+/** Carries requests and one-way messages between the processes of a cluster over NATS, sealed. */
 import { randomUUID } from 'node:crypto';
 import { messageOf, SkeinError } from '../../../kernel/index.ts';
 import type { NatsPlace } from '../../../ports/index.ts';
@@ -13,6 +13,9 @@ export class Messenger {
   readonly name: string;
   readonly #requests: NatsRequests;
   readonly #seal: MessageSeal;
+  // Sealing and opening may wait for a new key. These chains keep one-way messages in order meanwhile.
+  #posting: Promise<void> = Promise.resolve();
+  #receiving: Promise<void> = Promise.resolve();
 
   private constructor(name: string, requests: NatsRequests, seal: MessageSeal) {
     this.name = name;
@@ -60,7 +63,24 @@ export class Messenger {
     return textOf(await this.#seal.open(body, `answer ${session} ${id}`));
   }
 
-  close(): Promise<void> {
+  /** `onMessage` must not throw. A message that the seal refuses is dropped. */
+  receive(session: string, onMessage: (text: string, from: string) => void): Promise<void> {
+    return this.#requests.receive(session, (sealed, from) => {
+      this.#receiving = this.#receiving
+        .then(() => this.#seal.open(sealed, `post ${session} ${from}`))
+        .then((message) => onMessage(textOf(message), from), ignore);
+    });
+  }
+
+  /** Sends to a session without waiting for an answer. The message is lost if either side is disconnected. */
+  post(session: string, from: string, text: string): void {
+    this.#posting = this.#posting
+      .then(() => this.#seal.seal(Buffer.from(text), `post ${session} ${from}`))
+      .then((sealed) => this.#requests.post(session, from, sealed), ignore);
+  }
+
+  async close(): Promise<void> {
+    await this.#posting;
     return this.#requests.close();
   }
 }
@@ -68,3 +88,5 @@ export class Messenger {
 function textOf({ buffer, byteOffset, length }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, length).toString();
 }
+
+function ignore(): void {}
