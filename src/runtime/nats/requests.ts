@@ -91,13 +91,12 @@ export class NatsRequests {
     });
   }
 
-  /** Receives what is posted to `address`. Resolves once the server has the subscription. */
-  receive(address: string, onMessage: (message: Uint8Array, from: string) => void): Promise<void> {
+  /** Receives what is posted to `address`. */
+  receive(address: string, onMessage: (message: Uint8Array, from: string) => void): void {
     this.#listen(`${this.#prefix}.post.${address}.*`, ({ subject, data }) => {
       const message = this.#assemble(subject, data);
       if (message !== null) onMessage(message, subject.slice(subject.lastIndexOf('.') + 1));
     });
-    return this.#connection.flush();
   }
 
   /** At most once, and in order. `from` has no dot. */

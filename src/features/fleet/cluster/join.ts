@@ -33,7 +33,7 @@ export interface JoinOptions extends ClusterOptions {
 }
 
 export async function joinCluster(options: JoinOptions): Promise<Node> {
-  const { store, nats, home, security = {}, onEvent = () => {}, onFailed = () => {} } = options;
+  const { store, regionStores, nats, home, security = {}, onEvent = () => {}, onFailed = () => {} } = options;
   const opened: { close(): Promise<void> }[] = [];
   const keep = <T extends (typeof opened)[number]>(part: T): T => (opened.push(part), part);
   const disconnect = async (): Promise<void> => void (await Promise.allSettled(opened.splice(0).map((part) => part.close())));
@@ -79,7 +79,15 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
       onEvent({ kind: 'cluster', change: 'notice', level: 'info', node: name, detail }),
     );
     node = new Node({ ...parts, onEvent, onFailed, disconnect }, await readRoster(database, fleet.name));
-    writeRecord(home, { fleet: fleet.name, node: name, session, store, nats, security: recordedSecurity(security) });
+    writeRecord(home, {
+      fleet: fleet.name,
+      node: name,
+      session,
+      store,
+      regionStores,
+      nats,
+      security: recordedSecurity(security),
+    });
     node.monitor({ degraded: () => admission.problems() });
     await node.renew();
     if (messenger !== null) await checkReachable(node, messenger.name);

@@ -64,8 +64,8 @@ export class Messenger {
   }
 
   /** `onMessage` must not throw. A message that the seal refuses is dropped. */
-  receive(session: string, onMessage: (text: string, from: string) => void): Promise<void> {
-    return this.#requests.receive(session, (sealed, from) => {
+  receive(session: string, onMessage: (text: string, from: string) => void): void {
+    this.#requests.receive(session, (sealed, from) => {
       this.#receiving = this.#receiving
         .then(() => this.#seal.open(sealed, `post ${session} ${from}`))
         .then((message) => onMessage(textOf(message), from), ignore);

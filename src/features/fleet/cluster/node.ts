@@ -50,6 +50,7 @@ export class Node implements ClusterNode {
   readonly #listeners = new Set<(view: ClusterView) => void>();
   readonly #monitors: NodeMonitor[] = [];
   readonly #counts = { acquired: 0, 'lease-lost': 0 };
+  #sector: Pick<NodeInfo, 'isSector'> = {};
   #announcing: Promise<unknown> | null = null;
   /** The problems that were logged and have not passed. */
   #warned: readonly string[] = [];
@@ -70,12 +71,12 @@ export class Node implements ClusterNode {
       cipher: parts.cipher,
       hasLease: () => this.hasLease,
       emit: (change, level, detail, host) => this.emit(change, level, detail, host),
-      onChange: () => void this.#announce(),
+      onChange: () => void this.announce(),
     });
     this.#heartbeat = new Heartbeat({
       database: parts.heartbeatDatabase,
       fleet,
-      entry: () => ({ ...entryOf(parts), ...this.#holder.offer, state: this.#holder.isLeaving ? 'draining' : 'up' }),
+      entry: () => ({ ...entryOf(parts), ...this.#holder.offer, ...this.#sector, state: this.#holder.isLeaving ? 'draining' : 'up' }),
       onRenewed: (renewed, wasCutOff) => this.#renewed(renewed, wasCutOff),
       onLost: (why) => {
         this.#holder.loseAll();
@@ -137,7 +138,7 @@ export class Node implements ClusterNode {
   /** Throws what a host's `open` threw if there is no other node that could hold it. */
   async hold(hosts: readonly LeasedHost[]): Promise<void> {
     await this.#holder.add(hosts);
-    await this.#announce();
+    await this.announce();
     await this.#holder.settled();
     await this.renew();
     const [refused] = this.#holder.refused;
@@ -146,6 +147,29 @@ export class Node implements ClusterNode {
 
   renew(): Promise<void> {
     return this.#heartbeat.renew();
+  }
+
+  /** Publishes this node's row, and has the others read it now instead of at their next renewal. */
+  announce(): Promise<unknown> {
+    return (this.#announcing = this.renew().then(() => {
+      for (const { name } of this.#others()) this.ask({ node: name }, { verb: 'wake' }, { timeoutMs: WAKE_MS }).catch(() => {});
+    }));
+  }
+
+  /** Says in the roster whether this node runs a sector coordinator of the mesh. */
+  setSector(isSector: boolean): Promise<unknown> {
+    this.#sector = isSector ? { isSector } : {};
+    return this.announce();
+  }
+
+  /** Sends JSON to another node's `receivePosts`: at most once, in order, and without waiting. */
+  post(session: string, message: unknown): void {
+    this.#parts.messenger?.post(session, this.session, JSON.stringify(message));
+  }
+
+  /** `from` is the sender's session. */
+  receivePosts(onPost: (message: unknown, from: string) => void): void {
+    this.#parts.messenger?.receive(this.session, (text, from) => onPost(JSON.parse(text), from));
   }
 
   onRenewed(listener: (view: ClusterView) => void): () => void {
@@ -218,7 +242,7 @@ export class Node implements ClusterNode {
   /** Hands its hosts to the other nodes, each as soon as its running handlers have finished. Returns the handlers aborted. */
   drain(timeoutMs: number | null): Promise<number> {
     const leaving = this.#holder.leave(timeoutMs);
-    void this.#announce();
+    void this.announce();
     return leaving;
   }
 
@@ -263,13 +287,6 @@ export class Node implements ClusterNode {
 
   #others(): NodeInfo[] {
     return this.view.nodes.filter((node) => isLive(node) && node.session !== this.session);
-  }
-
-  /** Publishes this node's row, and has the others read it now instead of at their next renewal. */
-  #announce(): Promise<unknown> {
-    return (this.#announcing = this.renew().then(() => {
-      for (const { name } of this.#others()) this.ask({ node: name }, { verb: 'wake' }, { timeoutMs: WAKE_MS }).catch(() => {});
-    }));
   }
 }
 

@@ -6,8 +6,10 @@ import { exposition, Metrics } from '../../../runtime/embedded/index.ts';
 import { guarded } from '../../flow/describe.ts';
 import type { DrainOptions } from '../../flow/flow.ts';
 import { CommandServer } from '../command-server.ts';
+import { systemClock } from '../mesh/alarm.ts';
+import { MeshService } from '../mesh/service.ts';
 import { metricsOf } from '../monitoring.ts';
-import { startPartitions } from '../partition/start.ts';
+import { type Partitions, startPartitions } from '../partition/start.ts';
 import { subscribe } from '../subscriptions.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from '../types.ts';
 import { connectCluster } from './client.ts';
@@ -17,7 +19,10 @@ import { startHistory } from './history.ts';
 import { recordPath } from './home.ts';
 import { joinCluster } from './join.ts';
 import { startMemory } from './memory.ts';
+import { MESH_LEDGER } from './mesh-ledger.ts';
+import { ClusterMeshLink } from './mesh-link.ts';
 import { nodeReadiness } from './readiness.ts';
+import { startRegions } from './regions/start.ts';
 import { encryptedFields } from './security/fields.ts';
 import type { ClusterLink, NodePlugin } from './types.ts';
 
@@ -44,10 +49,16 @@ export async function startClusterFleet(
   setMaxListeners(0, stopping.signal);
   const plugins: NodePlugin[] = [];
   const plug = <T extends NodePlugin>(plugin: T): T => (plugins.push(plugin), plugin);
+  const { clock = systemClock() } = how;
+  const link = new ClusterMeshLink(node, clock, definition.retention);
+  const calls = Promise.withResolvers<Partitions['calls']>();
+  const mesh = new MeshService({ definition, home, link, calls: calls.promise, cluster: node, clock, onEvent: report });
   let closing: Promise<void> | null = null;
   const closeAll = async (): Promise<void> => {
     stopping.abort();
     try {
+      await mesh.close().catch(() => {}); // the partitions must close in any case
+      await link.close();
       await node.drain(null);
       for (const plugin of plugins.toReversed()) await plugin.close();
     } finally {
@@ -62,22 +73,27 @@ export async function startClusterFleet(
   });
 
   try {
-    plug(await startHistory(node, definition.retention));
+    const regions = plug(await startRegions(node, definition, how));
+    plug(await startHistory(node, definition.retention, regions.stores));
     const telemetry = new Metrics();
     const control = plug(await startControl(node));
-    const memory = plug(await startMemory(node, definition, stopping.signal));
+    const memory = plug(await startMemory(node, definition, stopping.signal, regions.own));
     const { store, nats, security } = how;
     const connect = (fleet: string): Promise<ClusterLink> => connectCluster({ store, nats, security, fleet });
     const services = { memory, onEvent: how.onEvent, telemetry, stopping: stopping.signal, budgets: control.budgets, connect };
-    const { hosts, flow, local, log } = plug(await startPartitions(node, definition, services));
-    const server = new CommandServer(definition, dirname(recordPath(home, name)), Promise.resolve(flow), log, node.name);
+    const partitions = plug(await startPartitions(node, definition, { ...services, ofFirst: MESH_LEDGER }));
+    const { hosts, flow, local, log } = partitions;
+    calls.resolve(partitions.calls);
+    const server = new CommandServer(definition, dirname(recordPath(home, name)), Promise.resolve(flow), log, mesh, node.name);
     plug({ close: node.serve({ fleet: (request) => server.answer(request) }) });
-    await node.hold(hosts.map(control.govern));
+    await node.hold(hosts.map(control.govern).map(regions.place));
+    await mesh.open();
     return {
       ...flow,
       name,
       home,
-      memory: () => memory.open(),
+      mesh: mesh.mesh,
+      memory: (...options) => memory.open(...options),
       subscribe: (subscription, subscriber) =>
         subscribe(log, subscription, subscriber).catch((error: unknown) => {
           if (!(error instanceof ClosedError && stopping.signal.aborted)) throw error;
@@ -90,7 +106,10 @@ export async function startClusterFleet(
         checkOptions<DrainOptions>('drain', options, { timeoutMs: aTimeout });
         stopping.abort();
         try {
-          return { unfinished: closing === null ? await node.drain(options.timeoutMs ?? DRAIN_MS) : 0 };
+          if (closing !== null) return { unfinished: 0 };
+          const { timeoutMs = DRAIN_MS } = options;
+          const [unfinished] = await Promise.all([node.drain(timeoutMs), mesh.drain(timeoutMs)]);
+          return { unfinished };
         } finally {
           await close();
         }

@@ -39,6 +39,8 @@ export interface NodeInfo {
   readonly pid: number;
   /** `none`: it was started without NATS. `down`: it has been disconnected for a lease period. */
   readonly nats: 'none' | 'up' | 'down';
+  /** Present while it runs a sector coordinator of the mesh. */
+  readonly isSector?: true;
   /** Milliseconds since the epoch, on the database's clock. */
   readonly startedAt: number;
   readonly expiresAt: number;

@@ -1,0 +1,74 @@
+/**
+ * Four gateway processes switch their configuration at the same instant, and then refuse one that a gateway cannot use.
+ * It needs no server. With SKEIN_STORE and SKEIN_NATS, the gateways join through the two nodes of a cluster instead.
+ */
+import { constants } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { type ActResult, connectFleet } from 'skein';
+import { Workspace } from '../cluster/processes.ts';
+import { Switch } from './fleet.ts';
+
+const GATEWAYS = [
+  { name: 'gateway-1', warmUpMs: 10, upstreams: ['green', 'canary'] },
+  { name: 'gateway-2', warmUpMs: 100, upstreams: ['green', 'canary'] },
+  { name: 'gateway-3', warmUpMs: 250, upstreams: ['green', 'canary'] },
+  { name: 'gateway-4', warmUpMs: 500, upstreams: ['green'] },
+];
+const MARGIN_MS = 500; // for the decision to reach every process, also on a busy machine
+const NODES = process.env['SKEIN_STORE'] && process.env['SKEIN_NATS'] ? 2 : 1;
+
+const workspace = new Workspace();
+const interrupted = new Promise<number>((resolve) => {
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+    process.on(signal, () => resolve(128 + constants.signals[signal]));
+  process.stdout.on('error', () => resolve(1));
+});
+const code = await Promise.race([demonstrate(), interrupted]).catch((error: Error) => {
+  console.error(`The demo failed: ${error.message}`);
+  return 1;
+});
+await workspace.cleanUp();
+process.exit(code);
+
+async function demonstrate(): Promise<number> {
+  const homes = Array.from({ length: NODES }, (_, index) => join(workspace.directory, `node-${index + 1}`));
+  const nodes = homes.map((home) => start('skein/bin', ['up', pathOf('./fleet.ts'), '--home', home]));
+  await Promise.all(nodes.map((node) => node.waitFor(/"event":"started"/)));
+  const gateways = GATEWAYS.map(({ name, warmUpMs, upstreams }, index) =>
+    Object.assign(start('./gateway.ts', [name, homes[index % NODES]!, `${warmUpMs}`, ...upstreams]), { name }),
+  );
+  await Promise.all(gateways.map((gateway) => gateway.waitFor(/^joined$/)));
+  const { mesh } = await connectFleet({ home: homes[0]! });
+  console.log(`Members: ${(await mesh.members()).map(({ name }) => name).join(', ')}`);
+
+  console.log('\nSwitching to version 2. The gateways need between 10 and 500 ms to prepare.');
+  const switched = await mesh.act(Switch, { version: 2, upstream: 'green' }, { quorum: 1, marginMs: MARGIN_MS });
+  show(switched);
+  const committed = gateways.filter(({ name }) => switched.members.some((one) => one.name === name && one.outcome === 'committed'));
+  const lines = await Promise.all(committed.map((gateway) => gateway.waitFor(/^switched to version 2 at (\d+)$/)));
+  const times = lines.map(([, nanoseconds]) => Number(nanoseconds) / 1e6);
+  const spread = times.length === 0 ? '' : `, within ${(Math.max(...times) - Math.min(...times)).toFixed(2)} ms of each other`;
+  console.log(`By their own logs, ${times.length} gateways switched${spread}.`);
+
+  console.log('\nSwitching to version 3, whose upstream one gateway cannot reach.');
+  const refused = await mesh.act(Switch, { version: 3, upstream: 'canary' }, { quorum: 1, marginMs: MARGIN_MS });
+  show(refused);
+  const strays = gateways.filter((gateway) => gateway.lines.some((line) => line.startsWith('switched to version 3')));
+  console.log(`By their own logs, ${strays.length} gateways switched.`);
+  return switched.decision === 'commit' && refused.decision === 'abort' && strays.length === 0 ? 0 : 1;
+}
+
+function show({ decision, counts, members }: ActResult): void {
+  console.log(`Decision: ${decision}. ${counts.committed} of ${counts.invited} members committed.`);
+  for (const { name, outcome, lateMs, reason } of members)
+    console.log(`  ${name}: ${outcome}${lateMs === undefined ? ` (${reason})` : ` at T ${lateMs < 0 ? '' : '+'}${lateMs.toFixed(2)} ms`}`);
+}
+
+function start(program: string, args: readonly string[]): ReturnType<Workspace['start']> {
+  return workspace.start(process.execPath, [...process.execArgv, pathOf(program), ...args], {}, 'SIGTERM');
+}
+
+function pathOf(specifier: string): string {
+  return fileURLToPath(import.meta.resolve(specifier));
+}

@@ -1,0 +1,45 @@
+/** Appends the entries of the mesh's finished operations to the ledger of the fleet's first partition. */
+import type { Json } from '../../../kernel/index.ts';
+import type { Context, Effects, Room, RoomInput } from '../../../ports/index.ts';
+import { type Contract, defineContract, Type } from '../../../protocol/index.ts';
+import type { HostInternals } from '../../flow/open.ts';
+import { partitionHost } from '../names.ts';
+import type { ClusterNode } from './types.ts';
+
+const RecordEntry: Contract<{ readonly entry: unknown }> = defineContract(
+  'skein.intent.record-mesh-entry.v1',
+  Type.Object({ entry: Type.Unknown() }),
+);
+
+/** Resolves once the entry is durable. A repeat with the same key adds nothing. */
+export async function appendToLedger(node: ClusterNode, idempotencyKey: string, entry: Json, signal: AbortSignal): Promise<void> {
+  const answer = await node.ask({ host: partitionHost(node.fleet.name, 0) }, { verb: 'mesh-entry', idempotencyKey, entry }, { signal });
+  if (!answer.ok) throw new Error(answer.detail);
+}
+
+/** What a partition needs in order to answer `appendToLedger`. */
+export const MESH_LEDGER: Pick<HostInternals, 'rooms' | 'commands'> = {
+  rooms: [() => new EntryRoom()],
+  commands: (say) => ({
+    async 'mesh-entry'({ entry, idempotencyKey }) {
+      await say(RecordEntry, { entry }, { priority: 0, idempotencyKey: String(idempotencyKey) });
+      return { ok: true };
+    },
+  }),
+};
+
+class EntryRoom implements Room<RoomInput, unknown, null> {
+  readonly name = 'mesh-entries';
+  readonly recordVersion = 1;
+  readonly contracts: readonly Contract[] = [RecordEntry];
+
+  load(): void {}
+
+  handle(input: RoomInput, _context: Context, out: Effects): void {
+    if (input.kind === 'message') out.audit({ kind: 'decision', body: (input.envelope.data as { entry: Json }).entry });
+  }
+
+  query(): null {
+    return null;
+  }
+}

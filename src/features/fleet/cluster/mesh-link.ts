@@ -1,0 +1,195 @@
+/** Connects a node's sector coordinator to the root of the mesh, and runs that root while this node has its lease. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '../../../kernel/index.ts';
+import { StoreError } from '../../../ports/index.ts';
+import type { Retention } from '../../../runtime/embedded/store/retention.ts';
+import type { Frame, OperationRecords } from '../../mesh/members/core/index.ts';
+import type { MeshClock } from '../mesh/alarm.ts';
+import { ledgerEntry, PARTS } from '../mesh/ledger-entry.ts';
+import type { MeshLink } from '../mesh/link.ts';
+import { appendToLedger } from './mesh-ledger.ts';
+import type { RunningRoot } from './mesh-root.ts';
+import { MeshTables, type RootLease } from './mesh-tables.ts';
+import type { Node } from './node.ts';
+import type { Labels } from './options.ts';
+import { isLive } from './roster.ts';
+import type { NodeInfo } from './types.ts';
+
+const KEY_KEPT_MS = 24 * 3_600_000; // whatever the retention: a repeated idempotency key must not run again
+const CLOSING_MS = 1000; // for the last ledger entries, which otherwise wait for the next root
+const PRUNE_EVERY_MS = 600_000;
+
+type LinkHandlers = Parameters<MeshLink['start']>[0];
+
+interface Post {
+  readonly to: 'root' | 'sector';
+  readonly frame: Frame;
+}
+
+/** It does nothing, and stores nothing, until it is started. */
+export class ClusterMeshLink implements MeshLink {
+  readonly node: string;
+  readonly labels: Labels;
+  readonly #node: Node;
+  readonly #clock: MeshClock;
+  readonly #retention: Retention | undefined;
+  readonly #closed = new AbortController();
+  readonly #elect = oneAtATime(() => this.#followLease(), (error) => this.#report("reading the lease of the mesh's root", error));
+  readonly #record = oneAtATime(() => this.#recordAndPrune(), (error) => this.#report('recording an operation of the mesh', error));
+  #started: { readonly tables: MeshTables; readonly handlers: LinkHandlers } | null = null;
+  #starting: Promise<void> | null = null;
+  #lease: RootLease | null = null;
+  #root: RunningRoot | null = null;
+  #prunedAt = -Infinity;
+  #reported = '';
+
+  constructor(node: Node, clock: MeshClock, retention: Retention | undefined) {
+    [this.node, this.labels] = [node.name, node.labels];
+    [this.#node, this.#clock, this.#retention] = [node, clock, retention];
+  }
+
+  start(handlers: LinkHandlers): Promise<void> {
+    return (this.#starting = this.#start(handlers));
+  }
+
+  hasLease(): boolean {
+    return this.#node.hasLease;
+  }
+
+  sendRoot(frame: Frame): void {
+    if (this.#lease !== null) this.#post(this.#lease.session, { to: 'root', frame });
+  }
+
+  async store(id: string, records: OperationRecords): Promise<OperationRecords> {
+    await this.#starting;
+    return this.#started!.tables.store(id, records, null);
+  }
+
+  /** The next root continues the operations that are under way. */
+  async close(): Promise<void> {
+    if (this.#root !== null) await Promise.race([this.#record(), sleep(CLOSING_MS, undefined, { ref: false })]);
+    this.#closed.abort();
+    this.#root?.stop();
+    await this.#starting?.catch(() => {});
+    if (this.#started === null) return;
+    await Promise.all([this.#elect(), this.#record()]);
+    await this.#started.tables.resign().catch(() => {}); // then it ends with the node's lease
+    await this.#node.setSector(false);
+  }
+
+  async #start(handlers: LinkHandlers): Promise<void> {
+    const node = this.#node;
+    const tables = await MeshTables.open(node);
+    node.receivePosts((post, from) => this.#receive(post as Post, from));
+    this.#started = { tables, handlers };
+    node.monitor({
+      degraded: () => (this.#lease === null ? ['the mesh has no root'] : []),
+      metrics: () => [{ metric: 'skein_cluster_mesh_root', labels: '', value: Number(this.#root?.isRunning === true) }],
+    });
+    node.onRenewed(() => void this.#elect().then(this.#record));
+    node.serve({ 'mesh-sector': async () => (await node.renew(), await this.#elect(), { ok: true }) });
+    await node.setSector(true);
+    await this.#elect();
+    // From its answer on, the root's operations wait for this node's members. A root that is slower finds them in the roster.
+    const root = this.#sectors().find(({ session }) => session === this.#lease?.session);
+    const patience = { timeoutMs: node.fleet.leaseMs, signal: this.#closed.signal };
+    if (root !== undefined) await node.ask({ node: root.name }, { verb: 'mesh-sector' }, patience).catch(() => {});
+  }
+
+  async #followLease(): Promise<void> {
+    const [node, { tables, handlers }] = [this.#node, this.#started!];
+    if (this.#closed.signal.aborted) return;
+    const isCandidate = node.hasLease && candidatesOf(this.#sectors()).some(({ session }) => session === node.session);
+    let lease = await tables.root();
+    if (!isCandidate || lease?.term !== this.#root?.term) this.#root?.stop();
+    if (this.#root?.isRunning !== true && (lease === null || lease.session === node.session)) {
+      const wasOwn = lease !== null;
+      if (isCandidate) await this.#claim(tables);
+      else if (wasOwn) await tables.resign();
+      lease = await tables.root();
+      if (isCandidate || wasOwn) void node.announce();
+    }
+    this.#root?.handle({ type: 'nodes', nodes: this.#sectors().map(({ name }) => name) });
+    const hasChanged = lease?.term !== this.#lease?.term;
+    this.#lease = lease;
+    if (hasChanged && lease !== null) handlers.onRootChanged();
+  }
+
+  async #claim(tables: MeshTables): Promise<void> {
+    const { RunningRoot } = await import('./mesh-root.ts'); // a fleet that does not use the mesh never loads it
+    const term = await tables.claim();
+    if (term === null) return;
+    const unfinished = await tables.unfinished();
+    if (this.#closed.signal.aborted) return;
+    const root = (this.#root = new RunningRoot({
+      term,
+      tables,
+      clock: this.#clock,
+      hasLease: () => this.hasLease(),
+      send: (name, frame) => {
+        const sector = this.#sectors().find((one) => one.name === name);
+        if (sector !== undefined) this.#post(sector.session, { to: 'sector', frame });
+      },
+      onFinished: () => void this.#record(),
+    }));
+    root.handle({ type: 'nodes', nodes: this.#sectors().map(({ name }) => name) });
+    for (const id of unfinished) root.handle({ type: 'recover', id });
+    this.#node.report('info', `this node is now the root of the mesh (term ${term})`);
+  }
+
+  #post(session: string, post: Post): void {
+    if (session === this.#node.session) queueMicrotask(() => this.#receive(post, session));
+    else this.#node.post(session, post);
+  }
+
+  /** A frame of a former root or of a dead node is dropped. If that is a mistake, its sender repeats it. */
+  #receive({ to, frame }: Post, from: string): void {
+    if (this.#closed.signal.aborted) return;
+    if (to === 'sector') return from === this.#lease?.session ? this.#started?.handlers.onFrame(frame) : undefined;
+    const sector = this.#sectors().find(({ session }) => session === from);
+    if (sector !== undefined) this.#root?.handle({ type: 'frame', node: sector.name, frame });
+  }
+
+  async #recordAndPrune(): Promise<void> {
+    if (this.#root?.isRunning !== true) return;
+    const { tables } = this.#started!;
+    for (const id of await tables.unrecorded()) {
+      const records = await tables.store(id, {}, null);
+      for (const part of PARTS)
+        await appendToLedger(this.#node, `mesh/${records.begin!.run}/${part}`, ledgerEntry(id, part, records), this.#closed.signal);
+      await tables.markRecorded(id);
+    }
+    if (this.#retention === undefined || performance.now() - this.#prunedAt < PRUNE_EVERY_MS) return;
+    await tables.prune(Math.max(KEY_KEPT_MS, this.#retention.maxAgeMs));
+    this.#prunedAt = performance.now();
+  }
+
+  #sectors(): NodeInfo[] {
+    return this.#node.view.nodes.filter((node) => isLive(node) && node.isSector === true);
+  }
+
+  /** The next renewal tries again. */
+  #report(what: string, error: unknown): void {
+    const isOutage = error instanceof StoreError && error.retryable; // the node reports that itself
+    const detail = `${what} failed: ${messageOf(error)}`;
+    if (!isOutage && !this.#closed.signal.aborted && detail !== this.#reported) this.#node.report('warn', detail);
+    this.#reported = detail;
+  }
+}
+
+/** A node that is stopping or has lost NATS is the root only if no other can be. */
+function candidatesOf(sectors: readonly NodeInfo[]): readonly NodeInfo[] {
+  const up = sectors.filter(({ state }) => state === 'up');
+  return [up.filter(({ nats }) => nats !== 'down'), up].find(({ length }) => length > 0) ?? sectors;
+}
+
+/** The returned function resolves after a run of `task` that started after the call. */
+function oneAtATime(task: () => Promise<void>, onError: (error: unknown) => void): () => Promise<void> {
+  let running: Promise<void> = Promise.resolve();
+  let next: Promise<void> | null = null;
+  return () =>
+    (next ??= running.then(() => {
+      next = null;
+      return (running = task().catch(onError));
+    }));
+}

@@ -1,0 +1,58 @@
+/** Runs the root of the mesh for one term: carries its frames and performs its writes. */
+import { randomUUID } from 'node:crypto';
+import { messageOf } from '../../../kernel/index.ts';
+import { type Frame, Root, type RootEffect, type RootInput } from '../../mesh/members/core/index.ts';
+import type { MeshClock } from '../mesh/alarm.ts';
+import { Driver } from '../mesh/driver.ts';
+import type { MeshTables } from './mesh-tables.ts';
+
+export interface RootOptions {
+  readonly term: number;
+  readonly tables: MeshTables;
+  readonly clock: MeshClock;
+  hasLease(): boolean;
+  send(node: string, frame: Frame): void;
+  /** The result of an operation has been stored. */
+  onFinished(): void;
+}
+
+export class RunningRoot {
+  readonly term: number;
+  readonly #options: RootOptions;
+  readonly #driver: Driver<RootInput, RootEffect>;
+  #isStopped = false;
+
+  constructor(options: RootOptions) {
+    this.term = options.term;
+    this.#options = options;
+    this.#driver = new Driver(new Root({ incarnation: randomUUID() }), options.clock, (effect) => this.#perform(effect));
+  }
+
+  /** Once the node has been without its lease, this stays false: another root may have worked meanwhile. */
+  get isRunning(): boolean {
+    if (!this.#options.hasLease()) this.stop();
+    return !this.#isStopped;
+  }
+
+  handle(input: RootInput): void {
+    this.#driver.handle(input);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#driver.close();
+  }
+
+  #perform(effect: RootEffect): void {
+    if (!this.isRunning) return;
+    if (effect.type === 'send') return this.#options.send(effect.node, effect.frame);
+    const { id, records } = effect;
+    this.#options.tables.store(id, records, this.term).then(
+      (stored) => {
+        this.handle({ type: 'stored', id, records: stored });
+        if (records.result !== undefined) this.#options.onFinished();
+      },
+      (error: unknown) => this.handle({ type: 'store-failed', id, message: messageOf(error) }),
+    );
+  }
+}

@@ -1,0 +1,137 @@
+/** The mesh in PostgreSQL: the lease of its root, and its operations. The tables are created when a node first uses the mesh. */
+import { createHash } from 'node:crypto';
+import { StoreError } from '../../../ports/index.ts';
+import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
+import { type Database, migrate } from '../../../runtime/postgres/index.ts';
+import type { OperationRecords } from '../../mesh/members/core/index.ts';
+import { PARTS } from '../mesh/ledger-entry.ts';
+import type { ClusterNode } from './types.ts';
+
+// `key` is a hash of the operation's id, which may be any string. `conductor` is the session of the node that runs a local operation.
+const STEPS = [
+  `CREATE TABLE skein.mesh_root (fleet text PRIMARY KEY, term integer NOT NULL, session text);
+  CREATE TABLE skein.mesh_operation (
+    fleet text, key text, conductor text, id text NOT NULL, begin text, decision text, result text,
+    finished_at timestamptz, recorded boolean NOT NULL DEFAULT false,
+    PRIMARY KEY (fleet, key)
+  );
+  CREATE INDEX mesh_operation_finished ON skein.mesh_operation (fleet, finished_at);
+  CREATE INDEX mesh_operation_unrecorded ON skein.mesh_operation (fleet) WHERE NOT recorded`,
+];
+
+const CLAIM = `
+  INSERT INTO skein.mesh_root AS r VALUES ($1, 1, $2)
+  ON CONFLICT (fleet) DO UPDATE SET term = r.term + 1, session = $2 WHERE r.session = $2 OR NOT ${isAlive('r.session')}
+  RETURNING term`;
+
+/** The lock makes the next root's claim wait for this write, so that root finds it. */
+const WRITE = `
+  INSERT INTO skein.mesh_operation AS o
+  SELECT $1, $2, CASE WHEN $4::integer IS NULL THEN $3 END, $5, $6, $7, $8, CASE WHEN $8::text IS NOT NULL THEN now() END
+  WHERE $4 IS NULL OR EXISTS (SELECT FROM skein.mesh_root WHERE fleet = $1 AND session = $3 AND term = $4 FOR SHARE)
+  ON CONFLICT (fleet, key) DO UPDATE SET
+    ${[...PARTS, 'finished_at'].map((column) => `${column} = coalesce(o.${column}, excluded.${column})`).join(', ')}
+  RETURNING begin, decision, result`;
+
+type Row = Readonly<Record<(typeof PARTS)[number], string | null>>;
+
+export interface RootLease {
+  readonly session: string;
+  /** Grows with each claim. */
+  readonly term: number;
+}
+
+export class MeshTables {
+  readonly #database: Database;
+  readonly #fleet: string;
+  readonly #session: string;
+  readonly #cipher: StoreCipher | null;
+
+  private constructor({ database, fleet, session }: ClusterNode, cipher: StoreCipher | null) {
+    [this.#database, this.#fleet, this.#session, this.#cipher] = [database, fleet.name, session, cipher];
+  }
+
+  static async open(node: ClusterNode): Promise<MeshTables> {
+    await migrate(node.database, 'mesh', STEPS);
+    return new MeshTables(node, await node.cipher());
+  }
+
+  /** Like a partition's lease, it is valid while its node's is. */
+  async root(): Promise<RootLease | null> {
+    const query = `SELECT session, term FROM skein.mesh_root r WHERE fleet = $1 AND ${isAlive('r.session')}`;
+    return (await this.#database.query<RootLease>(query, [this.#fleet]))[0] ?? null;
+  }
+
+  /** Starts a new term, which fences every earlier one. Null if another live node is the root. */
+  async claim(): Promise<number | null> {
+    return (await this.#database.query<RootLease>(CLAIM, [this.#fleet, this.#session]))[0]?.term ?? null;
+  }
+
+  async resign(): Promise<void> {
+    const update = 'UPDATE skein.mesh_root SET session = NULL WHERE fleet = $1 AND session = $2';
+    await this.#database.query(update, [this.#fleet, this.#session]);
+  }
+
+  /** Writes the parts that the operation lacks, and returns all that it has. `term` is null for a local operation. */
+  async store(id: string, records: OperationRecords, term: number | null): Promise<OperationRecords> {
+    const parts = PARTS.map((part) => (records[part] === undefined ? null : this.#encode(records[part])));
+    if (parts.every((part) => part === null)) {
+      const query = 'SELECT begin, decision, result FROM skein.mesh_operation WHERE fleet = $1 AND key = $2';
+      return this.#recordsOf((await this.#database.query<Row>(query, [this.#fleet, keyOf(id)]))[0]);
+    }
+    const values = [this.#fleet, keyOf(id), this.#session, term, this.#encode({ id }), ...parts];
+    const [row] = await this.#database.query<Row>(WRITE, values);
+    if (row === undefined) throw new StoreError('busy', 'this node is no longer the root of the mesh');
+    return this.#recordsOf(row);
+  }
+
+  /** The operations without a result, except the local ones of live nodes. */
+  unfinished(): Promise<string[]> {
+    return this.#ids(`finished_at IS NULL AND NOT ${isAlive('o.conductor')}`);
+  }
+
+  /** Finished operations that the ledger does not have yet. */
+  unrecorded(): Promise<string[]> {
+    return this.#ids('NOT recorded AND finished_at IS NOT NULL ORDER BY finished_at LIMIT 100');
+  }
+
+  async markRecorded(id: string): Promise<void> {
+    const update = 'UPDATE skein.mesh_operation SET recorded = true WHERE fleet = $1 AND key = $2';
+    await this.#database.query(update, [this.#fleet, keyOf(id)]);
+  }
+
+  async prune(maxAgeMs: number): Promise<void> {
+    const old = "fleet = $1 AND recorded AND finished_at < to_timestamp(greatest(0, extract(epoch FROM now()) - $2::float8))";
+    await this.#database.query(`DELETE FROM skein.mesh_operation WHERE ${old}`, [this.#fleet, maxAgeMs / 1000]);
+  }
+
+  async #ids(condition: string): Promise<string[]> {
+    const query = `SELECT id FROM skein.mesh_operation o WHERE fleet = $1 AND ${condition}`;
+    const rows = await this.#database.query<{ id: string }>(query, [this.#fleet]);
+    return Promise.all(rows.map(async ({ id }) => ((await this.#decode(id)) as { id: string }).id));
+  }
+
+  async #recordsOf(row: Row | undefined): Promise<OperationRecords> {
+    const records: Record<string, unknown> = {};
+    for (const part of PARTS) if (row?.[part] != null) records[part] = await this.#decode(row[part]);
+    return records;
+  }
+
+  /** A JSON object, or base 64 of its ciphertext. */
+  #encode(value: object): string {
+    const json = JSON.stringify(value);
+    return this.#cipher?.encryptBytes(Buffer.from(json)).toString('base64') ?? json;
+  }
+
+  async #decode(text: string): Promise<unknown> {
+    return JSON.parse(text.startsWith('{') ? text : (await this.#cipher!.decryptBytes(Buffer.from(text, 'base64'))).toString());
+  }
+}
+
+function keyOf(id: string): string {
+  return createHash('sha256').update(JSON.stringify(id)).digest('hex');
+}
+
+function isAlive(session: string): string {
+  return `EXISTS (SELECT FROM skein.cluster_node n WHERE n.fleet = $1 AND n.session = ${session} AND n.expires_at > clock_timestamp())`;
+}

@@ -1,0 +1,33 @@
+/** `npm run start:switch`. */
+import { execFile } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { describe, expect, it } from 'vitest';
+import { hasCluster, useCluster } from './cluster.ts';
+
+const MAIN = fileURLToPath(new URL('../../examples/config-switch/main.ts', import.meta.url));
+
+/** How many members are in time depends on the machine. What the demo reports must match its gateways' logs in any case. */
+async function demonstrate(variables = {}) {
+  const { PATH, TMPDIR, NODE_COMPILE_CACHE } = process.env;
+  const env = { PATH, TMPDIR, NODE_COMPILE_CACHE, ...variables };
+  const { stdout } = await promisify(execFile)(process.execPath, ['--conditions=skein-source', MAIN], { env });
+  const [members, switched, refused] = stdout.split('\n\n');
+  expect(switched).toContain('Decision: commit');
+  expect(switched).toContain(`${switched.match(/gateway-\d: committed/g)?.length ?? 0} gateways switched`);
+  expect(refused).toMatch(/Decision: abort\. 0 of [^]*gateway-4: failed \(.*canary is unreachable[^]* 0 gateways switched/);
+  return members;
+}
+
+it('the configuration switch runs without a server', async () => {
+  expect(await demonstrate()).toBe('Members: gateway-1, gateway-2, gateway-3, gateway-4, monitor');
+});
+
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the configuration switch', () => {
+  const servers = useCluster();
+
+  it('runs on two nodes', async () => {
+    const { store, nats } = await servers.create();
+    expect(await demonstrate({ SKEIN_STORE: store, SKEIN_NATS: nats })).toMatch(/gateway-4, monitor@\S+, monitor@\S+$/);
+  });
+});

@@ -1,0 +1,177 @@
+import { chmodSync } from 'node:fs';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { MeshTables } from '../../src/features/fleet/cluster/mesh-tables.ts';
+import { verifyCluster } from '../../src/features/ledger/verify-cluster.ts';
+import { agent, connectFleet, defineContract, fleet, joinMesh, Type } from '../../src/index.ts';
+import { relayTo } from '../runtime/postgres/relay.ts';
+import { hasCluster, until, useCluster } from './cluster.ts';
+import { skein } from './control-fleet.ts';
+
+const Switch = defineContract('edge.intent.switch.v1', Type.Object({ to: Type.String() }));
+const Ping = defineContract('ping', Type.Object({}));
+const plain = fleet({ name: 'edge', agents: [agent('pong', { inputs: [Ping] }, () => {})] });
+
+/** A fleet whose acting agent logs its commits. */
+function edge({ options = {}, prepare = (): unknown => undefined, ...more } = {}) {
+  const commits = [];
+  const commit = ({ to }, _prepared, { member, idempotencyKey }) => void commits.push({ member, to, id: idempotencyKey });
+  const gateway = agent('gateway', { actions: [Switch], ...options }, { prepare, commit });
+  return { commits, definition: fleet({ name: 'edge', agents: [gateway], ...more }) };
+}
+
+/** On a slow machine a member may get the decision after T. The margin doubles until none does. */
+async function actInTime(mesh, payload, options = {}) {
+  for (let marginMs = 100; ; marginMs *= 2) {
+    const result = await mesh.act(Switch, payload, { marginMs, ...options });
+    if (result.counts.missed === 0) return result;
+  }
+}
+
+async function joined(options) {
+  const members = await joinMesh({ actions: [Switch], commit() {}, onError() {}, ...options });
+  onTestFinished(() => members.leave());
+}
+
+const names = (list) => list.map(({ name }) => name).toSorted();
+const committed = ({ members }) => names(members.filter(({ outcome }) => outcome === 'committed'));
+const count = async ({ database }, from) => (await database.query(`SELECT count(*)::integer AS n FROM ${from}`))[0].n;
+
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the mesh of a cluster', { timeout: 120_000 }, () => {
+  const servers = useCluster();
+  const create = (options) => servers.create({ leaseMs: 60_000, partitions: 1, ...options });
+
+  it('leaves no trace until a process joins, and then works from a node without members and from outside', async () => {
+    const cluster = await create();
+    const [a, b] = [await cluster.open(plain, { node: 'a' }), await cluster.open(plain, { node: 'b' })];
+    const link = await cluster.link();
+    expect(await count(link, "pg_tables WHERE tablename LIKE 'mesh%'")).toBe(0);
+    expect(await a.metrics()).not.toContain('mesh');
+
+    const got = [];
+    await joined({ home: a.home, members: ['x', 'y'], commit: ({ to }, _, ctx) => got.push([ctx.idempotencyKey, to.length]) });
+    expect((await b.mesh.members()).filter(({ kind }) => kind === 'joined')).toMatchObject([
+      { name: 'x', node: 'a' },
+      { name: 'y', node: 'a' },
+    ]);
+    const large = await actInTime(b.mesh, { to: 'é'.repeat(1_500_000) }); // three times the server's max_payload
+    expect(got.filter(([id]) => id === large.id)).toEqual([large.id, large.id].map((id) => [id, 1_500_000]));
+    const { mesh } = await connectFleet({ store: cluster.store, nats: cluster.nats, home: cluster.directory });
+    expect(committed(await actInTime(mesh, { to: 'green' }))).toEqual(['x', 'y']);
+    expect((await link.owners()).map(({ host }) => host)).toEqual(['edge']);
+  });
+
+  it('runs on one node without NATS, keeps a key across a restart, and records the operation in the ledger', async () => {
+    const cluster = await create();
+    const { definition, commits } = edge();
+    const open = () => cluster.open(definition, { node: 'a', nats: undefined });
+    const [link, idempotencyKey] = [await cluster.link(), 'it\'s "odd" é'];
+    let node = await open();
+    expect(committed(await actInTime(node.mesh, { to: 'blue' }))).toEqual(['gateway@a']);
+    const first = await node.mesh.act(Switch, { to: 'green' }, { idempotencyKey });
+    await node.close();
+    node = await open();
+    expect(await node.mesh.act(Switch, { to: 'green' }, { idempotencyKey })).toEqual(first);
+    await expect(node.mesh.act(Switch, { to: 'red' }, { idempotencyKey })).rejects.toThrow(/already used/);
+    expect(commits.filter(({ id }) => id === idempotencyKey)).toHaveLength(first.counts.committed);
+
+    await until(async () => (await count(link, 'skein.mesh_operation WHERE NOT recorded')) === 0);
+    const entries = await link.database.query("SELECT body FROM skein.ledger WHERE body->>'operation' = $1", [idempotencyKey]);
+    expect(entries.map(({ body }) => body.part).toSorted()).toEqual(['begin', 'decision', 'result']);
+    const { value } = await verifyCluster(link, { partition: null, against: null, keys: null, home: undefined });
+    expect([value.sound, value.ledgers.length]).toEqual([true, 1]);
+  });
+
+  it('places an acting agent by labels, heals it from another node, and stops it for a halt of the cluster', async () => {
+    const cluster = await create();
+    let isBroken = false;
+    const prepare = (_, { member }) => (isBroken && member === 'gateway@b' ? Promise.reject(new Error('broken')) : null);
+    const { definition, commits } = edge({ options: { placement: { tier: 'edge' } }, prepare });
+    await cluster.open(definition, { node: 'a', labels: { tier: 'edge' } });
+    await cluster.open(definition, { node: 'b', labels: { tier: 'edge', zone: 'two' } });
+    const { mesh } = await cluster.open(definition, { node: 'c' });
+    expect(committed(await actInTime(mesh, { to: 'all' }))).toEqual(['gateway@a', 'gateway@b']);
+    expect(committed(await actInTime(mesh, { to: 'one' }, { labels: { zone: 'two' } }))).toEqual(['gateway@b']);
+
+    isBroken = true;
+    await until(async () => {
+      expect((await mesh.act(Switch, { to: 'broken' }, { quorum: 1 })).decision).toBe('abort');
+      return (await mesh.members()).some(({ state }) => state === 'quarantined');
+    });
+    isBroken = false;
+    expect(await mesh.heal()).toEqual(['gateway@b']);
+
+    await until(async () => (await skein(cluster, ['halt', 'agent/gateway', '--store', cluster.store])).json.everybody);
+    const { decision, counts } = await mesh.act(Switch, { to: 'halted' });
+    expect([decision, counts.committed, commits.filter(({ to }) => ['halted', 'broken'].includes(to))]).toEqual(['abort', 0, []]);
+  });
+
+  it('runs a local operation while there is no root, and the others when there is one again', async () => {
+    const cluster = await create();
+    const { definition } = edge();
+    const [a, b] = [await cluster.open(definition, { node: 'a' }), await cluster.open(definition, { node: 'b' })];
+    const deaf = await cluster.join('edge'); // it gets the root's lease, and runs no root
+    await deaf.database.query('UPDATE skein.mesh_root SET session = $1, term = term + 1', [deaf.session]);
+    const isRoot = async (node) => (await node.metrics()).includes('skein_cluster_mesh_root 1');
+    await until(async () => !(await isRoot(a)) && !(await isRoot(b)));
+    const waiting = actInTime(b.mesh, { to: 'all' }, { timeoutMs: 100_000 });
+    expect(committed(await actInTime(a.mesh, { to: 'here' }, { local: true }))).toEqual(['gateway@a']);
+    await deaf.close();
+    expect(committed(await waiting)).toEqual(['gateway@a', 'gateway@b']);
+  });
+
+  it('commits nothing on a node that loses its lease before T', async () => {
+    const cluster = await create({ leaseMs: 2000 });
+    const url = new URL(cluster.store);
+    const relay = await relayTo(Number(url.port));
+    url.port = String(relay.port);
+    const prepare = (_, { member }) => void (member === 'gateway@b' && (relay.repliesToLose = Infinity));
+    const { definition, commits } = edge({ prepare });
+    const a = await cluster.open(definition, { node: 'a' });
+    await cluster.open(definition, { node: 'b', store: url.href });
+    await until(async () => {
+      const { decision } = await a.mesh.act(Switch, { to: 'green' }, { quorum: 1, marginMs: 2000 });
+      expect(commits.map(({ member }) => member)).not.toContain('gateway@b');
+      if (decision === 'commit') return true;
+      relay.repliesToLose = 0; // the machine was so slow that the lease ended before the decision
+    });
+    relay.repliesToLose = 0;
+  });
+
+  it('stores its operations encrypted, and prunes them after the retention but not within a day', async () => {
+    const cluster = await create();
+    const key = cluster.write('key', 'ab'.repeat(32));
+    chmodSync(key, 0o600);
+    const { definition } = edge({ retention: { maxAgeMs: 1000 } });
+    const open = () => cluster.open(definition, { node: 'a', security: { keySource: `file:${key}` } });
+    const first = await open();
+    const link = await cluster.link();
+    const act = (node, idempotencyKey) => node.mesh.act(Switch, { to: 'green' }, { idempotencyKey });
+    await act(first, 'secret old');
+    await link.database.query("UPDATE skein.mesh_operation SET finished_at = now() - interval '25 hours'");
+    const young = await act(first, 'secret young');
+    await link.database.query("UPDATE skein.mesh_operation SET finished_at = finished_at - interval '23 hours'");
+    expect(JSON.stringify(await link.database.query('TABLE skein.mesh_operation'))).not.toMatch(/secret|gateway@|switch\.v1/);
+    await first.close();
+    const second = await open();
+    await until(async () => (await count(link, 'skein.mesh_operation')) === 1);
+    expect(await act(second, 'secret young')).toEqual(young);
+  });
+
+  it('keeps the first decision, and fences a former root', async () => {
+    const cluster = await create();
+    const nodes = [await cluster.join('edge'), await cluster.join('edge')];
+    const [a, b] = await Promise.all(nodes.map((node) => MeshTables.open(node)));
+    const [id, begin] = ['\0\uD800'.repeat(5000), { run: 'r' }];
+    const [commit, abort] = [{ decision: 'commit' }, { decision: 'abort' }];
+    expect([await a.claim(), await b.claim()]).toEqual([1, null]);
+    await a.store(id, { begin }, 1);
+    await a.store('local', { begin }, null);
+    await a.resign();
+    expect([await b.claim(), await b.unfinished()]).toEqual([2, [id]]);
+    await expect(a.store(id, { decision: commit }, 1)).rejects.toThrow('no longer the root');
+    expect(await b.store(id, { decision: abort }, 2)).toEqual({ begin, decision: abort });
+    expect(await b.store(id, { decision: commit }, 2)).toEqual({ begin, decision: abort });
+    await nodes[0].close();
+    expect((await b.unfinished()).toSorted()).toEqual([id, 'local']);
+  });
+});
